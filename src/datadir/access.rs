@@ -25,6 +25,8 @@ const OWNER_SHIFT: u32 = 6;
 const GROUP_SHIFT: u32 = 3;
 /// The position of everyone else's bits.
 const OTHERS_SHIFT: u32 = 0;
+/// The bits of a file mode that a repair keeps: all permission bits except set-user-ID.
+pub(super) const KEPT_MODE_BITS: u32 = 0o3777;
 
 /// The account that etcd runs as, if that is not root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,15 +113,22 @@ impl Inaccessible {
     /// # Errors
     /// Some paths are unchanged. The message has the command for them.
     fn repair_all(&self) -> Result<()> {
-        let try_repair = |path: &PathBuf| Some((path.clone(), self.repair_path(path).err()?));
-        let (unrepaired, errors): (Vec<_>, Vec<_>) =
-            self.paths.iter().filter_map(try_repair).unzip();
-        let (Some(first), Some(error)) = (unrepaired.first(), errors.first()) else {
+        let mut unrepaired = Vec::new();
+        for path in &self.paths {
+            if let Err(error) = self.repair_path(path) {
+                unrepaired.push((path, error));
+            }
+        }
+        let Some((first, error)) = unrepaired.first() else {
             return Ok(());
         };
+
         let EtcdUser { uid, gid } = self.user;
-        let arguments =
-            Vec::from_iter(unrepaired.iter().map(|path| path.maybe_quote().to_string())).join(" ");
+        let arguments = unrepaired
+            .iter()
+            .map(|(path, _)| path.maybe_quote().to_string())
+            .collect::<Vec<_>>()
+            .join(" ");
         let what = format!(
             "etcd's user (UID {uid}) cannot open {}, and boltfs cannot change that for {}: {error}",
             plural::count(unrepaired.len() as u64, "file"),
@@ -154,7 +163,8 @@ impl Inaccessible {
         if metadata.uid() != self.user.uid {
             fchown(&file, Some(self.user.uid), Some(self.user.gid))?;
         }
-        let mode = (metadata.mode() & 0o3777) | (needed_bits(path, &metadata) << OWNER_SHIFT);
+        let mode =
+            (metadata.mode() & KEPT_MODE_BITS) | (needed_bits(path, &metadata) << OWNER_SHIFT);
         file.set_permissions(Permissions::from_mode(mode))?;
         file.sync_all()
     }
@@ -188,36 +198,51 @@ fn open_without_links(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
+/// Lists the paths that etcd opens at its start, each directory before its files.
 fn paths_opened_by_etcd(directory: &DataDir) -> Vec<PathBuf> {
-    let entries = |directory: &Path| {
-        let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-        let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
-        paths.sort_unstable();
-        paths
-    };
     let root = directory.root();
     let member = directory.member();
+    let mut paths = Vec::new();
     // `member` may have been copied into a directory that has other purposes.
-    let belongs_to_etcd = |path: &PathBuf| {
-        let name = path.file_name().unwrap_or_default().as_encoded_bytes();
-        name.starts_with(b"member") || name == b"lost+found"
-    };
-    let root =
-        (root != member && entries(root).iter().all(belongs_to_etcd)).then(|| root.to_owned());
+    if root != member
+        && sorted_entries(root)
+            .iter()
+            .all(|path| belongs_in_data_dir(path))
+    {
+        paths.push(root.to_owned());
+    }
+    paths.push(member.to_owned());
+
     // Only the links that the user has typed as --wal-dir are resolved.
     let wal = match directory.wal().canonicalize() {
         Ok(resolved) if !directory.wal().starts_with(member) => resolved,
         _ => directory.wal().to_owned(),
     };
-    let is_opened = |path: &PathBuf| {
-        let extension = path.extension().unwrap_or_default();
-        path.is_file()
-            && (path.ends_with("db") || ["db", "snap", "wal"].iter().any(|e| extension == *e))
-    };
-    let mut paths = Vec::from_iter(root.into_iter().chain([member.to_owned()]));
-    for part in [directory.snap(), wal] {
-        let files = entries(&part).into_iter().filter(is_opened);
-        paths.extend([part].into_iter().chain(files));
+    for subdirectory in [directory.snap(), wal] {
+        let entries = sorted_entries(&subdirectory);
+        paths.push(subdirectory);
+        paths.extend(entries.into_iter().filter(|path| is_data_file(path)));
     }
     paths
+}
+
+fn sorted_entries(directory: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = fs::read_dir(directory) else {
+        return Vec::new();
+    };
+    let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
+    paths.sort_unstable();
+    paths
+}
+
+fn belongs_in_data_dir(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().as_encoded_bytes();
+    name.starts_with(b"member") || name == b"lost+found"
+}
+
+/// Returns true for a database, a raft snapshot or a WAL segment.
+fn is_data_file(path: &Path) -> bool {
+    let extension = path.extension().unwrap_or_default();
+    path.is_file()
+        && (path.ends_with("db") || ["db", "snap", "wal"].iter().any(|e| extension == *e))
 }

@@ -31,7 +31,7 @@ pub struct Discarded {
 
 impl Discarded {
     /// States the fault, without a full stop.
-    pub fn what(&self) -> String {
+    pub fn describe(&self) -> String {
         format!(
             "etcd has truncated the WAL at damage, and discarded committed entries up to raft \
              index {}. They are in {}",
@@ -71,9 +71,13 @@ impl DataDir {
         let path = segment.with_extension(BROKEN);
         let bytes = map_file(&path)?;
         let broken = read_segment(&bytes);
+
+        // etcd has kept the entries before the first damage in the middle of the segment.
         let damage = broken.damage.iter().find(|damage| !damage.is_last)?;
-        let kept = read_segment(bytes.get(..usize::try_from(damage.at).ok()?)?);
+        let kept_len = usize::try_from(damage.at).ok()?;
+        let kept = read_segment(bytes.get(..kept_len)?);
         let last_kept = kept.last_entry().map_or(0, |entry| entry.index);
+
         let commit = broken.hard_state.commit;
         let last = broken.entry(commit).or(broken.last_entry())?;
         // The leader sends a follower the same entries again, or a snapshot.
@@ -111,7 +115,8 @@ impl DataDir {
 }
 
 fn map_file(path: &Path) -> Option<Map> {
-    Map::of(&File::open(path).ok()?).ok()
+    let file = File::open(path).ok()?;
+    Map::of(&file).ok()
 }
 
 fn read_segment(bytes: &[u8]) -> Wal<'_> {

@@ -53,6 +53,7 @@ impl CommitTarget for DataDirTarget {
         let min_len = vfs.snapshot().file_len();
         let new = NewMember::start(&self.layout, source, min_len, &store.progress)?;
         let database = new.database().clone();
+
         let mut replaced = None;
         let prior = written.prior.as_ref();
         let done = store.write_verified(&database, prior, |disk, options| {
@@ -72,6 +73,7 @@ impl CommitTarget for DataDirTarget {
                 Ok::<_, CommitError>(done)
             })
         })?;
+
         if let Some(replacement) = replaced {
             self.record_replacement(replacement);
         }
@@ -79,6 +81,7 @@ impl CommitTarget for DataDirTarget {
             .ok()
             .and_then(|now| notices::alarms(&now));
         *self.alarm.lock() = alarm;
+
         let file = database
             .file()
             .try_clone()

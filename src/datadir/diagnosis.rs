@@ -149,30 +149,37 @@ impl DirectoryFiles {
             discarded: self.directory.discarded_entries(wal, applied),
             ..Diagnosis::default()
         };
-        let discarded = diagnosis.discarded.as_ref().map(|discarded| Fault {
-            symptom: Symptom::WrongKeys,
-            cause: discarded.what() + ".",
-        });
-        diagnosis.faults.extend(discarded);
+        if let Some(discarded) = &diagnosis.discarded {
+            diagnosis.faults.push(Fault {
+                symptom: Symptom::WrongKeys,
+                cause: discarded.describe() + ".",
+            });
+        }
         diagnosis.has_damaged_data = self.wal.is_some() && !diagnosis.faults.is_empty();
-        let fault = match database {
+
+        let database_fault = match database {
             Ok(database) => diagnosis.examine(database, wal, progress),
             Err(fault) => Some(fault),
         };
-        diagnosis.has_damaged_data |= fault.is_some();
-        diagnosis.faults.splice(..0, fault);
+        if let Some(fault) = database_fault {
+            diagnosis.has_damaged_data = true;
+            // The sort below is stable, so this fault precedes the others of its rank.
+            diagnosis.faults.insert(0, fault);
+        }
         let is_readable = diagnosis.database.is_some() || diagnosis.is_foreign;
         if is_readable && applied < snapshot.index {
             diagnosis.has_damaged_data = true;
             let behind = Fault::behind_snapshot(applied, snapshot, wal);
             diagnosis.faults.push(behind);
         }
+
         if let Some(database) = &diagnosis.database {
             let committed = wal.hard_state.commit.max(applied);
             diagnosis.members =
                 raft::membership(&Cluster::read(&database.snapshot), wal, committed);
-            let lost_quorum = Fault::lost_quorum(&diagnosis.members);
-            diagnosis.faults.extend(lost_quorum);
+            if let Some(fault) = Fault::lost_quorum(&diagnosis.members) {
+                diagnosis.faults.push(fault);
+            }
         }
         diagnosis.faults.sort_by_key(|fault| fault.symptom.rank());
         diagnosis

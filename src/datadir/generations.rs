@@ -14,14 +14,16 @@ use crate::etcd::mvcc::append::last_revision;
 impl DataDir {
     /// Lists the directories next to `member` whose names are `member` or `member.old-…`.
     pub fn other_generations(&self) -> Vec<PathBuf> {
-        let parent = self.member().parent();
-        let entries = parent.and_then(|parent| fs::read_dir(parent).ok());
-        let paths = entries.into_iter().flatten().flatten().map(|e| e.path());
+        let Some(Ok(entries)) = self.member().parent().map(fs::read_dir) else {
+            return Vec::new();
+        };
         let is_generation = |path: &Path| {
             let name = path.file_name().unwrap_or_default().as_encoded_bytes();
             name == b"member" || name.starts_with(b"member.old-")
         };
-        paths
+        entries
+            .flatten()
+            .map(|entry| entry.path())
             .filter(|path| is_generation(path) && path != self.member())
             .collect()
     }
@@ -39,6 +41,12 @@ impl DataDir {
         served.max_by_key(|served| served.revision)
     }
 
+    /// Returns the [`served_revision`](Self::served_revision) if it is higher than `revision`.
+    pub(super) fn served_revision_after(&self, revision: i64) -> Option<ServedRevision> {
+        self.served_revision()
+            .filter(|served| served.revision > revision)
+    }
+
     /// Returns false if the WAL shows that etcd has never run here: a new WAL is in term 1 until
     /// the first election.
     pub fn has_run(&self) -> bool {
@@ -49,12 +57,13 @@ impl DataDir {
 
     /// Returns the revision of the database or, if its B+tree is unreadable, of its newest page.
     pub fn revision_on_disk(&self) -> Option<i64> {
-        let map = Map::of(&fs::File::open(self.database()).ok()?).ok()?;
-        let state = Snapshot::open(map.clone(), OpenOptions::default()).ok();
-        let of_tree = state.and_then(|state| last_revision(&state).ok());
-        // A failed start leaves an empty database in place of a missing one.
-        of_tree
-            .or_else(|| Some(last_revision_on_pages(&map)))
-            .filter(|&revision| revision > 1)
+        let file = fs::File::open(self.database()).ok()?;
+        let map = Map::of(&file).ok()?;
+        let revision = Snapshot::open(map.clone(), OpenOptions::default())
+            .ok()
+            .and_then(|state| last_revision(&state).ok())
+            .unwrap_or_else(|| last_revision_on_pages(&map));
+        // A failed start leaves an empty database, at revision 1, in place of a missing one.
+        (revision > 1).then_some(revision)
     }
 }

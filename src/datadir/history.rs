@@ -91,13 +91,14 @@ impl HistoryRange {
             0 => String::new(),
             more => format!("\n    and {more} more"),
         };
-        (!listed.is_empty()).then(|| {
-            format!(
-                "the values of these keys at revision {revision} are unknown, because they are \
-                 older than the WAL or ambiguous:\n    {}{rest}",
-                listed.join("\n    ")
-            )
-        })
+        if listed.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "the values of these keys at revision {revision} are unknown, because they are \
+             older than the WAL or ambiguous:\n    {}{rest}",
+            listed.join("\n    ")
+        ))
     }
 
     /// Returns a warning if keys that cannot even be named may be missing at `revision`.
@@ -185,9 +186,13 @@ impl Unapplied {
     /// The WAL cannot be read.
     pub fn writes(&self) -> Result<Vec<RequestedWrite<'_>>> {
         let wal = self.files.read()?.continuing(self.applied);
-        // After a replay, the rest of the selected run is only waiting for its raft commit.
-        let selected = wal.after(self.applied).filter(|_| !self.is_replayed);
-        Ok(requested_writes(selected.chain(wal.behind_gap())))
+        if self.is_replayed {
+            // The rest of the selected run is only waiting for its raft commit.
+            return Ok(requested_writes(wal.behind_gap()));
+        }
+        Ok(requested_writes(
+            wal.after(self.applied).chain(wal.behind_gap()),
+        ))
     }
 }
 

@@ -19,10 +19,13 @@ impl DirectoryFiles {
             .received
             .iter()
             .map(|received| &received.database.snapshot);
-        let databases = received.chain(inputs.iter().map(|input| &input.state));
+        let databases: Vec<_> = received
+            .chain(inputs.iter().map(|input| &input.state))
+            .map(Cluster::read)
+            .collect();
         let traces = Traces {
             snap_files: &self.directory.snap_files(),
-            databases: &Vec::from_iter(databases.map(Cluster::read)),
+            databases: &databases,
             pages: &self.map,
         };
         traces.members(&state, wal).unwrap_or(state.members)

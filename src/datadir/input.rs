@@ -111,13 +111,17 @@ impl RaftLog {
     /// Returns the highest index up to which this log and `other` have the same entries, or 0. By
     /// raft's log matching property, one common index and term covers all earlier entries.
     fn last_shared_index(&self, other: &RaftLog) -> u64 {
-        let starts = self.terms.iter().chain(&other.terms);
-        let candidates = starts.map(|start| start.index.saturating_sub(1));
+        // The common prefix ends where a term or one of the logs ends.
+        let term_ends = self
+            .terms
+            .iter()
+            .chain(&other.terms)
+            .map(|start| start.index.saturating_sub(1));
         let is_shared = |&index: &u64| {
             self.term_at(index)
                 .is_some_and(|t| other.term_at(index) == Some(t))
         };
-        candidates
+        term_ends
             .chain([self.last, other.last])
             .filter(is_shared)
             .max()
@@ -130,12 +134,15 @@ impl RaftLog {
         let recorded = others
             .iter()
             .map(|other| self.last_shared_index(other).min(other.committed));
-        let all_logs = others.iter().copied().chain([self]);
-        let mut shared_indexes = Vec::from_iter(voters.iter().map(|&voter| {
-            let mut logs = all_logs.clone();
-            let log = logs.find(|log| log.metadata.member == voter);
-            log.map_or(0, |log| self.last_shared_index(log))
-        }));
+        let mut shared_indexes = Vec::new();
+        for &voter in voters {
+            let log = others
+                .iter()
+                .copied()
+                .chain([self])
+                .find(|log| log.metadata.member == voter);
+            shared_indexes.push(log.map_or(0, |log| self.last_shared_index(log)));
+        }
         // In descending order, a quorum has reached the index in the middle.
         shared_indexes.sort_unstable_by(|one, other| other.cmp(one));
         let by_quorum = shared_indexes.get(voters.len() / 2).copied();

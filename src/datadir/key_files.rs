@@ -55,10 +55,14 @@ pub fn read_keys(files: &[PathBuf]) -> Result<Arc<EncryptionKeys>> {
 
 /// Returns `files`, and those of `databases` that are backup folders, which bring their own keys.
 pub fn with_backup_folders(files: &[PathBuf], databases: &[&Path]) -> Vec<PathBuf> {
-    // Opening the database reports a folder with several backups.
-    let is_folder = |path: &&&Path| matches!(openshift::backup_in(path), Ok(Some(_)));
-    let folders = databases.iter().filter(is_folder).map(PathBuf::from);
-    files.iter().cloned().chain(folders).collect()
+    let mut paths = files.to_vec();
+    for &database in databases {
+        // Opening the database reports a folder with several backups.
+        if let Ok(Some(_)) = openshift::backup_in(database) {
+            paths.push(database.to_owned());
+        }
+    }
+    paths
 }
 
 /// Reads the keys in `files`, and those of `database` if that is a backup folder.

@@ -38,6 +38,7 @@ impl Layout {
         let member = directory.member().to_owned();
         let wal = resolve_wal_dir(directory.wal(), &member)?;
         let separate_wal = (!wal.starts_with(&member)).then(|| wal.clone());
+
         if member.starts_with(&wal) {
             return Err(Failure::new(
                 format!("the WAL directory {} contains member", wal.maybe_quote()),
@@ -61,20 +62,22 @@ impl Layout {
         for replaced in separate_wal.iter().chain([&member]) {
             verify_replaceable(replaced)?;
         }
+
         let files = WalFiles::open(&wal).ok();
         if files.as_ref().is_some_and(|files| files.is_in_use) {
             return Err(directory.in_use());
         }
+        let mut wal_link = None;
         if separate_wal.is_some() {
             verify_not_shared(directory, &wal, files.and_then(|files| files.changed))?;
+            let link = member.join("wal");
+            if let Ok(content) = fs::read_link(&link) {
+                let points_to_wal = link.canonicalize().is_ok_and(|target| target == wal);
+                wal_link = Some(if points_to_wal { content } else { wal });
+            }
         }
-        let link = member.join("wal");
-        let wal_link = fs::read_link(&link).ok().map(|content| {
-            let points_to_wal = link.canonicalize().is_ok_and(|target| target == wal);
-            if points_to_wal { content } else { wal }
-        });
         Ok(Layout {
-            wal_link: wal_link.filter(|_| separate_wal.is_some()),
+            wal_link,
             member,
             separate_wal,
         })
@@ -137,20 +140,22 @@ fn verify_not_shared(directory: &DataDir, wal: &Path, written: Option<SystemTime
 
 /// Returns the WAL directory without symbolic links. Its last component need not exist.
 fn resolve_wal_dir(wal: &Path, member: &Path) -> Result<PathBuf> {
-    let error = match wal.canonicalize() {
-        Ok(resolved) if resolved.is_dir() => return Ok(resolved),
-        Ok(_) => std::io::ErrorKind::NotADirectory.into(),
-        Err(e) if wal.is_symlink() => e,
-        Err(_) if wal.starts_with(member) => return Ok(wal.to_owned()),
-        Err(e) => match (wal.parent().map(Path::canonicalize), wal.file_name()) {
-            (Some(Ok(parent)), Some(name)) => return Ok(parent.join(name)),
-            _ => e,
-        },
+    let unusable = |error: std::io::Error| {
+        Failure::new(
+            format!("the WAL directory {}: {error}", wal.maybe_quote()),
+            "Mount its disk or create it, and try again.",
+        )
     };
-    Err(Failure::new(
-        format!("the WAL directory {}: {error}", wal.maybe_quote()),
-        "Mount its disk or create it, and try again.",
-    ))
+    match wal.canonicalize() {
+        Ok(resolved) if resolved.is_dir() => Ok(resolved),
+        Ok(_) => Err(unusable(std::io::ErrorKind::NotADirectory.into())),
+        Err(e) if wal.is_symlink() => Err(unusable(e)),
+        Err(_) if wal.starts_with(member) => Ok(wal.to_owned()),
+        Err(e) => match (wal.parent().map(Path::canonicalize), wal.file_name()) {
+            (Some(Ok(parent)), Some(name)) => Ok(parent.join(name)),
+            _ => Err(unusable(e)),
+        },
+    }
 }
 
 fn is_mount_point(path: &Path) -> bool {

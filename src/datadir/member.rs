@@ -32,7 +32,7 @@ use os_display::Quotable;
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
 use rustix::io::Errno;
 
-use super::access::EtcdUser;
+use super::access::{EtcdUser, KEPT_MODE_BITS};
 use super::layout::Layout;
 use super::waiters;
 use super::wal_files::GUARD;
@@ -76,7 +76,10 @@ impl NewMember {
         let stage =
             |place: &PathBuf| StagedDirectory::start(place).map_err(|e| cannot_make(place, e));
         let member = stage(&layout.member)?;
-        let wal = layout.separate_wal.as_ref().map(stage).transpose()?;
+        let wal = match &layout.separate_wal {
+            Some(place) => Some(stage(place)?),
+            None => None,
+        };
         let snap = member.path.join("snap");
         make_directory(&snap).map_err(|e| cannot_make(&layout.member, e))?;
         let database = copy::start(source, &snap.join("db"), min_len, progress)?;
@@ -118,15 +121,21 @@ impl NewMember {
             Some(old) => waiters::turn_away(old, &database, meta)?,
             None => None,
         };
+
         // The guard keeps etcd from starting with the new `member` and the old WAL.
-        let guarded = wal.as_mut().map(StagedDirectory::guard_old_wal).transpose();
-        let kept = guarded.and_then(|_| member.put()).map_err(|e| {
+        let guarded = match &mut wal {
+            Some(wal) => wal.guard_old_wal(),
+            None => Ok(()),
+        };
+        let kept = guarded.and_then(|()| member.put()).map_err(|e| {
             // The old `member` is still in place, and needs its WAL.
             if let Some(wal) = &wal {
                 let _ = fs::remove_file(wal.place.join(GUARD));
             }
             cannot_make(&place, e)
         })?;
+
+        // The new `member` is in place from here on.
         let unknown = |e| CommitError::Unknown {
             why: Error::io(describe_last_step(&place, kept.as_deref()), e),
             shows: Some(meta.txid),
@@ -180,6 +189,7 @@ impl NewMember {
             (Some(_), Some(link)) => symlink(link, member.path.join("wal"))?,
             (Some(_), None) => {}
         }
+
         let (name, content) = cluster.snapshot();
         let file = write_new_file(&snap.join(name), &content, 0o666, 0)?;
         inherit_owner_and_mode(
@@ -193,6 +203,7 @@ impl NewMember {
             find_file_with_extension(&old_wal, "wal").as_deref(),
             owner,
         )?;
+
         inherit_owner_and_mode(
             self.database.unnamed.file(),
             Some(&old_snap.join("db")),
@@ -205,6 +216,7 @@ impl NewMember {
                 PutError::NotNamed(e) | PutError::NotDurable(e) => e,
             })?;
         link_journals(&old_snap, &snap)?;
+
         for (new, old) in [
             (&snap, &old_snap),
             (&new_wal, &old_wal),
@@ -273,15 +285,18 @@ impl StagedDirectory {
     /// Puts the directory in place. Returns the new path of the old one, if there was one.
     fn put(&mut self) -> io::Result<Option<PathBuf>> {
         match self.place.symlink_metadata() {
-            Ok(_) => self.move_aside().and_then(|()| self.exchange())?,
+            Ok(_) => {
+                self.move_aside()?;
+                self.exchange()?;
+                Ok(Some(self.path.clone()))
+            }
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
                 renameat_with(CWD, &self.path, CWD, &self.place, RenameFlags::NOREPLACE)?;
                 self.keep_on_drop = true;
-                return Ok(None);
+                Ok(None)
             }
-            Err(e) => return Err(e),
+            Err(e) => Err(e),
         }
-        Ok(Some(self.path.clone()))
     }
 
     /// Keeps etcd from starting with the old WAL, by a link to this new one.
@@ -370,7 +385,9 @@ fn inherit_owner_and_mode(file: &File, model: Option<&Path>, owner: &Owner) -> i
     if let Some(model) = metadata {
         // etcd must be able to write, whatever protected the damaged file.
         let needed = if current.is_dir() { 0o700 } else { 0o600 };
-        file.set_permissions(Permissions::from_mode(model.mode() & 0o3777 | needed))?;
+        file.set_permissions(Permissions::from_mode(
+            (model.mode() & KEPT_MODE_BITS) | needed,
+        ))?;
     }
     file.sync_all()
 }
@@ -396,16 +413,15 @@ pub fn backup_name(place: &Path) -> PathBuf {
     let now = ZonedDateTime::now()
         .strftime("%Y-%m-%dT%H-%M-%S")
         .to_string();
-    let mut names = (1..).map(|number| match number {
-        1 => format!("{name}.old-{now}"),
-        number => format!("{name}.old-{now}.{number}"),
-    });
     // The undo command moves the new directory to `NAME.undone`, so that name must be free as well.
     let is_free = |name: &str| place.with_file_name(name).symlink_metadata().is_err();
-    names
-        .find(|name| is_free(name) && is_free(&format!("{name}.undone")))
-        .map(|name| place.with_file_name(name))
-        .unwrap_or_default() // `names` is endless, so one is found
+    let mut backup = format!("{name}.old-{now}");
+    let mut number = 1;
+    while !is_free(&backup) || !is_free(&format!("{backup}.undone")) {
+        number += 1;
+        backup = format!("{name}.old-{now}.{number}");
+    }
+    place.with_file_name(backup)
 }
 
 /// Lists the backups of the directory `place` that commits and restores have left, oldest first.

@@ -120,8 +120,12 @@ pub fn kept_state(layout: &Layout, kept: &Kept) -> Vec<String> {
     let Some(command) = way_back(layout, kept) else {
         return Vec::new();
     };
-    let paths = kept.member.iter().chain(&kept.wal);
-    let paths = Vec::from_iter(paths.map(|path| path.maybe_quote().to_string()));
+    let paths: Vec<_> = kept
+        .member
+        .iter()
+        .chain(&kept.wal)
+        .map(|path| path.maybe_quote().to_string())
+        .collect();
     vec![
         format!(
             "the previous state is kept in {}. It has the older revisions (boltfs etcd log). \
@@ -134,17 +138,18 @@ pub fn kept_state(layout: &Layout, kept: &Kept) -> Vec<String> {
 
 /// Returns the command that puts the `kept` directories back, if there are any.
 pub fn way_back(layout: &Layout, kept: &Kept) -> Option<String> {
-    let places = [
-        (Some(&layout.member), &kept.member),
-        (layout.separate_wal.as_ref(), &kept.wal),
-    ];
-    let mut steps = Vec::from_iter(places.into_iter().filter_map(|(place, kept)| {
-        let place = place?.maybe_quote();
-        let kept = kept.as_ref()?.maybe_quote();
-        Some(format!(
-            "mv -T {place} {kept}.undone && mv -T {kept} {place}"
-        ))
-    }));
+    let put_back = |backup: &Path, place: &Path| {
+        let backup = backup.maybe_quote();
+        let place = place.maybe_quote();
+        format!("mv -T {place} {backup}.undone && mv -T {backup} {place}")
+    };
+    let mut steps = Vec::new();
+    if let Some(backup) = &kept.member {
+        steps.push(put_back(backup, &layout.member));
+    }
+    if let (Some(wal), Some(backup)) = (&layout.separate_wal, &kept.wal) {
+        steps.push(put_back(backup, wal));
+    }
     if let (Some(wal), Some(_)) = (&layout.separate_wal, &kept.member) {
         // The backup links to the old WAL under its backup name.
         let link = layout.member.join("wal");

@@ -53,7 +53,8 @@ impl Outlook {
     }
 }
 
-/// etcd may have been killed before its database stored that an alarm was raised or disarmed.
+/// Applies the WAL's alarm requests after the entry `applied` to `alarms`. etcd may have been
+/// killed before its database stored that an alarm was raised or disarmed.
 fn alarms_after_replay(mut alarms: Vec<Alarm>, wal: &Wal<'_>, applied: u64) -> Vec<Alarm> {
     for entry in wal.after(applied) {
         if let EntryData::Request(data) = entry.content
@@ -62,7 +63,9 @@ fn alarms_after_replay(mut alarms: Vec<Alarm>, wal: &Wal<'_>, applied: u64) -> V
             let kind = AlarmKind::of(kind);
             let alarm = Alarm { member, kind };
             alarms.retain(|active| *active != alarm);
-            alarms.extend(on.then_some(alarm));
+            if on {
+                alarms.push(alarm);
+            }
         }
     }
     alarms

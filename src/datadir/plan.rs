@@ -134,19 +134,25 @@ impl Plan {
 
     /// Returns true if the state has later writes without some earlier ones.
     pub fn is_mixture(&self) -> bool {
-        let mut doubts = self.report.unproved.iter();
         !self.report.missing.is_empty()
             || self.report.lacks_database
             || !self.audit.losses.is_empty()
-            || doubts.any(|doubt| matches!(doubt, Unproved::OlderSnapshot { .. }))
+            || self
+                .report
+                .unproved
+                .iter()
+                .any(|doubt| matches!(doubt, Unproved::OlderSnapshot { .. }))
     }
 
     /// Returns true if older data is missing or doubtful, which a snapshot could supply.
     pub fn lacks_old_data(&self) -> bool {
-        let mut doubtful = self.report.doubtful.iter();
         self.is_mixture()
             || self.report.has_lost_auth
-            || doubtful.any(|(_, doubt)| *doubt != KeyDoubt::Outcome)
+            || self
+                .report
+                .doubtful
+                .iter()
+                .any(|(_, doubt)| *doubt != KeyDoubt::Outcome)
     }
 
     /// Returns true if the audit is clean, and `is_allowed` accepts every doubt.

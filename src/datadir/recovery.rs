@@ -69,7 +69,7 @@ pub fn recover(
     let members = files.members(&best.snapshot, &wal, options.inputs);
     let member_id = infer_member_id(&wal, &voters, &peers);
     let other_members = Peers::of(&members, member_id).possibly_ahead();
-    let logs = Vec::from_iter(peers.iter().copied().chain([&own_log]));
+    let logs: Vec<_> = peers.iter().copied().chain([&own_log]).collect();
     let applied = files.peek().as_ref().map_or(0, applied_of);
     let doubts = &mut best.report.unproved;
     if are_current(&logs, applied, &voters) && has_every_write(&logs, source_log, index, &voters) {
@@ -78,9 +78,9 @@ pub fn recover(
         let members = other_members as u64;
         doubts.push(Unproved::OtherMembers { members });
     }
-    let served = files.directory.served_revision();
-    let served = served.filter(|served| served.revision > best.revision);
-    let seen = served.as_ref().map_or(0, |served| served.revision);
+
+    let served = files.directory.served_revision_after(best.revision);
+    let served_revision = served.as_ref().map_or(0, |served| served.revision);
     let mut plan = Plan {
         faults: diagnosis.faults.clone(),
         has_sound_database: diagnosis.database.is_some(),
@@ -95,8 +95,12 @@ pub fn recover(
         report: best.report,
         audit: best.audit,
         served,
-        highest_revision: seen.max(evidence.revision()),
-        inputs: Vec::from_iter(options.inputs.iter().map(|input| input.path.clone())),
+        highest_revision: served_revision.max(evidence.revision()),
+        inputs: options
+            .inputs
+            .iter()
+            .map(|input| input.path.clone())
+            .collect(),
         not_replayed: sources.not_replayed,
         refusals: Vec::new(),
     };
@@ -132,9 +136,15 @@ fn gather_evidence<'a>(
     wal: &Wal<'a>,
     inputs: &'a [Input],
 ) -> AuditEvidence<'a> {
-    let received = files.received.iter();
-    let received = Vec::from_iter(received.map(|received| received.database.snapshot.map()));
-    let others = Vec::from_iter(inputs.iter().map(|input| to_other_state(input, wal)));
+    let received: Vec<_> = files
+        .received
+        .iter()
+        .map(|received| received.database.snapshot.map())
+        .collect();
+    let others: Vec<_> = inputs
+        .iter()
+        .map(|input| to_other_state(input, wal))
+        .collect();
     AuditEvidence::read(&files.map, &received, wal, &others)
 }
 
@@ -168,34 +178,51 @@ fn peer_logs<'a>(inputs: &'a [Input], wal: &Wal<'_>) -> Vec<&'a RaftLog> {
 /// Returns the member ID of `wal`. If that is lost, returns the only voter that is none of the
 /// `peers`, or else 0.
 fn infer_member_id(wal: &Wal<'_>, voters: &[u64], peers: &[&RaftLog]) -> u64 {
+    if wal.metadata.member != 0 || peers.is_empty() {
+        return wal.metadata.member;
+    }
     let is_peer = |id: u64| peers.iter().any(|peer| peer.metadata.member == id);
-    let rest = Vec::from_iter(voters.iter().copied().filter(|&id| !is_peer(id)));
-    match (wal.metadata.member, &rest[..]) {
-        (0, &[only]) if !peers.is_empty() => only,
-        (id, _) => id,
+    let remaining: Vec<_> = voters.iter().copied().filter(|&id| !is_peer(id)).collect();
+    match remaining[..] {
+        [id] => id,
+        _ => 0,
     }
 }
 
 /// Returns the reasons not to write the state of `plan`, the gravest first.
 fn collect_refusals(plan: &Plan, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Vec<Refusal> {
-    let is_own = !matches!(plan.source, StateSource::Input(_));
-    let drops_most = plan.audit.drops_most_of_tree || plan.dropped_keys() > plan.keys;
+    let mut refusals = Vec::new();
+    if let Some(discarded) = &diagnosis.discarded
+        && !matches!(plan.source, StateSource::Input(_))
+    {
+        refusals.push(Refusal::DiscardedEntries(discarded.clone()));
+    }
+    if plan.report.has_lost_auth || plan.audit.lacks_users {
+        refusals.push(Refusal::LostUsers);
+    }
+    if plan.report.lacks_database {
+        refusals.push(Refusal::LostDatabase);
+    }
+    if plan.audit.drops_most_of_tree || plan.dropped_keys() > plan.keys {
+        refusals.push(Refusal::MostKeysDropped);
+    }
+    if plan.other_members > 0 {
+        refusals.push(Refusal::OtherMembers);
+    }
+    if files.wal.is_none() {
+        refusals.push(Refusal::NoWalDirectory);
+    }
+    if !has_member_name(plan) {
+        refusals.push(Refusal::NoMemberName);
+    }
+    if plan.v2_keys > 0 {
+        refusals.push(Refusal::V2Keys);
+    }
+    refusals
+}
+
+/// Returns true if the directory's member has a name, or if exactly one member has one.
+fn has_member_name(plan: &Plan) -> bool {
     let mut named = plan.members.iter().filter(|member| !member.name.is_empty());
-    let has_name = named.clone().count() == 1 || named.any(|member| member.id == plan.member_id);
-    let discarded = if is_own {
-        diagnosis.discarded.clone()
-    } else {
-        None
-    };
-    let refusals = [
-        discarded.map(Refusal::DiscardedEntries),
-        (plan.report.has_lost_auth || plan.audit.lacks_users).then_some(Refusal::LostUsers),
-        plan.report.lacks_database.then_some(Refusal::LostDatabase),
-        drops_most.then_some(Refusal::MostKeysDropped),
-        (plan.other_members > 0).then_some(Refusal::OtherMembers),
-        files.wal.is_none().then_some(Refusal::NoWalDirectory),
-        (!has_name).then_some(Refusal::NoMemberName),
-        (plan.v2_keys > 0).then_some(Refusal::V2Keys),
-    ];
-    refusals.into_iter().flatten().collect()
+    named.clone().count() == 1 || named.any(|member| member.id == plan.member_id)
 }

@@ -59,7 +59,7 @@ fn committed_index(wal: &Wal<'_>, options: ReplayOptions) -> u64 {
 pub fn warn_of_ambiguities(ambiguities: &[Ambiguity]) {
     match ambiguities {
         [] => {}
-        [only] => log::warn!("{only}. The entry was left out"),
+        [ambiguity] => log::warn!("{ambiguity}. The entry was left out"),
         [first, rest @ ..] => log::warn!(
             "{first}. The entry was left out, as were {} more with an uncertain outcome",
             rest.len()
@@ -94,6 +94,7 @@ pub fn replay_over_snapshot<'a>(
              match its WAL: give an older, intact snapshot. Or leave out --wal.",
         )
     })?;
+
     let verified = find_assumptions(base, index, wal, options)
         .map_err(|reached| not_continued(path, reached, options))?;
     let until = committed_limit(base, wal, options);
@@ -106,6 +107,7 @@ pub fn replay_over_snapshot<'a>(
             "Leave out --revision to go to its end.",
         ));
     }
+
     if verified.is_some() {
         let checked = options.applied_beside_wal.unwrap_or(0);
         replayed

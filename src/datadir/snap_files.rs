@@ -1,6 +1,7 @@
 //! The files next to the database in `member/snap`: raft snapshots, and databases received from
 //! the leader.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::path::PathBuf;
 
@@ -22,16 +23,15 @@ struct SnapshotId {
 impl DataDir {
     /// Lists the files whose name ends in a hexadecimal raft index and `suffix`, newest first.
     fn indexed_files(&self, suffix: &str) -> Vec<(u64, PathBuf)> {
-        let indexed = fs::read_dir(self.snap())
-            .into_iter()
-            .flatten()
-            .flatten()
-            .filter_map(|entry| {
-                let name = entry.file_name().into_string().ok()?;
-                let index = name.strip_suffix(suffix)?.rsplit('-').next()?;
-                Some((u64::from_str_radix(index, 16).ok()?, entry.path()))
-            });
-        let mut files: Vec<_> = indexed.collect();
+        let Ok(entries) = fs::read_dir(self.snap()) else {
+            return Vec::new();
+        };
+        let mut files = Vec::new();
+        for entry in entries.flatten() {
+            if let Some(index) = parse_index(&entry.file_name(), suffix) {
+                files.push((index, entry.path()));
+            }
+        }
         files.sort_unstable_by(|one, other| other.cmp(one));
         files
     }
@@ -95,8 +95,9 @@ impl DataDir {
                 source: SnapshotSource::WalRecord,
             };
         }
-        let mut files = self.raft_snapshots();
-        let file = files
+
+        let file = self
+            .raft_snapshots()
             .find(|id| wal.has_snapshot(id.index, id.term) && id.index <= wal.hard_state.commit);
         let is_lost = database.and_then(applied_index).unwrap_or(0) == 0;
         if version.is_none() && is_lost && file.is_none() {
@@ -126,4 +127,11 @@ impl DataDir {
         let newest = self.newest_snap_file();
         v2keys::count(newest.as_deref().and_then(RaftSnapshot::read), wal)
     }
+}
+
+/// Parses the raft index in a file name: `TERM-INDEX` or `INDEX`, followed by `suffix`.
+fn parse_index(name: &OsStr, suffix: &str) -> Option<u64> {
+    let stem = name.to_str()?.strip_suffix(suffix)?;
+    let index = stem.rsplit('-').next()?;
+    u64::from_str_radix(index, 16).ok()
 }

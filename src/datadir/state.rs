@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::Path;
 use std::time::SystemTime;
 
 use os_display::Quotable;
@@ -65,16 +66,21 @@ pub struct WalSummary {
 /// The WAL cannot be read, or a commit was interrupted while it replaced the WAL.
 pub fn open_wal(directory: &DataDir, base: &Snapshot) -> Result<WalFiles> {
     let wal = directory.wal();
+    if let Ok(new) = fs::read_link(wal.join(GUARD)) {
+        return Err(interrupted_replacement(wal, &new, base));
+    }
+    let mut files = WalFiles::open(wal)?;
+    files.snap_file = directory.newest_snap_file();
+    files.applied = Some(Cluster::read(base).consistent_index.unwrap_or(0));
+    Ok(files)
+}
+
+/// Returns the failure for the directory `wal`, whose [`GUARD`] still links to `new`.
+fn interrupted_replacement(wal: &Path, new: &Path, base: &Snapshot) -> Failure {
     let guard = wal.join(GUARD);
-    let Ok(new) = fs::read_link(&guard) else {
-        let mut files = WalFiles::open(wal)?;
-        files.snap_file = directory.newest_snap_file();
-        files.applied = Some(Cluster::read(base).consistent_index.unwrap_or(0));
-        return Ok(files);
-    };
     let old = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
     // The guard links to the new WAL. If the database has its member, `member` was exchanged.
-    let is_exchanged = WalFiles::open(&new).is_ok_and(|new| is_member(base, new.metadata().member));
+    let is_exchanged = WalFiles::open(new).is_ok_and(|new| is_member(base, new.metadata().member));
     let shown = old.maybe_quote();
     let new = new.maybe_quote();
     let next = if is_exchanged && old != fs::read_link(&guard).unwrap_or_default() {
@@ -88,10 +94,10 @@ pub fn open_wal(directory: &DataDir, base: &Snapshot) -> Result<WalFiles> {
             guard.maybe_quote()
         )
     };
-    Err(Failure::new(
+    Failure::new(
         format!("boltfs was interrupted while it replaced the WAL in {shown}; etcd does not start"),
         next,
-    ))
+    )
 }
 
 /// Returns true if the database lists the member ID `id`, as a current or a removed member.
@@ -180,8 +186,10 @@ pub fn bump_record(base: &Snapshot, by: i64) -> std::result::Result<Appended, Ap
 /// Warns of the damage in `wal`, and of its effect on a database with the `consistent_index`
 /// `applied`. A running etcd is in the middle of a record now and then, so its last one is ignored.
 pub fn warn_of_damage(files: &WalFiles, wal: &Wal<'_>, applied: u64) {
-    let damage = wal.damage.iter();
-    let mut damage = damage.filter(|damage| !(damage.is_last && files.is_in_use));
+    let mut damage = wal
+        .damage
+        .iter()
+        .filter(|damage| !(damage.is_last && files.is_in_use));
     let Some(first) = damage.next() else {
         return;
     };
@@ -190,11 +198,14 @@ pub fn warn_of_damage(files: &WalFiles, wal: &Wal<'_>, applied: u64) {
         more => format!(" (and in {})", plural::count(more as u64, "more place")),
     };
     let is_behind = wal.last_entry().is_none_or(|last| last.index < applied);
-    let effect = match (describe_gap(wal), wal.has_lost_after(applied)) {
-        (Some(gap), _) => format!("{gap}, which are not applied"),
-        (None, true) => "any writes from there on are lost".to_owned(),
-        (None, false) if is_behind => "any writes after those of the database are lost".to_owned(),
-        (None, false) => "no write is lost: the database has applied those entries".to_owned(),
+    let effect = if let Some(gap) = describe_gap(wal) {
+        format!("{gap}, which are not applied")
+    } else if wal.has_lost_after(applied) {
+        "any writes from there on are lost".to_owned()
+    } else if is_behind {
+        "any writes after those of the database are lost".to_owned()
+    } else {
+        "no write is lost: the database has applied those entries".to_owned()
     };
     log::warn!("the WAL was cut off or damaged: {first}{more}; {effect}");
 }

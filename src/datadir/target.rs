@@ -130,19 +130,19 @@ impl DataDirTarget {
             let member = self.facts.directory.member();
             return Some(notices::refuse_to_drop_v2_keys(member, self.facts.v2_keys));
         }
-        (!dropped.is_empty()).then(|| {
-            Failure::new(
-                format!(
-                    "a commit makes {} the only member of a new cluster, so it would not store:\n  \
-                     {}",
-                    self.new_cluster.own_name(),
-                    dropped.join("\n  ")
-                ),
-                "\nTake these edits back, and change members with `etcdctl member` once etcd runs. \
-                 To continue with another member, edit that member's data directory.\nTo commit \
-                 the other edits only, add --force.",
-            )
-        })
+        if dropped.is_empty() {
+            return None;
+        }
+        Some(Failure::new(
+            format!(
+                "a commit makes {} the only member of a new cluster, so it would not store:\n  {}",
+                self.new_cluster.own_name(),
+                dropped.join("\n  ")
+            ),
+            "\nTake these edits back, and change members with `etcdctl member` once etcd runs. \
+             To continue with another member, edit that member's data directory.\nTo commit \
+             the other edits only, add --force.",
+        ))
     }
 
     /// Returns the notes on the last commit.
@@ -162,8 +162,12 @@ impl DataDirTarget {
         if self.facts.v2_keys > 0 {
             notes.push("the keys of the v2 store are gone".to_owned());
         }
-        notes.extend(notices::skipped_entries(self.facts.skipped));
-        notes.extend(self.alarm.lock().clone());
+        if let Some(note) = notices::skipped_entries(self.facts.skipped) {
+            notes.push(note);
+        }
+        if let Some(note) = self.alarm.lock().clone() {
+            notes.push(note);
+        }
         notes.extend(notices::after_replacement(
             &self.layout,
             &kept,

@@ -120,8 +120,9 @@ impl WalFiles {
             name: &file.name,
             bytes: &file.map,
         });
+        // The cache cannot borrow from `self`, so the segments are attached anew at each call.
         let parsed = self.parsed.get_or_init(|| {
-            let written = Vec::from_iter(self.files.iter().map(|file| file.written));
+            let written: Vec<_> = self.files.iter().map(|file| file.written).collect();
             Wal::read_sparse(segments.clone().collect(), &written).with_segments(Vec::new())
         });
         let wal = parsed.with_segments(segments.collect());

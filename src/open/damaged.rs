@@ -51,9 +51,9 @@ use crate::view::plural;
 /// The number of keys of each kind that a warning lists.
 const SHOWN_KEYS: usize = 5;
 
-/// Returns the data directory at `given`, unless `options` ask for the database file alone.
-pub fn whole_directory(given: &Path, options: &Options) -> Option<DataDir> {
-    let directory = DataDir::find(given)?;
+/// Returns the data directory at `path`, unless `options` ask for the database file alone.
+pub fn whole_directory(path: &Path, options: &Options) -> Option<DataDir> {
+    let directory = DataDir::find(path)?;
     if options.state.meta.is_some() || options.wal.ignore {
         return None;
     }
@@ -64,11 +64,11 @@ pub fn whole_directory(given: &Path, options: &Options) -> Option<DataDir> {
 ///
 /// # Errors
 /// As [`database::find`].
-pub fn find(given: &Path, wal: &WalOptions) -> Result<PathBuf> {
-    let directory = DataDir::find(given).map(|found| found.with_wal_dir(wal.dir.as_deref()));
+pub fn find(path: &Path, wal: &WalOptions) -> Result<PathBuf> {
+    let directory = DataDir::find(path).map(|directory| directory.with_wal_dir(wal.dir.as_deref()));
     match directory.filter(DataDir::has_wal) {
         Some(directory) if !directory.database().exists() => Ok(directory.database()),
-        _ => database::find(given),
+        _ => database::find(path),
     }
 }
 
@@ -76,12 +76,12 @@ pub fn find(given: &Path, wal: &WalOptions) -> Result<PathBuf> {
 /// error of [`database::find`], the advice repeats `--wal-dir`.
 ///
 /// # Errors
-/// `given` is such a directory.
-pub fn require_database(given: &Path, wal: &WalOptions) -> Result<()> {
-    match DataDir::find(given) {
+/// `path` is such a directory.
+pub fn require_database(path: &Path, wal: &WalOptions) -> Result<()> {
+    match DataDir::find(path) {
         Some(directory) if matches!(directory.database().try_exists(), Ok(false)) => {
             directory.refuse_deleted_files()?;
-            Err(without_database(given, wal))
+            Err(without_database(path, wal))
         }
         _ => Ok(()),
     }
@@ -143,8 +143,8 @@ fn open_received(directory: &DataDir) -> Vec<ReceivedDatabase> {
         .into_iter()
         .filter_map(|(index, path)| {
             let file = database::open_file(&path, OpenMode::Read).ok()?;
-            let snapshot =
-                Snapshot::open(database::map(&file).ok()?, OpenOptions::default()).ok()?;
+            let map = database::map(&file).ok()?;
+            let snapshot = Snapshot::open(map, OpenOptions::default()).ok()?;
             let database = OpenDatabase { file, snapshot };
             Some(ReceivedDatabase { index, database })
         })
@@ -195,6 +195,7 @@ impl Diagnosed {
             // The replay reports an unusable WAL, unless the command can do without.
             Err(_) => {}
         }
+
         // A database of another application can lie in a directory of the same shape.
         let is_not_etcd = database.is_some_and(|db| matches!(bucket(&db, KEY_BUCKET), Ok(None)));
         let mut diagnosed = Diagnosed {
@@ -205,6 +206,7 @@ impl Diagnosed {
         if is_not_etcd && files.wal.as_ref().is_none_or(WalFiles::is_empty) {
             return Ok(diagnosed);
         }
+
         let wal = files.read_wal()?;
         let progress = Progress::shown(files.directory.root());
         if options.depth == Depth::Quick && files.is_large_and_plausible(&wal) {
@@ -217,6 +219,7 @@ impl Diagnosed {
         if !diagnosis.has_damaged_data {
             return Ok(diagnosed);
         }
+
         let recovery = RecoveryOptions {
             include_uncommitted: options.wal.include_uncommitted,
             inputs: &[],
@@ -226,7 +229,9 @@ impl Diagnosed {
         let recovered = recover(files, &diagnosis, recovery, &progress)?;
         let has_no_data = recovered.plan.report.lacks_database && recovered.plan.keys == 0;
         drop(wal);
-        diagnosed.damage = (!has_no_data).then_some(recovered);
+        if !has_no_data {
+            diagnosed.damage = Some(recovered);
+        }
         Ok(diagnosed)
     }
 

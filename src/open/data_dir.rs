@@ -26,7 +26,8 @@ use super::options::{Access, WalMode};
 /// Reads the file at `path` without its lock and without its WAL, for a lower bound of its
 /// `consistent_index` or revision. Returns `None` if it is unreadable.
 pub fn peek(path: &Path) -> Option<Snapshot> {
-    let map = database::open_file(path, OpenMode::Read).ok()?.map().ok()?;
+    let file = database::open_file(path, OpenMode::Read).ok()?;
+    let map = file.map().ok()?;
     let options = OpenOptions {
         meta: None,
         allow_truncated: true,
@@ -42,7 +43,8 @@ pub(super) fn pending_snap_db(path: &Path, options: &WalOptions) -> Option<PathB
     }
     let applied = peek(path).and_then(|db| Cluster::read(&db).consistent_index);
     let files = WalFiles::open(directory.wal()).ok()?;
-    let received = directory.pending_snap_db(&files.read().ok()?, applied.unwrap_or(0))?;
+    let wal = files.read().ok()?;
+    let received = directory.pending_snap_db(&wal, applied.unwrap_or(0))?;
     log::warn!(
         "{} is out of date: etcd replaces it by {}, which it had received from the leader. That \
          file is used here too",
@@ -63,12 +65,17 @@ pub(super) fn find_data_dir(
 ) -> Result<Option<DataDir>> {
     // A database of another application can lie in a directory of the same shape.
     let may_be_etcd = || !matches!(bucket(base, KEY_BUCKET), Ok(None));
-    let Some(directory) = DataDir::of_database(path).filter(|_| may_be_etcd()) else {
-        if options.dir.is_some() {
-            let path = path.maybe_quote();
-            log::warn!("--wal-dir is not used for {path}, which is not in an etcd data directory");
+    let directory = match DataDir::of_database(path) {
+        Some(directory) if may_be_etcd() => directory,
+        _ => {
+            if options.dir.is_some() {
+                let path = path.maybe_quote();
+                log::warn!(
+                    "--wal-dir is not used for {path}, which is not in an etcd data directory"
+                );
+            }
+            return Ok(None);
         }
-        return Ok(None);
     };
     let directory = directory.with_wal_dir(options.dir.as_deref());
     if directory.has_wal() || options.dir.is_some() {
@@ -102,8 +109,6 @@ pub(super) fn wal_files(
 ) -> Result<WalFiles> {
     let files = state::open_wal(directory, base)?;
     let id = files.metadata().member;
-    // A member that has just joined has no members in its database yet.
-    let is_foreign = || !Cluster::read(base).members.is_empty() && !state::is_member(base, id);
     let wal = directory.wal();
     let member = directory.member().maybe_quote();
     let advice = "Give the --wal-dir that etcd was started with.";
@@ -111,6 +116,9 @@ pub(super) fn wal_files(
         let what = format!("{} has no *.wal file", wal.maybe_quote());
         return Err(Failure::new(what, advice));
     }
+
+    // A member that has just joined has no members in its database yet.
+    let is_foreign = || !Cluster::read(base).members.is_empty() && !state::is_member(base, id);
     let is_separate = options.dir.is_some() || wal.is_symlink();
     if is_separate && !files.is_empty() && is_foreign() {
         let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
@@ -196,7 +204,7 @@ impl<'a> WalRead<'a> {
         let applied = self.summary.map_or(0, |summary| summary.applied);
         state::warn_of_damage(self.files, &self.wal, applied);
         if let Some(discarded) = self.directory.discarded_entries(&self.wal, applied) {
-            let what = discarded.what();
+            let what = discarded.describe();
             let check = self.directory.arguments();
             log::warn!("{what}. They are not replayed. For the next step: boltfs check {check}");
         }

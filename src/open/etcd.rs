@@ -19,8 +19,10 @@ pub fn verify_etcd(path: &Path, snapshot: &Snapshot) -> Result<()> {
     }
     // An etcd database that has lost pages may be unrecognizable.
     let read_buckets = || {
-        if let Some(records) = bucket(snapshot, KEY_BUCKET)? {
-            records.iter().next().transpose()?;
+        if let Some(records) = bucket(snapshot, KEY_BUCKET)?
+            && let Some(Err(e)) = records.iter().next()
+        {
+            return Err(e);
         }
         bucket(snapshot, META_BUCKET).map(drop)
     };

@@ -33,22 +33,22 @@ pub fn inputs(paths: &[PathBuf], options: &Options) -> Result<Vec<Input>> {
     paths.iter().map(open_input).collect()
 }
 
-fn open_snapshot(given: &Path, options: &Options) -> Result<Input> {
-    let path = database::find(given)?;
+fn open_snapshot(user_path: &Path, options: &Options) -> Result<Input> {
+    let path = database::find(user_path)?;
     let opened = open(&path, Access::Copy, WalMode::Given, options)?;
     verify_etcd(&path, &opened.snapshot)?;
     Ok(Input {
-        path: given.to_owned(),
+        path: user_path.to_owned(),
         file: opened.file,
         state: opened.snapshot,
         member: None,
     })
 }
 
-fn open_member(given: &Path, directory: DataDir, options: &Options) -> Result<Input> {
+fn open_member(user_path: &Path, directory: DataDir, options: &Options) -> Result<Input> {
     let files = directory_files(directory, OpenMode::Read, options)?;
     let wal = files.read_wal()?;
-    let progress = Progress::shown(given);
+    let progress = Progress::shown(user_path);
     let recovery = RecoveryOptions {
         inputs: &[],
         include_uncommitted: options.wal.include_uncommitted,
@@ -58,7 +58,7 @@ fn open_member(given: &Path, directory: DataDir, options: &Options) -> Result<In
     let diagnosis = files.diagnose(&wal, &progress);
     let recovered = recover(&files, &diagnosis, recovery, &progress)?;
     Ok(Input {
-        path: given.to_owned(),
+        path: user_path.to_owned(),
         file: recovered.file,
         state: recovered.snapshot,
         member: Some(OtherMember {

@@ -11,19 +11,19 @@ use crate::host::file::deleted;
 use crate::keyspace::path_kind::PathKind;
 use crate::store::directory::parent_of_data_dirs;
 
-/// Finds the data directory at `given`, which may have lost its database or its WAL. If the user
+/// Finds the data directory at `path`, which may have lost its database or its WAL. If the user
 /// may not read the directory, the attempt to open its files says so.
 ///
 /// # Errors
-/// `given` is not a directory, or has none of etcd's files.
-pub fn find_member(given: &Path) -> Result<DataDir> {
-    let shown = given.maybe_quote();
+/// `path` is not a directory, or has none of etcd's files.
+pub fn find_member(path: &Path) -> Result<DataDir> {
+    let shown = path.maybe_quote();
     let next = "Give the data directory of each member, such as a copy of /var/lib/etcd.";
-    let failure = match classify(given) {
-        PathKind::DataDir | PathKind::Denied => return Ok(DataDir::at(given)),
-        PathKind::Parent(children) => parent_of_data_dirs(given, &children),
+    let failure = match classify(path) {
+        PathKind::DataDir | PathKind::Denied => return Ok(DataDir::at(path)),
+        PathKind::Parent(children) => parent_of_data_dirs(path, &children),
         PathKind::Directory => Failure::new(format!("{shown} is not an etcd data directory"), next),
-        PathKind::NoDirectory => match fs::metadata(given) {
+        PathKind::NoDirectory => match fs::metadata(path) {
             Ok(_) => Failure::new(
                 format!(
                     "{shown} is not a directory, and several paths are compared as the members of \
@@ -34,6 +34,6 @@ pub fn find_member(given: &Path) -> Result<DataDir> {
             Err(e) => Failure::new(format!("{shown}: {e}"), "Check the path."),
         },
     };
-    deleted::refuse(given)?;
+    deleted::refuse(path)?;
     Err(failure)
 }

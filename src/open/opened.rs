@@ -52,16 +52,16 @@ pub struct Opened {
 }
 
 /// Opens the file alone for `boltfs check`, which reports damaged meta pages itself. Messages use
-/// the path as it was `given`.
+/// `user_path`, not the canonical path.
 ///
 /// # Errors
 /// The database cannot be opened, locked or read.
-pub fn to_check(given: &Path, options: &Options) -> Result<Opened> {
-    let file = database::open_file(&database::find(given)?, OpenMode::Read)?;
+pub fn to_check(user_path: &Path, options: &Options) -> Result<Opened> {
+    let file = database::open_file(&database::find(user_path)?, OpenMode::Read)?;
     lock::take(&file, options.wait)?;
     let map = database::map(&file)?;
     let snapshot = Snapshot::open(map.clone(), options.state);
-    let snapshot = snapshot.map_err(|e| unusable(given, &map, options.state.meta, &e))?;
+    let snapshot = snapshot.map_err(|e| unusable(user_path, &map, options.state.meta, &e))?;
     Opened::alone(file, snapshot).with_data_dir(Access::Read, WalMode::Leave, options)
 }
 
@@ -138,6 +138,7 @@ impl Opened {
         if !has_chosen_meta && let Some(received) = pending_snap_db(&path, &options.wal) {
             self.continue_with_received(&received, access, wal, options)?;
         }
+
         let wal = match wal {
             WalMode::Given => return Ok(self),
             WalMode::Replay if has_chosen_meta || options.wal.ignore => WalMode::Leave,
@@ -219,12 +220,14 @@ impl Opened {
             warn_of_unapplied(&directory, &writes);
             lacks_writes = true;
         }
+
         let summary = read.summary;
         let id = read.member_id();
         let v2_keys = read.v2_keys;
         lacks_writes |= self.is_inexact() || summary.is_some_and(|wal| wal.is_cut);
         drop(read);
         files.verify()?;
+
         if let Some(replayed) = replayed {
             self.continue_with(replayed);
         }
@@ -264,7 +267,9 @@ impl Opened {
     /// Returns a note on the writes of the WAL that a copy of this database includes, if any.
     pub fn note_on_copy(&self) -> Option<String> {
         // Only a replay sets the history.
-        self.history.as_ref()?;
-        note_on_included_writes(self.wal.as_ref()?)
+        match (&self.history, &self.wal) {
+            (Some(_), Some(wal)) => note_on_included_writes(wal),
+            _ => None,
+        }
     }
 }

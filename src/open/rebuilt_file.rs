@@ -31,8 +31,9 @@ pub fn directory_with_wal(file: &Path, options: &Options) -> Option<PathBuf> {
     let file = file.canonicalize().ok()?;
     let directory = DataDir::of_database(&file)?.with_wal_dir(options.wal.dir.as_deref());
     // A kept `member.old-…` is a data directory by itself.
-    let is_own = |path: &&Path| DataDir::find(path).is_some_and(|found| found.database() == file);
-    let paths = [directory.root(), file.parent()?.parent()?];
+    let is_own = |path: &&Path| DataDir::find(path).is_some_and(|dir| dir.database() == file);
+    let member = file.parent()?.parent()?;
+    let paths = [directory.root(), member];
     let path = paths.into_iter().find(is_own)?;
     directory.has_wal().then(|| path.to_owned())
 }
@@ -128,16 +129,19 @@ fn collect_losses(
         found: None,
         records: gap.restored,
     });
-    let strays = &records.content.strays;
-    let stray = strays
-        .first()
-        .zip(strays.last())
-        .map(|(first, last)| Stray {
+
+    let mut strays = Vec::new();
+    if let Some(first) = records.content.strays.first()
+        && let Some(last) = records.content.strays.last()
+    {
+        strays.push(Stray {
             name: KEY_BUCKET.to_vec(),
             page: 0,
             keys: (first.key.to_bytes(), last.key.to_bytes()),
             kind: Kind::Free,
         });
+    }
+
     let older = describe_effect_on_keys(records, written, likely).into_iter();
     SalvageLosses {
         is_whole: false,
@@ -145,7 +149,7 @@ fn collect_losses(
         damaged_buckets: vec![vec![KEY_BUCKET.to_vec()]],
         missing: missing.collect(),
         older: older.map(|line| format!("etcd: {line}")).collect(),
-        strays: Vec::from_iter(stray),
+        strays,
         lost_and_found: LOST_AND_FOUND.to_vec(),
     }
 }
@@ -173,8 +177,11 @@ fn describe_effect_on_keys(
         lines.push("members, leases, users and the authentication setting are lost".to_owned());
     }
     lines.extend(records.report.unproved.iter().map(ToString::to_string));
-    let mut gaps = records.gaps.iter();
-    if gaps.any(|gap| gap.revisions.last == i64::MAX) {
+    if records
+        .gaps
+        .iter()
+        .any(|gap| gap.revisions.last == i64::MAX)
+    {
         lines.push(
             "the latest revisions may be missing: keys that were changed there have their previous \
              value, and deleted keys are back"

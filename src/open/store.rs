@@ -21,8 +21,10 @@ use crate::store::open_store::{CommitTarget, Store};
 impl Access {
     /// Returns the access that a file system with these options needs.
     pub fn of(view: &ViewOptions, destination: &Destination) -> Access {
+        if view.read_only {
+            return Access::Read;
+        }
         match destination {
-            _ if view.read_only => Access::Read,
             Destination::Database { .. } => Access::Edit,
             Destination::Output { .. } | Destination::DryRun => Access::EditCopy,
         }
@@ -52,17 +54,20 @@ impl Opened {
             archive::warn_of_dry_run(&self.file);
         }
         view.keyring = Some(read_keys_for(self.file.path(), &view.key_files)?);
+
         let is_edited =
             !view.read_only && destination.output().is_none() && is_etcd(&self.snapshot);
-        let member = self.member.filter(|_| is_edited);
-        let target = match member.map(|member| DataDirTarget::new(member, &self.snapshot)) {
-            Some(Err(failure)) if destination == Destination::DryRun => {
-                log::warn!("without --dry-run this is refused: {failure}");
-                None
+        let mut commit_target: Option<Box<dyn CommitTarget>> = None;
+        if is_edited && let Some(member) = self.member {
+            match DataDirTarget::new(member, &self.snapshot) {
+                Ok(target) => commit_target = Some(Box::new(target)),
+                Err(failure) if destination == Destination::DryRun => {
+                    log::warn!("without --dry-run this is refused: {failure}");
+                }
+                Err(failure) => return Err(failure),
             }
-            target => target.transpose()?,
-        };
-        let commit_target = target.map(|target| Box::new(target) as Box<dyn CommitTarget>);
+        }
+
         let mut store = Store::new(
             view,
             destination,
@@ -134,14 +139,14 @@ fn refuse_copy_without_wal(
     if !lacks_writes || request.force || whole_directory(&request.database, options).is_none() {
         return Ok(());
     }
-    let given = request.database.maybe_quote();
+    let database = request.database.maybe_quote();
     let output = output.maybe_quote();
-    let mut paths = format!("{given} {output}");
+    let mut paths = format!("{database} {output}");
     if let Some(dir) = &options.wal.dir {
         paths.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));
     }
     Err(Failure::new(
-        format!("{output} would be the database file of {given}, without the writes in the WAL"),
+        format!("{output} would be the database file of {database}, without the writes in the WAL"),
         format!(
             "Nothing was written; --force writes that file. For a file with all writes: boltfs \
              compact {paths}"

@@ -14,23 +14,22 @@ const RESTORED_BY_ETCDUTL: &str = "If etcdutl restored the cluster from this sna
 
 /// Returns the failure of a repair that has changed nothing, with one line for each of `lines`.
 pub fn not_repaired(lines: &[String]) -> Failure {
-    let lines = lines.iter().flat_map(|line| ["\n", line]);
-    Failure::new(
-        "not repaired. Nothing was written.",
-        String::from_iter(lines),
-    )
+    let details: String = lines.iter().flat_map(|line| ["\n", line]).collect();
+    Failure::new("not repaired. Nothing was written.", details)
 }
 
 impl Plan {
     /// Explains one of the plan's refusals.
-    pub fn failure(&self, refusal: &Refusal, given: &Invocation<'_>) -> Failure {
-        let shown = given.directory.maybe_quote();
+    pub fn failure(&self, refusal: &Refusal, invocation: &Invocation<'_>) -> Failure {
+        let shown = invocation.directory.maybe_quote();
         let reason = match refusal {
-            Refusal::LostUsers => return not_repaired(&self.explain_lost_users(given)),
-            Refusal::LostDatabase => return not_repaired(&self.explain_lost_database(given)),
+            Refusal::LostUsers => return not_repaired(&self.explain_lost_users(invocation)),
+            Refusal::LostDatabase => return not_repaired(&self.explain_lost_database(invocation)),
             Refusal::DiscardedEntries(discarded) => {
-                let what = discarded.what();
-                format!("{what}. --force repairs without those entries.")
+                format!(
+                    "{}. --force repairs without those entries.",
+                    discarded.describe()
+                )
             }
             Refusal::MostKeysDropped => format!(
                 "A repair of {shown} would keep {}, and drop {} that no known request has \
@@ -51,26 +50,26 @@ impl Plan {
             }
             Refusal::V2Keys => format!(
                 "{}. {}",
-                notices::v2_keys(given.directory, self.v2_keys),
+                notices::v2_keys(invocation.directory, self.v2_keys),
                 notices::SAVE_V2_KEYS
             ),
         };
         let mut lines = vec![reason];
-        lines.extend(self.notes_on_inputs().take(1));
-        lines.extend(self.next_step(given));
+        lines.extend(self.notes_on_inputs().into_iter().take(1));
+        lines.extend(self.next_step(invocation));
         not_repaired(&lines)
     }
 
-    fn explain_lost_users(&self, given: &Invocation<'_>) -> Vec<String> {
-        let shown = given.directory.maybe_quote();
+    fn explain_lost_users(&self, invocation: &Invocation<'_>) -> Vec<String> {
+        let shown = invocation.directory.maybe_quote();
         let reason = format!(
             "The users and roles of {shown} are lost, and authentication may have been enabled. A \
              repair never disables it."
         );
-        let Some(backup) = &given.backup else {
-            return vec![reason, self.step_with_backup(given)];
+        let Some(backup) = &invocation.backup else {
+            return vec![reason, self.step_with_backup(invocation)];
         };
-        let get_command = given.wal.command("etcd get", given.directory);
+        let get_command = invocation.wal.command("etcd get", invocation.directory);
         vec![
             reason,
             format!(
@@ -84,30 +83,33 @@ impl Plan {
         ]
     }
 
-    fn explain_lost_database(&self, given: &Invocation<'_>) -> Vec<String> {
+    fn explain_lost_database(&self, invocation: &Invocation<'_>) -> Vec<String> {
         let mut lines = vec![format!(
             "The database of {} is lost, and the WAL does not begin with the cluster, so most \
              keys would be missing. To start etcd with the {} left, add --force.",
-            given.directory.maybe_quote(),
+            invocation.directory.maybe_quote(),
             count(self.keys, "key")
         )];
-        let Some(backup) = &given.backup else {
-            lines.push(self.step_with_backup(given));
+        let Some(backup) = &invocation.backup else {
+            lines.push(self.step_with_backup(invocation));
             return lines;
         };
-        lines.extend(self.explain_unused_backup(backup, given));
+        lines.extend(self.explain_unused_backup(backup, invocation));
         lines.push(format!(
             "A later snapshot loses less. Without one, go back to revision {}: {}",
             backup.revision,
-            self.restore_command(&backup.path, given)
+            self.restore_command(&backup.path, invocation)
         ));
         lines
     }
 
     /// Says why the WAL was not replayed over `backup`.
-    fn explain_unused_backup(&self, backup: &Backup, given: &Invocation<'_>) -> Vec<String> {
-        let mut unused = self.not_replayed.iter();
-        let Some(&(_, reason)) = unused.find(|(path, _)| *path == backup.path) else {
+    fn explain_unused_backup(&self, backup: &Backup, invocation: &Invocation<'_>) -> Vec<String> {
+        let Some(&(_, reason)) = self
+            .not_replayed
+            .iter()
+            .find(|(path, _)| *path == backup.path)
+        else {
             return Vec::new();
         };
         let shown = backup.path.maybe_quote();
@@ -119,7 +121,10 @@ impl Plan {
              or of another cluster."
         )];
         // boltfs keeps the `member` that it replaces; etcdutl writes a new directory.
-        if DataDir::at(given.directory).other_generations().is_empty() {
+        if DataDir::at(invocation.directory)
+            .other_generations()
+            .is_empty()
+        {
             lines.push(RESTORED_BY_ETCDUTL.to_owned());
         }
         lines

@@ -45,20 +45,20 @@ impl Plan {
         json!({
             "is_exact": self.is_exact(),
             "summary": self.outcome(),
-            "faults": Vec::from_iter(self.faults.iter().map(|fault| &fault.cause)),
+            "faults": self.faults.iter().map(|fault| &fault.cause).collect::<Vec<_>>(),
             "source": source,
             "input": input.map(|path| path.to_string_lossy()),
             "keys": self.keys,
             "revision": self.revision,
             "raft_index": self.index,
-            "losses": Vec::from_iter(losses),
-            "missing_revisions": Vec::from_iter(missing),
+            "losses": losses.collect::<Vec<_>>(),
+            "missing_revisions": missing.collect::<Vec<_>>(),
             "is_mixture": self.is_mixture(),
             "later_writes": self.report.cut.as_ref().map(later_writes),
-            "doubtful_keys": Vec::from_iter(doubtful),
-            "only_in_inputs": Vec::from_iter(self.offered_keys().into_iter().map(key)),
+            "doubtful_keys": doubtful.collect::<Vec<_>>(),
+            "only_in_inputs": self.offered_keys().into_iter().map(key).collect::<Vec<_>>(),
             "doubts": self.doubts(),
-            "refusals": Vec::from_iter(refusals),
+            "refusals": refusals.collect::<Vec<_>>(),
         })
     }
 }
@@ -74,7 +74,7 @@ fn later_writes(cut: &Cut) -> Value {
         .map(|fragment| json!({"key": key(&fragment.key), "revision": fragment.revision}));
     json!({
         "lost": cut.lost_writes,
-        "missing_revisions": Vec::from_iter(holes),
-        "fragments": Vec::from_iter(fragments),
+        "missing_revisions": holes.collect::<Vec<_>>(),
+        "fragments": fragments.collect::<Vec<_>>(),
     })
 }

@@ -51,7 +51,7 @@ impl<'a> Invocation<'a> {
 
 impl Plan {
     /// Returns the lines with the next step. The last one ends in the command.
-    pub fn next_step(&self, given: &Invocation<'_>) -> Vec<String> {
+    pub fn next_step(&self, invocation: &Invocation<'_>) -> Vec<String> {
         let mut lines = Vec::new();
         if self.other_members > 0 {
             let members = self.other_members + 1;
@@ -59,24 +59,41 @@ impl Plan {
                 "This is one of {members} members. {SEVERAL_MEMBERS}"
             ));
         }
-        lines.push(self.own_step(given));
+        lines.push(self.own_step(invocation));
         lines
     }
 
     /// Returns the next step for this member alone.
-    fn own_step(&self, given: &Invocation<'_>) -> String {
-        let command = self.command(given, |_| true);
+    fn own_step(&self, invocation: &Invocation<'_>) -> String {
+        let command = self.command(invocation, |_| true);
+        // The refusals are sorted, the gravest first. `next_step` covers the other members.
         let gravest = self
             .refusals
             .iter()
             .find(|refusal| !matches!(refusal, Refusal::OtherMembers));
-        match gravest {
-            Some(Refusal::DiscardedEntries(discarded)) => discarded.advice(),
-            Some(Refusal::LostUsers | Refusal::LostDatabase) => self.step_with_backup(given),
-            _ if self.lacks_member_name() => format!(
+
+        // Data that can still be brought back comes first.
+        if let Some(Refusal::DiscardedEntries(discarded)) = gravest {
+            return discarded.advice();
+        }
+        if let Some(Refusal::LostUsers | Refusal::LostDatabase) = gravest {
+            return self.step_with_backup(invocation);
+        }
+        // No flag overrides this refusal, so `command` would fail.
+        if self.lacks_member_name() {
+            return format!(
                 "The member's name is lost. With that of etcd's --name, run: {}",
-                self.naming_command(given.directory, given.wal)
-            ),
+                self.naming_command(invocation.directory, invocation.wal)
+            );
+        }
+        if gravest.is_none() && self.would_backup_help() {
+            return format!(
+                "{}: add --from SNAPSHOT. Run: {command}",
+                self.use_of_backup()
+            );
+        }
+
+        match gravest {
             Some(Refusal::MostKeysDropped) => format!(
                 "A repair drops {} keys and keeps {}. To accept that, run: {command}",
                 self.dropped_keys(),
@@ -86,20 +103,14 @@ impl Plan {
             Some(Refusal::V2Keys) => {
                 format!("A repair drops the keys of the v2 store. To accept that, run: {command}")
             }
-            _ if self.would_backup_help() => {
-                format!(
-                    "{}: add --from SNAPSHOT. Run: {command}",
-                    self.use_of_backup()
-                )
-            }
             _ => format!("Run: {command}"),
         }
     }
 
     /// Returns the step that asks for a backup, without which the plan is refused.
-    pub(super) fn step_with_backup(&self, given: &Invocation<'_>) -> String {
+    pub(super) fn step_with_backup(&self, invocation: &Invocation<'_>) -> String {
         // Omit the --force that would accept lost keys: the backup should supply them.
-        let command = self.command(given, |refusal| {
+        let command = self.command(invocation, |refusal| {
             !matches!(refusal, Refusal::LostDatabase | Refusal::MostKeysDropped)
         });
         format!("A backup is needed. Run: {command} --from SNAPSHOT")
@@ -145,33 +156,45 @@ impl Plan {
     }
 
     /// Returns the `boltfs repair` command with the flags that override the `accepted` refusals.
-    pub fn command(&self, given: &Invocation<'_>, accepted: fn(&Refusal) -> bool) -> String {
-        let refusals = self.refusals.iter().filter(|refusal| accepted(refusal));
-        let mut flags = Vec::from_iter(refusals.filter_map(Refusal::flag));
+    pub fn command(&self, invocation: &Invocation<'_>, accepted: fn(&Refusal) -> bool) -> String {
+        let mut flags: Vec<_> = self
+            .refusals
+            .iter()
+            .filter(|refusal| accepted(refusal))
+            .filter_map(Refusal::flag)
+            .collect();
         flags.sort_unstable();
         flags.dedup();
-        flags.retain(|flag| given.options.iter().all(|option| option != flag));
-        let options = given
+        flags.retain(|flag| invocation.options.iter().all(|option| option != flag));
+        let options = invocation
             .options
             .iter()
-            .chain(&given.files)
+            .chain(&invocation.files)
             .map(String::as_str)
             .chain(flags);
-        let wal = self.keeping_last_requests(given.wal);
-        let mut command = wal.command("repair", given.directory);
-        command.extend(options.flat_map(|option| [" ", option]));
+
+        let wal = self.keeping_last_requests(invocation.wal);
+        let mut command = wal.command("repair", invocation.directory);
+        for option in options {
+            command.push(' ');
+            command.push_str(option);
+        }
         command
     }
 
     /// Returns the `boltfs etcd restore` command that replaces the directory by `source`.
-    pub(super) fn restore_command(&self, source: &Path, given: &Invocation<'_>) -> String {
+    pub(super) fn restore_command(&self, source: &Path, invocation: &Invocation<'_>) -> String {
         let source = source.maybe_quote();
-        let shown = given.directory.maybe_quote();
+        let shown = invocation.directory.maybe_quote();
         let mut command = format!("boltfs etcd restore {source} {shown}");
-        let dir = given.wal.dir.as_ref();
-        command.extend(dir.map(|dir| format!(" --wal-dir {}", dir.maybe_quote())));
-        let mut refusals = self.refusals.iter();
-        if refusals.any(|refusal| matches!(refusal, Refusal::NoWalDirectory | Refusal::V2Keys)) {
+        if let Some(dir) = &invocation.wal.dir {
+            command.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));
+        }
+        let needs_force = self
+            .refusals
+            .iter()
+            .any(|refusal| matches!(refusal, Refusal::NoWalDirectory | Refusal::V2Keys));
+        if needs_force {
             command.push_str(" --force");
         }
         command
@@ -179,15 +202,17 @@ impl Plan {
 
     /// Returns the commands that replace a repair if the member's name is lost. The user fills in
     /// NAME, and URL if no member has a name.
-    pub fn naming_command(&self, given: &Path, wal: &WalOptions) -> String {
+    pub fn naming_command(&self, directory: &Path, wal: &WalOptions) -> String {
         // `salvage` exits with 1 for an inexact state, so the restore runs whatever it does, and
         // must not find an older file of that name.
-        let mut names = (1..).map(|number| PathBuf::from(format!("saved-{number}.db")));
-        let saved = names
+        let saved = (1..)
+            .map(|number| PathBuf::from(format!("saved-{number}.db")))
             .find(|name| name.symlink_metadata().is_err())
             .unwrap_or_default();
-        let salvage = self.keeping_last_requests(wal).command("salvage", given);
-        let restore = self.restore_command(&saved, &Invocation::new(given, wal));
+        let salvage = self
+            .keeping_last_requests(wal)
+            .command("salvage", directory);
+        let restore = self.restore_command(&saved, &Invocation::new(directory, wal));
         let url = if self.other_members == 0 {
             " --peer-url URL"
         } else {

@@ -45,11 +45,11 @@ impl Refusal {
         }
     }
 
-    /// Returns true if none of the `given` flags overrides the refusal.
-    pub fn applies_despite(&self, given: Overrides) -> bool {
+    /// Returns true if none of the `flags` overrides the refusal.
+    pub fn applies_despite(&self, flags: Overrides) -> bool {
         match self.flag() {
-            Some(FORCE) => !given.force,
-            Some(_) => !given.force_new_cluster,
+            Some(FORCE) => !flags.force,
+            Some(_) => !flags.force_new_cluster,
             None => true,
         }
     }

@@ -48,12 +48,15 @@ impl Plan {
         let mut losses = self.later_losses();
         let doubts = self.loss_counts();
         if self.is_mixture() {
-            losses.splice(..0, doubts);
             let kind = match &self.report.base {
                 Some(base) => format!("{} with the newer values that survive", base.maybe_quote()),
                 None => "later writes without some earlier ones".to_owned(),
             };
-            let losses = String::from_iter(losses.iter().flat_map(|loss| ["; ", loss]));
+            let losses: String = doubts
+                .iter()
+                .chain(&losses)
+                .flat_map(|loss| ["; ", loss])
+                .collect();
             return format!("{keys} up to revision {revision}, a mixture of {kind}{losses}.");
         }
         if self.is_exact() {
@@ -121,12 +124,11 @@ impl Plan {
 
     /// Returns the doubtful keys that do not count as lost.
     fn doubtful_kept_keys(&self) -> Vec<&[u8]> {
-        let kept = self
-            .report
+        self.report
             .doubtful
             .iter()
-            .filter(|(_, doubt)| *doubt != KeyDoubt::LeftOut);
-        kept.map(|(key, _)| key.as_slice())
+            .filter(|(_, doubt)| *doubt != KeyDoubt::LeftOut)
+            .map(|(key, _)| key.as_slice())
             .filter(|key| !self.audit.losses.contains_key(*key))
             .collect()
     }
@@ -139,18 +141,20 @@ impl Plan {
             .fold(0, u64::saturating_add)
     }
 
-    /// Returns the gravest findings in at most `max_lines` lines. `rest` names the place that has
-    /// all of them.
-    pub fn findings(&self, max_lines: usize, rest: &str) -> Vec<String> {
+    /// Returns a line for each kind of lost or doubtful data, with its first keys or revisions.
+    fn loss_lists(&self) -> Vec<String> {
         let report = &self.report;
         let left_out = report
             .doubtful
             .iter()
             .filter(|(_, doubt)| *doubt == KeyDoubt::LeftOut);
-        let lost = self.audit.losses.keys().chain(left_out.map(|(key, _)| key));
-        let lost = BTreeSet::from_iter(lost)
-            .into_iter()
-            .map(|key| shorten_key(key));
+        let lost: BTreeSet<_> = self
+            .audit
+            .losses
+            .keys()
+            .chain(left_out.map(|(key, _)| key))
+            .collect();
+        let lost = lost.into_iter().map(|key| shorten_key(key));
         let missing = report.missing.iter().map(|&RevisionRange { first, last }| {
             if first == last {
                 first.to_string()
@@ -166,8 +170,15 @@ impl Plan {
             list_first_items("doubtful:", doubtful),
             list_first_items("only in the snapshot:", offered),
         ];
-        let mut lines = Vec::from_iter(lists.into_iter().flatten());
-        lines.extend(self.notes_on_inputs().take(1));
+        lists.into_iter().flatten().collect()
+    }
+
+    /// Returns the gravest findings in at most `max_lines` lines. `rest` names the place that has
+    /// all of them.
+    pub fn findings(&self, max_lines: usize, rest: &str) -> Vec<String> {
+        let report = &self.report;
+        let mut lines = self.loss_lists();
+        lines.extend(self.notes_on_inputs().into_iter().take(1));
         let fragments = report.cut.as_ref().map_or(0, |cut| cut.fragments.len());
         if fragments > 0 {
             lines.push(format!(
@@ -175,9 +186,14 @@ impl Plan {
                 count(fragments as u64, "key")
             ));
         }
-        let doubt_texts = |test: fn(&Unproved) -> bool| {
-            let doubts = report.unproved.iter().filter(|doubt| test(doubt));
-            Vec::from_iter(doubts.map(ToString::to_string))
+
+        let doubt_texts = |test: fn(&Unproved) -> bool| -> Vec<String> {
+            report
+                .unproved
+                .iter()
+                .filter(|doubt| test(doubt))
+                .map(ToString::to_string)
+                .collect()
         };
         let minor = doubt_texts(is_minor);
         let in_outcome = doubt_texts(is_in_outcome);
@@ -229,7 +245,7 @@ fn list_first_items(label: &str, items: impl ExactSizeIterator<Item = String>) -
         0 => String::new(),
         more => format!(", and {more} more"),
     };
-    let shown = Vec::from_iter(items.take(SHOWN_ITEMS));
+    let shown: Vec<_> = items.take(SHOWN_ITEMS).collect();
     (!shown.is_empty()).then(|| format!("{label} {}{more}", shown.join(", ")))
 }
 

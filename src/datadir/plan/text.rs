@@ -31,6 +31,21 @@ impl fmt::Display for NotReplayed {
     }
 }
 
+/// The lines of several lists, each of which is cut after `max_items`.
+struct TruncatedLists {
+    max_items: usize,
+    lines: Vec<String>,
+    /// The number of items that were cut off.
+    omitted: usize,
+}
+
+impl TruncatedLists {
+    fn push(&mut self, items: impl ExactSizeIterator<Item = String>) {
+        self.omitted += items.len().saturating_sub(self.max_items);
+        self.lines.extend(items.take(self.max_items));
+    }
+}
+
 impl Plan {
     /// Describes the source, to complete "from …".
     pub fn describe_source(&self) -> String {
@@ -46,9 +61,10 @@ impl Plan {
                 "the readable entries of the WAL, without a database".to_owned()
             }
             StateSource::Pages => {
-                let base = self.report.base.as_ref();
-                let base =
-                    base.map_or(String::new(), |base| format!("{} and ", base.maybe_quote()));
+                let base = match &self.report.base {
+                    Some(base) => format!("{} and ", base.maybe_quote()),
+                    None => String::new(),
+                };
                 format!("{base}the records on all pages of the database, joined with the WAL")
             }
             StateSource::Input(path) => format!("{}, which is further ahead", path.maybe_quote()),
@@ -71,35 +87,61 @@ impl Plan {
                 report.from_pages
             ));
         }
-        let mut omitted = 0;
-        let mut push_list = |items: &mut dyn ExactSizeIterator<Item = String>| {
-            omitted += items.len().saturating_sub(max_keys);
-            lines.extend(items.take(max_keys));
+
+        let lists = self.list_losses(max_keys);
+        lines.extend(lists.lines);
+        if lists.omitted > 0 {
+            lines.push(format!(
+                "… and {} more, which `boltfs check --json` lists",
+                lists.omitted
+            ));
+        }
+
+        for doubt in self.doubts() {
+            lines.push(format!("not proved: {doubt}"));
+        }
+        lines.extend(self.notes_on_inputs());
+        lines
+    }
+
+    /// Lists the keys and revisions that are lost, doubtful or left out.
+    fn list_losses(&self, max_items: usize) -> TruncatedLists {
+        let report = &self.report;
+        let mut lists = TruncatedLists {
+            max_items,
+            lines: Vec::new(),
+            omitted: 0,
         };
-        let losses = self.audit.losses.iter();
-        push_list(
-            &mut losses
+        lists.push(
+            self.audit
+                .losses
+                .iter()
                 .map(|(name, loss)| format!("lost: {}: {}", quoted(name), self.explain_loss(loss))),
         );
-        push_list(&mut report.missing.iter().map(|range| {
+        lists.push(report.missing.iter().map(|range| {
             let RevisionRange { first, last } = range;
             format!(
                 "missing: revisions {first} to {last}: a key last written there is lost or has an \
                  older value, and a key deleted there may be back"
             )
         }));
-        let doubtful = report.doubtful.iter();
-        push_list(
-            &mut doubtful.map(|(name, doubt)| format!("doubtful: {}: {doubt}", quoted(name))),
+        lists.push(
+            report
+                .doubtful
+                .iter()
+                .map(|(name, doubt)| format!("doubtful: {}: {doubt}", quoted(name))),
         );
-        let offered = self.offered_keys().into_iter();
-        push_list(&mut offered.map(|name| format!("only in the snapshot: {}", quoted(name))));
+        lists.push(
+            self.offered_keys()
+                .into_iter()
+                .map(|name| format!("only in the snapshot: {}", quoted(name))),
+        );
         if let Some(cut) = &report.cut {
-            push_list(&mut cut.holes.iter().map(|range| {
+            lists.push(cut.holes.iter().map(|range| {
                 let RevisionRange { first, last } = range;
                 format!("later, and in no file: revisions {first} to {last}")
             }));
-            push_list(&mut cut.fragments.iter().map(|fragment| {
+            lists.push(cut.fragments.iter().map(|fragment| {
                 let key = quoted(&fragment.key);
                 match fragment.revision {
                     Some(revision) => {
@@ -109,15 +151,7 @@ impl Plan {
                 }
             }));
         }
-        if omitted > 0 {
-            lines.push(format!(
-                "… and {omitted} more, which `boltfs check --json` lists"
-            ));
-        }
-        let doubts = self.doubts().into_iter();
-        lines.extend(doubts.map(|doubt| format!("not proved: {doubt}")));
-        lines.extend(self.notes_on_inputs());
-        lines
+        lists
     }
 
     /// Returns the keys of the inputs that may fill the gaps of an incomplete state.
@@ -143,7 +177,12 @@ impl Plan {
 
     /// Describes the doubts and losses that concern no single key.
     pub(super) fn doubts(&self) -> Vec<String> {
-        let mut doubts = Vec::from_iter(self.report.unproved.iter().map(ToString::to_string));
+        let mut doubts: Vec<_> = self
+            .report
+            .unproved
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         if self.report.has_lost_auth || self.audit.lacks_users {
             let doubt = "authentication may have been enabled, and its users and roles are lost";
             doubts.push(doubt.to_owned());
@@ -152,30 +191,32 @@ impl Plan {
             let records = plural::count(self.audit.renumbered, "record");
             doubts.push(format!("the revisions or versions of {records} differ"));
         }
-        doubts.extend(self.audit.later_revision.map(|(witness, revision)| {
+        if let Some((witness, revision)) = self.audit.later_revision {
             let witness = self.witness_name(witness);
-            format!("{witness} has the later revision {revision}")
-        }));
-        doubts.extend(self.served.iter().map(|served| {
-            format!(
+            doubts.push(format!("{witness} has the later revision {revision}"));
+        }
+        if let Some(served) = &self.served {
+            doubts.push(format!(
                 "clients may have seen the later revision {} of {}",
                 served.revision,
                 served.member.maybe_quote()
-            )
-        }));
+            ));
+        }
         doubts
     }
 
     /// Says why inputs were of no use, unless the state needs none.
-    pub(super) fn notes_on_inputs(&self) -> impl Iterator<Item = String> {
-        let is_needed = !self.is_complete() && !matches!(self.source, StateSource::Input(_));
+    pub(super) fn notes_on_inputs(&self) -> Vec<String> {
+        if self.is_complete() || matches!(self.source, StateSource::Input(_)) {
+            return Vec::new();
+        }
         self.not_replayed
             .iter()
-            .filter(move |_| is_needed)
             .map(|(path, why)| {
                 let path = path.maybe_quote();
                 format!("The snapshot was not replayed with the WAL ({path}): {why}.")
             })
+            .collect()
     }
 
     pub(super) fn explain_loss(&self, loss: &Loss) -> String {

@@ -22,7 +22,7 @@ pub struct Candidate {
 
 impl Candidate {
     /// Audits `snapshot`, whose live keys are `live`.
-    pub fn of(
+    pub fn new(
         source: StateSource,
         file: &DbFile,
         snapshot: &Snapshot,

@@ -169,8 +169,12 @@ impl<'a> Sources<'a> {
             attempts.push(Attempt::Database(database));
         }
         // If the database is an attempt already, the newest B+tree must be strictly newer.
-        let lowest = self.applied.saturating_add(attempts.len() as u64);
-        let has_newer_tree = self.rebuilder.applied() >= lowest;
+        let min_applied = if attempts.is_empty() {
+            self.applied
+        } else {
+            self.applied.saturating_add(1)
+        };
+        let has_newer_tree = self.rebuilder.applied() >= min_applied;
         let received = self.files.received.iter();
         attempts.extend(received.map(|received| Attempt::Received(&received.database)));
         attempts.push(Attempt::WalAlone);
@@ -207,11 +211,8 @@ impl<'a> Sources<'a> {
                 if last < self.applied || !is_whole {
                     return Ok(None);
                 }
-                let OpenDatabase {
-                    file,
-                    snapshot: state,
-                } = self.write_database(&RebuiltContent::default())?;
-                self.replay(&file, &state, StateSource::WalAlone)
+                let empty = self.write_database(&RebuiltContent::default())?;
+                self.replay(&empty.file, &empty.snapshot, StateSource::WalAlone)
             }
             Attempt::Backup(input) if last < self.applied && self.is_of_cluster(input) => {
                 let reason = NotReplayed::WalEndsEarly;
@@ -224,11 +225,8 @@ impl<'a> Sources<'a> {
                 let Some(content) = self.rebuilder.undamaged_tree(&wal) else {
                     return Ok(None);
                 };
-                let OpenDatabase {
-                    file,
-                    snapshot: state,
-                } = self.write_database(&content)?;
-                self.replay(&file, &state, StateSource::NewestTree)
+                let tree = self.write_database(&content)?;
+                self.replay(&tree.file, &tree.snapshot, StateSource::NewestTree)
             }
         }
     }
@@ -238,18 +236,22 @@ impl<'a> Sources<'a> {
         let wal = self.wal.continuing(self.applied);
         let has_run_truncated = self.files.directory.has_run_truncated(&wal, self.applied);
         let is_from_file = matches!(best.source, StateSource::NewestTree | StateSource::Pages);
-        let is_mixed = is_from_file && (self.is_new_wal || diagnosis.is_foreign);
-        let is_discarded = diagnosis.discarded.is_some();
-        let doubts = [
-            self.rebuilder.doubt().filter(|_| is_from_file),
-            is_mixed.then_some(Unproved::OtherHistory),
-            self.rebuilder
-                .is_recreated
-                .then_some(Unproved::RanWithoutKeys),
-            is_discarded.then_some(Unproved::DiscardedEntries),
-            has_run_truncated.then_some(Unproved::RanTruncated),
-        ];
-        best.report.unproved.extend(doubts.into_iter().flatten());
+        let doubts = &mut best.report.unproved;
+        if is_from_file && let Some(doubt) = self.rebuilder.doubt() {
+            doubts.push(doubt);
+        }
+        if is_from_file && (self.is_new_wal || diagnosis.is_foreign) {
+            doubts.push(Unproved::OtherHistory);
+        }
+        if self.rebuilder.is_recreated {
+            doubts.push(Unproved::RanWithoutKeys);
+        }
+        if diagnosis.discarded.is_some() {
+            doubts.push(Unproved::DiscardedEntries);
+        }
+        if has_run_truncated {
+            doubts.push(Unproved::RanTruncated);
+        }
         best
     }
 
@@ -271,13 +273,10 @@ impl<'a> Sources<'a> {
         };
         let doubts = &mut report.unproved;
         doubts.retain(|doubt| !matches!(doubt, Unproved::OtherMembers { .. }));
-        let source = StateSource::Input(input.path.clone());
-        let file = &input.file;
-        let state = &input.state;
-        Some(Candidate::of(
-            source,
-            file,
-            state,
+        Some(Candidate::new(
+            StateSource::Input(input.path.clone()),
+            &input.file,
+            &input.state,
             &live,
             report,
             self.evidence,
@@ -289,24 +288,28 @@ impl<'a> Sources<'a> {
             return Ok(None);
         };
         let wal = self.wal.continuing(applied_of(&input.state));
-        let source = StateSource::Backup(input.path.clone());
-        let reason = match continuity::check(&input.state, &index, &wal) {
-            Err(mismatch) => NotReplayed::Mismatch {
-                mismatch,
-                is_restored: wal.is_restored(),
-            },
-            Ok(continuity) => match self.replay(&input.file, &input.state, source)? {
-                Some(mut candidate) => {
-                    if continuity == Continuity::SharesMembers {
-                        candidate.report.unproved.push(Unproved::OnlyMemberIdsMatch);
-                    }
-                    return Ok(Some(candidate));
-                }
-                None => NotReplayed::Gap,
-            },
+        let continuity = match continuity::check(&input.state, &index, &wal) {
+            Ok(continuity) => continuity,
+            Err(mismatch) => {
+                let reason = NotReplayed::Mismatch {
+                    mismatch,
+                    is_restored: wal.is_restored(),
+                };
+                self.not_replayed.push((input.path.clone(), reason));
+                return Ok(None);
+            }
         };
-        self.not_replayed.push((input.path.clone(), reason));
-        Ok(None)
+
+        let source = StateSource::Backup(input.path.clone());
+        let Some(mut candidate) = self.replay(&input.file, &input.state, source)? else {
+            self.not_replayed
+                .push((input.path.clone(), NotReplayed::Gap));
+            return Ok(None);
+        };
+        if continuity == Continuity::SharesMembers {
+            candidate.report.unproved.push(Unproved::OnlyMemberIdsMatch);
+        }
+        Ok(Some(candidate))
     }
 
     /// Replays the WAL over `base`. Returns `None` if entries are missing in between or at the end,
@@ -326,6 +329,7 @@ impl<'a> Sources<'a> {
         let Ok(index) = replay::index(base, &wal) else {
             return Ok(None);
         };
+
         let own = Snapshot::open(self.files.map.clone(), OpenOptions::default()).ok();
         let mut options = ReplayOptions {
             include_uncommitted: self.options.include_uncommitted,
@@ -345,6 +349,7 @@ impl<'a> Sources<'a> {
         let Ok(replayed) = replay::replay_assuming(base, &index, &wal, limit, assumptions) else {
             return Ok(None);
         };
+
         // A WAL that begins at entry 1 and has every entry of the pages has not lost its end. The
         // audit then shows that their later revisions are of another history.
         let is_whole =
@@ -353,6 +358,7 @@ impl<'a> Sources<'a> {
         if is_behind && replayed.uncommitted == 0 && !is_whole {
             return Ok(None);
         }
+
         let mut report = RebuildReport::default();
         for &ambiguity in &replayed.ambiguities {
             // The revision of the database confirms only the entries that it has applied.
@@ -364,7 +370,7 @@ impl<'a> Sources<'a> {
         report.unproved.extend(at_end);
         let OpenDatabase { file, snapshot } = layered(file, base, &replayed)?;
         let live = LiveKeys::read(&snapshot).ok();
-        Ok(live.map(|live| Candidate::of(source, &file, &snapshot, &live, report, self.evidence)))
+        Ok(live.map(|live| Candidate::new(source, &file, &snapshot, &live, report, self.evidence)))
     }
 
     /// Returns the highest index that something other than the WAL shows to be committed.
@@ -407,17 +413,19 @@ impl<'a> Sources<'a> {
         if last.max(end) < self.files.directory.last_own_snapshot() {
             return true;
         }
-        match wal.unread_up_to().filter(|_| !wal.has_torn_end()) {
+        if let Some(unread) = wal.unread_up_to()
+            && !wal.has_torn_end()
+        {
             // Unreadable entries follow the state, or the state is ahead of all that the WAL shows.
-            Some(unread) => unread > last || end.max(wal.hard_state.commit) < last,
-            // The WAL is empty, or ends before the state or before its own commit index.
-            None => end < last.max(1) || end < wal.hard_state.commit,
+            return unread > last || end.max(wal.hard_state.commit) < last;
         }
+        // The WAL is empty, or ends before the state or before its own commit index.
+        end < last.max(1) || end < wal.hard_state.commit
     }
 
     /// Returns the inputs whose states the cluster provably had, the newest first.
     fn true_inputs(&self) -> Vec<&'a Input> {
-        let mut inputs = Vec::from_iter(self.options.inputs);
+        let mut inputs: Vec<_> = self.options.inputs.iter().collect();
         inputs.retain(|input| input.is_true_state());
         inputs.sort_by_key(|input| std::cmp::Reverse(applied_of(&input.state)));
         inputs

@@ -47,6 +47,7 @@ impl<'a> Sources<'a> {
                 wal_revision: rebuilt.wal_revision,
             })
         });
+
         let mut content = rebuilt.content;
         let mut report = rebuilt.report;
         if let Some((input, continuity)) = base
@@ -62,11 +63,13 @@ impl<'a> Sources<'a> {
         if !report.is_exact() {
             report.unproved.extend(self.wal_gaps_after(applied));
         }
+
         let mut live = LiveKeys::new(content.records.iter().map(|record| record.kv), 0);
         let newest = content
             .records
             .last()
             .map_or(0, |record| record.key.revision.main);
+        // Without a place only the plan is needed, and `live` has the keys for its audit.
         if self.options.place.is_none() {
             content.records.clear();
         }
@@ -80,7 +83,7 @@ impl<'a> Sources<'a> {
             .map_err(|e| copy::failed(file.path(), &e))?;
         live.revision = CompactionState::read(&snapshot).revision().max(newest);
         let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
-        Ok(Candidate::of(
+        Ok(Candidate::new(
             StateSource::Pages,
             &file,
             &snapshot,
