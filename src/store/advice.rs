@@ -71,12 +71,12 @@ fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError)
                 .to_owned()
         }
         OpenError::Truncated { other_fits, .. } => {
-            let other = match other.filter(|_| other_fits) {
-                Some(slot) => format!(
+            let other = match other {
+                Some(slot) if other_fits => format!(
                     ". The other state of the file, of meta page {slot}, is complete: {}",
                     read_only_mount_command(path, Some(slot))
                 ),
-                None => String::new(),
+                _ => String::new(),
             };
             format!(
                 "{COPY_AGAIN} It cannot be edited as it is. To save the remaining data: boltfs \

@@ -101,11 +101,14 @@ impl From<io::Error> for Problem {
 /// Returns the command that unpacks the archive at `path` into the new directory `unpacked`.
 fn unpack_command(path: &Path, format: ArchiveFormat, is_tar: bool) -> String {
     let path = path.maybe_quote();
-    let command = match format {
-        _ if is_tar => format!("tar -xf {path} -C unpacked"),
-        ArchiveFormat::Zip => format!("unzip {path} -d unpacked"),
-        ArchiveFormat::Gzip => format!("gzip -dc {path} >unpacked/db"),
-        ArchiveFormat::Zstd => format!("zstd -dc {path} >unpacked/db"),
+    let command = if is_tar {
+        format!("tar -xf {path} -C unpacked")
+    } else {
+        match format {
+            ArchiveFormat::Zip => format!("unzip {path} -d unpacked"),
+            ArchiveFormat::Gzip => format!("gzip -dc {path} >unpacked/db"),
+            ArchiveFormat::Zstd => format!("zstd -dc {path} >unpacked/db"),
+        }
     };
     format!("mkdir unpacked && {command}")
 }

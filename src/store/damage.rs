@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use os_display::Quotable;
 
-use crate::bolt::check::{self, Kind, Report, Severity, check};
+use crate::bolt::check::{self, Finding, Kind, Report, Severity, check};
 use crate::bolt::repair::Plan;
 use crate::bolt::{Disk, OpenOptions, Snapshot};
 use crate::host::failure::Result;
@@ -76,13 +76,16 @@ pub fn check_before_mount(store: &Store) {
     let vfs = store.vfs();
     let base = vfs.snapshot();
     if base.is_cut() {
-        let complete_other = base.metas().get(1 - base.slot()).filter(|other| {
-            let in_use = other.bytes_in_use();
-            in_use.is_some_and(|in_use| in_use <= base.file_len())
-        });
-        let other = match complete_other {
-            Some(_) => format!(" {}", describe_other_state(store.path(), 1 - base.slot())),
-            None => String::new(),
+        let other_slot = 1 - base.slot();
+        let is_other_complete = base
+            .metas()
+            .get(other_slot)
+            .and_then(|other| other.bytes_in_use())
+            .is_some_and(|in_use| in_use <= base.file_len());
+        let other = if is_other_complete {
+            format!(" {}", describe_other_state(store.path(), other_slot))
+        } else {
+            String::new()
         };
         let shown = store.path().maybe_quote();
         log::warn!(
@@ -164,7 +167,12 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     if vfs.snapshot().is_cut() {
         return; // `check_before_mount` has warned of the truncation, the cause of the rest
     }
-    let more = match error_count {
+    log_damage(vfs, path, report, first);
+}
+
+/// Logs the `first` error of `report`, with its consequences and the next step.
+fn log_damage(vfs: &Vfs, path: &Path, report: &Report, first: &Finding) {
+    let more = match report.findings.count(Severity::Error) {
         1 => String::new(),
         n => format!(" (and {} more)", n - 1),
     };
@@ -231,6 +239,7 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
     if snapshot.meta() != base.meta() {
         return None; // another program has written to the file; the commit will report that
     }
+
     let cancel = Arc::new(AtomicBool::default());
     let cancelled = Arc::clone(&cancel);
     let store = Arc::clone(store);

@@ -60,35 +60,39 @@ pub struct OpenDatabase {
     pub snapshot: Snapshot,
 }
 
-/// Returns the canonical path of the database at `given`, or of the archive or backup folder that
-/// holds it.
+/// Returns the canonical path of the database at `user_path`, or of the archive or backup folder
+/// that holds it.
 ///
 /// # Errors
 /// There is no such regular file.
-pub fn find(given: &Path) -> Result<PathBuf> {
-    find_with_advice(given, "Check the path.")
+pub fn find(user_path: &Path) -> Result<PathBuf> {
+    find_with_advice(user_path, "Check the path.")
 }
 
 /// Like [`find`], for a mount that could create the database.
 ///
 /// # Errors
 /// As [`find`]. The error for a missing file suggests `--create`.
-pub fn find_to_edit(given: &Path) -> Result<PathBuf> {
-    find_with_advice(given, "Check the path; --create creates an empty database.")
+pub fn find_to_edit(user_path: &Path) -> Result<PathBuf> {
+    find_with_advice(
+        user_path,
+        "Check the path; --create creates an empty database.",
+    )
 }
 
-fn find_with_advice(given: &Path, if_missing: &str) -> Result<PathBuf> {
-    let shown = given.maybe_quote();
-    let path = given.canonicalize();
+fn find_with_advice(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
+    let shown = user_path.maybe_quote();
+    let path = user_path.canonicalize();
     if path.is_err() {
-        deleted::refuse(given)?;
+        deleted::refuse(user_path)?;
     }
     let path = path.map_err(|e| match e.kind() {
-        io::ErrorKind::NotFound if given.exists() => no_canonical_path(given),
+        io::ErrorKind::NotFound if user_path.exists() => no_canonical_path(user_path),
         io::ErrorKind::NotFound => Failure::new(format!("{shown} does not exist"), if_missing),
-        io::ErrorKind::PermissionDenied => no_permission(given, "reached"),
+        io::ErrorKind::PermissionDenied => no_permission(user_path, "reached"),
         _ => Failure::new(format!("{shown}: {e}"), "Check the path."),
     })?;
+
     let kind = fs::metadata(&path)
         .map_err(|e| Failure::new(format!("{shown}: {e}"), "Check the path."))?
         .file_type();
@@ -96,10 +100,10 @@ fn find_with_advice(given: &Path, if_missing: &str) -> Result<PathBuf> {
         if let Some(database) = programs::database_in(&path) {
             return Ok(database);
         }
-        if openshift::backup_in(given)?.is_some() {
+        if openshift::backup_in(user_path)?.is_some() {
             return Ok(path);
         }
-        return Err(directory::refusal(given, "Give a database file."));
+        return Err(directory::refusal(user_path, "Give a database file."));
     }
     if !kind.is_file() {
         return Err(Failure::new(
@@ -107,25 +111,29 @@ fn find_with_advice(given: &Path, if_missing: &str) -> Result<PathBuf> {
             "Give a database file.",
         ));
     }
+
     // `snap` or `db` may be a link to another disk, where the WAL would not be found.
-    let member = std::path::absolute(given)
-        .ok()
-        .filter(|given| given.ends_with("snap/db"));
-    let in_member = member.and_then(|given| programs::database_in(given.parent()?.parent()?));
-    Ok(in_member.unwrap_or(path))
+    if let Ok(unresolved) = std::path::absolute(user_path)
+        && unresolved.ends_with("snap/db")
+        && let Some(member) = unresolved.parent().and_then(Path::parent)
+        && let Some(database) = programs::database_in(member)
+    {
+        return Ok(database);
+    }
+    Ok(path)
 }
 
 /// Returns the error for a file that exists but has no canonical path: a pipe, a deleted file, or a
 /// path relative to a deleted working directory.
-fn no_canonical_path(given: &Path) -> Failure {
-    let shown = given.maybe_quote();
-    if given.is_relative() && std::env::current_dir().is_err() {
+fn no_canonical_path(user_path: &Path) -> Failure {
+    let shown = user_path.maybe_quote();
+    if user_path.is_relative() && std::env::current_dir().is_err() {
         return Failure::new(
             format!("{shown} cannot be found from here: the current directory was deleted"),
             "Change to another directory (cd) and try again.",
         );
     }
-    if given.is_file() {
+    if user_path.is_file() {
         return Failure::new(
             format!("{shown} was deleted, and a process still has it open"),
             format!("Save it before that process ends: cp {shown} saved.db"),

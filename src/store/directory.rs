@@ -12,27 +12,28 @@ use crate::keyspace::path_kind::PathKind;
 use crate::keyspace::wal::WalOptions;
 use crate::programs;
 
-/// Returns the failure for the directory `given`, in which no database was found. `otherwise` is
+/// Returns the failure for `directory`, in which no database was found. `otherwise` is
 /// the advice for a directory that boltfs knows nothing about.
-pub fn refusal(given: &Path, otherwise: &str) -> Failure {
+pub fn refusal(directory: &Path, otherwise: &str) -> Failure {
     // `member` may be a link to another disk.
-    let not_in_use = deleted::refuse(given).and_then(|()| deleted::refuse(&given.join("member")));
+    let not_in_use =
+        deleted::refuse(directory).and_then(|()| deleted::refuse(&directory.join("member")));
     if let Err(failure) = not_in_use {
         return failure;
     }
-    let shown = given.maybe_quote();
-    let likely = ["snap/db", "db"].map(|below| given.join(below));
+    let shown = directory.maybe_quote();
+    let likely = ["snap/db", "db"].map(|below| directory.join(below));
     let likely = likely.iter().find(|path| path.is_file());
-    match (programs::classify(given), likely) {
-        (PathKind::Denied, _) => no_permission(given, "read"),
-        (PathKind::DataDir, _) => without_database(given, &WalOptions::default()),
+    match (programs::classify(directory), likely) {
+        (PathKind::Denied, _) => no_permission(directory, "read"),
+        (PathKind::DataDir, _) => without_database(directory, &WalOptions::default()),
         (_, Some(path)) => Failure::new(
             format!("{shown} is a directory"),
             format!("Did you mean {}?", path.maybe_quote()),
         ),
-        (PathKind::Parent(children), None) => parent_of_data_dirs(given, &children),
+        (PathKind::Parent(children), None) => parent_of_data_dirs(directory, &children),
         (PathKind::Directory | PathKind::NoDirectory, None) => {
-            match file_type::of_directory(given) {
+            match file_type::of_directory(directory) {
                 Some((what, next)) => Failure::new(format!("{shown} is {what}"), next),
                 None => Failure::new(format!("{shown} is a directory"), otherwise),
             }
@@ -40,27 +41,31 @@ pub fn refusal(given: &Path, otherwise: &str) -> Failure {
     }
 }
 
-/// Returns the failure for the data directory `given`, which has lost its database.
-pub fn without_database(given: &Path, wal: &WalOptions) -> Failure {
+/// Returns the failure for a data directory that has lost its database.
+pub fn without_database(directory: &Path, wal: &WalOptions) -> Failure {
     Failure::new(
         format!(
             "{} is an etcd data directory whose database is missing",
-            given.maybe_quote()
+            directory.maybe_quote()
         ),
-        format!("See what can be saved: {}", wal.command("check", given)),
+        format!("See what can be saved: {}", wal.command("check", directory)),
     )
 }
 
-/// Returns the failure for `given`, which contains the data directories `children`.
-pub fn parent_of_data_dirs(given: &Path, children: &[PathBuf]) -> Failure {
+/// Returns the failure for `directory`, which contains the data directories `children`.
+pub fn parent_of_data_dirs(directory: &Path, children: &[PathBuf]) -> Failure {
     const SHOWN: usize = 5;
-    let names = children.iter().take(SHOWN);
-    let names = Vec::from_iter(names.map(|child| child.maybe_quote().to_string())).join(", ");
+    let names = children
+        .iter()
+        .take(SHOWN)
+        .map(|child| child.maybe_quote().to_string())
+        .collect::<Vec<_>>()
+        .join(", ");
     let next = match children {
         [_] => format!("Give the data directory in it: {names}"),
         _ => format!("Give one of the data directories in it, such as: {names}"),
     };
-    let shown = given.maybe_quote();
+    let shown = directory.maybe_quote();
     Failure::new(format!("{shown} is not an etcd data directory"), next)
 }
 

@@ -14,6 +14,8 @@ use crate::programs;
 const PAGE_SIZES: [u64; 3] = [4096, 16384, 65536];
 /// Number of pages after the meta pages whose headers are read.
 const PROBED_PAGES: u64 = 4;
+/// Number of those pages that must have a valid header with their own page ID.
+const MIN_OWN_HEADERS: u32 = 2;
 
 /// A result of the search.
 #[derive(Debug)]
@@ -33,25 +35,26 @@ pub enum Discovered {
 /// names. Symbolic links in directories are not followed. The copies that a repair has kept
 /// (`NAME.old-DATE`) are left out.
 pub fn databases(paths: &[PathBuf]) -> Vec<Discovered> {
-    let mut found = Vec::new();
+    let mut discovered = Vec::new();
     let mut seen = HashSet::new();
     for path in paths {
         if !path.is_dir() {
             let classified = classify(path).ok().flatten();
-            found.push(classified.unwrap_or_else(|| Discovered::Database(path.clone())));
+            discovered.push(classified.unwrap_or_else(|| Discovered::Database(path.clone())));
             continue;
         }
         let mut to_visit = vec![path.join("")];
         while let Some(path) = to_visit.pop() {
             match visit(&path, &mut seen, &mut to_visit) {
-                Ok(result) => found.extend(result),
+                Ok(Some(result)) => discovered.push(result),
+                Ok(None) => {}
                 // A running application removes files at any time.
                 Err(e) if e.kind() == io::ErrorKind::NotFound => {}
-                Err(e) => found.push(Discovered::Unreadable(path, e)),
+                Err(e) => discovered.push(Discovered::Unreadable(path, e)),
             }
         }
     }
-    found
+    discovered
 }
 
 /// Classifies the file at `path`, or adds the entries of the directory to `to_visit`.
@@ -75,6 +78,7 @@ fn visit(
         .map(|entry| entry.map(|entry| entry.path()))
         .collect::<io::Result<Vec<_>>>()?;
     entries.retain(|entry| !is_kept_original(entry));
+    // Descending, because `to_visit` is a stack.
     entries.sort_unstable_by(|a, b| b.cmp(a));
     to_visit.extend(entries);
     Ok(None)
@@ -117,7 +121,7 @@ fn classify(path: &Path) -> io::Result<Option<Discovered>> {
             });
             own_headers += u32::from(is_own);
         }
-        if own_headers >= 2 {
+        if own_headers >= MIN_OWN_HEADERS {
             return Ok(Some(Discovered::WithoutMetaPages(path.to_owned())));
         }
     }

@@ -44,10 +44,12 @@ impl LastWrite {
         let last = LastWrite::of(file)?;
 
         // Some file systems store only whole seconds.
-        let nanos = u32::try_from(last.ctime_nanos)
-            .ok()
-            .filter(|&nanos| nanos != 0)?;
-        let since_epoch = Duration::new(u64::try_from(last.ctime_seconds).ok()?, nanos);
+        if last.ctime_nanos == 0 {
+            return None;
+        }
+        let seconds = u64::try_from(last.ctime_seconds).ok()?;
+        let nanos = u32::try_from(last.ctime_nanos).ok()?;
+        let since_epoch = Duration::new(seconds, nanos);
         let next_tick = SystemTime::UNIX_EPOCH.checked_add(since_epoch + TICK)?;
         match next_tick.duration_since(SystemTime::now()) {
             Ok(left) if left > TICK => return None, // another clock, or one that was set back
@@ -74,15 +76,16 @@ impl FromStr for LastWrite {
     type Err = ();
 
     fn from_str(text: &str) -> Result<LastWrite, ()> {
-        let mut words = text.split(' ');
-        let mut word = || words.next().ok_or(());
-        let last = LastWrite {
-            inode: word()?.parse().map_err(drop)?,
-            len: word()?.parse().map_err(drop)?,
-            ctime_seconds: word()?.parse().map_err(drop)?,
-            ctime_nanos: word()?.parse().map_err(drop)?,
+        let words: Vec<_> = text.split(' ').collect();
+        let [inode, len, ctime_seconds, ctime_nanos] = words[..] else {
+            return Err(());
         };
-        words.next().is_none().then_some(last).ok_or(())
+        Ok(LastWrite {
+            inode: inode.parse().map_err(drop)?,
+            len: len.parse().map_err(drop)?,
+            ctime_seconds: ctime_seconds.parse().map_err(drop)?,
+            ctime_nanos: ctime_nanos.parse().map_err(drop)?,
+        })
     }
 }
 

@@ -71,11 +71,10 @@ pub fn cure(
 /// A page of `state` is proved to be stale.
 pub fn refuse_stale(path: &Path, state: &Snapshot, report: &Report) -> Result<()> {
     let examination = recovery::examine(state, report.duplicate());
-    let first = examination.report.findings.iter().next();
     if !examination.is_tree_damaged() {
         return Ok(());
     }
-    let Some(first) = first else {
+    let Some(first) = examination.report.findings.iter().next() else {
         return Ok(());
     };
     let shown = path.maybe_quote();

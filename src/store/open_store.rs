@@ -122,11 +122,12 @@ impl Store {
         };
         let metadata = file.file().metadata().map_err(unreadable)?;
         let mode = permissions::mode(file.file()).map_err(unreadable)?;
-        let about = mount_info(&view, &destination, file.path(), point);
+        let info = mount_info(&view, &destination, file.path(), point);
         let mut options = file_system_options(view, &destination, &metadata, mode);
-        options.about = about;
+        options.about = info;
         let written_to = destination.output().and_then(Path::parent);
         options.space = Some(free_space(written_to.unwrap_or(file.path()).to_owned()));
+
         let claim = match destination.output() {
             Some(file) => output_lock::claim(file)?,
             None => None,
@@ -152,6 +153,7 @@ impl Store {
             trailer: OnceLock::new(),
             progress: Progress::default(),
         };
+
         let view = &store.vfs.options().view;
         if !view.read_only {
             store.prepare_for_trailer()?;
@@ -461,11 +463,14 @@ fn mount_info(
 ) -> MountInfo {
     let now = Timestamp::now();
     let started = Timestamp::from_second(now.as_second()).unwrap_or(now);
-    let mode = match destination {
-        _ if view.read_only => Mode::ReadOnly,
-        Destination::Database { .. } => Mode::ReadWrite,
-        Destination::Output { .. } => Mode::Output,
-        Destination::DryRun => Mode::DryRun,
+    let mode = if view.read_only {
+        Mode::ReadOnly
+    } else {
+        match destination {
+            Destination::Database { .. } => Mode::ReadWrite,
+            Destination::Output { .. } => Mode::Output,
+            Destination::DryRun => Mode::DryRun,
+        }
     };
     MountInfo {
         database: database.display().to_string(),

@@ -197,11 +197,13 @@ impl<'a> VerifyingDisk<'a> {
     ) -> VerifyingDisk<'a> {
         let mut verifying = VerifyingDisk::over(disk, base, report, &accept_all, progress);
         verifying.mounted = Some(Mounted { base, report });
-        let protected = prior.map(|prior| ProtectedState {
-            meta: prior.meta,
-            pages: PageSet::clone(prior.pages()),
-        });
-        verifying.state.lock().protected.extend(protected);
+        if let Some(prior) = prior {
+            let committed = ProtectedState {
+                meta: prior.meta,
+                pages: PageSet::clone(prior.pages()),
+            };
+            verifying.state.lock().protected.push(committed);
+        }
         verifying
     }
 
@@ -310,8 +312,9 @@ impl Disk for VerifyingDisk<'_> {
         let end = offset.saturating_add(buf.len() as u64);
         if let Some((slot, meta)) = state.meta_in(buf, offset) {
             self.verify_next(&mut state, &meta, slot)?;
-            let verified = state.next.take();
-            state.protected.extend(verified);
+            if let Some(verified) = state.next.take() {
+                state.protected.push(verified);
+            }
         } else {
             state.first_page = Some(state.first_page.unwrap_or(offset).min(offset));
             // This write may change a page that the check has read.

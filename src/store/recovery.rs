@@ -87,17 +87,16 @@ fn find_leftover(
     let is_read_only = store.destination().output().is_some();
     let Uncommitted { journal, relation } = uncommitted::find(store.path())?;
     // The journal may belong to a copy, or to another output file. Only the user knows.
-    match relation {
-        Relation::Own => {}
-        _ if is_read_only => return None,
-        _ if asks_for_recovery(decision) => {
-            if store.destination().writes_database() {
-                warn_of_orphan_recovery(store.path(), &journal);
-            }
+    if relation != Relation::Own {
+        if is_read_only {
+            return None;
         }
-        _ => {
+        if !asks_for_recovery(decision) {
             warn_of_orphan(store.path(), &journal);
             return None;
+        }
+        if store.destination().writes_database() {
+            warn_of_orphan_recovery(store.path(), &journal);
         }
     }
     Some(LeftoverJournal {
@@ -248,13 +247,15 @@ fn note_committed(
 /// Reports that the edits in a journal are dropped.
 fn note_discarded(leftover: &LeftoverJournal, damage: Option<&JournalDamage>) {
     let path = leftover.path.maybe_quote();
-    match damage {
-        _ if leftover.is_read_only => log::warn!(
+    if leftover.is_read_only {
+        log::warn!(
             "the edits in {path} are left out. They stay there, because they belong to the \
              database, which this mount does not change"
-        ),
-        Some(damage) => log::warn!("dropped the edits in {path}, which was {damage}"),
-        None => log::warn!("dropped the edits in {path}"),
+        );
+    } else if let Some(damage) = damage {
+        log::warn!("dropped the edits in {path}, which was {damage}");
+    } else {
+        log::warn!("dropped the edits in {path}");
     }
 }
 

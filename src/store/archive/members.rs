@@ -112,7 +112,10 @@ impl<'f> Archive<'f> {
             let mut entry = entry?;
             let len = entry.size();
             let kind = entry.header().entry_type();
-            self.count_toward_limit(len.saturating_add(MAX_TAR_HEADERS - left.get()))?;
+            let headers_len = MAX_TAR_HEADERS - left.get();
+            self.count_toward_limit(len.saturating_add(headers_len))?;
+
+            // The budget is for headers only: `take` limits the content.
             left.set(u64::MAX);
             let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
             let mut content = entry.by_ref().take(len);
@@ -150,8 +153,10 @@ impl<'f> Archive<'f> {
             let entry = archive
                 .get_entry(record.wayfinder())
                 .map_err(io::Error::other)?;
+            if record.flags().is_encrypted() {
+                return Err(Problem::Unsupported(name));
+            }
             let decoded: Box<dyn Read> = match record.compression_method() {
-                _ if record.flags().is_encrypted() => return Err(Problem::Unsupported(name)),
                 CompressionMethod::STORE => Box::new(entry.reader()),
                 CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.reader())),
                 _ => return Err(Problem::Unsupported(name)),

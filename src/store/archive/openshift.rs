@@ -35,11 +35,14 @@ pub fn backup_in(folder: &Path) -> Result<Option<OpenShiftBackup>> {
         .filter_map(|entry| entry.file_name().into_string().ok())
         .collect();
     names.sort_unstable();
-    let files_named = |start: &str, ends: &[&str]| {
-        let has_end = |name: &&String| ends.iter().any(|end| name.ends_with(end));
-        let matching = names.iter().filter(|name| name.starts_with(start));
-        let paths = matching.filter(has_end).map(|name| folder.join(name));
-        Vec::from_iter(paths.filter(|path| path.is_file()))
+    let files_named = |prefix: &str, suffixes: &[&str]| -> Vec<PathBuf> {
+        names
+            .iter()
+            .filter(|name| name.starts_with(prefix))
+            .filter(|name| suffixes.iter().any(|suffix| name.ends_with(suffix)))
+            .map(|name| folder.join(name))
+            .filter(|path| path.is_file())
+            .collect()
     };
     let mut snapshots = files_named("snapshot_", &[".db", ".db.gz", ".db.zst", ".db.zip"]);
     let mut archives = files_named("static_kuberesources_", &[".tar.gz"]);

@@ -8,24 +8,32 @@ use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
 /// The content of a gzip file. A read returns 0 only after the last checksum has matched.
-pub struct Gzip<R>(Option<GzDecoder<R>>);
+pub struct Gzip<R> {
+    /// The decoder of the current member; `None` at the end of the file.
+    member: Option<GzDecoder<R>>,
+}
 
 impl<R: BufRead> Gzip<R> {
     pub fn new(source: R) -> Gzip<R> {
-        Gzip(Some(GzDecoder::new(source)))
+        Gzip {
+            member: Some(GzDecoder::new(source)),
+        }
     }
 }
 
 impl<R: BufRead> Read for Gzip<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while let Some(member) = &mut self.0 {
+        while let Some(member) = &mut self.member {
             let len = member.read(buffer)?;
             if len > 0 || buffer.is_empty() {
                 return Ok(len);
             }
             let is_last = skip_padding(member.get_mut())?;
-            let ended = self.0.take().filter(|_| !is_last);
-            self.0 = ended.map(|ended| GzDecoder::new(ended.into_inner()));
+            if is_last {
+                self.member = None;
+            } else if let Some(ended) = self.member.take() {
+                self.member = Some(GzDecoder::new(ended.into_inner()));
+            }
         }
         Ok(0)
     }

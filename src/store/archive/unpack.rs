@@ -51,7 +51,7 @@ pub fn unpack(archive: &File, format: ArchiveFormat, path: &Path) -> Result<File
 }
 
 fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem> {
-    let mut found: Option<(String, File)> = None;
+    let mut extracted: Option<(String, File)> = None;
     let mut has_database = false;
     let mut nested = None;
     let walked = archive.walk(&mut |member| {
@@ -59,6 +59,7 @@ fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem
             return Err(Problem::DataDirectory);
         }
         let mut head = Vec::new();
+        // A read error waits until the bytes before it have shown whether this is a database.
         let read = member.content.take(CHUNK).read_to_end(&mut head);
         let in_use = database_size(&head);
         has_database |= in_use.is_some();
@@ -71,18 +72,20 @@ fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem
             }
             return Ok(());
         };
-        if let Some((first, _)) = found.take() {
+        if let Some((first, _)) = extracted.take() {
             return Err(Problem::Several([first, member.name]));
         }
         let name = member.name.clone();
-        found = Some((name, extract_member(head, member, in_use)?));
+        let file = extract_member(head, member, in_use)?;
+        extracted = Some((name, file));
         Ok(())
     });
     walked.map_err(|problem| match problem {
         Problem::Unreadable(e) if has_database => Problem::PartlyReadable(e),
         other => other,
     })?;
-    let (name, file) = found.ok_or(Problem::NoDatabase)?;
+
+    let (name, file) = extracted.ok_or(Problem::NoDatabase)?;
     if let Some(nested) = nested {
         log::warn!(
             "reading {} in {}. Archives inside it, such as {}, are not searched for a database",

@@ -43,11 +43,9 @@ impl Destination {
     /// # Errors
     /// A file cannot be created at its path; see [`resolve_new`].
     pub fn resolve(&self, database: &Path, point: Option<&Path>) -> Result<Destination> {
-        let resolve_backup = |given: &Option<PathBuf>| -> Result<Option<PathBuf>> {
-            given
-                .as_ref()
-                .map(|given| resolve_new(given, NewFileOption::Backup, database, point))
-                .transpose()
+        let resolve_backup = |backup: &Option<PathBuf>| match backup {
+            Some(path) => resolve_new(path, NewFileOption::Backup, database, point).map(Some),
+            None => Ok(None),
         };
         Ok(match self {
             Destination::DryRun => Destination::DryRun,
@@ -113,13 +111,13 @@ impl std::fmt::Display for NewFileOption {
 /// The file exists already or would be inside the mount, or its directory is missing or not
 /// writable.
 pub fn resolve_new(
-    given: &Path,
+    user_path: &Path,
     option: NewFileOption,
     database: &Path,
     point: Option<&Path>,
 ) -> Result<PathBuf> {
-    let shown = given.maybe_quote();
-    let absolute = std::path::absolute(given)
+    let shown = user_path.maybe_quote();
+    let absolute = std::path::absolute(user_path)
         .map_err(|e| Failure::new(format!("the {option} file {shown}: {e}"), "Give a file."))?;
     let (Some(parent), Some(name)) = (absolute.parent(), absolute.file_name()) else {
         let what = format!("the {option} file {shown} is not a file name");
@@ -134,6 +132,7 @@ pub fn resolve_new(
         .canonicalize()
         .map_err(|e| cannot_create(&e, "Give a file in a directory that exists."))?;
     let path = directory.join(name);
+
     if point.is_some_and(|point| path.starts_with(point)) {
         return Err(Failure::new(
             format!("the {option} file {shown} would be inside the mount"),
@@ -142,7 +141,7 @@ pub fn resolve_new(
     }
     if path.symlink_metadata().is_ok() || path == journal::path_of(database) {
         let next = match option {
-            NewFileOption::Output => advice_for_output_with_journal(&path, given, database),
+            NewFileOption::Output => advice_for_output_with_journal(&path, user_path, database),
             NewFileOption::Backup | NewFileOption::Report => None,
         };
         return Err(Failure::new(
@@ -154,17 +153,23 @@ pub fn resolve_new(
         let next = "Give a file in a directory that you can write to.";
         cannot_create(&e, next)
     })?;
-    if option != NewFileOption::Report && has_archive_name(given) {
+    if option != NewFileOption::Report && has_archive_name(user_path) {
         log::warn!("despite its name, {shown} will be a plain database: boltfs writes no archives");
     }
     Ok(path)
 }
 
 /// Returns the advice for an existing output file that has a journal.
-fn advice_for_output_with_journal(output: &Path, given: &Path, database: &Path) -> Option<String> {
+fn advice_for_output_with_journal(
+    output: &Path,
+    user_path: &Path,
+    database: &Path,
+) -> Option<String> {
     let journal = journal::path_of(output);
-    let shown = given.maybe_quote();
-    journal.symlink_metadata().ok()?;
+    let shown = user_path.maybe_quote();
+    if journal.symlink_metadata().is_err() {
+        return None;
+    }
     if is_in_use(&journal) {
         return Some(
             "A mount commits to it now (see boltfs status): give another name.".to_owned(),

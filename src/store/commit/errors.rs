@@ -43,36 +43,33 @@ impl Store {
     /// Explains the failure of a commit that changed nothing.
     fn explain_unchanged(&self, why: &Error) -> Failure {
         let shown = self.path().maybe_quote();
-        let (bucket, next) = match why {
-            Error::LostEdit { .. } => (String::new(), WRITE_AGAIN.to_owned()),
-            // A command without a mount has no journal, and can be run again with another option.
-            Error::Io { source, .. }
-                if self.needs_other_disk(source) && self.vfs.journal_path().is_none() =>
-            {
-                let next = if self.vfs.options().about.mountpoint.is_empty() {
-                    "Make room on its disk, or write a copy to another one: --output FILE."
-                } else {
-                    "Make room on its disk."
-                };
-                (String::new(), next.to_owned())
-            }
-            Error::Io { source, .. } if self.needs_other_disk(source) => {
-                let next = format!(
-                    "Make room on its disk. Or, once it is unmounted, put the edits into a copy on \
-                     another disk: boltfs --recover --output FILE {shown} MOUNTPOINT."
-                );
-                (String::new(), next)
-            }
-            Error::Io { source, .. } => {
-                let next = space_advice(source).unwrap_or_default();
-                (String::new(), next.to_owned())
-            }
-            Error::Page { pgid, .. } => {
-                (self.damaged_bucket_prefix(*pgid), AVOID_DAMAGE.to_owned())
-            }
-            _ => (String::new(), String::new()),
+        let bucket = match why {
+            Error::Page { pgid, .. } => self.damaged_bucket_prefix(*pgid),
+            _ => String::new(),
+        };
+        let next = match why {
+            Error::LostEdit { .. } => WRITE_AGAIN.to_owned(),
+            Error::Io { source, .. } if self.needs_other_disk(source) => self.full_disk_advice(),
+            Error::Io { source, .. } => space_advice(source).unwrap_or_default().to_owned(),
+            Error::Page { .. } => AVOID_DAMAGE.to_owned(),
+            _ => String::new(),
         };
         Failure::new(format!("{bucket}{why}. {shown} is as it was"), next)
+    }
+
+    fn full_disk_advice(&self) -> String {
+        if self.vfs.journal_path().is_some() {
+            let shown = self.path().maybe_quote();
+            format!(
+                "Make room on its disk. Or, once it is unmounted, put the edits into a copy on \
+                 another disk: boltfs --recover --output FILE {shown} MOUNTPOINT."
+            )
+        } else if self.vfs.options().about.mountpoint.is_empty() {
+            // A command without a mount has no journal, and can be run again with another option.
+            "Make room on its disk, or write a copy to another one: --output FILE.".to_owned()
+        } else {
+            "Make room on its disk.".to_owned()
+        }
     }
 
     /// Names the bucket in which page `pgid` is damaged, for the start of a message.

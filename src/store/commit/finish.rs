@@ -156,42 +156,45 @@ fn locate_edits(store: &Store) -> String {
     if let (Some(journal), JournalState::Safe) = (&journal, state) {
         return format!("Your edits are safe in {journal}: {recover}.");
     }
-    let mut text = match catch_panic(|| store.rescue()) {
-        Ok(Some(Rescued { path, without })) if without.is_empty() => format!(
-            "Your edits are safe: {} is the database as it was mounted, plus your edits. {}",
-            path.maybe_quote(),
-            how_to_use_rescued(store, &path)
-        ),
-        Ok(Some(Rescued { path, without })) => format!(
-            "{} is the database as it was mounted, plus your edits, except the content written to \
-             {}, which is lost. {}",
-            path.maybe_quote(),
-            plural::names(&without),
-            how_to_use_rescued(store, &path)
-        ),
-        _ if journal.is_none() => "The staged edits are lost with this mount.".to_owned(),
-        _ => String::new(),
+
+    let rescued = match catch_panic(|| store.rescue()) {
+        Ok(Some(rescued)) => Some(describe_rescued(store, &rescued)),
+        Ok(None) | Err(_) => None,
     };
-    if let Some(journal) = journal {
-        let also = if !text.is_empty() {
-            " The rest of the journal is also kept, in"
-        } else if matches!(state, JournalState::Unknown) {
-            "The edits that fsync has acknowledged are in"
-        } else {
-            "The remaining edits are in"
-        };
-        let next = match state {
-            JournalState::Unknown => {
-                format!("its disk fails to read or sync it. Once it works, {recover}.")
-            }
-            _ => format!(
-                "see it with `boltfs journal {journal}`, and {recover} to get the edits before \
-                 the damage."
-            ),
-        };
-        text.push_str(&format!("{also} {journal}: {next}"));
+    let Some(journal) = journal else {
+        return rescued.unwrap_or_else(|| "The staged edits are lost with this mount.".to_owned());
+    };
+
+    let lead_in = match (rescued, state) {
+        (Some(rescued), _) => format!("{rescued} The rest of the journal is also kept, in"),
+        (None, JournalState::Unknown) => "The edits that fsync has acknowledged are in".to_owned(),
+        (None, _) => "The remaining edits are in".to_owned(),
+    };
+    let next = match state {
+        JournalState::Unknown => {
+            format!("its disk fails to read or sync it. Once it works, {recover}.")
+        }
+        _ => format!(
+            "see it with `boltfs journal {journal}`, and {recover} to get the edits before the \
+             damage."
+        ),
+    };
+    format!("{lead_in} {journal}: {next}")
+}
+
+fn describe_rescued(store: &Store, rescued: &Rescued) -> String {
+    let path = rescued.path.maybe_quote();
+    let next = how_to_use_rescued(store, &rescued.path);
+    if rescued.lost_keys.is_empty() {
+        return format!(
+            "Your edits are safe: {path} is the database as it was mounted, plus your edits. {next}"
+        );
     }
-    text
+    format!(
+        "{path} is the database as it was mounted, plus your edits, except the content written to \
+         {}, which is lost. {next}",
+        plural::names(&rescued.lost_keys)
+    )
 }
 
 /// Returns the step that puts a rescued file to use. The mount is gone, so no commit can follow.
@@ -235,11 +238,11 @@ pub fn describe_discarded(count: Option<u64>) -> String {
 }
 
 fn discard(store: &Store) -> CommitReport {
-    let what = match store.staged_count() {
+    let outcome = match store.staged_count() {
         Some(0) => "nothing to discard".to_owned(),
         count => describe_discarded(count),
     };
-    let message = format!("{what}, {}", describe_target(store));
+    let message = format!("{outcome}, {}", describe_target(store));
     store.drop_edits();
     CommitReport::done(message)
 }
@@ -281,18 +284,26 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
     let refused = store.vfs().take_refused_mappings();
     report.message.notes.extend(refused);
     // A report of damage ends with the undo command.
-    report.message.notes.extend(undo);
+    if let Some(undo) = undo {
+        report.message.notes.push(undo);
+    }
     report
 }
 
 /// Lists the counts that are not zero: "2 keys added, 1 deleted". Only the first has the `noun`.
-fn list_counts(mut noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {
-    let nonzero = counts.into_iter().filter(|&(n, _)| n > 0);
-    let parts = nonzero.map(|(n, verb)| match noun.take() {
-        Some(noun) => format!("{} {verb}", plural::count(n, noun)),
-        None => format!("{n} {verb}"),
-    });
-    Some(parts.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty())
+fn list_counts(noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {
+    let mut parts = Vec::new();
+    for (count, verb) in counts {
+        if count == 0 {
+            continue;
+        }
+        let amount = match noun {
+            Some(noun) if parts.is_empty() => plural::count(count, noun),
+            _ => count.to_string(),
+        };
+        parts.push(format!("{amount} {verb}"));
+    }
+    (!parts.is_empty()).then(|| parts.join(", "))
 }
 
 /// Describes the changes to an application's own key space.

@@ -18,6 +18,19 @@ use crate::view::{dump, name, plural};
 /// Number of lines that one list of a report has at most.
 const MAX_SHOWN: usize = 10;
 
+/// The origin of uncommitted edits, which decides how the user can still correct them.
+#[derive(Clone, Copy)]
+pub enum EditOrigin<'a> {
+    /// A mount that continues at this mount point.
+    LiveMount(&'a str),
+    /// A mount that is ending.
+    EndingMount,
+    /// The input of `boltfs load`.
+    Load,
+    /// Any other command without a mount.
+    Command,
+}
+
 /// Collects the warnings on staged changes.
 #[derive(Default)]
 pub struct NoteCollector {
@@ -119,35 +132,25 @@ impl NoteCollector {
     }
 
     /// Returns the damage of a commit that has not happened yet, as an indented list. Each of its
-    /// lines starts with a line feed. `mount_point` is given if the mount continues. `is_load` is
-    /// true if the edits are the input of `boltfs load`.
-    pub fn damage_list(
-        &self,
-        about: &MountInfo,
-        mount_point: Option<&str>,
-        is_load: bool,
-    ) -> String {
+    /// lines starts with a line feed.
+    pub fn damage_list(&self, info: &MountInfo, origin: EditOrigin<'_>) -> String {
         let mut lines = self.warnings();
-        lines.extend(self.sequence_advice(|bucket, id| {
-            if is_load {
-                dump::write::sequence_advice(bucket, id)
-            } else {
-                sequence_command_before_commit(about, mount_point, bucket, id)
-            }
-        }));
+        lines.extend(
+            self.sequence_advice(|bucket, id| sequence_fix_before_commit(info, origin, bucket, id)),
+        );
         lines.iter().flat_map(|line| ["\n  ", line]).collect()
     }
 
-    /// Returns the notes for a commit to the database that `about` describes. `mount_point` is
+    /// Returns the notes for a commit to the database that `info` describes. `mount_point` is
     /// given if the mount continues.
-    pub fn finish(self, about: &MountInfo, mount_point: Option<&str>) -> CommitNotes {
+    pub fn finish(self, info: &MountInfo, mount_point: Option<&str>) -> CommitNotes {
         let mut notes: Vec<_> = self
             .warnings()
             .into_iter()
             .map(|line| format!("{WARNING}{line}"))
             .collect();
         notes.extend(self.sequence_advice(|bucket, id| {
-            sequence_command_after_commit(about, mount_point, bucket, id)
+            sequence_fix_after_commit(info, mount_point, bucket, id)
         }));
         let cautions = self.cautions.lines.clone();
         notes.extend(append_omitted_count(
@@ -155,7 +158,9 @@ impl NoteCollector {
             self.cautions.count,
             "a note",
         ));
-        notes.extend(self.storage_note());
+        if let Some(note) = self.storage_note() {
+            notes.push(note);
+        }
         CommitNotes {
             notes,
             has_damage: self.damage_count() > 0,
@@ -172,11 +177,11 @@ impl NoteCollector {
     /// Returns one line for each bucket whose sequence is too low. `command_for` gives the
     /// commands.
     fn sequence_advice(&self, command_for: impl Fn(&str, u64) -> String) -> Vec<String> {
-        let shown = self.sequences.iter().take(MAX_SHOWN).map(|(bucket, id)| {
+        let mut lines = Vec::new();
+        for (bucket, &id) in self.sequences.iter().take(MAX_SHOWN) {
             let bucket = name::path(bucket.iter().map(Vec::as_slice));
-            format!("raise the sequence: {}", command_for(&bucket, *id))
-        });
-        let mut lines: Vec<_> = shown.collect();
+            lines.push(format!("raise the sequence: {}", command_for(&bucket, id)));
+        }
         if self.sequences.len() > MAX_SHOWN {
             let more = plural::count((self.sequences.len() - MAX_SHOWN) as u64, "more bucket");
             lines.push(format!(
@@ -213,42 +218,51 @@ fn append_omitted_count(mut lines: Vec<String>, count: u64, warning: &str) -> Ve
     lines
 }
 
-/// Returns the commands that raise the sequence of `bucket` to `id` after a commit.
-fn sequence_command_after_commit(
-    about: &MountInfo,
-    mount_point: Option<&str>,
+/// Says how to raise the sequence of `bucket` to `id` while the edits are not committed.
+fn sequence_fix_before_commit(
+    info: &MountInfo,
+    origin: EditOrigin<'_>,
     bucket: &str,
     id: u64,
 ) -> String {
-    let database = about.output.as_ref().unwrap_or(&about.database);
-    let database = database.maybe_quote();
-    let shown = bucket.maybe_quote();
-    let command = format!("boltfs sequence {database} {shown} {id}");
-    if mount_point.is_none() {
-        return command;
+    match origin {
+        EditOrigin::LiveMount(point) => setfattr_command(&Path::new(point).join(bucket), id),
+        EditOrigin::EndingMount => format!(
+            "mount again with --recover, and run in the mount point: {}",
+            setfattr_command(Path::new(bucket), id)
+        ),
+        EditOrigin::Load => dump::write::sequence_advice(bucket, id),
+        EditOrigin::Command => format!(
+            "{}; or, in an exported directory: {}",
+            sequence_command(info, bucket, id),
+            setfattr_command(Path::new(bucket), id)
+        ),
     }
-    let mounted = sequence_command_before_commit(about, mount_point, bucket, id);
-    format!("{command}; or, while mounted: {mounted}")
 }
 
-/// Returns the command that raises the sequence of `bucket` to `id` before a commit.
-fn sequence_command_before_commit(
-    about: &MountInfo,
+/// Says how to raise the sequence of `bucket` to `id` after the commit.
+fn sequence_fix_after_commit(
+    info: &MountInfo,
     mount_point: Option<&str>,
     bucket: &str,
     id: u64,
 ) -> String {
-    let path = Path::new(mount_point.unwrap_or_default()).join(bucket);
-    let directory = path.maybe_quote();
-    let command = format!("setfattr -n user.bbolt.sequence -v {id} {directory}");
-    if mount_point.is_some() {
+    let command = sequence_command(info, bucket, id);
+    let Some(point) = mount_point else {
         return command;
-    }
-    if !about.mountpoint.is_empty() {
-        return format!("mount again with --recover, and run in the mount point: {command}");
-    }
-    let after = sequence_command_after_commit(about, None, bucket, id);
-    format!("{after}; or, in an exported directory: {command}")
+    };
+    let setfattr = setfattr_command(&Path::new(point).join(bucket), id);
+    format!("{command}; or, while mounted: {setfattr}")
+}
+
+fn sequence_command(info: &MountInfo, bucket: &str, id: u64) -> String {
+    let database = info.output.as_ref().unwrap_or(&info.database).maybe_quote();
+    format!("boltfs sequence {database} {} {id}", bucket.maybe_quote())
+}
+
+fn setfattr_command(directory: &Path, id: u64) -> String {
+    let directory = directory.maybe_quote();
+    format!("setfattr -n user.bbolt.sequence -v {id} {directory}")
 }
 
 /// Returns the note for a commit that succeeded although its changes could not be inspected.
@@ -274,8 +288,10 @@ pub fn several_members(members: usize) -> Option<String> {
 
 /// Returns a note if the application could start from the state `before` but cannot from `now`.
 pub fn startup_error(before: &Snapshot, now: &Snapshot) -> Option<String> {
-    let program =
-        programs::of(before).filter(|program| program.find_startup_error(before).is_none())?;
+    let program = programs::of(before)?;
+    if program.find_startup_error(before).is_some() {
+        return None;
+    }
     let StartupError { path, why } = program.find_startup_error(now)?;
     let place = name::path(path.iter().map(Vec::as_slice));
     let title = program.title();

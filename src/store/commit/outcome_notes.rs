@@ -35,7 +35,9 @@ impl Store {
                     .to_owned(),
             );
         }
-        notes.extend(notes::unlisted_pages(done.pages_unlisted));
+        if let Some(note) = notes::unlisted_pages(done.pages_unlisted) {
+            notes.push(note);
+        }
         if self.writes_new_file() && self.trailer() == SnapshotHash::Wrong {
             notes.push(format!(
                 "{WRONG_HASH}, and is left out: restore needs --skip-hash-check, and `boltfs \
@@ -46,17 +48,13 @@ impl Store {
     }
 
     /// Returns a note if the commit has left the database empty, or unusable for its application.
-    pub(super) fn notes_on_result(
-        &self,
-        written: &CommitState,
-        done: &Committed,
-    ) -> Option<String> {
+    pub(super) fn note_on_result(&self, written: &CommitState, done: &Committed) -> Option<String> {
         let map = written.file_or(&self.base).map().ok()?;
         let now = Snapshot::open(map, OpenOptions::default()).ok()?;
         let before = self.vfs.snapshot();
         let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
         if self.destination.writes_database() && is_empty(&now) && !is_empty(before) {
-            let how = self.rollback_advice(1 - done.slot.min(1));
+            let how = self.rollback_advice(done.slot);
             return Some(format!("the database is now empty. To undo that, {how}"));
         }
         notes::startup_error(before, &now)
@@ -85,12 +83,15 @@ impl Store {
             return commit_target.undo();
         }
         let slot = self.written.lock().prior.as_ref()?.slot;
-        let how = self.rollback_advice(1 - slot.min(1));
+        let how = self.rollback_advice(slot);
         Some(format!("to undo this commit, {how}"))
     }
 
-    /// Returns the end of a sentence with the command that rolls back to the meta page `slot`.
-    fn rollback_advice(&self, slot: u8) -> String {
+    /// Returns the end of a sentence with the command that rolls back the commit in the meta page
+    /// `committed_slot`.
+    fn rollback_advice(&self, committed_slot: u8) -> String {
+        // The other meta page still has the previous state.
+        let slot = 1 - committed_slot.min(1);
         // A mount holds the lock. Its later edits must not be committed over that meta page.
         let unmount = self.live_mount_point().map_or(String::new(), |point| {
             format!("boltfs umount --discard {}; ", point.maybe_quote())

@@ -16,7 +16,7 @@ use crate::host::failure::Failure;
 use crate::overlay::Selection;
 use crate::programs;
 use crate::store::commit::destination::Destination;
-use crate::store::commit::notes::NoteCollector;
+use crate::store::commit::notes::{EditOrigin, NoteCollector};
 use crate::store::commit::policy::CommitPolicy;
 use crate::store::open_store::Store;
 use crate::vfs::StagedSnapshot;
@@ -80,18 +80,29 @@ impl Store {
     }
 
     fn damage_list(&self, collected: &NoteCollector, mount_point: Option<&str>) -> String {
-        let is_load = self.is_load.load(Ordering::Relaxed);
-        collected.damage_list(&self.vfs.options().about, mount_point, is_load)
+        let info = &self.vfs.options().about;
+        let origin = if self.is_load.load(Ordering::Relaxed) {
+            EditOrigin::Load
+        } else if let Some(point) = mount_point {
+            EditOrigin::LiveMount(point)
+        } else if info.mountpoint.is_empty() {
+            EditOrigin::Command
+        } else {
+            EditOrigin::EndingMount
+        };
+        collected.damage_list(info, origin)
     }
 
     fn refusal_without_force(&self, staged: &StagedSnapshot) -> Option<Failure> {
         if let Err(refusal) = self.refuse_overwriting_lost_commit() {
             return Some(refusal);
         }
-        let target = self.commit_target.as_ref();
-        target
-            .and_then(|target| target.refusal(&self.vfs, staged))
-            .or_else(|| self.refusal_of_unusable(staged))
+        if let Some(target) = &self.commit_target
+            && let Some(refusal) = target.refusal(&self.vfs, staged)
+        {
+            return Some(refusal);
+        }
+        self.refusal_of_unusable(staged)
     }
 
     fn refusal_of_unusable(&self, staged: &StagedSnapshot) -> Option<Failure> {
@@ -103,17 +114,18 @@ impl Store {
         let collected = self
             .collect_matching(staged, Warning::is_refusal, NoteCollector::default())
             .ok()?;
-        (collected.damage_count() > 0).then(|| {
-            let list = self.damage_list(&collected, self.live_mount_point());
-            Failure::new(
-                format!("the application could not use these edits:{list}"),
-                "\nFix them.\nOr store them anyway with --force.",
-            )
-        })
+        if collected.damage_count() == 0 {
+            return None;
+        }
+        let list = self.damage_list(&collected, self.live_mount_point());
+        Some(Failure::new(
+            format!("the application could not use these edits:{list}"),
+            "\nFix them.\nOr store them anyway with --force.",
+        ))
     }
 
     fn strict_refusal(&self, staged: &StagedSnapshot) -> Option<Failure> {
-        let about = &self.vfs.options().about;
+        let database = &self.vfs.options().about.database;
         let place = if self.policy.strict {
             " in a mount"
         } else {
@@ -133,7 +145,7 @@ impl Store {
                 format!("--strict commits nothing that cannot be inspected: {e}"),
                 format!(
                     "Find the cause with: boltfs check {}. Or commit{place} without --strict.",
-                    about.database.maybe_quote()
+                    database.maybe_quote()
                 ),
             )),
         }

@@ -15,7 +15,7 @@ pub struct Rescued {
     /// The path of the file.
     pub path: PathBuf,
     /// Keys whose edits are lost, and not in the file.
-    pub without: Vec<String>,
+    pub lost_keys: Vec<String>,
 }
 
 impl Store {
@@ -32,32 +32,28 @@ impl Store {
             std::env::temp_dir(),
             PathBuf::from("/var/tmp"),
         ];
-        directories.into_iter().find_map(|directory| {
+        for directory in directories {
             let path = directory.join(&name);
             let lost = FileSet::default();
-            match self.write_copy(
-                &written,
-                &path,
-                Placement::NewName,
-                EditsInCopy::Rescue(&lost),
-            ) {
+            let edits = EditsInCopy::Rescue(&lost);
+            match self.write_copy(&written, &path, Placement::NewName, edits) {
                 Ok((done, _)) => {
-                    let without = self.vfs.paths(&lost.all());
+                    let lost_keys = self.vfs.paths(&lost.all());
                     // If this file replaces the database, the next mount finds the journal next to
                     // it, and must see that the edits are already committed.
-                    if without.is_empty()
+                    if lost_keys.is_empty()
                         && let Err(e) = self.vfs.record_commit(&done.meta, &[])
                     {
                         log::warn!("cannot note in the journal that its edits are rescued: {e}");
                     }
-                    Some(Rescued { path, without })
+                    return Some(Rescued { path, lost_keys });
                 }
                 Err(e) => {
                     let e = self.not_committed(&e);
                     log::warn!("cannot put the edits into {}: {e}", path.maybe_quote());
-                    None
                 }
             }
-        })
+        }
+        None
     }
 }

@@ -94,11 +94,13 @@ impl Store {
         {
             return Ok(None);
         }
+
         // Later edits belong to the next commit.
         let committing = self.vfs.begin_commit();
         if let Some(refusal) = self.refusal(committing.snapshot(), policy) {
             return Err(refusal);
         }
+
         // The survey is only for the report, so it runs in parallel with the writer.
         let survey = || self.survey(committing.snapshot());
         thread::scope(|scope| {
@@ -114,6 +116,7 @@ impl Store {
                     .unwrap_or_else(|panic| notes::inspection_failed(panic_message::of(&*panic))),
                 Err(_) => survey(),
             };
+
             let mut outcome = outcome?;
             outcome.notes.splice(..0, notes);
             if has_damage {
@@ -138,6 +141,7 @@ impl Store {
             return Err(failure.clone());
         }
         self.verify_undisturbed(&written)?;
+
         let mut notes = Vec::new();
         if let Some(file) = self.destination.backup()
             && !written.backed_up
@@ -149,29 +153,39 @@ impl Store {
                 file.maybe_quote()
             ));
         }
+
         let done = self.write_to_destination(&mut written, committing);
         // A commit that failed may have written, too.
         if let Ok(metadata) = written.file_or(&self.base).file().metadata() {
             written.stamp = FileStamp::of(&metadata);
         }
         let done = done.map_err(|e| self.handle_failure(&e, &mut written, committing))?;
+
         notes.extend(self.notes_on_transaction(&written, &done));
         let dry = self.destination == Destination::DryRun;
         if !dry {
-            notes.extend(self.notes_on_result(&written, &done));
+            if let Some(note) = self.note_on_result(&written, &done) {
+                notes.push(note);
+            }
             if let Some(commit_target) = &self.commit_target {
                 notes.extend(commit_target.notes());
             }
         }
+
         let keys = self.vfs.key_stats();
         let mut stats = done.stats;
         if let Some(keys) = keys {
             stats.keys_added = stats.keys_added.saturating_sub(keys.elements_added);
             stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
         }
-        if written.prior.is_none() && keys.is_some() && self.commit_target.is_none() {
-            notes.extend(notes::several_members(self.vfs.member_count()));
+        if written.prior.is_none()
+            && keys.is_some()
+            && self.commit_target.is_none()
+            && let Some(note) = notes::several_members(self.vfs.member_count())
+        {
+            notes.push(note);
         }
+
         let outcome = CommitOutcome {
             txid: done.meta.txid,
             stats,

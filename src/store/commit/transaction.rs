@@ -79,10 +79,9 @@ impl Transaction {
     ) -> Result<Transaction> {
         signals::survive_limits();
         let path = database::find(&request.database)?;
-        let resolve = |file: &Option<PathBuf>, option| {
-            let file = file.as_deref();
-            file.map(|file| resolve_new(file, option, &path, None))
-                .transpose()
+        let resolve = |file: &Option<PathBuf>, option| match file {
+            Some(file) => resolve_new(file, option, &path, None).map(Some),
+            None => Ok(None),
         };
         let backup = resolve(&request.backup, NewFileOption::Backup)?;
         let output = resolve(&request.output, NewFileOption::Output)?;
@@ -90,6 +89,7 @@ impl Transaction {
             let what = "the output and the backup are the same file";
             return Err(Failure::new(what, "Give two names."));
         }
+
         let mode = if request.dry_run || output.is_some() {
             OpenMode::Read
         } else {
@@ -109,6 +109,7 @@ impl Transaction {
         if output.is_some() {
             warn_of_edits(&path);
         }
+
         let progress = Progress::shown(&path);
         let report = snapshot_hash::check(&base, &progress);
         if base.map().has_lost_since(0) {
@@ -207,6 +208,7 @@ impl Transaction {
                 backup.maybe_quote()
             ));
         }
+
         let trailer = snapshot_hash::of(&self.base, &self.progress);
         let replaces_file = self.output.is_none() && trailer != SnapshotHash::None;
         let write = |disk: &dyn Disk| {
@@ -214,8 +216,8 @@ impl Transaction {
                 VerifyingDisk::over(disk, &self.base, &self.report, extra_check, &self.progress);
             disk.explain_refusal(write(&disk))
         };
-        if replaces_file {
-            notes.extend(copy::note_other_names(self.file.file(), self.path()));
+        if replaces_file && let Some(note) = copy::note_other_names(self.file.file(), self.path()) {
+            notes.push(note);
         }
         let committed = if self.output.is_some() {
             self.write_copy(trailer, Placement::NewName, write)?
@@ -243,7 +245,10 @@ impl Transaction {
         placement: Placement,
         write: impl Fn(&dyn Disk) -> CommitResult,
     ) -> Result<Committed> {
-        let _claim = self.output.as_deref().map(output_lock::claim).transpose()?;
+        let _claim = match &self.output {
+            Some(output) => output_lock::claim(output)?,
+            None => None,
+        };
         let source = &self.file;
         let write = || {
             let new = copy::start(source, self.target(), 0, &self.progress)?;

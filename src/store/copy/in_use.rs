@@ -76,10 +76,8 @@ pub fn take(
             "Stop its application first, or copy it on the machine that has its disk.",
         ));
     }
-    let map = file.map().map_err(|e| {
-        let what = format!("cannot map {}: {e}", path.maybe_quote());
-        Failure::new(what, "Copy it to a local disk and try there.")
-    })?;
+
+    let map = database::map(&file)?;
     let cannot_use = |e| unusable(path, &map, None, &e);
     let page_size = Metas::find(&map)
         .map_err(|e| cannot_use(e.into()))?
@@ -93,6 +91,7 @@ pub fn take(
     } else {
         SnapshotHash::None
     };
+
     let stopped = match lock {
         Lock::Taken => None,
         Lock::Busy { to_freeze } => freeze_holders(&to_freeze)?,
@@ -102,20 +101,16 @@ pub fn take(
     // Dropping `frozen` resumes the processes: the remaining steps use only the copy.
     let stopped = stopped.map(|(names, frozen)| (names, frozen.elapsed()));
     let copied = copied.map_err(|e| copy_failed(path, place, e))?;
+
     if !file.is_in_place().unwrap_or(false) {
         let what = format!("{} was replaced while it was copied", path.maybe_quote());
         return Err(Failure::new(what, "There is no copy. Try again."));
     }
     copied.verify().map_err(|e| damaged_failure(path, &e))?;
-    let how = match (stopped, copied.tries) {
-        _ if is_idle => "nobody was writing to it".to_owned(),
-        (Some((names, time)), _) => {
-            let seconds = time.as_secs_f64();
-            format!("{names} was stopped for {seconds:.2} s while it was copied, and has resumed")
-        }
-        _ if copied.is_clone => "the file system cloned it atomically".to_owned(),
-        (None, 1) => "no commit ended while it was copied".to_owned(),
-        (None, n) => format!("no commit ended while it was copied, at try {n}"),
+    let how = if is_idle {
+        "nobody was writing to it".to_owned()
+    } else {
+        describe_consistency(&copied, stopped)
     };
     Ok(VerifiedCopy {
         source: file,
@@ -123,6 +118,24 @@ pub fn take(
         how,
         trailer,
     })
+}
+
+/// Says why the copy of a database in use is consistent. `stopped` has the names of the processes
+/// that were frozen, and for how long.
+fn describe_consistency(copied: &LiveCopy, stopped: Option<(String, Duration)>) -> String {
+    if let Some((names, time)) = stopped {
+        let seconds = time.as_secs_f64();
+        format!("{names} was stopped for {seconds:.2} s while it was copied, and has resumed")
+    } else if copied.is_clone {
+        "the file system cloned it atomically".to_owned()
+    } else if copied.tries == 1 {
+        "no commit ended while it was copied".to_owned()
+    } else {
+        format!(
+            "no commit ended while it was copied, at try {}",
+            copied.tries
+        )
+    }
 }
 
 /// Tries to lock `file`. If it is busy and its `writers` are to be frozen, finds them. boltfs

@@ -67,16 +67,16 @@ pub struct LiveCopy {
 
 /// Returns true if the file is on a local file system, where a copy is provably consistent.
 pub fn can_prove(file: &DbFile) -> bool {
-    /// ext2 to ext4, XFS, Btrfs, tmpfs, F2FS, ZFS, overlayfs, bcachefs: numbers of `linux/magic.h`.
+    /// The magic numbers of local file systems, as `statfs(2)` reports them.
     const LOCAL: [u32; 8] = [
-        0xEF53,
-        0x5846_5342,
-        0x9123_683E,
-        0x0102_1994,
-        0xF2F5_2010,
-        0x2FC1_2FC1,
-        0x794C_7630,
-        0xCA45_1A4E,
+        0xEF53,      // ext2 to ext4
+        0x5846_5342, // XFS
+        0x9123_683E, // Btrfs
+        0x0102_1994, // tmpfs
+        0xF2F5_2010, // F2FS
+        0x2FC1_2FC1, // ZFS
+        0x794C_7630, // overlayfs
+        0xCA45_1A4E, // bcachefs
     ];
     // The kernel's numbers have 32 bits, and some architectures extend their sign.
     rustix::fs::fstatfs(file.file()).is_ok_and(|s| LOCAL.contains(&(s.f_type as u32)))
@@ -190,6 +190,7 @@ fn try_copy(
     let len = meta
         .bytes_in_use()
         .ok_or(OpenError::HighWaterMark(meta.hwm))?;
+
     copy.set_len(0).map_err(write_error)?;
     let readable = file.size().map_err(read_error)?.min(len);
     let mut chunk = vec![0; CHUNK_LEN];
@@ -216,6 +217,7 @@ fn try_copy(
         offset = start + read_len as u64;
         show_progress(offset, len);
     }
+
     copy.set_len(readable).map_err(write_error)?;
     if read_metas(file, page_size).map_err(read_error)? != before {
         return Ok(None);
@@ -243,6 +245,7 @@ impl LiveCopy {
             let map = copy.map().map_err(|e| Error::io("map the copy", e))?;
             Snapshot::open(map, OpenOptions::default())
         };
+        // A truncated copy must fail to open before the padding below can hide the truncation.
         drop(open()?);
         let len = copy.size().map_err(|e| Error::io("read the copy", e))?;
         copy.set_len(len.max(MIN_FILE))

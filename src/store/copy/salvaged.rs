@@ -118,10 +118,7 @@ pub fn salvage(
 ) -> Result<Salvaged> {
     let source = database::open_file(path, OpenMode::Read)?;
     lock::take(&source, wait)?;
-    let map = source.map().map_err(|e| {
-        let what = format!("cannot map {}: {e}", path.maybe_quote());
-        Failure::new(what, "Copy it to a local disk and try there.")
-    })?;
+    let map = database::map(&source)?;
     let start = map.steady(|| Start::find(&map, state));
     let mut start = start.map_err(|e| no_state_failure(path, &map, state.meta, &e))?;
 
@@ -140,13 +137,13 @@ pub fn salvage(
         examination: examination.as_ref(),
         progress,
     };
+
     // etcd has rules of its own, and is never given older values by a guess.
     let is_etcd = named_state.is_some_and(|state| programs::of(&state).is_some());
-    let written = if is_etcd
-        || examination
-            .as_ref()
-            .is_some_and(|tests| !tests.is_tree_damaged())
-    {
+    let has_sound_tree = examination
+        .as_ref()
+        .is_some_and(|tests| !tests.is_tree_damaged());
+    let written = if is_etcd || has_sound_tree {
         // Read errors here are not lost: the next pass meets them again.
         job.write(
             map.steady(|| Salvage::plan(&map, &start, None, &tick)),
@@ -170,6 +167,7 @@ pub fn salvage(
             job.write(salvage, &start)
         })
     };
+
     let Written { new, meta, lost } = written.map_err(|e| copy::failed(place, &e))?;
     Ok(Salvaged {
         source,
@@ -210,7 +208,10 @@ impl Job<'_> {
             .map_err(|e| Error::io("map the new file", e))?;
         let result = Snapshot::open(map, OpenOptions::default())?;
 
-        let mut older = Vec::from_iter(start.doubt.map(|doubt| doubt.to_string()));
+        let mut older = Vec::new();
+        if let Some(doubt) = start.doubt {
+            older.push(doubt.to_string());
+        }
         let damaged_buckets = self.damaged_buckets(&salvage);
         if !self.is_verified {
             older.extend(lost_writes::id_gaps(&result, &salvage.lost_and_found));

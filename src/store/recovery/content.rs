@@ -69,7 +69,8 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
             to.join(PARTIAL)
         };
         let path = top.join(path_in_mount(&keys));
-        write_file(&path, &edits, keyring.filter(|_| is_in_key_tree(&keys))).map_err(|e| {
+        let keyring = if is_in_key_tree(&keys) { keyring } else { None };
+        write_file(&path, &edits, keyring).map_err(|e| {
             let what = format!("cannot save {}: {e}", path.maybe_quote());
             let next = "The journal is unchanged. Fix that, and save to a new directory.";
             Failure::new(what, next)
@@ -86,16 +87,14 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
 /// Applies one operation to `files`.
 fn apply_op<'a>(files: &mut Files<'a>, op: Op<'a>, printer: &OperationPrinter) {
     let slot = |place: &DirKey<'_>| (place.dir, place.key.to_vec());
-    // A new file replaces the one that has the same key under its other name.
-    let remove_twin = |files: &mut Files<'a>, at: &DirKey<'_>| {
-        let twin = step::alias(&at.key).filter(|_| is_in_key_tree(&printer.keys(at)));
-        if let Some(twin) = twin {
-            files.remove(&(at.dir, twin));
-        }
-    };
     match &op {
         Op::Create { at } | Op::Resize { at, size: 0 } => {
-            remove_twin(files, at);
+            // A new file replaces the one that has the same key under its other name.
+            if let Some(alias) = step::alias(&at.key)
+                && is_in_key_tree(&printer.keys(at))
+            {
+                files.remove(&(at.dir, alias));
+            }
             let emptied = Edits {
                 is_whole: true,
                 ops: Vec::new(),
@@ -111,9 +110,12 @@ fn apply_op<'a>(files: &mut Files<'a>, op: Op<'a>, printer: &OperationPrinter) {
         Op::Rename { from, to, exchange } => {
             let moved = files.remove(&slot(from));
             let replaced = files.remove(&slot(to));
-            files.extend(moved.map(|edits| (slot(to), edits)));
-            let swapped = replaced.filter(|_| *exchange);
-            files.extend(swapped.map(|edits| (slot(from), edits)));
+            if let Some(edits) = moved {
+                files.insert(slot(to), edits);
+            }
+            if *exchange && let Some(edits) = replaced {
+                files.insert(slot(from), edits);
+            }
         }
         _ => {}
     }
@@ -148,8 +150,7 @@ fn write_file(path: &Path, edits: &Edits<'_>, keyring: Option<&dyn Keyring>) -> 
             .recursive(true)
             .create(parent)?;
     }
-    let mut options = OpenOptions::new();
-    let file = options
+    let file = OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(0o600)
@@ -159,7 +160,8 @@ fn write_file(path: &Path, edits: &Edits<'_>, keyring: Option<&dyn Keyring>) -> 
             (Op::Write { offset, data, .. }, None) => file.write_all_at(data, *offset)?,
             (Op::Write { offset, data, .. }, Some(keyring)) => {
                 let no_key = || io::Error::other("no key of --encryption-config decrypts it");
-                file.write_all_at(&keyring.decrypt_edit(data).ok_or_else(no_key)?, *offset)?;
+                let plaintext = keyring.decrypt_edit(data).ok_or_else(no_key)?;
+                file.write_all_at(&plaintext, *offset)?;
             }
             (Op::Resize { size, .. }, _) => file.set_len(*size)?,
             _ => {}

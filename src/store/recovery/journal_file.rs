@@ -272,7 +272,8 @@ pub fn abandoned_output(database: &Path, directories: &[&Path]) -> Option<PathBu
         .iter()
         .filter_map(|directory| fs::read_dir(directory).ok())
         .flatten()
-        .filter_map(|entry| Some(entry.ok()?.path()))
+        .filter_map(Result::ok)
+        .map(|entry| entry.path())
         .filter(|path| path.symlink_metadata().is_ok_and(|m| m.is_file()))
         .find_map(|path| {
             let output = database_of(&path)?;

@@ -70,6 +70,7 @@ pub fn relation_of<'a>(
         };
         return (relation, None);
     };
+
     let origin = reader.origin();
     let mut committed = None;
     let mut scan_op = |op: &Op<'_>, edits: &mut u64| match *op {
@@ -77,17 +78,15 @@ pub fn relation_of<'a>(
         // are not in the database.
         Op::Commit { txid, checksum } => {
             let is_own = txid > origin.txid && has_state(mounted.metas(), txid, checksum);
-            committed = committed.or(is_own.then_some(txid));
+            if is_own && committed.is_none() {
+                committed = Some(txid);
+            }
         }
         // A restored and edited copy can have the same meta page, so the new pages must match too.
         Op::Bytes { offset, mark } => {
-            let has_bytes = || {
-                let start = usize::try_from(offset).ok()?;
-                // The upper half of a mark is the length.
-                let bytes = mounted.map().get(start..)?.get(..(mark >> 32) as usize)?;
-                Some(journal::mark(bytes) == mark)
-            };
-            committed = committed.filter(|_| has_bytes() == Some(true));
+            if committed.is_some() && !has_marked_bytes(mounted.map(), offset, mark) {
+                committed = None;
+            }
         }
         Op::Directory { .. } | Op::Stored { .. } => {}
         _ => *edits += 1,
@@ -108,6 +107,7 @@ pub fn relation_of<'a>(
         bytes: reader.rest(),
         edits: edits_after_damage,
     });
+
     let meta = mounted.meta();
     let relation = if let Some(txid) = committed {
         JournalRelation::Committed(txid)
@@ -121,6 +121,19 @@ pub fn relation_of<'a>(
         JournalRelation::Outdated(origin)
     };
     (relation, damage)
+}
+
+/// Returns true if the bytes of `database` at `offset` have this [`journal::mark`].
+fn has_marked_bytes(database: &[u8], offset: u64, mark: u64) -> bool {
+    let Ok(start) = usize::try_from(offset) else {
+        return false;
+    };
+    // The upper half of a mark is the length.
+    let len = (mark >> 32) as usize;
+    database
+        .get(start..)
+        .and_then(|rest| rest.get(..len))
+        .is_some_and(|bytes| journal::mark(bytes) == mark)
 }
 
 /// Returns true if one of the meta pages belongs to transaction `txid`.

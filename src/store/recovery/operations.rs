@@ -17,10 +17,10 @@ pub fn summary(journal: &[u8], names: NameStyle) -> String {
         .flatten()
         .filter_map(|op| printer.describe(&op))
         .collect();
-    let count = match lines.len() {
-        0 => return "no edit".to_owned(),
-        n => plural::count(n as u64, "edit"),
-    };
+    if lines.is_empty() {
+        return "no edit".to_owned();
+    }
+    let count = plural::count(lines.len() as u64, "edit");
     let last = &lines[lines.len().saturating_sub(SHOWN)..];
     let more = if last.len() < lines.len() {
         "…; "
@@ -99,7 +99,7 @@ impl OperationPrinter {
     }
 
     fn format_op(&self, op: &Op<'_>) -> Option<String> {
-        Some(match op {
+        let line = match op {
             Op::Create { at } => format!("create {}", self.path(at)),
             Op::Mkdir { at } => format!("mkdir {}/", self.path(at)),
             Op::Unlink { at } => format!("unlink {}", self.path(at)),
@@ -128,7 +128,8 @@ impl OperationPrinter {
             Op::Directory { .. } | Op::Commit { .. } | Op::Bytes { .. } | Op::Stored { .. } => {
                 return None;
             }
-        })
+        };
+        Some(line)
     }
 
     /// Updates the paths after a rename. A directory keeps its number when it or an ancestor moves.

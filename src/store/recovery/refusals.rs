@@ -55,7 +55,7 @@ pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
     let vfs = store.vfs();
     let base = vfs.snapshot();
     let txid = base.meta().txid;
-    let (which, with) = match base.newer() {
+    let (state, advice) = match base.newer() {
         Some(_) => (
             "its current state",
             format!("To recover them, mount without --meta and with --recover. {PARTIAL}"),
@@ -72,11 +72,11 @@ pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
     Failure::new(
         format!(
             "{journal} holds edits of an earlier mount of {database} that start from transaction \
-             {}, {which}; this is transaction {txid}",
+             {}, {state}; this is transaction {txid}",
             origin.txid
         ),
         format!(
-            "They cannot be combined automatically. {}{with} To drop them, add --discard. See \
+            "They cannot be combined automatically. {}{advice} To drop them, add --discard. See \
              them with: boltfs journal {journal}",
             wal_options_hint(store)
         ),

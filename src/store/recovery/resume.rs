@@ -42,12 +42,12 @@ pub fn journal_file(store: &Store, path: PathBuf) -> JournalFile {
     }
 }
 
-/// Replays all edits of a journal. Returns the journal to continue, at `own`: the same file, or a
-/// copy if the original must not be changed.
+/// Replays all edits of a journal. Returns the journal to continue, at `own_path`: the same file,
+/// or a copy if the original must not be changed.
 pub fn recover(
     store: &Store,
     leftover: &LeftoverJournal,
-    own: &Path,
+    own_path: &Path,
     file: DbFile,
     mut reader: Reader<'_>,
     damage: Option<&JournalDamage>,
@@ -60,8 +60,8 @@ pub fn recover(
     report_recovered(store, path, &replayed)?;
     let valid = reader.valid_len();
     let disk: Box<dyn Disk> = if leftover.is_read_only {
-        copy_journal(own, &file, valid).map_err(|e| {
-            let what = format!("cannot copy {journal} to {}: {e}", own.maybe_quote());
+        copy_journal(own_path, &file, valid).map_err(|e| {
+            let what = format!("cannot copy {journal} to {}: {e}", own_path.maybe_quote());
             Failure::new(what, "Nothing was changed. Give a place with more room.")
         })?
     } else {
@@ -71,11 +71,11 @@ pub fn recover(
 }
 
 /// Like [`recover`], for a three-way merge with the database. The result gets a new journal at
-/// `own`; the whole journal is kept under another name. `bytes` is the content of `file`.
+/// `own_path`; the whole journal is kept under another name. `bytes` is the content of `file`.
 pub fn recover_partial(
     store: &Store,
     leftover: &LeftoverJournal,
-    own: &Path,
+    own_path: &Path,
     file: DbFile,
     bytes: &Map,
     base: JournalBase,
@@ -86,7 +86,7 @@ pub fn recover_partial(
     let whole = Reader::new(bytes).ok_or_else(|| refusals::foreign(path))?;
     adopt_origin(store, path, whole.origin())?;
     if matches!(base, JournalBase::Same) && vfs.can_replay(&whole) {
-        return recover(store, leftover, own, file, whole, damage);
+        return recover(store, leftover, own_path, file, whole, damage);
     }
 
     let merged = vfs.merge_journal(&whole, base);
@@ -97,9 +97,10 @@ pub fn recover_partial(
     };
     let kept = kept_path.maybe_quote();
     let failed = |e: io::Error| {
-        let what = format!("cannot write {}: {e}", own.maybe_quote());
+        let what = format!("cannot write {}: {e}", own_path.maybe_quote());
         Failure::new(what, format!("All edits are in {kept}. Check the disk."))
     };
+
     let origin = vfs.origin(vfs.snapshot().meta());
     let mut write = |disk: &dyn Disk| {
         Journal::write_all(disk, origin, &merged.records)?;
@@ -109,20 +110,21 @@ pub fn recover_partial(
             Ok(())
         }
     };
-    let disk = JournalFile::new(own.to_owned())
+    let disk = JournalFile::new(own_path.to_owned())
         .replace(&mut write)
         .and_then(|new| new.named.map(|()| new.disk))
         .map_err(failed)?;
+
     let new_bytes = disk.map().map_err(failed)?;
-    let mut reader = Reader::new(&new_bytes).ok_or_else(|| refusals::unreadable(own))?;
-    let replayed = replay(store, own, &mut reader)?;
+    let mut reader = Reader::new(&new_bytes).ok_or_else(|| refusals::unreadable(own_path))?;
+    let replayed = replay(store, own_path, &mut reader)?;
     let changes = count_pending(store, path)?;
     log::warn!(
         "recovered {} of an earlier mount",
         plural::count(changes, "change")
     );
     report_skipped(store, &merged, &kept_path, damage);
-    resume_journal(own, disk, reader.valid_len(), replayed)
+    resume_journal(own_path, disk, reader.valid_len(), replayed)
 }
 
 /// Reports all that a partial recovery of the journal `kept` leaves out.
@@ -168,14 +170,16 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
             origin.values_json,
         ));
     }
-    let objects = origin.objects;
-    if objects & ENCRYPTS != vfs.encryption_flag() {
-        return Err(refusals::encryption_differs(path, objects & ENCRYPTS != 0));
+    // `origin.objects` holds the number of the format, and the flag `ENCRYPTS`.
+    let encryption_flag = origin.objects & ENCRYPTS;
+    if encryption_flag != vfs.encryption_flag() {
+        return Err(refusals::encryption_differs(path, encryption_flag != 0));
     }
-    let objects = ObjectFormat::of_number(objects & !ENCRYPTS);
+    let objects = ObjectFormat::of_number(origin.objects & !ENCRYPTS);
     if objects != Some(vfs.options().view.objects) {
         return Err(refusals::format_differs(path, objects));
     }
+
     let bump = i64::try_from(origin.bump).unwrap_or(i64::MAX);
     let raises_revision = vfs.recover_bump(bump).map_err(|e| {
         let what = format!("the edits in {journal} raise etcd's revision: {e}");
@@ -270,9 +274,9 @@ fn warn_of_lost_end(
     Ok(())
 }
 
-/// Creates a journal at `own` from the first `len` bytes of `journal`.
-fn copy_journal(own: &Path, journal: &DbFile, len: u64) -> io::Result<Box<dyn Disk>> {
-    let mut place = JournalFile::new(own.to_owned());
+/// Creates a journal at `own_path` from the first `len` bytes of `journal`.
+fn copy_journal(own_path: &Path, journal: &DbFile, len: u64) -> io::Result<Box<dyn Disk>> {
+    let mut place = JournalFile::new(own_path.to_owned());
     let new = place.create()?;
     match Journal::copy(journal, &*new, len) {
         Ok(()) => Ok(new),

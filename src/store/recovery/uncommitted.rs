@@ -90,8 +90,9 @@ fn current_state(database: &Path) -> Option<Snapshot> {
     };
     let map = OpenMode::Read
         .open(database)
-        .and_then(|file| Map::of(file.file()));
-    Snapshot::open(map.ok()?, options).ok()
+        .and_then(|file| Map::of(file.file()))
+        .ok()?;
+    Snapshot::open(map, options).ok()
 }
 
 /// The way to get the edits of a journal into a database.
@@ -113,8 +114,11 @@ fn needed_recovery(journal: &Path, snapshot: Option<&Snapshot>) -> Recovery {
         return Recovery::Whole;
     };
     let (relation, _) = relation_of(&bytes, snapshot);
+    // After a read error, the relation is unreliable.
+    if bytes.has_lost_since(0) {
+        return Recovery::Whole;
+    }
     match relation {
-        _ if bytes.has_lost_since(0) => Recovery::Whole,
         JournalRelation::Empty | JournalRelation::Committed(_) => Recovery::NotNeeded,
         JournalRelation::Pending(_) => Recovery::Whole,
         JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_) => Recovery::Partial,
