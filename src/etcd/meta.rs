@@ -41,11 +41,11 @@ pub struct CompactionState {
 impl CompactionState {
     /// Reads both revisions. A damaged one counts as missing; `etcd::check` reports it.
     pub fn read(snapshot: &Snapshot) -> CompactionState {
-        CompactionState::of(|name| value(snapshot, META_BUCKET, name))
+        CompactionState::parse(|name| value(snapshot, META_BUCKET, name))
     }
 
     /// Parses both revisions. `get` looks a key of bucket `meta` up.
-    fn of<'e>(get: impl Fn(&'static [u8]) -> Option<&'e [u8]>) -> CompactionState {
+    fn parse<'e>(get: impl Fn(&'static [u8]) -> Option<&'e [u8]>) -> CompactionState {
         let revision = |name| Revision::from_bytes(get(name)?.get(..KEY_LEN)?).ok();
         CompactionState {
             scheduled: revision(SCHEDULED),
@@ -159,11 +159,13 @@ pub struct Cluster {
 impl Cluster {
     /// Reads the cluster metadata.
     pub fn read(snapshot: &Snapshot) -> Cluster {
-        Cluster::of(|bucket| elements(snapshot, bucket).map(|element| (element.key, element.value)))
+        Cluster::from_entries(|bucket| {
+            elements(snapshot, bucket).map(|element| (element.key, element.value))
+        })
     }
 
     /// Parses the cluster metadata. `entries` iterates over the keys and values of a root bucket.
-    pub(super) fn of<'e, I>(entries: impl Fn(&'static [u8]) -> I) -> Cluster
+    pub(super) fn from_entries<'e, I>(entries: impl Fn(&'static [u8]) -> I) -> Cluster
     where
         I: Iterator<Item = (&'e [u8], &'e [u8])>,
     {
@@ -176,7 +178,7 @@ impl Cluster {
         Cluster {
             consistent_index: number(CONSISTENT_INDEX),
             term: number(TERM),
-            compaction: CompactionState::of(|name| get(META_BUCKET, name)),
+            compaction: CompactionState::parse(|name| get(META_BUCKET, name)),
             storage_version: text(META_BUCKET, STORAGE_VERSION),
             cluster_version: text(CLUSTER_BUCKET, CLUSTER_VERSION),
             members: entries(MEMBERS_BUCKET).filter_map(member).collect(),
@@ -206,8 +208,13 @@ pub fn applied_index(snapshot: &Snapshot) -> Option<u64> {
 
 /// Returns the value of `key` in the root bucket `name`.
 pub(super) fn value<'a>(snapshot: &'a Snapshot, name: &[u8], key: &[u8]) -> Option<&'a [u8]> {
-    let element = bucket(snapshot, name).ok()??.get(key).ok()??;
-    (!element.is_bucket()).then_some(element.value)
+    let Ok(Some(bucket)) = bucket(snapshot, name) else {
+        return None;
+    };
+    match bucket.get(key) {
+        Ok(Some(element)) if !element.is_bucket() => Some(element.value),
+        _ => None,
+    }
 }
 
 /// Iterates over the readable keys and values of the root bucket `name`.

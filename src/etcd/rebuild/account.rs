@@ -37,13 +37,16 @@ impl<'a> Account<'_, '_, 'a> {
         let mut unverified = 0;
         // An empty key is the placeholder of a revision bump.
         for (&name, key) in self.joined.keys.iter().filter(|(name, _)| !name.is_empty()) {
-            let (kv, doubt) = self.final_state(name, key);
+            let (kv, mut doubt) = self.final_state(name, key);
             // The end of a lease deletes its keys, whatever else is unknown of them.
             let has_expired = |last: &PageRecord<'_>| !leases.may_exist(last.record.kv.lease);
             let is_gone = kv.is_none() && key.last_record.is_some_and(has_expired);
-            let doubt = doubt
-                .filter(|_| !is_gone)
-                .or(key.is_contradicted.then_some(KeyDoubt::Contradiction));
+            if is_gone {
+                doubt = None;
+            }
+            if doubt.is_none() && key.is_contradicted {
+                doubt = Some(KeyDoubt::Contradiction);
+            }
             if let Some(doubt) = doubt {
                 report.doubtful.push((name.to_vec(), doubt));
             }
@@ -65,6 +68,7 @@ impl<'a> Account<'_, '_, 'a> {
             }
             live.push(kv);
         }
+
         self.summarize_free_pages(report);
         if unverified > 0 {
             report
@@ -137,18 +141,28 @@ impl<'a> Account<'_, '_, 'a> {
         let Some(last) = last else {
             return (kv, outcome);
         };
-        let may_be_compacted = !last.is_in_tree && last.revision() <= self.compacted;
-        let (kv, doubt) = match last.removal {
-            Removal::ByLeaf => (None, last.is_in_tree.then_some(KeyDoubt::LeftOut)),
+
+        if last.removal == Removal::ByLeaf {
+            let doubt = last.is_in_tree.then_some(KeyDoubt::LeftOut);
+            return (None, outcome.or(doubt));
+        }
+        if last.removal == Removal::ByBranch && !last.is_in_tree {
             // The leaf that lacks the record could be an older version of itself.
-            Removal::ByBranch if !last.is_in_tree => {
-                (None, (!key.is_touched()).then_some(KeyDoubt::LeftOut))
-            }
-            _ if last.is_suspect => return (kv, Some(KeyDoubt::Value)),
-            _ if is_proved || !may_be_compacted => (kv, None),
-            // A compaction may have removed this record together with a later tombstone.
-            _ if last.origin == RecordOrigin::Snapshot => (kv, Some(KeyDoubt::Snapshot)),
-            _ => (kv, Some(KeyDoubt::FreePage)),
+            let doubt = (!key.is_touched()).then_some(KeyDoubt::LeftOut);
+            return (None, outcome.or(doubt));
+        }
+        if last.is_suspect {
+            return (kv, Some(KeyDoubt::Value));
+        }
+
+        // A compaction may have removed this record together with a later tombstone.
+        let may_be_compacted = !last.is_in_tree && last.revision() <= self.compacted;
+        let doubt = if is_proved || !may_be_compacted {
+            None
+        } else if last.origin == RecordOrigin::Snapshot {
+            Some(KeyDoubt::Snapshot)
+        } else {
+            Some(KeyDoubt::FreePage)
         };
         (kv, outcome.or(doubt))
     }

@@ -26,14 +26,14 @@ pub struct Anchor<'a> {
 
 /// The anchors of a WAL.
 pub struct Anchors<'a> {
-    /// In step order.
+    /// Both the steps and the revisions rise strictly, so either can be searched by bisection.
     pub anchors: Vec<Anchor<'a>>,
     /// There are too few anchors to rule out that all are false. They still serve as a guess.
     pub are_too_few: bool,
 }
 
 impl<'a> Anchors<'a> {
-    /// Finds the anchors among `records`.
+    /// Finds the anchors among `records`, which are in revision order.
     pub fn find(
         steps: &Steps<'a>,
         records: impl Iterator<Item = Record<'a>>,
@@ -46,23 +46,24 @@ impl<'a> Anchors<'a> {
         };
         for record in records.filter(is_candidate) {
             // A put with `ignore_value` could have copied the value to a later revision.
-            if let [only] = steps.puts_of(record.kv.key, Some(record.kv.value))
+            if let [attempt] = steps.puts_of(record.kv.key, Some(record.kv.value))
                 && steps.puts_of(record.kv.key, None).is_empty()
             {
                 let anchor = Anchor {
-                    step: only.step,
+                    step: attempt.step,
                     revision: record.key.revision.main,
-                    put: only.put,
+                    put: attempt.put,
                 };
                 // Of several records with that value, the earlier ones are older than the WAL.
-                by_step.insert(only.step, anchor);
+                by_step.insert(attempt.step, anchor);
             }
         }
         let mut anchors: Vec<_> = by_step.into_values().collect();
         anchors.sort_unstable_by_key(|anchor| anchor.step);
         // Revisions rise with the steps.
-        let anchors = longest_rising(anchors, |anchor| (anchor.revision, 0));
+        let anchors = longest_rising(anchors, |anchor| anchor.revision);
         // A step adds at most one revision, so the number of steps that wrote nothing never falls.
+        // It can stay the same: the step number makes such keys rise strictly.
         let idle = |anchor: &Anchor<'_>| {
             let position = steps.steps.get(anchor.step).map_or(0, |step| step.position);
             (position.saturating_sub(anchor.revision), anchor.step)
@@ -93,14 +94,16 @@ impl<'a> Anchors<'a> {
             && !key.is_tombstone
             && steps.puts_of(kv.key, Some(kv.value)).is_empty()
             && steps.puts_of(kv.key, None).is_empty();
+        // No step between the anchors is unreadable, so each later revision takes one of its own.
         let later = usize::try_from(after.revision - key.revision.main).unwrap_or(0);
         is_ruled_out.then(|| after.step.saturating_sub(later))
     }
 }
 
 /// Returns the longest subsequence of `items` whose keys rise strictly.
-fn longest_rising<T: Copy>(items: Vec<T>, key: impl Fn(&T) -> (i64, usize)) -> Vec<T> {
-    // The last item of the best subsequence of each length, and the predecessor of each item.
+fn longest_rising<T: Copy, K: Ord>(items: Vec<T>, key: impl Fn(&T) -> K) -> Vec<T> {
+    // Patience sorting: of the subsequences of length `n + 1` so far, `ends[n]` is the last item
+    // with the lowest key. So the keys of `ends` rise. `before` has the predecessor of each item.
     let mut ends: Vec<usize> = Vec::new();
     let mut before: Vec<Option<usize>> = Vec::new();
     for (at, item) in items.iter().enumerate() {
@@ -124,7 +127,7 @@ mod tests {
 
     #[test]
     fn outliers_are_dropped_from_a_rising_sequence() {
-        let rising = longest_rising(vec![5, 6, 1, 7, 7, 90, 8, 9], |&number| (number, 0));
+        let rising = longest_rising(vec![5, 6, 1, 7, 7, 90, 8, 9], |&number| number);
         assert_eq!(rising, [5, 6, 7, 8, 9]);
     }
 }

@@ -32,11 +32,14 @@ pub struct BaseState<'a> {
 impl<'a> BaseState<'a> {
     /// Reads `state`. Returns `None` if it is damaged.
     pub fn read(state: &'a Snapshot) -> Option<BaseState<'a>> {
-        let records: Vec<_> = bucket(state, KEY_BUCKET)
-            .ok()??
-            .iter()
-            .map(|element| Record::read(&element.ok()?).ok())
-            .collect::<Option<_>>()?;
+        let Ok(Some(key_bucket)) = bucket(state, KEY_BUCKET) else {
+            return None;
+        };
+        let mut records = Vec::new();
+        for element in key_bucket.iter() {
+            let element = element.ok()?;
+            records.push(Record::read(&element).ok()?);
+        }
         let cluster = Cluster::read(state);
         let last = records.last().map_or(0, |last| last.key.revision.main);
         Some(BaseState {
@@ -74,17 +77,17 @@ impl<'a> BaseState<'a> {
     pub fn add_to(&self, pages: &mut PageRecords<'a>, compacted: i64, steps: Option<&Steps<'_>>) {
         // If every later deletion has left a tombstone or a request, the snapshot takes the place
         // of the old part of the B+tree. A request follows the revision that it compacts.
-        let is_tree = compacted <= self.revision
+        let replaces_tree = compacted <= self.revision
             || steps.is_some_and(|steps| steps.compacted_before_gap >= compacted);
         let add = |&record: &Record<'a>| {
             let mut added = PageRecord {
                 record,
-                is_in_tree: is_tree,
+                is_in_tree: replaces_tree,
                 is_suspect: false,
                 origin: RecordOrigin::Snapshot,
                 removal: Removal::None,
             };
-            if is_tree {
+            if replaces_tree {
                 return added;
             }
             if let Some(copy) = pages.get(record.key.revision) {
@@ -96,14 +99,15 @@ impl<'a> BaseState<'a> {
             }
             added
         };
-        let mut records = Vec::from_iter(self.records.iter().map(add));
+        let mut records: Vec<_> = self.records.iter().map(add).collect();
+        // No record of the snapshot is after its revision, so the result is in revision order.
         let later = pages.records.iter();
         records.extend(later.filter(|stored| stored.revision() > self.revision));
         pages.records = records;
 
         let own = RevisionRange::new(FIRST_REVISION, self.revision);
         pages.covered = pages.covered.with(own);
-        if is_tree {
+        if replaces_tree {
             let erased = RevisionRange::new(self.revision.saturating_add(1), compacted);
             pages.gaps = pages.gaps.without(&Ranges::new(vec![own])).with(erased);
             pages.compacted = self.compacted;

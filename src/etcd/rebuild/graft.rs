@@ -90,16 +90,24 @@ impl<'f, 'a> Grafts<'f, 'a> {
             .collect();
         // After round N, the subtrees of at most N levels are final. So a cycle ends, too.
         for _ in 0..MAX_LEVELS {
-            let rate = |(&pgid, children): (&u64, &Vec<_>)| {
-                Some((pgid, rate_branch(children, &subtrees)?))
-            };
-            let rated = Vec::from_iter(branches.iter().filter_map(rate));
+            let mut rated = Vec::new();
+            for (&pgid, children) in branches {
+                if let Some(subtree) = rate_branch(children, &subtrees) {
+                    rated.push((pgid, subtree));
+                }
+            }
             subtrees.extend(rated);
         }
-        let rated = branches
-            .keys()
-            .filter_map(|id| Some((*id, subtrees.get(id)?)));
-        let mut rated = Vec::from_iter(rated.filter(|(_, subtree)| subtree.score() > 1));
+
+        let mut rated = Vec::new();
+        for &pgid in branches.keys() {
+            // A substitute must be worth more than a single leaf, whose score is 1.
+            if let Some(subtree) = subtrees.get(&pgid)
+                && subtree.score() > 1
+            {
+                rated.push((pgid, subtree));
+            }
+        }
         rated.sort_unstable_by_key(|&(pgid, subtree)| (subtree.score(), subtree.reach, pgid));
         let mut by_first: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (pgid, subtree) in rated {

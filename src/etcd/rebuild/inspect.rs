@@ -60,9 +60,9 @@ pub(super) fn inspect_root<'a>(
     let mut zeroed = Zeroed::default();
     let tree = tree::walk(file, root, &mut |leaf| {
         tick();
-        for found in leaf.records {
-            verifier.add(found.record);
-            zeroed.add(found, file.page_size());
+        for stored in leaf.records {
+            verifier.add(stored.record);
+            zeroed.add(stored, file.page_size());
         }
     });
     let revision = tree.revision(root);
@@ -109,7 +109,7 @@ fn changed_before_gap<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wal<'a>
     }
     let mut records = Vec::new();
     tree::walk(file, root, &mut |leaf| {
-        records.extend(leaf.records.iter().map(|found| found.record));
+        records.extend(leaf.records.iter().map(|stored| stored.record));
     });
     let steps = Steps::read(wal, u64::MAX);
     let anchors = Anchors::find(&steps, records.iter().copied(), StartState::of(wal));
@@ -139,7 +139,7 @@ fn has_stale_top<'a>(
     if first_gap.is_none() && (last_puts.is_empty() || last_puts.iter().any(is_stored)) {
         return false;
     }
-    let pages = PageSurvey::of(file, &|| {}).records(file, None, i64::MAX);
+    let pages = PageSurvey::read(file, &|| {}).records(file, None, i64::MAX);
     let steps = Steps::read(wal, u64::MAX);
     let is_applied = |put: &AttemptedPut<'_>| {
         let step = steps.steps.get(put.step);
@@ -197,11 +197,11 @@ struct Zeroed<'a> {
 }
 
 impl<'a> Zeroed<'a> {
-    fn add(&mut self, found: &LeafRecord<'a>, page_size: usize) {
-        if matches!(found.trust, ValueTrust::ZeroPage(_)) {
-            self.values.push(*found);
+    fn add(&mut self, stored: &LeafRecord<'a>, page_size: usize) {
+        if matches!(stored.trust, ValueTrust::ZeroPage(_)) {
+            self.values.push(*stored);
         }
-        self.has_padding |= found.ends_in_zeros() && !found.has_aligned_zeros(page_size);
+        self.has_padding |= stored.ends_in_zeros() && !stored.has_aligned_zeros(page_size);
     }
 }
 
@@ -215,18 +215,18 @@ fn find_zeroed_value<'a>(
     zeroed: &Zeroed<'a>,
 ) -> Option<&'a [u8]> {
     let is_aligned =
-        |found: &LeafRecord<'a>| !zeroed.has_padding && found.has_aligned_zeros(file.page_size());
+        |stored: &LeafRecord<'a>| !zeroed.has_padding && stored.has_aligned_zeros(file.page_size());
     let zeroed = &zeroed.values;
     if zeroed.is_empty() {
         return None;
     }
     let steps = Steps::read(wal, applied);
-    let keys: HashSet<_> = zeroed.iter().map(|found| found.record.key).collect();
-    let mut copies = PageSurvey::of(file, &|| {}).copies(file, &keys);
+    let keys: HashSet<_> = zeroed.iter().map(|stored| stored.record.key).collect();
+    let mut copies = PageSurvey::read(file, &|| {}).copies(file, &keys);
     copies.retain(|copy| copy.trust >= ValueTrust::Overflow);
     copies.sort_unstable_by_key(|copy| copy.record.key);
-    let is_damaged = |found: &&LeafRecord<'a>| {
-        let Record { key, kv } = found.record;
+    let is_damaged = |stored: &&LeafRecord<'a>| {
+        let Record { key, kv } = stored.record;
         // The WAL has checksums, so a value that it puts is intact.
         if steps.values(kv.key).any(|value| value == kv.value) {
             return false;
@@ -238,12 +238,12 @@ fn find_zeroed_value<'a>(
         // A value that another record has belongs to a different revision.
         let is_unexplained = |value| verifier.values(kv.key).all(|own| own != value);
         let mut puts = steps.values(kv.key);
-        is_aligned(found)
-            || puts.any(|put| found.is_zeroed_copy_of(put) && is_unexplained(put))
-            || copy.is_some_and(|copy| found.is_zeroed_copy_of(copy.record.kv.value))
+        is_aligned(stored)
+            || puts.any(|put| stored.is_zeroed_copy_of(put) && is_unexplained(put))
+            || copy.is_some_and(|copy| stored.is_zeroed_copy_of(copy.record.kv.value))
     };
     zeroed
         .iter()
         .find(is_damaged)
-        .map(|found| found.record.kv.key)
+        .map(|stored| stored.record.kv.key)
 }

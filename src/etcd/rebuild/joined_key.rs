@@ -214,7 +214,8 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         }
     }
 
-    /// Returns the state that the pages prove at `now`, if any. There are two rules:
+    /// Returns the state that the pages prove at `now`: `Some(None)` if the key is absent, and
+    /// `None` if they prove nothing. There are two rules:
     ///
     /// 1. A record on any page is the state if only the key's last request can have created it, or
     ///    if no request can have changed the key after it.

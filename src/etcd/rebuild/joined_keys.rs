@@ -38,7 +38,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
     pub fn before(by_key: &'p [&'p PageRecord<'a>]) -> Self {
         let keys = by_key
             .chunk_by(|a, b| a.record.kv.key == b.record.kv.key)
-            .filter_map(|all| Some((all.first()?.record.kv.key, JoinedKey::before(all))));
+            .map(|records| (records[0].record.kv.key, JoinedKey::before(records)));
         JoinedKeys {
             active: keys.collect(),
             ..JoinedKeys::default()
@@ -78,7 +78,8 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
     pub fn change(&mut self, range: KeyRange<'a>, change: &KeyRequest<'a>, now: &WalPoint) {
         if !range.end.is_empty() {
             if change.is_executed == Answer::Yes {
-                for name in Vec::from_iter(self.undecided_in(range)) {
+                let undecided: Vec<_> = self.undecided_in(range).collect();
+                for name in undecided {
                     self.get_or_insert(name).catch_up(now);
                 }
             } else {
@@ -96,16 +97,21 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
         if range.end.is_empty() {
             return;
         }
-        let deleted = self.active_in(range).filter(|(_, key)| key.is_deleted());
-        for name in Vec::from_iter(deleted.map(|(name, _)| name)) {
+        let deleted: Vec<_> = self
+            .active_in(range)
+            .filter(|(_, key)| key.is_deleted())
+            .map(|(name, _)| name)
+            .collect();
+        for name in deleted {
             let Some(key) = self.active.remove(name) else {
                 continue;
             };
             if key.known == KeyState::Unknown {
                 self.undecided.insert(name);
             }
-            let next = key.next_revision().map(|next| Reverse((next, name)));
-            self.next_records.extend(next);
+            if let Some(revision) = key.next_revision() {
+                self.next_records.push(Reverse((revision, name)));
+            }
             self.parked.insert(name, key);
         }
         self.parked_at = Some(*now);

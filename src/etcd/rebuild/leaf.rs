@@ -13,6 +13,9 @@ const MIN_ZEROS: usize = 512;
 /// The shortest run of zeros that is taken for a sign of damage.
 const ZERO_RUN: usize = 4;
 
+/// The number of zeros at the end of a leaf's last record that make its last page suspect.
+const ZERO_TAIL: usize = 2;
+
 /// The evidence that a value is intact, from weakest to strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ValueTrust {
@@ -66,10 +69,10 @@ impl LeafRecord<'_> {
     }
 }
 
-/// Appends the records of `page` to `found`, up to the first damaged one. Returns true if the page
-/// is undamaged.
-pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<LeafRecord<'a>>) -> bool {
-    let start = found.len();
+/// Appends the records of `page` to `records`, up to the first damaged one. Returns true if the
+/// page is undamaged.
+pub fn read<'a>(page: &Page<'a>, page_size: usize, records: &mut Vec<LeafRecord<'a>>) -> bool {
+    let start = records.len();
     let mut end = None;
     for index in 0..page.count() {
         let Ok(element) = page.leaf(index) else {
@@ -77,7 +80,8 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<LeafRecord<'a
         };
         let value_at = (element.value_offset - page.offset()) as usize;
         let key_at = value_at - element.key.len();
-        let previous = found.get(start..).and_then(<[_]>::last);
+        let previous = records.get(start..).and_then(<[_]>::last);
+        // In an intact leaf the elements do not overlap, and their revisions rise.
         let record = Record::read(&element).ok().filter(|record| {
             end.is_none_or(|end| end <= key_at)
                 && previous.is_none_or(|previous| previous.record.key < record.key)
@@ -88,7 +92,7 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<LeafRecord<'a
             let key = RecordKey::from_bytes(element.key).ok();
             let is_stale = key_at > page_size && key <= previous.map(|one| one.record.key);
             if is_stale && previous.is_some() {
-                found.pop();
+                records.pop();
             }
             return false;
         };
@@ -96,15 +100,17 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<LeafRecord<'a
         end = Some(value_end);
         let is_last = index + 1 == page.count();
         let trust = rate_trust(page, page_size, &record, value_end, is_last);
-        found.push(LeafRecord { record, trust });
+        records.push(LeafRecord { record, trust });
     }
+
+    // bbolt leaves zeros after the last value, up to the end of its page.
     let is_clean = end
         .filter(|&end| end > page_size && page.overflow() > 0)
         .and_then(|end| page.bytes().get(end..end.next_multiple_of(page_size)))
         .is_none_or(is_zeros);
     if !is_clean {
         // The last value ends in the stale page.
-        found.pop();
+        records.pop();
     }
     is_clean
 }
@@ -112,14 +118,14 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<LeafRecord<'a
 /// Drops the records of a leaf from a stale overflow page on, if that page is from a leaf of later
 /// revisions with the same layout. A true leaf skips no revision after `compacted`. Returns true if
 /// nothing is dropped.
-pub fn drop_foreign(found: &mut Vec<LeafRecord<'_>>, compacted: i64) -> bool {
+pub fn drop_foreign(records: &mut Vec<LeafRecord<'_>>, compacted: i64) -> bool {
     let is_jump = |(one, next): (&LeafRecord<'_>, &LeafRecord<'_>)| {
         let last = one.record.key.revision.main.max(compacted);
         one.trust != ValueTrust::FirstPage && next.record.key.revision.main - 1 > last
     };
-    let jump = found.iter().zip(found.iter().skip(1)).position(is_jump);
+    let jump = records.iter().zip(records.iter().skip(1)).position(is_jump);
     // The record before the jump ends in the stale page.
-    found.truncate(jump.unwrap_or(found.len()));
+    records.truncate(jump.unwrap_or(records.len()));
     jump.is_none()
 }
 
@@ -135,6 +141,7 @@ fn rate_trust(
     if end <= page_size || value.is_empty() {
         return ValueTrust::FirstPage;
     }
+    // The value is a slice of the page's bytes, so the addresses give its offset.
     let at = value
         .as_ptr()
         .addr()
@@ -146,18 +153,16 @@ fn rate_trust(
                 .get(start..start + page_size)
                 .is_some_and(is_zeros)
         });
-    // The earlier content of a stale last page is longer, which shows in the padding, or shorter.
-    let last_page = (end - 1) / page_size * page_size;
-    let tail = if is_last {
-        page.bytes().get(end - 2..end)
-    } else {
-        None
-    };
-    zeroed
-        .or(tail.is_some_and(is_zeros).then_some(last_page))
-        .map_or(ValueTrust::Overflow, |start| {
-            ValueTrust::ZeroPage(start.saturating_sub(at))
-        })
+    if let Some(start) = zeroed {
+        return ValueTrust::ZeroPage(start.saturating_sub(at));
+    }
+    // The earlier content of a stale last page is longer or shorter than the true one. `read`
+    // finds a longer one in the padding. A shorter one leaves zeros at the end of the last record.
+    if is_last && page.bytes().get(end - ZERO_TAIL..end).is_some_and(is_zeros) {
+        let last_page = (end - 1) / page_size * page_size;
+        return ValueTrust::ZeroPage(last_page.saturating_sub(at));
+    }
+    ValueTrust::Overflow
 }
 
 fn is_zeros(bytes: &[u8]) -> bool {

@@ -152,16 +152,15 @@ impl<'a> Rebuilder<'a> {
         let root = self.survey.roots.first();
         let compacted = self.max_compacted(&steps, pass.base);
         let mut pages = self.pages_of(pass, compacted, continued.map(|_| &steps));
-        let anchors = Anchors::find(
-            &steps,
-            pages.records.iter().map(|stored| stored.record),
-            start,
-        );
+        let records = pages.records.iter().map(|stored| stored.record);
+        let anchors = Anchors::find(&steps, records, start);
         drop_corrupted(&mut pages, wal, &steps, &anchors);
+
         let mut report = RebuildReport::default();
         let mut buckets = self.buckets_with(pass.base, wal, &steps, options.auth, &mut report);
         let cluster = buckets.cluster();
         let mut by_key: Vec<_> = pages.records.iter().collect();
+        // The sort is stable, so the records of each key stay in revision order.
         by_key.sort_by_key(|stored| stored.record.kv.key);
         let inputs = Inputs {
             pages: &pages,
@@ -175,6 +174,7 @@ impl<'a> Rebuilder<'a> {
             leases: buckets.lease_ids(),
         };
         let joined = join(&inputs);
+
         let account = Account {
             inputs: &inputs,
             anchors: &anchors,
@@ -189,10 +189,12 @@ impl<'a> Rebuilder<'a> {
         }
         let holes = self.find_holes(&account, wal, pass);
         account.report_missing(&holes, &mut report);
-        account.report_inputs(pass.base.filter(|_| continued.is_none()), &mut report);
+        let older_base = if continued.is_none() { pass.base } else { None };
+        account.report_inputs(older_base, &mut report);
         account.report_general_doubts(&mut report);
         report.lacks_database =
             root.is_none() && pass.base.is_none() && account.lacks_most_revisions(&report);
+
         let mut content = RebuiltContent::of_buckets(buckets);
         content.records = records;
         content.mark_compacted(joined.revision);
@@ -344,7 +346,7 @@ fn with_cut<'a>(mut before: Rebuilt<'a>, full: &Outcome<'a>) -> Rebuilt<'a> {
     });
     let written = written.map(|kv| (kv.key, Some(kv.mod_revision)));
     let deleted = kept.keys().filter(|key| !later.contains_key(*key));
-    let mut changes = Vec::from_iter(written.chain(deleted.map(|&key| (key, None))));
+    let mut changes: Vec<_> = written.chain(deleted.map(|&key| (key, None))).collect();
     changes.sort_unstable();
     let fragments = changes.into_iter().map(|(key, revision)| Fragment {
         key: key.to_vec(),

@@ -36,6 +36,7 @@ pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wa
         revision: 1,
         puts: Puts::new(),
     };
+    // The walk stops at the first leaf with a put that no request explains.
     let mut is_explained = true;
     file.walk_bucket(&root.records, &mut |part| {
         if let Some(leaf) = part.leaf {

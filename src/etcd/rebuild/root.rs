@@ -21,6 +21,7 @@ const MAX_ROOT_LEAVES: usize = 8;
 
 /// The keys and values of a bucket.
 pub type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
+
 /// The buckets other than `key`, by name.
 #[derive(Debug, Clone, Default)]
 pub struct SmallBuckets {
@@ -65,11 +66,11 @@ impl SmallBuckets {
     }
 
     pub fn cluster(&self) -> Cluster {
-        Cluster::of(|bucket| self.entries(bucket))
+        Cluster::from_entries(|bucket| self.entries(bucket))
     }
 
     pub fn auth(&self) -> Auth {
-        Auth::of(|bucket| self.entries(bucket))
+        Auth::from_entries(|bucket| self.entries(bucket))
     }
 
     pub fn lease_ids(&self) -> HashSet<i64> {
@@ -114,10 +115,9 @@ impl<'a> EtcdRoot<'a> {
         let named = |name| buckets.iter().find(|b| b.key == name && b.is_bucket());
         let records = *named(KEY_BUCKET)?;
         let meta = read_bucket(file, named(META_BUCKET)?, MAX_ROOT_LEAVES)?;
-        let cluster = Cluster::of(|bucket| {
-            meta.iter()
-                .filter(move |_| bucket == META_BUCKET)
-                .map(|element| (element.key, element.value))
+        let cluster = Cluster::from_entries(|bucket| {
+            let elements: &[_] = if bucket == META_BUCKET { &meta } else { &[] };
+            elements.iter().map(|element| (element.key, element.value))
         });
         let compaction = cluster.compaction;
         Some(EtcdRoot {
@@ -167,19 +167,18 @@ impl<'a> EtcdRoot<'a> {
         let buckets = self.buckets.iter().filter(|bucket| bucket.is_bucket());
         for bucket in buckets.filter(|bucket| bucket.key != KEY_BUCKET) {
             let name = bucket.key.to_vec();
-            let elements = budget.and_then(|_| read_bucket(file, bucket, usize::MAX));
-            let sizes = elements
-                .iter()
-                .flatten()
-                .map(|e| e.key.len() + e.value.len());
-            budget = budget.and_then(|budget| budget.checked_sub(sizes.sum()));
-            match elements {
-                Some(elements) if budget.is_some() => {
+            if let Some(left) = budget
+                && let Some(elements) = read_bucket(file, bucket, usize::MAX)
+            {
+                let size = elements.iter().map(|e| e.key.len() + e.value.len()).sum();
+                budget = left.checked_sub(size);
+                if budget.is_some() {
                     let entries = elements.iter().map(|e| (e.key.to_vec(), e.value.to_vec()));
                     result.intact.by_name.insert(name, entries.collect());
+                    continue;
                 }
-                _ => result.lost.push(name),
             }
+            result.lost.push(name);
         }
         result
     }

@@ -72,6 +72,7 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
     if root.is_some() && tree.damaged_pages.is_empty() && !has_stale_page {
         return None;
     }
+
     let mut report = RebuildReport::default();
     let buckets = rebuilder.small_buckets(&Wal::default(), &Steps::default(), None, &mut report);
     let mut content = RebuiltContent::of_buckets(buckets);
@@ -94,6 +95,7 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
             content.strays.push(candidate.record);
         }
     }
+
     let count = |RevisionRange { first, last }| {
         restored_revisions.partition_point(|&at| at <= last)
             - restored_revisions.partition_point(|&at| at < first)

@@ -34,7 +34,7 @@ pub struct PageSurvey<'a> {
 
 /// A record on one page.
 struct RecordCopy<'a> {
-    found: LeafRecord<'a>,
+    stored: LeafRecord<'a>,
     /// The page is in the B+tree of the newest root.
     is_in_tree: bool,
 }
@@ -50,9 +50,9 @@ struct Walked<'a> {
 
 impl<'a> Walked<'a> {
     fn add(&mut self, leaf: &Leaf<'_, 'a>) {
-        for &found in leaf.records {
+        for &stored in leaf.records {
             self.copies.push(RecordCopy {
-                found,
+                stored,
                 is_in_tree: true,
             });
         }
@@ -74,7 +74,7 @@ struct Span {
 
 impl<'a> PageSurvey<'a> {
     /// Reads the header of every page. `tick` is called for each.
-    pub fn of(file: &RawFile<'a>, tick: &dyn Fn()) -> PageSurvey<'a> {
+    pub fn read(file: &RawFile<'a>, tick: &dyn Fn()) -> PageSurvey<'a> {
         let mut survey = PageSurvey::default();
         for pgid in 0..file.pages() {
             tick();
@@ -88,12 +88,13 @@ impl<'a> PageSurvey<'a> {
                 survey.add_leaf(pgid, &page);
             } else if has_records {
                 survey.branches.push(pgid);
-            } else if EtcdRoot::is_candidate(&page) {
-                survey.roots.extend(EtcdRoot::read(file, pgid));
+            } else if EtcdRoot::is_candidate(&page)
+                && let Some(root) = EtcdRoot::read(file, pgid)
+            {
+                survey.roots.push(root);
             }
         }
-        let roots = &mut survey.roots;
-        roots.sort_by_key(|root| {
+        survey.roots.sort_by_key(|root| {
             Reverse((root.applied, root.compacted, root.is_compaction_finished))
         });
         survey
@@ -116,11 +117,11 @@ impl<'a> PageSurvey<'a> {
     /// Returns the copies of the records `keys` that lie in any leaf.
     pub fn copies(&self, file: &RawFile<'a>, keys: &HashSet<RecordKey>) -> Vec<LeafRecord<'a>> {
         let mut copies = Vec::new();
-        let mut found = Vec::new();
+        let mut in_leaf = Vec::new();
         for page in self.leaves.iter().filter_map(|&pgid| file.page(pgid)) {
-            leaf::read(&page, file.page_size(), &mut found);
+            leaf::read(&page, file.page_size(), &mut in_leaf);
             copies.extend(
-                found
+                in_leaf
                     .drain(..)
                     .filter(|copy| keys.contains(&copy.record.key)),
             );
@@ -162,11 +163,11 @@ impl<'a> PageSurvey<'a> {
             compacted: max_compacted,
             ..Walked::default()
         };
-        let mut found = Vec::new();
+        let mut in_leaf = Vec::new();
         for part in grafts.parts(root)? {
             let leaf = walked
                 .tree
-                .add_part(&part, file.page_size(), max_compacted, &mut found);
+                .add_part(&part, file.page_size(), max_compacted, &mut in_leaf);
             walked.add(&leaf);
         }
         let mut pages = self.with_free_pages(file, walked, max_compacted);
@@ -188,22 +189,24 @@ impl<'a> PageSurvey<'a> {
         let mut copies = std::mem::take(&mut walked.copies);
         let spans = &mut walked.spans;
         let start = copies.first().map(|first| TreeStart {
-            key: first.found.record.key,
+            key: first.stored.record.key,
             records: copies.len(),
         });
-        let mut found = Vec::new();
+        let mut in_leaf = Vec::new();
         for &pgid in &self.leaves {
             if let Some(page) = file.page(pgid)
                 && !spans.contains_key(&pgid)
             {
-                let mut is_whole = leaf::read(&page, file.page_size(), &mut found);
+                let mut is_whole = leaf::read(&page, file.page_size(), &mut in_leaf);
                 // Without a root, any revision may have been compacted.
                 if !self.roots.is_empty() {
-                    is_whole &= leaf::drop_foreign(&mut found, max_compacted);
+                    is_whole &= leaf::drop_foreign(&mut in_leaf, max_compacted);
                 }
-                spans.extend(Span::of(&found, is_whole).map(|span| (pgid, span)));
-                copies.extend(found.drain(..).map(|found| RecordCopy {
-                    found,
+                if let Some(span) = Span::of(&in_leaf, is_whole) {
+                    spans.insert(pgid, span);
+                }
+                copies.extend(in_leaf.drain(..).map(|stored| RecordCopy {
+                    stored,
                     is_in_tree: false,
                 }));
             }
@@ -235,6 +238,7 @@ impl<'a> PageSurvey<'a> {
             .values()
             .flat_map(|children| children.iter().zip(children.iter().skip(1)));
         for (&(mut key, mut child), &(next, _)) in pairs {
+            // Descend to the last leaf below `child`, as long as each page starts with its key.
             for _ in 0..MAX_LEVELS {
                 match branches.get(&child).map(Vec::as_slice) {
                     Some([(first, _), .., last]) if *first == key => (key, child) = *last,
@@ -295,6 +299,9 @@ fn with_coverage<'a>(
     let mut gaps = tree.gaps.clone();
     gaps.push(RevisionRange::starting_at(end.saturating_add(1)));
     let mut covered: Vec<_> = spans.values().map(Span::revisions).collect();
+
+    // Records before the first one of the B+tree count as removed only if the top page is the true
+    // one. Otherwise their revisions are a gap.
     if let Some(start) = start {
         let before = RevisionRange::new(FIRST_REVISION, start.key.revision.main - 1);
         let earlier = records.partition_point(|stored| stored.record.key < start.key);
@@ -324,41 +331,49 @@ fn with_coverage<'a>(
     } else if !records.is_empty() {
         gaps.push(RevisionRange::starting_at(FIRST_REVISION));
     }
+
+    // A leaf shows the end of each revision that it has, unless the next leaf may continue it.
     let closed = spans.values().map(|span| {
         let after = span.next.unwrap_or(span.last);
         RevisionRange::new(span.first.revision.main, after.revision.main - 1)
     });
     let closed = closed.chain(tree.has_end.then_some(RevisionRange::only(last)));
-    let mut leaves = Vec::from_iter(spans.values().map(|span| (span.first, span.last)));
-    leaves.sort_unstable();
-    let mut highest = None;
-    for (_, last) in &mut leaves {
-        *last = highest.map_or(*last, |highest| (*last).max(highest));
-        highest = Some(*last);
-    }
     PageRecords {
         records,
         gaps: Ranges::new(gaps),
         covered: Ranges::new(covered),
         compacted: walked.compacted,
         closed: Ranges::new(closed.collect()),
-        leaves,
+        leaves: leaf_bounds(spans),
         ..PageRecords::default()
     }
+}
+
+/// Returns the first and the last key of each leaf, sorted. Each last key is raised to the highest
+/// so far, so that a lookup needs only the last leaf that starts at or before a key.
+fn leaf_bounds(spans: &HashMap<u64, Span>) -> Vec<(RecordKey, RecordKey)> {
+    let mut leaves: Vec<_> = spans.values().map(|span| (span.first, span.last)).collect();
+    leaves.sort_unstable();
+    let mut highest = None;
+    for (_, last) in &mut leaves {
+        *last = highest.map_or(*last, |highest| (*last).max(highest));
+        highest = Some(*last);
+    }
+    leaves
 }
 
 /// Chooses the best copy of each record. Returns the number of its copies, too.
 fn best_copies(mut copies: Vec<RecordCopy<'_>>) -> (Vec<PageRecord<'_>>, Vec<i64>) {
     copies.sort_unstable_by_key(|copy| {
-        let rank = (copy.found.trust, copy.is_in_tree);
-        (copy.found.record.key, Reverse(rank))
+        let rank = (copy.stored.trust, copy.is_in_tree);
+        (copy.stored.record.key, Reverse(rank))
     });
     let chosen = copies
-        .chunk_by(|one, other| one.found.record.key == other.found.record.key)
+        .chunk_by(|one, other| one.stored.record.key == other.stored.record.key)
         .filter_map(|group| {
-            let (RecordCopy { found: best, .. }, others) = group.split_first()?;
-            let is_rival = |RecordCopy { found, .. }: &RecordCopy<'_>| {
-                found.trust == best.trust && found.record != best.record
+            let (RecordCopy { stored: best, .. }, others) = group.split_first()?;
+            let is_rival = |RecordCopy { stored, .. }: &RecordCopy<'_>| {
+                stored.trust == best.trust && stored.record != best.record
             };
             let record = PageRecord {
                 record: best.record,

@@ -67,24 +67,25 @@ impl RebuiltContent<'_> {
 
     /// Returns the content as edits of an empty database. Every bucket of etcd is created.
     pub fn edits(&self) -> Edits<'_> {
-        let mut all = BTreeMap::from([(KEY_BUCKET, puts_of(&self.records))]);
+        let mut by_bucket = BTreeMap::from([(KEY_BUCKET, puts_of(&self.records))]);
         for name in ALL_BUCKETS {
-            all.entry(name)
+            by_bucket
+                .entry(name)
                 .or_insert_with(|| Box::new(std::iter::empty()));
         }
         for (name, entries) in &self.buckets.by_name {
             let puts = entries
                 .iter()
                 .map(|(key, value)| Ok((key.into(), Edit::Put(value.into()))));
-            all.insert(name, Box::new(puts));
+            by_bucket.insert(name, Box::new(puts));
         }
         if !self.strays.is_empty() {
-            all.insert(
+            by_bucket.insert(
                 LOST_AND_FOUND,
                 new_buckets([(KEY_BUCKET, puts_of(&self.strays))]),
             );
         }
-        new_buckets(all)
+        new_buckets(by_bucket)
     }
 }
 
@@ -126,7 +127,7 @@ impl<'a> Rebuilder<'a> {
     /// Surveys the pages of `map`, which may be empty, and chooses the roots that belong to `wal`.
     pub fn new(map: &'a Map, wal: &Wal<'_>, tick: &dyn Fn()) -> Rebuilder<'a> {
         let file = RawFile::new(map);
-        let mut survey = PageSurvey::of(&file, tick);
+        let mut survey = PageSurvey::read(&file, tick);
         // The root of a database that etcd has just created shows nothing of the lost one.
         survey.roots.retain(|root| root.applied > 0);
         let is_recreated = survey
@@ -180,9 +181,9 @@ impl<'a> Rebuilder<'a> {
         let mut records = Vec::new();
         let mut has_zero_page = false;
         let tree = tree::walk(&self.file, root, &mut |leaf| {
-            for found in leaf.records {
-                records.push(found.record);
-                has_zero_page |= found.trust < ValueTrust::Overflow;
+            for stored in leaf.records {
+                records.push(stored.record);
+                has_zero_page |= stored.trust < ValueTrust::Overflow;
             }
         });
         // Any stale leaf with compacted revisions passes for a whole B+tree of few records.
@@ -207,18 +208,18 @@ impl<'a> Rebuilder<'a> {
         auth: Option<&Snapshot>,
         report: &mut RebuildReport,
     ) -> SmallBuckets {
-        let mut own = RebuildReport::default();
-        let mut buckets = self.small_buckets(wal, steps, auth, &mut own);
+        let mut losses = RebuildReport::default();
+        let mut buckets = self.small_buckets(wal, steps, auth, &mut losses);
         let applied = buckets.cluster().consistent_index.unwrap_or(0);
         let is_lost = |doubt: &Unproved| matches!(doubt, Unproved::LostBucket { .. });
         match base {
-            Some(base) if applied < base.applied || own.unproved.iter().any(is_lost) => {
+            Some(base) if applied < base.applied || losses.unproved.iter().any(is_lost) => {
                 buckets = base.buckets.clone();
-                own = RebuildReport::default();
+                losses = RebuildReport::default();
                 if !base.is_reached_by(wal) || wal.has_lost_after(base.applied) {
                     let index = base.applied;
-                    own.unproved.push(Unproved::OldClusterState { index });
-                    own.has_lost_auth = !buckets.cluster().auth && steps.has_user();
+                    losses.unproved.push(Unproved::OldClusterState { index });
+                    losses.has_lost_auth = !buckets.cluster().auth && steps.has_user();
                 }
             }
             Some(base) if !buckets.by_name.contains_key(LEASE_BUCKET) => {
@@ -228,12 +229,12 @@ impl<'a> Rebuilder<'a> {
                         .insert(LEASE_BUCKET.to_vec(), leases.clone());
                 }
                 let index = base.applied;
-                own.unproved.push(Unproved::OldClusterState { index });
+                losses.unproved.push(Unproved::OldClusterState { index });
             }
             _ => {}
         }
-        report.unproved.append(&mut own.unproved);
-        report.has_lost_auth = own.has_lost_auth;
+        report.unproved.append(&mut losses.unproved);
+        report.has_lost_auth = losses.has_lost_auth;
         buckets
     }
 

@@ -1,4 +1,8 @@
 //! The entries of a WAL that can change keys, leases or alarms.
+//!
+//! **Invariant.** The steps are in raft order, and every entry between them that can create a
+//! revision belongs to one: missing entries and unknown requests become unreadable steps. So the
+//! sum of [`WalStep::max_revisions`] bounds the rise of the revision between any two steps.
 
 use std::collections::{HashMap, HashSet};
 

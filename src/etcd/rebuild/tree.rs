@@ -1,4 +1,8 @@
 //! Walks bucket `key` of one transaction, and finds the revisions that its B+tree has lost.
+//!
+//! **Invariant.** The records of a walk rise strictly: a leaf with a record out of place counts as
+//! lost. Each lost or damaged leaf leaves a gap. So does each jump in the revisions after the last
+//! compaction; up to the compaction, a revision can have no records.
 
 use super::leaf::{self, LeafRecord};
 use super::ranges::RevisionRange;
@@ -64,19 +68,19 @@ impl Tree {
             .leaf
             .is_some_and(|page| leaf::read(&page, page_size, records));
         // Before the first record `self.last` is `None`, which compares below every key.
-        let is_in_place = |found: &LeafRecord<'_>| {
-            self.last < Some(found.record.key) && to.is_none_or(|to| found.record.key < to)
+        let is_in_place = |stored: &LeafRecord<'_>| {
+            self.last < Some(stored.record.key) && to.is_none_or(|to| stored.record.key < to)
         };
         if !records.iter().all(is_in_place) {
             records.clear();
             is_whole = false;
         }
-        for found in records.iter() {
-            self.add(found.record.key, compacted);
+        for stored in records.iter() {
+            self.add(stored.record.key, compacted);
         }
         if !is_whole {
             // The gap reaches from the last record that is known, up to the next part.
-            let known = records.last().map(|found| found.record.key);
+            let known = records.last().map(|stored| stored.record.key);
             let first = known
                 .or(from)
                 .or(self.last)
@@ -93,7 +97,7 @@ impl Tree {
         Leaf {
             pgid: part.pgid,
             records,
-            next: to.filter(|_| is_whole),
+            next: if is_whole { to } else { None },
         }
     }
 

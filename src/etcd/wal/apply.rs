@@ -22,7 +22,7 @@ use self::rules::{Ambiguity, Assumptions, minor_version, minor_version_of};
 use super::alarms::Alarms;
 use super::answer::Answer;
 use super::buckets::Buckets;
-use super::evaluate::{Action, Evaluation, Given, Lookup, evaluate};
+use super::evaluate::{Action, Evaluation, KnownOutcome, Lookup, evaluate};
 use super::key_state::{KeyState, record_of_put};
 use super::keys::LiveKeys;
 use super::read::Wal;
@@ -148,8 +148,8 @@ impl<'a> Applier<'a> {
                 true
             }
             Request::Other(_) => {
-                let what = "holds a request that boltfs does not know";
-                return Err(ReplayError::Unknown(index, what));
+                let reason = "holds a request that boltfs does not know";
+                return Err(ReplayError::Unknown(index, reason));
             }
         };
         self.refused += u64::from(!is_done);
@@ -157,7 +157,7 @@ impl<'a> Applier<'a> {
     }
 
     fn evaluate(&self, txn: &Txn<'a>) -> Evaluation<'a> {
-        evaluate(txn, self, Given::default())
+        evaluate(txn, self, KnownOutcome::default())
     }
 
     /// Executes a Txn. Returns false if etcd refuses it.
@@ -212,8 +212,8 @@ impl<'a> Applier<'a> {
 
     /// Appends a tombstone for each live key of `range`, from the revision `next` on.
     fn delete(&mut self, range: KeyRange<'a>, next: &mut Revision) {
-        let found: Vec<_> = self.keys.range(range).map(|kv| kv.key).collect();
-        for key in found {
+        let keys: Vec<_> = self.keys.range(range).map(|kv| kv.key).collect();
+        for key in keys {
             let record_key = RecordKey {
                 revision: *next,
                 is_tombstone: true,

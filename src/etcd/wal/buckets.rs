@@ -56,9 +56,9 @@ impl Buckets {
             });
             (name, Box::new(edits) as Edits<'e>)
         });
-        let mut all: BTreeMap<_, _> = others.collect();
-        all.insert(KEY_BUCKET, records);
-        Box::new(all.into_iter().map(|(name, edits)| {
+        let mut by_bucket: BTreeMap<_, _> = others.collect();
+        by_bucket.insert(KEY_BUCKET, records);
+        Box::new(by_bucket.into_iter().map(|(name, edits)| {
             let source = match bucket(base, name)? {
                 Some(_) => Source::Existing,
                 None => Source::New,

@@ -21,7 +21,7 @@ use super::apply::auth::Auth;
 use super::apply::permissions::Caller;
 use super::apply::rules::minor_version_of;
 use super::entry::EntryData;
-use super::evaluate::{Given, Lookup, evaluate};
+use super::evaluate::{KnownOutcome, Lookup, evaluate};
 use super::key_state::KeyState;
 use super::read::{IndexRange, Wal};
 use super::request::{CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn};
@@ -199,12 +199,12 @@ impl<'a> Walk<'a> {
                 matches!(entry.content, EntryData::Request(data)
                 if matches!(Request::read(data), Ok(Request::Alarm { on: false, .. })))
             });
-        let is_old = minor_version_of(cluster).is_none_or(|minor| minor < 5);
+        let is_before_3_5 = minor_version_of(cluster).is_none_or(|minor| minor < 5);
         Walk {
             base,
             index,
             auth: Auth::read(base),
-            can_refuse_all: !cluster.alarms.is_empty() || is_old && is_disarmed,
+            can_refuse_all: !cluster.alarms.is_empty() || is_before_3_5 && is_disarmed,
             has_revocation: false,
             put: HashSet::new(),
             deleted: HashSet::new(),
@@ -300,7 +300,7 @@ impl<'a> Walk<'a> {
     /// Returns true if an entry certainly created a revision. Had it written nothing, its
     /// comparisons would have seen the live keys; so it wrote if it writes on those.
     fn has_written(&self, data: &[u8], transaction: &Txn<'a>) -> bool {
-        let evaluation = evaluate(transaction, self, Given::default());
+        let evaluation = evaluate(transaction, self, KnownOutcome::default());
         !self.can_refuse_all
             && evaluation.writes(self) == Answer::Yes
             && self.auth.permits_request(data)

@@ -41,7 +41,7 @@ pub trait Lookup<'a> {
 /// Facts about the outcome of a request. They settle only the answers that the lookup leaves open,
 /// so that the caller sees a contradiction between the two.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Given<'a> {
+pub struct KnownOutcome<'a> {
     /// The request has created a revision.
     pub has_written: bool,
     /// The request has executed this put, which it holds only once.
@@ -76,16 +76,20 @@ pub struct Evaluation<'a> {
 }
 
 /// Evaluates `txn` on the state of `lookup`.
-pub fn evaluate<'a>(txn: &Txn<'a>, lookup: &impl Lookup<'a>, given: Given<'a>) -> Evaluation<'a> {
+pub fn evaluate<'a>(
+    txn: &Txn<'a>,
+    lookup: &impl Lookup<'a>,
+    known: KnownOutcome<'a>,
+) -> Evaluation<'a> {
     let mut actions = Vec::new();
-    let succeeds = choose_actions(txn, Answer::Yes, lookup, given, &mut actions);
+    let succeeds = choose_actions(txn, Answer::Yes, lookup, known, &mut actions);
     let mut is_accepted = Answer::Yes;
     for (position, chosen) in actions.iter().enumerate() {
         let earlier = actions.get(..position).unwrap_or_default();
         let is_allowed = is_allowed(chosen.action, earlier, lookup);
         is_accepted = is_accepted.and(is_allowed.or(!chosen.is_chosen));
     }
-    if given.has_written {
+    if known.has_written {
         is_accepted = is_accepted.unless_unknown(|| Answer::Yes);
     }
     Evaluation {
@@ -115,7 +119,7 @@ fn choose_actions<'a>(
     txn: &Txn<'a>,
     is_reached: Answer,
     lookup: &impl Lookup<'a>,
-    given: Given<'a>,
+    known: KnownOutcome<'a>,
     actions: &mut Vec<Chosen<'a>>,
 ) -> Answer {
     let compared = txn
@@ -124,21 +128,24 @@ fn choose_actions<'a>(
         .map(|compare| evaluate_compare(compare, lookup))
         .fold(Answer::Yes, Answer::and);
     let succeeds =
-        compared.unless_unknown(|| given.implies_success(txn).map_or(compared, Answer::certain));
+        compared.unless_unknown(|| known.implies_success(txn).map_or(compared, Answer::certain));
     // Another operation may have created the revision, so it shows nothing of a nested Txn.
-    let given = Given {
+    let known = KnownOutcome {
         has_written: false,
-        ..given
+        ..known
     };
     for (branch, is_taken) in [(&txn.success, succeeds), (&txn.failure, !succeeds)] {
         let is_chosen = is_reached.and(is_taken);
-        for operation in branch.iter().filter(|_| is_chosen != Answer::No) {
+        if is_chosen == Answer::No {
+            continue;
+        }
+        for operation in branch {
             let action = match operation {
                 Operation::Read(revision) => Action::Read(*revision),
                 Operation::Put(put) => Action::Put(*put),
                 Operation::Delete(range) => Action::Delete(*range),
                 Operation::Transaction(nested) => {
-                    choose_actions(nested, is_chosen, lookup, given, actions);
+                    choose_actions(nested, is_chosen, lookup, known, actions);
                     continue;
                 }
             };
@@ -148,18 +155,18 @@ fn choose_actions<'a>(
     succeeds
 }
 
-impl<'a> Given<'a> {
+impl<'a> KnownOutcome<'a> {
     /// Returns true if the facts fit only the `success` branch, false if they fit only
     /// `failure`, and `None` if they fit both or neither.
     fn implies_success(&self, txn: &Txn<'a>) -> Option<bool> {
-        let is_given = |operation: &Operation<'a>| match (self.put, operation) {
-            (Some(given), Operation::Put(put)) => given == *put,
+        let explains_outcome = |operation: &Operation<'a>| match (self.put, operation) {
+            (Some(known), Operation::Put(put)) => known == *put,
             (None, Operation::Put(_) | Operation::Delete(_)) => self.has_written,
             _ => false,
         };
         let fits_facts = |branch: &[Operation<'a>]| {
             let mut fits = false;
-            Operation::visit(branch, &mut |operation| fits |= is_given(operation));
+            Operation::visit(branch, &mut |operation| fits |= explains_outcome(operation));
             fits
         };
         let success = fits_facts(&txn.success);

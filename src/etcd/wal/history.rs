@@ -122,11 +122,10 @@ impl<'a> RebuiltRevisions<'a> {
         bounds: Bounds,
     ) -> RebuiltRevisions<'a> {
         let mut records = BTreeMap::new();
+        // Each guess has the lowest revision that its request can have created.
         let mut guesses: Vec<(i64, PossibleChange<'a>)> = Vec::new();
         let mut uncertainty = UncertaintyBuilder::default();
-        simulate::run(evidence, start, timeline, &mut |outcome: &StepOutcome<
-            'a,
-        >| {
+        let mut add_outcome = |outcome: &StepOutcome<'a>| {
             let main = outcome.revision.min;
             if main > evidence.compacted {
                 return;
@@ -155,7 +154,9 @@ impl<'a> RebuiltRevisions<'a> {
                     guesses.push((main, *change));
                 }
             }
-        });
+        };
+        simulate::run(evidence, start, timeline, &mut add_outcome);
+
         for (sub, (main, change)) in (GUESSED_SUB..).zip(&guesses) {
             // A guess must not hide the record that the database has kept.
             if *main < evidence.known_from(change.kv.key) {
@@ -197,10 +198,10 @@ impl<'a> RebuiltRevisions<'a> {
 fn solve_timeline(evidence: &HistoryFacts<'_>, start: InitialState) -> Option<Timeline> {
     let mut timeline = Timeline::new(evidence.steps.len(), evidence.revision);
     if start == InitialState::Empty {
+        // An empty etcd is at revision 1.
         timeline.lower_max(0, 1);
     } else if let Some(revision) = evidence.first_revision_in_wal() {
-        // The second premise.
-
+        // By the second premise, a request of the WAL has created this revision.
         timeline.lower_max(0, revision - 1);
     }
     for _ in 0..MAX_ROUNDS {

@@ -141,7 +141,11 @@ impl<'a> KeyState<'a> {
         match (self, other) {
             (KeyState::Absent, KeyState::Absent) => KeyState::Absent,
             (KeyState::Present(one), KeyState::Present(other)) => KeyState::Present(KeyFields {
-                value: one.value.filter(|_| one.value == other.value),
+                value: if one.value == other.value {
+                    one.value
+                } else {
+                    None
+                },
                 create_revision: one.create_revision.hull(other.create_revision),
                 mod_revision: one.mod_revision.hull(other.mod_revision),
                 version: one.version.hull(other.version),

@@ -177,12 +177,12 @@ impl<'a> Wal<'a> {
                 term: self.term(self.hard_state.commit).unwrap_or(0),
             });
             let highest = self.highest_index_before(number);
-            let found = search.resume_after(at, |record| {
+            let resume = search.resume_after(at, |record| {
                 let most_entries = ((record.next - at) / UNIT) as u64;
                 can_follow(record, committed, highest.saturating_add(most_entries))
             });
-            let end = found.map_or(search.end, |next| next.at);
-            let is_last = found.is_none() && number + 1 == self.segments.len();
+            let end = resume.map_or(search.end, |next| next.at);
+            let is_last = resume.is_none() && number + 1 == self.segments.len();
             self.add_damage(number, at..end, error, search.max_entries(at, end));
             if let Some(damage) = self.damage.last_mut() {
                 damage.is_last = is_last;
@@ -191,7 +191,7 @@ impl<'a> Wal<'a> {
                 damage.is_torn = is_last && damage.looks_torn && ends_segment;
             }
             at = end;
-            *checksum = found.map(|next| next.checksum_before);
+            *checksum = resume.map(|next| next.checksum_before);
         }
     }
 
@@ -218,7 +218,7 @@ impl<'a> Wal<'a> {
         checksum: &mut Option<u32>,
     ) -> Result<usize, FrameError> {
         let file = self.segments.get(number).map_or(&[][..], |file| file.bytes);
-        let record = frame::read(file, at).ok_or(FrameError::Zeros)??;
+        let record = frame::read(file, at).unwrap_or(Err(FrameError::Zeros))?;
         if at == 0 && checksum.is_some_and(|so_far| so_far != record.checksum) {
             // The records of this segment can still be verified.
             self.add_damage(number, 0..0, FrameError::Missing, ANY_NUMBER_OF_ENTRIES);
@@ -240,6 +240,7 @@ impl<'a> Wal<'a> {
             looks_torn: false,
             is_torn: false,
         });
+        // The first leader is elected in term 2.
         let last = self.last_location();
         self.has_unknown_start |= last.is_none_or(|last| last.term <= 1);
         let unread = self.unread.get_or_insert(Unread {
@@ -301,13 +302,14 @@ impl<'a> Wal<'a> {
             self.truncate(unread.commit_before.saturating_add(1));
         }
         let runs = Arc::make_mut(&mut self.runs);
-        match runs.last_mut() {
-            Some(run) if run.last().checked_add(1) == Some(entry.index) => {
-                run.locations.push(location);
-                return;
-            }
-            _ if unread.is_none() => runs.clear(),
-            _ => {}
+        if let Some(run) = runs.last_mut()
+            && run.last().checked_add(1) == Some(entry.index)
+        {
+            run.locations.push(location);
+            return;
+        }
+        if unread.is_none() {
+            runs.clear();
         }
         runs.push(Run {
             first: entry.index,

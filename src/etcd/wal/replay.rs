@@ -149,20 +149,20 @@ pub fn replay_assuming<'a>(
             };
         }
     }
-    let mut blocking = state.ambiguities.iter();
-    if let Some(&first) = blocking.find(|ambiguity| ambiguity.cause.blocks_later_writes())
-        && state.revision > first.revision
-    {
-        return Err(ReplayError::Ambiguous(first));
-    }
+
+    check_ambiguities(&state)?;
     // etcd 3.4 can take a raft snapshot beyond its `consistent_index`.
     raft::correct_membership(&mut state.members, wal, last.index, state.minor);
     let stored = Membership::of_database(&cluster);
     state.members.save(&stored, &mut state.buckets);
     set_consistent_index(&mut state, applied, last);
+
     let is_at_revision = until.revision.is_some_and(|last| state.revision >= last);
-    let skipped = wal.after(last.index).take_while(|_| !is_at_revision);
-    let uncommitted = skipped.filter(carries_request).count() as u64;
+    let uncommitted = if is_at_revision {
+        0
+    } else {
+        wal.after(last.index).filter(carries_request).count() as u64
+    };
     Ok(Replayed {
         base,
         records: state.records,
@@ -175,6 +175,18 @@ pub fn replay_assuming<'a>(
         uncommitted,
         ambiguities: state.ambiguities,
     })
+}
+
+/// Fails if a write has followed an ambiguous entry on which its revision depends.
+fn check_ambiguities(state: &Applier<'_>) -> Result<(), ReplayError> {
+    let blocking = state
+        .ambiguities
+        .iter()
+        .find(|ambiguity| ambiguity.cause.blocks_later_writes());
+    match blocking {
+        Some(&first) if state.revision > first.revision => Err(ReplayError::Ambiguous(first)),
+        _ => Ok(()),
+    }
 }
 
 /// Changes to the buckets other than `key` and `lease`.

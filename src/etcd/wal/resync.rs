@@ -18,6 +18,7 @@ pub(super) struct RecordSearch<'a> {
     file: &'a [u8],
     /// The offset after the last byte that is not zero.
     pub end: usize,
+    /// The number of bytes that may still be checksummed. The search gives up if it needs more.
     budget: usize,
 }
 
@@ -76,12 +77,9 @@ impl<'a> RecordSearch<'a> {
         if frame::is_cut(self.file, damaged) {
             return None;
         }
-        // The reader has parsed as many bytes as the damaged record claims, if the file has them.
-        let length_field = self.file.get(damaged..)?.first_chunk::<4>()?;
-        let claimed = u32::from_le_bytes(*length_field) as usize;
-        if claimed <= self.file.len() - damaged {
-            self.budget = self.budget.checked_sub(claimed)?;
-        }
+        let cost = self.cost_of_failed_read(damaged)?;
+        self.budget = self.budget.checked_sub(cost)?;
+
         let mut at = damaged;
         while at < self.end {
             let Some(first) = frame::read_canonical(self.file, at) else {
@@ -104,11 +102,25 @@ impl<'a> RecordSearch<'a> {
         None
     }
 
+    /// Returns the number of bytes that the reader may have parsed and checksummed before it
+    /// rejected the record at `damaged`. Returns `None` if the file ends before the length.
+    ///
+    /// Reading can resume inside these bytes. If they were not charged to the budget, a segment of
+    /// many damaged records that each claim the rest of the file would take quadratic time.
+    fn cost_of_failed_read(&self, damaged: usize) -> Option<usize> {
+        let rest = self.file.get(damaged..)?;
+        // The low half of the length field suffices for a segment below 4 GiB.
+        let claimed = u32::from_le_bytes(*rest.first_chunk()?) as usize;
+        // The reader rejects a record that is longer than the file without parsing it.
+        Some(if claimed <= rest.len() { claimed } else { 0 })
+    }
+
     /// Returns an upper bound for the number of raft entries in the bytes `from..to`.
     pub fn max_entries(&self, from: usize, to: usize) -> u64 {
+        // The length field, and two units for the record around an entry without data.
         const SMALLEST_ENTRY: usize = 3 * UNIT;
         match frame::read_canonical(self.file, from) {
-            Some(only) if only.next >= to => u64::from(only.kind == RecordType::Entry),
+            Some(record) if record.next >= to => u64::from(record.kind == RecordType::Entry),
             _ => to.saturating_sub(from).div_ceil(SMALLEST_ENTRY) as u64,
         }
     }

@@ -161,7 +161,7 @@ fn reading_continues_after_a_damaged_record() {
     let mut changed = files.clone();
     changed[0][third + 4] = 1;
     let mut wal = read(&changed);
-    assert_eq!(Vec::from_iter(wal.runs()), [run(1, 2), run(4, 7)]);
+    assert_eq!(wal.runs().collect::<Vec<_>>(), [run(1, 2), run(4, 7)]);
     assert!(wal.has_lost_after(2) && !wal.has_lost_after(3));
     wal = wal.continuing(1);
     assert_eq!(
@@ -179,7 +179,7 @@ fn reading_continues_after_a_damaged_record() {
     let start = (0..third).rfind(|&at| super::frame::read_canonical(&files[0], at).is_some());
     zeroed[0][start.unwrap()..third + third_data.len()].fill(0);
     let wal = read(&zeroed);
-    assert_eq!(Vec::from_iter(wal.runs()), [run(1, 2), run(5, 7)]);
+    assert_eq!(wal.runs().collect::<Vec<_>>(), [run(1, 2), run(5, 7)]);
     assert_eq!(wal.damage[0].error, FrameError::Zeros);
 }
 

@@ -179,7 +179,11 @@ impl Timeline {
         }
         // The step adds between `least` and `most` to the revision.
         let least = i64::from(self.wrote(step) == Answer::Yes);
-        let most = i64::from(self.wrote(step) != Answer::No) * i64::from(self.limits[step]);
+        let most = if self.wrote(step) == Answer::No {
+            0
+        } else {
+            i64::from(self.limits[step])
+        };
         self.raise_min(step + 1, before.min.saturating_add(least));
         self.lower_max(step + 1, before.max.saturating_add(most));
         self.raise_min(step, after.min - most);

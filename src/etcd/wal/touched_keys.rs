@@ -162,7 +162,7 @@ mod tests {
         touched.join_ranges();
         let joined = touched.ranges.iter().map(|range| (range.start, range.end));
         assert_eq!(
-            Vec::from_iter(joined),
+            joined.collect::<Vec<_>>(),
             [(&b"c"[..], Some(&b"h"[..])), (b"x", None)]
         );
         let asked = [b"a", b"c", b"e", b"g", b"x", b"z"];

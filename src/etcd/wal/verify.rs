@@ -83,18 +83,16 @@ impl<'a> Verifier<'a> {
             may_refuse_all |= changes_admission(&request);
             later.add_lease(&request);
         }
+
         let compaction = find_compaction(requests.clone(), applied.compacted);
         let mut leases = applied.leases.clone();
         // The revisions that etcd can have had after the current entry.
         let mut revisions = BTreeSet::from([applied.revision]);
-        for WalRequest {
-            index,
-            data,
-            request,
-        } in requests
-        {
+        for entry in requests {
+            let index = entry.index;
+            let request = entry.request;
             may_refuse_all |= changes_admission(&request);
-            let may_be_refused = may_refuse_all || !applied.auth.permits_request(data);
+            let may_be_refused = may_refuse_all || !applied.auth.permits_request(entry.data);
             if let Some(lease) = later.add_lease(&request)
                 && !may_be_refused
                 && applied.leases.contains(&lease.id) != lease.must_exist
@@ -113,21 +111,23 @@ impl<'a> Verifier<'a> {
                 Request::Other(_) => return None,
                 _ => continue,
             };
+
             // After the request for the last compaction, no entry has created a compacted revision.
             let is_after_compaction = compaction.is_some_and(|compaction| index > compaction);
-            let lowest = applied
-                .compacted
-                .saturating_add((!is_after_compaction).into());
+            let lowest = if is_after_compaction {
+                applied.compacted
+            } else {
+                applied.compacted.saturating_add(1)
+            };
             let records = &self.records;
             let can_follow = revisions.first().is_some_and(|&first| first >= lowest);
             if can_follow && revisions.len() < MAX_REVISIONS {
-                let can_be_idle =
-                    |&at: &i64| may_be_refused || records.can_be_idle(&txn, revoked, at, &leases);
-                let can_have_created = |&at: &i64| {
+                let idle = revisions.iter().copied().filter(|&at| {
+                    may_be_refused || records.can_be_idle(&txn, revoked, at, &leases)
+                });
+                let created = revisions.iter().copied().filter(|&at| {
                     at > applied.compacted && records.can_have_created(&txn, revoked, at)
-                };
-                let idle = revisions.iter().copied().filter(can_be_idle);
-                let created = revisions.iter().copied().filter(can_have_created);
+                });
                 revisions = idle.chain(created.map(|at| at - 1)).collect();
             }
             if revisions.is_empty()

@@ -12,7 +12,7 @@ use crate::etcd::wal::alarms::Alarms;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::apply::leases::is_valid_grant;
 use crate::etcd::wal::buckets::Buckets;
-use crate::etcd::wal::evaluate::{Action, Given, Lookup, evaluate};
+use crate::etcd::wal::evaluate::{Action, KnownOutcome, Lookup, evaluate};
 use crate::etcd::wal::key_state::{KeyState, satisfies};
 use crate::etcd::wal::request::{
     Compare, CompareOperator, CompareTarget, KeyRange, Put, Request, Txn,
@@ -156,8 +156,8 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
 
     /// Accounts for requests that the WAL lacks, which created no revision outside `revisions`.
     fn note_unseen(&mut self, revisions: Interval) {
-        let all = Ranges::between(revisions.min, revisions.max);
-        let Ranges(unknown) = all.intersection(&self.inputs.pages.gaps);
+        let unseen = Ranges::between(revisions.min, revisions.max);
+        let Ranges(unknown) = unseen.intersection(&self.inputs.pages.gaps);
         let now = &mut self.now;
         now.unseen_periods += 1;
         now.last_unseen = revisions.max;
@@ -223,11 +223,11 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     /// Executes a Txn: brings its keys to the present, evaluates it, and applies what may have run.
     fn execute_txn(&mut self, txn: &Txn<'a>, is_admitted: Answer, anchor: Option<Put<'a>>) {
         txn.visit_keys(&mut |range| self.keys.catch_up(range, &self.now));
-        let given = Given {
+        let known = KnownOutcome {
             has_written: self.timeline.wrote(self.step) == Answer::Yes,
             put: anchor,
         };
-        let evaluation = evaluate(txn, self, given);
+        let evaluation = evaluate(txn, self, known);
         let writes = is_admitted.and(evaluation.writes(self));
         if evaluation.succeeds.guess() {
             for compare in txn

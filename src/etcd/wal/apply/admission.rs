@@ -7,7 +7,7 @@ use super::{Applier, ReplayError};
 use crate::etcd::membership::members::ConfChangeResult;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::entry::{EntryData, RaftEntry};
-use crate::etcd::wal::evaluate::{Action, Chosen, Lookup};
+use crate::etcd::wal::evaluate::{Action, Lookup};
 use crate::etcd::wal::request::{KeyRange, Operation, Request, Txn};
 
 impl<'a> Applier<'a> {
@@ -43,8 +43,8 @@ impl<'a> Applier<'a> {
             ConfChangeResult::Refused => self.refused += 1,
             ConfChangeResult::RefusedByDefault => self.note_ambiguity(index, Cause::SecondLearner),
             ConfChangeResult::Unreadable => {
-                let what = "is a membership change that boltfs does not know";
-                return Err(ReplayError::Unknown(index, what));
+                let reason = "is a membership change that boltfs does not know";
+                return Err(ReplayError::Unknown(index, reason));
             }
         }
         Ok(())
@@ -76,22 +76,28 @@ impl<'a> Applier<'a> {
             (None, None) if !self.reads_unavailable_revision(request) => return true,
             // The patch releases disagree, and it matters.
             (Some(cause), None) | (None, Some(cause)) if self.would_apply(request) => Some(cause),
-            // Up to 3.6, another member drops the reads first, and may then accept the request.
-            _ if self.minor.is_some_and(|minor| minor >= 7) => None,
-            _ => {
-                let mut writes = request.clone();
-                let is_applied_elsewhere = drop_reads(&mut writes)
-                    && self
-                        .refusal(data, &writes, Patch::Latest, Reads::Dropped)
-                        .is_none()
-                    && self.would_apply(&writes);
-                is_applied_elsewhere.then_some(Cause::RefusedRead)
-            }
+            _ => self
+                .is_applied_without_reads(data, request)
+                .then_some(Cause::RefusedRead),
         };
         if let Some(cause) = cause {
             self.note_ambiguity(index, cause);
         }
         false
+    }
+
+    /// Returns true if another member applies the writes of a request that this one refuses. Up to
+    /// 3.6, a member on which no client waits drops the reads before it checks the request.
+    fn is_applied_without_reads(&self, data: &[u8], request: &Request<'a>) -> bool {
+        if self.minor.is_some_and(|minor| minor >= 7) {
+            return false;
+        }
+        let mut writes = request.clone();
+        drop_reads(&mut writes)
+            && self
+                .refusal(data, &writes, Patch::Latest, Reads::Dropped)
+                .is_none()
+            && self.would_apply(&writes)
     }
 
     /// Returns the reason for which a patch release refuses the request before it runs.
@@ -129,7 +135,7 @@ impl<'a> Applier<'a> {
             reads,
         };
         let is_permitted =
-            required_access(data, scope).is_ok_and(|all| all.into_iter().all(permits));
+            required_access(data, scope).is_ok_and(|needs| needs.into_iter().all(permits));
         (!is_permitted).then_some(Cause::Permission)
     }
 
@@ -138,14 +144,19 @@ impl<'a> Applier<'a> {
             return false;
         };
         let is_unavailable = |revision| revision != 0 && self.can_read(revision) == Answer::No;
-        let reads = |chosen: &Chosen<'_>| match chosen.action {
-            Action::Read(revision) => is_unavailable(revision),
-            _ => false,
-        };
-        let mut outermost = transaction.success.iter().chain(&transaction.failure);
-        outermost.any(
-            |operation| matches!(*operation, Operation::Read(revision) if is_unavailable(revision)),
-        ) && self.evaluate(transaction).actions.iter().any(reads)
+        let has_unavailable_read = transaction
+            .success
+            .iter()
+            .chain(&transaction.failure)
+            .any(|operation| matches!(*operation, Operation::Read(at) if is_unavailable(at)));
+        if !has_unavailable_read {
+            return false;
+        }
+        // A read counts only if the compares choose its branch.
+        self.evaluate(transaction)
+            .actions
+            .iter()
+            .any(|chosen| matches!(chosen.action, Action::Read(at) if is_unavailable(at)))
     }
 }
 

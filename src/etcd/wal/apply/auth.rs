@@ -77,11 +77,11 @@ pub struct Auth {
 
 impl Auth {
     pub fn read(base: &Snapshot) -> Auth {
-        Auth::of(|bucket| elements(base, bucket).map(|e| (e.key, e.value)))
+        Auth::from_entries(|bucket| elements(base, bucket).map(|e| (e.key, e.value)))
     }
 
     /// Reads the auth store from `entries`, which returns the keys and values of a bucket.
-    pub fn of<'e, I>(entries: impl Fn(&'static [u8]) -> I) -> Auth
+    pub fn from_entries<'e, I>(entries: impl Fn(&'static [u8]) -> I) -> Auth
     where
         I: Iterator<Item = (&'e [u8], &'e [u8])>,
     {
@@ -136,7 +136,7 @@ impl Auth {
         };
         let permits = |access| self.permits(&Caller::read(data), access);
         !self.is_enabled
-            || required_access(data, scope).is_ok_and(|all| all.into_iter().all(permits))
+            || required_access(data, scope).is_ok_and(|needs| needs.into_iter().all(permits))
     }
 
     /// Returns true if the union of the user's permissions covers `range`.

@@ -94,7 +94,7 @@ pub struct Ambiguity {
 /// The reason why the outcome of an entry is not known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// See `Release::counts_nested_puts`.
+    /// See `ReleaseRules::counts_nested_puts`.
     NestedPutWithoutSpace,
     /// Releases differ in the permissions that they check.
     Permission,

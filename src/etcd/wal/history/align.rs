@@ -3,6 +3,11 @@
 //! A known revision was created by one of the requests that can have put the key, or before the WAL
 //! begins. The first and the last candidate bound the timeline. With one candidate, the bounds are
 //! exact.
+//!
+//! **Invariant.** The known revisions of a key and its attempts are both in order, and each
+//! revision needs an attempt of its own. Matching each revision with the earliest candidate that
+//! is left therefore never passes the true attempt, and neither does matching from the end with
+//! the latest. So the true attempt lies between the two matches, and both bounds hold.
 
 use super::evidence::{HistoryFacts, KeyEvidence, KnownPut, PutAttempt};
 use super::simulate::InitialState;
@@ -23,8 +28,8 @@ pub fn run(evidence: &HistoryFacts<'_>, start: InitialState, timeline: &mut Time
     }
 }
 
-/// No revision exists before its first candidate. `before_wal` is the highest revision that may be
-/// older than the WAL.
+/// Lowers the upper bounds: no revision exists before its first candidate. `before_wal` is the
+/// highest revision that may be older than the WAL.
 fn bound_from_above(
     key: &KeyEvidence<'_>,
     known: &[&KnownPut<'_>],
@@ -50,7 +55,7 @@ fn bound_from_above(
     }
 }
 
-/// Each revision exists after its last candidate.
+/// Raises the lower bounds: each revision exists after its last candidate.
 fn bound_from_below(key: &KeyEvidence<'_>, known: &[&KnownPut<'_>], timeline: &mut Timeline) {
     let mut attempts = &key.attempts[..];
     for put in known.iter().rev() {

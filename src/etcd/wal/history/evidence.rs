@@ -133,7 +133,7 @@ pub struct PutAttempt<'a> {
 pub struct KnownPut<'a> {
     pub revision: i64,
     pub value: Option<&'a [u8]>,
-    /// The put happened before this step.
+    /// The put happened before this step; `usize::MAX` if no such step is known.
     pub before: usize,
     /// The database shows the revision. Otherwise only a Txn names it (the first premise).
     pub is_stored: bool,
@@ -152,6 +152,28 @@ pub struct KeyEvidence<'a> {
     highest_guard: i64,
     /// The number of times that `highest_guard` has risen.
     rises: usize,
+}
+
+impl KeyEvidence<'_> {
+    /// Sorts the known puts, and merges those of the same revision.
+    fn merge_known_puts(&mut self) {
+        self.known_puts.sort_by_key(|put| put.revision);
+        self.known_puts.dedup_by(|next, put| {
+            if next.revision != put.revision {
+                return false;
+            }
+            put.value = put.value.or(next.value);
+            put.is_stored |= next.is_stored;
+            // After a restore, a client can name a revision of the lost history before etcd
+            // creates it anew. So a Txn does not date a stored revision.
+            put.before = if put.is_stored {
+                usize::MAX
+            } else {
+                put.before.min(next.before)
+            };
+            true
+        });
+    }
 }
 
 /// All facts, arranged by step and by key.
@@ -198,22 +220,7 @@ impl<'a> HistoryFacts<'a> {
             }
         }
         for key in evidence.keys.values_mut() {
-            key.known_puts.sort_by_key(|put| put.revision);
-            key.known_puts.dedup_by(|next, put| {
-                let is_same = next.revision == put.revision;
-                if is_same {
-                    put.value = put.value.or(next.value);
-                    put.is_stored |= next.is_stored;
-                    // After a restore, a client can name a revision of the lost history before
-                    // etcd creates it anew. So a Txn does not date a stored revision.
-                    put.before = if put.is_stored {
-                        usize::MAX
-                    } else {
-                        put.before.min(next.before)
-                    };
-                }
-                is_same
-            });
+            key.merge_known_puts();
         }
         evidence.series_ends.sort_unstable();
         evidence
@@ -320,11 +327,14 @@ impl<'a> HistoryFacts<'a> {
         let guard = revision_guard(txn);
         self.add_attempts(&txn.success, guard.map_or(0, |(_, revision)| revision));
         self.add_attempts(&txn.failure, 0);
-        // The premises hold only for the Txns of kube-apiserver.
-        let is_kubernetes = |key: &[u8]| key.starts_with(b"/") && txn.failure.len() == 1;
-        let Some((key, revision @ 2..)) = guard.filter(|(key, _)| is_kubernetes(key)) else {
+        let Some((key, revision)) = guard else {
             return;
         };
+        // The premises hold only for the Txns of kube-apiserver. No key is put before revision 2.
+        let is_kubernetes = key.starts_with(b"/") && txn.failure.len() == 1;
+        if !is_kubernetes || revision < 2 {
+            return;
+        }
         let key = self.keys.entry(key).or_default();
         key.known_puts.push(KnownPut {
             revision,

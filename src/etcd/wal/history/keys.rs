@@ -56,12 +56,14 @@ impl<'a> KeyStates<'a> {
 
     /// Iterates over the states of the keys in `range`, older keys included.
     pub fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
-        let is_one = range.end.is_empty();
-        let named = self
-            .in_range(range)
-            .filter(move |_| !is_one)
-            .chain(is_one.then_some(range.key));
-        let older = (self.has_older_keys && !is_one).then_some(KeyState::Unknown);
-        named.map(|key| self.get(key)).chain(older)
+        // `in_range` lacks the older keys of a range, and a single key that is not live.
+        let rest = if !range.end.is_empty() {
+            self.has_older_keys.then_some(KeyState::Unknown)
+        } else if self.live.contains_key(range.key) {
+            None
+        } else {
+            Some(self.get(range.key))
+        };
+        self.in_range(range).map(|key| self.get(key)).chain(rest)
     }
 }

@@ -14,7 +14,7 @@ use super::keys::KeyStates;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::apply::leases::is_valid_grant;
-use crate::etcd::wal::evaluate::{Action, Chosen, Given, Lookup, evaluate};
+use crate::etcd::wal::evaluate::{Action, Chosen, KnownOutcome, Lookup, evaluate};
 use crate::etcd::wal::key_state::KeyState;
 use crate::etcd::wal::request::{KeyRange, Put, Request, Txn};
 use crate::etcd::wal::timeline::{Interval, Timeline};
@@ -133,12 +133,14 @@ pub fn run<'a>(
         replaced: HashSet::new(),
     };
     for (number, step) in steps {
-        let is_accepted = match step.has_alarm {
-            Answer::Yes if step.needs_space => Answer::No,
-            _ if step.may_be_denied => Answer::UNKNOWN,
-            Answer::No => Answer::Yes,
-            _ if without_alarm.contains(&step.alarm_period) => Answer::Yes,
-            _ => Answer::UNKNOWN,
+        let has_no_alarm =
+            step.has_alarm == Answer::No || without_alarm.contains(&step.alarm_period);
+        let is_accepted = if step.has_alarm == Answer::Yes && step.needs_space {
+            Answer::No
+        } else if has_no_alarm && !step.may_be_denied {
+            Answer::Yes
+        } else {
+            Answer::UNKNOWN
         };
         simulation.timeline.propagate_step(number);
         let plan = simulation.plan(number, step.encoded, is_accepted);
@@ -185,11 +187,11 @@ impl<'a> Simulation<'a, '_> {
     }
 
     fn plan_txn(&mut self, step: usize, txn: &Txn<'a>, plan: &mut Plan<'a>) {
-        let given = Given {
+        let known = KnownOutcome {
             has_written: self.timeline.wrote(step) == Answer::Yes,
             put: None,
         };
-        let evaluation = evaluate(txn, self, given);
+        let evaluation = evaluate(txn, self, known);
         plan.is_accepted = plan.is_accepted.and(evaluation.is_accepted);
         if let Some((key, revision)) = revision_guard(txn) {
             plan.creates = revision == 0;
@@ -220,15 +222,16 @@ impl<'a> Simulation<'a, '_> {
             Action::Read(_) => {}
             Action::Put(put) => plan.effects.push(effect(put.key, Some(put))),
             Action::Delete(range) => {
-                let is_one = range.end.is_empty();
+                let is_single_key = range.end.is_empty();
                 let mut keys: Vec<_> = self.keys.in_range(range).collect();
                 // The deletion includes the keys that the same request has put before it.
                 let puts = plan.effects.iter().filter(|effect| effect.put.is_some());
                 keys.extend(puts.map(|put| put.key).filter(|key| range.contains(key)));
-                if is_one && keys.is_empty() && self.keys.get(range.key) != KeyState::Absent {
+                if is_single_key && keys.is_empty() && self.keys.get(range.key) != KeyState::Absent
+                {
                     keys.push(range.key);
                 }
-                if !is_one && self.keys.has_older_keys {
+                if !is_single_key && self.keys.has_older_keys {
                     plan.deleted_ranges.push(range);
                 }
                 plan.effects
@@ -299,8 +302,8 @@ impl<'a> Simulation<'a, '_> {
             };
             self.keys.set(effect.key, after);
             // If the only effect is a deletion and the step has written, the key existed.
-            let is_only = plan.effects.len() == 1 && !plan.has_unnamed_effects();
-            change.is_certain |= is_only && change.is_deletion;
+            let is_only_effect = plan.effects.len() == 1 && !plan.has_unnamed_effects();
+            change.is_certain |= is_only_effect && change.is_deletion;
             change.is_certain &= is_executed && wrote == Answer::Yes;
             change.was_absent &= is_executed || before == KeyState::Absent;
             changes.push(change);

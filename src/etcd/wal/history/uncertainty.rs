@@ -96,10 +96,13 @@ impl Uncertainty {
 /// Collects an [`Uncertainty`] from the outcomes of the steps, in their order.
 #[derive(Default)]
 pub(super) struct UncertaintyBuilder<'a> {
+    /// The revisions whose request is proved, in order.
     exact: Vec<i64>,
     /// For each key that a step has changed, the revision since which its state is unknown.
     unknown_since: HashMap<&'a [u8], Option<i64>>,
+    /// The periods of unknown state that a proved change has ended.
     keys: Vec<(&'a [u8], Range<i64>)>,
+    /// [`DeletedRange::until`], by first key and `range_end`.
     ranges: HashMap<(&'a [u8], &'a [u8]), i64>,
     old_leases_until: i64,
 }
@@ -143,16 +146,20 @@ impl<'a> UncertaintyBuilder<'a> {
             }
             next = next.max(exact.saturating_add(1));
         }
-        let open = self
-            .unknown_since
-            .into_iter()
-            .filter_map(|(key, since)| Some((key, since?..i64::MAX)));
-        let keys = self.keys.into_iter().chain(open).map(|(key, run)| {
+
+        let mut periods = self.keys;
+        for (key, since) in self.unknown_since {
+            if let Some(since) = since {
+                periods.push((key, since..i64::MAX));
+            }
+        }
+        let keys = periods.into_iter().map(|(key, run)| {
             let end = run.end.min(evidence.known_from(key));
             (key.to_vec(), run.start..end)
         });
         let mut keys: Vec<_> = keys.filter(|(_, run)| first < run.end).collect();
         keys.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+
         let ranges = self
             .ranges
             .into_iter()

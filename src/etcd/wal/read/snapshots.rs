@@ -74,17 +74,23 @@ impl Wal<'_> {
     /// the later ones. The committed index then covers entries that were never committed.
     pub fn superseded_after(&self, applied: u64) -> Option<u64> {
         let first = self.range().map_or(0, |run| run.first);
-        // An entry that is missing between two runs was damaged, not superseded.
-        let is_lost = |index| self.behind_gap().next().is_some() && self.entry(index).is_none();
-        let received = self
-            .snapshots
+        let committed = first..=self.hard_state.commit;
+        self.snapshots
             .iter()
-            .filter(|record| !is_lost(record.index))
-            .find(|record| {
-                let term = self.entry(record.index).map(|entry| entry.term);
-                let is_relevant = record.index > applied && record.index >= first;
-                is_relevant && record.index <= self.hard_state.commit && term != Some(record.term())
-            });
-        received.map(|record| record.commit_before)
+            .filter(|record| record.index > applied && committed.contains(&record.index))
+            .find(|record| self.is_from_leader(record))
+            .map(|record| record.commit_before)
+    }
+
+    /// Returns true if the member has received this snapshot instead of taking it.
+    ///
+    /// A member takes a snapshot at one of its own entries, so the WAL has an entry with the same
+    /// index and term. It installs a snapshot from the leader only if it lacks that entry.
+    fn is_from_leader(&self, snapshot: &SnapshotRecord) -> bool {
+        match self.entry(snapshot.index) {
+            Some(entry) => entry.term != snapshot.term(),
+            // If another run follows, damage explains the missing entry.
+            None => self.behind_gap().next().is_none(),
+        }
     }
 }

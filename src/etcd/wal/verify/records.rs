@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::etcd::wal::answer::Answer;
-use crate::etcd::wal::evaluate::{Action, Evaluation, Given, Lookup, evaluate};
+use crate::etcd::wal::evaluate::{Action, Evaluation, KnownOutcome, Lookup, evaluate};
 use crate::etcd::wal::key_state::KeyState;
 use crate::etcd::wal::request::{KeyRange, Txn};
 
@@ -103,7 +103,7 @@ impl<'a> Records<'a> {
             revision,
             leases: None,
         };
-        evaluate(txn, &state, Given::default())
+        evaluate(txn, &state, KnownOutcome::default())
     }
 
     /// Returns true if the request can have written nothing at `revision`. `leases` certainly
@@ -123,7 +123,7 @@ impl<'a> Records<'a> {
             revision,
             leases: Some(leases),
         };
-        evaluate(txn, &state, Given::default()).writes(&state) != Answer::Yes
+        evaluate(txn, &state, KnownOutcome::default()).writes(&state) != Answer::Yes
     }
 
     /// Returns true if the request can have created the records of `revision`.
@@ -145,17 +145,23 @@ impl<'a> Records<'a> {
         }
         let evaluation = self.evaluate(txn, revision - 1);
         evaluation.is_accepted != Answer::No
-            && records.all(|Record { key, kv }| {
-                evaluation.actions.iter().any(|chosen| match chosen.action {
-                    Action::Put(put) => {
-                        !key.is_tombstone
-                            && put.key == kv.key
-                            && (put.ignore_value || put.value == kv.value)
-                    }
-                    Action::Delete(range) => key.is_tombstone && range.contains(kv.key),
-                    Action::Read(_) => false,
-                })
+            && records.all(|record| {
+                evaluation
+                    .actions
+                    .iter()
+                    .any(|chosen| can_create(chosen.action, record))
             })
+    }
+}
+
+fn can_create(action: Action<'_>, record: &Record<'_>) -> bool {
+    let Record { key, kv } = record;
+    match action {
+        Action::Put(put) => {
+            !key.is_tombstone && put.key == kv.key && (put.ignore_value || put.value == kv.value)
+        }
+        Action::Delete(range) => key.is_tombstone && range.contains(kv.key),
+        Action::Read(_) => false,
     }
 }
 
@@ -173,6 +179,7 @@ impl<'a> Lookup<'a> for StateAt<'_, 'a> {
             .records
             .live_keys(range, self.revision)
             .map(|key| KeyState::of(self.records.state(key, self.revision)));
+        // `live` may run out of visits, so this is evaluated only after it has ended.
         let is_cut_short = move || !range.end.is_empty() && !self.records.try_visit();
         let unvisited = std::iter::once_with(move || is_cut_short().then_some(KeyState::Unknown));
         live.chain(unvisited.flatten())

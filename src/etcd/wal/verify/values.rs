@@ -54,7 +54,7 @@ struct Attempts<'a> {
     /// By key and length of the value, in raft order.
     by_length: HashMap<(&'a [u8], usize), Vec<Attempt<'a>>>,
     /// The indexes of the puts with `ignore_value`, by key.
-    keeping: HashMap<&'a [u8], Vec<u64>>,
+    ignoring_value: HashMap<&'a [u8], Vec<u64>>,
     /// The indexes of the entries that raise or disarm an alarm.
     alarms: Vec<u64>,
     switches_auth: bool,
@@ -95,7 +95,7 @@ pub fn find_changed<'a>(
     applied: Option<&AppliedState>,
 ) -> Vec<ChangedValue> {
     let attempts = Attempts::read(wal);
-    let (mut matches, has_all) = attempts.match_backwards(records.all(), last_foreign);
+    let (mut matches, has_matched_all) = attempts.match_backwards(records.all(), last_foreign);
     if matches.iter().all(Match::is_equal) {
         return Vec::new();
     }
@@ -109,32 +109,14 @@ pub fn find_changed<'a>(
         .take(WITNESSES)
         .collect();
     let last_witness = witnesses.get(WITNESSES - 1);
-    let cannot_have_failed = |matched: &Match<'a>| {
-        let Some(applied) =
-            applied.filter(|state| !state.auth.is_enabled && !attempts.switches_auth)
-        else {
-            return false;
-        };
-        // A put that has succeeded under the same alarms shows that none was active.
-        let period = |matched: &Match<'_>| {
-            attempts
-                .alarms
-                .partition_point(|&i| i < matched.attempt.index)
-        };
-        let had_no_alarm = attempts.alarms.is_empty() && !applied.has_alarm
-            || last_witness.is_some() && witnesses.iter().all(|w| period(w) == period(matched));
-        let mut stored = records.values(matched.record.kv.key);
-        had_no_alarm
-            && matched.attempt.is_unconditional
-            && is_applied(&matched.attempt)
-            && !matched.may_be_copy
-            && stored.all(|value| attempts.try_visit() && value != matched.attempt.value)
-    };
+
+    // The three rules of the module's comment, in their order.
     let is_of_wal = |matched: &&Match<'a>| {
-        attempts.starts_empty && has_all
+        attempts.starts_empty && has_matched_all
             || last_witness
                 .is_some_and(|last| last.record.key.revision.main < matched.written_from())
-            || cannot_have_failed(matched)
+            || applied.is_some_and(|state| attempts.has_succeeded(matched, state, &witnesses))
+                && attempts.is_value_missing(matched, records)
     };
     let changed = matches
         .iter()
@@ -188,7 +170,7 @@ impl<'a> Attempts<'a> {
             && matches!(txn.success[..], [Operation::Put(_)]);
         txn.visit(&mut |operation| match operation {
             Operation::Put(put) if put.ignore_value => {
-                self.keeping.entry(put.key).or_default().push(index);
+                self.ignoring_value.entry(put.key).or_default().push(index);
             }
             Operation::Put(put) => {
                 self.by_length
@@ -249,9 +231,9 @@ impl<'a> Attempts<'a> {
                 .take_while(|_| self.try_visit())
                 .find(|attempt| attempt.value == record.kv.value);
             let kept = self
-                .keeping
+                .ignoring_value
                 .get(record.kv.key)
-                .and_then(|all| leading(all, |&index| is_left(index)).last().copied());
+                .and_then(|indexes| leading(indexes, |&index| is_left(index)).last().copied());
             let attempt = equal.or(attempts.last());
             let is_cut_short = equal.is_none() && self.visits_left.get() == 0;
             if is_cut_short || attempt.is_none() && kept.is_none() {
@@ -261,24 +243,55 @@ impl<'a> Attempts<'a> {
                 entry = index;
                 revision = main;
             }
-            matches.extend(attempt.map(|&attempt| Match {
-                record,
-                attempt,
-                may_be_copy: kept.is_some(),
-            }));
+            if let Some(&attempt) = attempt {
+                matches.push(Match {
+                    record,
+                    attempt,
+                    may_be_copy: kept.is_some(),
+                });
+            }
         }
         (matches, last_foreign.is_none())
+    }
+
+    /// Returns true if the put of `matched` was applied, and cannot have failed.
+    fn has_succeeded(
+        &self,
+        matched: &Match<'a>,
+        applied: &AppliedState,
+        witnesses: &[&Match<'a>],
+    ) -> bool {
+        if applied.auth.is_enabled || self.switches_auth {
+            return false;
+        }
+        let attempt = matched.attempt;
+        // A put that has succeeded under the same alarms shows that none was active.
+        let period = |index| self.alarms.partition_point(|&alarm| alarm < index);
+        let is_witnessed = witnesses.len() == WITNESSES
+            && witnesses
+                .iter()
+                .all(|witness| period(witness.attempt.index) == period(attempt.index));
+        let had_no_alarm = self.alarms.is_empty() && !applied.has_alarm || is_witnessed;
+        had_no_alarm && attempt.is_unconditional && attempt.index <= applied.index
+    }
+
+    /// Returns true if the record of `matched` is no copy, and no record has the value of its put.
+    fn is_value_missing(&self, matched: &Match<'a>, records: &Records<'a>) -> bool {
+        !matched.may_be_copy
+            && records
+                .values(matched.record.kv.key)
+                .all(|value| self.try_visit() && value != matched.attempt.value)
     }
 
     fn is_witness(&self, matched: &Match<'a>) -> bool {
         let is_no_rival = |other: &Attempt<'a>| {
             other.index == matched.attempt.index || other.value != matched.attempt.value
         };
-        let mut all = self.with_same_length(&matched.record).iter();
+        let mut candidates = self.with_same_length(&matched.record).iter();
         matched.is_equal()
             && matched.attempt.can_witness
             && !matched.may_be_copy
-            && all.all(|other| self.try_visit() && is_no_rival(other))
+            && candidates.all(|other| self.try_visit() && is_no_rival(other))
     }
 }
 
