@@ -18,41 +18,46 @@ pub fn of(snapshot: &Snapshot) -> Option<&'static dyn Program> {
 
 /// Returns the database file in `directory`, if that is the data directory of an application.
 pub fn database_in(directory: &Path) -> Option<PathBuf> {
-    let mut all = ALL.into_iter();
-    all.find_map(|program| program.database_in(directory))
+    ALL.into_iter()
+        .find_map(|program| program.database_in(directory))
 }
 
 /// Classifies a path that the user has given in place of a database.
 pub fn classify(path: &Path) -> PathKind {
-    let mut kinds = ALL.into_iter().map(|program| program.classify(path));
-    let known = kinds.find(|kind| *kind != PathKind::Directory);
-    known.unwrap_or(PathKind::Directory)
+    ALL.into_iter()
+        .map(|program| program.classify(path))
+        .find(|kind| *kind != PathKind::Directory)
+        .unwrap_or(PathKind::Directory)
 }
 
 /// Returns true if `name` in the root of a mount could be a key tree.
 pub fn is_tree(name: &[u8]) -> bool {
-    let mut all = ALL.into_iter();
-    all.any(|program| program.names().revision(name).is_some())
+    ALL.into_iter()
+        .any(|program| program.names().revision(name).is_some())
 }
 
 /// Returns true if `name` names a key tree at an older revision.
 pub fn is_older_tree(name: &[u8]) -> bool {
-    let mut all = ALL.into_iter();
-    all.any(|program| matches!(program.names().revision(name), Some(Some(_))))
+    ALL.into_iter()
+        .any(|program| matches!(program.names().revision(name), Some(Some(_))))
 }
 
 /// Renders `value` as text, if it is an object in the encoding of an application.
 pub fn shown(value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>> {
-    let mut all = ALL.into_iter();
-    all.find_map(|program| program.render_object(value, objects))
+    ALL.into_iter()
+        .find_map(|program| program.render_object(value, objects))
 }
 
 /// Interprets `content` that was saved over `stored`. Returns `None` if the application could not
 /// decode it.
 pub fn save(content: &[u8], stored: Option<&[u8]>) -> Option<Saved> {
-    let mut all = ALL.into_iter().map(|program| program.save(content, stored));
-    let known = all.find(|saved| *saved != Some(Saved::AsWritten));
-    known.unwrap_or(Some(Saved::AsWritten))
+    for program in ALL {
+        let saved = program.save(content, stored)?;
+        if saved != Saved::AsWritten {
+            return Some(saved);
+        }
+    }
+    Some(Saved::AsWritten)
 }
 
 /// Returns true if an application's own validation produces all warnings about replacing `old` with

@@ -146,7 +146,6 @@ pub fn first_startup_problem(snapshot: &Snapshot) -> Option<Finding> {
 fn walk_bucket(
     snapshot: &Snapshot,
     name: &'static [u8],
-
     report: &mut dyn FnMut(Finding),
     mut each: impl FnMut(&Element<'_>, &mut dyn FnMut(Finding)),
 ) {
@@ -257,14 +256,9 @@ fn check_objects(
     states: &HashTable<KeyState>,
     report: &mut dyn FnMut(Finding),
 ) {
-    // The key prefix (`--etcd-prefix`) differs between clusters.
-    fn key_prefix(key: &[u8]) -> Option<&[u8]> {
-        let slash = key.iter().skip(1).position(|&byte| byte == b'/')?;
-        key.get(..slash + 2)
-    }
     // Reading in file order is faster, both from the CPU cache and from the disk.
     let live = states.iter().filter(|state| state.live.is_some());
-    let mut offsets = Vec::from_iter(live.map(|state| state.offset));
+    let mut offsets: Vec<_> = live.map(|state| state.offset).collect();
     offsets.sort_unstable();
     let live_elements = || {
         offsets
@@ -275,8 +269,9 @@ fn check_objects(
     for element in live_elements() {
         if let Ok(Record { kv, .. }) = Record::read(&element)
             && kv.value.starts_with(MAGIC)
+            && let Some(root) = key_prefix(kv.key)
         {
-            roots.extend(key_prefix(kv.key));
+            roots.insert(root);
         }
     }
     // kube-apiserver reads only the directories of resources. K3s has the key `/registry/health`.
@@ -298,6 +293,17 @@ fn check_objects(
             ..finding(KEY_BUCKET, &element, Problem::Object(e))
         });
     }
+}
+
+/// Returns the outermost directory of `key` with its slashes, such as `/registry/`. This prefix
+/// (`--etcd-prefix`) differs between clusters.
+fn key_prefix(key: &[u8]) -> Option<&[u8]> {
+    let (slash, _) = key
+        .iter()
+        .enumerate()
+        .skip(1)
+        .find(|&(_, &byte)| byte == b'/')?;
+    key.get(..=slash)
 }
 
 /// Reports the live keys whose lease does not exist. Only the last record of a key counts: older
@@ -435,7 +441,7 @@ pub fn startup_problem(bucket: &[u8], element: &Element<'_>) -> Option<Problem> 
             meta::member(element).is_some(),
             "it must be a member in JSON, with its member ID in hex as the key",
         ),
-        (CLUSTER_BUCKET, b"clusterVersion") => (
+        (CLUSTER_BUCKET, meta::CLUSTER_VERSION) => (
             is_version(value),
             "it must be a version such as 3.5.0, without a newline",
         ),

@@ -34,7 +34,10 @@ pub fn classify(path: &Path) -> PathKind {
         DataDir::find(child).is_some() || child.ends_with(DEBIAN_NAME) && is_denied(child)
     };
     let non_files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_file()));
-    let mut children = Vec::from_iter(non_files.map(|entry| entry.path()).filter(is_data_dir));
+    let mut children: Vec<_> = non_files
+        .map(|entry| entry.path())
+        .filter(is_data_dir)
+        .collect();
     children.sort_unstable();
     if children.is_empty() {
         PathKind::Directory
@@ -63,12 +66,12 @@ impl DataDir {
     /// WAL may be missing. [`classify`] also says what any other path is.
     pub fn find(path: &Path) -> Option<DataDir> {
         let candidates = [path.join("member"), path.to_owned()].map(|m| DataDir::of_member(&m));
-        let plausible = || candidates.iter().filter(|found| found.is_plausible());
-        let has_parts = |found: &&DataDir| {
-            found.snap().is_dir() || found.has_wal() && found.member.ends_with("member")
+        let plausible = || candidates.iter().filter(|data_dir| data_dir.is_plausible());
+        let has_parts = |data_dir: &&DataDir| {
+            data_dir.snap().is_dir() || data_dir.has_wal() && data_dir.member.ends_with("member")
         };
         plausible()
-            .find(|found| found.database().is_file())
+            .find(|data_dir| data_dir.database().is_file())
             .or_else(|| plausible().find(has_parts))
             .cloned()
     }
@@ -80,8 +83,8 @@ impl DataDir {
 
     /// Finds the data directory that contains the database at the absolute `path`.
     pub fn of_database(path: &Path) -> Option<DataDir> {
-        let found = DataDir::of_member(path.parent()?.parent()?);
-        (found.database() == path && found.is_plausible()).then_some(found)
+        let data_dir = DataDir::of_member(path.parent()?.parent()?);
+        (data_dir.database() == path && data_dir.is_plausible()).then_some(data_dir)
     }
 
     /// Describes the directory `member`, which need not exist. A symbolic link is followed, so

@@ -156,10 +156,13 @@ impl Program for Etcd {
             problem,
             ..
         } = check::first_startup_problem(snapshot)?;
+        let mut path = vec![bucket.to_vec()];
         // An empty element means that the finding is about the bucket.
-        let element = Some(element).filter(|element| !element.is_empty());
+        if !element.is_empty() {
+            path.push(element);
+        }
         Some(StartupError {
-            path: [bucket.to_vec()].into_iter().chain(element).collect(),
+            path,
             why: problem.to_string(),
         })
     }

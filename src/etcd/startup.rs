@@ -80,7 +80,11 @@ impl Symptom {
     /// Describes the symptom in a sentence about the data directory `shown`.
     pub fn describe(self, shown: &dyn std::fmt::Display) -> String {
         let quoted = |texts: &[&str]| {
-            Vec::from_iter(texts.iter().map(|text| format!("\"{text}\""))).join(" or ")
+            texts
+                .iter()
+                .map(|text| format!("\"{text}\""))
+                .collect::<Vec<_>>()
+                .join(" or ")
         };
         match self {
             Symptom::Exits(texts) => {
@@ -241,8 +245,11 @@ impl Fault {
         let voters = members.iter().filter(|member| !member.is_learner);
         let (started, unstarted): (Vec<_>, Vec<_>) =
             voters.partition(|member| !member.name.is_empty());
-        let ids =
-            Vec::from_iter(unstarted.iter().map(|member| format!("{:x}", member.id))).join(", ");
+        let ids = unstarted
+            .iter()
+            .map(|member| format!("{:x}", member.id))
+            .collect::<Vec<_>>()
+            .join(", ");
         let voter_count = started.len() + unstarted.len();
         let cause = format!(
             "The quorum is {} of {voter_count} voting members, and {} never started: {ids}.",
@@ -269,10 +276,12 @@ pub fn wal_faults(wal: &Wal<'_>, start: StartingSnapshot, taken: u64, applied: u
     if !faults.is_empty() {
         return faults;
     }
+
     let last = wal
         .last_entry()
         .map_or(0, |entry| entry.index)
         .max(wal.snapshot);
+    // A segment is named `SEQUENCE-FIRSTINDEX.wal`, in hex.
     let first_index = first_file
         .strip_suffix(".wal")
         .and_then(|name| name.split_once('-'))
@@ -296,6 +305,7 @@ pub fn wal_faults(wal: &Wal<'_>, start: StartingSnapshot, taken: u64, applied: u
             cause,
         ));
     }
+
     if last < applied {
         let cause = format!(
             "The WAL ends at raft index {last}, but the database is at {applied}: the WAL was \

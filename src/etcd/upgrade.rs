@@ -54,8 +54,10 @@ pub fn blockers(
     let committed = wal.hard_state.commit.max(applied);
     let mut blockers = Vec::new();
     // An unknown version (`None`) counts as older than every release.
-    if version < Some(Version::V3_7) {
-        blockers.extend(v2_blocker(wal, start, version));
+    if version < Some(Version::V3_7)
+        && let Some(blocker) = v2_blocker(wal, start, version)
+    {
+        blockers.push(blocker);
     }
     let former = raft::former_members(database, wal, committed);
     let learners = raft::membership(database, wal, committed)
@@ -79,22 +81,22 @@ fn v2_blocker(wal: &Wal<'_>, start: u64, version: Option<Version>) -> Option<Blo
     if keys > 0 || snapshot.is_some_and(v2keys::has_client_data) {
         return Some(Blocker::V2Content { keys });
     }
-    let mut of_clients = 0;
-    let mut of_members = 0;
+    let mut client_requests = 0;
+    let mut member_requests = 0;
     for entry in wal.after(start) {
         if let EntryData::Request(data) = entry.content
             && Request::is_v2(data)
         {
             match Request::read(data) {
-                Ok(Request::V2 { path, .. }) if path.starts_with(b"/0/") => of_members += 1,
-                _ => of_clients += 1,
+                Ok(Request::V2 { path, .. }) if path.starts_with(b"/0/") => member_requests += 1,
+                _ => client_requests += 1,
             }
         }
     }
-    if of_clients > 0 {
-        return Some(Blocker::V2ClientRequests(of_clients));
+    if client_requests > 0 {
+        return Some(Blocker::V2ClientRequests(client_requests));
     }
     // etcd 3.5 writes such a request at every start, so there is no fix before the upgrade to 3.6.
-    (of_members > 0 && version >= Some(Version::V3_6))
-        .then_some(Blocker::V2MemberRequests(of_members))
+    (member_requests > 0 && version >= Some(Version::V3_6))
+        .then_some(Blocker::V2MemberRequests(member_requests))
 }

@@ -128,11 +128,11 @@ fn decode_segment(name: &[u8], is_first: bool, style: NameStyle) -> Result<KeySe
     if name == [MARK] {
         return Ok(KeySegment::Whole(Vec::new()));
     }
-    Ok(match style.decode(name, Parent::root_if(is_first))? {
-        Decoded::Key(segment) if segment.contains(&b'/') => return Err(NameError::NotCanonical),
-        Decoded::Key(segment) => KeySegment::Whole(segment),
-        Decoded::Hashed { prefix, .. } => KeySegment::Cut { prefix },
-    })
+    match style.decode(name, Parent::root_if(is_first))? {
+        Decoded::Key(segment) if segment.contains(&b'/') => Err(NameError::NotCanonical),
+        Decoded::Key(segment) => Ok(KeySegment::Whole(segment)),
+        Decoded::Hashed { prefix, .. } => Ok(KeySegment::Cut { prefix }),
+    }
 }
 
 /// Returns the path of `key` in the default style.

@@ -70,14 +70,14 @@ impl<'a> Step<'a> {
             (Level::NoSlash, _) => step,
             _ => step.strip_prefix(b"/")?,
         };
-        let (segment, found) = match rest {
+        let (segment, parsed) = match rest {
             [segment @ .., b'/', b'/'] => (segment, Step::KeyBeside(segment)),
             [segment @ .., b'/'] => (segment, Step::Directory(segment)),
             _ => (rest, Step::Key(rest)),
         };
         let is_single_segment =
             !segment.contains(&b'/') && (level != Level::NoSlash || !segment.is_empty());
-        is_single_segment.then_some(found)
+        is_single_segment.then_some(parsed)
     }
 
     /// Returns true if the step leads to a directory.
@@ -161,6 +161,7 @@ fn escape_temporary_name(name: &[u8]) -> Option<Vec<u8>> {
         let rest = name.get(index..).unwrap_or_default();
         let after = rest.strip_prefix(INSIDE).or(rest.strip_prefix(b"%"));
         if after.is_some_and(|after| matches!(after.first(), Some(b'.' | b'~'))) {
+            // `%25` is the escape of the `%` that was just copied.
             escaped.extend_from_slice(b"25");
         }
     }
@@ -187,7 +188,7 @@ pub fn key_below(above: &[u8], parsed: Step<'_>, step: &[u8]) -> Vec<u8> {
     let above = above.strip_suffix(b"/").unwrap_or(above);
     let end = match parsed {
         Step::NoSlash | Step::KeyInside => 0,
-        Step::KeyBeside(_) => step.len() - 2,
+        Step::KeyBeside(_) => step.len() - b"//".len(),
         Step::Key(_) | Step::Directory(_) => step.len(),
     };
     [above, step.get(..end).unwrap_or(step)].concat()

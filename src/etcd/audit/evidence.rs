@@ -123,7 +123,10 @@ impl<'a> AuditEvidence<'a> {
         let requests = WalWrites::read(wal);
         let mut compacted = pages.compacted.max(requests.compacted);
         let mut tombstones = HashMap::new();
-        let others = Vec::from_iter(others.iter().map(|&state| Other::read(state, &pages)));
+        let others: Vec<_> = others
+            .iter()
+            .map(|&state| Other::read(state, &pages))
+            .collect();
         for other in others.iter().filter(|other| other.live.revision > 0) {
             compacted = compacted.max(CompactionState::read(other.state.database).revision());
             let records = bucket(other.state.database, KEY_BUCKET).ok().flatten();

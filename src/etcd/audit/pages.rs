@@ -125,13 +125,16 @@ impl<'a> AuditedPages<'a> {
             is_in_tree: false,
         };
         let known = match self.newest.entry(record.kv.key) {
-            Entry::Vacant(place) => place.insert(new),
-            Entry::Occupied(place) if place.get().record.key < record.key => {
-                *place.into_mut() = new;
+            Entry::Vacant(place) => {
+                place.insert(new);
                 return;
             }
             Entry::Occupied(place) => place.into_mut(),
         };
+        if known.record.key < record.key {
+            *known = new;
+            return;
+        }
         let is_copy = known.record.key == record.key && known.other_values.len() < MAX_VALUES;
         if is_copy && !known.has_value(record.kv.value) {
             known.other_values.push(record.kv.value);

@@ -95,7 +95,9 @@ impl<'a> WalWrites<'a> {
                 continue;
             };
             requests.writes += 1;
-            requests.revoked.extend(write.revoked);
+            if let Some(lease) = write.revoked {
+                requests.revoked.insert(lease);
+            }
             for put in write.puts {
                 requests.puts.insert((put.key, put.value));
                 if put.lease != 0 {
@@ -112,6 +114,8 @@ impl<'a> WalWrites<'a> {
                 }
             }
         }
+
+        // The end of a lease can delete each key that was ever attached to it.
         leased.retain(|(_, lease)| requests.revoked.contains(lease));
         requests
             .deleted

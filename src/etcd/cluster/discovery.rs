@@ -73,6 +73,7 @@ impl Discovery {
         }
     }
 
+    /// Records a CRD. Returns `None`, and records nothing, if it lacks a required field.
     fn add_definition(&mut self, node: &Node) -> Option<()> {
         let spec = node.get("spec")?;
         let text = |node: &Node, name| Some(node.get(name)?.as_text()?.to_owned());
@@ -103,10 +104,10 @@ impl Discovery {
 
     /// Returns the apiVersion and the kind of the custom resource with this group and plural.
     pub fn version_and_kind(&self, group: &str, plural: &str) -> Option<(String, &str)> {
-        let mut all = self.custom.iter();
-        let is_match =
-            |of: &str, definition: &Definition| of == group && definition.plural == plural;
-        let ((_, kind), definition) = all.find(|((of, _), definition)| is_match(of, definition))?;
+        let ((_, kind), definition) = self
+            .custom
+            .iter()
+            .find(|((crd_group, _), crd)| crd_group == group && crd.plural == plural)?;
         let version = definition.versions.first()?;
         Some((join_api_version(group, &version.name), kind))
     }

@@ -118,7 +118,8 @@ impl<'a> KeyLayout<'a> {
             };
             return Some((root, location));
         }
-        Some((if is_openshift { OPENSHIFT } else { root }, built_in?))
+        let root = if is_openshift { OPENSHIFT } else { root };
+        built_in.map(|location| (root, location))
     }
 
     /// Checks that kube-apiserver finds an object at `key`. Keys outside of every cluster pass:

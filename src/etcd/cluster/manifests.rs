@@ -94,11 +94,19 @@ const RUNTIME_KINDS: [&str; 9] = [
     "VolumeAttachment",
 ];
 
-/// The rank of CRDs in the apply order.
-const DEFINITION: u8 = 1;
-
-/// The rank of custom resources in the apply order.
-const CUSTOM: u8 = 5;
+/// The groups of objects, in the order in which they are applied.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ApplyRank {
+    Namespace,
+    Definition,
+    Class,
+    /// The objects that pods and role bindings need.
+    Prerequisite,
+    Other,
+    CustomResource,
+    /// Webhooks, admission policies and aggregated APIs.
+    ApiExtension,
+}
 
 /// The relations between the objects.
 #[derive(Default)]
@@ -134,6 +142,7 @@ impl Manifests {
                 in_scope.push(position);
             }
         }
+
         let mut manifests = Manifests {
             api,
             ..Manifests::default()
@@ -156,7 +165,8 @@ impl Manifests {
         }
         ranked.sort_unstable();
         let has_rank = |wanted| ranked.iter().any(|&(rank, _)| rank == wanted);
-        manifests.needs_second_pass = has_rank(DEFINITION) && has_rank(CUSTOM);
+        manifests.needs_second_pass =
+            has_rank(ApplyRank::Definition) && has_rank(ApplyRank::CustomResource);
         manifests.positions = ranked.into_iter().map(|(_, position)| position).collect();
         manifests
     }
@@ -168,7 +178,7 @@ impl Manifests {
         kv: &KeyValue<'_>,
         relations: &Relations,
         wanted: ManifestScope<'_>,
-    ) -> Result<u8, OmissionReason> {
+    ) -> Result<ApplyRank, OmissionReason> {
         if kv.value.starts_with(ENCRYPTED) {
             return Err(OmissionReason::Encrypted);
         }
@@ -213,18 +223,20 @@ impl Manifests {
     /// Returns the rank of an object in the apply order. kube-apiserver rejects an object whose
     /// namespace or kind does not exist yet, and a pod without its service account. A webhook whose
     /// service is not running rejects everything that is applied after it.
-    fn rank(&self, object: &Node) -> u8 {
+    fn rank(&self, object: &Node) -> ApplyRank {
         let group = group_of(object);
         let kind = object.text_at(&["kind"]);
         match built_in_kind(object) {
-            "Namespace" => 0,
-            "CustomResourceDefinition" => DEFINITION,
-            "PriorityClass" | "StorageClass" | "RuntimeClass" | "IngressClass" => 2,
-            "ServiceAccount" | "Secret" | "ConfigMap" | "ClusterRole" | "Role" | "LimitRange" => 3,
-            "APIService" => 6,
-            _ if group == "admissionregistration.k8s.io" => 6,
-            _ if self.api.definition(group, kind).is_some() => CUSTOM,
-            _ => 4,
+            "Namespace" => ApplyRank::Namespace,
+            "CustomResourceDefinition" => ApplyRank::Definition,
+            "PriorityClass" | "StorageClass" | "RuntimeClass" | "IngressClass" => ApplyRank::Class,
+            "ServiceAccount" | "Secret" | "ConfigMap" | "ClusterRole" | "Role" | "LimitRange" => {
+                ApplyRank::Prerequisite
+            }
+            "APIService" => ApplyRank::ApiExtension,
+            _ if group == "admissionregistration.k8s.io" => ApplyRank::ApiExtension,
+            _ if self.api.definition(group, kind).is_some() => ApplyRank::CustomResource,
+            _ => ApplyRank::Other,
         }
     }
 
@@ -327,15 +339,20 @@ impl Relations {
         let is_true = |node: &Node| node.value == Value::Bool(true);
         owners
             .filter(|owner| owner.get("controller").is_some_and(is_true))
-            .any(|owner| {
-                let controller = self.kinds.get(owner.text_at(&["uid"])).and_then(|kind| {
-                    CONTROLLERS
-                        .iter()
-                        .find(|(controller, _)| controller == kind)
-                });
-                controller.is_some_and(|(_, recreated)| recreated.contains(&kind))
-                // Nodes are cluster-scoped, so an export of one namespace does not see them.
-                || built_in_kind(owner) == "Node"
-            })
+            .any(|owner| self.recreates(owner, kind))
+    }
+
+    /// Returns true if the controller of the owner reference `owner` recreates objects of `kind`.
+    fn recreates(&self, owner: &Node, kind: &str) -> bool {
+        let is_recreated = self
+            .kinds
+            .get(owner.text_at(&["uid"]))
+            .is_some_and(|owner_kind| {
+                CONTROLLERS
+                    .iter()
+                    .any(|(controller, kinds)| controller == owner_kind && kinds.contains(&kind))
+            });
+        // Nodes are cluster-scoped, so an export of one namespace does not see them.
+        is_recreated || built_in_kind(owner) == "Node"
     }
 }

@@ -54,7 +54,7 @@ impl RedactionContext {
             Ok(plaintext) => plaintext,
             Err(error) => {
                 let replacement = locate(key)
-                    .and_then(|(_, found)| self.placeholder(&found))
+                    .and_then(|(_, object_key)| self.placeholder(&object_key))
                     .unwrap_or_else(|| filler(value));
                 return Redacted::Undecryptable(replacement, error);
             }
@@ -125,9 +125,9 @@ fn locate(key: &[u8]) -> Option<(&[u8], ObjectKey<'_>)> {
         .take(5)
         .collect();
     starts.into_iter().rev().find_map(|start| {
-        let found = ObjectKey::of(&key[start..])?;
-        let is_resource = found.known.is_some() || found.directory.contains('/');
-        is_resource.then(|| (&key[..start + found.root.len()], found))
+        let object_key = ObjectKey::of(&key[start..])?;
+        let is_resource = object_key.known.is_some() || object_key.directory.contains('/');
+        is_resource.then(|| (&key[..start + object_key.root.len()], object_key))
     })
 }
 
@@ -170,19 +170,20 @@ impl Remaining {
         let Some((api_version, kind)) = object::kind_of(value) else {
             return;
         };
-        let content = match &*kind {
-            _ if !value.starts_with(MAGIC) && !object::is_built_in(&api_version, &kind) => {
-                Sensitive::CustomResources
-            }
-            "ConfigMap" => Sensitive::ConfigMaps,
-            kind if WORKLOADS.contains(&kind) => Sensitive::Workloads,
-            _ => return,
+        let content = if !value.starts_with(MAGIC) && !object::is_built_in(&api_version, &kind) {
+            Sensitive::CustomResources
+        } else if kind == "ConfigMap" {
+            Sensitive::ConfigMaps
+        } else if WORKLOADS.contains(&&*kind) {
+            Sensitive::Workloads
+        } else {
+            return;
         };
         let text = String::from_utf8_lossy;
         let prefix = match locate(key) {
             // One prefix covers all custom resources of an API group.
-            Some((root, found)) => {
-                let first = found.directory.split('/').next().unwrap_or_default();
+            Some((root, object_key)) => {
+                let first = object_key.directory.split('/').next().unwrap_or_default();
                 format!("{}{first}", text(root))
             }
             None => {
@@ -255,24 +256,9 @@ fn members_mut(node: Option<&mut Node>) -> &mut [MapMember] {
 
 /// Returns a filler value of the same type and length.
 fn filler_node(node: &Node) -> Node {
-    let ones = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "1");
     Node::new(match &node.value {
-        Value::Number(number) => Value::Number(ones(number)),
-        Value::Text(text) | Value::Plain(text) => {
-            let is_time =
-                read_time(text, Precision::Microseconds).is_some() || read_duration(text).is_some();
-            let bytes = if text.ends_with('=') {
-                STANDARD.decode(text).ok()
-            } else {
-                None
-            };
-            Value::Text(match bytes {
-                // kube-apiserver parses these strings as numbers or as base64.
-                _ if is_time || is_quantity(text) => ones(text),
-                Some(bytes) => STANDARD.encode(filler(&bytes)),
-                None => char::from(FILL).to_string().repeat(text.len()),
-            })
-        }
+        Value::Number(number) => Value::Number(filler_digits(number)),
+        Value::Text(text) | Value::Plain(text) => Value::Text(filler_text(text)),
         Value::List(items) => Value::List(items.iter().map(filler_node).collect()),
         Value::Map(members) => {
             let known = members
@@ -283,6 +269,26 @@ fn filler_node(node: &Node) -> Node {
         }
         value => value.clone(),
     })
+}
+
+/// Returns a filler in the syntax of `text`: kube-apiserver parses some strings as times, as
+/// numbers or as base64.
+fn filler_text(text: &str) -> String {
+    let is_time =
+        read_time(text, Precision::Microseconds).is_some() || read_duration(text).is_some();
+    if is_time || is_quantity(text) {
+        filler_digits(text)
+    } else if text.ends_with('=')
+        && let Ok(bytes) = STANDARD.decode(text)
+    {
+        STANDARD.encode(filler(&bytes))
+    } else {
+        char::from(FILL).to_string().repeat(text.len())
+    }
+}
+
+fn filler_digits(text: &str) -> String {
+    text.replace(|c: char| c.is_ascii_digit(), "1")
 }
 
 /// Returns true if `value` is the record of the etcd user `name`, with a bcrypt password hash.

@@ -61,26 +61,26 @@ impl<'a> ResourceSelector<'a> {
         let mut custom = None;
         let mut directories = Vec::new();
         for kind in kinds.split(',') {
-            let mut found: Vec<Cow<'_, Resource>> = Resource::built_in()
+            let mut resources: Vec<Cow<'_, Resource>> = Resource::built_in()
                 .iter()
                 .filter(|known| known.is_called(kind))
                 .map(Cow::Borrowed)
                 .collect();
             // A built-in resource takes precedence over a custom resource with the same name,
             // unless few clusters serve it: Kueue has had Workloads for longer than Kubernetes.
-            if !found.iter().any(|known| is_stable(known)) {
+            if !resources.iter().any(|known| is_stable(known)) {
                 let matching = custom
                     .get_or_insert_with(|| custom_resources(snapshot, index, &prefixes))
                     .iter()
                     .filter(|known| known.is_called(kind))
                     .cloned();
-                found.extend(matching.map(Cow::Owned));
+                resources.extend(matching.map(Cow::Owned));
             }
-            if found.is_empty() {
+            if resources.is_empty() {
                 return None;
             }
             let directories_in = |root| {
-                found
+                resources
                     .iter()
                     .map(move |known| format!("{root}{}/", known.directory))
             };
@@ -96,7 +96,7 @@ impl<'a> ResourceSelector<'a> {
 
     /// Returns the positions of the matching objects in `index`, in key order.
     pub fn positions(&self, snapshot: &Snapshot, index: &Index) -> Vec<usize> {
-        let all = self
+        let candidates = self
             .directories
             .iter()
             .flat_map(|directory| index.range(snapshot, directory.as_bytes()));
@@ -104,7 +104,7 @@ impl<'a> ResourceSelector<'a> {
             let kv = index.get(snapshot, position);
             kv.is_some_and(|kv| self.matches(kv.key))
         };
-        let mut positions: Vec<usize> = all.filter(is_selected).collect();
+        let mut positions: Vec<usize> = candidates.filter(is_selected).collect();
         positions.sort_unstable();
         positions.dedup();
         positions

@@ -59,8 +59,9 @@ impl NewUids {
             }
             for (uid, holders) in holders {
                 for key in wanted.get(uid).into_iter().flatten() {
-                    let other = holders.iter().find(|&&holder| holder != &key[..]);
-                    shared.extend(other.map(|other| (key.clone(), other.to_vec())));
+                    if let Some(other) = holders.iter().find(|&&holder| holder != &key[..]) {
+                        shared.insert(key.clone(), other.to_vec());
+                    }
                 }
             }
         }
@@ -74,8 +75,10 @@ fn wanted_uid<'w>(value: &[u8], wanted: &'w KeysByUid) -> Option<&'w [u8]> {
     const UID_FIELD: u32 = 5;
     let find = |uid: &[u8]| wanted.get_key_value(uid).map(|(uid, _)| &uid[..]);
     if let Some((_, metadata)) = object::metadata(value) {
-        let mut fields = Fields::new(metadata).flatten();
-        return find(fields.find(|it| it.number == UID_FIELD)?.bytes().ok()?);
+        let uid = Fields::new(metadata)
+            .flatten()
+            .find(|field| field.number == UID_FIELD)?;
+        return find(uid.bytes().ok()?);
     }
     if value.starts_with(b"{") && !uid_members(value).any(|uid| find(uid).is_some()) {
         return None;

@@ -157,6 +157,7 @@ impl Validator<'_> {
         if needs_encryption && encryption == Encryption::None {
             return vec![Concern::NotEncrypted];
         }
+
         let others = match (before, siblings) {
             (Some(before), _) => object::kind_of(before).map(|(_, kind)| kind),
             (None, SiblingValues::Objects(others)) => Some(others.clone()),
@@ -171,9 +172,10 @@ impl Validator<'_> {
         let Some((api_version, kind)) = object::kind_of(value) else {
             return Vec::new();
         };
+
         let metadata = object::metadata(value);
-        let is_same = metadata.is_some() && before.and_then(object::metadata) == metadata;
-        if !is_same && let Some(misplaced) = self.check_placement(&text, value, before) {
+        let has_same_metadata = metadata.is_some() && before.and_then(object::metadata) == metadata;
+        if !has_same_metadata && let Some(misplaced) = self.check_placement(&text, value, before) {
             return vec![misplaced];
         }
         if let Some(others) = others.filter(|others| *others != kind) {
@@ -182,11 +184,12 @@ impl Validator<'_> {
                 others,
             }];
         }
+
         let mut concerns = Vec::new();
         concerns.extend(self.check_api_version(key, root, value, &api_version, &kind, before));
         concerns.extend(requirements::check_size(key, value, before).map(Concern::Unmet));
         // Most edits of most kinds need no decoding.
-        if (!is_same || requirements::has_requirements(&kind))
+        if (!has_same_metadata || requirements::has_requirements(&kind))
             && let Some(node) = object::read(value)
         {
             let before = before.and_then(object::read);
@@ -196,10 +199,11 @@ impl Validator<'_> {
             if let Some(root) = root {
                 self.uids.add(root, key, &node, before);
                 concerns.extend(self.check_allocations(root, key, &node, before));
-                concerns.extend(
-                    self.check_namespace(root, &node)
-                        .filter(|_| before.is_none()),
-                );
+                if let Some(concern) = self.check_namespace(root, &node)
+                    && before.is_none()
+                {
+                    concerns.push(concern);
+                }
             }
         }
         concerns
@@ -213,9 +217,11 @@ impl Validator<'_> {
         value: &[u8],
         before: Option<&[u8]>,
     ) -> Option<Concern> {
-        let mut check = |value| with_identity(value, |id| self.layout.check_written(key, id).err());
-        let misplaced = check(value)??;
-        let old_fault = before.and_then(check).flatten();
+        let mut check = |value| {
+            with_identity(value, |id| self.layout.check_written(key, id)).and_then(Result::err)
+        };
+        let misplaced = check(value)?;
+        let old_fault = before.and_then(check);
         (old_fault.as_ref() != Some(&misplaced)).then_some(Concern::Misplaced(misplaced))
     }
 
@@ -409,6 +415,7 @@ impl Siblings<'_> {
         while let Some(slash) = directory.iter().rposition(|&byte| byte == b'/') {
             let prefix = key.get(..=slash).unwrap_or_default();
             directory = key.get(..slash).unwrap_or_default();
+            // The directory of a resource has at least three slashes: `/registry/pods/`.
             let is_above = prefix.iter().filter(|&&byte| byte == b'/').count() < 3;
             if is_above || prefix.len() < resource {
                 return None;
@@ -427,7 +434,7 @@ impl Siblings<'_> {
 fn summarize(snapshot: &Snapshot, index: &Index, range: Range<usize>) -> SiblingValues {
     let value_at = |at| index.read(snapshot, at).map(|kv| kv.value);
     let mut values = range.clone().filter_map(value_at);
-    if values.all(|value_at| value_at.starts_with(ENCRYPTED)) {
+    if values.all(|value| value.starts_with(ENCRYPTED)) {
         return SiblingValues::Encrypted;
     }
     let kind_at = |at| object::kind_of(value_at(at)?).map(|(_, kind)| kind);

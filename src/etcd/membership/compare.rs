@@ -69,8 +69,12 @@ impl MemberComparison {
         for (place, &ahead) in ranking.iter().enumerate() {
             for &behind in &ranking[place + 1..] {
                 let pair = [ahead, behind];
-                comparison.wals.extend(wal_divergence(members, pair));
-                comparison.records.extend(records::compare(members, pair));
+                if let Some(divergence) = wal_divergence(members, pair) {
+                    comparison.wals.push(divergence);
+                }
+                if let Some(divergence) = records::compare(members, pair) {
+                    comparison.records.push(divergence);
+                }
             }
         }
         comparison.choice = comparison.choose(members, &ranking);

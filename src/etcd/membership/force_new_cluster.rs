@@ -4,11 +4,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::members::{MEMBERS, REMOVED, member_key};
+use super::members::member_key;
 use super::new_cluster::NewCluster;
 use crate::bolt::writer::Stats;
 use crate::bolt::{BucketEdit, Edit, Edits, Error, Snapshot, Source};
-use crate::etcd::buckets::{META_BUCKET, bucket};
+use crate::etcd::buckets::{MEMBERS_BUCKET, META_BUCKET, REMOVED_BUCKET, bucket};
 use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Cluster, Member, TERM};
 
 /// The member that continues alone.
@@ -60,9 +60,10 @@ impl ForceNewCluster {
     pub fn keeps_edit(&self, path: &[Vec<u8>], is_deletion: bool) -> bool {
         let path: Vec<&[u8]> = path.iter().map(Vec::as_slice).collect();
         match path[..] {
-            [MEMBERS] => !is_deletion,
-            [MEMBERS, key] => (key == member_key(self.own.id)) != is_deletion,
-            [MEMBERS | REMOVED, _, ..] => is_deletion,
+            [MEMBERS_BUCKET] => !is_deletion,
+            // The new cluster has this member and no other.
+            [MEMBERS_BUCKET, key] => (key == member_key(self.own.id)) != is_deletion,
+            [MEMBERS_BUCKET | REMOVED_BUCKET, _, ..] => is_deletion,
             [META_BUCKET, CONSISTENT_INDEX | TERM | CONF_STATE] => false,
             _ => true,
         }
@@ -89,8 +90,8 @@ impl ForceNewCluster {
                 edited,
             })
         };
-        let members = read(MEMBERS)?;
-        let removed = read(REMOVED)?;
+        let members = read(MEMBERS_BUCKET)?;
+        let removed = read(REMOVED_BUCKET)?;
         let meta = read(META_BUCKET)?;
         let cluster = self.build_cluster(&members.edited);
         let new_members = cluster.members_in_database().collect();

@@ -11,13 +11,11 @@ use sha1::{Digest, Sha1};
 
 use super::peers::Peers;
 use crate::codec::go_json::push_escaped;
+use crate::etcd::buckets::{MEMBERS_BUCKET, REMOVED_BUCKET};
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::proto::{attributes_request, conf_change, member_attributes};
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::request::ProtoMessage;
-
-pub(in crate::etcd) const MEMBERS: &[u8] = b"members";
-pub(in crate::etcd) const REMOVED: &[u8] = b"members_removed";
 
 // The types of a ConfChange.
 const ADD: u64 = 0;
@@ -116,7 +114,7 @@ impl Membership {
     }
 
     /// Reads the members from the JSON of the v2 store; `None` if it is malformed.
-    fn of_v2_store(json: &[u8]) -> Option<Membership> {
+    fn from_v2_json(json: &[u8]) -> Option<Membership> {
         let store: Value = serde_json::from_slice(json).ok()?;
         let children = |name: &str| {
             let directory = &store["Root"]["Children"]["0"]["Children"][name];
@@ -189,19 +187,20 @@ impl Membership {
             self.removed.insert(id);
             return ConfChangeResult::Applied;
         }
-        let Some(given) = Member::from_json(id, context) else {
+
+        let Some(requested) = Member::from_json(id, context) else {
             return ConfChangeResult::Unreadable;
         };
         let is_promotion =
             serde_json::from_slice(context).is_ok_and(|c: Value| c["isPromote"] == true);
-        let is_taken = |url| given.peer_urls.contains(url);
+        let is_taken = |url| requested.peer_urls.contains(url);
         let has_conflict = self
             .iter()
             .any(|other| other.id != id && other.peer_urls.iter().any(is_taken));
-        let learners = Vec::from_iter(self.iter().filter(|m| m.is_learner).map(|m| m.id));
+        let learners: Vec<_> = self.iter().filter(|m| m.is_learner).map(|m| m.id).collect();
         match (kind, self.members.get_mut(&id)) {
             (UPDATE, Some(member)) if !has_conflict => {
-                member.peer_urls = given.peer_urls;
+                member.peer_urls = requested.peer_urls;
                 if member.is_learner {
                     self.updated_learners.insert(id);
                 }
@@ -209,15 +208,15 @@ impl Membership {
             (UPDATE, _) => return ConfChangeResult::Refused,
             (_, Some(member)) if is_promotion && member.is_learner => member.is_learner = false,
             (_, None) if !is_promotion && !has_conflict => {
-                if given.is_learner && !learners.is_empty() {
+                if requested.is_learner && !learners.is_empty() {
                     let is_counted = |id| !self.updated_learners.contains(id);
                     if minor.is_some_and(|minor| minor < 6) && learners.iter().any(is_counted) {
                         return ConfChangeResult::Refused;
                     }
-                    self.extra_learners.insert(id, given);
+                    self.extra_learners.insert(id, requested);
                     return ConfChangeResult::RefusedByDefault;
                 }
-                self.members.insert(id, given);
+                self.members.insert(id, requested);
             }
             _ => return ConfChangeResult::Refused,
         }
@@ -226,7 +225,9 @@ impl Membership {
 
     /// Accepts an extra learner that a later entry refers to.
     fn confirm_learner(&mut self, id: u64) {
-        self.members.extend(self.extra_learners.remove_entry(&id));
+        if let Some(learner) = self.extra_learners.remove(&id) {
+            self.members.insert(id, learner);
+        }
     }
 
     /// Applies the request with which etcd 3.6 publishes a member's attributes.
@@ -249,8 +250,8 @@ impl Membership {
             .and_then(|rest| rest.strip_suffix(b"/attributes"))
             .and_then(|hex| std::str::from_utf8(hex).ok())
             .and_then(|hex| u64::from_str_radix(hex, 16).ok());
-        if let Some(given) = id.and_then(|id| Member::from_json(id, value)) {
-            self.set_attributes(given.id, given.name, given.client_urls);
+        if let Some(requested) = id.and_then(|id| Member::from_json(id, value)) {
+            self.set_attributes(requested.id, requested.name, requested.client_urls);
         }
     }
 
@@ -267,15 +268,15 @@ impl Membership {
         let changed = self
             .iter()
             .filter(|m| stored.members.get(&m.id) != Some(m))
-            .map(|m| (MEMBERS, m.id, Some(member_json(m).into_bytes())));
+            .map(|m| (MEMBERS_BUCKET, m.id, Some(member_json(m).into_bytes())));
         let gone = stored
             .iter()
             .filter(|m| !self.members.contains_key(&m.id))
-            .map(|member| (MEMBERS, member.id, None));
+            .map(|member| (MEMBERS_BUCKET, member.id, None));
         let removed = self
             .removed
             .difference(&stored.removed)
-            .map(|&id| (REMOVED, id, Some(b"removed".to_vec())));
+            .map(|&id| (REMOVED_BUCKET, id, Some(b"removed".to_vec())));
         for (bucket, id, value) in changed.chain(gone).chain(removed) {
             buckets.set(bucket, &member_key(id), value);
         }

@@ -7,11 +7,11 @@
 
 use serde_json::json;
 
-use super::members::{MEMBERS, REMOVED, cluster_id, go_json, member_id, member_json, member_key};
+use super::members::{cluster_id, go_json, member_id, member_json, member_key};
 use super::v2store;
 use crate::bolt::{Edits, Snapshot};
 use crate::codec::protobuf::{put_bytes, put_number};
-use crate::etcd::buckets::META_BUCKET;
+use crate::etcd::buckets::{MEMBERS_BUCKET, META_BUCKET, REMOVED_BUCKET};
 use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Member, TERM};
 use crate::etcd::proto::{
     conf_change, conf_state, raft_entry, raft_snapshot, snap_file, snapshot_metadata, wal_snapshot,
@@ -224,10 +224,10 @@ impl NewCluster {
     /// Returns the edits that give `base` the membership and raft state of this cluster.
     pub fn in_database(&self, base: &Snapshot) -> MembershipEdits {
         let mut buckets = Buckets::default();
-        buckets.clear(base, MEMBERS);
-        buckets.clear(base, REMOVED);
+        buckets.clear(base, MEMBERS_BUCKET);
+        buckets.clear(base, REMOVED_BUCKET);
         for (key, value) in self.members_in_database() {
-            buckets.set(MEMBERS, &key, Some(value));
+            buckets.set(MEMBERS_BUCKET, &key, Some(value));
         }
         for (key, value) in self.meta() {
             buckets.set(META_BUCKET, &key, Some(value));

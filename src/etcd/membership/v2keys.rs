@@ -92,7 +92,10 @@ impl Store {
     /// Adds the keys below a node of the snapshot. serde_json limits the depth.
     fn load(&mut self, node: &Value) {
         if let Some(children) = node["Children"].as_object() {
-            return children.values().for_each(|child| self.load(child));
+            for child in children.values() {
+                self.load(child);
+            }
+            return;
         }
         let text = |name: &str| node[name].as_str().unwrap_or_default();
         let expires = text("ExpireTime").parse::<jiff::Timestamp>().ok();
@@ -139,7 +142,7 @@ impl Store {
                     self.delete_below(path);
                 }
             }
-            _ if is_set(IS_DIRECTORY) => {}
+            b"POST" | b"PUT" if is_set(IS_DIRECTORY) => {}
             b"POST" => {
                 let child = [path, b"/", &index.to_be_bytes()].concat();
                 self.0.insert(child, key);

@@ -106,16 +106,18 @@ pub fn append(
         .map_or(0, |record| record.record.revision.main);
     let mut last = last_revision(snapshot)?.max(last_appended);
     let mut appended = earlier.clone();
-    let bumped = match options.bump {
-        // An earlier commit has already bumped the revision.
-        Some(_) if earlier.compact_at.is_some() => false,
-        Some(by) if by < 1 => return Err(AppendError::Bump(by)),
-        Some(by) => {
-            last = last.checked_add(by).ok_or(AppendError::Exhausted)?;
-            true
+    // If an earlier commit has scheduled the compaction, it has bumped the revision already.
+    let mut bumped = false;
+    if let Some(by) = options.bump
+        && earlier.compact_at.is_none()
+    {
+        if by < 1 {
+            return Err(AppendError::Bump(by));
         }
-        None => false,
-    };
+        last = last.checked_add(by).ok_or(AppendError::Exhausted)?;
+        bumped = true;
+    }
+
     let states = earlier_states(earlier);
     for (key, change) in all_changes(snapshot, index, changes, &states) {
         let before = match states.get(key) {
@@ -130,6 +132,7 @@ pub fn append(
             .records
             .push(build_record(key, change, before, last)?);
     }
+
     if bumped && appended.records.len() == earlier.records.len() {
         // etcd takes its revision from the last record. etcdutl also writes an empty one.
         appended.records.push(NewRecord {
@@ -177,9 +180,9 @@ fn all_changes<'a>(
         let put = |kv: KeyValue<'a>| KeyChange::PutWithLease(kv.value, kv.lease);
         (key, base.map_or(KeyChange::Delete, put))
     });
-    let mut all: BTreeMap<_, _> = undone.collect();
-    all.extend(changes.iter().map(|(key, &change)| (&key[..], change)));
-    all
+    let mut merged: BTreeMap<_, _> = undone.collect();
+    merged.extend(changes.iter().map(|(key, &change)| (&key[..], change)));
+    merged
 }
 
 fn live_record<'a>(snapshot: &'a Snapshot, index: &Index, key: &[u8]) -> Option<KeyValue<'a>> {

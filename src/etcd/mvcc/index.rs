@@ -147,11 +147,11 @@ impl Index {
 
     /// Sets the keyring with which [`read`](Self::read) decrypts values.
     pub fn with_keys(mut self, snapshot: &Snapshot, keys: &Arc<EncryptionKeys>) -> Index {
-        let all = self
+        let records = self
             .entries
             .iter()
             .filter_map(|&offset| Some((offset, read_at(snapshot, offset)?)));
-        self.plaintexts = PlaintextCache::of(Arc::clone(keys), all);
+        self.plaintexts = PlaintextCache::new(Arc::clone(keys), records);
         self
     }
 

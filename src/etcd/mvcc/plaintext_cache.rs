@@ -12,15 +12,15 @@ use crate::k8s::encryption::keyring::EncryptionKeys;
 #[derive(Debug, Clone, Default)]
 pub struct PlaintextCache {
     keys: Arc<EncryptionKeys>,
-    by_offset: Arc<HashMap<u64, Plaintext>>,
+    by_offset: Arc<HashMap<u64, PlaintextSlot>>,
 }
 
-/// `None` for a value that the keyring cannot decrypt.
-type Plaintext = OnceLock<Option<Box<[u8]>>>;
+/// The result of a decryption, set on first access: `None` if the keyring cannot decrypt the value.
+type PlaintextSlot = OnceLock<Option<Box<[u8]>>>;
 
 impl PlaintextCache {
     /// Creates an empty slot for each encrypted record. `records` are pairs of offset and content.
-    pub fn of<'a>(
+    pub fn new<'a>(
         keys: Arc<EncryptionKeys>,
         records: impl Iterator<Item = (u64, KeyValue<'a>)>,
     ) -> PlaintextCache {

@@ -119,6 +119,7 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], limit: usize) -> Result<Usage> 
             .or_insert_with(Records::none)
             .add(&element, &record);
     }
+
     let roots = Roots::find(markers);
     let mut groups = BTreeMap::new();
     for records in keys.values() {
@@ -141,6 +142,7 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], limit: usize) -> Result<Usage> 
     usage
         .groups
         .sort_by_key(|group| std::cmp::Reverse(group.amount.bytes()));
+
     let key_usage = |records: &Records| {
         let kv = read_at(snapshot, records.last)?;
         Some(KeyUsage {
@@ -164,11 +166,11 @@ fn top_keys<'r>(
     limit: usize,
     rank: impl Fn(&Records) -> u64,
 ) -> Vec<&'r Records> {
-    let mut all: Vec<_> = records.collect();
+    let mut ranked: Vec<_> = records.collect();
     // Ties are ordered by file offset.
-    all.sort_unstable_by_key(|records| (std::cmp::Reverse(rank(records)), records.last));
-    all.truncate(limit);
-    all
+    ranked.sort_unstable_by_key(|records| (std::cmp::Reverse(rank(records)), records.last));
+    ranked.truncate(limit);
+    ranked
 }
 
 fn read_at(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {

@@ -23,12 +23,12 @@ pub struct AppendedRecords {
     /// The plaintexts of the encrypted values among them, by key.
     plaintexts: HashMap<Vec<u8>, Vec<u8>>,
     /// True if the database already has `scheduledCompactRev`, which a new compaction replaces.
-    has_mark: bool,
+    has_scheduled_compaction: bool,
 }
 
 impl AppendedRecords {
     /// Downcasts the result of earlier commits.
-    pub fn of(earlier: Earlier<'_>) -> Option<&AppendedRecords> {
+    pub fn downcast(earlier: Earlier<'_>) -> Option<&AppendedRecords> {
         (earlier? as &dyn Any).downcast_ref()
     }
 
@@ -37,7 +37,11 @@ impl AppendedRecords {
         &self.records.records
     }
 
-    fn new(records: append::Appended, keys: &EncryptionKeys, has_mark: bool) -> AppendedRecords {
+    fn new(
+        records: append::Appended,
+        keys: &EncryptionKeys,
+        has_scheduled_compaction: bool,
+    ) -> AppendedRecords {
         let last = records
             .records
             .iter()
@@ -47,13 +51,17 @@ impl AppendedRecords {
             last: last.collect(),
             records,
             plaintexts: HashMap::new(),
-            has_mark,
+            has_scheduled_compaction,
         };
-        let text = |key: &Vec<u8>| match keys.decrypt(key, appended.stored(key)??) {
-            Ok(Cow::Owned(text)) => Some((key.clone(), text)),
-            _ => None,
-        };
-        appended.plaintexts = appended.last.keys().filter_map(text).collect();
+        let mut plaintexts = HashMap::new();
+        for key in appended.last.keys() {
+            if let Some(Some(stored)) = appended.stored(key)
+                && let Ok(Cow::Owned(text)) = keys.decrypt(key, stored)
+            {
+                plaintexts.insert(key.clone(), text);
+            }
+        }
+        appended.plaintexts = plaintexts;
         appended
     }
 
@@ -79,7 +87,8 @@ impl keyspace::tree::Appended for AppendedRecords {
     }
 
     fn since(&self, earlier: Earlier<'_>) -> Option<KeyStats> {
-        let earlier = AppendedRecords::of(earlier).map_or(0, |earlier| earlier.records().len());
+        let earlier =
+            AppendedRecords::downcast(earlier).map_or(0, |earlier| earlier.records().len());
         let new = self.records().get(earlier..)?;
         let revision = |record: &append::NewRecord| record.record.revision.main;
         let compacts = self.records.compact_at.is_some();
@@ -88,8 +97,9 @@ impl keyspace::tree::Appended for AppendedRecords {
             first_revision: revision(new.first()?),
             last_revision: revision(new.last()?),
             compacts,
-            elements_added: new.len() as u64 + u64::from(compacts && !self.has_mark),
-            elements_changed: u64::from(compacts && self.has_mark),
+            elements_added: new.len() as u64
+                + u64::from(compacts && !self.has_scheduled_compaction),
+            elements_changed: u64::from(compacts && self.has_scheduled_compaction),
             ..KeyStats::default()
         };
         // A record without a key only bumps the revision.
@@ -128,14 +138,16 @@ pub fn append<'a>(
     earlier: Option<&'a AppendedRecords>,
     bump: Option<i64>,
 ) -> Result<AppendedRecords, Error> {
-    let stored = values.map(|(key, value)| {
-        let encrypt =
-            |(text, lease)| Ok((value_to_store(snapshot, index, key, text, earlier)?, lease));
-        Ok((key, value.map(encrypt).transpose()?))
-    });
-    let stored = stored
-        .collect::<Result<Vec<_>, DecryptError>>()
-        .map_err(|e| Error::io("encrypt a value", io::Error::other(e)))?;
+    let mut stored = Vec::new();
+    for (key, value) in values {
+        let Some((text, lease)) = value else {
+            stored.push((key, None));
+            continue;
+        };
+        let bytes = value_to_store(snapshot, index, key, text, earlier)
+            .map_err(|e| Error::io("encrypt a value", io::Error::other(e)))?;
+        stored.push((key, Some((bytes, lease))));
+    }
     let changes = stored
         .iter()
         .map(|(key, value)| {
@@ -147,11 +159,11 @@ pub fn append<'a>(
         })
         .collect();
     let options = append::AppendOptions { bump };
-    let has_mark = CompactionState::read(snapshot).scheduled.is_some();
+    let has_scheduled_compaction = CompactionState::read(snapshot).scheduled.is_some();
     let empty = append::Appended::default();
     let earlier = earlier.map_or(&empty, |earlier| &earlier.records);
     append::append(snapshot, index, &changes, options, earlier)
-        .map(|records| AppendedRecords::new(records, index.keys(), has_mark))
+        .map(|records| AppendedRecords::new(records, index.keys(), has_scheduled_compaction))
         .map_err(|e| match e {
             AppendError::RightEdge(e) => e,
             e => Error::io("append to bucket `key`", io::Error::other(e)),

@@ -54,18 +54,17 @@ pub fn children<'a>(
         }
     };
     let prefix = prefix.unwrap_or_default();
-    let mut waiting = None;
-    match directory {
+    let leading_entry = match directory {
         Directory::Root => {
             let with_slash = range.len();
-            waiting = (with_slash < index.len()).then(|| TreeEntry {
+            (with_slash < index.len()).then(|| TreeEntry {
                 name: names::NO_SLASH.to_vec(),
                 kind: TreeNode::Directory(Directory::NoSlash),
-            });
+            })
         }
-        Directory::NoSlash => {}
-        Directory::Inner { .. } => waiting = entry_inside(index, snapshot, prefix, style),
-    }
+        Directory::NoSlash => None,
+        Directory::Inner { .. } => entry_inside(index, snapshot, prefix, style),
+    };
     Children {
         index,
         snapshot,
@@ -77,7 +76,7 @@ pub fn children<'a>(
         },
         next: range.start,
         end: range.end,
-        waiting,
+        leading_entry,
     }
 }
 
@@ -90,10 +89,10 @@ pub fn children_after<'a>(
     style: NameStyle,
 ) -> Children<'a> {
     let mut children = children(index, snapshot, directory, style);
-    let was_first =
+    let is_leading_entry =
         !(children.next..children.end).contains(&position) || children.skipped.contains(&position);
-    children.waiting = None;
-    if !was_first {
+    children.leading_entry = None;
+    if !is_leading_entry {
         let key = index.get(snapshot, position).map(|kv| kv.key);
         let entry = key.and_then(|key| children.entry(position, key));
         children.next = entry.map_or(position + 1, |(_, end)| end);
@@ -137,7 +136,8 @@ pub fn key_inside(
         Some(slash) => key.split_at_checked(slash + 1)?,
         None => (&key[..0], key),
     };
-    if names::beside(&names::segment(segment, above.len() <= 1, style)) != Beside::Inside {
+    let is_first = matches!(above, b"" | b"/");
+    if names::beside(&names::segment(segment, is_first, style)) != Beside::Inside {
         return None;
     }
     index.find(snapshot, key).ok()
@@ -154,7 +154,7 @@ pub struct Children<'a> {
     next: usize,
     end: usize,
     /// An entry that is listed first, outside the range of positions.
-    waiting: Option<TreeEntry>,
+    leading_entry: Option<TreeEntry>,
 }
 
 impl Children<'_> {
@@ -193,7 +193,7 @@ impl Iterator for Children<'_> {
     type Item = TreeEntry;
 
     fn next(&mut self) -> Option<TreeEntry> {
-        if let Some(entry) = self.waiting.take() {
+        if let Some(entry) = self.leading_entry.take() {
             return Some(entry);
         }
         loop {
@@ -309,7 +309,7 @@ impl Find<'_> {
         let key = self.key(prefix)?;
         let range = self.index.range(self.snapshot, &key);
         let mut entries = children(self.index, self.snapshot, directory, self.style);
-        entries.waiting = None;
+        entries.leading_entry = None;
         entries.next = range.start;
         entries.end = range.end;
         let found = entries.find(|entry| entry.name == name)?;

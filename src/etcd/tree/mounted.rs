@@ -83,17 +83,19 @@ impl Tree for EtcdTree {
         let record = snapshot.element_at(offset)?;
         // A record that was damaged after the index was built appears as an empty file.
         let kv = KeyValue::from_bytes(record.value).unwrap_or_default();
-        let Offsets {
-            step: start,
-            segment: prefix,
-        } = Offsets::below(directory);
-        let step = kv.key.get(start..).unwrap_or_default();
+        let offsets = Offsets::below(directory);
+        let step = kv.key.get(offsets.step..).unwrap_or_default();
         let has_slash = kv.key.first() == Some(&b'/');
-        let slash = kv.key.iter().skip(prefix).position(|&byte| byte == b'/');
+        let slash = kv
+            .key
+            .iter()
+            .skip(offsets.segment)
+            .position(|&byte| byte == b'/');
         let (key, is_directory) = match (directory, slash) {
             (Directory::Root, _) if !has_slash => (TO_NO_SLASH, true),
             (_, Some(slash)) => {
-                let end = prefix - start + slash + 1;
+                // The step to a directory includes the slash after its segment.
+                let end = offsets.segment - offsets.step + slash + 1;
                 (step.get(..end).unwrap_or(step), true)
             }
             _ => match self.siblings.get(&offset) {
@@ -147,18 +149,21 @@ impl Tree for EtcdTree {
         step: &[u8],
     ) -> Option<Element<'a>> {
         let level = directory.level();
-        let read = Step::read(step, level)?;
-        let position = match read {
+        let parsed = Step::read(step, level)?;
+        let position = match parsed {
             Step::NoSlash => directories::first_without_slash(&self.index, snapshot)?,
             _ => {
                 let above = self.prefix(snapshot, directory)?;
-                let key = step::key_below(above, read, step);
+                let key = step::key_below(above, parsed, step);
                 let found = self.index.find(snapshot, &key);
-                if read.is_directory() {
+                if parsed.is_directory() {
                     // The next key in order may have the same step below another prefix.
                     let first = found.unwrap_or_else(|at| at);
                     let is_below = self.index.get(snapshot, first)?.key.starts_with(&key);
-                    is_below.then_some(first)?
+                    if !is_below {
+                        return None;
+                    }
+                    first
                 } else {
                     found.ok()?
                 }
@@ -239,7 +244,7 @@ impl Tree for EtcdTree {
     }
 
     fn lease_of(&self, snapshot: &Snapshot, earlier: Earlier<'_>, key: &[u8]) -> Option<i64> {
-        let appended = AppendedRecords::of(earlier).and_then(|earlier| earlier.latest(key));
+        let appended = AppendedRecords::downcast(earlier).and_then(|earlier| earlier.latest(key));
         let mounted = || {
             self.index
                 .get(snapshot, self.index.find(snapshot, key).ok()?)
@@ -275,15 +280,15 @@ impl Tree for EtcdTree {
             (key.to_vec(), change)
         });
         let mut warnings: HashMap<_, Vec<_>> = HashMap::new();
-        for found in validation::review(snapshot, &self.index, &changes.collect()) {
-            let why = found.concern.to_string();
-            let warning = match found.concern {
+        for finding in validation::review(snapshot, &self.index, &changes.collect()) {
+            let why = finding.concern.to_string();
+            let warning = match finding.concern {
                 concern if concern.is_fatal() => Warning::Refused(why),
                 // The cluster would serve the object, but confuse it with another one.
                 Concern::Lost(_) | Concern::Allocated { .. } => Warning::Misread(why),
                 _ => Warning::Doubtful(why),
             };
-            warnings.entry(found.key).or_default().push(warning);
+            warnings.entry(finding.key).or_default().push(warning);
         }
         warnings
     }
@@ -294,7 +299,7 @@ impl Tree for EtcdTree {
         earlier: Earlier<'_>,
         texts: &BTreeMap<&[u8], &[u8]>,
     ) -> HashMap<Vec<u8>, Original> {
-        let earlier = AppendedRecords::of(earlier).map_or(&[][..], AppendedRecords::records);
+        let earlier = AppendedRecords::downcast(earlier).map_or(&[][..], AppendedRecords::records);
         originals::originals(snapshot, earlier, texts)
     }
 
@@ -304,7 +309,7 @@ impl Tree for EtcdTree {
         earlier: Earlier<'a>,
         original: &Original,
     ) -> Option<LeasedValue<'a>> {
-        let earlier = AppendedRecords::of(earlier).map_or(&[][..], AppendedRecords::records);
+        let earlier = AppendedRecords::downcast(earlier).map_or(&[][..], AppendedRecords::records);
         let kv = originals::read(original, snapshot, earlier)?;
         Some(LeasedValue {
             value: kv.value,
@@ -334,7 +339,7 @@ impl Tree for EtcdTree {
         earlier: Earlier<'a>,
         bump: Option<i64>,
     ) -> Result<Box<dyn keyspace::tree::Appended>> {
-        let earlier = AppendedRecords::of(earlier);
+        let earlier = AppendedRecords::downcast(earlier);
         let appended = append(snapshot, &self.index, values, earlier, bump)?;
         Ok(Box::new(appended))
     }

@@ -14,6 +14,11 @@ use crate::k8s::display::{ObjectForm, ShownValue};
 use crate::keyspace::tree::{Original, RecordLocation};
 use crate::view::text;
 
+// The similarities of a key's own earlier values. Those of other keys lie between the last two.
+const SAME_TEXT: usize = usize::MAX;
+const SAME_OBJECT: usize = usize::MAX - 1;
+const NO_MATCH: usize = 0;
+
 /// The content of new keys: the rendered text, or for a Kubernetes object its storage encoding.
 pub type NewKeys<'a> = BTreeMap<&'a [u8], &'a [u8]>;
 
@@ -41,7 +46,7 @@ pub fn originals(
     earlier: &[NewRecord],
     new: &NewKeys<'_>,
 ) -> HashMap<Vec<u8>, Original> {
-    let mut search = Search::of(new);
+    let mut search = Search::new(new);
     let bucket = bucket(snapshot, KEY_BUCKET).ok().flatten();
     for element in bucket.iter().flat_map(|bucket| bucket.iter()).flatten() {
         if let Ok(record) = Record::read(&element)
@@ -58,7 +63,7 @@ pub fn originals(
         }
     }
     search
-        .found
+        .best
         .into_iter()
         .map(|(key, (_, original))| (key, original))
         .collect()
@@ -72,11 +77,11 @@ struct Search<'a> {
     /// The lengths of these texts.
     lengths: HashSet<u64>,
     /// The best original so far, with the similarity of the two keys.
-    found: HashMap<Vec<u8>, (usize, Original)>,
+    best: HashMap<Vec<u8>, (usize, Original)>,
 }
 
 impl<'a> Search<'a> {
-    fn of(new: &'a NewKeys<'a>) -> Search<'a> {
+    fn new(new: &'a NewKeys<'a>) -> Search<'a> {
         let mut by_text: HashMap<_, Vec<_>> = HashMap::new();
         for (&key, &text) in new.iter().filter(|(_, text)| text.ends_with(b"\n")) {
             by_text.entry(text).or_default().push(key);
@@ -85,18 +90,18 @@ impl<'a> Search<'a> {
             new,
             lengths: by_text.keys().map(|text| text.len() as u64).collect(),
             by_text,
-            found: HashMap::new(),
+            best: HashMap::new(),
         }
     }
 
     fn compare(&mut self, kv: &KeyValue<'_>, place: RecordLocation) {
         if let Some((&key, text)) = self.new.get_key_value(kv.key) {
             let similarity = if kv.value == *text || is_shown_as(kv.value, text) {
-                usize::MAX
+                SAME_TEXT
             } else if is_same_object(kv.value, text) {
-                usize::MAX - 1
+                SAME_OBJECT
             } else {
-                0
+                NO_MATCH
             };
             let original = Original {
                 place,
@@ -122,9 +127,13 @@ impl<'a> Search<'a> {
 
     /// Keeps `original` for `key`, unless a more similar one is known.
     fn keep_if_best(&mut self, key: &[u8], original: Original, similarity: usize) {
-        let known = self.found.get(key).map_or(1, |(similarity, _)| *similarity);
-        if similarity >= known {
-            self.found.insert(key.to_vec(), (similarity, original));
+        let known = self
+            .best
+            .get(key)
+            .map_or(NO_MATCH, |(similarity, _)| *similarity);
+        // Records are compared in revision order, so the latest wins a tie.
+        if similarity != NO_MATCH && similarity >= known {
+            self.best.insert(key.to_vec(), (similarity, original));
         }
     }
 }
@@ -140,7 +149,8 @@ fn is_same_object(one: &[u8], other: &[u8]) -> bool {
     one != ShownValue::AsStored && one == other
 }
 
-/// Returns the sum of the lengths of the common prefix and the common suffix, plus one.
+/// Returns the sum of the lengths of the common prefix and the common suffix, plus one to stay
+/// above [`NO_MATCH`].
 fn similarity(one: &[u8], other: &[u8]) -> usize {
     let prefix = one.iter().zip(other).take_while(|(a, b)| a == b).count();
     let suffix = one

@@ -40,9 +40,13 @@ pub fn link_causes<'a>(history: &History<'a>, deletions: &mut Deletions<'a>) -> 
     // A union-find forest, so that owner references that form a cycle still leave one top.
     let mut parents: Vec<usize> = (0..causes.len()).collect();
     for (position, cause) in causes.into_iter().enumerate() {
-        let Some(cause) = cause.filter(|&cause| find_root(&mut parents, cause) != position) else {
+        let Some(cause) = cause else {
             continue;
         };
+        let closes_cycle = find_root(&mut parents, cause) == position;
+        if closes_cycle {
+            continue;
+        }
         parents[position] = cause;
         let begin = deletions.all[position].begin;
         deletions.all[position].cause = Some(cause);
@@ -154,16 +158,19 @@ impl<'d, 'a> Candidates<'d, 'a> {
         let place = deletion.place?;
         let mut keys = Vec::new();
         if let Some(namespace) = place.namespace {
+            let namespace_key = |root: &str| format!("{root}namespaces/{namespace}");
+            keys.push(namespace_key(place.root));
             // OpenShift stores the objects of one namespace below two roots.
-            let others = ROOTS.into_iter().filter(|_| place.is_kubernetes());
-            let roots = [place.root].into_iter().chain(others);
-            keys.extend(roots.map(|root| format!("{root}namespaces/{namespace}")));
+            if place.is_kubernetes() {
+                keys.extend(ROOTS.map(namespace_key));
+            }
         }
         if let (None, Some((group, plural))) = (place.known, place.directory.split_once('/')) {
             keys.push(format!("{}{DEFINITIONS}/{plural}.{group}", place.root));
         }
         keys.iter().find_map(|key| {
             let positions = self.deletions.of(key.as_bytes());
+            // Try the container's first deletion after this one, and then the one before that.
             let next = self.count_before(positions, deletion);
             positions
                 .iter()

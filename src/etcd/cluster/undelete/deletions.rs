@@ -142,16 +142,24 @@ fn deletion_ranges(
         // An update that conflicts with the mark fails, but is in the WAL.
         let is_certain = open.is_some_and(|first| !changes[first].is_guess());
         let has_failed = change.is_guess() && is_certain;
-        if !change.is_tombstone && (is_gone || !is_marked && !has_failed) {
-            let first = open.take().filter(|_| is_gone || is_certain);
-            ranges.extend(first.map(|first| first..=position - 1));
+        let is_live_again = !change.is_tombstone && (is_gone || !is_marked && !has_failed);
+        if is_live_again {
+            // A guessed mark that no tombstone has followed does not count as a deletion.
+            if let Some(first) = open
+                && (is_gone || is_certain)
+            {
+                ranges.push(first..=position - 1);
+            }
+            open = None;
         }
         if change.is_tombstone || is_marked {
             open.get_or_insert(position);
         }
         is_gone = change.is_tombstone;
     }
-    ranges.extend(open.map(|first| first..=changes.len() - 1));
+    if let Some(first) = open {
+        ranges.push(first..=changes.len() - 1);
+    }
     ranges
 }
 
@@ -184,6 +192,7 @@ impl<'a> Deletion<'a> {
                     || before.is_some_and(|before| history.has_lease_ended(before.kv.lease))
             }
         };
+
         let mut deletion = Deletion {
             place,
             is_bookkeeping,
@@ -249,7 +258,11 @@ impl<'a> Deletion<'a> {
         let status = &facts.release_status[..];
         let is_vanished = self.first.is_inferred && status == "deployed";
         let is_uninstall = status.starts_with("uninstall") || is_vanished;
-        facts.release.as_ref().filter(|_| is_uninstall)
+        if is_uninstall {
+            facts.release.as_ref()
+        } else {
+            None
+        }
     }
 
     /// Returns true for a kind that usually has dependents.

@@ -2,6 +2,9 @@
 //!
 //! Rebuilt records are in the order of the WAL even where their revisions are uncertain. So a point
 //! in the history is a [`Revision`] with its sub revision, and records are compared with that.
+//!
+//! **Invariant.** The sources are numbered from the newest, and an older one only adds changes
+//! before the first that a key already has. So a newer source is never overruled.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -241,7 +244,8 @@ impl<'a> History<'a> {
 
     fn uid(&self, key: &[u8], value: &[u8]) -> Option<String> {
         let object = self.object(key, value)?;
-        Some(object.text_at(&["metadata", "uid"]).to_owned()).filter(|uid| !uid.is_empty())
+        let uid = object.text_at(&["metadata", "uid"]);
+        (!uid.is_empty()).then(|| uid.to_owned())
     }
 
     /// Returns true if two stored values are equal, or versions of the same object.
@@ -352,6 +356,7 @@ impl<'a> History<'a> {
         let changes = self.changes(key);
         let split = changes.partition_point(|change| change.revision < start.at);
         let (before, after) = changes.split_at(split);
+        // A put with version 1 creates the key, so it does not show that the key existed before.
         let next = after.first().filter(|next| next.kv.version != 1);
         let last_put = || {
             let put = before.iter().rfind(|change| !change.is_tombstone);

@@ -118,7 +118,7 @@ fn group_into_bursts(
     deletions: &Deletions<'_>,
     roots: Vec<usize>,
 ) -> Vec<Vec<usize>> {
-    let mut all: Vec<Vec<usize>> = Vec::new();
+    let mut bursts: Vec<Vec<usize>> = Vec::new();
     let mut routine: Vec<usize> = Vec::new();
     let mut others = Vec::new();
     for root in roots {
@@ -128,18 +128,18 @@ fn group_into_bursts(
         } else {
             &mut others
         };
-        let found = open.iter().copied().rev().take(MAX_OPEN).find(|&burst| {
-            let last = all[burst].last().map(|&last| &deletions.all[last]);
+        let continued = open.iter().copied().rev().take(MAX_OPEN).find(|&burst| {
+            let last = bursts[burst].last().map(|&last| &deletions.all[last]);
             last.is_some_and(|last| continues_burst(history, last, deletion))
         });
-        if let Some(burst) = found {
-            all[burst].push(root);
+        if let Some(burst) = continued {
+            bursts[burst].push(root);
         } else {
-            open.push(all.len());
-            all.push(vec![root]);
+            open.push(bursts.len());
+            bursts.push(vec![root]);
         }
     }
-    all
+    bursts
 }
 
 /// Returns true if `next` belongs to the same burst as `last`, which began before it.
@@ -252,11 +252,18 @@ fn top_directory(key: &[u8]) -> Option<&[u8]> {
 
 /// Returns true if the put creates an object that no controller has created or replaced.
 fn is_new_work(history: &History<'_>, key: &[u8], revision: Revision) -> bool {
-    let first = history.changes(key).first();
-    let created = first.filter(|first| first.revision == revision && first.kv.version == 1);
-    let is_lasting = |lease| lease == 0 && !key.split(|&b| b == b'/').any(|part| part == b"leases");
-    let created = created.filter(|created| is_lasting(created.kv.lease));
-    let object = created.and_then(|created| history.object(key, created.kv.value));
+    let Some(first) = history.changes(key).first() else {
+        return false;
+    };
+    let is_creation = first.revision == revision && first.kv.version == 1;
+    let is_lease = || {
+        key.split(|&byte| byte == b'/')
+            .any(|part| part == b"leases")
+    };
+    if !is_creation || first.kv.lease != 0 || is_lease() {
+        return false;
+    }
+    let object = history.object(key, first.kv.value);
     object.is_some_and(|object| object.items_at(&["metadata", "ownerReferences"]).is_empty())
 }
 
@@ -305,5 +312,5 @@ fn time_of_put(history: &History<'_>, key: &[u8], revision: Revision) -> Option<
         None => return None,
     };
     let author = Authorship::of_put(&value, &before, None);
-    author.time.filter(|_| author.is_exact)
+    if author.is_exact { author.time } else { None }
 }

@@ -54,7 +54,7 @@ impl IncidentList {
     /// deleted something in it.
     pub fn new(history: &History<'_>, namespace: Option<&str>) -> IncidentList {
         let incidents = Incidents::find(history);
-        let all = &incidents.deletions.all;
+        let deletions = &incidents.deletions.all;
         let mut listing = IncidentList {
             oldest: history.oldest,
             is_damaged: history.is_damaged,
@@ -64,9 +64,9 @@ impl IncidentList {
         let mut is_full = false;
         // The incidents of bursts that went on at the same time are not in order.
         let mut ordered: Vec<_> = incidents.all.iter().enumerate().collect();
-        ordered.sort_by_key(|(_, roots)| all[roots[0]].begin);
+        ordered.sort_by_key(|(_, roots)| deletions[roots[0]].begin);
         for (incident, roots) in ordered.into_iter().rev() {
-            let first = &all[roots[0]];
+            let first = &deletions[roots[0]];
             // Keys that have vanished since a backup were deleted at any time, for any reason.
             if first.is_routine() || first.first.is_inferred {
                 continue;
@@ -74,7 +74,7 @@ impl IncidentList {
             let members = incidents.members(incident);
             let is_selected = |&member: &usize| {
                 let roots = history.databases.roots;
-                let key = all[member].key();
+                let key = deletions[member].key();
                 namespace.is_none_or(|namespace| roots.is_in_namespace(key, namespace))
             };
             let is_open = |&member: &usize| is_open(history, &incidents, member);
@@ -125,17 +125,18 @@ impl IncidentSummary {
             let deletion = &incidents.deletions.all[member];
             let key = deletion.key();
             let begin = deletion.begin.main;
-            let end = Some(deletion.end.main).filter(|&end| end <= history.latest);
-            summary.last = summary.last.max(end.unwrap_or(begin));
-            match deletion.place.filter(|_| deletion.cause.is_some()) {
-                Some(place) => {
-                    let resource = line(place.plural_and_group().0).into_owned();
-                    *summary.dependents.entry(resource).or_default() += 1;
-                }
-                None => {
-                    summary.first = summary.first.min(begin);
-                    summary.deleted.push(display_name(deletion));
-                }
+            let has_ended = deletion.end.main <= history.latest;
+            let last = if has_ended { deletion.end.main } else { begin };
+            summary.last = summary.last.max(last);
+            if deletion.cause.is_some()
+                && let Some(place) = deletion.place
+            {
+                let (plural, _) = place.plural_and_group();
+                let resource = line(plural).into_owned();
+                *summary.dependents.entry(resource).or_default() += 1;
+            } else {
+                summary.first = summary.first.min(begin);
+                summary.deleted.push(display_name(deletion));
             }
             let top = incidents.top(member);
             match history.state(key, &top.start(history)) {

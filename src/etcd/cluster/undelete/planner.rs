@@ -218,7 +218,9 @@ impl<'h, 'a> Planner<'h, 'a> {
             }
             for change in keys.iter().filter_map(|key| self.earlier.get(&key[..])) {
                 let mut location = self.history.locate(change);
-                location.revision = location.revision.filter(|_| is_refused);
+                if !is_refused {
+                    location.revision = None;
+                }
                 self.plan.locations.insert(change.kv.key.to_vec(), location);
             }
         }

@@ -110,14 +110,18 @@ impl<'a> Planner<'_, 'a> {
         self.verify_namespaces()?;
         self.drop_conflicting_services();
         self.add_ip_addresses();
+
         let mut findings = Vec::new();
         for key in self.plan.puts.keys() {
-            let missing = self.missing_definition(key);
-            findings.extend(missing.map(|name| (KeyFinding::NoDefinition(name), key.clone())));
+            if let Some(name) = self.missing_definition(key) {
+                findings.push((KeyFinding::NoDefinition(name), key.clone()));
+            }
         }
-        let single_keys = self.single_keys.iter();
-        findings
-            .extend(single_keys.filter_map(|key| Some((self.check_owners(key)?, key.to_vec()))));
+        for key in &self.single_keys {
+            if let Some(finding) = self.check_owners(key) {
+                findings.push((finding, key.to_vec()));
+            }
+        }
         let left = self
             .suspects
             .iter()

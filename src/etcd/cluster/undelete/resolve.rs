@@ -27,6 +27,7 @@ pub fn resolve(
             keys.filter(|&key| last_segment(key) == Some(segment) && selector.matches(key)),
         );
     }
+
     let is_key = !history.changes(name).is_empty();
     let below = history.keys_below(&directory);
     if let Some(namespace) = namespace {
@@ -35,12 +36,13 @@ pub fn resolve(
             let own = place.and_then(|place| place.namespace);
             own.is_some_and(|own| own != namespace)
         };
-        let mut found = below.iter().copied().chain(is_key.then_some(name));
-        if let Some(key) = found.find(is_outside) {
+        let mut named_keys = below.iter().copied().chain(is_key.then_some(name));
+        if let Some(key) = named_keys.find(is_outside) {
             let namespace = namespace.to_owned();
             return Err(PlanError::OtherNamespace(key.to_vec(), namespace));
         }
     }
+
     if is_key && name != directory {
         return Ok(Target::of_key(name, databases.roots));
     }

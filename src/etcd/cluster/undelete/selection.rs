@@ -19,20 +19,20 @@ impl<'a> Planner<'_, 'a> {
     /// There is no such incident, or a value cannot be decrypted.
     pub fn add_incident(&mut self, revision: i64) -> Result<(), PlanError> {
         let incidents = self.incidents;
-        let all = &incidents.deletions.all;
-        let found = (0..all.len()).filter(|&position| {
-            let deletion = &all[position];
+        let deletions = &incidents.deletions.all;
+        let candidates = (0..deletions.len()).filter(|&position| {
+            let deletion = &deletions[position];
             let top = incidents.top(position);
             deletion.begin.main == revision && !top.is_routine() && !top.first.is_inferred
         });
         // Another source or key file can change the grouping, so any deletion identifies its
         // incident. Uncertain revisions can coincide; the one in the list is that of the first.
-        let incident = found
+        let incident = candidates
             .map(|position| incidents.incident_of(position))
-            .max_by_key(|&incident| all[incidents.all[incident][0]].begin.main);
+            .max_by_key(|&incident| deletions[incidents.all[incident][0]].begin.main);
         let roots = &incidents.all[incident.ok_or(PlanError::NoIncident(revision))?];
         for &root in roots {
-            let deletion = &all[root];
+            let deletion = &deletions[root];
             self.undo(root, Role::Selected)?;
             let is_cut = deletion.is_before_history
                 || root == roots[0] && self.history.touches_compaction(deletion.begin);
@@ -41,10 +41,12 @@ impl<'a> Planner<'_, 'a> {
                     .note(KeyFinding::BeganBeforeHistory, deletion.key());
             }
         }
-        let start = all[roots[0]].start(self.history);
+        let start = deletions[roots[0]].start(self.history);
         // The keys of other applications are often deleted as a range.
         let uncertainty = self.history.oldest_uncertainty();
-        let last = roots.last().map_or(revision, |&last| all[last].begin.main);
+        let last = roots
+            .last()
+            .map_or(revision, |&last| deletions[last].begin.main);
         let ranges =
             |at| uncertainty.map_or(0, |uncertainty| uncertainty.incomplete_ranges(at).count());
         if ranges(start.revision()) > ranges(last) {
@@ -62,9 +64,11 @@ impl<'a> Planner<'_, 'a> {
         if let Some(revision) = revision {
             return self.add_target_at(target, &DeletionStart::after(revision));
         }
+        if target.is_directory() {
+            return self.add_directory(target);
+        }
         let own = self.incidents.deletions.of(&target.key);
         match (own, self.history.backup_end) {
-            _ if target.is_directory() => self.add_directory(target),
             ([earlier @ .., last], _) => {
                 let (start, deleted_earlier) = self.undo(*last, Role::Named)?;
                 self.note_unreadable_dependents(*last);
@@ -87,7 +91,7 @@ impl<'a> Planner<'_, 'a> {
     fn add_directory(&mut self, target: &Target) -> Result<(), PlanError> {
         let history = self.history;
         let incidents = self.incidents;
-        let all = &incidents.deletions.all;
+        let deletions = &incidents.deletions.all;
         let keys = history.content(target);
         let inside: Vec<_> = keys
             .iter()
@@ -105,6 +109,7 @@ impl<'a> Planner<'_, 'a> {
                 None => Err(PlanError::NotDeleted(target.key.clone())),
             };
         };
+
         let is_part =
             |&position: &usize| incidents.incident_of(position) == incidents.incident_of(last);
         let parts: Vec<_> = inside.iter().copied().filter(is_part).collect();
@@ -115,12 +120,13 @@ impl<'a> Planner<'_, 'a> {
             .unwrap_or_else(|| self.start_of(last));
         let is_before_history = start.is_before_history || history.touches_compaction(start.at);
         for &position in &inside {
-            if is_part(&position) || is_before_history && all[position].first.is_inferred {
+            if is_part(&position) || is_before_history && deletions[position].first.is_inferred {
                 self.undo(position, Role::Selected)?;
                 self.note_unreadable_dependents(position);
             }
         }
-        let deleted = || parts.iter().map(|&position| all[position].key());
+
+        let deleted = || parts.iter().map(|&position| deletions[position].key());
         if deleted().all(|key| history.has_expired(key)) {
             for key in deleted() {
                 self.plan.note(KeyFinding::Expired, key);
@@ -148,8 +154,8 @@ impl<'a> Planner<'_, 'a> {
     /// Returns true if one request has made the deletions at `parts`, in several entries of the
     /// directory `target`, as the deletion of that prefix does.
     fn is_one_request(&self, target: &Target, parts: &[usize]) -> bool {
-        let all = &self.incidents.deletions.all;
-        let parts = || parts.iter().map(|&part| &all[part]);
+        let deletions = &self.incidents.deletions.all;
+        let parts = || parts.iter().map(|&part| &deletions[part]);
         let revisions: HashSet<_> = parts().map(|part| part.begin.main).collect();
         let entries = parts()
             .filter_map(|part| part.key().strip_prefix(&target.key[..]))
@@ -238,8 +244,10 @@ impl<'a> Planner<'_, 'a> {
             let target = Target::of_key(deletion.key(), self.history.databases.roots);
             self.restore(deletion.key(), &start, role)?;
             if target.has_content() {
-                let before = deletion.before.filter(|_| deletion.first.is_tombstone);
-                if before.is_some_and(|before| self.history.may_hide_mark(&before)) {
+                if deletion.first.is_tombstone
+                    && let Some(before) = &deletion.before
+                    && self.history.may_hide_mark(before)
+                {
                     return Err(PlanError::EncryptedMark(target.key));
                 }
                 deleted_earlier += self.add_content(&target, &start)?;
@@ -315,8 +323,8 @@ impl<'a> Planner<'_, 'a> {
     /// in the same burst, and their owners cannot be read.
     fn note_unreadable_dependents(&mut self, position: usize) {
         let incidents = self.incidents;
-        let all = &incidents.deletions.all;
-        let owner = &all[position];
+        let deletions = &incidents.deletions.all;
+        let owner = &deletions[position];
         let burst = incidents.burst(incidents.incident_of(position));
         if !owner.may_own() || !self.searched.insert((burst.start, owner.namespace())) {
             return;
@@ -331,7 +339,7 @@ impl<'a> Planner<'_, 'a> {
         let suspects = incidents.all[burst]
             .iter()
             .flatten()
-            .map(|&other| &all[other])
+            .map(|&other| &deletions[other])
             .filter(is_suspect)
             .map(Deletion::key);
         self.suspects.extend(suspects);
@@ -344,6 +352,7 @@ impl<'a> Planner<'_, 'a> {
             uncertainty.flat_map(|uncertainty| uncertainty.incomplete_ranges(start.revision()));
         let overlaps = |(first, end): (&[u8], &[u8])| {
             let has_key = |key: &[u8]| first <= key && (key < end || end == b"\0");
+            // `first` can be a prefix inside the target. Any byte after it makes a key to test.
             has_key(&target.key)
                 || target.contains(first)
                 || target.contains(&[first, b"-"].concat())
@@ -357,14 +366,14 @@ impl<'a> Planner<'_, 'a> {
     /// other incidents of its burst.
     pub fn count_remaining_deletions(&mut self) {
         let incidents = self.incidents;
-        let all = &incidents.deletions.all;
+        let deletions = &incidents.deletions.all;
         let mut nearby = self.nearby.clone();
         nearby.retain(|&index| self.stays_deleted(index));
         let starts = nearby.iter().map(|&index| self.start_of(index).revision());
         if let Some(revision) = starts.min() {
             for position in nearby {
                 self.plan
-                    .note(KeyFinding::Nearby(revision), all[position].key());
+                    .note(KeyFinding::Nearby(revision), deletions[position].key());
             }
         }
         let undone: BTreeSet<_> = self
@@ -374,7 +383,7 @@ impl<'a> Planner<'_, 'a> {
             .collect();
         let bursts: HashSet<_> = undone.iter().map(|&index| incidents.burst(index)).collect();
         for incident in bursts.into_iter().flatten() {
-            let first = &all[incidents.all[incident][0]];
+            let first = &deletions[incidents.all[incident][0]];
             let members = incidents.members(incident).into_iter();
             let left = members.filter(|&member| self.stays_deleted(member)).count() as u64;
             if left == 0 || first.is_routine() || first.first.is_inferred {

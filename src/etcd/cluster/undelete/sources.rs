@@ -133,10 +133,14 @@ pub(super) fn join<'a>(
             let last = changes.last().copied();
             changes.retain(|change| change.revision < first.revision);
             // A guess has the lowest revision that it can have created, which may be far too low.
-            if changes.is_empty() && first.is_guess() && first.is_tombstone {
+            if changes.is_empty()
+                && first.is_guess()
+                && first.is_tombstone
+                && let Some(last) = last
+                && !last.is_tombstone
+            {
                 let revision = Revision::first_of(first.revision.main);
-                let last = last.filter(|last| !last.is_tombstone);
-                changes.extend(last.map(|last| PastChange { revision, ..last }));
+                changes.push(PastChange { revision, ..last });
             }
         }
         if let Some(&last) = changes.last().filter(|last| !last.is_tombstone) {
@@ -150,10 +154,7 @@ pub(super) fn join<'a>(
                 changes.push(PastChange {
                     revision,
                     is_tombstone: true,
-                    kv: KeyValue {
-                        key,
-                        ..KeyValue::default()
-                    },
+                    kv: KeyValue::tombstone(key),
                     is_inferred: in_range.is_none(),
                     ..last
                 });

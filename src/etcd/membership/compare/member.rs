@@ -110,7 +110,7 @@ impl<'a> MemberState<'a> {
         let wal = self.wal.as_ref()?;
         let last = wal.range().map(|run| run.last);
         // etcd ignores a snapshot record that no HardState has committed.
-        let snapshot = Some(wal.snapshot).filter(|&index| index <= wal.hard_state.commit);
+        let snapshot = (wal.snapshot <= wal.hard_state.commit).then_some(wal.snapshot);
         let ends = last.into_iter().chain(snapshot).map(|index| RaftPosition {
             term: wal.term(index),
             index,
@@ -143,7 +143,7 @@ impl<'a> MemberState<'a> {
     pub(super) fn term(&self, index: u64) -> Option<u64> {
         let wal = self.wal.as_ref()?;
         let is_valid = index == wal.snapshot || !self.is_superseded(index);
-        wal.term(index).filter(|_| is_valid)
+        if is_valid { wal.term(index) } else { None }
     }
 
     /// Returns the members of the cluster at the committed index.

@@ -32,10 +32,12 @@ impl Tail {
         let proved = proved_index(member, members, voters);
         let possible = possible_index(member, members, voters);
         for entry in member.entries_after(member.committed()).filter(is_request) {
-            match entry.index {
-                index if index <= proved => tail.committed += 1,
-                index if index <= possible => tail.undecided += 1,
-                _ => tail.uncommitted += 1,
+            if entry.index <= proved {
+                tail.committed += 1;
+            } else if entry.index <= possible {
+                tail.undecided += 1;
+            } else {
+                tail.uncommitted += 1;
             }
         }
         tail
@@ -69,10 +71,15 @@ pub(super) fn proved_index(
     // a quorum stores (figure 8 of the raft paper). That takes the vote of one of the quorum.
     let all_known = voters.iter().all(|&id| find_intact(members, id).is_some());
     let stored = voters.iter().map(|&id| {
-        let voter = members.iter().find(|voter| voter.id() == Some(id));
-        let term = voter.and_then(|voter| Some(voter.wal.as_ref()?.hard_state.term));
-        let voter = voter.filter(|_| all_known || term <= newest);
-        voter.map_or(0, |voter| last_shared_index(member, voter))
+        let Some(voter) = members.iter().find(|voter| voter.id() == Some(id)) else {
+            return 0;
+        };
+        let term = voter.wal.as_ref().map(|wal| wal.hard_state.term);
+        if all_known || term <= newest {
+            last_shared_index(member, voter)
+        } else {
+            0
+        }
     });
     let on_quorum = reached_by_quorum(stored).filter(|&index| member.term(index) == newest);
     recorded.max(on_quorum.unwrap_or(0))

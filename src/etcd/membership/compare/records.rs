@@ -60,8 +60,10 @@ fn read_records<'a>(
         cluster: &member.cluster,
         revision: last_revision(database).ok()?,
     };
-    let records = bucket(database, KEY_BUCKET)
-        .ok()??
+    let Ok(Some(key_bucket)) = bucket(database, KEY_BUCKET) else {
+        return None;
+    };
+    let records = key_bucket
         .iter()
         .flatten()
         .filter_map(|element| Record::read(&element).ok());

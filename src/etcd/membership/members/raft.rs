@@ -19,20 +19,26 @@ use crate::etcd::wal::snap::RaftSnapshot;
 /// if they do not reach back far enough.
 pub fn from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Membership> {
     let IndexRange { first, last } = wal.range()?;
-    let snapshot = wal.snap_file.and_then(RaftSnapshot::read);
-    let snapshot =
-        snapshot.filter(|snapshot| (first.saturating_sub(1)..=index).contains(&snapshot.index));
-    // A WAL that etcd has started anew does not record the snapshot that is left of the old one.
-    let stored = snapshot
-        .filter(|snap| first > 1 || wal.has_snapshot(snap.index, snap.term))
-        .and_then(|s| Some((Membership::of_v2_store(s.v2_store)?, s.index)));
-    let bootstrap = || (first == 1).then(|| (Membership::default(), 0));
     if index > last {
         return None;
     }
-    let (mut members, start) = stored.or_else(bootstrap)?;
+    let is_usable = |snapshot: &RaftSnapshot<'_>| {
+        // A WAL that etcd has started anew does not record the snapshot left of the old one.
+        (first.saturating_sub(1)..=index).contains(&snapshot.index)
+            && (first > 1 || wal.has_snapshot(snapshot.index, snapshot.term))
+    };
+    let snapshot = wal.snap_file.and_then(RaftSnapshot::read).filter(is_usable);
+    let (mut members, start) = if let Some(snapshot) = snapshot
+        && let Some(stored) = Membership::from_v2_json(snapshot.v2_store)
+    {
+        (stored, snapshot.index)
+    } else if first == 1 {
+        (Membership::default(), 0)
+    } else {
+        return None;
+    };
     apply_changes(&mut members, wal, start, index, minor);
-    Some(members).filter(|members| members.iter().next().is_some())
+    (!members.members.is_empty()).then_some(members)
 }
 
 /// Returns the membership after the entry `index`, for a database that `wal` continues. `index`
@@ -119,7 +125,8 @@ pub(in crate::etcd) fn correct_membership(
 fn add_published_names(members: &mut Membership, wal: &Wal<'_>) {
     let snapshot = wal.snap_file.and_then(RaftSnapshot::read);
     let mut published = members.clone();
-    if let Some(stored) = snapshot.and_then(|snapshot| Membership::of_v2_store(snapshot.v2_store)) {
+    if let Some(stored) = snapshot.and_then(|snapshot| Membership::from_v2_json(snapshot.v2_store))
+    {
         published.copy_attributes(&stored);
     }
     for entry in wal.after(snapshot.map_or(0, |snapshot| snapshot.index)) {

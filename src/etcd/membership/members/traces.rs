@@ -26,7 +26,7 @@ pub struct Traces<'a> {
 
 /// A list of members after the raft entry `index`; 0 if the entry is unknown.
 #[derive(Default)]
-struct Listed {
+struct MemberList {
     index: u64,
     members: Membership,
 }
@@ -47,21 +47,23 @@ impl Traces<'_> {
         if state.removed.contains(&own) {
             return None;
         }
-        let mut lists = Vec::from_iter(self.snap_files.iter().filter_map(|file| {
-            let snapshot = RaftSnapshot::read(file)?;
-            Some(Listed {
-                index: snapshot.index,
-                members: Membership::of_v2_store(snapshot.v2_store)?,
-            })
-        }));
-        lists.extend(self.databases.iter().map(Listed::of_database));
+
+        // The lists in the order of preference. The first that leads to the own member is used.
+        let mut lists: Vec<_> = self
+            .snap_files
+            .iter()
+            .filter_map(|file| MemberList::from_snap_file(file))
+            .collect();
+        lists.extend(self.databases.iter().map(MemberList::of_database));
         lists.sort_by_key(|list| std::cmp::Reverse(list.index));
-        lists.extend(Listed::of_pages(self.pages, own));
+        if let Some(list) = MemberList::from_pages(self.pages, own) {
+            lists.push(list);
+        }
         // A state without any name has only the members that the WAL adds, and may lack others.
         let is_whole = identifies(&state.members, 0);
         let place = if is_whole { 0 } else { lists.len() };
-        lists.insert(place, Listed::of_database(state));
-        lists.push(Listed::default());
+        lists.insert(place, MemberList::of_database(state));
+        lists.push(MemberList::default());
 
         let has_own = |members: &Membership| members.iter().any(|m| own == 0 || m.id == own);
         let mut members = lists
@@ -77,9 +79,17 @@ impl Traces<'_> {
     }
 }
 
-impl Listed {
-    fn of_database(cluster: &Cluster) -> Listed {
-        Listed {
+impl MemberList {
+    fn from_snap_file(file: &[u8]) -> Option<MemberList> {
+        let snapshot = RaftSnapshot::read(file)?;
+        Some(MemberList {
+            index: snapshot.index,
+            members: Membership::from_v2_json(snapshot.v2_store)?,
+        })
+    }
+
+    fn of_database(cluster: &Cluster) -> MemberList {
+        MemberList {
             index: cluster.consistent_index.unwrap_or(0),
             members: Membership::of_database(cluster),
         }
@@ -87,17 +97,16 @@ impl Listed {
 
     /// Reads the members on a page that has the record of the member `own`. The age of a page is
     /// unknown, so the longest list is taken: a repair then asks before it splits a cluster.
-    fn of_pages(database: &[u8], own: u64) -> Option<Listed> {
+    fn from_pages(database: &[u8], own: u64) -> Option<MemberList> {
         let on_pages = database.chunks(PAGE).map(|page| {
-            let records = page
-                .split(|&byte| byte == b'{')
-                .filter_map(parse_member_record);
-            Vec::from_iter(records)
+            page.split(|&byte| byte == b'{')
+                .filter_map(parse_member_record)
+                .collect::<Vec<_>>()
         });
         let members = on_pages
             .filter(|members| members.iter().any(|member| member.id == own))
             .max_by_key(|members| (identifies(members, own), members.len()))?;
-        Some(Listed::of_database(&Cluster {
+        Some(MemberList::of_database(&Cluster {
             members,
             ..Cluster::default()
         }))

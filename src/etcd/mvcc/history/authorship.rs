@@ -62,8 +62,9 @@ impl Authorship {
         let is_new = |stamp: &&Stamp| Some(stamp.time) >= newest(&old) && !old.contains(stamp);
         let new = stamps.iter().filter(is_new);
         // An object that was copied from a backup has timestamps from before earlier writes.
-        let is_copy = old.is_empty() || !matches!(before, Before::Value(_));
-        let is_copy = is_copy && floor.is_some_and(|floor| is_long_before(latest, floor));
+        let has_no_predecessor = old.is_empty() || !matches!(before, Before::Value(_));
+        let is_copy =
+            has_no_predecessor && floor.is_some_and(|floor| is_long_before(latest, floor));
         if is_copy || !new.clone().any(|stamp| stamp.time == latest) {
             return Authorship::after(floor.max(newest(&old)).max(Some(latest)));
         }
@@ -117,8 +118,10 @@ fn stamps(value: &[u8]) -> Vec<Stamp> {
     };
     let deleted = time(metadata, "deletionTimestamp")
         .and_then(|end| end.checked_sub(SignedDuration::from_secs(grace)).ok());
-    let own = [time(metadata, "creationTimestamp"), deleted];
-    let own = own.into_iter().flatten();
+    let lifecycle = [time(metadata, "creationTimestamp"), deleted]
+        .into_iter()
+        .flatten()
+        .map(|time| Stamp { time, entry: None });
     let entries = metadata
         .items_at(&["managedFields"])
         .iter()
@@ -129,6 +132,5 @@ fn stamps(value: &[u8]) -> Vec<Stamp> {
                 entry: Some(names.map(|name| entry.text_at(&[name]).to_owned())),
             })
         });
-    let own = own.map(|time| Stamp { time, entry: None });
-    own.chain(entries).collect()
+    lifecycle.chain(entries).collect()
 }

@@ -55,10 +55,11 @@ impl<'a> ChangeList<'a> {
         let mut previous_put = None;
         let elements = bucket(snapshot, KEY_BUCKET)?.into_iter();
         for element in elements.flat_map(|bucket| bucket.iter()) {
-            let record = element
-                .ok()
-                .and_then(|one| Some((one.offset, Record::read(&one).ok()?)));
-            let Some((offset, record)) = record else {
+            let Ok(element) = element else {
+                damaged += 1;
+                continue;
+            };
+            let Ok(record) = Record::read(&element) else {
                 damaged += 1;
                 continue;
             };
@@ -68,7 +69,7 @@ impl<'a> ChangeList<'a> {
             }
             let position = links.len();
             links.push(Link {
-                offset,
+                offset: element.offset,
                 previous: latest.insert(record.kv.key, position),
                 previous_put,
             });

@@ -30,9 +30,9 @@ pub type Versions<'a> = BTreeMap<&'a [u8], Vec<KeyVersion<'a>>>;
 
 /// Returns all MVCC records in revision order. `None` stands for a damaged page or record.
 pub fn records(snapshot: &Snapshot) -> impl Iterator<Item = Option<Record<'_>>> {
-    let found = bucket(snapshot, KEY_BUCKET);
-    let damage = found.is_err().then_some(None);
-    found
+    let key_bucket = bucket(snapshot, KEY_BUCKET);
+    let damage = key_bucket.is_err().then_some(None);
+    key_bucket
         .ok()
         .flatten()
         .into_iter()
