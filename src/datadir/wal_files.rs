@@ -13,7 +13,7 @@ use crate::bolt::Map;
 use crate::etcd::wal::entry::Metadata;
 use crate::etcd::wal::read::{Segment, Wal};
 use crate::host::failure::{Failure, Result};
-use crate::host::file::new_file::next_data;
+use crate::host::file::blocks::next_data;
 
 /// A symbolic link to a directory under the name of the last possible segment. etcd cannot read
 /// it, and so refuses to start. It guards a WAL while its database is replaced.

@@ -2,15 +2,16 @@
 //! supports that, otherwise under a hidden name, and gets its name when it is complete.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Read, Seek};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
-use rustix::fs::{AtFlags, CWD, OFlags, RenameFlags, SeekFrom};
+use rustix::fs::{AtFlags, CWD, OFlags, RenameFlags};
 use rustix::io::Errno;
 
+use crate::host::file::blocks::{copy_range, next_data, share_blocks};
 use crate::host::file::xattr::{self, POSIX_ACL};
 use crate::host::process::procfs::path_of_descriptor;
 use crate::view::side_file;
@@ -282,34 +283,6 @@ pub fn count_other_links(file: &File) -> u64 {
     file.metadata().map_or(0, |m| m.nlink().saturating_sub(1))
 }
 
-/// Returns the next range of `file` between `at` and `len` that is not a hole (`SEEK_DATA`).
-///
-/// # Errors
-/// Any I/O error.
-pub fn next_data(file: &File, at: u64, len: u64) -> io::Result<Option<Range<u64>>> {
-    if at >= len {
-        return Ok(None);
-    }
-    let start = match rustix::fs::seek(file, SeekFrom::Data(at)) {
-        Ok(start) => start,
-        // Nothing but a hole is left.
-        Err(Errno::NXIO) => return Ok(None),
-        // The file system does not report holes. A disk error shows up in the read.
-        Err(_) => return Ok(Some(at..len)),
-    };
-    let end = rustix::fs::seek(file, SeekFrom::Hole(start))?;
-    Ok((start < len).then_some(start..end.min(len)))
-}
-
-/// Copies the bytes from `start` to before `end` to the same place.
-fn copy_range(mut from: &File, mut to: &File, start: u64, end: u64) -> io::Result<()> {
-    from.seek(io::SeekFrom::Start(start))?;
-    to.seek(io::SeekFrom::Start(start))?;
-    // The kernel copies where it can. A file that is truncated meanwhile has fewer bytes.
-    io::copy(&mut from.take(end - start), &mut to)?;
-    Ok(())
-}
-
 /// Creates an unnamed file in `directory`. Returns `None` if the file system does not support that,
 /// or if `/proc` is missing, which is needed to name the file later.
 #[cfg(target_os = "linux")]
@@ -331,18 +304,6 @@ fn create_unnamed(directory: &Path) -> io::Result<Option<File>> {
 #[cfg(not(target_os = "linux"))]
 fn create_unnamed(_directory: &Path) -> io::Result<Option<File>> {
     Ok(None)
-}
-
-/// Reflinks all blocks of `from` into `to`. Returns `false` if the file system cannot do that.
-#[cfg(target_os = "linux")]
-pub fn share_blocks(to: &File, from: &File) -> bool {
-    rustix::fs::ioctl_ficlone(to, from).is_ok()
-}
-
-/// Only Linux shares the blocks of files that are open.
-#[cfg(not(target_os = "linux"))]
-pub fn share_blocks(_to: &File, _from: &File) -> bool {
-    false
 }
 
 /// Reopens the file with an offset of its own, even if it was unlinked.

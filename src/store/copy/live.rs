@@ -21,7 +21,7 @@ use crate::bolt::meta::MetaError;
 use crate::bolt::{
     CommitError, DbFile, Disk, Error, Meta, Metas, OpenError, OpenOptions, Snapshot,
 };
-use crate::host::file::new_file;
+use crate::host::file::blocks;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy::{self, NewDatabase};
 use crate::store::proof::{accept_all, prove};
@@ -126,7 +126,7 @@ pub fn copy(
 /// system has no reflinks.
 fn try_reflink(file: &DbFile, page_size: u32, copy: &DbFile) -> Result<Option<Meta>, Error> {
     let write_error = |e| Error::io("write the copy", e);
-    if !new_file::share_blocks(copy.file(), file.file()) {
+    if !blocks::share_blocks(copy.file(), file.file()) {
         return Ok(None);
     }
     let metas = read_metas(copy, page_size).map_err(|e| Error::io("read the copy", e))?;
@@ -197,7 +197,7 @@ fn try_copy(
     let mut offset = 0;
     let mut show_progress = progress.of(Phase::Copying);
     // Holes are skipped: every page in use was written earlier, so none is in a hole.
-    while let Some(data) = new_file::next_data(file.file(), offset, readable).map_err(read_error)? {
+    while let Some(data) = blocks::next_data(file.file(), offset, readable).map_err(read_error)? {
         let start = data.start;
         let chunk_len = usize::try_from(data.end - start)
             .unwrap_or(CHUNK_LEN)

@@ -1,0 +1,48 @@
+//! The data blocks of a file: finds them between holes, and copies or shares them.
+
+use std::fs::File;
+use std::io::{self, Read, Seek};
+use std::ops::Range;
+
+use rustix::fs::SeekFrom;
+use rustix::io::Errno;
+
+/// Returns the next range of `file` between `at` and `len` that is not a hole (`SEEK_DATA`).
+///
+/// # Errors
+/// Any I/O error.
+pub fn next_data(file: &File, at: u64, len: u64) -> io::Result<Option<Range<u64>>> {
+    if at >= len {
+        return Ok(None);
+    }
+    let start = match rustix::fs::seek(file, SeekFrom::Data(at)) {
+        Ok(start) => start,
+        // Nothing but a hole is left.
+        Err(Errno::NXIO) => return Ok(None),
+        // The file system does not report holes. A disk error shows up in the read.
+        Err(_) => return Ok(Some(at..len)),
+    };
+    let end = rustix::fs::seek(file, SeekFrom::Hole(start))?;
+    Ok((start < len).then_some(start..end.min(len)))
+}
+
+/// Copies the bytes from `start` to before `end` to the same place.
+pub(super) fn copy_range(mut from: &File, mut to: &File, start: u64, end: u64) -> io::Result<()> {
+    from.seek(io::SeekFrom::Start(start))?;
+    to.seek(io::SeekFrom::Start(start))?;
+    // The kernel copies where it can. A file that is truncated meanwhile has fewer bytes.
+    io::copy(&mut from.take(end - start), &mut to)?;
+    Ok(())
+}
+
+/// Reflinks all blocks of `from` into `to`. Returns `false` if the file system cannot do that.
+#[cfg(target_os = "linux")]
+pub fn share_blocks(to: &File, from: &File) -> bool {
+    rustix::fs::ioctl_ficlone(to, from).is_ok()
+}
+
+/// Only Linux shares the blocks of files that are open.
+#[cfg(not(target_os = "linux"))]
+pub fn share_blocks(_to: &File, _from: &File) -> bool {
+    false
+}
