@@ -241,7 +241,7 @@ static PREVIOUS_ACTION: OnceLock<libc::sigaction> = OnceLock::new();
 
 /// Installs a SIGBUS handler that keeps the process alive when a mapped file loses bytes. A fault
 /// in a [`Map`] replaces the lost bytes with zeros, and the reader gets an error. Any other SIGBUS
-/// goes to the previous handler.
+/// goes to the previous handler if that was installed with `SA_SIGINFO`, or else ends the process.
 ///
 /// The library never installs the handler by itself. Without this call, the process is killed if
 /// the file is truncated or its disk fails during a read, as with any mapped file.

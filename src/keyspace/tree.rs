@@ -94,7 +94,12 @@ pub trait Tree: Send + Sync {
 
     /// Returns the lease that `key` has after the commits `earlier`: 0 for none, `None` if the key
     /// is not live.
-    fn lease_of(&self, snapshot: &Snapshot, earlier: Earlier<'_>, key: &[u8]) -> Option<i64>;
+    fn lease_of(
+        &self,
+        snapshot: &Snapshot,
+        earlier: Option<&dyn Appended>,
+        key: &[u8],
+    ) -> Option<i64>;
 
     /// Returns the bucket and the key under which the database stores `lease`.
     fn path_of_lease(&self, lease: i64) -> [Vec<u8>; 2];
@@ -115,7 +120,7 @@ pub trait Tree: Send + Sync {
     fn originals(
         &self,
         snapshot: &Snapshot,
-        earlier: Earlier<'_>,
+        earlier: Option<&dyn Appended>,
         texts: &BTreeMap<&[u8], &[u8]>,
     ) -> HashMap<Vec<u8>, Original>;
 
@@ -123,7 +128,7 @@ pub trait Tree: Send + Sync {
     fn original<'a>(
         &'a self,
         snapshot: &'a Snapshot,
-        earlier: Earlier<'a>,
+        earlier: Option<&'a dyn Appended>,
         original: &Original,
     ) -> Option<LeasedValue<'a>>;
 
@@ -147,7 +152,7 @@ pub trait Tree: Send + Sync {
         &self,
         snapshot: &'a Snapshot,
         values: &mut NewValues<'a>,
-        earlier: Earlier<'a>,
+        earlier: Option<&'a dyn Appended>,
         bump: Option<i64>,
     ) -> Result<Box<dyn Appended>>;
 }
@@ -185,9 +190,6 @@ pub type Entries<'a> = Box<dyn Iterator<Item = Result<Element<'a>>> + 'a>;
 /// Keys with their new value and lease ID, or with `None` for a deletion.
 pub type NewValues<'a> = dyn Iterator<Item = (&'a [u8], Option<(&'a [u8], i64)>)> + 'a;
 
-/// The records that earlier commits of this mount have appended.
-pub type Earlier<'a> = Option<&'a dyn Appended>;
-
 /// The records that the commits of a mount have appended to a key tree.
 pub trait Appended: Any + Send + Sync {
     /// Returns the plaintext value of `key`: `None` if no record was appended for the key, and
@@ -195,7 +197,7 @@ pub trait Appended: Any + Send + Sync {
     fn value(&self, key: &[u8]) -> Option<Option<&[u8]>>;
 
     /// Counts the changes since `earlier`, a subset of `self`. Returns `None` if there are none.
-    fn since(&self, earlier: Earlier<'_>) -> Option<KeyStats>;
+    fn since(&self, earlier: Option<&dyn Appended>) -> Option<KeyStats>;
 
     /// Returns the records as edits of the root bucket, in key order.
     fn edits(&self) -> Edits<'_>;

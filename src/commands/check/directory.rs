@@ -89,7 +89,7 @@ impl DirectoryVerdict {
         };
         let mut plan = plan_with(&options.wal)?;
         // The description must be that of the state which the printed command writes.
-        let needed = plan.keeping_last_requests(&options.wal);
+        let needed = plan.wal_options_with_uncommitted(&options.wal);
         if needed != options.wal {
             plan = plan_with(&needed)?;
         }

@@ -83,13 +83,13 @@ impl Plan {
         if self.lacks_member_name() {
             return format!(
                 "The member's name is lost. With that of etcd's --name, run: {}",
-                self.naming_command(invocation.directory, invocation.wal)
+                self.restore_with_name_command(invocation.directory, invocation.wal)
             );
         }
         if gravest.is_none() && self.would_backup_help() {
             return format!(
                 "{}: add --from SNAPSHOT. Run: {command}",
-                self.use_of_backup()
+                self.backup_advice()
             );
         }
 
@@ -125,7 +125,7 @@ impl Plan {
     }
 
     /// Says that a backup helps, and how recent it must be.
-    pub fn use_of_backup(&self) -> String {
+    pub fn backup_advice(&self) -> String {
         match self.report.missing.first() {
             Some(RevisionRange { first, .. }) => {
                 format!("A backup of revision {first} or later can fill the gaps")
@@ -143,7 +143,7 @@ impl Plan {
 
     /// Returns `wal` with `--include-uncommitted` if the plan has skipped requests. Their clients
     /// may have had an answer.
-    pub fn keeping_last_requests(&self, wal: &WalOptions) -> WalOptions {
+    pub fn wal_options_with_uncommitted(&self, wal: &WalOptions) -> WalOptions {
         let has_skipped = self
             .report
             .unproved
@@ -173,7 +173,7 @@ impl Plan {
             .map(String::as_str)
             .chain(flags);
 
-        let wal = self.keeping_last_requests(invocation.wal);
+        let wal = self.wal_options_with_uncommitted(invocation.wal);
         let mut command = wal.command("repair", invocation.directory);
         for option in options {
             command.push(' ');
@@ -202,7 +202,7 @@ impl Plan {
 
     /// Returns the commands that replace a repair if the member's name is lost. The user fills in
     /// NAME, and URL if no member has a name.
-    pub fn naming_command(&self, directory: &Path, wal: &WalOptions) -> String {
+    pub fn restore_with_name_command(&self, directory: &Path, wal: &WalOptions) -> String {
         // `salvage` exits with 1 for an inexact state, so the restore runs whatever it does, and
         // must not find an older file of that name.
         let saved = (1..)
@@ -210,7 +210,7 @@ impl Plan {
             .find(|name| name.symlink_metadata().is_err())
             .unwrap_or_default();
         let salvage = self
-            .keeping_last_requests(wal)
+            .wal_options_with_uncommitted(wal)
             .command("salvage", directory);
         let restore = self.restore_command(&saved, &Invocation::new(directory, wal));
         let url = if self.other_members == 0 {

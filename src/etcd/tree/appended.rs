@@ -11,8 +11,7 @@ use crate::etcd::mvcc::append::{self, AppendError, NewRecord};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
-use crate::keyspace;
-use crate::keyspace::tree::{Earlier, KeyStats, NewValues};
+use crate::keyspace::tree::{Appended, KeyStats, NewValues};
 
 /// The MVCC records that the commits of a mount have appended.
 #[derive(Debug, Clone, Default)]
@@ -28,7 +27,7 @@ pub struct AppendedRecords {
 
 impl AppendedRecords {
     /// Downcasts the result of earlier commits.
-    pub fn downcast(earlier: Earlier<'_>) -> Option<&AppendedRecords> {
+    pub fn downcast(earlier: Option<&dyn Appended>) -> Option<&AppendedRecords> {
         (earlier? as &dyn Any).downcast_ref()
     }
 
@@ -65,7 +64,7 @@ impl AppendedRecords {
         appended
     }
 
-    /// Like [`value`](keyspace::tree::Appended::value), but without decrypting.
+    /// Like [`value`](Appended::value), but without decrypting.
     fn stored(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         Some(self.latest(key)?.map(|kv| kv.value))
     }
@@ -78,7 +77,7 @@ impl AppendedRecords {
     }
 }
 
-impl keyspace::tree::Appended for AppendedRecords {
+impl Appended for AppendedRecords {
     fn value(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         match self.plaintexts.get(key) {
             Some(text) => Some(Some(text)),
@@ -86,7 +85,7 @@ impl keyspace::tree::Appended for AppendedRecords {
         }
     }
 
-    fn since(&self, earlier: Earlier<'_>) -> Option<KeyStats> {
+    fn since(&self, earlier: Option<&dyn Appended>) -> Option<KeyStats> {
         let earlier =
             AppendedRecords::downcast(earlier).map_or(0, |earlier| earlier.records().len());
         let new = self.records().get(earlier..)?;

@@ -15,10 +15,9 @@ use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::ROOTS;
 use crate::k8s::server_defaults::finish;
-use crate::keyspace;
 use crate::keyspace::names::{self, Beside, KeyKind};
 use crate::keyspace::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
-use crate::keyspace::tree::{Earlier, Entries, Finished, LeasedValue, NewValues, Original, Tree};
+use crate::keyspace::tree::{Appended, Entries, Finished, LeasedValue, NewValues, Original, Tree};
 use crate::view::name::NameStyle;
 use crate::view::warning::Warning;
 
@@ -243,7 +242,12 @@ impl Tree for EtcdTree {
         record(snapshot, offset).map_or(0, |kv| kv.lease)
     }
 
-    fn lease_of(&self, snapshot: &Snapshot, earlier: Earlier<'_>, key: &[u8]) -> Option<i64> {
+    fn lease_of(
+        &self,
+        snapshot: &Snapshot,
+        earlier: Option<&dyn Appended>,
+        key: &[u8],
+    ) -> Option<i64> {
         let appended = AppendedRecords::downcast(earlier).and_then(|earlier| earlier.latest(key));
         let mounted = || {
             self.index
@@ -296,7 +300,7 @@ impl Tree for EtcdTree {
     fn originals(
         &self,
         snapshot: &Snapshot,
-        earlier: Earlier<'_>,
+        earlier: Option<&dyn Appended>,
         texts: &BTreeMap<&[u8], &[u8]>,
     ) -> HashMap<Vec<u8>, Original> {
         let earlier = AppendedRecords::downcast(earlier).map_or(&[][..], AppendedRecords::records);
@@ -306,7 +310,7 @@ impl Tree for EtcdTree {
     fn original<'a>(
         &'a self,
         snapshot: &'a Snapshot,
-        earlier: Earlier<'a>,
+        earlier: Option<&'a dyn Appended>,
         original: &Original,
     ) -> Option<LeasedValue<'a>> {
         let earlier = AppendedRecords::downcast(earlier).map_or(&[][..], AppendedRecords::records);
@@ -336,9 +340,9 @@ impl Tree for EtcdTree {
         &self,
         snapshot: &'a Snapshot,
         values: &mut NewValues<'a>,
-        earlier: Earlier<'a>,
+        earlier: Option<&'a dyn Appended>,
         bump: Option<i64>,
-    ) -> Result<Box<dyn keyspace::tree::Appended>> {
+    ) -> Result<Box<dyn Appended>> {
         let earlier = AppendedRecords::downcast(earlier);
         let appended = append(snapshot, &self.index, values, earlier, bump)?;
         Ok(Box::new(appended))

@@ -49,7 +49,7 @@ impl Reporter<'_> {
         if self.plan.would_backup_help() {
             tail.push(format!(
                 "{}: add --from SNAPSHOT.",
-                self.plan.use_of_backup()
+                self.plan.backup_advice()
             ));
         }
         tail.push(format!(
@@ -123,7 +123,7 @@ impl Reporter<'_> {
             let command = self.repeat_command("--from SNAPSHOT");
             steps.push(format!(
                 "{}, before etcd starts: {command}",
-                self.plan.use_of_backup()
+                self.plan.backup_advice()
             ));
         }
         steps.push(format!(

@@ -44,4 +44,3 @@ pub enum Bump {
     /// By this number.
     By(i64),
 }
-

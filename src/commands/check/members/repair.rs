@@ -90,7 +90,7 @@ impl RepairPlanner<'_> {
             command: plans[choice.member]
                 .as_ref()
                 .unwrap_or(plan)
-                .naming_command(path, &options.wal),
+                .restore_with_name_command(path, &options.wal),
             caveat: Some(format!(
                 "Replace NAME by the --name of the etcd that ran on {}.",
                 path.maybe_quote()
