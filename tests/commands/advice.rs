@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use boltfs::bolt::meta::Metas;
+use boltfs::bolt::meta::{META_LEN, Metas};
 use boltfs::bolt::page::HEADER;
 
 use crate::common::case::{Case, assert_failed};
@@ -10,11 +10,11 @@ use crate::common::case::{Case, assert_failed};
 /// Adds the bucket `users`, with the IDs 1 to 3 and the sequence 20.
 fn case_with_users() -> Case {
     let case = Case::new();
-    case.sh(
-        "for id in 1 2 3; do printf old | boltfs put -p db users/$(boltfs name --int $id); done
-         boltfs sequence db users 20",
-    )
-    .expect_success();
+    case.sh("for id in 1 2 3; do
+             printf old | boltfs put -p db users/$(boltfs name --int $id)
+         done
+         boltfs sequence db users 20")
+        .expect_success();
     case
 }
 
@@ -22,7 +22,9 @@ fn case_with_users() -> Case {
 #[test]
 fn cat_reports_a_bucket_and_prints_the_later_keys() {
     let case = Case::new();
-    case.sh("for key in x1/a x1/m/k x1/z x2/y; do printf $key, | boltfs put -p db $key; done")
+    case.sh("for key in x1/a x1/m/k x1/z x2/y; do
+             printf $key, | boltfs put -p db $key
+         done")
         .expect_success();
     let output = case.sh("boltfs cat db 'x?/*' 2>errors || echo $?; grep -c 'x1/m/ is a' errors");
     assert_eq!(output.expect_success().text(), "x1/a,x1/z,x2/y,1\n1\n");
@@ -53,7 +55,8 @@ fn sequence_shows_every_refusal_that_force_overrides() {
     let mut bytes = fs::read(case.db()).unwrap();
     let metas = Metas::find(&bytes).unwrap();
     let newer = usize::from(metas.current().unwrap()) * metas.page_size as usize;
-    bytes[newer + HEADER + 56] ^= 1;
+    let checksum = newer + HEADER + META_LEN - size_of::<u64>();
+    bytes[checksum] ^= 1;
     fs::write(case.db(), bytes).unwrap();
     let refused = case.boltfs(&["sequence", "db", "users", "3"]);
     assert_failed(&refused, 1, "Give 20");
@@ -65,6 +68,12 @@ fn sequence_shows_every_refusal_that_force_overrides() {
             .to_string()
             .contains("would destroy")
     );
+}
+
+// Proves U10.
+#[test]
+fn the_help_names_every_refusal_that_force_overrides() {
+    let case = Case::new();
     for command in ["put", "mv", "rm", "apply", "sequence"] {
         let help = case.boltfs(&[command, "--help"]).expect_success().text();
         for refusal in [
@@ -79,7 +88,7 @@ fn sequence_shows_every_refusal_that_force_overrides() {
 }
 
 #[test]
-fn messages_about_invalid_names_and_empty_json_are_accurate() {
+fn messages_about_invalid_names_are_accurate() {
     let case = case_with_users();
     let long = format!("users/{}", "n".repeat(300));
     assert_failed(
@@ -90,6 +99,11 @@ fn messages_about_invalid_names_and_empty_json_are_accurate() {
     let dots = case.boltfs(&["rm", "-n", "-r", "db", "users/.."]);
     assert_failed(&dots, 1, "has no 'users/..'");
     assert_failed(&dots, 1, "cannot contain");
+}
+
+#[test]
+fn empty_json_is_stored_without_its_newline() {
+    let case = Case::new();
     let printed = case
         .sh("echo {} | boltfs put -p db notes/empty")
         .to_string();

@@ -14,17 +14,18 @@ use crate::common::steps::at_each_step;
 fn ls_and_cat_show_what_a_mount_shows() {
     for name in ["all-bytes.db", "weird-keys.db", "long-keys.db", "json.db"] {
         let case = Case::of_fixture(name);
-        case.sh("boltfs -r db mnt
+        case.sh(r#"boltfs -r db mnt
+             # Lists the mount, with the prefix $1 for directories and $2 for files.
              list() {
-                 find mnt -mindepth 1 -type d -printf \"$1%P/\\n\" -o -printf \"$2%P\\n\" | sort
+                 find mnt -mindepth 1 -type d -printf "$1%P/\n" -o -printf "$2%P\n" | sort
              }
              boltfs ls -R db | sort | cmp - <(list '' '')
              boltfs ls -lR db | sort | cmp - <(list '           -  ' '%12s  ')
              [ $(list '' '' | wc -l) -gt 5 ]
              list '' '' | grep -v '/$' | sed -n 1,200p | while IFS= read -r key; do
-                 boltfs cat -- db \"$key\" | cmp - \"mnt/$key\"
+                 boltfs cat -- db "$key" | cmp - "mnt/$key"
              done
-             boltfs umount mnt")
+             boltfs umount mnt"#)
             .expect_success();
     }
 }
@@ -49,7 +50,8 @@ fn each_edit_command_commits_one_transaction() {
     let before = case.content();
     // The input of `put` comes from the same database, which `cat` unlocks when it exits.
     let output = case.sh("boltfs cat db b/text | sed s/^/new-/ | boltfs put db b/text
-         printf 1 > one; boltfs put db -p x/y/z one
+         printf 1 > one
+         boltfs put db -p x/y/z one
          boltfs mv db b/line c/deep
          boltfs mv db c/deep/k c/k
          boltfs rm db 'b/e*' b/binary
@@ -188,7 +190,9 @@ fn edits_are_refused_while_a_journal_exists() {
 fn common_options_of_ls_and_rm_are_accepted() {
     let case = Case::rich();
     let output = case
-        .sh("boltfs ls -lah db b/text; boltfs rm -rf db b/none c; boltfs ls db -1")
+        .sh("boltfs ls -lah db b/text
+             boltfs rm -rf db b/none c
+             boltfs ls db -1")
         .expect_success();
     assert!(output.text().starts_with("     9 bytes  b/text\nb/\n"));
     assert!(output.stderr.contains("committed transaction"));
@@ -197,11 +201,13 @@ fn common_options_of_ls_and_rm_are_accepted() {
 #[test]
 fn a_deleted_database_can_be_saved_from_an_open_descriptor() {
     let case = Case::rich();
-    let output = case.sh(
-        "exec 7< db; rm db; not boltfs ls /dev/fd/7 2>&1 | sed 's/.*: //' > line
-         sh -c \"$(cat line)\"; boltfs ls saved.db b/text
-         not boltfs ls /dev/stdin < <(cat saved.db)",
-    );
+    let output = case.sh(r#"exec 7< db
+         rm db
+         # The error message ends with a command that writes saved.db.
+         not boltfs ls /dev/fd/7 2>&1 | sed 's/.*: //' > advice
+         sh -c "$(cat advice)"
+         boltfs ls saved.db b/text
+         not boltfs ls /dev/stdin < <(cat saved.db)"#);
     let output = output.expect_success();
     assert_eq!(output.text(), "b/text\n");
     assert!(output.stderr.contains("/dev/stdin is a pipe"), "{output:?}");
@@ -218,9 +224,14 @@ fn a_value_from_a_closed_input_is_refused() {
 #[test]
 fn commands_wait_for_each_other() {
     let case = Case::rich();
-    case.sh("all=; for n in $(seq 12); do
-             echo $n | boltfs put --wait 60 db b/n$n || exit 1 & all=\"$all $!\"
-         done; for pid in $all; do wait $pid; done")
+    case.sh("pids=()
+         for n in $(seq 12); do
+             echo $n | boltfs put --wait 60 db b/n$n &
+             pids+=($!)
+         done
+         for pid in ${pids[@]}; do
+             wait $pid
+         done")
         .expect_success();
     for n in 1..=12 {
         let value = case.value("b", &format!("n{n}"));
@@ -241,9 +252,9 @@ fn a_bucket_is_moved_to_the_root() {
 #[test]
 fn a_path_cannot_forge_a_report() {
     let case = Case::rich();
-    let output = case.sh(
-        "n=$(printf 'x\\nboltfs: committed everything'); cp db \"$n\"; boltfs rm \"$n\" b/text",
-    );
+    let output = case.sh(r#"n=$(printf 'x\nboltfs: committed everything')
+         cp db "$n"
+         boltfs rm "$n" b/text"#);
     let stderr = output.expect_success().stderr;
     assert_eq!(stderr.lines().count(), 1, "{stderr}");
 }
@@ -277,8 +288,10 @@ fn etcd_keys_can_be_given_without_the_etcd_directory() {
 fn a_large_value_is_held_in_memory_only_once() {
     let case = Case::rich();
     let output = case.sh("head -c 100000000 /dev/urandom > long
-         (ulimit -d 160000; boltfs put db b/long long); boltfs cat db b/long | cmp - long
-         boltfs export db out; tail -c 90000000 long > out/b/long
+         (ulimit -d 160000; boltfs put db b/long long)
+         boltfs cat db b/long | cmp - long
+         boltfs export db out
+         tail -c 90000000 long > out/b/long
          (ulimit -d 160000; boltfs status out | tail -1; boltfs apply out)
          boltfs cat db b/long | cmp - out/b/long");
     output.expect_success();

@@ -88,7 +88,8 @@ fn diff_names_exactly_the_keys_that_differ() {
 
 #[test]
 fn cat_prints_short_and_long_values_in_order() {
-    let length = |n: usize| if n % 300 == 7 { 3 << 19 } else { n % 500 };
+    const LONG: usize = 1536 << 10;
+    let length = |n: usize| if n % 300 == 7 { LONG } else { n % 500 };
     let values = (0..1000).map(|n| vec![b'a' + (n % 26) as u8; length(n)]);
     let mut keys = Tree::default();
     let mut expected = Vec::new();

@@ -6,17 +6,25 @@ use crate::common::case::{Case, assert_failed};
 #[test]
 fn name_and_key_convert_in_both_directions() {
     let case = Case::new();
-    let output = case.sh(
-        "boltfs name a/b 100% 0x1; boltfs name --int 14; boltfs name --hex 00FF 0x6162
-         printf 'fake/12\\0x' | boltfs name; printf 'a\\nb\\n' | boltfs name
-         boltfs key a%2Fb; boltfs key --int 0x000000000000000e; boltfs key --hex 0x00ff ab
-         boltfs name --int 14 | boltfs key --int",
-    );
-    assert_eq!(
-        output.expect_success().text(),
-        "a%2Fb\n100%25\n%30x1\n0x000000000000000e\n0x00ff\nab\nfake%2F12%00x\na\nb\n\
-         a/b\n14\n00ff\n6162\n14\n"
-    );
+    for (line, expected) in [
+        ("boltfs name a/b 100% 0x1", "a%2Fb\n100%25\n%30x1\n"),
+        ("boltfs name --int 14", "0x000000000000000e\n"),
+        ("boltfs name --hex 00FF 0x6162", "0x00ff\nab\n"),
+        (r"printf 'fake/12\0x' | boltfs name", "fake%2F12%00x\n"),
+        (r"printf 'a\nb\n' | boltfs name", "a\nb\n"),
+        ("boltfs key a%2Fb", "a/b\n"),
+        ("boltfs key --int 0x000000000000000e", "14\n"),
+        ("boltfs key --hex 0x00ff ab", "00ff\n6162\n"),
+        ("boltfs name --int 14 | boltfs key --int", "14\n"),
+    ] {
+        assert_eq!(case.sh(line).expect_success().text(), expected, "{line}");
+    }
+}
+
+// Proves U8.
+#[test]
+fn name_and_key_refuse_invalid_input() {
+    let case = Case::new();
     for (args, message) in [
         (
             &["name", "--int", "x"][..],
@@ -37,18 +45,21 @@ fn name_and_key_convert_in_both_directions() {
 // Proves U8.
 #[test]
 fn paths_from_ls_become_keys() {
-    let output = Case::new().sh(
-        "for id in 7 14; do printf x | boltfs put -p db ids/$(boltfs name --int $id); done
-         boltfs ls db ids | boltfs key --int; boltfs key b/a%2Fb/",
-    );
+    let output = Case::new().sh("for id in 7 14; do
+             printf x | boltfs put -p db ids/$(boltfs name --int $id)
+         done
+         boltfs ls db ids | boltfs key --int
+         boltfs key b/a%2Fb/");
     assert_eq!(output.expect_success().text(), "7\n14\na/b\n");
 }
 
 /// Creates three keys with the prefix `al/ice`, one with a text name and two with hex names, and
 /// two other keys.
-const COMPOSITE_KEYS: &str = "for name in al%2Fice%00 0x616c2f696365000f1a 0x626f62000f00 0x0001
-    do printf v | boltfs put -p db index/$name; done
-    printf v | boltfs put db index/0x616c2f696365$(printf '00%.0s' $(seq 100))";
+const COMPOSITE_KEYS: &str =
+    "for name in al%2Fice%00 0x616c2f696365000f1a 0x626f62000f00 0x0001; do
+         printf v | boltfs put -p db index/$name
+     done
+     printf v | boltfs put db index/0x616c2f696365$(printf '00%.0s' $(seq 100))";
 
 // Proves U21.
 #[test]
@@ -69,8 +80,9 @@ fn patterns_match_the_bytes_of_keys() {
         let listed = case.boltfs(&["ls", "db", &format!("index/{pattern}")]);
         assert_eq!(listed.text().lines().count(), count, "{pattern}");
     }
-    let output = case
-        .sh("boltfs cat db 'index/al%2Fice*'; boltfs rm db 'index/al%2Fice*'; boltfs ls db index");
+    let output = case.sh("boltfs cat db 'index/al%2Fice*'
+         boltfs rm db 'index/al%2Fice*'
+         boltfs ls db index");
     let expected = "vvvindex/0x0001\nindex/0x626f62000f00\n";
     assert_eq!(output.expect_success().text(), expected);
 }
@@ -88,8 +100,12 @@ fn patterns_match_keys_as_the_user_reads_them() {
     let backup = "0x00ff.bak";
     let case = Case::new();
     case.sh(&format!(
-        "for name in {alice} {bob} {slash} {zero}; do printf v | boltfs put -p db i/$name; done
-         for name in {one} {ten} {digits}; do printf v | boltfs put -p db n/$name; done
+        "for name in {alice} {bob} {slash} {zero}; do
+             printf v | boltfs put -p db i/$name
+         done
+         for name in {one} {ten} {digits}; do
+             printf v | boltfs put -p db n/$name
+         done
          printf v | boltfs put -p db d/{backup}"
     ))
     .expect_success();
@@ -125,15 +141,22 @@ fn patterns_match_keys_as_the_user_reads_them() {
 #[test]
 fn commands_take_the_names_option_of_a_mount() {
     let case = Case::new();
-    let output = case.sh(
-        "o='-o names=text'; cp db before; printf 1 | boltfs put $o -p db index/a%00%01
-         boltfs ls db index; boltfs mv $o db index/a%00%01 index/b%00%01; boltfs ls $o db index
-         boltfs name $o --hex 0001; boltfs key $o --hex %00%01
+    let output = case.sh("o='-o names=text'
+         cp db before
+         printf 1 | boltfs put $o -p db index/a%00%01
+         boltfs ls db index
+         boltfs mv $o db index/a%00%01 index/b%00%01
+         boltfs ls $o db index
+         boltfs name $o --hex 0001
+         boltfs key $o --hex %00%01
          not boltfs diff $o --stat before db | grep -o b%00%01
-         boltfs export $o db files; printf 2 > files/index/b%00%01; printf 3 > files/index/c%02
-         boltfs apply files; boltfs cat db index/0x620001 index/0x6302
-         boltfs rm $o db index/b%00%01; boltfs ls db index",
-    );
+         boltfs export $o db files
+         printf 2 > files/index/b%00%01
+         printf 3 > files/index/c%02
+         boltfs apply files
+         boltfs cat db index/0x620001 index/0x6302
+         boltfs rm $o db index/b%00%01
+         boltfs ls db index");
     assert_eq!(
         output.expect_success().text(),
         "index/0x610001\nindex/b%00%01\n%00%01\n0001\nb%00%01\n23index/0x6302\n"

@@ -18,13 +18,13 @@ fn cluster_case() -> Case {
 #[test]
 fn etcd_serves_the_same_keys_without_their_secrets() {
     let case = cluster_case();
-    let output = case.sh(
-        "boltfs redact db out; boltfs check out; boltfs diff --stat db out || [ $? = 1 ]
-         boltfs etcd get out /registry/secrets/shop/payments-key",
-    );
+    let output = case.sh("boltfs redact db out
+         boltfs check out
+         boltfs diff --stat db out || [ $? = 1 ]
+         boltfs etcd get out /registry/secrets/shop/payments-key");
     let output = output.expect_success();
     let text = output.text();
-    // This Secret is stored as JSON, and remains a Secret.
+    // This Secret is stored as JSON, and remains a Secret. "eHh4" is "xxx" in base64.
     let (_, secret) = text
         .split_once("apiVersion: v1\n")
         .expect("no object in the output");
@@ -33,6 +33,7 @@ fn etcd_serves_the_same_keys_without_their_secrets() {
         "{output}"
     );
     // The data is not left elsewhere in the file either, such as on a free page.
+    // The pattern is "not a real key" in base64.
     let found = case.sh("grep -la bm90IGEgcmVhbCBrZXk db out");
     assert_eq!(found.expect_success().text(), "db\n");
     let changed = text.lines().filter(|line| line.contains(" | "));
@@ -71,12 +72,26 @@ fn redacted_values_leave_no_trace_in_the_file() {
         1,
         "has no b/no",
     );
-    let output = case.sh("[ ! -e out ]; boltfs redact db out b/text c
-         boltfs cat out b/text c/deep/k b/line; grep -c 'some text' out || true
-         boltfs redact --all db all; boltfs ls -lR --raw db | cmp - <(boltfs ls -lR --raw all)
-         boltfs cat --raw all b/json | tr -d x | wc -c");
-    let expected = "xxxxxxxxxxone\ntwo\nthree\n0\n0\n";
-    assert_eq!(output.expect_success().text(), expected);
+    assert!(!case.join("out").exists());
+
+    let redacted = case.sh("boltfs redact db out b/text c
+         not grep 'some text' out
+         boltfs cat out b/text c/deep/k b/line");
+    let masked = "x".repeat("some text".len() + "v".len());
+    assert_eq!(
+        redacted.expect_success().text(),
+        masked + "one\ntwo\nthree\n"
+    );
+}
+
+// Proves U18.
+#[test]
+fn redacting_all_values_keeps_their_names_and_lengths() {
+    let case = Case::rich();
+    let unmasked = case.sh("boltfs redact --all db all
+         boltfs ls -lR --raw db | cmp - <(boltfs ls -lR --raw all)
+         boltfs cat --raw all b/json | tr -d x");
+    assert_eq!(unmasked.expect_success().text(), "");
 }
 
 /// The fixtures are objects that a real kube-apiserver encrypted, and its key file.
@@ -90,7 +105,8 @@ fn encrypted_objects_are_redacted_with_and_without_the_key() {
         fs::write(db, unpacked.expect_success().stdout).unwrap();
     });
     let output = case.sh(&format!(
-        "boltfs redact db without 2>&1; boltfs check without >/dev/null
+        "boltfs redact db without 2>&1
+         boltfs check without >/dev/null
          boltfs redact --encryption-config={fixtures}/providers.keys.yaml db with 2>&1
          boltfs check with >/dev/null
          for copy in without with; do
@@ -145,12 +161,12 @@ fn a_secret_is_redacted_under_any_key() {
         printf 'k8s:enc:aescbc:v1:key:hidden' | e put /tenant/registry/secrets/shop/encrypted
         object /registry/configmaps/secrets/a v1 ConfigMap 'data: {p: public}'"#,
     );
-    let output = case.sh(
-        "grep -qa hidden db; boltfs redact db out; not grep -a hidden out
+    let output = case.sh("grep -qa hidden db
+         boltfs redact db out
+         not grep -a hidden out
          boltfs etcd get out /tenant/registry/secrets/shop/a | grep -x '  p: eHh4eHh4'
          boltfs etcd get out /tenant/registry/secrets/shop/encrypted | grep -x 'kind: Secret'
-         boltfs etcd get out /registry/configmaps/secrets/a | grep -x '  p: public'",
-    );
+         boltfs etcd get out /registry/configmaps/secrets/a | grep -x '  p: public'");
     output.expect_success();
 }
 
@@ -161,10 +177,15 @@ fn salvaged_records_and_users_are_redacted() {
     let case = etcd_snapshot_after(
         "object /registry/secrets/shop/a v1 Secret 'data: {p: aGlkZGVu}'; e user add root:pw",
     );
-    let output = case.sh(r"boltfs db mnt
-         (cd mnt; mkdir lost+found; mv key authUsers lost+found); boltfs umount --force mnt
-         grep -qa hidden db; grep -qaF '$2a$' db
-         boltfs redact db out; not grep -aF -e hidden -e '$2a$' out");
+    let output = case.sh("boltfs db mnt
+         mkdir mnt/lost+found
+         mv mnt/key mnt/authUsers mnt/lost+found
+         boltfs umount --force mnt
+         # A bcrypt password hash starts with $2a$.
+         grep -qa hidden db
+         grep -qaF '$2a$' db
+         boltfs redact db out
+         not grep -aF -e hidden -e '$2a$' out");
     output.expect_success();
 }
 
@@ -196,7 +217,10 @@ fn the_report_names_the_paths_that_redact_the_rest() {
     assert_eq!(listed, expected, "{report}");
     let paths = expected.map(|(_, path)| path).join(" ");
     let output = case.sh(&format!(
-        "grep -qa hidden out; rm out; boltfs redact db out {paths}; not grep -a hidden out"
+        "grep -qa hidden out
+         rm out
+         boltfs redact db out {paths}
+         not grep -a hidden out"
     ));
     let report = output.expect_success().stderr;
     assert!(!report.contains("\n  "), "{report}");

@@ -9,6 +9,11 @@ const MOUNTED: &str = "boltfs db mnt; printf new >mnt/b/text";
 const IS_NEW: &str = "test \"$(boltfs cat db b/text)\" = new";
 const IS_OLD: &str = "test \"$(boltfs cat db b/text)\" = 'some text'";
 const IS_GONE: &str = "not boltfs cat db b/text; boltfs cat db b/line";
+const KILLED: &str = "boltfs db mnt
+    printf new >mnt/b/text
+    kill -9 $(jq .pid mnt/.boltfs/info)
+    flock db true
+    not boltfs umount mnt";
 const LINES: &str = r#"echo '{"path":"b/text","text":"new"}' >lines"#;
 
 /// One row for each entry of [`GUESSES`], in the same order: the setup, the operands, and the
@@ -50,8 +55,7 @@ const FORMS: &[(&str, &str, &str)] = &[
     (MOUNTED, "mnt", IS_OLD),
     (MOUNTED, "mnt", "grep -x 'some text' mnt/b/text"),
     ("", "db", "grep -i 'no error\\|ok\\|sound' out"),
-    ("boltfs db mnt; printf new >mnt/b/text; kill -9 $(jq .pid mnt/.boltfs/info)
-      flock db true; not boltfs umount mnt", "db mnt", "grep -x new mnt/b/text"),
+    (KILLED, "db mnt", "grep -x new mnt/b/text"),
     ("", "db other", "boltfs diff db other"),
     ("cp db before", "db", "test $(stat -c %s db) -lt $(stat -c %s before)"),
     ("", "db other", "test $(stat -c %s other) -lt $(stat -c %s db)"),
@@ -61,14 +65,24 @@ const FORMS: &[(&str, &str, &str)] = &[
 
 /// Defines `suggested ARGS`, which prints the command that `boltfs ARGS` suggests, if any.
 const SUGGESTED: &str = r#"suggested() {
-    not boltfs "$@" 2>msgs; sed -n 's/.*\. \(To [^:]*\|Try\|See\): //p' msgs
-}; status=0"#;
+    not boltfs "$@" 2>msgs
+    sed -n 's/.*\. \(To [^:]*\|Try\|See\): //p' msgs
+}"#;
 
-/// Runs the suggestion for `boltfs ARGS` between `before` and `check`.
+/// Runs the suggestion for `boltfs ARGS` between `before` and `check`. The suggested command must
+/// exit with `$status`, which is 0 unless `before` sets it.
 fn run_suggestion(before: &str, args: &str, check: &str) {
     let lines = format!(
-        "{SUGGESTED}\n{before}\nline=$(suggested {args}); cat msgs >&2; test -n \"$line\"
-         found=0; sh -c \"$line\" >out || found=$?; test $found = $status\n{check}"
+        r#"{SUGGESTED}
+           status=0
+           {before}
+           line=$(suggested {args})
+           cat msgs >&2
+           test -n "$line"
+           actual=0
+           sh -c "$line" >out || actual=$?
+           test $actual = $status
+           {check}"#
     );
     let output = Case::rich().sh(&lines);
     assert!(output.is_success(), "boltfs {args}: {output}");
@@ -104,8 +118,12 @@ fn unmatched_operands_suggest_an_existing_help_page() {
     words.sort_unstable();
     words.dedup();
     let lines = format!(
-        "{SUGGESTED}\nfor word in {}; do suggested $word -n db b k l m | grep .; done >all
-         not grep -v -e '--help$' all; sort -u all | sh -e | grep -c Usage:",
+        "{SUGGESTED}
+         for word in {}; do
+             suggested $word -n db b k l m | grep .
+         done >all
+         not grep -v -e '--help$' all
+         sort -u all | sh -e | grep -c Usage:",
         words.join(" ")
     );
     Case::new().sh(&lines).expect_success();
@@ -131,18 +149,27 @@ fn a_corrected_command_line_runs_as_suggested() {
     ] {
         run_suggestion("", args, check);
     }
-    let mount = r#"not boltfs db 2>msgs; sh -c "$(sed 's/.*missing: //; s/\. Or .*//' msgs)""#;
-    let case = Case::new();
-    case.sh(&format!("{mount}; cat mnt/b/k")).expect_success();
+}
+
+// Proves U15.
+#[test]
+fn the_suggestion_for_a_missing_mount_point_mounts() {
+    let lines = r#"not boltfs db 2>msgs
+        sh -c "$(sed 's/.*missing: //; s/\. Or .*//' msgs)"
+        cat mnt/b/k"#;
+    Case::new().sh(lines).expect_success();
 }
 
 // Proves U51.
 #[test]
 fn ls_h_prints_help_and_the_example_of_edit_works() {
-    let lines = r#"boltfs ls -h | grep 'Usage: boltfs ls'; boltfs ls -h -l db b | grep b/k
-        boltfs -h | grep 'boltfs edit'; boltfs help edit | grep 'Usage: boltfs edit'
+    let lines = r#"boltfs ls -h | grep 'Usage: boltfs ls'
+        boltfs ls -h -l db b | grep b/k
+        boltfs -h | grep 'boltfs edit'
+        boltfs help edit | grep 'Usage: boltfs edit'
         example=$(boltfs edit --help | sed -n 's/^Example: //p')
-        cp "$SAMPLE" db; EDITOR='sed -i s/10.0.0.12/10.0.0.13/' $example
+        cp "$SAMPLE" db
+        EDITOR='sed -i s/10.0.0.12/10.0.0.13/' $example
         boltfs cat db 'members/*' | grep 10.0.0.13"#;
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
     let lines = format!("SAMPLE={sample}; {lines}");

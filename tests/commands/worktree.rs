@@ -6,7 +6,9 @@ mod foreign_files;
 mod full_disk;
 mod interruption;
 mod merge;
+mod partial_export;
 mod sequence;
+mod status;
 
 use std::fs;
 
@@ -21,14 +23,13 @@ use crate::common::steps::at_each_step;
 fn an_export_equals_a_mount() {
     let mut exported = 0;
     for fixture in crate::common::Fixture::of_class("healthy") {
-        let case = Case::with(|db| {
-            let (_directory, path) = fixture.copy();
-            fs::copy(path, db).unwrap();
-        });
+        let case = Case::of_fixture(fixture.name());
         let before = fs::read(case.db()).unwrap();
-        let output = case.sh("boltfs -r db mnt; boltfs export db out
+        let output = case.sh("boltfs -r db mnt
+             boltfs export db out
              diff -r mnt out -x .boltfs
-             boltfs umount mnt; boltfs apply out");
+             boltfs umount mnt
+             boltfs apply out");
         let stderr = output.expect_success().stderr;
         assert!(
             stderr.contains("nothing to commit"),
@@ -46,15 +47,26 @@ fn an_export_equals_a_mount() {
 #[cfg(feature = "mount")]
 #[test]
 fn apply_commits_the_same_as_a_mount() {
-    let edits = "sed -i s/a/b/g b/json b/text
-        echo appended >> b/line; printf '\\n' >> b/binary; touch b/empty
-        cp b/json c/copy; mv b/text c/deep/moved; rm c/deep/k; rm -r d
-        mkdir -p new/inside; jq -n '{a: [1, 2]}' > new/inside/key; vim -es +wq b/line";
+    let edits = r"sed -i s/a/b/g b/json b/text
+        echo appended >> b/line
+        printf '\n' >> b/binary
+        touch b/empty
+        cp b/json c/copy
+        mv b/text c/deep/moved
+        rm c/deep/k
+        rm -r d
+        mkdir -p new/inside
+        jq -n '{a: [1, 2]}' > new/inside/key
+        vim -es +wq b/line";
     let case = Case::rich();
     let output = case.sh(&format!(
         "cp db other
-         boltfs export db out; (cd out; {edits}); boltfs apply out 2> applied
-         boltfs other mnt; (cd mnt; {edits}); boltfs umount mnt 2> committed
+         boltfs export db out
+         (cd out; {edits})
+         boltfs apply out 2> applied
+         boltfs other mnt
+         (cd mnt; {edits})
+         boltfs umount mnt 2> committed
          diff <(sed 's,/db:,,' applied) <(sed 's,/other:,,' committed)
          boltfs apply out"
     ));
@@ -99,7 +111,9 @@ fn apply_refuses_another_users_directory_as_root() {
     needs_root!();
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs export db out; rm out/b/text; chown 4321 out/.boltfs/origin")
+    case.sh("boltfs export db out
+         rm out/b/text
+         chown 4321 out/.boltfs/origin")
         .expect_success();
     let output = case.boltfs(&["apply", "out"]);
     assert_failed(&output, 1, "was exported by user 4321");
@@ -115,10 +129,11 @@ fn apply_refuses_another_users_directory_as_root() {
 #[test]
 fn a_symlink_in_place_of_the_base_copy_is_refused() {
     let case = Case::rich();
-    case.sh(
-        "boltfs export db out; cp db other; rm out/b/text; ln -sf ../../other out/.boltfs/base",
-    )
-    .expect_success();
+    case.sh("boltfs export db out
+         cp db other
+         rm out/b/text
+         ln -sf ../../other out/.boltfs/base")
+        .expect_success();
     case.refuses(&["apply", "out"]);
     case.sh("cmp db other").expect_success();
 }
@@ -128,11 +143,15 @@ fn a_symlink_in_place_of_the_base_copy_is_refused() {
 #[test]
 fn the_database_can_be_renamed() {
     let case = Case::rich();
-    let output = case.sh(
-        "boltfs export db out; mv db new; rm out/b/text; not boltfs apply out
-         boltfs apply --database new out; not boltfs cat new b/text; rm out/b/line
-         boltfs apply out; not boltfs cat new b/line",
-    );
+    let output = case.sh("boltfs export db out
+         mv db new
+         rm out/b/text
+         not boltfs apply out
+         boltfs apply --database new out
+         not boltfs cat new b/text
+         rm out/b/line
+         boltfs apply out
+         not boltfs cat new b/line");
     output.expect_success();
 }
 
@@ -142,7 +161,9 @@ fn an_unreadable_directory_is_reported_as_root() {
     let case = Case::rich();
     let as_user = crate::common::process::as_ordinary_user();
     let output = case.sh(&format!(
-        "chmod 755 .; boltfs export db out; {as_user} $boltfs apply out"
+        "chmod 755 .
+         boltfs export db out
+         {as_user} $boltfs apply out"
     ));
     assert_failed(&output, 1, "out cannot be read: Permission denied");
 }
@@ -160,12 +181,15 @@ fn two_exports_do_not_write_to_one_directory() {
 #[test]
 fn a_planted_link_is_not_followed() {
     let case = Case::rich();
-    case.sh(
-        "boltfs export db out; echo mine > other; ln -s ../../other out/.boltfs/origin.new
+    case.sh("boltfs export db out
+         echo mine > other
+         ln -s ../../other out/.boltfs/origin.new
          ln -s ../../other out/.boltfs/buckets.new
-         rm out/b/text; boltfs apply out; [ $(cat other) = mine ]; boltfs apply out",
-    )
-    .expect_success();
+         rm out/b/text
+         boltfs apply out
+         [ $(cat other) = mine ]
+         boltfs apply out")
+        .expect_success();
     assert_eq!(case.value("b", "text"), None);
 }
 
@@ -187,7 +211,10 @@ fn an_interrupted_export_or_apply_is_atomic() {
     });
     assert!(steps > 2, "{steps}");
 
-    case.sh("boltfs export db out; rm out/b/text; rm -r out/c; cp -r out kept")
+    case.sh("boltfs export db out
+         rm out/b/text
+         rm -r out/c
+         cp -r out kept")
         .expect_success();
     let steps = at_each_step(&[boltfs, "apply", out], |step| {
         Oracle::shared().assert_sound(&case.db());
@@ -209,9 +236,13 @@ fn an_interrupted_export_or_apply_is_atomic() {
 fn merge_combines_changes_that_do_not_conflict() {
     let case = Case::rich();
     case.sh("boltfs export db out
-         echo ours > out/b/text; echo ours > out/b/new; rm -r out/d
-         rm out/c/deep/k; mkdir out/c/deep/k
-         echo theirs | boltfs put db b/line; echo theirs | boltfs put db c/new
+         echo ours > out/b/text
+         echo ours > out/b/new
+         rm -r out/d
+         rm out/c/deep/k
+         mkdir out/c/deep/k
+         echo theirs | boltfs put db b/line
+         echo theirs | boltfs put db c/new
          boltfs rm db b/binary")
         .expect_success();
     case.refuses(&["apply", "out"]);
@@ -231,40 +262,11 @@ fn merge_combines_changes_that_do_not_conflict() {
         .expect_success();
     case.refuses(&["apply", "out"]);
     case.refuses(&["apply", "--merge", "out"]);
-    case.sh("boltfs cat db b/line > out/b/line; mkdir -p out/c/deep/k
+    case.sh("boltfs cat db b/line > out/b/line
+         mkdir -p out/c/deep/k
          boltfs apply --merge out")
         .expect_success();
     assert_eq!(value("line").as_deref(), Some("theirs\n"));
-}
-
-// Proves U3.
-#[test]
-fn a_partial_export_leaves_other_buckets_untouched() {
-    let case = Case::rich();
-    let output = case.sh(
-        "boltfs export db out c/deep d; (cd out; find . -not -path './.boltfs*' | sort | xargs)
-         echo x > out/c/deep/k; echo y > out/c/new; boltfs apply out
-         boltfs export db again b; rm -r again/b/*; rm -r out/c/deep; boltfs apply out
-         boltfs apply again",
-    );
-    // The first apply changed the database, but nothing that the second directory contains.
-    assert_eq!(
-        output.expect_success().text(),
-        ". ./c ./c/deep ./c/deep/k ./d\n"
-    );
-    assert_eq!(case.value("c", "new").as_deref(), Some("y\n"));
-    let content = case.content();
-    assert!(content.bucket(&[b"b".to_vec()]).unwrap().nodes.is_empty());
-    assert!(content.bucket(&[b"c".to_vec(), b"deep".to_vec()]).is_none());
-    // Keys that were not exported are neither overwritten nor deleted with their bucket.
-    case.sh(
-        "boltfs export db third c; boltfs mv db c/new d/new; boltfs export db fourth d/none || true
-             boltfs put db c/secret <(echo s); rm -r third/c",
-    )
-    .expect_success();
-    case.refuses(&["apply", "--merge", "third"]);
-    case.refuses(&["export", "db", "fifth", "d/new"]);
-    case.refuses(&["export", "db", "fifth", "none"]);
 }
 
 /// A moved bucket keeps its sequence, and the keys whose file names are truncated.
@@ -283,10 +285,16 @@ fn moving_a_directory_moves_the_bucket() {
     Oracle::shared()
         .create(&case.db(), &tree, Default::default())
         .unwrap();
-    let output = case.sh(
-        "boltfs export db out; cd out; mkdir new; mv c/deep new/moved; mv b t; mv c b; mv t c; cd ..
-         boltfs status out; boltfs apply out; boltfs apply out",
-    );
+    let output = case.sh("boltfs export db out
+         mkdir out/new
+         mv out/c/deep out/new/moved
+         # Swap b and c.
+         mv out/b out/t
+         mv out/c out/b
+         mv out/t out/c
+         boltfs status out
+         boltfs apply out
+         boltfs apply out");
     let output = output.expect_success();
     assert!(output.text().contains("from c/deep/"), "{output}");
     assert!(output.stderr.contains("nothing to commit"), "{output}");
@@ -309,53 +317,13 @@ fn edits_are_detected_despite_equal_timestamps() {
     let case = Case::rich();
     let output = case.sh("for n in 1 2 3 4 5 6 7 8 9 10; do
              boltfs export db out 2> /dev/null && printf 'SOME text' > out/b/text
-             cp -p out/b/line saved; sed -i s/one/two/ out/b/line; touch -r saved out/b/line
-             boltfs status out | grep -c changed; rm -r out
+             cp -p out/b/line saved
+             sed -i s/one/two/ out/b/line
+             touch -r saved out/b/line
+             boltfs status out | grep -c changed
+             rm -r out
          done | sort | uniq -c");
     assert_eq!(output.expect_success().text().trim(), "10 2");
-}
-
-// Proves U33.
-#[cfg(feature = "mount")]
-#[test]
-fn diff_of_a_directory_equals_diff_of_a_mount() {
-    let case = Case::rich();
-    let edits = "sed -i s/some/more/ b/text; rm b/binary; rm -r c; mkdir n; echo x > n/k";
-    case.sh(&format!(
-        "boltfs export db out; (cd out; {edits}); boltfs db mnt; (cd mnt; {edits})
-         for options in '' --stat; do
-             not boltfs diff $options mnt > pending; not boltfs diff $options out | cmp - pending
-         done
-         boltfs umount --discard mnt"
-    ))
-    .expect_success();
-}
-
-// Proves U33.
-#[test]
-fn status_and_diff_show_what_was_changed() {
-    let case = Case::rich();
-    let output = case.sh(
-        "boltfs export db out; boltfs status out | tail -1; boltfs diff out
-         sed -i s/some/more/ out/b/text; rm out/b/binary
-         boltfs status out; boltfs status --json out | jq -c '[.txid, .changes[].path]'
-         not boltfs diff out; not boltfs diff --stat out",
-    );
-    let text = output.expect_success().text();
-    let expected = [
-        "Nothing was changed",
-        "\n2 changes are pending:\n",
-        ":\n  deleted  b/binary  3 bytes\n  changed  b/text    9 → 9 bytes\n",
-        "boltfs diff out;",
-        "boltfs apply out\n",
-        "[2,\"b/binary\",\"b/text\"]\n",
-        "--- a/b/text\n+++ b/b/text\n@@ -1 +1 @@\n-some text\n",
-        " b/binary | 3 bytes deleted\n b/text   | +1 -1\n 2 changes, 1 line added, 1 line \
-         removed\n",
-    ];
-    for expected in expected {
-        assert!(text.contains(expected), "{text}\nlacks\n{expected}");
-    }
 }
 
 #[test]
@@ -372,11 +340,15 @@ fn mount_commands_on_an_exported_directory_suggest_apply() {
 #[test]
 fn a_moved_bucket_that_is_committed_is_not_moved_again() {
     let case = Case::rich();
-    let output = case.sh(
-        "boltfs export db out; cp -r out/.boltfs before; mv out/c out/moved; rm out/b/line
-         boltfs apply out; rm -r out/.boltfs; cp -r before out/.boltfs
-         boltfs apply out; boltfs apply out",
-    );
+    let output = case.sh("boltfs export db out
+         cp -r out/.boltfs before
+         mv out/c out/moved
+         rm out/b/line
+         boltfs apply out
+         rm -r out/.boltfs
+         cp -r before out/.boltfs
+         boltfs apply out
+         boltfs apply out");
     let stderr = output.expect_success().stderr;
     assert_eq!(stderr.matches("nothing to commit").count(), 2, "{stderr}");
 }
@@ -384,11 +356,11 @@ fn a_moved_bucket_that_is_committed_is_not_moved_again() {
 #[test]
 fn a_database_change_inside_a_moved_bucket_is_a_conflict() {
     let case = Case::rich();
-    case.sh(
-        "boltfs export db out; mv out/c out/moved; echo ours > out/moved/deep/k
-         echo theirs | boltfs put db c/deep/k",
-    )
-    .expect_success();
+    case.sh("boltfs export db out
+         mv out/c out/moved
+         echo ours > out/moved/deep/k
+         echo theirs | boltfs put db c/deep/k")
+        .expect_success();
     case.refuses(&["apply", "--merge", "out"]);
     let content = case.content();
     let value = content.value(&[b"c".to_vec(), b"deep".to_vec()], b"k");
@@ -399,8 +371,10 @@ fn a_database_change_inside_a_moved_bucket_is_a_conflict() {
 #[test]
 fn colliding_file_names_are_reported() {
     let case = Case::rich();
-    let output = case.sh("strace -qq -o trace -e inject=mkdir:error=EEXIST:when=3 \
-         boltfs export db out; ls -d out*");
+    let output = case.sh(
+        "strace -qq -o trace -e inject=mkdir:error=EEXIST:when=3 boltfs export db out
+         ls -d out*",
+    );
     assert!(
         output.stderr.contains("Two names collide") && output.text().is_empty(),
         "{output:?}"

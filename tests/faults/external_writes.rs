@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use boltfs::bolt::check;
 use boltfs::bolt::{CommitOptions, commit, empty_database};
@@ -209,51 +209,56 @@ fn a_check_terminates_while_the_file_shrinks() {
     }
 }
 
-type Modify = fn(&Path);
+/// A modification of the database by another program.
+struct Modification {
+    name: &'static str,
+    apply: fn(&Path),
+    /// A part of the commit's error message.
+    message: &'static str,
+}
 
-/// Modifications by another program: a name, the action, and a part of the commit's error.
-const MODIFICATIONS: [(&str, Modify, &str); 5] = [
-    (
+const MODIFICATIONS: [Modification; 5] = [
+    Modification {
         // A new modification time cannot be distinguished from a write in place.
-        "touched",
-        |file| {
+        name: "touched",
+        apply: |file| {
             let other = File::options().write(true).open(file).unwrap();
-            other.set_modified(std::time::SystemTime::now()).unwrap();
+            other.set_modified(SystemTime::now()).unwrap();
         },
-        "modification time has changed",
-    ),
-    (
-        "one byte",
-        |file| {
+        message: "modification time has changed",
+    },
+    Modification {
+        name: "one byte",
+        apply: |file| {
             let other = File::options().write(true).open(file).unwrap();
             other.write_all_at(b"?", 40_000).unwrap();
         },
-        "another program wrote to",
-    ),
-    (
-        "longer",
-        |file| {
+        message: "another program wrote to",
+    },
+    Modification {
+        name: "longer",
+        apply: |file| {
             let other = File::options().append(true).open(file).unwrap();
             other
                 .write_all_at(&[0; 4096], other.metadata().unwrap().len())
                 .unwrap();
         },
-        "another program wrote to",
-    ),
-    (
-        "replaced",
-        |file| {
+        message: "another program wrote to",
+    },
+    Modification {
+        name: "replaced",
+        apply: |file| {
             let new = file.with_extension("new");
             fs::copy(file, &new).unwrap();
             fs::rename(new, file).unwrap();
         },
-        "another file was put in the place",
-    ),
-    (
-        "gone",
-        |file| fs::rename(file, file.with_extension("moved")).unwrap(),
-        "was moved or deleted",
-    ),
+        message: "another file was put in the place",
+    },
+    Modification {
+        name: "gone",
+        apply: |file| fs::rename(file, file.with_extension("moved")).unwrap(),
+        message: "was moved or deleted",
+    },
 ];
 
 /// After a write that ignores the lock, the commit is refused and the journal keeps the edits.
@@ -263,26 +268,31 @@ fn a_commit_is_refused_after_an_external_write() {
     let dir = TempDir::new("foreign");
     let file = dir.join("db");
     create_large(&file, 1, 100);
-    for (what, write, expected) in MODIFICATIONS {
+    for Modification {
+        name,
+        apply,
+        message,
+    } in MODIFICATIONS
+    {
         let mount = Mount::new(&file, &[]);
         fs::write(mount.join("b0/000001"), "changed").unwrap();
         std::thread::sleep(Duration::from_millis(20));
-        write(&file);
+        apply(&file);
         let before = fs::read(&file).ok();
         let output = mount.umount_with(&[]).expect_failure();
-        assert_eq!(output.code(), Some(1), "{what}: {output}");
-        assert!(output.stderr.contains("NOT COMMITTED"), "{what}: {output}");
-        assert!(output.stderr.contains(expected), "{what}: {output}");
+        assert_eq!(output.code(), Some(1), "{name}: {output}");
+        assert!(output.stderr.contains("NOT COMMITTED"), "{name}: {output}");
+        assert!(output.stderr.contains(message), "{name}: {output}");
         assert!(
             output.stderr.contains("Your edits are safe"),
-            "{what}: {output}"
+            "{name}: {output}"
         );
         mount.wait_until_gone();
-        assert_eq!(fs::read(&file).ok(), before, "{what}: it was written to");
-        if what == "gone" {
+        assert_eq!(fs::read(&file).ok(), before, "{name}: it was written to");
+        if name == "gone" {
             break;
         }
-        if what == "replaced" {
+        if name == "replaced" {
             let rescued_file = fs::read_dir(dir.path())
                 .unwrap()
                 .map(|entry| entry.unwrap().path())
@@ -297,7 +307,7 @@ fn a_commit_is_refused_after_an_external_write() {
         assert_eq!(
             fs::read(mount.join("b0/000001")).unwrap(),
             b"changed",
-            "{what}"
+            "{name}"
         );
         mount.umount_with(&["--discard"]).expect_success();
     }

@@ -10,11 +10,15 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
+use crate::common::case::Case;
 use crate::common::mount::boltfs;
 use crate::common::process::{needs_root, run};
 use crate::common::rng::seeded;
 use crate::common::{Mount, Node, Options, Oracle, Rng, TempDir, Tree};
 use operation::{Op, random_op};
+
+/// The length of a journal without records.
+const JOURNAL_HEADER: u64 = 48;
 
 /// The operations that ran before the daemon died.
 struct Script {
@@ -140,10 +144,9 @@ fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync) -> Killed {
 /// Like [`run_until_killed`], but retries until the journal has edits: on a busy machine the
 /// kill may come before the first one.
 fn killed_with_edits(seed: u64) -> Killed {
-    const HEADER: u64 = 48;
     (seed..seed + 1000)
         .map(|seed| run_until_killed(seed, &mut Rng::new(seed), Fsync::Never))
-        .find(|killed| fs::metadata(&killed.journal).is_ok_and(|m| m.len() > HEADER))
+        .find(|killed| fs::metadata(&killed.journal).is_ok_and(|m| m.len() > JOURNAL_HEADER))
         .expect("one mount is killed after an edit")
 }
 
@@ -190,7 +193,7 @@ fn edits_before_fsync_survive_a_power_cut() {
         let killed = run_until_killed(seed, rng, Fsync::Sometimes);
         let synced_state = killed.script.synced_state;
         let journal = fs::read(&killed.journal).unwrap_or_default();
-        if journal.len() < 48 {
+        if journal.len() < JOURNAL_HEADER as usize {
             // The daemon was killed before it acknowledged the first operation.
             assert_eq!(
                 killed.script.states.len(),
@@ -201,7 +204,7 @@ fn edits_before_fsync_survive_a_power_cut() {
         }
         // Any prefix of the unsynced bytes may have reached the disk, followed by zeros or garbage.
         // The header is durable before the first operation is acknowledged.
-        let len = killed.script.synced_len.max(48) as usize;
+        let len = killed.script.synced_len.max(JOURNAL_HEADER) as usize;
         let full_len = journal.len();
         let kept = rng.range(len, full_len);
         let mut torn = journal[..kept].to_vec();
@@ -335,25 +338,21 @@ fn a_journal_of_committed_edits_is_removed() {
 fn a_read_only_directory_is_a_warning_as_root() {
     needs_root!();
     // Only the database is writable in a read-only bind mount of its directory. That needs root.
-    let dir = TempDir::new("readonly");
-    let database = dir.join("db");
     let tree = initial_tree(&mut Rng::new(10));
-    Oracle::shared()
-        .create(&database, &tree, Options::default())
-        .unwrap();
-    let folder = dir.join("folder");
-    let script = format!(
-        "set -e; mkdir {0}; touch {0}/db; mount --bind {0} {0}; mount --bind {1} {0}/db; mount -o \
-         remount,bind,ro {0}; mkdir {2}; {3} --raw {0}/db {2}; echo x > {2}/b0/new; {3} umount \
-         {2}",
-        folder.display(),
-        database.display(),
-        dir.join("mnt").display(),
-        crate::common::mount::BOLTFS,
-    );
-    let output =
-        run(Command::new("unshare").args(["-m", "--propagation", "slave", "bash", "-c", &script]))
-            .expect_success();
+    let case = Case::with(|db| {
+        Oracle::shared()
+            .create(db, &tree, Options::default())
+            .unwrap();
+    });
+    let lines = "mkdir folder
+        touch folder/db
+        mount --bind folder folder
+        mount --bind db folder/db
+        mount -o remount,bind,ro folder
+        boltfs --raw folder/db mnt
+        echo x > mnt/b0/new
+        boltfs umount mnt";
+    let output = case.sh_in_namespace(lines).expect_success();
     assert!(output.stderr.contains("no journal can be kept"), "{output}");
     assert!(output.stderr.contains("1 key added"), "{output}");
 }

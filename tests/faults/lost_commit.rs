@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use boltfs::bolt::meta::Metas;
+use boltfs::bolt::meta::{META_LEN, Metas};
 use boltfs::bolt::page::HEADER;
 
 use crate::common::Oracle;
@@ -44,8 +44,13 @@ fn with_damaged_meta(damaged: MetaPage) -> Case {
     .expect_success();
     let mut bytes = fs::read(case.db()).unwrap();
     let metas = Metas::find(&bytes).unwrap();
-    let slot = metas.current().unwrap() ^ u8::from(damaged == MetaPage::Older);
-    bytes[usize::from(slot) * metas.page_size as usize + HEADER + 56] ^= 1;
+    let newer = usize::from(metas.current().unwrap());
+    let slot = match damaged {
+        MetaPage::Newer => newer,
+        MetaPage::Older => 1 - newer,
+    };
+    let checksum = slot * metas.page_size as usize + HEADER + META_LEN - size_of::<u64>();
+    bytes[checksum] ^= 1;
     fs::write(case.db(), bytes).unwrap();
     case.sh("boltfs export db out notes; echo new > out/notes/new")
         .expect_success();

@@ -12,6 +12,7 @@ mod outcome_reports;
 mod panic;
 mod power_cut;
 mod resource_limits;
+mod slow_disk;
 mod syscall_errors;
 mod truncation;
 mod writer_corruption;

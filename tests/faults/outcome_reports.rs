@@ -26,8 +26,11 @@ fn a_value_that_is_a_database_is_stored_like_any_other() {
     let mut inner = database(&content, 1 << 16);
     inner.resize(1 << 20, 0);
     fs::write(case.join("inner"), &inner).unwrap();
-    case.sh("boltfs put db b/backup inner; boltfs compact db compacted
-         boltfs salvage db salvaged; boltfs redact db redacted b/k; boltfs compact --in-place db")
+    case.sh("boltfs put db b/backup inner
+         boltfs compact db compacted
+         boltfs salvage db salvaged
+         boltfs redact db redacted b/k
+         boltfs compact --in-place db")
         .expect_success();
     for file in ["db", "compacted", "salvaged", "redacted"] {
         let content = Oracle::shared().dump(&case.join(file)).unwrap();
@@ -113,10 +116,12 @@ fn a_state_with_a_lost_write_never_becomes_current() {
         (EDIT, "salvage small out"),
     ] {
         let output = Case::new().sh(&format!(
-            r#"echo '{{"path":"b/k","text":"v"}}' | boltfs load small; {prepare}
+            r#"echo '{{"path":"b/k","text":"v"}}' | boltfs load small
+               {prepare}
                boltfs dump small >before
                not {LOSE_A_WRITE} boltfs {command}
-               boltfs dump small | cmp - before; [ ! -e out ]"#
+               boltfs dump small | cmp - before
+               [ ! -e out ]"#
         ));
         let stderr = output.expect_success().stderr;
         assert!(stderr.contains("new pages"), "{command}: {stderr}");

@@ -16,7 +16,10 @@ fn a_panic_fails_one_request_and_commits_nothing() {
     for request in ["cat mnt/.boltfs/info", "echo discard > mnt/.boltfs/control"] {
         let case = Case::with(create_database);
         let before = fs::read(case.db()).unwrap();
-        case.sh("boltfs db mnt; echo first > mnt/b/k; mkdir mnt/new; rm mnt/b/l")
+        case.sh("boltfs db mnt
+             echo first > mnt/b/k
+             mkdir mnt/new
+             rm mnt/b/l")
             .expect_success();
         case.kill();
         // Recovery replays the edits before any thread starts, so no thread has called `getrandom`.
@@ -28,36 +31,8 @@ fn a_panic_fails_one_request_and_commits_nothing() {
         assert!(trace.contains("(INJECTED)"), "{request}: {trace}");
         assert!(failed.stderr.contains("Input/output error"), "{failed}");
         // The mount becomes read-only, and still shows the acknowledged edits.
-        let output = case
-            .sh(
-                "cat mnt/b/k; ls mnt; if echo x > mnt/b/k; then exit 9; fi; if mkdir mnt/other; \
-             then exit 9; fi
-             if echo commit > mnt/.boltfs/control; then exit 9; fi; cat mnt/.boltfs/control; \
-             grep -c . mnt/b/key000",
-            )
-            .expect_success();
-        let text = output.text();
+        assert_read_only_with_edits(&case);
         let journal = format!("{}.boltfs-journal", case.db().display());
-        let lines: Vec<_> = text.lines().collect();
-        let ["first", "b", "new", refusal, "1"] = lines[..] else {
-            panic!("{request}: {text}");
-        };
-        assert!(
-            refusal.starts_with("NOT COMMITTED: internal error"),
-            "{refusal}"
-        );
-        for part in [
-            "Nothing was written",
-            &journal,
-            "No more edits are accepted: unmount",
-        ] {
-            assert!(refusal.contains(part), "{refusal}");
-        }
-        assert_eq!(
-            output.stderr.matches("Read-only file system").count(),
-            2,
-            "{output}"
-        );
         let ended = case.boltfs(&["umount", "mnt"]);
         assert_failed(
             &ended,
@@ -70,14 +45,41 @@ fn a_panic_fails_one_request_and_commits_nothing() {
             fs::read(case.db()).unwrap() == before,
             "{request}: the database was written to"
         );
-        case.sh(
-            "boltfs --recover db mnt; [ \"$(wc -l < mnt/.boltfs/pending)\" = 3 ]; \
-             boltfs umount mnt",
-        )
-        .expect_success();
+        case.sh(r#"boltfs --recover db mnt
+             [ "$(wc -l < mnt/.boltfs/pending)" = 3 ]
+             boltfs umount mnt"#)
+            .expect_success();
         assert_eq!(case.value("b", "k").as_deref(), Some("first"));
         assert_eq!(case.value("b", "l"), None);
     }
+}
+
+/// Asserts that the mount shows the acknowledged edits, and refuses further edits and a commit.
+fn assert_read_only_with_edits(case: &Case) {
+    let shown = case.sh("cat mnt/b/k; ls mnt").expect_success();
+    assert_eq!(shown.text(), "first\nb\nnew\n");
+    for edit in ["echo x > mnt/b/k", "mkdir mnt/other"] {
+        assert_failed(&case.sh(edit), 1, "Read-only file system");
+    }
+
+    case.sh("echo commit > mnt/.boltfs/control")
+        .expect_failure();
+    let refusal = case.sh("cat mnt/.boltfs/control").expect_success().text();
+    assert_eq!(refusal.lines().count(), 1, "{refusal}");
+    assert!(
+        refusal.starts_with("NOT COMMITTED: internal error"),
+        "{refusal}"
+    );
+    let journal = format!("{}.boltfs-journal", case.db().display());
+    for part in [
+        "Nothing was written",
+        &journal,
+        "No more edits are accepted: unmount",
+    ] {
+        assert!(refusal.contains(part), "{refusal}");
+    }
+    let unedited = case.sh("cat mnt/b/key000").expect_success();
+    assert_eq!(unedited.text(), "a".repeat(100));
 }
 
 /// A control command runs on a thread of its own, whose creation can fail.
@@ -90,7 +92,9 @@ fn a_failed_thread_start_fails_only_its_command() {
     let failed = case.sh("echo commit > mnt/.boltfs/control");
     drop(strace);
     assert!(failed.stderr.contains("Input/output error"), "{failed}");
-    case.sh("echo second > mnt/b/l; echo commit > mnt/.boltfs/control; boltfs umount mnt")
+    case.sh("echo second > mnt/b/l
+         echo commit > mnt/.boltfs/control
+         boltfs umount mnt")
         .expect_success();
     assert_eq!(case.value("b", "l").as_deref(), Some("second"));
 }

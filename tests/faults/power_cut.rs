@@ -10,6 +10,7 @@ use std::fs;
 use std::path::Path;
 
 use boltfs::bolt::check::Severity;
+use boltfs::bolt::meta::NO_FREELIST;
 use boltfs::bolt::{
     CommitError, CommitOptions, Committed, Disk, Error, FreePages, Map, Meta, OpenOptions,
     Snapshot, commit, empty_database,
@@ -328,6 +329,7 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
         case.tree = old;
     });
     println!("{counters:?}");
+    // The counts mean nothing if BOLTFS_SEED or BOLTFS_CASES selects fewer cases.
     if counters.commits > 500 {
         assert!(counters.states >= 20_000, "{counters:?}");
         assert!(counters.old > 1000 && counters.new > 1000, "{counters:?}");
@@ -449,7 +451,7 @@ fn a_commit_on_the_older_state_survives_power_cuts() {
                 .expect("the in-memory disk does not fail");
             assert!(done.meta.txid > newest.meta.txid);
             // A freelist is stored if the base has one.
-            let has_list = |meta: &Meta| meta.freelist != u64::MAX;
+            let has_list = |meta: &Meta| meta.freelist != NO_FREELIST;
             assert_eq!(has_list(&done.meta), has_list(base.meta()));
             let new = staged.tree();
             let ops = case.disk.ops();

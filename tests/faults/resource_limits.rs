@@ -13,8 +13,11 @@ fn dump(file: &Path) -> Tree {
 }
 
 /// A shell function that fills the file system `full` to the last byte.
-const FILL: &str = "fill() { for size in 64K 4K 512 1; \
-                    do dd if=/dev/zero bs=$size of=full/filler-$size 2> /dev/null || true; done; }";
+const FILL: &str = "fill() {
+    for size in 64K 4K 512 1; do
+        dd if=/dev/zero bs=$size of=full/filler-$size 2> /dev/null || true
+    done
+}";
 
 // Proves T93.
 #[test]
@@ -25,9 +28,16 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
     // The journal reaches the limit first. The write that does not fit is refused atomically.
     let output = case
         .sh(&format!(
-            "(ulimit -f {blocks}; boltfs db mnt); echo new > mnt/b/k; cp mnt/.boltfs/pending was
-         if head -c 100K /dev/zero > mnt/b/large; then exit 9; fi
-         ls -s mnt/b/large; rm mnt/b/large; cmp mnt/.boltfs/pending was; boltfs umount mnt"
+            "(ulimit -f {blocks}; boltfs db mnt)
+             echo new > mnt/b/k
+             cp mnt/.boltfs/pending was
+             if head -c 100K /dev/zero > mnt/b/large; then
+                 exit 9
+             fi
+             ls -s mnt/b/large
+             rm mnt/b/large
+             cmp mnt/.boltfs/pending was
+             boltfs umount mnt"
         ))
         .expect_success();
     assert!(output.stderr.contains("File too large"), "{output}");
@@ -36,8 +46,13 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
     // Now the commit reaches the limit.
     let grown = dump(&case.db());
     let output = case.sh(&format!(
-        "for n in $(seq 30); do head -c 1000 /dev/zero | tr '\\0' x > n$n; done; cp db was.db
-         (ulimit -f {blocks}; boltfs db mnt); cp n* mnt/b; boltfs umount mnt"
+        r"for n in $(seq 30); do
+              head -c 1000 /dev/zero | tr '\0' x > n$n
+          done
+          cp db was.db
+          (ulimit -f {blocks}; boltfs db mnt)
+          cp n* mnt/b
+          boltfs umount mnt"
     ));
     assert_failed(&output, 1, "NOT COMMITTED: ");
     assert_failed(&output, 1, "File too large");
@@ -54,8 +69,12 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
     assert!(output.stderr.contains("30 keys added"), "{output}");
     let (keys, buckets) = before.count();
     assert_eq!(dump(&case.db()).count(), (keys + 30, buckets));
+}
 
-    // A failed `--create` leaves no file.
+// Proves T93.
+#[test]
+fn a_failed_create_leaves_no_file() {
+    let case = Case::with(|_| {});
     let output = case.sh("ulimit -f 1; boltfs --create new mnt");
     assert_failed(&output, 1, "cannot create new: File too large");
     assert_eq!(case.sh("ls -A | grep new || true").text(), "");
@@ -67,13 +86,34 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
 fn the_first_edit_on_a_full_disk_is_refused_as_root() {
     let case = Case::with(create_database);
     let output = case.sh(&format!(
-        "{FILL}; mkdir full; $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full; \
-         cp db full/db; boltfs full/db mnt; fill
-         if touch mnt/b/new 2> error; then exit 9; fi; cat error
-         if echo x > mnt/b/k; then exit 9; fi; if mkdir mnt/new 2> /dev/null; then exit 9; fi
-         cat mnt/b/k; echo; cat mnt/.boltfs/pending; ls -A full | grep -v filler; cmp db full/db
-         rm full/filler*; echo later > mnt/b/k; [ -s full/db.boltfs-journal ]; boltfs umount mnt; \
-         cp full/db db; ls -A full; $as_root umount -l full"
+        "{FILL}
+         mkdir full
+         $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full
+         cp db full/db
+         boltfs full/db mnt
+         fill
+         if touch mnt/b/new 2> error; then
+             exit 9
+         fi
+         cat error
+         if echo x > mnt/b/k; then
+             exit 9
+         fi
+         if mkdir mnt/new 2> /dev/null; then
+             exit 9
+         fi
+         cat mnt/b/k
+         echo
+         cat mnt/.boltfs/pending
+         ls -A full | grep -v filler
+         cmp db full/db
+         rm full/filler*
+         echo later > mnt/b/k
+         [ -s full/db.boltfs-journal ]
+         boltfs umount mnt
+         cp full/db db
+         ls -A full
+         $as_root umount -l full"
     ));
     let output = output.expect_success();
     let text = output.text();
@@ -89,14 +129,32 @@ fn the_first_edit_on_a_full_disk_is_refused_as_root() {
 fn a_full_disk_accepts_removals_as_root() {
     let case = Case::with(create_database);
     let output = case.sh(&format!(
-        "{FILL}; refused() {{ if cat db > mnt/b/$1; then exit 9; fi 2> /dev/null; }}
-         mkdir full; $as_root mount -t tmpfs -o size=512k,mode=777 tmpfs full; cp db full/db
-         boltfs full/db mnt; fill; boltfs status mnt | grep full,; refused k; rm mnt/b/key001
-         refused k; boltfs status mnt | grep -A1 deleted; \
-         boltfs commit mnt 2>&1 | grep -c deleted
-         rm full/filler*; mkdir mnt/b/sub; boltfs status mnt | grep -c full, || true; \
-         fill; refused new
-         for n in $(seq 10 99); do rm mnt/b/key0$n; done; rmdir mnt/b/sub; refused new; cat mnt/b/k"
+        r#"{FILL}
+           refused() {{ not sh -c "cat db > mnt/b/$1"; }}
+           mkdir full
+           $as_root mount -t tmpfs -o size=512k,mode=777 tmpfs full
+           cp db full/db
+           boltfs full/db mnt
+           # The disk fills up before the journal exists.
+           fill
+           boltfs status mnt | grep full,
+           refused k
+           rm mnt/b/key001
+           refused k
+           boltfs status mnt | grep -A1 deleted
+           boltfs commit mnt 2>&1 | grep -c deleted
+           # The disk fills up after an edit has created the journal.
+           rm full/filler*
+           mkdir mnt/b/sub
+           boltfs status mnt | grep -c full, || true
+           fill
+           refused new
+           for n in $(seq 10 99); do
+               rm mnt/b/key0$n
+           done
+           rmdir mnt/b/sub
+           refused new
+           cat mnt/b/k"#
     ));
     let output = output.expect_success();
     let text = output.text();
@@ -110,9 +168,14 @@ fn a_full_disk_accepts_removals_as_root() {
     let daemon = case.daemon();
     let output = case
         .sh(&format!(
-        "kill -9 {daemon}; $as_root umount -l mnt; boltfs --recover full/db mnt; boltfs umount mnt
-         cp full/db db; ls -A full | grep -v filler; $as_root umount -l full"
-    ))
+            "kill -9 {daemon}
+             $as_root umount -l mnt
+             boltfs --recover full/db mnt
+             boltfs umount mnt
+             cp full/db db
+             ls -A full | grep -v filler
+             $as_root umount -l full"
+        ))
         .expect_success();
     assert_eq!(output.text(), "db\n", "{output}");
     assert!(
@@ -130,14 +193,27 @@ fn a_full_disk_accepts_removals_as_root() {
 fn removals_accepted_on_a_full_disk_are_committed_as_root() {
     let case = Case::with(create_database);
     let output = case.sh(&format!(
-        "{FILL}; head -c 2M /dev/zero | boltfs put db b/big
+        "{FILL}
+         head -c 2M /dev/zero | boltfs put db b/big
          boltfs db mnt -- sh -c 'cd mnt/b; seq -f many-%0100g 2000 | xargs touch'
-         boltfs rm db b/big; boltfs put db b/x /dev/null
-         mkdir full; $as_root mount -t tmpfs -o size=8m,mode=777 tmpfs full
-         cp --sparse=never db full/db; boltfs full/db mnt; rm mnt/b/x; fill
-         if rm mnt/b/many-* 2> /dev/null; then exit 9; fi; ls mnt/b | grep -c many
-         if rm mnt/b/key* 2> /dev/null; then exit 9; fi
-         boltfs umount mnt; cp full/db db; $as_root umount -l full"
+         boltfs rm db b/big
+         boltfs put db b/x /dev/null
+         mkdir full
+         $as_root mount -t tmpfs -o size=8m,mode=777 tmpfs full
+         cp --sparse=never db full/db
+         boltfs full/db mnt
+         rm mnt/b/x
+         fill
+         if rm mnt/b/many-* 2> /dev/null; then
+             exit 9
+         fi
+         ls mnt/b | grep -c many
+         if rm mnt/b/key* 2> /dev/null; then
+             exit 9
+         fi
+         boltfs umount mnt
+         cp full/db db
+         $as_root umount -l full"
     ));
     let left: usize = output.expect_success().text().trim().parse().unwrap();
     let content = dump(&case.db());
@@ -151,13 +227,23 @@ fn removals_accepted_on_a_full_disk_are_committed_as_root() {
 fn holes_are_read_on_a_full_tmpfs_as_root() {
     let case = Case::with(create_database);
     case.sh(&format!(
-        "{FILL}; head -c 200K /dev/zero > zeros; boltfs put db b/zeros zeros
+        "{FILL}
+         head -c 200K /dev/zero > zeros
+         boltfs put db b/zeros zeros
          yes | head -c 200K | boltfs put db b/big || true
-         boltfs rm db b/big; boltfs put db b/x /dev/null
-         mkdir full; $as_root mount -t tmpfs -o size=2m,mode=777 tmpfs full
-         cp --sparse=always db full/sparse; cp --sparse=never db full/db; truncate -s +16M full/db
-         fill; boltfs cat full/sparse b/zeros | cmp - zeros
-         boltfs check full/db; boltfs rm full/db b/k; cp full/db db; $as_root umount -l full"
+         boltfs rm db b/big
+         boltfs put db b/x /dev/null
+         mkdir full
+         $as_root mount -t tmpfs -o size=2m,mode=777 tmpfs full
+         cp --sparse=always db full/sparse
+         cp --sparse=never db full/db
+         truncate -s +16M full/db
+         fill
+         boltfs cat full/sparse b/zeros | cmp - zeros
+         boltfs check full/db
+         boltfs rm full/db b/k
+         cp full/db db
+         $as_root umount -l full"
     ))
     .expect_success();
     assert_eq!(case.value("b", "k"), None);
@@ -170,16 +256,26 @@ fn an_edit_that_does_not_fit_changes_nothing_as_root() {
     let case = Case::with(create_database);
     let long = "n".repeat(250);
     case.sh(&format!(
-        "{FILL}; mkdir full; $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full; \
-         cp db full/db; boltfs full/db mnt
-         echo first > mnt/b/k; mkdir mnt/b/sub mnt/b/d{long}; touch mnt/b/f{long}; fill
+        "{FILL}
+         mkdir full
+         $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full
+         cp db full/db
+         boltfs full/db mnt
+         echo first > mnt/b/k
+         mkdir mnt/b/sub mnt/b/d{long}
+         touch mnt/b/f{long}
+         fill
          # Fill the rest of the journal's last page.
-         for n in $(seq 400); do printf x >> mnt/b/l || break; done 2> /dev/null
+         for n in $(seq 400); do
+             printf x >> mnt/b/l || break
+         done 2> /dev/null
          [ $n -lt 400 ]"
     ))
     .expect_success();
-    let state = "find mnt -printf '%p %y %s\\n' | sort; cat mnt/b/k mnt/b/l mnt/.boltfs/pending; \
-                 getfattr -Rd mnt/b/sub; stat -c %s full/db.boltfs-journal";
+    let state = r"find mnt -printf '%p %y %s\n' | sort
+        cat mnt/b/k mnt/b/l mnt/.boltfs/pending
+        getfattr -Rd mnt/b/sub
+        stat -c %s full/db.boltfs-journal";
     let before = case.sh(state).expect_success().text();
     for edit in [
         format!("touch mnt/b/{long}"),
@@ -188,8 +284,8 @@ fn an_edit_that_does_not_fit_changes_nothing_as_root() {
         format!("mv mnt/b/sub mnt/{long}"),
         format!("mv mnt/b/f{long} mnt/b/k"),
         format!(
-            "mv --exchange mnt/b/f{long} mnt/b/k 2>&1 || python3 -c 'import os; \
-             os.rename(\"mnt/b/f{long}\", \"mnt/b/k\")'"
+            r#"mv --exchange mnt/b/f{long} mnt/b/k 2>&1 ||
+               python3 -c 'import os; os.rename("mnt/b/f{long}", "mnt/b/k")'"#
         ),
         format!("truncate -s 7 mnt/b/f{long}"),
         "head -c 5000 /dev/zero >> mnt/b/k".to_owned(),
@@ -206,11 +302,13 @@ fn an_edit_that_does_not_fit_changes_nothing_as_root() {
         assert_eq!(after, before, "{edit}");
     }
     // With free space again, edits work and are committed.
-    case.sh(
-        "rm full/filler*; echo end > mnt/b/sub/new; boltfs umount mnt; cp full/db db; \
-         ls -A full; $as_root umount -l full",
-    )
-    .expect_success();
+    case.sh("rm full/filler*
+         echo end > mnt/b/sub/new
+         boltfs umount mnt
+         cp full/db db
+         ls -A full
+         $as_root umount -l full")
+        .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("first"));
 }
 
@@ -227,12 +325,25 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
     });
     let output = case
         .sh(&format!(
-            "{FILL}; mkdir full; size=$(stat -c %s db); \
-         $as_root mount -t tmpfs -o size=$((size + 100000)),mode=777 tmpfs full; cp db full/db
-         boltfs full/db mnt; mkdir mnt/new; fill; ls -A full > was; boltfs umount mnt || echo $?; \
-         cmp db full/db; ls -A full | cmp - was
-         rm full/filler*; mv full/db .; mv full/db.boltfs-journal .; $as_root umount -l full; \
-         boltfs --recover db mnt; boltfs umount mnt; boltfs check db"
+            "{FILL}
+             mkdir full
+             size=$(stat -c %s db)
+             $as_root mount -t tmpfs -o size=$((size + 100000)),mode=777 tmpfs full
+             cp db full/db
+             boltfs full/db mnt
+             mkdir mnt/new
+             fill
+             ls -A full > was
+             boltfs umount mnt || echo $?
+             cmp db full/db
+             ls -A full | cmp - was
+             rm full/filler*
+             mv full/db .
+             mv full/db.boltfs-journal .
+             $as_root umount -l full
+             boltfs --recover db mnt
+             boltfs umount mnt
+             boltfs check db"
         ))
         .expect_success();
     assert!(output.text().starts_with("1\n"), "{output}");
@@ -253,15 +364,21 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
 fn many_commits_with_few_open_files_lose_nothing_as_root() {
     let case = Case::with(create_database);
     let output = case
-        .sh(
-            "(ulimit -n 64; boltfs db mnt); yes long | head -c 1000 > long || true
-         for n in $(seq 200); do { echo $n; cat long; } > one; cp one mnt/b/n$n; \
-         echo commit > mnt/.boltfs/control; done
-         printf last > mnt/b/k; [ -s db.boltfs-journal ]; \
-         $as_root sh -c 'echo 1 > /proc/sys/vm/drop_caches'
-         for n in $(seq 200); do { echo $n; cat long; } | cmp - mnt/b/n$n; done; \
-         timeout 60 boltfs umount mnt; ls db*",
-        )
+        .sh("(ulimit -n 64; boltfs db mnt)
+             yes long | head -c 1000 > long || true
+             for n in $(seq 200); do
+                 { echo $n; cat long; } > one
+                 cp one mnt/b/n$n
+                 echo commit > mnt/.boltfs/control
+             done
+             printf last > mnt/b/k
+             [ -s db.boltfs-journal ]
+             $as_root sh -c 'echo 1 > /proc/sys/vm/drop_caches'
+             for n in $(seq 200); do
+                 { echo $n; cat long; } | cmp - mnt/b/n$n
+             done
+             timeout 60 boltfs umount mnt
+             ls db*")
         .expect_success();
     assert_eq!(output.text(), "db\n", "{output}");
     let content = case.content();
@@ -288,7 +405,9 @@ fn the_limit_of_open_files_is_raised() {
         .find(|line| line.starts_with("Max open files"));
     let words: Vec<_> = line.unwrap().split_whitespace().collect();
     assert_eq!(words[3..5], ["300", "300"], "{limits}");
-    let output = case.sh("boltfs umount mnt; ulimit -Sn 64; ulimit -Hn 300; \
-                          boltfs db -- sh -c 'ulimit -Sn; ulimit -Hn'");
+    let output = case.sh("boltfs umount mnt
+         ulimit -Sn 64
+         ulimit -Hn 300
+         boltfs db -- sh -c 'ulimit -Sn; ulimit -Hn'");
     assert_eq!(output.expect_success().text(), "64\n300\n");
 }

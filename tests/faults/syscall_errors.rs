@@ -1,10 +1,9 @@
 //! Uses strace to fail, delay or kill the mount daemon at each system call of a commit.
 
-use std::ffi::OsStr;
 use std::path::Path;
 
-use crate::common::case::{Case, Running, assert_failed, signal};
-use crate::common::process::{needs_root, processes_with};
+use crate::common::case::{Case, Running, assert_failed};
+use crate::common::process::needs_root;
 use crate::common::{Oracle, Tree};
 use crate::create_database;
 
@@ -18,12 +17,18 @@ const CALLS: [&str; 6] = [
     "unlink",
 ];
 
-/// The two ways to commit: while the mount continues, and at the unmount.
-const COMMITS: [&str; 2] = ["echo commit > mnt/.boltfs/control", "boltfs umount mnt"];
+/// Commits while the mount continues.
+const INTERMEDIATE_COMMIT: &str = "echo commit > mnt/.boltfs/control";
+/// The two ways to commit.
+const COMMITS: [&str; 2] = [INTERMEDIATE_COMMIT, "boltfs umount mnt"];
 
 /// Edits whose commit reuses free pages and also grows the file.
-const EDIT: &str =
-    "echo hello > mnt/b/k; rm mnt/b/key01?; head -c 20000 /dev/zero > mnt/b/large; mkdir mnt/n";
+const EDIT: &str = "echo hello > mnt/b/k
+    rm mnt/b/key01?
+    head -c 20000 /dev/zero > mnt/b/large
+    mkdir mnt/n";
+/// The number of changes that [`EDIT`] makes: ten deletions and three others.
+const CHANGES: usize = 13;
 
 fn content(file: &Path) -> Tree {
     Oracle::shared().assert_sound(file);
@@ -39,9 +44,11 @@ pub fn inject(case: &Case, call: &str, how: &str) -> Running {
     let strace = case.start(&format!(
         "strace -f -p {daemon} -o trace -e trace={call} -e inject={call}:{how}"
     ));
+    // Wait until every thread is traced.
     case.sh(&format!(
-        "for task in /proc/{daemon}/task/*; do \
-         while grep -q 'TracerPid:[^0-9]*0' $task/status; do sleep 0.01; done; done 2>&-"
+        "for task in /proc/{daemon}/task/*; do
+             while grep -q 'TracerPid:[^0-9]*0' $task/status; do sleep 0.01; done
+         done 2>&-"
     ))
     .expect_success();
     strace
@@ -104,7 +111,7 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
                 drop(strace);
                 let what = format!("{commit}, {call} {number}");
                 let found = content(&case.db());
-                if commit == COMMITS[0] {
+                if commit == INTERMEDIATE_COMMIT {
                     let dead = case.sh("ls mnt");
                     assert!(
                         dead.stderr.contains("Transport endpoint is not connected"),
@@ -123,8 +130,10 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
                     new_count += 1;
                     new.assert_same(&found, &what);
                     // The journal is recognized as committed, and is removed without `--recover`.
-                    case.sh("boltfs db mnt; [ -z \"$(cat mnt/.boltfs/pending)\" ]; \
-                             boltfs umount mnt; [ \"$(echo db*)\" = db ]")
+                    case.sh(r#"boltfs db mnt
+                         [ -z "$(cat mnt/.boltfs/pending)" ]
+                         boltfs umount mnt
+                         [ "$(echo db*)" = db ]"#)
                         .expect_success();
                 }
                 new.assert_same(&content(&case.db()), &what);
@@ -145,23 +154,32 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
 fn a_restored_database_with_the_same_meta_keeps_the_journal_as_root() {
     needs_root!();
     let case = Case::with(create_database);
-    case.sh(
-        "cp db other; boltfs other mnt; printf theirs > mnt/b/k; boltfs umount mnt
-         boltfs db mnt; printf edited > mnt/b/k",
-    )
-    .expect_success();
+    case.sh("cp db other
+         boltfs other mnt
+         printf theirs > mnt/b/k
+         boltfs umount mnt
+         boltfs db mnt
+         printf edited > mnt/b/k")
+        .expect_success();
     let strace = inject(&case, "unlink", "signal=KILL:when=1");
-    assert_failed(&case.sh("boltfs commit mnt"), 1, "");
+    let killed = case.sh("boltfs commit mnt");
+    assert_eq!(killed.code(), Some(1), "{killed}");
     case.await_unlocked();
     drop(strace);
     let _ = case.boltfs(&["umount", "mnt"]);
     let metas = "for f in db other; do head -c 8192 $f | sha256sum; done | uniq | wc -l";
     assert_eq!(case.sh(metas).text(), "1\n");
     assert_eq!(case.value("b", "k").as_deref(), Some("edited"));
-    case.sh("cp db committed; cat other > db; not boltfs db mnt; [ -e db.boltfs-journal ]")
+    case.sh("cp db committed
+         cat other > db
+         not boltfs db mnt
+         [ -e db.boltfs-journal ]")
         .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("theirs"));
-    case.sh("cat committed > db; boltfs db mnt; boltfs umount mnt; [ ! -e db.boltfs-journal ]")
+    case.sh("cat committed > db
+         boltfs db mnt
+         boltfs umount mnt
+         [ ! -e db.boltfs-journal ]")
         .expect_success();
 }
 
@@ -222,7 +240,7 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
                 assert!(case.join("db.boltfs-journal").exists(), "{what}");
                 case.sh("cp db copy").expect_success();
                 let found = content(&case.join("copy"));
-                if commit == COMMITS[0] {
+                if commit == INTERMEDIATE_COMMIT {
                     assert_eq!(output.code(), Some(1), "{what}: {output}");
                     let message = verify_failed_commit(&case, reason, &states, &found, &what);
                     unknown += u32::from(message.contains("it is not known whether"));
@@ -256,8 +274,7 @@ fn verify_failed_commit(
     found: &Tree,
     what: &str,
 ) -> String {
-    let output = case.sh("cat mnt/.boltfs/control; wc -l < mnt/.boltfs/pending");
-    let text = output.expect_success().text();
+    let text = case.sh("cat mnt/.boltfs/control").expect_success().text();
     assert!(text.starts_with("NOT COMMITTED: "), "{what}: {text}");
     assert!(text.contains(reason), "{what}: {text}");
     // If the last step failed, the commit can neither be undone nor serve as a base.
@@ -268,181 +285,36 @@ fn verify_failed_commit(
         " Your edits are still pending, and kept in "
     };
     assert!(text.contains(kept), "{what}: {text}");
-    assert!(text.ends_with("\n13\n"), "{what}: {text}");
+    let pending = case.sh("cat mnt/.boltfs/pending").expect_success().text();
+    assert_eq!(pending.lines().count(), CHANGES, "{what}: {pending}");
     states.assert_old_unless_unknown(found, &text, what);
     if is_visible {
-        let refused = case.sh("not sh -c 'echo x > mnt/b/k'; \
-                               not sh -c 'echo commit > mnt/.boltfs/control'; \
-                               cat mnt/.boltfs/control");
+        let refused = case.sh("not sh -c 'echo x > mnt/b/k'
+             not sh -c 'echo commit > mnt/.boltfs/control'
+             cat mnt/.boltfs/control");
         assert!(
             refused.stderr.contains("Read-only file system"),
             "{what}: {refused}"
         );
-        assert_eq!(refused.text(), text.trim_end_matches("13\n"), "{what}");
+        assert_eq!(refused.text(), text, "{what}");
         assert_failed(
             &case.boltfs(&["umount", "mnt"]),
             1,
             "it is not known whether",
         );
-        case.sh("boltfs db mnt; [ -z \"$(cat mnt/.boltfs/pending)\" ]; boltfs umount mnt")
+        case.sh(r#"boltfs db mnt
+             [ -z "$(cat mnt/.boltfs/pending)" ]
+             boltfs umount mnt"#)
             .expect_success();
         return text;
     }
     // The fault is gone, so a retry commits all edits.
     case.sh(
-        "echo commit > mnt/.boltfs/control || { cat mnt/.boltfs/control; exit 1; }; \
+        "echo commit > mnt/.boltfs/control || { cat mnt/.boltfs/control; exit 1; }
          boltfs umount mnt",
     )
     .expect_success();
     text
-}
-
-// Proves T64.
-#[test]
-fn a_slow_commit_prints_a_notice_as_root() {
-    needs_root!();
-    let case = Case::with(create_database);
-    case.sh("boltfs db mnt; printf hello > mnt/b/k")
-        .expect_success();
-    let strace = inject(&case, "fdatasync", "delay_enter=3s:when=1");
-    let output = case.boltfs(&["umount", "mnt"]).expect_success();
-    drop(strace);
-    let lines: Vec<_> = output.stderr.lines().collect();
-    assert_eq!(lines.len(), 2, "{output}");
-    assert!(
-        // A small database is checked at once, so the message must not blame the check.
-        lines[0].starts_with("boltfs: still at work on ") && lines[0].ends_with("/db"),
-        "{output}"
-    );
-    assert!(
-        lines[1].starts_with("boltfs: committed transaction "),
-        "{output}"
-    );
-}
-
-/// A discard involves no commit, so it prints no progress message about one.
-#[test]
-fn a_slow_discard_prints_no_commit_notice_as_root() {
-    needs_root!();
-    let case = Case::with(create_database);
-    case.sh("boltfs db mnt; echo hello > mnt/b/k")
-        .expect_success();
-    let strace = inject(&case, "unlink,unlinkat", "delay_enter=3s:when=1");
-    let output = case
-        .boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
-    drop(strace);
-    let trace = std::fs::read_to_string(case.join("trace")).unwrap();
-    assert!(trace.contains("db.boltfs-journal"), "{trace}");
-    assert_eq!(output.stderr.lines().count(), 1, "{output}");
-    assert!(!output.stderr.contains("at work"), "{output}");
-}
-
-/// Each sync takes six seconds. All reads must finish before the first sync or commit does.
-// Proves C14, T92.
-#[test]
-fn readers_do_not_wait_for_a_slow_disk() {
-    let case = Case::with(create_database);
-    case.sh(
-        "boltfs db mnt; mkdir mnt/c mnt/d; echo x > mnt/c/k; echo commit > mnt/.boltfs/control",
-    )
-    .expect_success();
-    // The rounds block on the creation of the journal, on an fsync, and on a commit. Other edits
-    // wait behind each of them.
-    for (blocking_edit, others) in [
-        (
-            "echo 1 > mnt/c/one",
-            "echo 2 > mnt/c/two & echo 3 > mnt/d/three &",
-        ),
-        (
-            "sync mnt/c/one",
-            "sync mnt/c/k & sync mnt/d/three & echo 4 > mnt/d/four",
-        ),
-        (
-            "echo commit > mnt/.boltfs/control",
-            "sleep 0.5; echo 5 > mnt/c/five & echo 6 > mnt/c/six & rm mnt/d/three & sync mnt/c/k &",
-        ),
-    ] {
-        let slow = inject(&case, "fdatasync,fsync", "delay_enter=6000000");
-        let output = case.sh(&format!(
-            "exec 3>&1 > /dev/null 2>&1
-             {{ ( {blocking_edit}; echo over > over ) & {others}
-             }} 3>&-
-             sleep 0.5
-             for i in 1 2 3; do ls -l mnt/b; cat mnt/b/key02?; ls mnt; done
-             cat mnt/.boltfs/pending; stat mnt/b/key030
-             [ -e over ] && echo waited >&3; true"
-        ));
-        assert_eq!(output.expect_success().text(), "");
-        drop(slow);
-        case.sh("until [ -e over ]; do sleep 0.05; done; rm over")
-            .expect_success();
-    }
-    case.sh(
-        "until [ -e mnt/c/six ] && [ -e mnt/c/five ] && not [ -e mnt/d/three ]; \
-         do sleep 0.05; done; boltfs umount mnt",
-    )
-    .expect_success();
-    assert_eq!(case.value("c", "six").as_deref(), Some("6\n"));
-    assert_eq!(case.value("d", "three"), None);
-}
-
-/// A failing disk can take half a minute for each read. Here the database is a value in a second
-/// mount, whose daemon is stopped. More readers block on it than there are FUSE threads.
-#[test]
-fn cached_reads_do_not_wait_for_blocked_ones() {
-    let case = Case::with(create_database);
-    case.sh(
-        "for n in 1 2 3 4 5 6 7 8; do head -c 5000000 /dev/urandom > large$n
-             boltfs put db b/large$n large$n; done
-             boltfs put db b/text <(echo text)
-             mkdir disk; boltfs --create outer disk; mkdir disk/b; cp db disk/b/db
-             boltfs umount disk; boltfs -r outer disk
-             boltfs -r disk/b/db mnt; ls -lR mnt > listed; cat mnt/b/text",
-    )
-    .expect_success();
-    let outer_daemon = processes_with(&[OsStr::new("--serving"), OsStr::new("outer")])
-        .iter()
-        .find(|pid| case.daemons().contains(pid))
-        .unwrap()
-        .to_string();
-    signal("STOP", &outer_daemon);
-    let reading =
-        case.start("sh -c 'for n in 1 2 3 4 5 6 7 8; do cmp mnt/b/large$n large$n & done; wait'");
-    let others = case.sh("sleep 1
-         timeout 20 ls -lR mnt | cmp - listed; timeout 20 cat mnt/b/text mnt/.boltfs/pending");
-    signal("CONT", &outer_daemon);
-    assert_eq!(others.expect_success().text(), "text\n");
-    assert_eq!(reading.end(), (0, String::new()));
-    case.sh("boltfs umount mnt; boltfs umount disk")
-        .expect_success();
-}
-
-#[test]
-fn a_slow_commit_shows_progress_on_a_terminal() {
-    let case = Case::with(create_database);
-    case.sh("boltfs db mnt; for n in $(seq 9); do head -c 1M /dev/zero > mnt/b/large$n; done")
-        .expect_success();
-    let _strace = inject(&case, "pwrite64", "delay_enter=200000");
-    let output = case.sh("script -qec 'boltfs commit mnt' typescript; tr '\\r' '\\n' < typescript");
-    let text = output.expect_success().text();
-    assert!(text.contains("writing db: "), "{text}");
-    assert!(text.contains("committed transaction"), "{text}");
-}
-
-/// Another file is renamed over the database while a commit writes.
-#[test]
-fn a_database_that_is_replaced_during_a_commit_is_left_alone_as_root() {
-    needs_root!();
-    let case = Case::with(create_database);
-    case.sh("cp db new; boltfs db mnt; echo edited > mnt/b/k")
-        .expect_success();
-    let _strace = inject(&case, "pwrite64", "delay_enter=1000000");
-    let output = case.sh(
-        "boltfs umount mnt & until grep -q pwrite64 trace; do sleep 0.01; done; mv new db; wait $!",
-    );
-    assert_failed(&output, 1, "it was moved or replaced meanwhile");
-    assert_failed(&output, 1, "Your edits are safe");
 }
 
 /// Before Linux 4.5, /dev/fuse cannot be cloned.
@@ -451,9 +323,15 @@ fn a_kernel_without_fuse_device_cloning_works_as_root() {
     needs_root!();
     let case = Case::with(create_database);
     let output = case.sh(
-        "strace -f -qq -o trace -e trace=ioctl -e inject=ioctl:error=ENOTTY \
-           boltfs -f db mnt & for n in $(seq 500); do [ -e mnt/b/k ] && break; sleep 0.02; done
-         echo new > mnt/b/k; cat mnt/b/k; boltfs umount mnt; wait; grep -c 'FUSE\\|0xe5' trace",
+        r"strace -f -qq -o trace -e trace=ioctl -e inject=ioctl:error=ENOTTY boltfs -f db mnt & for n in $(seq 500); do
+              [ -e mnt/b/k ] && break
+              sleep 0.02
+          done
+          echo new > mnt/b/k
+          cat mnt/b/k
+          boltfs umount mnt
+          wait
+          grep -c 'FUSE\|0xe5' trace",
     );
     assert_eq!(output.expect_success().text(), "new\n1\n");
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));

@@ -82,9 +82,8 @@ fn edit_and_commit(bytes: &[u8], base: &Snapshot, before: &Reading, rng: &mut Rn
 }
 
 fn is_too_long(e: &Error) -> bool {
-    let damage = match e {
-        Error::Page { damage, .. } => damage,
-        _ => return false,
+    let Error::Page { damage, .. } = e else {
+        return false;
     };
     matches!(damage, Damage::OverflowPastEnd { .. })
 }
@@ -95,11 +94,13 @@ fn assert_contains(expected: &Tree, found: &Tree, before: &Reading, path: &mut V
     // A page whose overflow count was too large becomes readable once the file has grown enough.
     let too_long = before.errors.iter().any(|(_, e)| is_too_long(e));
     for (name, node) in &expected.nodes {
-        path.push(name.clone());
         // Compare only the last name, because the bucket may have been moved.
         let mut gone = before.lost.iter().chain(&before.doubled);
+        if gone.any(|path| path.last() == Some(name)) {
+            continue;
+        }
+        path.push(name.clone());
         match (node, found.nodes.get(name)) {
-            _ if gone.any(|path| path.last() == Some(name)) => {}
             (Node::Value(_), Some(Node::Value(_))) if too_long => {}
             (Node::Bucket(expected), Some(Node::Bucket(found))) => {
                 assert_contains(expected, found, before, path);
@@ -275,6 +276,7 @@ fn corrupt(rng: &mut Rng, bytes: &mut [u8], page_size: usize) {
                 let end = (a + n + m).min(bytes.len());
                 bytes[a + n..end].fill(if rng.one_in(2) { 0 } else { 0xff });
             }
+            // Overwrite the element count and the overflow count.
             _ => bytes[a + 10..a + 16].fill(rng.below(4) as u8),
         }
     }

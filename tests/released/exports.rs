@@ -29,12 +29,17 @@ fn a_released_export_is_applied() {
 }
 
 fn assert_applies(case: &Case) {
-    let output = case.sh(
-        "boltfs status out | grep pending; boltfs apply out; boltfs ls -R db jobs
-         boltfs cat db config/name; boltfs apply out; printf four > out/config/name
-         boltfs put db jobs/3 <(printf x); not boltfs apply out; boltfs apply --merge out
-         boltfs cat db config/name; boltfs status out | tail -1",
-    );
+    let output = case.sh("boltfs status out | grep pending
+         boltfs apply out
+         boltfs ls -R db jobs
+         boltfs cat db config/name
+         boltfs apply out
+         printf four > out/config/name
+         boltfs put db jobs/3 <(printf x)
+         not boltfs apply out
+         boltfs apply --merge out
+         boltfs cat db config/name
+         boltfs status out | tail -1");
     let output = output.expect_success();
     let expected = "2 changes are pending:\njobs/2\njobs/done/\njobs/done/0\nthreefour\
                   Nothing was changed in it.\n";

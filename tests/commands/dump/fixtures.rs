@@ -90,7 +90,8 @@ fn a_dump_that_may_lack_the_last_commit_or_cannot_be_written_fails() {
 fn both_json_listings_have_the_sequence_and_can_be_loaded() {
     let case = Case::rich();
     let lines = "boltfs sequence db c/deep 18446744073709551615
-        boltfs ls -R --json db | boltfs load new; boltfs dump db";
+        boltfs ls -R --json db | boltfs load new
+        boltfs dump db";
     let dump = case.sh(lines).expect_success().text();
     assert!(dump.contains(r#"{"path":"c/deep","bucket":true,"sequence":18446744073709551615}"#));
     assert!(dump.contains(r#"{"path":"b/json","json":{"id":9223940723929199765,"name":"x"}}"#));
@@ -128,14 +129,32 @@ fn read_commands_suggest_snapshot_for_a_locked_database() {
 #[cfg(feature = "mount")]
 #[test]
 fn the_recovery_that_a_dump_advises_works_after_the_database_has_changed() {
-    let lines = r#"boltfs db mnt; printf new >mnt/b/text; kill -9 $(jq .pid mnt/.boltfs/info)
-        flock db true; not boltfs umount mnt
-        mkdir aside; mv db.boltfs-journal aside; cp db other
-        for key in x y; do printf v | boltfs put other b/$key; done
-        cat other >db; mv aside/* .
-        not boltfs put db b/z /dev/null 2>msgs; grep -e 'with --recover-partial or' msgs
-        boltfs dump db 2>msgs >/dev/null
-        $(sed 's/.*: boltfs --/boltfs --/; s/MOUNTPOINT/mnt/' msgs); boltfs umount mnt
-        test "$(boltfs cat db b/text b/y)" = newv"#;
-    Case::rich().sh(lines).expect_success();
+    let case = Case::rich();
+    case.sh("boltfs db mnt
+         printf new >mnt/b/text
+         kill -9 $(jq .pid mnt/.boltfs/info)
+         # Wait until the daemon has released its lock.
+         flock db true
+         not boltfs umount mnt")
+        .expect_success();
+
+    // Change the database like an application that is unaware of the journal.
+    case.sh("mkdir aside
+         mv db.boltfs-journal aside
+         cp db other
+         printf v | boltfs put other b/x
+         printf v | boltfs put other b/y
+         cat other >db
+         mv aside/* .")
+        .expect_success();
+    let refused = case.boltfs(&["put", "db", "b/z", "/dev/null"]);
+    assert_failed(&refused, 1, "with --recover-partial or");
+
+    let warning = case.boltfs(&["dump", "db"]).expect_success().stderr;
+    let (_, advice) = warning.rsplit_once(": ").expect(&warning);
+    case.sh(&advice.replace("MOUNTPOINT", "mnt"))
+        .expect_success();
+    case.boltfs(&["umount", "mnt"]).expect_success();
+    assert_eq!(case.value("b", "text").as_deref(), Some("new"));
+    assert_eq!(case.value("b", "y").as_deref(), Some("v"));
 }

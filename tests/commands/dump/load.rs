@@ -170,7 +170,9 @@ fn dump_and_load_need_less_memory_than_the_data() {
     }
     std::fs::write(case.join("in"), lines).unwrap();
     // The limit is for the heap and the stacks of threads, not for mapped files.
-    let limited = "ulimit -d 40000; boltfs load new in; boltfs dump new | boltfs load db
+    let limited = "ulimit -d 40000
+        boltfs load new in
+        boltfs dump new | boltfs load db
         boltfs dump db | grep -c xxx";
     assert_eq!(case.sh(limited).expect_success().text(), "24000\n");
 }

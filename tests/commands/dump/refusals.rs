@@ -106,11 +106,15 @@ fn a_truncated_dump_is_refused() {
 // Proves U13.
 #[test]
 fn the_advised_conversion_of_utf_16_gives_text_that_loads() {
-    let lines = r#"for encoding in UTF-16 UTF-16LE UTF-16BE; do for start in '' ' ' '\n' '\r\n'; do
-            printf "$start"'{"path":"b/k","text":"grün"}\n' | iconv -f UTF-8 -t $encoding >in
-            not boltfs load new in 2>msgs
-            $(sed 's/.*convert it: //; s/).*//' msgs) in | boltfs load new
-            test "$(boltfs cat new b/k)" = grün; rm new
-        done; done"#;
+    let lines = r#"for encoding in UTF-16 UTF-16LE UTF-16BE; do
+            for start in '' ' ' '\n' '\r\n'; do
+                printf "$start"'{"path":"b/k","text":"grün"}\n' | iconv -f UTF-8 -t $encoding >in
+                not boltfs load new in 2>msgs
+                # Run the iconv command from the error message.
+                $(sed 's/.*convert it: //; s/).*//' msgs) in | boltfs load new
+                test "$(boltfs cat new b/k)" = grün
+                rm new
+            done
+        done"#;
     Case::new().sh(lines).expect_success();
 }

@@ -6,11 +6,16 @@ use crate::common::case::Case;
 #[test]
 fn version_control_files_are_not_applied() {
     let case = Case::rich();
-    let output = case.sh(
-        "boltfs export db out/; cd out; git init -q; git add .; cd b; git init -q; cd ../..
-         printf '*.bak' > out/.gitignore; touch out/.gitattributes out/.DS_Store
-         boltfs status out | tail -1; rm out/b/text; boltfs apply out; boltfs ls db b",
-    );
+    let output = case.sh("boltfs export db out/
+         git -C out init -q
+         git -C out add .
+         git -C out/b init -q
+         printf '*.bak' > out/.gitignore
+         touch out/.gitattributes out/.DS_Store
+         boltfs status out | tail -1
+         rm out/b/text
+         boltfs apply out
+         boltfs ls db b");
     let output = output.expect_success();
     let expected = "Nothing was changed in it.\nb/binary\nb/empty\nb/json\nb/line\n";
     assert_eq!(output.text(), expected);
@@ -28,10 +33,16 @@ fn buckets_and_keys_named_like_git_files_are_applied() {
     let output = case.sh("for key in .git/HEAD b/.git/HEAD b/.gitignore; do
              printf 1 | boltfs put -p db $key 2> /dev/null
          done
-         boltfs export db out; boltfs status out | tail -1
-         printf 2 > out/.git/HEAD; printf 2 > out/b/.git/HEAD; printf 2 > out/b/.gitignore
-         mkdir out/c/.git; printf 2 > out/c/.git/key; mv out/b/.git out/d
-         boltfs apply out; boltfs cat db .git/HEAD d/.git/HEAD b/.gitignore c/.git/key
+         boltfs export db out
+         boltfs status out | tail -1
+         printf 2 > out/.git/HEAD
+         printf 2 > out/b/.git/HEAD
+         printf 2 > out/b/.gitignore
+         mkdir out/c/.git
+         printf 2 > out/c/.git/key
+         mv out/b/.git out/d
+         boltfs apply out
+         boltfs cat db .git/HEAD d/.git/HEAD b/.gitignore c/.git/key
          boltfs apply out");
     let output = output.expect_success();
     assert_eq!(output.text(), "Nothing was changed in it.\n2222");

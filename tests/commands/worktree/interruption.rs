@@ -44,19 +44,24 @@ fn an_edit_reverted_after_an_interrupted_apply_is_committed() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
     let content = case.content();
-    case.sh(
-        "boltfs export db out; echo two > out/b/text; mv out/c out/d/c
-             rm out/b/binary; mkdir out/b/binary; cp -a out kept",
-    )
-    .expect_success();
+    case.sh("boltfs export db out
+         echo two > out/b/text
+         mv out/c out/d/c
+         rm out/b/binary
+         mkdir out/b/binary
+         cp -a out kept")
+        .expect_success();
     let out = case.join("out");
     let command = [env!("CARGO_BIN_EXE_boltfs"), "apply", out.to_str().unwrap()];
     for external_edits in ["", "boltfs put db d/theirs <(echo x); boltfs rm db b/line"] {
         let mut refused = 0;
         let steps = at_each_step(&command, |step| {
             let lines = format!(
-                "printf 'some text' > out/b/text; mv out/d/c out/c; {external_edits}
-                 boltfs apply --merge out; boltfs apply --merge out"
+                "printf 'some text' > out/b/text
+                 mv out/d/c out/c
+                 {external_edits}
+                 boltfs apply --merge out
+                 boltfs apply --merge out"
             );
             let output = case.sh(&lines);
             // After an I/O error in the directory, apply cannot tell its own changes from external

@@ -7,13 +7,17 @@ use crate::common::case::Case;
 #[test]
 fn a_new_key_in_a_deleted_bucket_is_a_conflict() {
     let case = Case::rich();
-    case.sh("boltfs export db out; printf F > out/c/deep/new; boltfs rm -r db c")
+    case.sh("boltfs export db out
+         printf F > out/c/deep/new
+         boltfs rm -r db c")
         .expect_success();
     case.refuses(&["apply", "--merge", "out"]);
-    let output = case.sh(
-        "mv out/c saved; boltfs apply --merge out; mkdir -p out/c/deep; cp saved/deep/new out/c/deep
-         boltfs apply out; boltfs ls -R db c",
-    );
+    let output = case.sh("mv out/c saved
+         boltfs apply --merge out
+         mkdir -p out/c/deep
+         cp saved/deep/new out/c/deep
+         boltfs apply out
+         boltfs ls -R db c");
     assert_eq!(output.expect_success().text(), "c/deep/\nc/deep/new\n");
 }
 
@@ -30,8 +34,9 @@ fn a_bucket_moved_on_both_sides_is_a_conflict() {
         ))
         .expect_success();
         case.refuses(&["apply", "--merge", "out"]);
-        let output = case
-            .sh("mv out/x2/ out/c/deep/; boltfs apply --merge out; boltfs ls -R db | grep '^[cx]'");
+        let output = case.sh("mv out/x2/ out/c/deep/
+             boltfs apply --merge out
+             boltfs ls -R db | grep '^[cx]'");
         let output = output.expect_success();
         assert_eq!(output.text(), format!("c/\n{left}"), "{theirs}");
     }
@@ -42,10 +47,14 @@ fn a_bucket_moved_on_both_sides_is_a_conflict() {
 #[test]
 fn a_bucket_deleted_on_both_sides_can_be_replaced() {
     let case = Case::rich();
-    let output = case.sh(
-        "boltfs export db out; rm -r out/c; mv out/b out/c; printf F > out/c/new; boltfs rm -r db c
-         boltfs apply --merge out; boltfs ls db; boltfs cat db c/new",
-    );
+    let output = case.sh("boltfs export db out
+         rm -r out/c
+         mv out/b out/c
+         printf F > out/c/new
+         boltfs rm -r db c
+         boltfs apply --merge out
+         boltfs ls db
+         boltfs cat db c/new");
     assert_eq!(output.expect_success().text(), "c/\nd/\nF");
 }
 
@@ -54,13 +63,19 @@ fn a_bucket_deleted_on_both_sides_can_be_replaced() {
 #[test]
 fn a_restored_database_with_the_same_txid_is_detected() {
     let case = Case::rich();
-    let output = case.sh(
-        "cp db copy; boltfs put db b/text <(printf AAAA); boltfs export db out
-         cp copy db; boltfs put db b/text <(printf BBBB)
-         printf mine > out/b/text; not boltfs apply out; boltfs cat db b/text
-         printf AAAA > out/b/text; printf new > out/b/new; not boltfs apply out
-         boltfs apply --merge out; boltfs cat db b/text b/new",
-    );
+    let output = case.sh("cp db copy
+         boltfs put db b/text <(printf AAAA)
+         boltfs export db out
+         cp copy db
+         boltfs put db b/text <(printf BBBB)
+         printf mine > out/b/text
+         not boltfs apply out
+         boltfs cat db b/text
+         printf AAAA > out/b/text
+         printf new > out/b/new
+         not boltfs apply out
+         boltfs apply --merge out
+         boltfs cat db b/text b/new");
     let output = output.expect_success();
     assert_eq!(output.text(), "BBBBBBBBnew", "{output}");
     let printed = "was changed since the export: changed b/text";

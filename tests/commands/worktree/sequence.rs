@@ -86,9 +86,10 @@ fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
     ] {
         let case = case_with_sequences();
         let output = case.sh(&format!(
-            "boltfs export db out; cd out; {edits}; cd $OLDPWD; cd {}; boltfs apply out
-             boltfs apply out",
-            case.dir().display()
+            "boltfs export db out
+             (cd out; {edits})
+             boltfs apply out
+             boltfs apply out"
         ));
         let stderr = output.expect_success().stderr;
         assert!(stderr.contains("nothing to commit"), "{edits}: {stderr}");

@@ -1,6 +1,8 @@
 //! Edits of every corrupted fixture that can be mounted. No readable content is lost, and no
 //! salvageable page is overwritten.
 
+mod mounted;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
@@ -9,10 +11,9 @@ use boltfs::bolt::{CommitError, CommitOptions, FreePages, Snapshot};
 use boltfs::overlay::NodeKind;
 use boltfs::vfs::Error;
 
-use crate::common::case::{Case, assert_failed};
 use crate::common::commits::findings;
 use crate::common::fs::options;
-use crate::common::{Fixture, Fs, Mount};
+use crate::common::{Fixture, Fs};
 
 /// The visible state of a file system: the content of each file, `None` for each directory, and the
 /// paths that give an error.
@@ -182,12 +183,8 @@ fn edit_and_commit(
         fs.try_commit_with(&CommitOptions::default())
     };
     let after = fs.disk.bytes();
-    assert_live_pages_kept(
-        bytes,
-        &after,
-        &base,
-        report.free.as_ref().filter(|_| proven),
-    );
+    let reusable = if proven { report.free.as_ref() } else { None };
+    assert_live_pages_kept(bytes, &after, &base, reusable);
     match done {
         Err(CommitError::NotCommitted(why)) => {
             assert_eq!(
@@ -343,7 +340,7 @@ fn edits_of_any_corrupted_fixture_lose_nothing() {
             }
         }
     }
-    assert_eq!(count, 37);
+    assert_eq!(count, 37, "the corrupted fixtures that can be mounted");
     // Commits are refused for cycles, for keys on a neighbour's page, and for edits of both buckets
     // that share a page.
     let expected = [
@@ -363,127 +360,4 @@ fn edits_of_any_corrupted_fixture_lose_nothing() {
             .map(move |only| (name, only.map(str::to_owned)))
     });
     assert_eq!(not_committed, expected.collect());
-}
-
-/// Like the previous test, but through a real mount.
-// Proves D2.
-#[test]
-fn edits_next_to_corruption_in_a_mount() {
-    for name in [
-        "page-zeroed.db",
-        "page-stale.db",
-        "page-id-mismatch.db",
-        "branch-zeroed.db",
-        "branch-unsorted.db",
-        "elem-vsize-max.db",
-        "leaf-overflow-1.db",
-        "leaf-count-too-large.db",
-        "shared-bucket-root.db",
-        "bucket-root-past-hwm.db",
-        "inline-short.db",
-        "bucket-flag-on-plain.db",
-    ] {
-        let (_directory, file) = Fixture::named(name).copy();
-        let bytes = fs::read(&file).unwrap();
-        let base = crate::common::read::open(&file).unwrap();
-        let (report, _) = findings(&base);
-        let mount = Mount::new(&file, &["--raw"]);
-        let (mut expected, failed) = crate::corruption::read_files(mount.path());
-        mount.sh(
-            "echo new > good/zz; echo changed > good/g-000; rm good/g-010; mkdir bucket; \
-             echo x > bucket/k",
-        );
-        let report_of_commit = mount.umount();
-        assert!(
-            report_of_commit.contains("committed transaction"),
-            "{name}: {report_of_commit}"
-        );
-        expected.remove("good/g-010");
-        for (path, value) in [
-            ("good/zz", "new\n"),
-            ("good/g-000", "changed\n"),
-            ("bucket/k", "x\n"),
-        ] {
-            expected.insert(path.to_owned(), value.into());
-        }
-        assert_live_pages_kept(
-            &bytes,
-            &fs::read(&file).unwrap(),
-            &base,
-            report.free.as_ref(),
-        );
-        let now = findings(&crate::common::read::open(&file).unwrap()).0;
-        assert!(
-            error_kinds(&now).is_subset(&error_kinds(&report)),
-            "{name}: {:?}",
-            error_kinds(&now)
-        );
-        let mount = Mount::new(&file, &["--raw", "-r"]);
-        let (found, still_failed) = crate::corruption::read_files(mount.path());
-        // The other bucket keeps the page that was shared.
-        if name == "shared-bucket-root.db" {
-            expected.retain(|path, _| !path.starts_with("bad/"));
-            assert!(found.keys().any(|path| path.starts_with("bad/")));
-            let found: BTreeMap<_, _> = found
-                .into_iter()
-                .filter(|(path, _)| !path.starts_with("bad/"))
-                .collect();
-            assert!(found == expected, "{name}");
-        } else {
-            assert!(found == expected, "{name}");
-        }
-        assert!(still_failed <= failed, "{name}: {failed} {still_failed}");
-        mount.umount();
-    }
-}
-
-// Proves D11.
-#[test]
-fn a_commit_refused_for_corruption_gives_the_next_step() {
-    let (_directory, path) = Fixture::named("cycle-branch-self.db").copy();
-    let case = Case::with(|db| fs::rename(&path, db).unwrap());
-    let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs db mnt; echo x > mnt/good/x; echo x > mnt/bad/zz")
-        .expect_success();
-    let output = case.boltfs(&["umount", "mnt"]);
-    assert_failed(
-        &output,
-        1,
-        "NOT COMMITTED: bucket bad: page 10 is used in two places.",
-    );
-    assert_failed(
-        &output,
-        1,
-        "Copy its readable keys to a new bucket (cp -r BUCKET/* NEW/)",
-    );
-    assert_failed(&output, 1, "db.boltfs-journal: mount again with --recover.");
-    assert_live_pages_kept(
-        &before,
-        &fs::read(case.db()).unwrap(),
-        &crate::common::read::open(&case.db()).unwrap(),
-        None,
-    );
-    let recovered = case
-        .sh("boltfs --recover db mnt; cat mnt/good/x mnt/bad/zz; rm mnt/bad/zz; boltfs umount mnt")
-        .expect_success();
-    assert_eq!(recovered.text(), "x\nx\n");
-    assert!(
-        recovered.stderr.contains("committed transaction"),
-        "{recovered}"
-    );
-    assert_eq!(
-        case.sh("boltfs -r db mnt; cat mnt/good/x; boltfs umount mnt")
-            .text(),
-        "x\n"
-    );
-    // The same with an intermediate commit, and with a copy of the bucket.
-    case.sh(
-        "boltfs db mnt; echo y > mnt/bad/zz; not sh -c 'echo commit > mnt/.boltfs/control'; \
-         grep -q 'NOT COMMITTED: bucket bad: ' mnt/.boltfs/control
-             mkdir mnt/new; cp -r mnt/bad/* mnt/new/; \
-         rm -r mnt/bad 2> /dev/null || rmdir mnt/bad; echo commit > mnt/.boltfs/control; \
-         boltfs umount mnt; boltfs check db",
-    )
-    .expect_success();
-    assert_eq!(case.value("new", "zz").as_deref(), Some("y\n"));
 }

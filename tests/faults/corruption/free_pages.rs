@@ -1,11 +1,11 @@
 //! Pages that a commit to a corrupted database releases are added to the freelist if that is safe,
 //! and reported as leaked otherwise.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::os::unix::fs::FileExt;
 
 use crate::common::case::Case;
-use crate::common::{Bulk, Fixture, Options, Oracle};
+use crate::common::{Bulk, Options, Oracle};
 
 /// Creates a bucket of 300 keys, and zeroes one leaf. Returns the case and the ID of that page.
 fn with_a_zeroed_leaf() -> (Case, u64) {
@@ -35,7 +35,9 @@ fn replaced_pages_are_added_to_the_freelist() {
     let (case, zeroed) = with_a_zeroed_leaf();
     for round in 0..3 {
         let line = format!(
-            "boltfs db mnt; mkdir mnt/new-{round}; echo x > mnt/bucket-000000/key-00000001; \
+            "boltfs db mnt
+             mkdir mnt/new-{round}
+             echo x > mnt/bucket-000000/key-00000001
              boltfs umount mnt"
         );
         let output = case.sh(&line).expect_success();
@@ -45,8 +47,9 @@ fn replaced_pages_are_added_to_the_freelist() {
     }
     // bbolt's check fails on the zeroed page. Once the bucket is deleted, it reports that page as
     // the only leak.
-    let line = "boltfs db mnt; rm -r mnt/bucket-000000 2> /dev/null || rmdir mnt/bucket-000000; \
-                boltfs umount mnt";
+    let line = "boltfs db mnt
+        rm -r mnt/bucket-000000 2> /dev/null || rmdir mnt/bucket-000000
+        boltfs umount mnt";
     let output = case.sh(line).expect_success();
     assert!(
         output
@@ -71,8 +74,7 @@ fn a_commit_rebuilds_a_wrong_freelist() {
         "freelist-zeroed.db",
         "freelist-count-past-page.db",
     ] {
-        let (_directory, path) = Fixture::named(name).copy();
-        let case = Case::with(|db| fs::copy(path, db).map(|_| ()).unwrap());
+        let case = Case::of_fixture(name);
         let before = Oracle::shared().probe_by_original(&case.db());
         let is_sound = before.is_ok_and(|probe| probe.before.is_empty() && probe.write.is_ok());
         assert!(!is_sound, "{name}: the fixture is sound");
@@ -91,8 +93,8 @@ fn a_commit_from_the_older_state_stores_a_freelist() {
     let case = Case::new();
     case.sh("boltfs put db b/later < /dev/null; boltfs rm db b/k")
         .expect_success();
-    let older = "slot=$(boltfs check db | sed -n 's/.*(meta \\([01]\\)).*/\\1/p'); \
-                 boltfs --meta $((1 - slot)) db -- sh -c 'mkdir $BOLTFS_MOUNT/new'";
+    let older = r"slot=$(boltfs check db | sed -n 's/.*(meta \([01]\)).*/\1/p')
+        boltfs --meta $((1 - slot)) db -- sh -c 'mkdir $BOLTFS_MOUNT/new'";
     case.sh(older).expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     Oracle::shared().assert_sound(&case.db());

@@ -7,14 +7,13 @@ use boltfs::bolt::page::{Header, LEAF};
 use crate::common::case::{Case, assert_failed};
 use crate::common::process::WAIT_LIMIT;
 use crate::common::process::wait_until;
-use crate::common::{Bulk, Fixture, Mount, Options, Oracle};
+use crate::common::{Bulk, Mount, Options, Oracle};
 use crate::corruption::failing_disk::FailingDisk;
 use crate::corruption::{daemon_stderr, mount, read_files, values_by_path};
 
 /// Returns a case whose only corruption is a zeroed page in the bucket `bad`.
 fn case_with_zeroed_page() -> Case {
-    let (_directory, path) = Fixture::named("page-zeroed.db").copy();
-    Case::with(|db| fs::rename(&path, db).unwrap())
+    Case::of_fixture("page-zeroed.db")
 }
 
 // Proves D7, D26, D27.
@@ -34,7 +33,11 @@ fn a_small_database_is_checked_before_the_mount() {
     let mut lines = committed.lines();
     assert!(!lines.any(|line| line.contains("damage")), "{committed}");
     case.boltfs(&["umount", "mnt"]).expect_success();
+}
 
+// Proves D7, D26, D27.
+#[test]
+fn a_sound_database_gets_no_warning() {
     let sound = Case::new();
     mount(&sound, "");
     assert!(!sound.boltfs(&["status", "mnt"]).text().contains("damage"));
@@ -100,7 +103,9 @@ fn a_large_database_is_checked_in_the_background() {
     );
     // The warning is not repeated when the page is read, or at a commit.
     assert_failed(&case.sh("ls mnt/bucket-000000"), 2, "Input/output error");
-    case.sh("echo x > mnt/bucket-000000/key-00000000; mkdir mnt/new; boltfs umount mnt")
+    case.sh("echo x > mnt/bucket-000000/key-00000000
+         mkdir mnt/new
+         boltfs umount mnt")
         .expect_success();
     case.await_end();
     assert_eq!(
@@ -258,7 +263,10 @@ fn assert_copy_fails_and_keeps_edits(case: &Case, bad: u64) {
 #[test]
 fn an_unreadable_journal_is_neither_recovered_nor_discarded() {
     let case = case_with_zeroed_page();
-    case.sh("boltfs db mnt; for n in $(seq 200); do echo value $n > mnt/good/n$n; done")
+    case.sh("boltfs db mnt
+         for n in $(seq 200); do
+             echo value $n > mnt/good/n$n
+         done")
         .expect_success();
     case.kill();
     let journal = fs::read(case.join("db.boltfs-journal")).unwrap();

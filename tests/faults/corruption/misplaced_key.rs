@@ -1,14 +1,10 @@
 //! A key that corruption has put on the wrong page, so that a B+tree lookup misses it.
 
-use std::fs;
-
-use crate::common::Fixture;
 use crate::common::case::{Case, assert_failed};
 
 /// Returns a case in which a later page of the bucket `bad` starts with the key `aaaa`.
 fn case_with_stale_page() -> Case {
-    let (_directory, path) = Fixture::named("page-stale.db").copy();
-    Case::with(|db| fs::rename(&path, db).unwrap())
+    Case::of_fixture("page-stale.db")
 }
 
 // Proves D24.
@@ -29,8 +25,11 @@ fn a_misplaced_key_can_only_be_read() {
         ] {
             assert_failed(&case.sh(line), 1, "Input/output error");
         }
-        let status = case.sh("echo x > mnt/bad/zz; boltfs umount mnt; boltfs db mnt; \
-                              ls mnt/bad | grep -c aaaa; boltfs umount mnt");
+        let status = case.sh("echo x > mnt/bad/zz
+             boltfs umount mnt
+             boltfs db mnt
+             ls mnt/bad | grep -c aaaa
+             boltfs umount mnt");
         assert_eq!(status.expect_success().text(), "1\n");
     }
 }
@@ -50,13 +49,17 @@ fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
         1,
         "cannot remove 'mnt/bad/aaaa': Input/output error",
     );
-    let replaced = case.sh("rmdir mnt/bad; mv mnt/new mnt/bad; ls mnt/bad; boltfs umount mnt");
+    let replaced = case.sh("rmdir mnt/bad
+         mv mnt/new mnt/bad
+         ls mnt/bad
+         boltfs umount mnt");
     let listed = replaced.expect_success().text();
     assert!(listed.starts_with("aaaa\n"), "{listed}");
-    let now = case.sh(
-        "boltfs db mnt; ls mnt/bad; echo NEW > mnt/bad/aaaa; boltfs umount mnt; \
-         not sh -c 'boltfs check db | grep ^error'",
-    );
+    let now = case.sh("boltfs db mnt
+         ls mnt/bad
+         echo NEW > mnt/bad/aaaa
+         boltfs umount mnt
+         not sh -c 'boltfs check db | grep ^error'");
     assert_eq!(now.expect_success().text(), listed);
     assert_eq!(case.value("bad", "aaaa").as_deref(), Some("NEW"));
 }
@@ -66,16 +69,19 @@ fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
 #[test]
 fn the_removal_of_such_a_bucket_is_recovered() {
     let case = case_with_stale_page();
-    case.sh(
-        "boltfs db mnt; rm -r mnt/bad 2> /dev/null || rmdir mnt/bad; mkdir mnt/bad; \
-         echo x > mnt/bad/x",
-    )
-    .expect_success();
+    case.sh("boltfs db mnt
+         rm -r mnt/bad 2> /dev/null || rmdir mnt/bad
+         mkdir mnt/bad
+         echo x > mnt/bad/x")
+        .expect_success();
     let pid = case.daemon();
     crate::common::case::signal("KILL", &pid.to_string());
-    let found = case.sh(
-        "fusermount3 -u mnt 2> /dev/null || true; boltfs --recover db mnt; boltfs umount mnt
-         boltfs -r db mnt; ls mnt/bad; cat mnt/bad/x; boltfs umount mnt",
-    );
+    let found = case.sh("fusermount3 -u mnt 2> /dev/null || true
+         boltfs --recover db mnt
+         boltfs umount mnt
+         boltfs -r db mnt
+         ls mnt/bad
+         cat mnt/bad/x
+         boltfs umount mnt");
     assert_eq!(found.expect_success().text(), "x\nx\n");
 }

@@ -18,6 +18,10 @@ const PAGE_SIZE: usize = 1024;
 /// The second leaf of bucket `bad`, with its 11 keys from key-010 on.
 const LEAF: usize = 6;
 const KEYS: std::ops::Range<usize> = 10..21;
+/// The offset of the 16-bit element count in a page header.
+const COUNT_OFFSET: usize = 10;
+/// The length of the bucket header, which precedes an inline page.
+const BUCKET_HEADER: usize = 16;
 
 fn fixture() -> Vec<u8> {
     let (_directory, file) = Fixture::named("leaf-count-0.db").copy();
@@ -26,7 +30,7 @@ fn fixture() -> Vec<u8> {
 
 /// Sets the element count of the page at the offset `start`, and returns the old count.
 fn set_count(bytes: &mut [u8], start: usize, count: u16) -> u16 {
-    let at = &mut bytes[start + 10..][..2];
+    let at = &mut bytes[start + COUNT_OFFSET..][..2];
     let before = u16::from_le_bytes(at.try_into().unwrap());
     at.copy_from_slice(&count.to_le_bytes());
     before
@@ -51,7 +55,7 @@ fn branch_and_inline_offsets(snapshot: &Snapshot) -> (usize, usize) {
     assert!(tiny.is_inline());
     (
         bad.root as usize * PAGE_SIZE,
-        tiny.value_offset as usize + 16,
+        tiny.value_offset as usize + BUCKET_HEADER,
     )
 }
 
@@ -91,8 +95,11 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     for n in 0..3 {
         case.sh(&format!(
             "boltfs status mnt > /dev/null || boltfs db mnt
-             echo {n} > mnt/good/new; echo {n} > mnt/bad/key-009; echo commit > mnt/.boltfs/control
-             echo {n} > mnt/good/other; boltfs umount mnt"
+             echo {n} > mnt/good/new
+             echo {n} > mnt/bad/key-009
+             echo commit > mnt/.boltfs/control
+             echo {n} > mnt/good/other
+             boltfs umount mnt"
         ))
         .expect_success();
         case.await_end();
@@ -105,7 +112,9 @@ fn a_page_that_hides_all_its_keys_is_kept() {
         1,
         "Input/output error",
     );
-    case.sh("rmdir mnt/bad; boltfs umount mnt; not sh -c 'boltfs check db | grep -q ^error'")
+    case.sh("rmdir mnt/bad
+         boltfs umount mnt
+         not sh -c 'boltfs check db | grep -q ^error'")
         .expect_success();
 }
 
@@ -207,7 +216,7 @@ fn hiding_counts(sound: &[u8], sound_fs: &Fs, branch: usize, inline: usize) -> V
             hidden: leaf_key(count),
         });
     }
-    let children = usize::from(sound[branch + 10]);
+    let children = usize::from(sound[branch + COUNT_OFFSET]);
     assert!(children > 3);
     for count in 1..children {
         cases.push(HidingCount {
@@ -244,7 +253,7 @@ fn assert_kept_in_a_move(fs: &mut Fs, start: usize, sound: &[u8], sound_fs: &Fs,
         set_count(
             &mut after,
             start,
-            u16::from_le_bytes(sound[start + 10..][..2].try_into().unwrap()),
+            u16::from_le_bytes(sound[start + COUNT_OFFSET..][..2].try_into().unwrap()),
         );
         let restored = Fs::over(after, options());
         let now: BTreeSet<String> = restored.ls("/moved").into_iter().collect();

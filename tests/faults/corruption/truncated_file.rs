@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 
 use crate::common::case::{Case, assert_failed};
-use crate::common::{Edit, Fixture, Options, Oracle};
+use crate::common::{Edit, Options, Oracle};
 use crate::corruption::{daemon_stderr, mount, read_files, values_by_path};
 
 /// Creates four buckets of 300 values, with their root pages near the start of the file.
@@ -104,8 +104,7 @@ fn the_rest_of_the_file_can_be_read() {
 
 #[test]
 fn a_file_with_only_meta_pages_mounts_read_only() {
-    let (_directory, path) = Fixture::named("truncated-2-pages.db").copy();
-    let case = Case::with(|db| fs::rename(&path, db).unwrap());
+    let case = Case::of_fixture("truncated-2-pages.db");
     assert_failed(
         &case.boltfs(&["db", "mnt"]),
         1,
@@ -152,7 +151,10 @@ fn the_message_names_a_complete_older_state() {
     );
     assert!(output.stderr.contains(&advice), "{output}");
     let output = case
-        .sh("boltfs umount mnt; boltfs --meta 0 db mnt; echo x > mnt/b/x; boltfs umount mnt")
+        .sh("boltfs umount mnt
+             boltfs --meta 0 db mnt
+             echo x > mnt/b/x
+             boltfs umount mnt")
         .expect_success();
     assert!(
         output.stderr.contains("and gives up transaction 3"),
@@ -191,6 +193,8 @@ fn the_message_names_a_complete_older_state_in_slot_1() {
         let advice = format!("{command} {} MOUNTPOINT", case.db().display());
         assert_failed(&output, 1, &advice);
     }
-    case.sh("boltfs --meta 1 db mnt; [ $(cat mnt/b/large | wc -c) = 1 ]; boltfs umount mnt")
+    case.sh("boltfs --meta 1 db mnt
+         [ $(cat mnt/b/large | wc -c) = 1 ]
+         boltfs umount mnt")
         .expect_success();
 }

@@ -63,8 +63,11 @@ fn edits_are_not_replayed_over_a_restored_and_changed_value() {
         case.boltfs(&["db", "mnt"]).expect_success();
         case.sh(edit).expect_success();
         case.kill();
-        case.sh("cp db killed; cp copy db; mv db.boltfs-journal journal
-             printf BBBB | $boltfs put db b/k; mv journal db.boltfs-journal")
+        case.sh("cp db killed
+             cp copy db
+             mv db.boltfs-journal journal
+             printf BBBB | $boltfs put db b/k
+             mv journal db.boltfs-journal")
             .expect_success();
         let metas = |name| fs::read(case.join(name)).unwrap()[..8192].to_vec();
         assert_eq!(metas("db"), metas("killed"), "the test needs the same meta");

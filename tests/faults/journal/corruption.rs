@@ -7,10 +7,20 @@ use std::ops::Range;
 use crate::common::case::{Case, assert_failed};
 use crate::create_database;
 
+/// The length of a journal's header.
+const HEADER_LEN: usize = 48;
+/// The length of a record's header: the length of the payload and its checksum, 4 bytes each.
+const RECORD_HEADER_LEN: usize = 8;
+/// The offset of a byte in the payload of the first record.
+const IN_FIRST_PAYLOAD: usize = HEADER_LEN + RECORD_HEADER_LEN + 1;
+
 /// Kills a mount after creating the keys `n1` to `n10`. Returns the case and its journal.
 fn case_with_journal() -> (Case, Vec<u8>) {
     let case = Case::with(create_database);
-    case.sh("boltfs db mnt; for n in $(seq 10); do echo value $n > mnt/b/n$n; done")
+    case.sh("boltfs db mnt
+         for n in $(seq 10); do
+             echo value $n > mnt/b/n$n
+         done")
         .expect_success();
     case.kill();
     let journal = fs::read(case.join("db.boltfs-journal")).unwrap();
@@ -19,10 +29,10 @@ fn case_with_journal() -> (Case, Vec<u8>) {
 
 /// Returns the byte ranges of the records in `journal`.
 fn record_ranges(journal: &[u8]) -> Vec<Range<usize>> {
-    let mut at = 48;
+    let mut at = HEADER_LEN;
     let mut records = Vec::new();
     while let Some(len) = journal.get(at..at + 4) {
-        let end = at + 8 + u32::from_le_bytes(len.try_into().unwrap()) as usize;
+        let end = at + RECORD_HEADER_LEN + u32::from_le_bytes(len.try_into().unwrap()) as usize;
         records.push(at..end);
         at = end;
     }
@@ -55,13 +65,16 @@ fn assert_file(case: &Case, file: &str, content: &[u8]) {
 fn a_journal_whose_first_record_is_damaged_is_kept() {
     let (case, mut journal) = case_with_journal();
     let before = fs::read(case.db()).unwrap();
-    journal[57] ^= 0x20;
+    journal[IN_FIRST_PAYLOAD] ^= 0x20;
     write_journal(&case, &journal);
     let refused = case.boltfs(&["db", "mnt"]);
     let path = case.join("db.boltfs-journal");
     for part in [
         format!("boltfs: {} is damaged at byte 48", path.display()),
-        format!("{} bytes from there on 20 edits", journal.len() - 48),
+        format!(
+            "{} bytes from there on 20 edits",
+            journal.len() - HEADER_LEN
+        ),
         "holds no edit".to_owned(),
         "--recover".to_owned(),
         "--discard".to_owned(),
@@ -85,10 +98,10 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
     for kept in ["damaged", "damaged-2"] {
         write_journal(&case, &journal);
         let output = case
-            .sh(
-                "boltfs --recover db mnt; cat mnt/.boltfs/pending; boltfs umount mnt; \
-             stat -c %a db.boltfs-journal.*",
-            )
+            .sh("boltfs --recover db mnt
+                 cat mnt/.boltfs/pending
+                 boltfs umount mnt
+                 stat -c %a db.boltfs-journal.*")
             .expect_success();
         assert!(output.text().starts_with("600\n"), "{output}");
         let kept = format!("db.boltfs-journal.{kept}");
@@ -182,17 +195,22 @@ fn an_incomplete_end_is_not_damage() {
 #[test]
 fn a_commit_after_the_damage_is_found() {
     let case = Case::with(create_database);
-    case.sh(
-        "boltfs db mnt; echo first > mnt/b/n1; echo second > mnt/b/n2; \
-         ln db.boltfs-journal noted; boltfs umount mnt; mv noted db.boltfs-journal",
-    )
-    .expect_success();
+    case.sh("boltfs db mnt
+         echo first > mnt/b/n1
+         echo second > mnt/b/n2
+         ln db.boltfs-journal noted
+         boltfs umount mnt
+         mv noted db.boltfs-journal")
+        .expect_success();
     let committed = fs::read(case.db()).unwrap();
     let mut journal = fs::read(case.join("db.boltfs-journal")).unwrap();
-    journal[57] ^= 0x20;
+    journal[IN_FIRST_PAYLOAD] ^= 0x20;
     write_journal(&case, &journal);
     let output = case
-        .sh("boltfs db mnt; cat mnt/.boltfs/pending; boltfs umount mnt; ls")
+        .sh("boltfs db mnt
+             cat mnt/.boltfs/pending
+             boltfs umount mnt
+             ls")
         .expect_success();
     assert_eq!(output.text(), "db\ndb.boltfs-journal.damaged\nmnt\n");
     assert!(
@@ -206,10 +224,13 @@ fn a_commit_after_the_damage_is_found() {
 #[test]
 fn a_damaged_journal_can_be_discarded() {
     let (case, mut journal) = case_with_journal();
-    journal[57] ^= 0x20;
+    journal[IN_FIRST_PAYLOAD] ^= 0x20;
     write_journal(&case, &journal);
     let output = case
-        .sh("boltfs --discard db mnt; cat mnt/.boltfs/pending; boltfs umount mnt; ls")
+        .sh("boltfs --discard db mnt
+             cat mnt/.boltfs/pending
+             boltfs umount mnt
+             ls")
         .expect_success();
     assert_eq!(output.text(), "db\nmnt\n");
     let expected = "db.boltfs-journal, which was damaged at byte 48; in the ";
@@ -240,19 +261,21 @@ fn a_journal_with_a_damaged_header_is_left_alone() {
 #[test]
 fn without_disk_space_for_a_copy_nothing_changes_as_root() {
     let (case, mut journal) = case_with_journal();
-    let at = record_ranges(&journal)[3].start + 9;
+    let at = record_ranges(&journal)[3].start + RECORD_HEADER_LEN + 1;
     journal[at] ^= 1;
     // Make the journal longer than a page, so that its copy does not fit.
     journal.resize(20_000, 0);
     write_journal(&case, &journal);
     let output = case
-        .sh(
-            "mkdir full; $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full; cp db full; \
-         mv db.boltfs-journal full
-         dd if=/dev/zero bs=4K of=full/filler 2> /dev/null || true
-         boltfs --recover full/db mnt && exit 9; ls -A full; cp full/db.boltfs-journal .; \
-         $as_root umount -l full",
-        )
+        .sh("mkdir full
+             $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full
+             cp db full
+             mv db.boltfs-journal full
+             dd if=/dev/zero bs=4K of=full/filler 2> /dev/null || true
+             not boltfs --recover full/db mnt
+             ls -A full
+             cp full/db.boltfs-journal .
+             $as_root umount -l full")
         .expect_success();
     assert_eq!(output.text(), "db\ndb.boltfs-journal\nfiller\n");
     let expected = "is damaged, and no copy of it can be kept next to it: No space left on device";

@@ -28,11 +28,23 @@ fn lost_content_stops_the_commit_as_root() {
         let before = fs::read(case.db()).unwrap();
         let output = case
             .sh(&format!(
-                "boltfs db mnt; echo short > mnt/b/k; head -c 10000 /dev/zero | tr '\\0' x > \
-             mnt/b/long; {damage}; {DROP_CACHES}
-             if cat mnt/b/long > read 2> error; then exit 9; fi; cat error; cat mnt/b/k
-             if cat mnt/.boltfs/pending 2> /dev/null; then exit 9; fi
-             if echo commit > mnt/.boltfs/control; then exit 9; fi; cat mnt/.boltfs/control"
+                r"boltfs db mnt
+                  echo short > mnt/b/k
+                  head -c 10000 /dev/zero | tr '\0' x > mnt/b/long
+                  {damage}
+                  {DROP_CACHES}
+                  if cat mnt/b/long > read 2> error; then
+                      exit 9
+                  fi
+                  cat error
+                  cat mnt/b/k
+                  if cat mnt/.boltfs/pending 2> /dev/null; then
+                      exit 9
+                  fi
+                  if echo commit > mnt/.boltfs/control; then
+                      exit 9
+                  fi
+                  cat mnt/.boltfs/control"
             ))
             .expect_success();
         let text = output.text();
@@ -77,9 +89,14 @@ fn a_journal_damaged_at_the_end_is_kept() {
         let case = Case::with(create_database);
         let before = fs::read(case.db()).unwrap();
         case.sh(&format!(
-            "boltfs db mnt; echo first > mnt/b/first; \
-             head -c 10000 /dev/zero | tr '\\0' x > mnt/b/k; cp mnt/b/k mnt/b/long
-             for n in $(seq 100); do echo $n > mnt/b/$n; done; {damage}"
+            r"boltfs db mnt
+              echo first > mnt/b/first
+              head -c 10000 /dev/zero | tr '\0' x > mnt/b/k
+              cp mnt/b/k mnt/b/long
+              for n in $(seq 100); do
+                  echo $n > mnt/b/$n
+              done
+              {damage}"
         ))
         .expect_success();
         let ended = case.boltfs(&["umount", "mnt"]);
@@ -105,19 +122,25 @@ fn a_journal_damaged_at_the_end_is_kept() {
         }
         assert!(fs::read(case.db()).unwrap() == before, "{damage}");
         // The rescued file also has the edits that follow the damage.
-        case.sh(
-            "mkdir rescued; boltfs -r db.rescued-* rescued; cat rescued/b/first > all; \
-             for n in $(seq 100); do cat rescued/b/$n >> all; done
-             { echo first; seq 100; } | cmp - all; cat rescued/b/k > k; ls rescued/b > names; \
-             boltfs umount rescued",
-        )
-        .expect_success();
+        case.sh("mkdir rescued
+             boltfs -r db.rescued-* rescued
+             cat rescued/b/first > all
+             for n in $(seq 100); do
+                 cat rescued/b/$n >> all
+             done
+             { echo first; seq 100; } | cmp - all
+             cat rescued/b/k > k
+             ls rescued/b > names
+             boltfs umount rescued")
+            .expect_success();
         assert_eq!(fs::read(case.join("k")).unwrap(), b"value", "{damage}");
         let names = fs::read_to_string(case.join("names")).unwrap();
         let has_long = names.lines().any(|name| name == "long");
         assert_eq!(has_long, lost == "b/k", "{damage}: {names}");
 
-        case.sh("boltfs --recover db mnt; cat mnt/.boltfs/pending > was; boltfs umount mnt")
+        case.sh("boltfs --recover db mnt
+             cat mnt/.boltfs/pending > was
+             boltfs umount mnt")
             .expect_success();
         assert_eq!(
             case.value("b", "first").as_deref(),
@@ -134,8 +157,12 @@ fn edits_after_lost_content_are_not_safe() {
     let (damage, _) = DAMAGES[1];
     let case = Case::with(create_database);
     case.sh(&format!(
-        "boltfs db mnt; head -c 10000 /dev/zero | tr '\\0' x > mnt/b/long; {damage}
-         head -c 20000 /dev/zero | tr '\\0' y > mnt/b/long; echo behind > mnt/b/k; touch db"
+        r"boltfs db mnt
+          head -c 10000 /dev/zero | tr '\0' x > mnt/b/long
+          {damage}
+          head -c 20000 /dev/zero | tr '\0' y > mnt/b/long
+          echo behind > mnt/b/k
+          touch db"
     ))
     .expect_success();
     let ended = case.boltfs(&["umount", "mnt"]);
@@ -156,16 +183,31 @@ fn each_lost_key_is_named_once_as_root() {
     for (damage, cause) in DAMAGES {
         let case = Case::with(create_database);
         let output = case.sh(&format!(
-            "boltfs -f db mnt 2> log & for n in $(seq 600); do mountpoint -q mnt && break; \
-             sleep 0.1; done
-             echo short > mnt/b/k; for key in one two; \
-             do head -c 10000 /dev/zero | tr '\\0' x > mnt/b/$key; done
-             truncate -s 16000 db.boltfs-journal; {damage}; {DROP_CACHES}
-             for n in 1 2 3; do for key in one two; do if cat mnt/b/$key; then exit 9; fi; done; \
-             cat mnt/.boltfs/pending || true; done 2> tried
-             for key in one two; do echo again > mnt/b/$key; done
-             boltfs status mnt > status; boltfs umount mnt; wait; grep 'the data written' log; \
-             grep -c lost status || true"
+            r"boltfs -f db mnt 2> log &
+              until mountpoint -q mnt; do sleep 0.01; done
+              echo short > mnt/b/k
+              for key in one two; do
+                  head -c 10000 /dev/zero | tr '\0' x > mnt/b/$key
+              done
+              truncate -s 16000 db.boltfs-journal
+              {damage}
+              {DROP_CACHES}
+              for n in 1 2 3; do
+                  for key in one two; do
+                      if cat mnt/b/$key; then
+                          exit 9
+                      fi
+                  done
+                  cat mnt/.boltfs/pending || true
+              done 2> tried
+              for key in one two; do
+                  echo again > mnt/b/$key
+              done
+              boltfs status mnt > status
+              boltfs umount mnt
+              wait
+              grep 'the data written' log
+              grep -c lost status || true"
         ));
         let second = "the journal was truncated by another program";
         let text = output.expect_success().text();
@@ -190,9 +232,13 @@ fn lost_content_can_be_discarded() {
         let case = Case::with(create_database);
         let output = case
             .sh(&format!(
-            "boltfs db mnt; head -c 10000 /dev/zero | tr '\\0' x > mnt/b/k; {damage}
-             echo discard > mnt/.boltfs/control; cat mnt/.boltfs/control mnt/b/k; boltfs umount mnt"
-        ))
+                r"boltfs db mnt
+                  head -c 10000 /dev/zero | tr '\0' x > mnt/b/k
+                  {damage}
+                  echo discard > mnt/.boltfs/control
+                  cat mnt/.boltfs/control mnt/b/k
+                  boltfs umount mnt"
+            ))
             .expect_success();
         assert_eq!(output.text(), "discarded all changes\nvalue", "{damage}");
         assert_eq!(case.value("b", "k").as_deref(), Some("value"), "{damage}");

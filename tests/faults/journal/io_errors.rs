@@ -23,11 +23,12 @@ const READ_AND_WRITE_CALLS: &str =
 /// Mounts `disk/db`, makes an edit that fsync acknowledges, and lets `calls` fail on that disk.
 /// Returns the output of the unmount.
 fn unmount_on_failing_disk(case: &Case, calls: &str) -> Output {
-    case.sh(
-        "mkdir disk spare; mv db disk/db; TMPDIR=$PWD/spare boltfs disk/db mnt
-         echo synced > mnt/b/k; sync mnt/b/k",
-    )
-    .expect_success();
+    case.sh("mkdir disk spare
+         mv db disk/db
+         TMPDIR=$PWD/spare boltfs disk/db mnt
+         echo synced > mnt/b/k
+         sync mnt/b/k")
+        .expect_success();
     let disk = case.join("disk").display().to_string();
     let how = format!("error=EIO -P {disk} -P {disk}/db -P {disk}/db.boltfs-journal");
     let _strace = inject(case, calls, &how);
@@ -46,7 +47,9 @@ fn edits_in_a_journal_that_cannot_be_read_are_not_called_lost_as_root() {
     assert_failed(&output, 1, "Once it works, mount again with --recover.");
     assert!(!output.stderr.contains("lost"), "{output}");
     // The disk works again.
-    case.sh("boltfs --recover disk/db mnt; boltfs umount mnt; mv disk/db db")
+    case.sh("boltfs --recover disk/db mnt
+         boltfs umount mnt
+         mv disk/db db")
         .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("synced"));
 }
@@ -72,7 +75,10 @@ fn a_journal_that_could_not_be_locked_is_recreated_as_root() {
     let case = Case::with(create_database);
     case.sh("boltfs db mnt").expect_success();
     let strace = inject(&case, "flock", "error=ENOLCK:when=1");
-    case.sh("echo one > mnt/b/one; echo two > mnt/b/two; sync mnt/b/two; grep -q INJECTED trace")
+    case.sh("echo one > mnt/b/one
+         echo two > mnt/b/two
+         sync mnt/b/two
+         grep -q INJECTED trace")
         .expect_success();
     drop(strace);
     case.kill();
@@ -96,7 +102,9 @@ fn edits_after_two_failed_syncs_are_in_the_journal_as_root() {
         "fdatasync",
         &format!("error=EIO:when=1 {fsync_fault}"),
     );
-    let output = case.sh("not sync mnt/b/one; echo two > mnt/b/two; grep -c INJECTED trace");
+    let output = case.sh("not sync mnt/b/one
+         echo two > mnt/b/two
+         grep -c INJECTED trace");
     assert_eq!(output.expect_success().text(), "2\n");
     case.kill();
     drop(strace);

@@ -9,9 +9,13 @@ use crate::create_database;
 const SYNCED: &str = r#"synced() { python3 -c "
 import os, sys
 with open(sys.argv[1], 'w') as f:
-    f.write('synced'); f.flush()
-    try: os.fsync(f.fileno()); print('fsync ok')
-    except OSError as e: print('fsync', e.strerror)
+    f.write('synced')
+    f.flush()
+    try:
+        os.fsync(f.fileno())
+        print('fsync ok')
+    except OSError as e:
+        print('fsync', e.strerror)
 " "$1"; }
 "#;
 
@@ -22,11 +26,19 @@ fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
     // Make the directory immutable after the mount, so that no journal can be created.
     let output = case.sh(&format!(
         "{SYNCED}
-         boltfs -f db mnt 2> stderr & pid=$!; until mountpoint -q mnt; do sleep 0.1; done
+         boltfs -f db mnt 2> stderr &
+         pid=$!
+         until mountpoint -q mnt; do sleep 0.01; done
          $as_root chattr +i . 2> /dev/null || $as_root mount -o bind,ro . .
-         echo one > mnt/b/first; synced mnt/b/k; boltfs status mnt | grep journal
+         echo one > mnt/b/first
+         synced mnt/b/k
+         boltfs status mnt | grep journal
          $as_root chattr -i . 2> /dev/null || $as_root umount .
-         synced mnt/b/l; ls -A | grep journal$; cat stderr; kill -9 $pid; wait $pid || true
+         synced mnt/b/l
+         ls -A | grep journal$
+         cat stderr
+         kill -9 $pid
+         wait $pid || true
          boltfs umount mnt 2> /dev/null || true"
     ));
     let text = output.expect_success().text();
@@ -57,14 +69,15 @@ fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
 // Proves T106.
 #[test]
 fn the_journal_of_another_name_is_found() {
-    let ways = ["ln db other", "mv db other"];
+    let mut namings = vec!["ln db other", "mv db other"];
     // From another directory the journal is found through an extended attribute, which some file
     // systems do not support.
-    let by_xattr = ["ln db there/other", "mv db there/other"];
     let xattr_probe = Case::with(create_database)
         .sh("python3 -c \"import os; os.setxattr('db', 'user.boltfs.test', b'')\"");
-    let by_xattr = by_xattr.iter().filter(|_| xattr_probe.is_success());
-    for other in ways.iter().chain(by_xattr) {
+    if xattr_probe.is_success() {
+        namings.extend(["ln db there/other", "mv db there/other"]);
+    }
+    for other in namings {
         let case = Case::with(create_database);
         case.sh("mkdir there; boltfs db mnt; echo edit > mnt/b/new")
             .expect_success();
@@ -80,9 +93,12 @@ fn the_journal_of_another_name_is_found() {
         assert_eq!(output.is_success(), other.starts_with("mv"), "{output}");
         let _ = case.boltfs(&["umount", "mnt"]);
         case.sh(&format!(
-            "boltfs --recover {name} mnt; echo more > mnt/b/more; boltfs umount mnt; cat {name} \
-             > copy
-             rm -f db {name}; mv copy db"
+            "boltfs --recover {name} mnt
+             echo more > mnt/b/more
+             boltfs umount mnt
+             cat {name} > copy
+             rm -f db {name}
+             mv copy db"
         ))
         .expect_success();
         assert_eq!(case.value("b", "new").as_deref(), Some("edit\n"), "{other}");
@@ -103,24 +119,30 @@ fn the_journal_of_another_name_is_found() {
 fn the_edits_of_a_killed_mount_can_be_put_into_a_copy() {
     let case = Case::with(create_database);
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs db mnt; echo edit > mnt/b/new; rm mnt/b/k; mkdir elsewhere")
+    case.sh("boltfs db mnt
+         echo edit > mnt/b/new
+         rm mnt/b/k
+         mkdir elsewhere")
         .expect_success();
     case.kill();
     let refused = case.boltfs(&["--output", "elsewhere/x.db", "db", "mnt"]);
     assert_failed(&refused, 1, "db.boltfs-journal holds ");
     let journal = fs::read(case.join("db.boltfs-journal")).unwrap();
-    case.sh(
-        "boltfs --recover --output elsewhere/x.db db mnt; cat mnt/b/new; echo more > mnt/b/more
-         boltfs umount mnt",
-    )
-    .expect_success();
+    case.sh("boltfs --recover --output elsewhere/x.db db mnt
+         cat mnt/b/new
+         echo more > mnt/b/more
+         boltfs umount mnt")
+        .expect_success();
     assert!(
         fs::read(case.db()).unwrap() == before,
         "the database was modified"
     );
     let after = fs::read(case.join("db.boltfs-journal")).unwrap();
     assert!(after == journal, "the journal was modified");
-    case.sh("mv elsewhere/x.db copy; ls -A elsewhere; rm db*; mv copy db")
+    case.sh("mv elsewhere/x.db copy
+         ls -A elsewhere
+         rm db*
+         mv copy db")
         .expect_success();
     assert_eq!(case.value("b", "new").as_deref(), Some("edit\n"));
     assert_eq!(case.value("b", "more").as_deref(), Some("more\n"));

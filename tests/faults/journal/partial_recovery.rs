@@ -3,7 +3,8 @@
 use std::fs;
 
 use crate::common::case::{Case, assert_failed};
-use crate::common::{Node, Options, Oracle, Tree};
+use crate::common::fs::{bucket, tree, value};
+use crate::common::{Options, Oracle};
 
 /// Returns a case whose mount was killed after these edits.
 fn killed_after(edits: &str) -> Case {
@@ -15,12 +16,19 @@ fn killed_after(edits: &str) -> Case {
 
 /// Changes `b/k` like an application that is unaware of the journal.
 const APPLICATION: &str = "mv db.boltfs-journal away
-    for n in 1 2 3; do printf theirs$n | boltfs put db b/k; done; mv away db.boltfs-journal";
+    for n in 1 2 3; do
+        printf theirs$n | boltfs put db b/k
+    done
+    mv away db.boltfs-journal";
 
 // Proves T40, T104.
 #[test]
 fn the_edits_that_fit_are_recovered_and_the_journal_is_kept() {
-    let case = killed_after("sed -i s/value/mine/ mnt/b/k; printf new > mnt/b/n; rm mnt/b/key001");
+    let case = killed_after(
+        "sed -i s/value/mine/ mnt/b/k
+         printf new > mnt/b/n
+         rm mnt/b/key001",
+    );
     let journal = fs::read(case.join("db.boltfs-journal")).unwrap();
     let refused = case.sh(&format!("{APPLICATION}; boltfs --recover db mnt"));
     assert_failed(&refused, 1, "--recover-partial");
@@ -37,7 +45,9 @@ fn the_edits_that_fit_are_recovered_and_the_journal_is_kept() {
     case.sh("printf er >> mnt/b/n").expect_success();
     case.kill();
     let output = case.sh("boltfs --recover db -- true
-         boltfs journal db.boltfs-journal.kept --save saved; cd saved; grep -r '' . | sort");
+         boltfs journal db.boltfs-journal.kept --save saved
+         cd saved
+         grep -r '' . | sort");
     assert_eq!(output.expect_success().text(), "./b/k:mine\n./b/n:new\n");
     assert_eq!(case.value("b", "k").as_deref(), Some("theirs3"));
     assert_eq!(case.value("b", "n").as_deref(), Some("newer"));
@@ -49,9 +59,12 @@ fn the_edits_that_fit_are_recovered_and_the_journal_is_kept() {
 fn a_partial_recovery_into_a_copy_changes_neither_database_nor_journal() {
     let case = killed_after("printf mine > mnt/b/k; printf new > mnt/b/n");
     let output = case.sh(&format!(
-        "{APPLICATION}; sha256sum db db.boltfs-journal > sums
-         boltfs --recover-partial --output out db -- true; sha256sum --quiet -c sums
-         boltfs cat out b/k b/n; ls db* out*"
+        "{APPLICATION}
+         sha256sum db db.boltfs-journal > sums
+         boltfs --recover-partial --output out db -- true
+         sha256sum --quiet -c sums
+         boltfs cat out b/k b/n
+         ls db* out*"
     ));
     let text = output.expect_success().text().replace('\n', " ");
     assert_eq!(text, "theirs3newdb db.boltfs-journal out ");
@@ -69,13 +82,16 @@ fn a_journal_that_fits_is_recovered_whole_and_not_kept() {
 #[test]
 fn a_recovery_after_a_change_explains_its_choices() {
     let case = Case::with(crate::create_database);
-    case.sh("printf 1 | boltfs put -p db config/old; boltfs db mnt; rm -r mnt/config")
+    case.sh("printf 1 | boltfs put -p db config/old
+         boltfs db mnt
+         rm -r mnt/config")
         .expect_success();
     case.kill();
-    let refused = case.sh(
-        "mv db.boltfs-journal away; cp db before; printf 2 | boltfs put db config/new
-         cp away db.boltfs-journal; boltfs --recover db -- true",
-    );
+    let refused = case.sh("mv db.boltfs-journal away
+         cp db before
+         printf 2 | boltfs put db config/new
+         cp away db.boltfs-journal
+         boltfs --recover db -- true");
     let find = |option| refused.stderr.find(option).expect(option);
     assert!(
         find("--recover-partial") < find("mount with --meta "),
@@ -89,10 +105,9 @@ fn a_recovery_after_a_change_explains_its_choices() {
     assert!(output.stderr.contains("is still recovered"), "{output}");
 
     let output = case
-        .sh(
-            "printf 3 | boltfs put before b/other; cp away before.boltfs-journal
-         boltfs --recover-partial before -- true",
-        )
+        .sh("printf 3 | boltfs put before b/other
+             cp away before.boltfs-journal
+             boltfs --recover-partial before -- true")
         .expect_success();
     assert!(output.stderr.contains("the edits still fit"), "{output}");
 }
@@ -100,12 +115,18 @@ fn a_recovery_after_a_change_explains_its_choices() {
 // Proves T104.
 #[test]
 fn a_long_list_of_skipped_edits_is_complete_in_a_file() {
-    let case = killed_after("mv mnt/b mnt/c; for n in $(seq 60); do echo $n > mnt/c/new$n; done");
+    let case = killed_after(
+        "mv mnt/b mnt/c
+         for n in $(seq 60); do
+             echo $n > mnt/c/new$n
+         done",
+    );
     let output = case
-        .sh(
-            "mv db.boltfs-journal away; printf x | boltfs put -p db c/k; mv away db.boltfs-journal
-         boltfs --recover-partial db -- true; cat db.boltfs-journal.kept.txt",
-        )
+        .sh("mv db.boltfs-journal away
+             printf x | boltfs put -p db c/k
+             mv away db.boltfs-journal
+             boltfs --recover-partial db -- true
+             cat db.boltfs-journal.kept.txt")
         .expect_success();
     let list = output.text();
     assert_eq!(list.lines().count(), 61);
@@ -126,8 +147,10 @@ fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
     });
     let output = case
         .sh(&format!(
-            "printf theirs | boltfs put db b/kept; cp '{released}.boltfs-journal' db.boltfs-journal
-         boltfs --recover-partial db -- true; boltfs ls -R db | sort | xargs"
+            "printf theirs | boltfs put db b/kept
+             cp '{released}.boltfs-journal' db.boltfs-journal
+             boltfs --recover-partial db -- true
+             boltfs ls -R db | sort | xargs"
         ))
         .expect_success();
     let expected = "b/ b/appended b/from b/json b/kept b/removed b/sub/ b/sub/new\n";
@@ -150,10 +173,10 @@ fn recovering_edits_for_a_copy_into_the_original_warns() {
         assert!(stderr.contains(&for_copy), "{stderr}");
         assert!(stderr.contains("was renamed to"), "{stderr}");
     }
-    case.sh(
-        "cp out.boltfs-journal saved; boltfs umount --discard mnt; mv saved out.boltfs-journal",
-    )
-    .expect_success();
+    case.sh("cp out.boltfs-journal saved
+         boltfs umount --discard mnt
+         mv saved out.boltfs-journal")
+        .expect_success();
     let output = case.sh("boltfs --output out --recover db -- true; boltfs cat out b/k");
     assert_eq!(output.expect_success().text(), "mine");
     assert_ne!(case.value("b", "k").as_deref(), Some("mine"));
@@ -163,14 +186,21 @@ fn recovering_edits_for_a_copy_into_the_original_warns() {
 #[test]
 fn saved_files_have_their_last_path_and_content() {
     let case = killed_after(
-        "cd mnt; mkdir d; printf 12345 > d/a; truncate -s 3 d/a; mv d e; printf x > e/gone
-         rm e/gone; printf up > e/%2E%2E; printf '!' >> b/k",
+        "cd mnt
+         mkdir d
+         printf 12345 > d/a
+         truncate -s 3 d/a
+         mv d e
+         printf x > e/gone
+         rm e/gone
+         printf up > e/%2E%2E
+         printf '!' >> b/k",
     );
     let output = case
-        .sh(
-            "boltfs journal db.boltfs-journal --save saved; stat -c %a saved
-         cd saved; grep -ra '' . | tr '\\0' 0 | sort",
-        )
+        .sh(r"boltfs journal db.boltfs-journal --save saved
+             stat -c %a saved
+             cd saved
+             grep -ra '' . | tr '\0' 0 | sort")
         .expect_success();
     let expected = "700\n./.boltfs/partial/b/k:00000!\n./e/%2E%2E:up\n./e/a:123\n";
     assert_eq!(output.text(), expected);
@@ -192,12 +222,8 @@ fn commands_find_the_journal_of_another_name() {
     ];
     for naming in ["ln", "mv"] {
         let case = Case::with(|db| {
-            let mut bucket = Tree::default();
-            for key in ["k", "l", "x"] {
-                bucket.nodes.insert(key.into(), Node::Value("old".into()));
-            }
-            let mut tree = Tree::default();
-            tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
+            let keys = ["k", "l", "x"].map(|key| (key, value("old")));
+            let tree = tree([("b", bucket(keys))]);
             Oracle::shared()
                 .create(db, &tree, Options::default())
                 .unwrap();

@@ -26,18 +26,27 @@ fn a_recreated_key_with_a_long_name_is_recovered() {
             .create(db, &tree, Options::default())
             .unwrap();
     });
-    let text = case.sh(
-        "boltfs db mnt; cd mnt/b; text=$(ls | grep ^long) binary=$(ls | grep ^0x01) bucket=$(ls | \
-         grep ^0x02)
-         rm -r \"$text\" $binary $bucket; echo commit > ../.boltfs/control
-         echo anew > \"$text\"; mv k $binary; mkdir $bucket; echo inside > $bucket/new; mkdir n; \
-         mv $bucket n/short; mkdir $bucket
-         cat ../.boltfs/pending",
-    );
+    let text = case.sh(r#"boltfs db mnt
+         cd mnt/b
+         text=$(ls | grep ^long)
+         binary=$(ls | grep ^0x01)
+         bucket=$(ls | grep ^0x02)
+         rm -r "$text" $binary $bucket
+         echo commit > ../.boltfs/control
+         echo anew > "$text"
+         mv k $binary
+         mkdir $bucket
+         echo inside > $bucket/new
+         mkdir n
+         mv $bucket n/short
+         mkdir $bucket
+         cat ../.boltfs/pending"#);
     let pending = text.expect_success().text();
     assert_eq!(pending.lines().count(), 7, "{pending}");
     case.kill();
-    let output = case.sh("boltfs --recover db mnt; cat mnt/.boltfs/pending; boltfs umount mnt");
+    let output = case.sh("boltfs --recover db mnt
+         cat mnt/.boltfs/pending
+         boltfs umount mnt");
     let mut before_kill: Vec<_> = pending.lines().collect();
     let text = output.expect_success().text();
     let mut after_recovery: Vec<_> = text.lines().collect();
@@ -58,44 +67,59 @@ fn a_recreated_key_with_a_long_name_is_recovered() {
     assert!(!fs::exists(case.join("db.boltfs-journal")).unwrap());
 }
 
-/// Each case has an edit before a commit, an edit after it, and the value that is finally stored.
-const EDITS: [(&str, &str, &str); 8] = [
+/// Two edits with a commit between them.
+struct EditPair {
+    first: &'static str,
+    then: &'static str,
+    /// The value that is finally stored in the key that `then` writes last.
+    value: &'static str,
+}
+
+const EDITS: [EditPair; 8] = [
     // The commit turns text into JSON, whose style the next save keeps.
-    (
-        r#"echo '{"a": 11}' > mnt/b/text"#,
-        r#"printf '{\n  "a": 2\n}\n' > mnt/b/text"#,
-        r#"{"a": 2}"#,
-    ),
+    EditPair {
+        first: r#"echo '{"a": 11}' > mnt/b/text"#,
+        then: r#"printf '{\n  "a": 2\n}\n' > mnt/b/text"#,
+        value: r#"{"a": 2}"#,
+    },
     // The commit turns JSON into text, so there is no style to keep.
-    (
-        "echo gone > mnt/b/json",
-        r#"printf '{\n  "a": 2\n}\n' > mnt/b/json"#,
-        "{\n  \"a\": 2\n}\n",
-    ),
+    EditPair {
+        first: "echo gone > mnt/b/json",
+        then: r#"printf '{\n  "a": 2\n}\n' > mnt/b/json"#,
+        value: "{\n  \"a\": 2\n}\n",
+    },
     // The commit creates a key without a final newline.
-    ("printf new > mnt/b/new", "echo newer > mnt/b/new", "newer"),
-    (
-        "printf new > mnt/b/new",
-        "mv mnt/b/new mnt/b/other; echo newer > mnt/b/other",
-        "newer",
-    ),
+    EditPair {
+        first: "printf new > mnt/b/new",
+        then: "echo newer > mnt/b/new",
+        value: "newer",
+    },
+    EditPair {
+        first: "printf new > mnt/b/new",
+        then: "mv mnt/b/new mnt/b/other; echo newer > mnt/b/other",
+        value: "newer",
+    },
     // The commit adds a final newline to an existing key, or deletes the key.
-    (
-        "printf 'two\\n\\n' > mnt/b/text",
-        "printf 'no newline' > mnt/b/text",
-        "no newline",
-    ),
-    ("rm mnt/b/text", "echo anew > mnt/b/text", "anew\n"),
-    (
-        "mv mnt/b/json mnt/b/text",
-        r#"printf '{"a": 3}' > mnt/b/text"#,
-        r#"{"a":3}"#,
-    ),
-    (
-        "rm mnt/b/text; mv mnt/b/json mnt/b/moved",
-        "echo text > mnt/b/text",
-        "text\n",
-    ),
+    EditPair {
+        first: "printf 'two\\n\\n' > mnt/b/text",
+        then: "printf 'no newline' > mnt/b/text",
+        value: "no newline",
+    },
+    EditPair {
+        first: "rm mnt/b/text",
+        then: "echo anew > mnt/b/text",
+        value: "anew\n",
+    },
+    EditPair {
+        first: "mv mnt/b/json mnt/b/text",
+        then: r#"printf '{"a": 3}' > mnt/b/text"#,
+        value: r#"{"a":3}"#,
+    },
+    EditPair {
+        first: "rm mnt/b/text; mv mnt/b/json mnt/b/moved",
+        then: "echo text > mnt/b/text",
+        value: "text\n",
+    },
 ];
 
 /// A save is compared with the last committed value, so the result is the same in a live mount and
@@ -103,7 +127,7 @@ const EDITS: [(&str, &str, &str); 8] = [
 // Proves V29, V30.
 #[test]
 fn a_save_is_compared_with_the_last_commit() {
-    for (first, then, value) in EDITS {
+    for EditPair { first, then, value } in EDITS {
         let case = Case::with(|db| {
             let mut bucket = Tree::default();
             for (key, value) in [("text", "some text"), ("json", r#"{"a":1}"#)] {
@@ -118,8 +142,13 @@ fn a_save_is_compared_with_the_last_commit() {
         let key = then.rsplit('/').next().expect("a path ends in a key");
         let pending = case
             .sh(&format!(
-                "boltfs db mnt; {first}; echo commit > mnt/.boltfs/control; \
-             [ -z \"$(cat mnt/.boltfs/pending)\" ]; {then}; cat mnt/.boltfs/pending; cp db before"
+                r#"boltfs db mnt
+                   {first}
+                   echo commit > mnt/.boltfs/control
+                   [ -z "$(cat mnt/.boltfs/pending)" ]
+                   {then}
+                   cat mnt/.boltfs/pending
+                   cp db before"#
             ))
             .expect_success()
             .text();
@@ -135,8 +164,9 @@ fn a_save_is_compared_with_the_last_commit() {
         // Restore the files as a kill before the unmount would have left them.
         fs::rename(case.join("before"), case.db()).unwrap();
         fs::write(case.join("db.boltfs-journal"), journal).unwrap();
-        let recovered =
-            case.sh("boltfs --recover db mnt; cat mnt/.boltfs/pending; boltfs umount mnt");
+        let recovered = case.sh("boltfs --recover db mnt
+             cat mnt/.boltfs/pending
+             boltfs umount mnt");
         assert_eq!(
             recovered.expect_success().text(),
             pending,
@@ -151,11 +181,15 @@ fn a_save_is_compared_with_the_last_commit() {
 #[test]
 fn a_second_commit_leaves_other_keys_alone() {
     let case = Case::with(crate::create_database);
-    let output = case.sh(
-        "boltfs db mnt; printf 'three\\n\\n' > mnt/b/k; echo commit > mnt/.boltfs/control; \
-         echo x > mnt/b/l; cat mnt/.boltfs/pending
-         cp mnt/b/k saved; cat saved > mnt/b/k; cat mnt/.boltfs/pending; boltfs umount mnt",
-    );
+    let output = case.sh(r"boltfs db mnt
+         printf 'three\n\n' > mnt/b/k
+         echo commit > mnt/.boltfs/control
+         echo x > mnt/b/l
+         cat mnt/.boltfs/pending
+         cp mnt/b/k saved
+         cat saved > mnt/b/k
+         cat mnt/.boltfs/pending
+         boltfs umount mnt");
     let line = "changed\tb/l\t5\t1\tfinal newline left off\n";
     assert_eq!(output.expect_success().text(), format!("{line}{line}"));
     assert_eq!(case.value("b", "k").as_deref(), Some("three\n"));
@@ -174,16 +208,29 @@ fn an_object_that_a_commit_has_deleted_leaves_the_mount() {
         "deletionTimestamp":"2026-01-01T00:00:00Z","finalizers":["a/b"],"namespace":"shop"}}"#;
     fs::write(case.join("object"), object).unwrap();
     let output = case.sh(&format!(
-        "boltfs put --raw db {key} object; boltfs db mnt; file=mnt/.etcd{key}
-         sed -i '/finalizers:/,+1d' $file; ls $(dirname $file); boltfs commit mnt
-         ls $(dirname $file); if [ -e $file ]; then exit 9; fi
-         printf one > mnt/.etcd/plain; boltfs commit mnt; rm -f $file
+        "boltfs put --raw db {key} object
+         boltfs db mnt
+         file=mnt/.etcd{key}
+         sed -i '/finalizers:/,+1d' $file
+         ls $(dirname $file)
+         boltfs commit mnt
+         ls $(dirname $file)
+         if [ -e $file ]; then
+             exit 9
+         fi
+         printf one > mnt/.etcd/plain
+         boltfs commit mnt
+         rm -f $file
          printf precious > mnt/.etcd/plain"
     ));
     assert_eq!(output.expect_success().text(), "stuck\n");
     case.kill();
     let output = case.sh(&format!(
-        "boltfs --recover db -- true; boltfs cat db /plain; if boltfs cat db {key}; then exit 9; fi"
+        "boltfs --recover db -- true
+         boltfs cat db /plain
+         if boltfs cat db {key}; then
+             exit 9
+         fi"
     ));
     assert_eq!(output.expect_success().text().trim(), "precious");
 }

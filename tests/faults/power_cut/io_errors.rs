@@ -7,6 +7,8 @@ use crate::common::disk::Fail;
 
 const EIO: i32 = Errno::IO.raw_os_error();
 const ENOSPC: i32 = Errno::NOSPC.raw_os_error();
+/// The calls that end a commit: the write and the sync of the meta page.
+const META_CALLS: usize = 2;
 
 /// Returns the allowed content after a commit that failed with `errno`, or `None` if `error` is the
 /// wrong one. `is_meta` says that the write or the sync of the meta page failed.
@@ -65,8 +67,9 @@ fn failing_writes_and_syncs_leave_the_old_content() {
                 .err()
                 .unwrap_or_else(|| panic!("{what}: no error"));
             counters.failures += 1;
-            let allowed = allowed_after(&error, errno, at >= calls.len() - 2)
-                .unwrap_or_else(|| panic!("{what}: {error}"));
+            let is_meta = at >= calls.len() - META_CALLS;
+            let allowed =
+                allowed_after(&error, errno, is_meta).unwrap_or_else(|| panic!("{what}: {error}"));
             if allowed == Allowed::Old {
                 let len = disk.size().unwrap();
                 assert_eq!(len, before.len() as u64, "{what}: not cut back");

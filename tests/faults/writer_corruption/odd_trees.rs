@@ -178,6 +178,19 @@ fn random_odd_trees_are_normalized() {
     });
 }
 
+/// Returns the changes that apply `edit` to `key` in the bucket `b`.
+fn single_change<'a>(key: &'a [u8], edit: Edit<'a>) -> Changes<'a> {
+    let bucket = Edit::Bucket(BucketEdit {
+        source: Source::Existing,
+        sequence: None,
+        edits: Box::new(std::iter::once(Ok((key.into(), edit)))),
+    });
+    Changes {
+        edits: Box::new(std::iter::once(Ok((b"b"[..].into(), bucket)))),
+        moved: Default::default(),
+    }
+}
+
 /// A chain of branches, each with a wrong key or one child, must not overflow the 2 MiB stack of a
 /// test thread.
 #[test]
@@ -216,17 +229,7 @@ fn deep_branch_chains_are_collapsed_or_refused() {
                         Some(value) => Edit::Put(value.into()),
                         None => Edit::Delete,
                     };
-                    let edits = Box::new(std::iter::once(Ok((key.into(), edit))));
-                    let source = Source::Existing;
-                    let sequence = None;
-                    let bucket = Edit::Bucket(BucketEdit {
-                        source,
-                        sequence,
-                        edits,
-                    });
-                    let edits = Box::new(std::iter::once(Ok((b"b"[..].into(), bucket))));
-                    let moved = Default::default();
-                    let changes = Changes { edits, moved };
+                    let changes = single_change(key, edit);
                     let done = commit(&disk, &base, None, changes, &CommitOptions::default());
                     if depth <= 60 {
                         done.unwrap();
