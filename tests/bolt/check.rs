@@ -2,6 +2,7 @@
 
 mod changed;
 mod command;
+mod fields;
 mod findings;
 mod mutations;
 mod pathological_files;

@@ -62,8 +62,8 @@ fn corrupted_content_is_refused_without_an_output_file() {
         let (directory, path) = fixture.copy();
         let bytes = fs::read(&path).unwrap();
         let copy = directory.join("made");
-        for arguments in [[copy.to_str().unwrap()], ["--in-place"]] {
-            let output = compact(&[&path, &arguments[0]]);
+        for target in [copy.to_str().unwrap(), "--in-place"] {
+            let output = compact(&[&path, &target]);
             assert_eq!(output.code(), Some(1), "{name}: {output}");
         }
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1, "{name}");
@@ -206,6 +206,7 @@ fn long_values_share_pages() {
         read_all(&path).assert_same(&read_all(&copy), "compacted");
         oracle.assert_sound(&copy);
         let len = fs::metadata(&copy).unwrap().len();
+        // Each value also needs an element header of 16 bytes, and a key of 12.
         let content = 300 * (u64::from(value) + 28);
         assert!(len < content * 115 / 100 + (64 << 10), "{value}: {len}");
         fs::remove_file(&path).unwrap();

@@ -14,45 +14,36 @@ use crate::common::{Options, Oracle, TempDir};
 
 /// Applies one edit, or returns the error that refuses it.
 fn apply(root: &mut BucketMut<'_, '_>, edit: &Edit) -> Result<(), Error> {
-    let no_such_bucket = || Error::other("there is no such bucket");
     match edit {
-        Edit::Put { path, key, value } => with_bucket_at(root, path, |b| {
-            b.ok_or_else(no_such_bucket)?.put(key, value)
-        }),
-        Edit::Delete { path, key } => {
-            with_bucket_at(root, path, |b| b.ok_or_else(no_such_bucket)?.delete(key))
-        }
+        Edit::Put { path, key, value } => with_bucket_at(root, path, |b| b.put(key, value)),
+        Edit::Delete { path, key } => with_bucket_at(root, path, |b| b.delete(key)),
         Edit::CreateBucket { path } => {
             let (name, parent) = path.split_last().unwrap();
-            with_bucket_at(root, parent, |b| {
-                b.ok_or_else(no_such_bucket)?.create_bucket(name).map(drop)
-            })
+            with_bucket_at(root, parent, |b| b.create_bucket(name).map(drop))
         }
         Edit::DeleteBucket { path } => {
             let (name, parent) = path.split_last().unwrap();
-            with_bucket_at(root, parent, |b| {
-                b.ok_or_else(no_such_bucket)?.delete_bucket(name)
-            })
+            with_bucket_at(root, parent, |b| b.delete_bucket(name))
         }
         Edit::SetSequence { path, seq } => with_bucket_at(root, path, |b| {
-            b.ok_or_else(no_such_bucket)?.set_sequence(*seq);
+            b.set_sequence(*seq);
             Ok(())
         }),
     }
 }
 
-/// Calls `then` with the bucket at `path`, or with `None` if there is none.
+/// Calls `then` with the bucket at `path`. Fails if there is no such bucket.
 fn with_bucket_at<T>(
     bucket: &mut BucketMut<'_, '_>,
     path: &[Vec<u8>],
-    then: impl FnOnce(Option<&mut BucketMut<'_, '_>>) -> Result<T, Error>,
+    then: impl FnOnce(&mut BucketMut<'_, '_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let Some((name, rest)) = path.split_first() else {
-        return then(Some(bucket));
+        return then(bucket);
     };
     match bucket.bucket(name)? {
         Some(mut inner) => with_bucket_at(&mut inner, rest, then),
-        None => then(None),
+        None => Err(Error::other("there is no such bucket")),
     }
 }
 

@@ -25,9 +25,12 @@ fn nothing_is_left_on_a_full_disk_as_root() {
         assert!(bytes == fs::read(case.db()).unwrap(), "{line}");
     }
     // A wipe only overwrites existing blocks, so it needs no free space.
-    let lines = "$as_root mount -o remount,size=4m full; cp --sparse=never db full/db
+    let lines = "$as_root mount -o remount,size=4m full
+        cp --sparse=never db full/db
         dd if=/dev/zero bs=4K of=full/filler 2> /dev/null || true
-        boltfs wipe full/db; cp full/db wiped; $as_root umount full";
+        boltfs wipe full/db
+        cp full/db wiped
+        $as_root umount full";
     case.sh(lines).expect_success();
     content.assert_same(&read_all(&case.join("wiped")), "wiped");
 }

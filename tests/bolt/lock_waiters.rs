@@ -11,7 +11,7 @@ use crate::common::oracle::Failure;
 use crate::common::process::{WAIT_LIMIT, wait_until};
 use crate::common::read::read_all;
 use crate::common::steps::stopped_at;
-use crate::common::{Edit, Fixture, Node, Options, Oracle};
+use crate::common::{Edit, Options, Oracle};
 
 /// Lets the real bbolt open the database while `boltfs arguments` runs, and then write a key.
 fn write_concurrently(case: &Case, arguments: &str) -> Result<(), Failure> {
@@ -60,21 +60,15 @@ fn count_openers(inode: u64) -> usize {
 }
 
 fn has_key_of_waiter(db: &Path) -> bool {
-    let content = read_all(db);
-    content.nodes.get(&b"from outside"[..]).is_some_and(
-        |node| matches!(node, Node::Bucket(bucket) if bucket.nodes.contains_key(&b"key"[..])),
-    )
-}
-
-fn case_of_fixture(fixture: &str) -> Case {
-    let (_directory, path) = Fixture::named(fixture).copy();
-    Case::with(|db| fs::copy(path, db).map(|_| ()).unwrap())
+    read_all(db)
+        .value(&[b"from outside".to_vec()], b"key")
+        .is_some()
 }
 
 // Proves R2.
 #[test]
 fn a_waiter_can_write_after_a_compaction_in_place() {
-    let case = case_of_fixture("three-levels.db");
+    let case = Case::of_fixture("three-levels.db");
     write_concurrently(&case, "compact --in-place db").unwrap();
     assert!(has_key_of_waiter(&case.db()));
     Oracle::shared().assert_sound(&case.db());
@@ -89,7 +83,7 @@ fn a_waiter_for_a_replaced_snapshot_gets_an_error() {
         (edit, "wipe db"),
         ("check db", "compact --in-place db"),
     ] {
-        let case = case_of_fixture("etcd-snapshot.db");
+        let case = Case::of_fixture("etcd-snapshot.db");
         case.sh(&format!("boltfs {before}")).expect_success();
         match write_concurrently(&case, arguments) {
             Ok(()) => panic!("{arguments}: bbolt wrote to the replaced file"),

@@ -84,7 +84,8 @@ impl Database {
     }
 
     fn boltfs(&self, line: &str) -> Output {
-        boltfs(&self.directory, &Vec::from_iter(line.split(' ')))
+        let words: Vec<_> = line.split(' ').collect();
+        boltfs(&self.directory, &words)
     }
 
     fn bytes(&self) -> Vec<u8> {

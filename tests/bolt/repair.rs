@@ -158,11 +158,13 @@ fn a_power_cut_leaves_all_content() {
         let mut written = bytes;
         for op in disk.ops() {
             if let Op::Write { offset, bytes } = &op {
-                let torn = bytes[..bytes.len().min(60)].to_vec();
+                // The write ends inside the record of a meta page.
+                let torn = Op::Write {
+                    offset: *offset,
+                    bytes: bytes[..bytes.len().min(60)].to_vec(),
+                };
                 let mut torn_file = written.clone();
-                let offset = *offset;
-                let bytes = torn;
-                apply(&mut torn_file, &Op::Write { offset, bytes });
+                apply(&mut torn_file, &torn);
                 assert_holds(&torn_file, &before, name);
             }
             apply(&mut written, &op);
@@ -205,7 +207,11 @@ fn the_older_state_becomes_the_current_one() {
         assert_stderr(&in_place, 0, "rolled back to transaction 3");
         assert_bbolt_accepts(&path, &before, name);
     }
-    // A sound file can be rolled back too.
+}
+
+// Proves D43.
+#[test]
+fn a_sound_file_can_be_rolled_back() {
     let (_directory, path) = Fixture::named("three-levels.db").copy();
     let before = content(&path, Some(0));
     repair(&path, &["--meta", "0"]).expect_success();
@@ -297,8 +303,11 @@ fn an_etcd_snapshot_is_replaced_and_gets_no_wrong_hash() {
     assert_stderr(&done, 0, "does not match its content, and is left out");
     assert_ne!(fs::metadata(&path).unwrap().ino(), inode);
     assert_bbolt_accepts(&path, &before, "etcd-snapshot.db");
+}
 
-    // The hash was valid before the rollback, so it is recomputed.
+// Proves D15.
+#[test]
+fn a_valid_snapshot_hash_is_recomputed_after_a_rollback() {
     let (_directory, path) = Fixture::named("etcd-snapshot.db").copy();
     repair(&path, &["--meta", "1"]).expect_success();
     let check = run(Command::new(BOLTFS).arg("check").arg(&path)).expect_success();
@@ -417,7 +426,11 @@ fn removal_is_not_advised_for_a_file_without_meta_pages() {
         }
         assert!(bytes == fs::read(&path).unwrap());
     }
-    // A file of only zeros can be removed without loss.
+}
+
+// Proves D16.
+#[test]
+fn removal_is_advised_only_for_a_file_of_zeros() {
     let directory = TempDir::new("zeros");
     let path = directory.join("zeros");
     for len in [4096, 1 << 20] {

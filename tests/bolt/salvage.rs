@@ -104,28 +104,41 @@ fn a_sound_database_is_salvaged_completely() {
     }
 }
 
-/// The expected losses among the 117 entries of a corrupted fixture: its name, the entries missing
-/// from their paths, and the keys that are not in `lost+found` either. Others lose nothing.
-const LOST: &[(&str, usize, usize)] = &[
-    ("truncated-2-pages.db", 117, 112),
-    ("cycle-branch-ancestor.db", 11, 11),
-    ("leaf-unsorted.db", 11, 0),
-    ("leaf-key-past-next.db", 1, 1),
-    ("page-id-mismatch.db", 11, 0),
-    ("page-zeroed.db", 11, 11),
-    ("page-stale.db", 11, 11),
-    ("elem-pos-past-page.db", 1, 1),
-    ("elem-pos-past-file.db", 1, 1),
-    ("elem-pos-max.db", 1, 1),
-    ("elem-ksize-past-page.db", 1, 1),
-    ("elem-vsize-max.db", 1, 1),
-    ("bucket-value-short.db", 117, 0),
-    ("inline-short.db", 1, 1),
-    ("inline-root-0-no-page.db", 1, 1),
-    ("inline-wrong-flags.db", 1, 1),
-    ("inline-count-large.db", 1, 1),
-    ("inline-pos-past-value.db", 1, 1),
-    ("bucket-flag-on-plain.db", 1, 1),
+/// The number of keys and buckets that each corrupted fixture had before its corruption.
+const ENTRIES: usize = 117;
+
+/// The losses in the salvage of a fixture.
+#[derive(Debug, PartialEq, Eq)]
+struct Loss {
+    name: &'static str,
+    /// The entries that are not at their paths.
+    missing: usize,
+    /// The keys that are not in `lost+found` either.
+    lost_keys: usize,
+}
+
+/// The expected losses. The other corrupted fixtures lose nothing.
+#[rustfmt::skip]
+const LOST: &[Loss] = &[
+    Loss { name: "truncated-2-pages.db", missing: ENTRIES, lost_keys: 112 },
+    Loss { name: "cycle-branch-ancestor.db", missing: 11, lost_keys: 11 },
+    Loss { name: "leaf-unsorted.db", missing: 11, lost_keys: 0 },
+    Loss { name: "leaf-key-past-next.db", missing: 1, lost_keys: 1 },
+    Loss { name: "page-id-mismatch.db", missing: 11, lost_keys: 0 },
+    Loss { name: "page-zeroed.db", missing: 11, lost_keys: 11 },
+    Loss { name: "page-stale.db", missing: 11, lost_keys: 11 },
+    Loss { name: "elem-pos-past-page.db", missing: 1, lost_keys: 1 },
+    Loss { name: "elem-pos-past-file.db", missing: 1, lost_keys: 1 },
+    Loss { name: "elem-pos-max.db", missing: 1, lost_keys: 1 },
+    Loss { name: "elem-ksize-past-page.db", missing: 1, lost_keys: 1 },
+    Loss { name: "elem-vsize-max.db", missing: 1, lost_keys: 1 },
+    Loss { name: "bucket-value-short.db", missing: ENTRIES, lost_keys: 0 },
+    Loss { name: "inline-short.db", missing: 1, lost_keys: 1 },
+    Loss { name: "inline-root-0-no-page.db", missing: 1, lost_keys: 1 },
+    Loss { name: "inline-wrong-flags.db", missing: 1, lost_keys: 1 },
+    Loss { name: "inline-count-large.db", missing: 1, lost_keys: 1 },
+    Loss { name: "inline-pos-past-value.db", missing: 1, lost_keys: 1 },
+    Loss { name: "bucket-flag-on-plain.db", missing: 1, lost_keys: 1 },
 ];
 
 // Proves R3, R14.
@@ -133,7 +146,7 @@ const LOST: &[(&str, usize, usize)] = &[
 fn corrupted_fixtures_lose_only_the_expected_entries() {
     let (_directory, sound) = Fixture::named("freelist-live-page.db").copy();
     let original = elements(&read_all(&sound));
-    assert_eq!(original.len(), 117);
+    assert_eq!(original.len(), ENTRIES);
     let mut losses = Vec::new();
     for fixture in Fixture::of_class("corrupt") {
         let name = fixture.name();
@@ -178,7 +191,11 @@ fn corrupted_fixtures_lose_only_the_expected_entries() {
         let is_whole = missing.is_empty() && orphans.is_empty();
         assert!(is_whole || output.code() == Some(1), "{output}");
         if !missing.is_empty() {
-            losses.push((name, missing.len(), lost_keys));
+            losses.push(Loss {
+                name,
+                missing: missing.len(),
+                lost_keys,
+            });
         }
     }
     assert_eq!(losses, LOST);
@@ -205,7 +222,11 @@ fn missing_key_ranges_are_reported() {
         (&"key-010".into(), &"key-021".into())
     );
     assert_eq!(missing["page"], 9);
+}
 
+// Proves R13.
+#[test]
+fn filled_key_ranges_are_reported() {
     let (directory, path) = Fixture::named("branch-zeroed.db").copy();
     let output = salvage(&[&path, &directory.join("made")]);
     assert_output(&output, 1, "filled: bucket bad: its keys: page ");
@@ -379,7 +400,7 @@ fn an_interrupted_salvage_leaves_no_partial_file() {
         let file_count = fs::read_dir(directory.path()).unwrap().count();
         if out.exists() {
             let salvaged = Salvaged::read(&out);
-            assert_eq!(elements(&salvaged.in_place).len(), 117, "{step:?}");
+            assert_eq!(elements(&salvaged.in_place).len(), ENTRIES, "{step:?}");
         } else {
             assert_eq!(file_count, 1, "{step:?}");
         }

@@ -133,11 +133,14 @@ impl Disk {
         let disk = Disk(TempDir::new(kind));
         // If /dev is not a devtmpfs, the loop device node must be created.
         disk.sh(&format!(
-            "truncate -s 400M disk; /sbin/mkfs.{kind} -q disk > /dev/null 2>&1; mkdir point
-            [ -e /dev/loop-control ] || $as_root mknod /dev/loop-control c 10 237
-            loop=$($as_root losetup -f)
-            [ -e $loop ] || $as_root mknod $loop b 7 ${{loop#/dev/loop}}
-            $as_root mount -o loop disk point; $as_root chmod 777 point"
+            "truncate -s 400M disk
+             /sbin/mkfs.{kind} -q disk > /dev/null 2>&1
+             mkdir point
+             [ -e /dev/loop-control ] || $as_root mknod /dev/loop-control c 10 237
+             loop=$($as_root losetup -f)
+             [ -e $loop ] || $as_root mknod $loop b 7 ${{loop#/dev/loop}}
+             $as_root mount -o loop disk point
+             $as_root chmod 777 point"
         ))
         .expect_success();
         disk

@@ -286,7 +286,11 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_stderr(&wipe(&[&path]), 1, "it was cut short");
     let (_other, foreign) = Fixture::named("big-endian-s390x.db").copy();
     assert_stderr(&wipe(&[&foreign]), 1, "big-endian");
+}
 
+// Proves R36.
+#[test]
+fn corrupted_fixtures_are_refused_and_unchanged() {
     let mut refused = 0;
     for fixture in Fixture::of_class("corrupt") {
         let (_directory, path) = fixture.copy();

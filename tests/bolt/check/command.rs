@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
+use super::fields::Field;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::{Fixture, TempDir};
@@ -71,7 +72,11 @@ fn corruption_is_reported_with_the_next_step() {
         output.text().contains("new database: boltfs salvage "),
         "{output}"
     );
+}
 
+// Proves D14.
+#[test]
+fn a_wrong_freelist_is_reported_with_the_next_step() {
     let (_directory, path) = Fixture::named("freelist-live-page.db").copy();
     let output = check(&path);
     assert_status(&output, 1);
@@ -81,7 +86,11 @@ fn corruption_is_reported_with_the_next_step() {
             .contains("no change of content: boltfs repair "),
         "{output}"
     );
-    // Leaked pages are harmless: the check warns and exits with 0.
+}
+
+// Proves D14.
+#[test]
+fn leaked_pages_are_only_a_warning() {
     let (_directory, path) = Fixture::named("freelist-missing.db").copy();
     let output = check(&path);
     assert_status(&output, 0);
@@ -103,10 +112,10 @@ fn the_summary_claims_only_what_was_verified() {
             .contains("\nAll content of transaction 3 can be read.\n"),
         "{output}"
     );
-    // Reduce the size field of one value.
+    // Shorten one value on page 6. The page size is 1024.
     let (_directory, path) = Fixture::named("freelist-missing.db").copy();
     let mut bytes = fs::read(&path).unwrap();
-    let value_size = 6 * 1024 + 16 + 3 * 16 + 12;
+    let value_size = 6 * 1024 + Field::leaf_vsize(3).offset;
     bytes[value_size] -= 1;
     fs::write(&path, bytes).unwrap();
     let output = check(&path);

@@ -1,10 +1,12 @@
 //! One handmade file for each kind of finding, including those that bbolt's check misses.
 
 mod file;
+mod freelist;
 
 use boltfs::bolt::check::{Finding, Kind, Report, Severity};
-use boltfs::bolt::page::BUCKET_FLAG;
+use boltfs::bolt::page::{BRANCH, BUCKET_FLAG};
 
+use super::fields::Field;
 use super::{check_consistently, findings_text, open};
 use crate::common::build::{Build, Item, inline, leaf_image, paged, plain};
 
@@ -88,125 +90,34 @@ fn the_sample_is_sound() {
 }
 
 #[test]
-fn a_freelist_with_impossible_ids() {
-    for (ids, kind) in [
-        (&[0u64][..], Kind::FreelistRange),
-        (&[1], Kind::FreelistRange),
-        (&[7], Kind::FreelistRange), // the high-water mark
-        (&[u64::MAX], Kind::FreelistRange),
-        (&[6], Kind::FreelistLive), // its own page
-    ] {
-        let mut s = sample();
-        let list = s.build.list(ids);
-        assert_eq!(list, 6);
-        let report = check(&s.build);
-        assert_only(&report, kind, &[], list);
-        assert!(!report.freelist_ok);
-        assert!(report.free.is_some_and(|free| free.is_empty()));
-    }
-    let mut s = sample();
-    let free = s.build.empty();
-    let list = s.build.list(&[free, free]);
-    assert_only(&check(&s.build), Kind::FreelistTwice, &[], list);
-}
-
-#[test]
-fn a_free_page_that_is_in_use() {
-    let mut s = sample();
-    s.build.list(&[s.high]);
-    let report = check(&s.build);
-    assert_only(&report, Kind::FreelistLive, &["b"], s.high);
-    assert!(!report.freelist_ok);
-    assert!(report.free.is_some_and(|free| free.is_empty()));
-
-    // An overflow page, which bbolt's check ignores.
-    let mut build = Build::new(PAGE_SIZE);
-    let big = build.leaf(&[plain(b"k", &[b'v'; 2000])]);
-    build.root = build.leaf(&[paged(b"b", big)]);
-    build.list(&[big + 1]);
-    assert_only(&check(&build), Kind::FreelistLive, &["b"], big + 1);
-}
-
-#[test]
-fn an_unreadable_freelist() {
-    let mut s = sample();
-    let list = s.build.list(&[]);
-    s.build.put(list, 10, 2, 0xFFFF);
-    s.build.put(list, 16, 8, 1 << 60);
-    let report = check(&s.build);
-    assert_only(&report, Kind::FreelistUnreadable, &[], list);
-    assert!(!report.freelist_ok);
-
-    s.build.freelist = 1 << 50;
-    assert_has(&check(&s.build), Kind::FreelistUnreadable, &[], 1 << 50);
-    s.build.freelist = s.low;
-    assert_has(&check(&s.build), Kind::FreelistUnreadable, &[], s.low);
-}
-
-#[test]
-fn a_tree_that_uses_the_freelists_pages() {
-    let mut s = sample();
-    let list = s.build.list(&[]);
-    s.build.put(s.root, 12, 4, 1);
-    let report = check(&s.build);
-    assert_has(&report, Kind::FreelistLive, &[], list);
-    assert_has(&report, Kind::Surplus, &[], s.root);
-}
-
-#[test]
-fn leaked_and_free_pages() {
-    let mut s = sample();
-    let listed = s.build.empty();
-    let leaked = s.build.empty();
-    s.build.list(&[listed]);
-    let report = check(&s.build);
-    assert_only(&report, Kind::Leak, &[], leaked);
-    assert!(report.freelist_ok);
-    assert_eq!((report.counts.free, report.counts.leaked), (2, 1));
-    let free = report.free.expect("nothing hides pages");
-    assert!(free.iter().eq([listed, leaked]));
-
-    s.build.freelist = u64::MAX;
-    let report = check(&s.build);
-    assert!(report.is_sound(), "{}", findings_text(&report));
-    assert_eq!(report.counts.free, 3);
-    assert!(report.freelist_ok);
-}
-
-/// Returns the offset of the element header with this index in a page.
-fn element_offset(index: usize) -> usize {
-    16 + 16 * index
-}
-
-#[test]
 fn elements_that_leave_their_page_or_share_bytes() {
-    let check_with_field = |field: usize, number: u64| {
+    let check_with_field = |field: Field, number: u64| {
         let mut s = sample();
-        s.build.put(s.low, element_offset(2) + field, 4, number);
+        field.set(&mut s.build, s.low, number);
         (check(&s.build), s.low)
     };
     for (field, number) in [
-        (4, 1000), // pos past the page
-        (4, 0),    // pos into the element headers
-        (4, 0xFFFF_FFFF),
-        (8, 2000), // ksize
-        (8, 0),
-        (8, 0xFFFF_FFFF),
-        (12, 2000), // vsize
-        (12, 0xFFFF_FFFF),
+        (Field::leaf_pos(2), 1000), // past the page
+        (Field::leaf_pos(2), 0),    // into the element headers
+        (Field::leaf_pos(2), 0xFFFF_FFFF),
+        (Field::leaf_ksize(2), 2000),
+        (Field::leaf_ksize(2), 0),
+        (Field::leaf_ksize(2), 0xFFFF_FFFF),
+        (Field::leaf_vsize(2), 2000),
+        (Field::leaf_vsize(2), 0xFFFF_FFFF),
     ] {
         let (report, low) = check_with_field(field, number);
         assert_has(&report, Kind::Unreadable, &["b"], low);
         assert!(report.free.is_none());
     }
     // The value stays inside the page, but overlaps the next element or leaves a gap.
-    let (report, low) = check_with_field(12, 101);
+    let (report, low) = check_with_field(Field::leaf_vsize(2), 101);
     assert_only(&report, Kind::Overlap, &["b"], low);
-    let (report, low) = check_with_field(12, 99);
+    let (report, low) = check_with_field(Field::leaf_vsize(2), 99);
     assert_only(&report, Kind::Gaps, &["b"], low);
     // The last element is followed only by zeros.
     let mut s = sample();
-    s.build.put(s.low, element_offset(4) + 12, 4, 99);
+    Field::leaf_vsize(4).set(&mut s.build, s.low, 99);
     assert_only(&check(&s.build), Kind::Gaps, &["b"], s.low);
 }
 
@@ -214,7 +125,7 @@ fn elements_that_leave_their_page_or_share_bytes() {
 fn keys_out_of_order() {
     let mut s = sample();
     let low = s.build.leaf(&items("acbde"));
-    s.build.put(s.branch, element_offset(0) + 8, 8, low);
+    Field::branch_child(0).set(&mut s.build, s.branch, low);
     let report = check(&s.build);
     assert_only(&report, Kind::KeyOrder, &["b"], low);
     assert!(findings_text(&report).contains("element 2 is \"b\" after \"c\""));
@@ -224,7 +135,7 @@ fn keys_out_of_order() {
     for keys in ["Abcde", "abcdf", "abcdx"] {
         let mut s = sample();
         let low = s.build.leaf(&items(keys));
-        s.build.put(s.branch, element_offset(0) + 8, 8, low);
+        Field::branch_child(0).set(&mut s.build, s.branch, low);
         assert_only(&check(&s.build), Kind::KeyOrder, &["b"], low);
     }
     // Bounds apply across levels: the last leaf of a branch is compared with the next branch.
@@ -238,38 +149,53 @@ fn keys_out_of_order() {
 }
 
 #[test]
-fn tree_shapes_that_crash_bbolt() {
+fn a_branch_key_below_the_first_key_of_its_child() {
     // The branch key is "a", but the leaf starts with "c".
     let mut s = sample();
     let low = s.build.leaf(&items("cde"));
-    s.build.put(s.branch, element_offset(0) + 8, 8, low);
+    Field::branch_child(0).set(&mut s.build, s.branch, low);
     let report = check(&s.build);
     assert_only(&report, Kind::BranchKey, &["b"], low);
     assert_eq!(report.worst(), Some(Severity::Warning));
     assert!(!report.is_sound());
     assert!(report.free.is_some());
+}
 
-    // A branch with a single child, which also puts the leaves at different depths.
+/// The extra branch also puts the leaves at different depths.
+#[test]
+fn a_branch_with_a_single_child() {
     let mut s = sample();
     let lone = s.build.branch(&[(b"a", s.low)]);
-    s.build.put(s.branch, element_offset(0) + 8, 8, lone);
+    Field::branch_child(0).set(&mut s.build, s.branch, lone);
     let report = check(&s.build);
     assert_has(&report, Kind::LoneChild, &["b"], lone);
-    assert_has(&report, Kind::UnevenDepth, &["b"], s.high); // An empty leaf below a branch.
+    assert_has(&report, Kind::UnevenDepth, &["b"], s.high);
+}
+
+#[test]
+fn an_empty_leaf_below_a_branch() {
     let mut s = sample();
     let empty_leaf = s.build.leaf(&[]);
-    s.build.put(s.branch, element_offset(0) + 8, 8, empty_leaf);
+    Field::branch_child(0).set(&mut s.build, s.branch, empty_leaf);
     assert_only(&check(&s.build), Kind::EmptyLeaf, &["b"], empty_leaf);
+}
 
-    // An empty key in a branch, and a branch without children.
+#[test]
+fn an_empty_key_in_a_branch() {
     let mut s = sample();
-    s.build.put(s.branch, element_offset(0) + 4, 4, 0);
+    Field::branch_ksize(0).set(&mut s.build, s.branch, 0);
     assert_has(&check(&s.build), Kind::EmptyKey, &["b"], s.branch);
-    let mut s = sample();
-    s.build.put(s.branch, 10, 2, 0);
-    assert_only(&check(&s.build), Kind::Unreadable, &["b"], s.branch);
+}
 
-    // A leaf with too many elements, and a key that is too long.
+#[test]
+fn a_branch_without_children() {
+    let mut s = sample();
+    Field::COUNT.set(&mut s.build, s.branch, 0);
+    assert_only(&check(&s.build), Kind::Unreadable, &["b"], s.branch);
+}
+
+#[test]
+fn a_leaf_with_too_many_elements() {
     let mut build = Build::new(PAGE_SIZE);
     let many: Vec<Item> = (0..65535u32)
         .map(|n| plain(&n.to_be_bytes(), b""))
@@ -277,6 +203,10 @@ fn tree_shapes_that_crash_bbolt() {
     let leaf = build.leaf(&many);
     build.root = build.leaf(&[paged(b"b", leaf)]);
     assert_only(&check(&build), Kind::Oversize, &["b"], leaf);
+}
+
+#[test]
+fn a_key_that_is_too_long() {
     let mut build = Build::new(PAGE_SIZE);
     let leaf = build.leaf(&[plain(&[b'k'; 32769], b"")]);
     build.root = build.leaf(&[paged(b"b", leaf)]);
@@ -286,7 +216,7 @@ fn tree_shapes_that_crash_bbolt() {
 #[test]
 fn overflow_counts_that_are_too_large() {
     let mut s = sample();
-    s.build.put(s.low, 12, 4, 1);
+    Field::OVERFLOW.set(&mut s.build, s.low, 1);
     let report = check(&s.build);
     assert_has(&report, Kind::Shared, &["b"], s.high);
     assert_has(&report, Kind::Surplus, &["b"], s.low);
@@ -297,11 +227,11 @@ fn overflow_counts_that_are_too_large() {
 
     let mut s = sample();
     s.build.empty();
-    s.build.put(s.root, 12, 4, 1);
+    Field::OVERFLOW.set(&mut s.build, s.root, 1);
     assert_only(&check(&s.build), Kind::Surplus, &[], s.root);
 
     let mut s = sample();
-    s.build.put(s.high, 12, 4, 0xFFFF_FFFF);
+    Field::OVERFLOW.set(&mut s.build, s.high, 0xFFFF_FFFF);
     assert_only(&check(&s.build), Kind::Unreadable, &["b"], s.high);
 }
 
@@ -323,7 +253,7 @@ fn pages_in_two_buckets() {
 #[test]
 fn cycles() {
     let mut s = sample();
-    s.build.put(s.branch, element_offset(1) + 8, 8, s.branch);
+    Field::branch_child(1).set(&mut s.build, s.branch, s.branch);
     assert_has(&check(&s.build), Kind::Cycle, &["b"], s.branch);
     // A bucket that contains itself, and one that is its own root page.
     let mut build = Build::new(PAGE_SIZE);
@@ -357,25 +287,22 @@ fn corrupted_inline_buckets() {
     let (report, page) = check_with_item(inline(b"x", &[plain(b"k", &[b'v'; 1000])]));
     assert_only(&report, Kind::Inline, &["b", "x"], page);
 
-    let check_with_byte = |offset: usize, byte: u8| {
+    const BUCKET_HEADER: usize = 16;
+    for (field, low_byte, kind) in [
+        (Field::PAGE_ID, 1, Kind::Inline),
+        (Field::OVERFLOW, 1, Kind::Inline),
+        (Field::FLAGS, BRANCH as u8, Kind::Unreadable),
+        (Field::COUNT, 50, Kind::Unreadable),
+        // Both values have 100 bytes.
+        (Field::leaf_vsize(1), 101, Kind::Unreadable),
+        (Field::leaf_vsize(1), 99, Kind::BucketValue),
+        (Field::leaf_vsize(0), 101, Kind::Overlap),
+    ] {
         let mut item = inline(b"x", &items("ab"));
-        item.value[offset] = byte;
-        check_with_item(item)
-    };
-    let (report, page) = check_with_byte(16, 1); // page ID
-    assert_only(&report, Kind::Inline, &["b", "x"], page);
-    let (report, page) = check_with_byte(28, 1); // overflow
-    assert_only(&report, Kind::Inline, &["b", "x"], page);
-    let (report, page) = check_with_byte(24, 1); // a branch
-    assert_only(&report, Kind::Unreadable, &["b", "x"], page);
-    let (report, page) = check_with_byte(26, 50); // count
-    assert_only(&report, Kind::Unreadable, &["b", "x"], page);
-    let (report, page) = check_with_byte(48 + 12, 101); // the last vsize: out of the value
-    assert_only(&report, Kind::Unreadable, &["b", "x"], page);
-    let (report, page) = check_with_byte(48 + 12, 99);
-    assert_only(&report, Kind::BucketValue, &["b", "x"], page);
-    let (report, page) = check_with_byte(32 + 12, 101);
-    assert_only(&report, Kind::Overlap, &["b", "x"], page);
+        item.value[BUCKET_HEADER + field.offset] = low_byte;
+        let (report, page) = check_with_item(item);
+        assert_only(&report, kind, &["b", "x"], page);
+    }
 }
 
 #[test]
@@ -415,12 +342,12 @@ fn bucket_values_of_the_wrong_length() {
 fn pages_with_wrong_flags_or_ids() {
     for flags in [0, 1, 3, 4, 8, 16, 0x8002] {
         let mut s = sample();
-        s.build.put(s.low, 8, 2, flags);
+        Field::FLAGS.set(&mut s.build, s.low, flags);
         let report = check(&s.build);
         assert_has(&report, Kind::Unreadable, &["b"], s.low);
     }
     let mut s = sample();
-    s.build.put(s.low, 0, 8, s.high);
+    Field::PAGE_ID.set(&mut s.build, s.low, s.high);
     let report = check(&s.build);
     assert_only(&report, Kind::Unreadable, &["b"], s.low);
     let text = findings_text(&report);
@@ -444,6 +371,6 @@ fn plain_keys_in_the_root_and_unknown_flags() {
     s.build.root = s.build.leaf(&[plain(b"a", b"v"), paged(b"b", s.branch)]);
     assert_only(&check(&s.build), Kind::RootKey, &[], s.build.root);
     let mut s = sample();
-    s.build.put(s.low, element_offset(1), 4, 0x8000_0002);
+    Field::leaf_flags(1).set(&mut s.build, s.low, 0x8000_0002);
     assert_only(&check(&s.build), Kind::ElementFlags, &["b"], s.low);
 }

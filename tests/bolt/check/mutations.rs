@@ -91,6 +91,7 @@ fn mutate(rng: &mut Rng, file: &mut Vec<u8>, page_size: usize) -> String {
             format!("{n:#x} at {at}")
         }
         _ => {
+            // Redirect the child link of a branch element.
             let at = random_page_offset(rng) + 16 + 16 * rng.below(6) + 8;
             let n = rng.below(pages + 2) as u64;
             file[at..at + 8].copy_from_slice(&n.to_le_bytes());

@@ -5,6 +5,7 @@ use std::time::Instant;
 use boltfs::bolt::check::{KEPT, Kind, Severity};
 use boltfs::bolt::page::{BUCKET_FLAG, LEAF};
 
+use super::fields::Field;
 use super::findings::{PAGE_SIZE, check};
 use super::findings_text;
 use crate::common::build::{Build, Item, inline, leaf_image, paged, plain};
@@ -112,7 +113,7 @@ fn many_runs_that_claim_the_rest_of_the_file() {
         .map(|n| build.leaf(&[plain(&n.to_be_bytes(), b"")]))
         .collect();
     for &leaf in &leaves {
-        build.put(leaf, 12, 4, pages + 1 - leaf);
+        Field::OVERFLOW.set(&mut build, leaf, pages + 1 - leaf);
     }
     let keys: Vec<[u8; 8]> = (0..pages).map(u64::to_be_bytes).collect();
     let children: Vec<(&[u8], u64)> = keys.iter().map(|k| &k[..]).zip(leaves).collect();

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::{Database, assert_output, bucket, put, split_path, users};
+use super::{Database, PAGE, assert_output, bucket, put, split_path, users};
 use crate::common::Edit;
 
 // Proves R12, R15.
@@ -71,8 +71,8 @@ fn a_nested_bucket_is_not_taken_for_the_root() {
 fn the_root_is_found_above_a_bucket_with_plain_keys() {
     let db = Database::without_freelist();
     let parent = "v1/default/snapshots/overlayfs";
-    let mut edits =
-        Vec::from_iter(["v1", "v1/default", "v1/default/snapshots", parent].map(bucket));
+    let paths = ["v1", "v1/default", "v1/default/snapshots", parent];
+    let mut edits = paths.map(bucket).to_vec();
     edits.push(put("v1", "version", "3"));
     db.commit(edits);
     for id in 10..30 {
@@ -85,11 +85,12 @@ fn the_root_is_found_above_a_bucket_with_plain_keys() {
     let higher = db.root_of("v1/default");
     fs::write(
         db.directory.join("db"),
-        [db.bytes(), vec![0; 1024]].concat(),
+        [db.bytes(), vec![0; PAGE]].concat(),
     )
     .unwrap();
     db.make_stale(spare, db.root_of("v1/default/snapshots"));
     db.change_page(spare, |page| {
+        // The link follows the page header, the only element header, and the key.
         let link = 32 + "overlayfs".len();
         page[link..link + 8].copy_from_slice(&higher.to_le_bytes());
     });

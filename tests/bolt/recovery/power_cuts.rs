@@ -105,8 +105,9 @@ impl Tally {
                 100 * distance(&commit.content, &content)
                     / distance(&commit.content, &Tree::default())
             };
+            let closest = history.iter().rev().take(12).map(percent_wrong).min();
             self.mixtures
-                .extend(history.iter().rev().take(12).map(percent_wrong).min());
+                .push(closest.expect("the history is not empty"));
         }
     }
 }

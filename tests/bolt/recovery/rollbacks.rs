@@ -199,7 +199,9 @@ fn without_disk_space_for_the_original_a_repair_needs_force_as_root() {
     let damaged = db.bytes();
     let disk_size = damaged.len() + 16 * PAGE;
     let lines = format!(
-        "mkdir small; mount -t tmpfs -o size={disk_size} none small; cp db small
+        "mkdir small
+         mount -t tmpfs -o size={disk_size} none small
+         cp db small
          {BOLTFS} repair small/db 2>refusal || cmp db small/db
          {BOLTFS} repair small/db --force || cp small/db forced"
     );

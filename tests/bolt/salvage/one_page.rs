@@ -350,12 +350,12 @@ fn one_lost_page_loses_only_its_own_keys() {
             std::fs::write(&path, &file).unwrap();
             // Without a freelist, the salvage cannot know which pages are in use.
             let has_freelist = current.meta().freelist != NO_FREELIST;
-            let allows_orphans = match role {
-                _ if !has_freelist => true,
+            let may_orphan_keys = match role {
                 Role::Meta | Role::Root | Role::Leaf => true,
                 Role::BucketRoot => looks_like_buckets(&current, pgid),
                 Role::OlderMeta | Role::Freelist | Role::Branch => false,
             };
+            let allows_orphans = may_orphan_keys || !has_freelist;
             assert_salvaged(&file, &original, role, lost, allows_orphans);
             *damaged.entry(role).or_default() += 1;
         }

@@ -9,6 +9,7 @@ use crate::common::rng::{Rng, seeded_from};
 use crate::common::staged::{Item, Staged};
 use crate::common::{Options, Oracle, TempDir, Tree};
 use boltfs::bolt::empty_database;
+use boltfs::bolt::meta::NO_FREELIST;
 
 const PAGE_SIZES: [usize; 10] = [512, 512, 1024, 1024, 1024, 2048, 4096, 4096, 16384, 65536];
 
@@ -45,7 +46,7 @@ fn our_writer_and_bbolt_commit_in_turn() {
                 fs::write(&file, db.disk.bytes()).unwrap();
                 oracle.assert_sound(&file);
                 // boltdb/bolt, bbolt's ancestor, needs a stored freelist.
-                if rng.one_in(4) && db.disk.snapshot().meta().freelist != u64::MAX {
+                if rng.one_in(4) && db.disk.snapshot().meta().freelist != NO_FREELIST {
                     oracle.assert_sound_for_original(&file);
                 }
             } else {

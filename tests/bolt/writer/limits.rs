@@ -64,6 +64,14 @@ fn bucket(key: impl Into<Vec<u8>>, from: Origin, list: Vec<KeyEdit>) -> KeyEdit 
     (key.into(), OwnedEdit::Bucket(from, None, list))
 }
 
+fn new_bucket(key: impl Into<Vec<u8>>, list: Vec<KeyEdit>) -> KeyEdit {
+    bucket(key, Origin::New, list)
+}
+
+fn edit_bucket(key: impl Into<Vec<u8>>, list: Vec<KeyEdit>) -> KeyEdit {
+    bucket(key, Origin::Existing, list)
+}
+
 fn try_commit(
     disk: &MemDisk,
     list: Vec<KeyEdit>,
@@ -118,16 +126,10 @@ fn a_bucket_is_inline_up_to_a_quarter_of_a_page() {
             let value = value_for_element_size(limit - 16, b"key");
             commit_all(
                 &disk,
-                vec![bucket("b", Origin::New, vec![put("key", value.clone())])],
+                vec![new_bucket("b", vec![put("key", value.clone())])],
             );
-            commit_all(
-                &disk,
-                vec![bucket("grown", Origin::New, vec![put("key", "")])],
-            );
-            commit_all(
-                &disk,
-                vec![bucket("grown", Origin::Existing, vec![put("key", value)])],
-            );
+            commit_all(&disk, vec![new_bucket("grown", vec![put("key", "")])]);
+            commit_all(&disk, vec![edit_bucket("grown", vec![put("key", value)])]);
             let now = disk.snapshot();
             for name in [&b"b"[..], b"grown"] {
                 let element = now.root().get(name).unwrap().unwrap();
@@ -144,7 +146,7 @@ fn a_bucket_is_inline_up_to_a_quarter_of_a_page() {
 #[test]
 fn a_bucket_is_inline_only_without_sub_buckets() {
     let disk = empty_disk(1024);
-    commit_all(&disk, vec![bucket("b", Origin::New, vec![put("k", "v")])]);
+    commit_all(&disk, vec![new_bucket("b", vec![put("k", "v")])]);
     let is_inline = || {
         let now = disk.snapshot();
         let element = now.root().get(b"b").unwrap().unwrap();
@@ -153,17 +155,10 @@ fn a_bucket_is_inline_only_without_sub_buckets() {
     assert!(is_inline());
     commit_all(
         &disk,
-        vec![bucket(
-            "b",
-            Origin::Existing,
-            vec![bucket("sub", Origin::New, vec![])],
-        )],
+        vec![edit_bucket("b", vec![new_bucket("sub", vec![])])],
     );
     assert!(!is_inline());
-    commit_all(
-        &disk,
-        vec![bucket("b", Origin::Existing, vec![delete(b"sub".to_vec())])],
-    );
+    commit_all(&disk, vec![edit_bucket("b", vec![delete("sub")])]);
     assert!(is_inline());
 }
 
@@ -176,11 +171,7 @@ fn a_page_is_filled_to_the_last_byte() {
             let second = value_for_element_size((page_size as isize / 2 + excess) as usize, b"b");
             commit_all(
                 &disk,
-                vec![bucket(
-                    "x",
-                    Origin::New,
-                    vec![put("a", first), put("b", second)],
-                )],
+                vec![new_bucket("x", vec![put("a", first), put("b", second)])],
             );
             let (report, _) = findings(&disk.snapshot());
             // One leaf is the root bucket's.
@@ -238,20 +229,16 @@ fn a_large_value_is_not_copied_for_its_neighbours() {
         let size = if n % 4 == 1 { 100 * page } else { 20 };
         list.push(put(format!("{n:03}"), vec![b'v'; size]));
     }
-    commit_all(&disk, vec![bucket("b", Origin::New, list)]);
+    commit_all(&disk, vec![new_bucket("b", list)]);
     for n in [0, 2, 3, 4, 39] {
         let done = commit_all(
             &disk,
-            vec![bucket(
-                "b",
-                Origin::Existing,
-                vec![put(format!("{n:03}"), "new")],
-            )],
+            vec![edit_bucket("b", vec![put(format!("{n:03}"), "new")])],
         );
         assert!(done.stats.pages_written < 8, "{n}: {:?}", done.stats);
         // The large value is not copied to merge an underfull leaf either.
         let deletions = vec![delete(format!("{n:03}").into_bytes())];
-        let done = commit_all(&disk, vec![bucket("b", Origin::Existing, deletions)]);
+        let done = commit_all(&disk, vec![edit_bucket("b", deletions)]);
         assert!(done.stats.pages_written < 8, "{n}: {:?}", done.stats);
     }
     // Two to five adjacent large values.
@@ -259,7 +246,7 @@ fn a_large_value_is_not_copied_for_its_neighbours() {
         let list = (0..count)
             .map(|n| put(format!("000{n}"), vec![b'w'; 30 * page]))
             .collect();
-        commit_all(&disk, vec![bucket("b", Origin::Existing, list)]);
+        commit_all(&disk, vec![edit_bucket("b", list)]);
     }
 }
 
@@ -290,20 +277,16 @@ fn keys_of_every_length() {
         assert!(disk.bytes() == before, "the file was changed");
         why
     };
-    let long = refusal_of(vec![bucket(
-        "b",
-        Origin::Existing,
-        vec![put(vec![b'x'; 32769], "")],
-    )]);
+    let long = refusal_of(vec![edit_bucket("b", vec![put(vec![b'x'; 32769], "")])]);
     let len = 32769;
     let most = 32768;
     assert_eq!(long, EditError::KeyTooLong { len, most });
-    let empty = refusal_of(vec![bucket("b", Origin::Existing, vec![put("", "")])]);
+    let empty = refusal_of(vec![edit_bucket("b", vec![put("", "")])]);
     assert_eq!(empty, EditError::EmptyKey);
     // The zeros are never read, so they take no memory.
     let len = (1 << 31) - 17;
     let huge = put("k", vec![0; len]);
-    let huge = refusal_of(vec![bucket("b", Origin::Existing, vec![huge])]);
+    let huge = refusal_of(vec![edit_bucket("b", vec![huge])]);
     assert_eq!(huge, EditError::ValueTooLong { len });
 }
 
@@ -312,24 +295,14 @@ fn a_bucket_name_can_exceed_the_key_limit() {
     let disk = empty_disk(1024);
     let name = vec![b'n'; 100_000];
     let name = || name.clone();
+    commit_all(&disk, vec![new_bucket(name(), vec![put("k", "v")])]);
     commit_all(
         &disk,
-        vec![bucket(name(), Origin::New, vec![put("k", "v")])],
+        vec![edit_bucket(name(), vec![put("l", vec![1; 900])])],
     );
     commit_all(
         &disk,
-        vec![bucket(
-            name(),
-            Origin::Existing,
-            vec![put("l", vec![1; 900])],
-        )],
-    );
-    commit_all(
-        &disk,
-        vec![
-            bucket("a", Origin::New, vec![]),
-            bucket(name(), Origin::Existing, vec![]),
-        ],
+        vec![new_bucket("a", vec![]), edit_bucket(name(), vec![])],
     );
     assert_eq!(verified_content(&disk).count(), (2, 2));
     commit_all(&disk, vec![delete(name())]);
@@ -342,28 +315,19 @@ fn a_small_change_writes_few_pages() {
     let list = (0..20_000)
         .map(|n| put(format!("{n:06}"), format!("value {n}")))
         .collect();
-    let small =
-        (0..1000).map(|n| bucket(format!("small {n:04}"), Origin::New, vec![put("k", "v")]));
-    let mut all = vec![bucket("large", Origin::New, list)];
+    let small = (0..1000).map(|n| new_bucket(format!("small {n:04}"), vec![put("k", "v")]));
+    let mut all = vec![new_bucket("large", list)];
     all.extend(small);
     commit_all(&disk, all);
     let height = 6;
     let commit_stats = |list| commit_all(&disk, list).stats;
-    let stats = commit_stats(vec![bucket(
-        "large",
-        Origin::Existing,
-        vec![put("010000", "new")],
-    )]);
+    let stats = commit_stats(vec![edit_bucket("large", vec![put("010000", "new")])]);
     assert!(stats.pages_written <= 2 * height + 2, "{stats:?}");
     assert_eq!(
         (stats.keys_changed, stats.keys_added, stats.keys_deleted),
         (1, 0, 0)
     );
-    let stats = commit_stats(vec![bucket(
-        "small 0500",
-        Origin::Existing,
-        vec![put("k", "w")],
-    )]);
+    let stats = commit_stats(vec![edit_bucket("small 0500", vec![put("k", "w")])]);
     assert!(stats.pages_written <= height + 2, "{stats:?}");
     // The sequence is in the bucket's element, not in its tree.
     let stats = commit_stats(vec![(
@@ -371,7 +335,7 @@ fn a_small_change_writes_few_pages() {
         OwnedEdit::Bucket(Origin::Existing, Some(7), vec![]),
     )]);
     assert!(stats.pages_written <= height + 2, "{stats:?}");
-    let stats = commit_stats(vec![delete(b"large".to_vec())]);
+    let stats = commit_stats(vec![delete("large")]);
     assert_eq!((stats.keys_deleted, stats.buckets_deleted), (20_000, 1));
     let freelist_pages = stats.pages_freed * 8 / 512;
     assert!(
@@ -438,15 +402,15 @@ fn twenty_thousand_nested_buckets() {
 fn twenty_thousand_sibling_buckets() {
     let disk = empty_disk(1024);
     let name = |n: usize| format!("bucket {n:05}");
-    let edit_every_nth = |source: fn() -> Origin, step: usize| {
+    let edit_every_nth = |source: Origin, step: usize| {
         (0..20_000)
             .step_by(step)
-            .map(|n| bucket(name(n), source(), vec![put("k", vec![b'v'; n % 400])]))
+            .map(|n| bucket(name(n), source, vec![put("k", vec![b'v'; n % 400])]))
             .collect()
     };
-    let stats = commit_all(&disk, edit_every_nth(|| Origin::New, 1)).stats;
+    let stats = commit_all(&disk, edit_every_nth(Origin::New, 1)).stats;
     assert_eq!((stats.buckets_added, stats.keys_added), (20_000, 20_000));
-    let stats = commit_all(&disk, edit_every_nth(|| Origin::Existing, 3)).stats;
+    let stats = commit_all(&disk, edit_every_nth(Origin::Existing, 3)).stats;
     assert_eq!(stats.keys_changed, 20_000_u64.div_ceil(3));
     let deletions = (0..20_000)
         .filter(|n| n % 50 != 0)
@@ -461,8 +425,8 @@ fn the_content_of_a_moved_bucket_is_not_copied() {
     let list = (0..3000)
         .map(|n| put(format!("{n:05}"), vec![b'v'; 100]))
         .collect();
-    let inner = vec![bucket("deep", Origin::New, list), put("k", "v")];
-    commit_all(&disk, vec![bucket("a", Origin::New, inner)]);
+    let inner = vec![new_bucket("deep", list), put("k", "v")];
+    commit_all(&disk, vec![new_bucket("a", inner)]);
     let base = disk.snapshot();
     let a = base.root().get(b"a").unwrap().unwrap();
     let deep = base

@@ -3,8 +3,9 @@
 use boltfs::bolt::check as bolt_check;
 use boltfs::bolt::check::{Finding, Kind, OtherState, Report, Severity, other_meta};
 
-use super::super::{findings_text, open};
 use super::{PAGE_SIZE, assert_has, assert_only, check, check_bytes, items, sample};
+use crate::check::fields::Field;
+use crate::check::{findings_text, open};
 use crate::common::build::{Build, paged, plain};
 
 #[test]
@@ -53,7 +54,7 @@ fn the_other_state_is_walked_when_this_one_is_damaged() {
         }
     ));
 
-    s.build.put(s.high, 0, 8, 77);
+    Field::PAGE_ID.set(&mut s.build, s.high, 77);
     let snapshot = open(s.build.file_with(s.build.meta(8), old)).unwrap();
     let other = other_meta(&snapshot, &mut |_| {});
     assert!(
@@ -68,8 +69,7 @@ fn the_other_state_is_walked_when_this_one_is_damaged() {
 
 #[test]
 fn a_truncated_file() {
-    let mut s = sample();
-    s.build.root = s.root;
+    let s = sample();
     let mut file = s.build.file();
     let sample_len = file.len();
     file.truncate(s.high as usize * PAGE_SIZE + 100);

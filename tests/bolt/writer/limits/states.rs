@@ -17,16 +17,10 @@ fn freelists_of_every_length() {
         for target in targets {
             let disk = empty_disk(page_size);
             let value = vec![b'v'; (target - 3) * page_size - 32];
-            commit_all(&disk, vec![bucket("b", Origin::New, vec![put("k", value)])]);
-            commit_all(
-                &disk,
-                vec![bucket("b", Origin::Existing, vec![delete(b"k".to_vec())])],
-            );
+            commit_all(&disk, vec![new_bucket("b", vec![put("k", value)])]);
+            commit_all(&disk, vec![edit_bucket("b", vec![delete("k")])]);
             for n in 0..rounds {
-                let done = commit_all(
-                    &disk,
-                    vec![bucket("b", Origin::Existing, vec![put("k", vec![n; 200])])],
-                );
+                let done = commit_all(&disk, vec![edit_bucket("b", vec![put("k", vec![n; 200])])]);
                 let now = disk.snapshot();
                 let ids = now.freelist().unwrap().unwrap().len() as u64;
                 lengths.insert(ids);
@@ -60,7 +54,7 @@ fn the_current_meta_is_never_overwritten() {
     for n in 0..3 {
         commit_all(
             &built,
-            vec![bucket(format!("b{n}"), Origin::New, vec![put("k", "v")])],
+            vec![new_bucket(format!("b{n}"), vec![put("k", "v")])],
         );
     }
     let now = built.snapshot();
@@ -73,6 +67,7 @@ fn the_current_meta_is_never_overwritten() {
         }
         MemDisk::new(bytes)
     };
+    // The next ID is the lowest one above both, whose parity selects the slot that is not current.
     for (slots, expected) in [
         ([7, 6], 9),
         ([8, 7], 9),
@@ -115,15 +110,11 @@ fn a_commit_on_the_older_meta() {
         let value = vec![b'v'; 3000];
         commit_all(
             &disk,
-            vec![bucket(format!("b{n}"), Origin::New, vec![put("k", value)])],
+            vec![new_bucket(format!("b{n}"), vec![put("k", value)])],
         );
         commit_all(
             &disk,
-            vec![bucket(
-                format!("b{n}"),
-                Origin::Existing,
-                vec![put("k", "small")],
-            )],
+            vec![edit_bucket(format!("b{n}"), vec![put("k", "small")])],
         );
     }
     let newer = disk.snapshot();
@@ -174,10 +165,7 @@ fn a_commit_on_the_older_meta() {
 #[test]
 fn pages_held_by_a_reader_are_not_reused() {
     let disk = empty_disk(1024);
-    commit_all(
-        &disk,
-        vec![bucket("b1", Origin::New, vec![put("k", vec![1; 3000])])],
-    );
+    commit_all(&disk, vec![new_bucket("b1", vec![put("k", vec![1; 3000])])]);
     let base = disk.snapshot();
     let tree = read(&base).tree;
     let report = findings(&base).0;
@@ -216,12 +204,12 @@ fn pages_held_by_a_reader_are_not_reused() {
 #[test]
 fn contradictions_are_refused() {
     let disk = empty_disk(1024);
-    let inner = vec![bucket("sub", Origin::New, vec![put("k", vec![1; 600])])];
+    let inner = vec![new_bucket("sub", vec![put("k", vec![1; 600])])];
     commit_all(
         &disk,
         vec![
-            bucket("a", Origin::New, inner),
-            bucket("b", Origin::New, vec![]),
+            new_bucket("a", inner),
+            new_bucket("b", vec![]),
             put("key", "v"),
         ],
     );
@@ -234,16 +222,8 @@ fn contradictions_are_refused() {
     let cases: Vec<(&str, Vec<KeyEdit>, HashSet<u64>)> = vec![
         ("descending", vec![put("z", "v"), put("y", "v")], none()),
         ("twice", vec![put("y", "v"), put("y", "v")], none()),
-        (
-            "absent",
-            vec![bucket("c", Origin::Existing, vec![])],
-            none(),
-        ),
-        (
-            "a key",
-            vec![bucket("key", Origin::Existing, vec![])],
-            none(),
-        ),
+        ("absent", vec![edit_bucket("c", vec![])], none()),
+        ("a key", vec![edit_bucket("key", vec![])], none()),
         (
             "unannounced",
             vec![bucket("c", Origin::Moved(a.offset), vec![])],
@@ -254,11 +234,11 @@ fn contradictions_are_refused() {
             vec![bucket("c", Origin::Moved(a.offset), vec![])],
             moved(),
         ),
-        ("nowhere", vec![delete(b"a".to_vec())], moved()),
+        ("nowhere", vec![delete("a")], moved()),
         (
             "two places",
             vec![
-                delete(b"a".to_vec()),
+                delete("a"),
                 bucket("c", Origin::Moved(a.offset), vec![]),
                 bucket("d", Origin::Moved(a.offset), vec![]),
             ],
@@ -286,7 +266,7 @@ fn contradictions_are_refused() {
 fn the_free_pages_of_another_state_are_refused() {
     let disk = empty_disk(1024);
     let before = findings(&disk.snapshot()).0.free;
-    commit_all(&disk, vec![bucket("a", Origin::New, vec![put("k", "v")])]);
+    commit_all(&disk, vec![new_bucket("a", vec![put("k", "v")])]);
     let base = disk.snapshot();
     let bytes = disk.bytes();
     let list = [put("key", "v")];
@@ -318,10 +298,7 @@ fn the_free_pages_of_another_state_are_refused() {
 #[test]
 fn an_externally_modified_file_is_not_written() {
     let disk = empty_disk(1024);
-    commit_all(
-        &disk,
-        vec![bucket("a", Origin::New, vec![put("k", vec![1; 600])])],
-    );
+    commit_all(&disk, vec![new_bucket("a", vec![put("k", vec![1; 600])])]);
     let base = disk.snapshot();
     let others = MemDisk::new(disk.bytes());
     commit_all(&others, vec![put("other", "v")]);
