@@ -16,6 +16,9 @@ mod input;
 mod layer;
 mod log_command;
 mod malformed_entries;
+#[allow(dead_code)]
+#[path = "../fuzz/src/proto.rs"]
+mod proto;
 mod recovery;
 mod replay;
 mod restore;

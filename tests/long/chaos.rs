@@ -362,8 +362,11 @@ impl Worker {
             thread::sleep(Duration::from_millis(300));
             let _ = kill_process(daemon, Signal::CONT);
         });
-        let words = ["umount", "next", "--discard"];
-        self.run_until_success(BOLTFS, &words[..if discard { 3 } else { 2 }]);
+        if discard {
+            self.run_until_success(BOLTFS, &["umount", "next", "--discard"]);
+        } else {
+            self.run_until_success(BOLTFS, &["umount", "next"]);
+        }
         waker.join().unwrap();
         let content = Oracle::shared().dump(&next).unwrap();
         assert_eq!(content.nodes.is_empty(), discard, "{}", self.history());

@@ -66,7 +66,8 @@ fn a_directory_that_is_emptied_while_it_is_read() {
             let (names, end) = list_batch(&fs, dir, cookie, 1);
             let Some(name) = names.first() else { break };
             fs.vfs.unlink(dir, name).unwrap();
-            (cookie, removed) = (end, removed + 1);
+            cookie = end;
+            removed += 1;
         }
         assert_eq!(removed, MANY);
         assert!(fs.ls("b").is_empty());

@@ -7,13 +7,9 @@ use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
 use crate::growth::run_within_limit;
+use crate::targets::proto::{encode_entry, raft_request};
 
 const JOBS: usize = 100_000;
-
-/// The fields of an `InternalRaftRequest`.
-const PUT: u32 = 4;
-const DELETE_RANGE: u32 = 5;
-const ALARM: u32 = 10;
 
 /// Encodes a request whose arguments are the bytes fields 1, 2, and so on.
 fn encode_request(field: u32, arguments: &[&str]) -> Vec<u8> {
@@ -29,15 +25,15 @@ fn encode_request(field: u32, arguments: &[&str]) -> Vec<u8> {
 /// Returns the keys that are rebuilt from a WAL of `first`, and then of the jobs.
 fn keys_after(first: Vec<u8>) -> Vec<Vec<u8>> {
     let jobs = (0..JOBS).flat_map(|job| {
-        let put = encode_request(PUT, &[&format!("/jobs/{job}"), "run"]);
-        [encode_request(DELETE_RANGE, &["/jobs/", "/jobs0"]), put]
+        let put = encode_request(raft_request::PUT, &[&format!("/jobs/{job}"), "run"]);
+        [
+            encode_request(raft_request::DELETE_RANGE, &["/jobs/", "/jobs0"]),
+            put,
+        ]
     });
     let mut writer = WalWriter::after(0);
     for (index, request) in (1000..).zip(std::iter::once(first).chain(jobs)) {
-        let mut entry = Vec::new();
-        put_number(&mut entry, 3, index);
-        put_bytes(&mut entry, 4, &request);
-        writer.record(RecordType::Entry, &entry);
+        writer.record(RecordType::Entry, &encode_entry(index, &request));
     }
     let map = Map::from(Vec::new());
     let bytes = &writer.into_bytes()[..];
@@ -58,11 +54,16 @@ fn deletions_that_are_certain() {
 
 #[test]
 fn deletions_that_an_alarm_may_have_stopped() {
-    // Action 2 disarms alarm 1, NOSPACE.
+    // The fields of an `AlarmRequest`, and their values.
+    const ACTION: u32 = 1;
+    const ALARM_TYPE: u32 = 3;
+    const DEACTIVATE: u64 = 2;
+    const NOSPACE: u64 = 1;
+
     let mut disarm = Vec::new();
     let mut first = Vec::new();
-    put_number(&mut disarm, 1, 2);
-    put_number(&mut disarm, 3, 1);
-    put_bytes(&mut first, ALARM, &disarm);
+    put_number(&mut disarm, ACTION, DEACTIVATE);
+    put_number(&mut disarm, ALARM_TYPE, NOSPACE);
+    put_bytes(&mut first, raft_request::ALARM, &disarm);
     run_within_limit(|| assert_eq!(keys_after(first), [b"/jobs/99999"]));
 }

@@ -137,47 +137,7 @@ fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
     });
 }
 
-/// A worker that creates, renames and deletes its own files in shared buckets, and prints the files
-/// that must exist at the end.
-const WORKER: &str = r#"
-import os, random, sys, time
-me, root, seconds, seed = sys.argv[1], sys.argv[2], float(sys.argv[3]), int(sys.argv[4])
-random.seed(seed)
-buckets, mine, serial, operations = ["b0", "b1", "b2", "b3"], {}, 0, 0
-end = time.monotonic() + seconds
-while time.monotonic() < end:
-    operations += 1
-    what = random.randrange(10)
-    if what < 4 or not mine:
-        serial += 1
-        path = "%s/%s-%d" % (random.choice(buckets), me, serial)
-        value = "%s %d\n" % (me, random.randrange(1 << 60))
-        with open(root + "/" + path, "x") as file:
-            file.write(value)
-        mine[path] = value
-    elif what < 6:
-        path = random.choice(list(mine))
-        os.unlink(root + "/" + path)
-        del mine[path]
-    elif what < 9:
-        path = random.choice(list(mine))
-        serial += 1
-        target = "%s/%s-%d" % (random.choice(buckets), me, serial)
-        if random.randrange(3) == 0 and len(mine) > 1:
-            target = random.choice(list(mine))
-        if target == path:
-            continue
-        os.rename(root + "/" + path, root + "/" + target)
-        mine[target] = mine.pop(path)
-    else:
-        names = set(os.listdir(root + "/" + random.choice(buckets)))
-        path = random.choice(list(mine))
-        with open(root + "/" + path) as file:
-            assert file.read() == mine[path], path
-for path, value in sorted(mine.items()):
-    print("%s\t%s" % (path, value.strip()))
-print(operations, file=sys.stderr)
-"#;
+const WORKER: &str = include_str!("load/worker.py");
 
 #[test]
 fn sixteen_processes_in_the_same_buckets() {

@@ -246,10 +246,8 @@ fn truncation_needs_memory_only_for_the_rest() {
     let mut fs = Fs::new(&tree([("b", bucket([]))]));
     fs.keep_journal();
     // The content of one file stays in memory, and that of the other only in the journal.
-    let in_memory = fs.create("b/held");
-    let in_journal = fs.create("b/kept");
-    let in_memory = in_memory.unwrap();
-    let in_journal = in_journal.unwrap();
+    let in_memory = fs.create("b/held").unwrap();
+    let in_journal = fs.create("b/kept").unwrap();
     let whole = vec![b'x'; 4 << 20];
     fs.vfs.write(in_memory, 1, &whole).unwrap();
     fs.vfs.write(in_memory, 0, b"x").unwrap();
@@ -274,8 +272,13 @@ fn truncation_needs_memory_only_for_the_rest() {
             assert_eq!(fs.pending(), pending);
         }
     }
+}
 
-    // A staged snapshot shares the content, so the truncation must copy it.
+/// A staged snapshot shares the content, so the truncation must copy it.
+// Proves F11.
+#[test]
+fn truncation_of_shared_content_copies_only_the_rest() {
+    let whole = vec![b'x'; 4 << 20];
     let fs = Fs::new(&tree([("b", bucket([]))]));
     let ino = fs.save("b/held", &whole).unwrap();
     let snapshot = fs.vfs.staged_snapshot();

@@ -7,6 +7,7 @@ use boltfs::etcd::wal::read::{Segment, Wal};
 use crate::common::rng::seeded;
 use crate::growth::run_within_limit;
 use crate::targets;
+use crate::targets::proto;
 
 /// The size of a crafted segment. A quadratic reader needs far too long for it.
 const SIZE: usize = 16 << 20;
@@ -21,8 +22,8 @@ fn random_damage_invents_no_entry_and_hides_no_intact_one() {
 
 fn entry(index: u64) -> Vec<u8> {
     let mut entry = Vec::new();
-    put_number(&mut entry, 2, 2);
-    put_number(&mut entry, 3, index);
+    put_number(&mut entry, proto::entry::TERM, 2);
+    put_number(&mut entry, proto::entry::INDEX, index);
     entry
 }
 
@@ -42,7 +43,9 @@ fn long_record(size: usize, flags: u8) -> Vec<u8> {
     let mut head = ((size - 8) as u64 | u64::from(flags) << 56)
         .to_le_bytes()
         .to_vec();
+    // The tag and the value of the type and of the CRC, and then the tag of the data.
     head.extend([0x08, RecordType::Entry as u8, 0x10, 0x01, 0x1a]);
+    // The length of the data follows as a varint of four bytes.
     let data = size - head.len() - 4;
     head.extend([0, 7, 14].map(|shift| (data >> shift) as u8 | 0x80));
     head.push((data >> 21) as u8);
@@ -94,7 +97,9 @@ fn many_holes_take_linear_time() {
 #[test]
 fn many_holes_after_an_entry_with_many_fields_take_linear_time() {
     let mut wide = entry(1);
-    (0..SIZE / 16).for_each(|_| put_bytes(&mut wide, 4, &[]));
+    for _ in 0..SIZE / 16 {
+        put_bytes(&mut wide, proto::entry::DATA, &[]);
+    }
     let hole = [vec![0; 8], records(&[entry(2), entry(2)])].concat();
     read_in_time(records(&[wide]), |_| hole.clone());
 }

@@ -60,10 +60,12 @@ pub fn mount_and_edit(file: Vec<u8>, input: &mut Input<'_>) -> Outcome {
         report,
         file,
     };
-    let mut mounted = Mounted::new(case.base.clone(), &case.before, flags & 2 == 0);
+    let raw = flags & 2 == 0;
+    let commits = (flags >> 2) % 3 + 1;
+    let mut mounted = Mounted::new(case.base.clone(), &case.before, raw);
     let disk = MemDisk::new(case.file.clone());
     let mut prior: Option<Committed> = None;
-    for _ in 0..=(flags >> 2) % 3 {
+    for _ in 0..commits {
         for _ in 0..input.byte() % 8 + 1 {
             mounted.edit(input);
         }
@@ -269,9 +271,13 @@ impl Case {
     /// Returns true if the base's freelist already had the page of `finding`. The check of the base
     /// missed that, because it stops at the first shared page of an overflow run.
     fn was_listed(&self, finding: &Finding) -> bool {
-        let hidden = finding.kind == Kind::FreelistLive && self.has_finding(&[Kind::Shared]);
-        let mut listed = self.base.freelist().ok().flatten().into_iter().flatten();
-        hidden && listed.any(|pgid| Some(pgid) == finding.pgid)
+        if finding.kind != Kind::FreelistLive || !self.has_finding(&[Kind::Shared]) {
+            return false;
+        }
+        let Ok(Some(mut listed)) = self.base.freelist() else {
+            return false;
+        };
+        listed.any(|pgid| Some(pgid) == finding.pgid)
     }
 
     /// Asserts that `found` has all of `expected`, and nothing else unless `disordered` is set.
@@ -285,16 +291,11 @@ impl Case {
     ) {
         // If a lookup finds another element than the walk did, the edit has changed that other
         // element.
-        let displaced = path.iter().any(|name| mounted.displaced.contains(name));
-        let may_differ = |name: &Vec<u8>| {
-            let displaced = displaced || mounted.displaced.contains(name);
-            mounted.touched.contains(name) && (!mounted.is_raw() || displaced)
-        };
-        let is_lost = |name: &Vec<u8>| {
-            let displaced = displaced || mounted.displaced.contains(name);
-            mounted.touched.contains(name) && displaced
-        };
+        let is_bucket_displaced = path.iter().any(|name| mounted.displaced.contains(name));
         for (name, node) in &expected.nodes {
+            let is_edited = mounted.touched.contains(name);
+            let is_lost = is_edited && (is_bucket_displaced || mounted.displaced.contains(name));
+            let may_be_converted = is_edited && !mounted.is_raw();
             path.push(name.clone());
             match (node, found.nodes.get(name)) {
                 (Node::Bucket(expected), Some(Node::Bucket(found))) => {
@@ -305,9 +306,12 @@ impl Case {
                     );
                     self.assert_contains(mounted, expected, found, path, disordered);
                 }
-                (Node::Value(_), Some(Node::Value(_))) if may_differ(name) => {}
-                _ if is_lost(name) => {}
-                (expected, found) => assert_eq!(Some(expected), found, "{}", show(path)),
+                (Node::Value(_), Some(Node::Value(_))) if may_be_converted => {}
+                (expected, found) => {
+                    if !is_lost {
+                        assert_eq!(Some(expected), found, "{}", show(path));
+                    }
+                }
             }
             path.pop();
         }

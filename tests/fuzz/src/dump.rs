@@ -41,7 +41,9 @@ pub fn round_trip(entry: &DumpEntry) {
     let mut names = Vec::new();
     let mut line = Vec::new();
     for (depth, key) in entry.path.iter().enumerate() {
-        names.extend((depth > 0).then_some(b'/'));
+        if depth > 0 {
+            names.push(b'/');
+        }
         path::push_name(&mut names, key, Parent::at_depth(depth));
     }
     let written = match &entry.content {

@@ -111,7 +111,8 @@ impl Mounted {
         match n {
             0xff => Some(vec![input.byte() | 1; 300]),
             0xc0.. => {
-                Some(input.take(usize::from(n & 15) + 1).to_vec()).filter(|key| !key.is_empty())
+                let key = input.take(usize::from(n & 15) + 1);
+                (!key.is_empty()).then(|| key.to_vec())
             }
             _ => keys
                 .get(usize::from(n) % keys.len().max(1))

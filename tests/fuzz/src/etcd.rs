@@ -15,8 +15,10 @@ pub fn run(input: &[u8]) {
     let Some((mode, rest)) = input.split_first() else {
         return;
     };
+    if *mode == b'c' {
+        return verify_stored(&[cbor::MAGIC, rest].concat());
+    }
     match mode % 4 {
-        _ if *mode == b'c' => verify_stored(&[cbor::MAGIC, rest].concat()),
         0 => verify_record(rest),
         1 => verify_stored(&[MAGIC, rest].concat()),
         2 => verify_written(rest),
@@ -84,8 +86,8 @@ fn verify_path(bytes: &[u8]) {
         ];
         assert!(paths.iter().any(|path| path == bytes));
     }
-    for is_directory in [false, true] {
-        let path = names::path(bytes, KeyKind::prefix_if(is_directory));
+    for kind in [KeyKind::Leaf, KeyKind::Prefix] {
+        let path = names::path(bytes, kind);
         let is_cut = path.windows(2).any(|pair| pair == b"%~");
         if !is_cut && !bytes.is_empty() {
             assert_eq!(names::key(&path).as_deref(), Ok(bytes));

@@ -19,6 +19,18 @@ use super::mutant::{self, FIXTURES};
 
 /// The largest file that a replay may create here. A real mount allows 2 GiB, and allocates it.
 const MAX_FILE_LEN: u64 = 1 << 20;
+/// The length of a journal without records.
+const HEADER_LEN: usize = 48;
+
+/// The damage that is done to a journal.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Damage {
+    Truncated,
+    Extended,
+    /// The bits of one byte are flipped.
+    Flipped,
+    None,
+}
 
 pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
@@ -106,17 +118,32 @@ fn replay_raw_records(input: &mut Input<'_>) {
 
 /// Returns the CRC-32 that a record stores.
 fn checksum(bytes: &[u8]) -> u32 {
-    let bit = |crc: u32, _| crc >> 1 ^ (0xedb8_8320 & 0u32.wrapping_sub(crc & 1));
-    !bytes.iter().fold(u32::MAX, |crc, &byte| {
-        (0..8).fold(crc ^ u32::from(byte), bit)
-    })
+    const POLYNOMIAL: u32 = 0xedb8_8320;
+    let mut crc = u32::MAX;
+    for &byte in bytes {
+        crc ^= u32::from(byte);
+        for _ in 0..8 {
+            crc = if crc & 1 == 1 {
+                (crc >> 1) ^ POLYNOMIAL
+            } else {
+                crc >> 1
+            };
+        }
+    }
+    !crc
 }
 
 /// Writes operations and reads them back. Then truncates, extends or corrupts the journal, which
 /// must keep all earlier operations.
 fn damage_and_replay(input: &mut Input<'_>) {
     let vfs = mount(input.byte());
-    let damage = input.byte();
+    let choice = input.byte();
+    let damage = match choice % 4 {
+        0 => Damage::Truncated,
+        1 => Damage::Extended,
+        2 => Damage::Flipped,
+        _ => Damage::None,
+    };
     let at = input.u16();
     let (disk, mut journal) = start_journal(&vfs);
     let mut ops = Vec::new();
@@ -132,24 +159,28 @@ fn damage_and_replay(input: &mut Input<'_>) {
     let mut bytes = disk.bytes();
     let (read_back, end) = read(&bytes);
     assert_eq!((&read_back, end), (&ops, journal.end()));
-    let at = 48 + at % (bytes.len() - 47);
-    match damage % 4 {
-        0 => bytes.truncate(at),
-        1 => bytes.extend_from_slice(&ops.len().to_le_bytes()),
-        2 => match bytes.get_mut(at) {
-            Some(byte) => *byte ^= damage | 4,
-            None => bytes.push(damage),
+
+    let at = HEADER_LEN + at % (bytes.len() - HEADER_LEN + 1);
+    match damage {
+        Damage::Truncated => bytes.truncate(at),
+        Damage::Extended => bytes.extend_from_slice(&ops.len().to_le_bytes()),
+        Damage::Flipped => match bytes.get_mut(at) {
+            Some(byte) => *byte ^= choice | 4,
+            None => bytes.push(choice),
         },
-        _ => {}
+        Damage::None => {}
     }
-    let intact = match damage % 4 {
-        0 | 2 => ends.iter().take_while(|&&end| end <= at as u64).count(),
-        _ => ops.len(),
+
+    let intact = match damage {
+        Damage::Truncated | Damage::Flipped => {
+            ends.iter().take_while(|&&end| end <= at as u64).count()
+        }
+        Damage::Extended | Damage::None => ops.len(),
     };
     let (found, _) = read(&bytes);
     assert!(found.len() >= intact && found[..intact] == ops[..intact]);
     assert!(
-        damage % 4 == 2 || found.len() == intact,
+        damage == Damage::Flipped || found.len() == intact,
         "{} operations of {intact}",
         found.len()
     );
@@ -159,7 +190,7 @@ fn damage_and_replay(input: &mut Input<'_>) {
 
 /// Asserts that a corrupted record is reported as damage, and that the search finds the later
 /// records.
-fn verify_rest(bytes: &[u8], damage: u8, at: usize, ops: &[Op<'_>], ends: &[u64]) {
+fn verify_rest(bytes: &[u8], damage: Damage, at: usize, ops: &[Op<'_>], ends: &[u64]) {
     let Some(mut reader) = Reader::new(bytes) else {
         return;
     };
@@ -168,15 +199,19 @@ fn verify_rest(bytes: &[u8], damage: u8, at: usize, ops: &[Op<'_>], ends: &[u64]
     let found: Vec<_> = reader.search_rest().collect();
     assert!(damaged || found.is_empty());
     let number = ends.iter().take_while(|&&end| end <= at as u64).count();
-    if damage % 4 == 2 && number + 1 < ops.len() {
+    if damage == Damage::Flipped && number + 1 < ops.len() {
         assert!(damaged, "operation {number} of {} is altered", ops.len());
         assert_eq!(found.last(), ops.last());
-        let start = if number == 0 { 48 } else { ends[number - 1] };
+        let start = if number == 0 {
+            HEADER_LEN as u64
+        } else {
+            ends[number - 1]
+        };
         // If the length field is intact, the search finds exactly the later records.
         if at as u64 >= start + 4 {
             assert_eq!(found, ops[number + 1..]);
         }
-    } else if damage % 4 == 3 {
+    } else if damage == Damage::None {
         assert!(!damaged);
     }
 }

@@ -18,6 +18,11 @@ use boltfs::view::text::{Note, is_text, shown, shown_len, stored, stored_raw};
 use super::common::build::{Build, paged, plain};
 use super::input::Input;
 
+// The bits of the first byte. `enlarged` reads the lowest three.
+const EDIT_SHOWN_TEXT: u8 = 1 << 5;
+const SAVE_SHOWN_FORM: u8 = 1 << 6;
+const READ_IN_PIECES: u8 = 1 << 7;
+
 pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
     let mode = input.byte();
@@ -27,24 +32,23 @@ pub fn run(input: &[u8]) {
     let (value, content) = bytes.split_at(at.min(bytes.len()));
     let value = &*enlarged(value, mode, n);
     verify_render(value);
-    let content = match mode & 0b110_0000 {
+    let content = match mode & (EDIT_SHOWN_TEXT | SAVE_SHOWN_FORM) {
         // Replace a part of the shown text, as an editor does.
-        0b010_0000 => {
+        EDIT_SHOWN_TEXT => {
             let mut text = shown(value).into_owned();
             let at = n % (text.len() + 1);
             let end = (at + n % 7).min(text.len());
             text.splice(at..end, content.iter().copied());
             text
         }
-        0b100_0000 => shown(content).into_owned(),
+        SAVE_SHOWN_FORM => shown(content).into_owned(),
         _ => content.to_vec(),
     };
     verify_save(&content, Some(value));
     verify_save(&content, None);
     verify_save(&shown(value), Some(value));
-    if let Some(number) = std::str::from_utf8(value)
-        .ok()
-        .and_then(|_| rounded(value, &content))
+    if str::from_utf8(value).is_ok()
+        && let Some(number) = rounded(value, &content)
     {
         assert!(
             value
@@ -52,7 +56,7 @@ pub fn run(input: &[u8]) {
                 .any(|at| at == number.as_bytes())
         );
     }
-    if mode & 0b1000_0000 != 0 {
+    if mode & READ_IN_PIECES != 0 {
         verify_partial_reads(value, n);
     }
 }
@@ -92,13 +96,10 @@ fn verify_render(value: &[u8]) {
     let parsed = serde_json::from_slice::<serde_json::Value>(value).ok();
     let Some(known) = known else {
         assert!(text.is_empty());
-        let compact = parsed
-            .filter(|parsed| parsed.is_array() || parsed.is_object())
-            .and_then(|_| collapse(value, COMPACT));
-        assert!(
-            compact.is_none_or(|compact| compact != value),
-            "compact JSON was not rendered"
-        );
+        if parsed.is_some_and(|parsed| parsed.is_array() || parsed.is_object()) {
+            let is_compact = collapse(value, COMPACT).as_deref() == Some(value);
+            assert!(!is_compact, "compact JSON was not rendered");
+        }
         return;
     };
     assert!(known.len == text.len() as u64 && known.len <= MAX_SHOWN);

@@ -11,6 +11,10 @@ use super::input::Input;
 
 /// The first byte of an input whose rest is the database file itself.
 const LITERAL_FILE: u8 = 0xff;
+/// The bits of the second byte that give the number of mutations.
+const MUTATION_COUNT: u8 = 0x0f;
+/// The bit of the second byte that leaves the checksums of mutated meta pages wrong.
+const KEEP_CHECKSUMS: u8 = 0x80;
 
 /// A database from `tests/fixtures`, embedded in the program.
 pub struct Embedded {
@@ -49,10 +53,10 @@ pub fn database(input: &mut Input<'_>) -> Vec<u8> {
     }
     let mut file = FIXTURES[usize::from(which) % FIXTURES.len()].bytes.to_vec();
     let flags = input.byte();
-    for _ in 0..flags & 15 {
+    for _ in 0..flags & MUTATION_COUNT {
         apply_mutation(&mut file, input);
     }
-    if flags & 0x80 == 0 {
+    if flags & KEEP_CHECKSUMS == 0 {
         fix_checksums(&mut file);
     }
     file
@@ -105,20 +109,24 @@ pub fn apply_mutation(file: &mut Vec<u8>, input: &mut Input<'_>) {
         1 => file[start + at] = value as u8,
         2 => file[start..start + page_len].fill(0),
         3 => (0..page_len).for_each(|i| file.swap(start + i, from + i)),
+        // A stale page: other content under the right page ID.
         4 => {
             file.copy_within(from..from + page_len, start);
             write_number(file, start, 8, page as u64);
         }
         5 => file.copy_within(from..from + page_len, start),
+        // A torn write of one sector.
         6 => {
             let sector = at / 512 * 512;
             file.copy_within(from + sector..from + sector + 512, start + sector);
         }
         7 => file.truncate((start + at).max(80)),
+        // A field of the page header: ID, flags, count or overflow.
         8 => {
             let (at, bytes) = [(0, 8), (8, 2), (10, 2), (12, 4)][at % 4];
             write_number(file, start + at, bytes, wide);
         }
+        // A field of an element header, or an entry of the freelist.
         9 => write_number(file, aligned_in_body(4), 4, wide),
         10 => write_number(file, aligned_in_body(8), 8, wide),
         // The header of a bucket may lie anywhere.
@@ -127,11 +135,13 @@ pub fn apply_mutation(file: &mut Vec<u8>, input: &mut Input<'_>) {
             let end = (start + at + value % 64).min(start + page_len);
             file[start + at..end].fill(if value & 0x8000 == 0 { 0 } else { 0xff });
         }
+        // A field of a meta page: page size, flags, root, sequence, freelist, hwm or txid.
         13 => {
             let field = HEADER + [8, 12, 16, 24, 32, 40, 48][at % 7];
             let bytes = if at % 7 < 2 { 4 } else { 8 };
             write_number(file, page % 2 * page_len + field, bytes, wide);
         }
+        // The rest of the page is shifted towards its end.
         14 => {
             let end = start + page_len;
             let shift = value % 64;

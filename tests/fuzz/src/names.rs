@@ -10,6 +10,8 @@ use super::input::Input;
 
 /// The maximum length of a key in bbolt.
 const MAX_KEY: usize = 32_768;
+/// The length of the end of a hashed name: `%~` and 16 hex digits.
+const HASH_SUFFIX: usize = 18;
 
 pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
@@ -39,7 +41,8 @@ fn verify_as_key(key: &[u8], parent: Parent) {
     assert_file_name(&name);
     assert_eq!(
         NameStyle::default().is_cut(key),
-        encode(key, Parent::Other).len() > 237 && is_hashed(&encode(key, Parent::Other))
+        encode(key, Parent::Other).len() > MAX_NAME - HASH_SUFFIX
+            && is_hashed(&encode(key, Parent::Other))
     );
     let text = path([key, key].into_iter());
     assert!(!text.chars().any(char::is_control), "{text:?}");
@@ -74,7 +77,7 @@ fn verify_as_name(name: &[u8], parent: Parent) {
 }
 
 fn is_hashed(name: &[u8]) -> bool {
-    let start = name.len().saturating_sub(18);
+    let start = name.len().saturating_sub(HASH_SUFFIX);
     name.get(start..start + 2) == Some(b"%~")
 }
 

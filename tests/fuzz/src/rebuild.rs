@@ -12,6 +12,7 @@ use boltfs::etcd::wal::read::{Segment, Wal};
 
 use super::common::disk::MemDisk;
 use super::input::Input;
+use super::proto::{delete_range, encode_entry, put, raft_request};
 use super::{mutant, wal};
 
 const SAMPLE: &[u8] = include_bytes!("../../fixtures/etcd-sample.db");
@@ -58,12 +59,14 @@ fn segment(input: &mut Input<'_>) -> Vec<u8> {
             break;
         }
         let choice = usize::from(input.byte());
-        let record = (choice < 128).then(|| records.nth(choice / 32)).flatten();
-        let mut entry = Vec::new();
-        put_number(&mut entry, 3, index);
+        // Half of the requests write the next record of the sample, after skipping up to three.
+        let record = if choice < 128 {
+            records.nth(choice / 32)
+        } else {
+            None
+        };
         let request = record.map_or_else(|| wal::request(input), request_of);
-        put_bytes(&mut entry, 4, &request);
-        writer.record(RecordType::Entry, &entry);
+        writer.record(RecordType::Entry, &encode_entry(index, &request));
     }
     writer.into_bytes()
 }
@@ -72,11 +75,14 @@ fn segment(input: &mut Input<'_>) -> Vec<u8> {
 fn request_of(Record { key, kv }: Record<'_>) -> Vec<u8> {
     let mut arguments = Vec::new();
     let mut request = Vec::new();
-    put_bytes(&mut arguments, 1, kv.key);
-    if !key.is_tombstone {
-        put_bytes(&mut arguments, 2, kv.value);
-        put_number(&mut arguments, 3, kv.lease.cast_unsigned());
+    if key.is_tombstone {
+        put_bytes(&mut arguments, delete_range::KEY, kv.key);
+        put_bytes(&mut request, raft_request::DELETE_RANGE, &arguments);
+    } else {
+        put_bytes(&mut arguments, put::KEY, kv.key);
+        put_bytes(&mut arguments, put::VALUE, kv.value);
+        put_number(&mut arguments, put::LEASE, kv.lease.cast_unsigned());
+        put_bytes(&mut request, raft_request::PUT, &arguments);
     }
-    put_bytes(&mut request, 4 + u32::from(key.is_tombstone), &arguments);
     request
 }

@@ -12,34 +12,35 @@ use boltfs::etcd::wal::replay::{ReplayLimit, replay};
 
 use super::common::disk::MemDisk;
 use super::input::Input;
+use super::proto::{
+    compare, delete_range, encode_entry, encode_numbers, put, raft_request, request_op, txn,
+};
 
 pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
-    let mut files = Vec::new();
-    match input.byte() % 3 {
-        0 => files.push(input.rest().to_vec()),
-        mode => {
-            let mut writer = WalWriter::after(0);
-            let mut index = 1;
-            while !input.is_empty() && index < 500 {
-                let content = match mode {
-                    1 => {
-                        let len = usize::from(input.byte());
-                        input.take(len).to_vec()
-                    }
-                    _ => request(&mut input),
-                };
-                let mut entry = Vec::new();
-                put_number(&mut entry, 3, index);
-                put_bytes(&mut entry, 4, &content);
-                writer.record(RecordType::Entry, &entry);
-                index += 1;
-            }
-            files.push(writer.into_bytes());
-        }
+    let bytes = &match input.byte() % 3 {
+        0 => input.rest().to_vec(),
+        1 => segment(&mut input, raw_request),
+        _ => segment(&mut input, request),
+    };
+    verify_replay(&Wal::read(vec![Segment { name: "wal", bytes }]));
+}
+
+/// Returns a segment with one entry for each request that `next_request` takes from `input`.
+fn segment(input: &mut Input<'_>, next_request: fn(&mut Input<'_>) -> Vec<u8>) -> Vec<u8> {
+    let mut writer = WalWriter::after(0);
+    let mut index = 1;
+    while !input.is_empty() && index < 500 {
+        let entry = encode_entry(index, &next_request(input));
+        writer.record(RecordType::Entry, &entry);
+        index += 1;
     }
-    let segments = files.iter().map(|bytes| Segment { name: "wal", bytes });
-    verify_replay(&Wal::read(segments.collect()));
+    writer.into_bytes()
+}
+
+fn raw_request(input: &mut Input<'_>) -> Vec<u8> {
+    let len = usize::from(input.byte());
+    input.take(len).to_vec()
 }
 
 /// Replays `wal` into an empty etcd database, and verifies the result.
@@ -85,24 +86,26 @@ pub fn write<'a>(disk: &'a MemDisk, base: &'a Snapshot, edits: boltfs::bolt::Edi
 pub fn request(input: &mut Input<'_>) -> Vec<u8> {
     let kind = input.byte() % 8;
     let (field, body) = match kind {
-        0 | 1 => (4, encode_put(input)),
-        2 => (5, encode_key_range(input)),
-        3 | 4 => (6, encode_transaction(input, 0)),
-        5 => (7, encode_numbers(&[input.byte().into()])),
-        6 => (8, encode_numbers(&[1000, u64::from(input.byte() % 4)])),
-        _ => (9, encode_numbers(&[u64::from(input.byte() % 4)])),
+        0 | 1 => (raft_request::PUT, encode_put(input)),
+        2 => (raft_request::DELETE_RANGE, encode_key_range(input)),
+        3 | 4 => (raft_request::TXN, encode_transaction(input, 0)),
+        5 => {
+            let revision = input.byte().into();
+            (raft_request::COMPACTION, encode_numbers(&[revision]))
+        }
+        6 => {
+            let ttl = 1000;
+            let lease = u64::from(input.byte() % 4);
+            (raft_request::LEASE_GRANT, encode_numbers(&[ttl, lease]))
+        }
+        _ => {
+            let lease = u64::from(input.byte() % 4);
+            (raft_request::LEASE_REVOKE, encode_numbers(&[lease]))
+        }
     };
     let mut request = Vec::new();
     put_bytes(&mut request, field, &body);
     request
-}
-
-fn encode_numbers(numbers: &[u64]) -> Vec<u8> {
-    let mut message = Vec::new();
-    for (field, &number) in (1..).zip(numbers) {
-        put_number(&mut message, field, number);
-    }
-    message
 }
 
 fn take_key(input: &mut Input<'_>) -> [u8; 1] {
@@ -110,23 +113,26 @@ fn take_key(input: &mut Input<'_>) -> [u8; 1] {
 }
 
 fn encode_put(input: &mut Input<'_>) -> Vec<u8> {
-    let mut put = Vec::new();
     let flags = input.byte();
-    put_bytes(&mut put, 1, &take_key(input));
-    put_bytes(&mut put, 2, &[flags]);
-    put_number(&mut put, 3, u64::from(flags % 4 * (flags >> 2 & 1)));
-    put_number(&mut put, 5, u64::from(flags >> 3 & flags >> 4 & 1));
-    put_number(&mut put, 6, u64::from(flags >> 5 & flags >> 6 & 1));
-    put
+    let bit = |n: u8| flags & (1 << n) != 0;
+    let lease = if bit(2) { flags % 4 } else { 0 };
+
+    let mut message = Vec::new();
+    put_bytes(&mut message, put::KEY, &take_key(input));
+    put_bytes(&mut message, put::VALUE, &[flags]);
+    put_number(&mut message, put::LEASE, lease.into());
+    put_number(&mut message, put::IGNORE_VALUE, u64::from(bit(3) && bit(4)));
+    put_number(&mut message, put::IGNORE_LEASE, u64::from(bit(5) && bit(6)));
+    message
 }
 
 fn encode_key_range(input: &mut Input<'_>) -> Vec<u8> {
     let mut key_range = Vec::new();
     let flags = input.byte();
-    put_bytes(&mut key_range, 1, &take_key(input));
+    put_bytes(&mut key_range, delete_range::KEY, &take_key(input));
     match flags % 8 {
-        0 | 1 => put_bytes(&mut key_range, 2, &take_key(input)),
-        2 => put_bytes(&mut key_range, 2, &[0]),
+        0 | 1 => put_bytes(&mut key_range, delete_range::RANGE_END, &take_key(input)),
+        2 => put_bytes(&mut key_range, delete_range::RANGE_END, &[0]),
         _ => {}
     }
     key_range
@@ -137,22 +143,27 @@ fn encode_transaction(input: &mut Input<'_>, depth: u8) -> Vec<u8> {
     let counts = input.byte();
     for _ in 0..counts % 3 {
         let flags = input.byte();
-        let mut comparison = encode_numbers(&[u64::from(flags % 4), u64::from(flags >> 2 & 3)]);
-        put_bytes(&mut comparison, 3, &take_key(input));
-        put_number(
-            &mut comparison,
-            4 + u32::from(flags >> 2 & 3),
-            input.byte().into(),
-        );
-        put_bytes(&mut transaction, 1, &comparison);
+        let operator = flags % 4;
+        let target = (flags >> 2) % 4;
+        let mut comparison = encode_numbers(&[operator.into(), target.into()]);
+        put_bytes(&mut comparison, compare::KEY, &take_key(input));
+        let operand = compare::FIRST_OPERAND + u32::from(target);
+        put_number(&mut comparison, operand, input.byte().into());
+        put_bytes(&mut transaction, txn::COMPARE, &comparison);
     }
-    for field in [2, 3] {
-        for _ in 0..counts >> (2 * field) & 3 {
+
+    let on_success = (counts >> 4) % 4;
+    let on_failure = counts >> 6;
+    for (field, count) in [(txn::SUCCESS, on_success), (txn::FAILURE, on_failure)] {
+        for _ in 0..count {
             let (kind, operation) = match input.byte() % 8 {
-                0..4 => (2, encode_put(input)),
-                4 | 5 => (3, encode_key_range(input)),
-                6 if depth < 3 => (4, encode_transaction(input, depth + 1)),
-                _ => (1, encode_numbers(&[0, 0, 0, input.byte().into()])),
+                0..4 => (request_op::PUT, encode_put(input)),
+                4 | 5 => (request_op::DELETE_RANGE, encode_key_range(input)),
+                6 if depth < 3 => (request_op::TXN, encode_transaction(input, depth + 1)),
+                _ => {
+                    let revision = input.byte().into();
+                    (request_op::RANGE, encode_numbers(&[0, 0, 0, revision]))
+                }
             };
             let mut wrapped = Vec::new();
             put_bytes(&mut wrapped, kind, &operation);

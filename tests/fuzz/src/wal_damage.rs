@@ -10,17 +10,20 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use boltfs::codec::protobuf::{put_bytes, put_number};
+use boltfs::codec::protobuf::put_bytes;
 use boltfs::etcd::wal::entry::{EntryData, HardState};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
 use super::input::Input;
+use super::proto::{self, encode_numbers};
 
 const MAX_STEPS: usize = 200;
 const SECTOR: usize = 512;
 /// The index before the first entry: earlier segments were purged.
 const START: u64 = 1000;
+const MEMBER_ID: u64 = 7;
+const CLUSTER_ID: u64 = 9;
 
 /// A record of the WAL, and its place.
 struct Record {
@@ -86,17 +89,9 @@ pub fn run(input: &[u8]) {
     }
 }
 
-fn encode_numbers(numbers: &[u64]) -> Vec<u8> {
-    let mut message = Vec::new();
-    for (field, &number) in (1..).zip(numbers) {
-        put_number(&mut message, field, number);
-    }
-    message
-}
-
 fn encode_entry(index: u64, term: u64, value: &[u8]) -> Vec<u8> {
     let mut entry = encode_numbers(&[0, term, index]);
-    put_bytes(&mut entry, 4, value);
+    put_bytes(&mut entry, proto::entry::DATA, value);
     entry
 }
 
@@ -118,7 +113,8 @@ impl History {
             last: START,
             ..History::default()
         };
-        (history.state.term, history.state.commit) = (2, START);
+        history.state.term = 2;
+        history.state.commit = START;
         history.start_segment();
         history
     }
@@ -134,7 +130,10 @@ impl History {
 
     fn start_segment(&mut self) {
         self.push(RecordType::Checksum, Vec::new());
-        self.push(RecordType::Metadata, encode_numbers(&[7, 9]));
+        self.push(
+            RecordType::Metadata,
+            encode_numbers(&[MEMBER_ID, CLUSTER_ID]),
+        );
         self.save_state();
     }
 
@@ -211,10 +210,14 @@ impl History {
         let is_aligned = |value: &Vec<u8>| {
             let data = encode_entry(self.last + 1, term, value);
             let mut field = Vec::new();
-            put_bytes(&mut field, 3, &data);
+            put_bytes(&mut field, proto::record::DATA, &data);
             (8 + field.len() - piece.len()) % 8 == 0
         };
-        let aligned = shifts.iter().position(is_aligned).filter(|_| kind < 8);
+        let aligned = if kind < 8 {
+            shifts.iter().position(is_aligned)
+        } else {
+            None
+        };
         self.containers.push(self.records.len());
         self.append(shifts.swap_remove(aligned.unwrap_or(usize::from(number % 8))));
     }
@@ -262,10 +265,9 @@ impl History {
             4 => file.truncate(at),
             kind => {
                 let at = if kind == 5 { start + size % 16 } else { at };
-                file.iter_mut()
-                    .skip(at)
-                    .take(1)
-                    .for_each(|byte| *byte ^= 1 << (size / 32));
+                if let Some(byte) = file.get_mut(at) {
+                    *byte ^= 1 << (size / 32);
+                }
             }
         }
     }
@@ -277,6 +279,7 @@ impl History {
             let bytes = record.bytes.start..record.bytes.start + len;
             [written, damaged].map(|files| files[record.segment].get(bytes.clone()))
         };
+        // A record starts with a length field of 8 bytes, a protobuf tag, and its type (1 to 5).
         let is_reframed = |record: &Record| match head(record, 10) {
             [Some(before), Some(after)] => {
                 before != after && (1..=5).contains(&after[9]) && after[..8] != [0; 8]
@@ -284,10 +287,11 @@ impl History {
             _ => false,
         };
         let is_exposed = |&n: &usize| {
-            !(intact[n - 2] && intact[n - 1] && intact[n]) && {
-                let [before, after] = head(&self.records[n], 24);
-                before != after || !self.has_only_fault(n, intact)
+            if intact[n - 2] && intact[n - 1] && intact[n] {
+                return false;
             }
+            let [before, after] = head(&self.records[n], 24);
+            before != after || !self.has_only_fault(n, intact)
         };
         self.records.iter().any(is_reframed) || self.containers.iter().any(is_exposed)
     }
@@ -320,7 +324,7 @@ impl History {
         );
         assert!(matches!(
             (wal.metadata.member, wal.metadata.cluster),
-            (0, 0) | (7, 9)
+            (0, 0) | (MEMBER_ID, CLUSTER_ID)
         ));
     }
 
