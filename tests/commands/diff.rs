@@ -45,8 +45,8 @@ fn diff_compares_etcd_databases_by_key() {
          boltfs rm new .etcd/registry/secrets/shop/db-password
          not boltfs diff db new");
     let text = output.expect_success().text();
-    assert!(text.contains("\n-") && text.contains("10.0.0.99"), "{text}");
-    assert!(text.contains("\n+") && text.contains("10.0.0.11"), "{text}");
+    let change = "\n-  database: 10.0.0.99\n+  database: 10.0.0.11\n";
+    assert!(text.contains(change), "{text}");
     assert!(
         text.contains("a/.etcd/registry/secrets/shop/db-password is deleted"),
         "{text}"

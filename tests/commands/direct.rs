@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use crate::assert_refused;
 use crate::common::Oracle;
 use crate::common::case::Case;
 use crate::common::steps::at_each_step;
@@ -36,11 +37,11 @@ fn ls_and_cat_show_what_a_mount_shows() {
 fn ls_json_prints_exact_values() {
     let case = Case::rich();
     let output = case.sh(
-        "boltfs ls --json db b | jq -r 'select(.text) | .path, .text' | head -2
+        "boltfs ls --json db b | jq -r 'select(.text) | .path, .text' | grep -x -A1 b/text
          boltfs ls --json db b/binary | jq -j .base64 | base64 -d | cmp - <(boltfs cat db b/binary)
          boltfs ls --json db b/json | jq -j .text | cmp - <(boltfs cat --raw db b/json)",
     );
-    output.expect_success();
+    assert_eq!(output.expect_success().text(), "b/text\nsome text\n");
 }
 
 // Proves U1, U2.
@@ -92,27 +93,27 @@ fn a_command_that_fails_changes_nothing() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
     case.sh("echo 1 > one").expect_success();
-    for command in [
-        "rm db b/text b/nope",
-        "rm db b/text d",
-        "rm -r db /",
-        "put db top one",
-        "put db b one",
-        "put db no/k one",
-        "put db b/k missing",
-        "mv db b/* c",
-        "mv db b b/b",
-        "mv db b/text none/text",
-        "mv db c c/deep/c",
-        "mv db c c",
-        "mv db c c/deep",
-        "mv db / c",
-        "mv db b/text /",
-        "rm mnt b/text",
-        "cat db c/deep",
-        "ls db b/text/x",
+    for (command, reason) in [
+        ("rm db b/text b/nope", "has no b/nope"),
+        ("rm db b/text d", "d/ is a bucket"),
+        ("rm -r db /", "the root cannot be deleted"),
+        ("put db top one", "only buckets"),
+        ("put db b one", "a bucket, not a key"),
+        ("put db no/k one", "no bucket no"),
+        ("put db b/k missing", "cannot read missing"),
+        ("mv db b/* c", "matches 5 entries"),
+        ("mv db b b/b", "into itself"),
+        ("mv db b/text none/text", "no bucket none"),
+        ("mv db c c/deep/c", "into itself"),
+        ("mv db c c", "into itself"),
+        ("mv db c c/deep", "into itself"),
+        ("mv db / c", "into itself"),
+        ("mv db b/text /", "only buckets"),
+        ("rm mnt b/text", "is a directory"),
+        ("cat db c/deep", "is a bucket"),
+        ("ls db b/text/x", "has no b/text/x"),
     ] {
-        case.refuses(&command.split(' ').collect::<Vec<_>>());
+        assert_refused(&case, command, reason);
     }
     assert!(fs::read(case.db()).unwrap() == before);
 }
@@ -179,9 +180,9 @@ fn edits_are_refused_while_a_journal_exists() {
     let case = Case::rich();
     case.sh("boltfs db mnt; echo new > mnt/b/text")
         .expect_success();
-    case.refuses(&["rm", "db", "b/text"]);
+    assert_refused(&case, "rm db b/text", "is mounted on");
     case.kill();
-    case.refuses(&["rm", "db", "b/text"]);
+    assert_refused(&case, "rm db b/text", "edits of an earlier mount");
     let seen = case.boltfs(&["cat", "db", "b/text"]).expect_success();
     assert_eq!(seen.text(), "some text");
 }

@@ -4,6 +4,7 @@ use std::fs;
 
 use boltfs::bolt::Meta;
 
+use crate::assert_refused;
 use crate::common::Oracle;
 use crate::common::build::{Build, paged};
 use crate::common::case::{Case, assert_failed};
@@ -34,7 +35,7 @@ fn rm_takes_a_bucket_and_paths_inside_it_in_any_order() {
 #[test]
 fn corruption_in_a_bucket_is_not_skipped() {
     let case = Case::of_fixture("page-zeroed.db");
-    case.refuses(&["rm", "-r", "db", "bad"]);
+    assert_refused(&case, "rm -r db bad", "page 9 is all zeros");
     assert_failed(&case.boltfs(&["cat", "db", "bad/*"]), 1, "boltfs check");
     assert_failed(&case.boltfs(&["diff", "db", "db"]), 2, "boltfs check");
 }

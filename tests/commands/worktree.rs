@@ -12,6 +12,7 @@ mod status;
 
 use std::fs;
 
+use crate::assert_refused;
 use crate::common::Oracle;
 use crate::common::case::{Case, assert_failed};
 use crate::common::process::needs_root;
@@ -86,20 +87,34 @@ fn invalid_exports_and_applies_are_refused() {
     let case = Case::rich();
     case.sh("boltfs export db out; mkdir plain")
         .expect_success();
-    let before = fs::read(case.db()).unwrap();
-    case.refuses(&["export", "db", "out"]);
-    case.refuses(&["apply", "plain"]);
+    assert_refused(&case, "export db out", "exists already");
+    assert_refused(&case, "apply plain", "not created by boltfs export");
     case.sh("ln -s x out/b/link").expect_success();
-    case.refuses(&["apply", "out"]);
+    assert_refused(&case, "apply out", "neither a file nor a directory");
     case.sh("rm out/b/link; echo x > out/top").expect_success();
-    case.refuses(&["apply", "out"]);
-    case.sh("rm out/top out/b/text").expect_success();
+    assert_refused(&case, "apply out", "only buckets");
+}
+
+// Proves U29.
+#[test]
+fn a_dry_run_of_apply_changes_nothing() {
+    let case = Case::rich();
+    let before = fs::read(case.db()).unwrap();
+    case.sh("boltfs export db out; rm out/b/text")
+        .expect_success();
     let output = case.boltfs(&["apply", "-n", "out"]).expect_success();
     assert_eq!(output.text(), "deleted b/text\n");
     assert!(fs::read(case.db()).unwrap() == before);
-    // Another program changes the database.
+}
+
+// Proves U4.
+#[test]
+fn apply_is_refused_if_the_database_has_other_changes() {
+    let case = Case::rich();
+    case.sh("boltfs export db out; rm out/b/text")
+        .expect_success();
     case.sh("boltfs rm db b/line").expect_success();
-    case.refuses(&["apply", "out"]);
+    assert_refused(&case, "apply out", "changed since the export");
     // The same change on both sides is not a conflict.
     case.sh("boltfs rm db b/text; rm out/b/line; boltfs apply out")
         .expect_success();
@@ -134,25 +149,23 @@ fn a_symlink_in_place_of_the_base_copy_is_refused() {
          rm out/b/text
          ln -sf ../../other out/.boltfs/base")
         .expect_success();
-    case.refuses(&["apply", "out"]);
+    assert_refused(&case, "apply out", "is a symbolic link");
     case.sh("cmp db other").expect_success();
 }
 
-/// The error message suggests `--database`.
 // Proves U42.
 #[test]
 fn the_database_can_be_renamed() {
     let case = Case::rich();
-    let output = case.sh("boltfs export db out
-         mv db new
-         rm out/b/text
-         not boltfs apply out
-         boltfs apply --database new out
-         not boltfs cat new b/text
-         rm out/b/line
-         boltfs apply out
-         not boltfs cat new b/line");
-    output.expect_success();
+    case.sh("boltfs export db out; mv db new; rm out/b/text")
+        .expect_success();
+    assert_failed(&case.boltfs(&["apply", "out"]), 1, "--database");
+    case.sh("boltfs apply --database new out").expect_success();
+    assert_failed(&case.sh("boltfs cat new b/text"), 1, "has no b/text");
+
+    // The directory remembers the new name.
+    case.sh("rm out/b/line; boltfs apply out").expect_success();
+    assert_failed(&case.sh("boltfs cat new b/line"), 1, "has no b/line");
 }
 
 #[test]
@@ -245,7 +258,7 @@ fn merge_combines_changes_that_do_not_conflict() {
          echo theirs | boltfs put db c/new
          boltfs rm db b/binary")
         .expect_success();
-    case.refuses(&["apply", "out"]);
+    assert_refused(&case, "apply out", "changed since the export");
     let merged = case.boltfs(&["apply", "--merge", "out"]).expect_success();
     assert!(merged.stderr.contains("1 key added, 1 changed"), "{merged}");
     let deep = [b"c".to_vec(), b"deep".to_vec(), b"k".to_vec()];
@@ -260,8 +273,12 @@ fn merge_combines_changes_that_do_not_conflict() {
     // The directory still has the old values of the keys that changed in the database.
     case.sh("echo ours > out/b/line; rm -r out/c")
         .expect_success();
-    case.refuses(&["apply", "out"]);
-    case.refuses(&["apply", "--merge", "out"]);
+    assert_refused(&case, "apply out", "b/line");
+    assert_refused(
+        &case,
+        "apply --merge out",
+        "conflicting changes: b/line, c/",
+    );
     case.sh("boltfs cat db b/line > out/b/line
          mkdir -p out/c/deep/k
          boltfs apply --merge out")
@@ -315,15 +332,20 @@ fn moving_a_directory_moves_the_bucket() {
 #[test]
 fn edits_are_detected_despite_equal_timestamps() {
     let case = Case::rich();
-    let output = case.sh("for n in 1 2 3 4 5 6 7 8 9 10; do
-             boltfs export db out 2> /dev/null && printf 'SOME text' > out/b/text
+    // Several rounds make it likely that an edit falls into the same clock tick as its export.
+    for _ in 0..10 {
+        let output = case.sh("boltfs export db out
+             printf 'SOME text' > out/b/text
              cp -p out/b/line saved
              sed -i s/one/two/ out/b/line
              touch -r saved out/b/line
-             boltfs status out | grep -c changed
-             rm -r out
-         done | sort | uniq -c");
-    assert_eq!(output.expect_success().text().trim(), "10 2");
+             boltfs status out
+             rm -r out");
+        let status = output.expect_success().text();
+        assert_eq!(status.matches("changed").count(), 2, "{status}");
+        assert!(status.contains("changed  b/line"), "{status}");
+        assert!(status.contains("changed  b/text"), "{status}");
+    }
 }
 
 #[test]
@@ -361,7 +383,7 @@ fn a_database_change_inside_a_moved_bucket_is_a_conflict() {
          echo ours > out/moved/deep/k
          echo theirs | boltfs put db c/deep/k")
         .expect_success();
-    case.refuses(&["apply", "--merge", "out"]);
+    assert_refused(&case, "apply --merge out", "conflicting changes: c/");
     let content = case.content();
     let value = content.value(&[b"c".to_vec(), b"deep".to_vec()], b"k");
     assert!(value.is_some_and(|value| value.starts_with(b"theirs")));
@@ -371,12 +393,9 @@ fn a_database_change_inside_a_moved_bucket_is_a_conflict() {
 #[test]
 fn colliding_file_names_are_reported() {
     let case = Case::rich();
-    let output = case.sh(
-        "strace -qq -o trace -e inject=mkdir:error=EEXIST:when=3 boltfs export db out
-         ls -d out*",
-    );
-    assert!(
-        output.stderr.contains("Two names collide") && output.text().is_empty(),
-        "{output:?}"
-    );
+    let output =
+        case.sh("strace -qq -o trace -e inject=mkdir:error=EEXIST:when=3 boltfs export db out");
+    assert_failed(&output, 1, "Two names collide");
+    assert!(!case.join("out").exists());
+    assert!(!case.join("out.boltfs-partial").exists());
 }

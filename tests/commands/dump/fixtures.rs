@@ -102,25 +102,25 @@ fn both_json_listings_have_the_sequence_and_can_be_loaded() {
 // Proves U14.
 #[test]
 fn read_commands_suggest_snapshot_for_a_locked_database() {
-    let commands = [
-        ("boltfs ls db b", "b/text"),
-        ("boltfs cat db b/text", "some text"),
-        ("boltfs dump db", "some text"),
-        ("boltfs stats db", "b"),
-        ("boltfs export db files", ""),
-        ("boltfs diff db same", ""),
-        ("boltfs diff same db", ""),
-    ];
     let case = Case::rich();
     fs::copy(case.db(), case.join("same")).unwrap();
+    let run_with_snapshot = |line: &str| {
+        let refused = case.sh(line).expect_failure();
+        assert!(refused.stderr.ends_with("add --snapshot.\n"), "{refused}");
+        case.sh(&format!("{line} --snapshot"))
+            .expect_success()
+            .text()
+    };
     while_in_use(&case.db(), || {
-        for (line, printed) in commands {
-            let refused = case.sh(line).expect_failure();
-            assert!(refused.stderr.ends_with("add --snapshot.\n"), "{refused}");
-            let read = case.sh(&format!("{line} --snapshot")).expect_success();
-            assert!(read.text().contains(printed), "{read}");
-        }
+        assert!(run_with_snapshot("boltfs ls db b").contains("b/text"));
+        assert_eq!(run_with_snapshot("boltfs cat db b/text"), "some text");
+        assert!(run_with_snapshot("boltfs dump db").contains("some text"));
+        assert!(run_with_snapshot("boltfs stats db").contains("b/json"));
+        assert_eq!(run_with_snapshot("boltfs diff db same"), "");
+        assert_eq!(run_with_snapshot("boltfs diff same db"), "");
+        run_with_snapshot("boltfs export db files");
     });
+    assert_eq!(fs::read(case.join("files/b/text")).unwrap(), b"some text");
     let apply = "printf new >files/b/text; boltfs apply files";
     case.sh(apply).expect_success();
     assert_eq!(case.value("b", "text").unwrap(), "new");

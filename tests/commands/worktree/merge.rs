@@ -1,6 +1,7 @@
 //! `boltfs apply --merge` when the database has deleted or moved something that the directory has
 //! changed. The advice of each refusal must resolve the conflict.
 
+use crate::assert_refused;
 use crate::common::case::Case;
 
 // Proves U37.
@@ -11,7 +12,7 @@ fn a_new_key_in_a_deleted_bucket_is_a_conflict() {
          printf F > out/c/deep/new
          boltfs rm -r db c")
         .expect_success();
-    case.refuses(&["apply", "--merge", "out"]);
+    assert_refused(&case, "apply --merge out", "Move out/c/ out of");
     let output = case.sh("mv out/c saved
          boltfs apply --merge out
          mkdir -p out/c/deep
@@ -33,7 +34,7 @@ fn a_bucket_moved_on_both_sides_is_a_conflict() {
             "boltfs export db out; mv out/c/deep out/x2; {theirs}"
         ))
         .expect_success();
-        case.refuses(&["apply", "--merge", "out"]);
+        assert_refused(&case, "apply --merge out", "back to out/c/deep/");
         let output = case.sh("mv out/x2/ out/c/deep/
              boltfs apply --merge out
              boltfs ls -R db | grep '^[cx]'");

@@ -1,38 +1,56 @@
 //! Exports of only some buckets.
 
+use crate::assert_refused;
 use crate::common::case::Case;
 
 // Proves U3.
 #[test]
 fn a_partial_export_leaves_other_buckets_untouched() {
     let case = Case::rich();
-    let output = case.sh("boltfs export db out c/deep d
-         (cd out; find . -not -path './.boltfs*' | sort | xargs)
-         echo x > out/c/deep/k
-         echo y > out/c/new
-         boltfs apply out
-         boltfs export db again b
-         rm -r again/b/*
-         rm -r out/c/deep
-         boltfs apply out
-         boltfs apply again");
-    // The first apply changed the database, but nothing that the second directory contains.
+    let exported = case.sh("boltfs export db out c/deep d
+         cd out
+         find . -not -path './.boltfs*' | sort | xargs");
     assert_eq!(
-        output.expect_success().text(),
+        exported.expect_success().text(),
         ". ./c ./c/deep ./c/deep/k ./d\n"
     );
+
+    case.sh("echo x > out/c/deep/k
+         echo y > out/c/new
+         boltfs apply out")
+        .expect_success();
+    assert_eq!(case.value("c", "new").as_deref(), Some("y\n"));
+    assert_eq!(case.value("b", "text").as_deref(), Some("some text"));
+
+    // The first apply changes the database, but nothing that the second directory contains.
+    case.sh("boltfs export db second b
+         rm -r out/c/deep second/b/*
+         boltfs apply out
+         boltfs apply second")
+        .expect_success();
     assert_eq!(case.value("c", "new").as_deref(), Some("y\n"));
     let content = case.content();
     assert!(content.bucket(&[b"b".to_vec()]).unwrap().nodes.is_empty());
     assert!(content.bucket(&[b"c".to_vec(), b"deep".to_vec()]).is_none());
-    // Keys that were not exported are neither overwritten nor deleted with their bucket.
-    case.sh("boltfs export db third c
-         boltfs mv db c/new d/new
-         boltfs export db fourth d/none || true
+}
+
+// Proves U3.
+#[test]
+fn a_key_that_was_not_exported_is_not_deleted_with_its_bucket() {
+    let case = Case::rich();
+    case.sh("boltfs export db out c
+         boltfs mv db c/deep/k d/k
          boltfs put db c/secret <(echo s)
-         rm -r third/c")
+         rm -r out/c")
         .expect_success();
-    case.refuses(&["apply", "--merge", "third"]);
-    case.refuses(&["export", "db", "fifth", "d/new"]);
-    case.refuses(&["export", "db", "fifth", "none"]);
+    assert_refused(&case, "apply --merge out", "conflicting changes: c/");
+}
+
+// Proves U3.
+#[test]
+fn only_existing_buckets_can_be_exported() {
+    let case = Case::rich();
+    assert_refused(&case, "export db out b/text", "is not a bucket");
+    assert_refused(&case, "export db out none", "has no none");
+    assert_refused(&case, "export db out d/none", "has no d/none");
 }

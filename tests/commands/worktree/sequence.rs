@@ -1,6 +1,7 @@
 //! The sequences of buckets whose directories are moved or copied. Applications take their next ID
 //! from the sequence, so a lost sequence causes duplicate IDs.
 
+use crate::assert_refused;
 use crate::common::case::Case;
 use crate::common::tree::{Node, Tree};
 use crate::common::{Options, Oracle};
@@ -115,10 +116,11 @@ fn a_sequence_changed_on_both_sides_is_a_conflict() {
     set_sequence(40);
     case.sh("boltfs apply --merge out").expect_success();
     assert_eq!(sequences(&case), "a=1 a/x=2 a/x/y=3 b=40 b/x=5");
-    case.sh("setfattr -n user.bbolt.sequence -v 9 out/b; not boltfs apply --merge out")
+    case.sh("setfattr -n user.bbolt.sequence -v 9 out/b")
         .expect_success();
+    assert_refused(&case, "apply --merge out", "conflicting changes");
     assert_eq!(sequences(&case), "a=1 a/x=2 a/x/y=3 b=40 b/x=5");
     case.sh("setfattr -n user.bbolt.sequence -v x out/b")
         .expect_success();
-    case.refuses(&["apply", "out"]);
+    assert_refused(&case, "apply out", "is not a number");
 }
