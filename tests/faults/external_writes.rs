@@ -274,9 +274,11 @@ fn a_commit_is_refused_after_an_external_write() {
         message,
     } in MODIFICATIONS
     {
+        // File times are coarse. Backdate the file, so that any write changes its time.
+        let yesterday = SystemTime::now() - Duration::from_secs(24 * 60 * 60);
+        File::open(&file).unwrap().set_modified(yesterday).unwrap();
         let mount = Mount::new(&file, &[]);
         fs::write(mount.join("b0/000001"), "changed").unwrap();
-        std::thread::sleep(Duration::from_millis(20));
         apply(&file);
         let before = fs::read(&file).ok();
         let output = mount.umount_with(&[]).expect_failure();

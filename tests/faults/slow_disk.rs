@@ -1,11 +1,44 @@
 //! A slow disk: commands report their progress, and readers do not wait for it.
 
 use std::ffi::OsStr;
+use std::fs;
 
-use crate::common::case::{Case, assert_failed, signal};
-use crate::common::process::{needs_root, processes_with};
+use crate::common::case::{Case, Running, signal};
+use crate::common::process::{WAIT_LIMIT, needs_root, processes_with, wait_until};
 use crate::create_database;
 use crate::syscall_errors::inject;
+
+/// Blocks the daemon's system calls `calls` until the returned strace is dropped.
+fn block_calls(case: &Case, calls: &str) -> Running {
+    inject(
+        case,
+        calls,
+        &format!("delay_enter={}s", WAIT_LIMIT.as_secs()),
+    )
+}
+
+/// Waits until the daemon has entered a traced system call whose name contains `name`.
+fn await_call(case: &Case, name: &str) {
+    wait_until("the daemon enters the call", WAIT_LIMIT, || {
+        fs::read_to_string(case.join("trace"))
+            .unwrap()
+            .contains(name)
+    });
+}
+
+/// Starts a simple shell command, and waits until it is blocked or has exited.
+fn start_until_blocked(case: &Case, command: &str) -> Running {
+    let process = case.start(&format!("bash -c '{command}'"));
+    let mut previous = String::new();
+    wait_until("the command is blocked", WAIT_LIMIT, || {
+        // The status counts context switches, so it changes whenever the process wakes up.
+        let status = fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap();
+        let is_blocked = status == previous && !status.contains("(running)");
+        previous = status;
+        is_blocked
+    });
+    process
+}
 
 // Proves T64.
 #[test]
@@ -48,7 +81,39 @@ fn a_slow_discard_prints_no_commit_notice_as_root() {
     assert!(!output.stderr.contains("at work"), "{output}");
 }
 
-/// Each sync takes six seconds. All reads must finish before the first sync or commit does.
+/// A command that waits for a sync, and the commands that run meanwhile.
+struct Stall {
+    cause: &'static str,
+    /// The commands that may wait behind `cause`.
+    queued: &'static [&'static str],
+    /// The edits that must not wait.
+    unaffected: &'static [&'static str],
+}
+
+/// The creation of the journal, an fsync, and a commit. Each uses the files of the earlier ones.
+const STALLS: [Stall; 3] = [
+    Stall {
+        cause: "echo 1 > mnt/c/one",
+        queued: &["echo 2 > mnt/c/two", "echo 3 > mnt/d/three"],
+        unaffected: &[],
+    },
+    Stall {
+        cause: "sync mnt/c/one",
+        queued: &["sync mnt/c/k", "sync mnt/d/three"],
+        unaffected: &["echo 4 > mnt/d/four"],
+    },
+    Stall {
+        cause: "echo commit > mnt/.boltfs/control",
+        queued: &[
+            "echo 5 > mnt/c/five",
+            "echo 6 > mnt/c/six",
+            "rm mnt/d/three",
+            "sync mnt/c/k",
+        ],
+        unaffected: &[],
+    },
+];
+
 // Proves C14, T92.
 #[test]
 fn readers_do_not_wait_for_a_slow_disk() {
@@ -58,43 +123,36 @@ fn readers_do_not_wait_for_a_slow_disk() {
          echo x > mnt/c/k
          echo commit > mnt/.boltfs/control")
         .expect_success();
-    // The rounds block on the creation of the journal, on an fsync, and on a commit. Other edits
-    // wait behind each of them.
-    for (blocking_edit, others) in [
-        (
-            "echo 1 > mnt/c/one",
-            "echo 2 > mnt/c/two & echo 3 > mnt/d/three &",
-        ),
-        (
-            "sync mnt/c/one",
-            "sync mnt/c/k & sync mnt/d/three & echo 4 > mnt/d/four",
-        ),
-        (
-            "echo commit > mnt/.boltfs/control",
-            "sleep 0.5; echo 5 > mnt/c/five & echo 6 > mnt/c/six & rm mnt/d/three & sync mnt/c/k &",
-        ),
-    ] {
-        let slow = inject(&case, "fdatasync,fsync", "delay_enter=6000000");
-        let output = case.sh(&format!(
-            "exec 3>&1 > /dev/null 2>&1
-             {{ ( {blocking_edit}; echo over > over ) & {others}
-             }} 3>&-
-             sleep 0.5
-             for i in 1 2 3; do ls -l mnt/b; cat mnt/b/key02?; ls mnt; done
-             cat mnt/.boltfs/pending; stat mnt/b/key030
-             [ -e over ] && echo waited >&3; true"
-        ));
-        assert_eq!(output.expect_success().text(), "");
-        drop(slow);
-        case.sh("until [ -e over ]; do sleep 0.05; done
-             rm over")
-            .expect_success();
+    for stall in STALLS {
+        let strace = block_calls(&case, "fdatasync,fsync");
+        let mut cause = start_until_blocked(&case, stall.cause);
+        await_call(&case, "sync");
+        let queued: Vec<_> = stall
+            .queued
+            .iter()
+            .map(|command| start_until_blocked(&case, command))
+            .collect();
+
+        let edits = case.sh(&stall.unaffected.join("\n"));
+        let reads = case.sh("for i in 1 2 3; do
+                 ls -l mnt/b
+                 cat mnt/b/key02?
+                 ls mnt
+             done
+             cat mnt/.boltfs/pending
+             stat mnt/b/key030");
+        let is_still_blocked = cause.is_running();
+        drop(strace);
+
+        edits.expect_success();
+        reads.expect_success();
+        assert!(is_still_blocked, "the reads waited for `{}`", stall.cause);
+        for command in queued.into_iter().chain([cause]) {
+            assert_eq!(command.end(), (0, String::new()), "{}", stall.cause);
+        }
     }
-    case.sh(
-        "until [ -e mnt/c/six ] && [ -e mnt/c/five ] && not [ -e mnt/d/three ]; do sleep 0.05; done
-         boltfs umount mnt",
-    )
-    .expect_success();
+    case.boltfs(&["umount", "mnt"]).expect_success();
+    assert_eq!(case.value("c", "five").as_deref(), Some("5\n"));
     assert_eq!(case.value("c", "six").as_deref(), Some("6\n"));
     assert_eq!(case.value("d", "three"), None);
 }
@@ -125,14 +183,16 @@ fn cached_reads_do_not_wait_for_blocked_ones() {
         .unwrap()
         .to_string();
     signal("STOP", &outer_daemon);
-    let reading =
-        case.start("sh -c 'for n in 1 2 3 4 5 6 7 8; do cmp mnt/b/large$n large$n & done; wait'");
-    let others = case.sh("sleep 1
-         timeout 20 ls -lR mnt | cmp - listed
-         timeout 20 cat mnt/b/text mnt/.boltfs/pending");
+    let blocked_readers: Vec<_> = (1..=8)
+        .map(|n| start_until_blocked(&case, &format!("cmp mnt/b/large{n} large{n}")))
+        .collect();
+    let others = case.sh("timeout 300 ls -lR mnt | cmp - listed
+         timeout 300 cat mnt/b/text mnt/.boltfs/pending");
     signal("CONT", &outer_daemon);
     assert_eq!(others.expect_success().text(), "text\n");
-    assert_eq!(reading.end(), (0, String::new()));
+    for reader in blocked_readers {
+        assert_eq!(reader.end(), (0, String::new()));
+    }
     case.sh("boltfs umount mnt; boltfs umount disk")
         .expect_success();
 }
@@ -159,12 +219,17 @@ fn a_database_that_is_replaced_during_a_commit_is_left_alone_as_root() {
     let case = Case::with(create_database);
     case.sh("cp db new; boltfs db mnt; echo edited > mnt/b/k")
         .expect_success();
-    let _strace = inject(&case, "pwrite64", "delay_enter=1000000");
-    let output = case.sh(
-        "boltfs umount mnt & until grep -q pwrite64 trace; do sleep 0.01; done
-         mv new db
-         wait $!",
+    let strace = block_calls(&case, "pwrite64");
+    let umount = case.start("boltfs umount mnt");
+    await_call(&case, "pwrite64");
+    fs::rename(case.join("new"), case.db()).unwrap();
+    drop(strace);
+
+    let (status, stderr) = umount.end();
+    assert_eq!(status, 1, "{stderr}");
+    assert!(
+        stderr.contains("it was moved or replaced meanwhile"),
+        "{stderr}"
     );
-    assert_failed(&output, 1, "it was moved or replaced meanwhile");
-    assert_failed(&output, 1, "Your edits are safe");
+    assert!(stderr.contains("Your edits are safe"), "{stderr}");
 }

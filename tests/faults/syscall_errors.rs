@@ -323,14 +323,13 @@ fn a_kernel_without_fuse_device_cloning_works_as_root() {
     needs_root!();
     let case = Case::with(create_database);
     let output = case.sh(
-        r"strace -f -qq -o trace -e trace=ioctl -e inject=ioctl:error=ENOTTY boltfs -f db mnt & for n in $(seq 500); do
-              [ -e mnt/b/k ] && break
-              sleep 0.02
-          done
+        r"strace -f -qq -o trace -e trace=ioctl -e inject=ioctl:error=ENOTTY boltfs -f db mnt &
+          until [ -e mnt/b/k ]; do sleep 0.02; done
           echo new > mnt/b/k
           cat mnt/b/k
           boltfs umount mnt
           wait
+          # 0xe5 is the ioctl type of /dev/fuse, if strace does not know its name.
           grep -c 'FUSE\|0xe5' trace",
     );
     assert_eq!(output.expect_success().text(), "new\n1\n");

@@ -6,9 +6,8 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
-use crate::common::process::run;
+use crate::common::process::{WAIT_LIMIT, run, wait_until};
 use crate::common::rng::seeded;
 use crate::common::{Bulk, Mount, Node, Options, Oracle, Rng, TempDir, Tree};
 
@@ -297,13 +296,22 @@ fn one_value_of_a_gibibyte() {
     Oracle::shared().assert_sound(&database);
 }
 
-/// Returns the CPU time that the daemon has used, in ticks of 10 ms.
-fn cpu_ticks(mount: &Mount) -> u64 {
+/// Waits until all threads of the daemon sleep, and none has woken up since the previous poll.
+fn await_idle(mount: &Mount) {
     let pid = mount.processes()[0];
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("the daemon runs");
-    let (_, fields) = stat.rsplit_once(") ").unwrap();
-    let used = fields.split(' ').skip(11).take(2);
-    used.map(|ticks| ticks.parse::<u64>().unwrap()).sum()
+    let mut previous = Vec::new();
+    wait_until("the daemon is idle", WAIT_LIMIT, || {
+        // A status counts context switches, so it changes whenever its thread wakes up.
+        let statuses: Vec<String> = fs::read_dir(format!("/proc/{pid}/task"))
+            .expect("the daemon runs")
+            .flatten()
+            .filter_map(|thread| fs::read_to_string(thread.path().join("status")).ok())
+            .collect();
+        let all_sleep = statuses.iter().all(|status| status.contains("(sleeping)"));
+        let is_idle = all_sleep && statuses == previous;
+        previous = statuses;
+        is_idle
+    });
 }
 
 #[test]
@@ -328,10 +336,7 @@ fn an_idle_daemon_stops_busy_polling() {
             });
         }
     });
-    let used = cpu_ticks(&mount);
-    std::thread::sleep(Duration::from_secs(2));
-    let idle = cpu_ticks(&mount) - used;
-    assert!(idle < 30, "{idle} hundredths of a second in two seconds");
+    await_idle(&mount);
     assert_eq!(fs::read_dir(mount.path().join("b")).unwrap().count(), 2_000);
     mount.umount();
 }
