@@ -388,10 +388,18 @@ fn a_writer_without_syncs_is_detected() {
                 page_size: case.page_size,
             };
             let mut has_bad_state = false;
-            cuts.for_each_state(rng, &mut |_, state, allowed| {
-                let allowed = if returned { Allowed::New } else { allowed };
+            let mut verify = |state: State, allowed| {
                 has_bad_state |= verify_content(&state.bytes, &case.tree, &new, allowed).is_err();
-            });
+            };
+            if returned {
+                // Once the commit has returned, only the new content is allowed.
+                let mut seen = HashSet::new();
+                states::for_each_after(rng, &before, &ops, ops.len(), &mut seen, &mut |state| {
+                    verify(state, Allowed::New);
+                });
+            } else {
+                cuts.for_each_state(rng, &mut |_, state, allowed| verify(state, allowed));
+            }
             detected += usize::from(has_bad_state);
             commits += 1;
         });

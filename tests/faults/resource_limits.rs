@@ -31,9 +31,7 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
             "(ulimit -f {blocks}; boltfs db mnt)
              echo new > mnt/b/k
              cp mnt/.boltfs/pending was
-             if head -c 100K /dev/zero > mnt/b/large; then
-                 exit 9
-             fi
+             not bash -c 'head -c 100K /dev/zero > mnt/b/large'
              ls -s mnt/b/large
              rm mnt/b/large
              cmp mnt/.boltfs/pending was
@@ -92,16 +90,10 @@ fn the_first_edit_on_a_full_disk_is_refused_as_root() {
          cp db full/db
          boltfs full/db mnt
          fill
-         if touch mnt/b/new 2> error; then
-             exit 9
-         fi
+         not touch mnt/b/new 2> error
          cat error
-         if echo x > mnt/b/k; then
-             exit 9
-         fi
-         if mkdir mnt/new 2> /dev/null; then
-             exit 9
-         fi
+         not bash -c 'echo x > mnt/b/k'
+         not mkdir mnt/new 2> /dev/null
          cat mnt/b/k
          echo
          cat mnt/.boltfs/pending
@@ -204,13 +196,9 @@ fn removals_accepted_on_a_full_disk_are_committed_as_root() {
          boltfs full/db mnt
          rm mnt/b/x
          fill
-         if rm mnt/b/many-* 2> /dev/null; then
-             exit 9
-         fi
+         not rm mnt/b/many-* 2> /dev/null
          ls mnt/b | grep -c many
-         if rm mnt/b/key* 2> /dev/null; then
-             exit 9
-         fi
+         not rm mnt/b/key* 2> /dev/null
          boltfs umount mnt
          cp full/db db
          $as_root umount -l full"

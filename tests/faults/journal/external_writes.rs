@@ -33,17 +33,11 @@ fn lost_content_stops_the_commit_as_root() {
                   head -c 10000 /dev/zero | tr '\0' x > mnt/b/long
                   {damage}
                   {DROP_CACHES}
-                  if cat mnt/b/long > read 2> error; then
-                      exit 9
-                  fi
+                  not cat mnt/b/long > read 2> error
                   cat error
                   cat mnt/b/k
-                  if cat mnt/.boltfs/pending 2> /dev/null; then
-                      exit 9
-                  fi
-                  if echo commit > mnt/.boltfs/control; then
-                      exit 9
-                  fi
+                  not cat mnt/.boltfs/pending 2> /dev/null
+                  not bash -c 'echo commit > mnt/.boltfs/control'
                   cat mnt/.boltfs/control"
             ))
             .expect_success();
@@ -194,9 +188,7 @@ fn each_lost_key_is_named_once_as_root() {
               {DROP_CACHES}
               for n in 1 2 3; do
                   for key in one two; do
-                      if cat mnt/b/$key; then
-                          exit 9
-                      fi
+                      not cat mnt/b/$key
                   done
                   cat mnt/.boltfs/pending || true
               done 2> tried

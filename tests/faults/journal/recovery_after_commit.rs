@@ -215,9 +215,7 @@ fn an_object_that_a_commit_has_deleted_leaves_the_mount() {
          ls $(dirname $file)
          boltfs commit mnt
          ls $(dirname $file)
-         if [ -e $file ]; then
-             exit 9
-         fi
+         not [ -e $file ]
          printf one > mnt/.etcd/plain
          boltfs commit mnt
          rm -f $file
@@ -228,9 +226,7 @@ fn an_object_that_a_commit_has_deleted_leaves_the_mount() {
     let output = case.sh(&format!(
         "boltfs --recover db -- true
          boltfs cat db /plain
-         if boltfs cat db {key}; then
-             exit 9
-         fi"
+         not boltfs cat db {key}"
     ));
     assert_eq!(output.expect_success().text().trim(), "precious");
 }
