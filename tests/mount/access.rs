@@ -22,11 +22,14 @@ fresh() { rm -rf db* bak* out*; cp orig db; }
 /// `boltfs` that other users can run.
 fn case() -> Case {
     let case = Case::new();
-    case.sh(
-        "chmod 755 .; cp \"$(command -v boltfs)\" boltfs; chmod 755 boltfs; cp db orig; \
-         chmod 600 db orig",
-    )
-    .expect_success();
+    case.sh(r#"
+        chmod 755 .
+        cp "$(command -v boltfs)" boltfs
+        chmod 755 boltfs
+        cp db orig
+        chmod 600 db orig
+    "#)
+        .expect_success();
     case
 }
 

@@ -90,11 +90,12 @@ fn after_an_unmount_the_command_still_decides() {
     assert_failed(&output, 3, "discarded 1 change");
     // The command keeps running until the warning appears.
     let output = case
-        .sh(
-            "touch msgs; boltfs db mnt -- sh -c 'echo x > mnt/b/k; fusermount3 -u mnt
-         until grep \"was unmounted while the command runs: \" msgs; do sleep 0.05; \
-         done' 2> msgs; cat msgs",
-        )
+        .sh(r#"
+            touch msgs
+            boltfs db mnt -- sh -c 'echo x > mnt/b/k; fusermount3 -u mnt
+                until grep "was unmounted while the command runs: " msgs; do sleep 0.05; done' 2> msgs
+            cat msgs
+        "#)
         .expect_success();
     assert!(output.text().contains("committed"), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("x"));
@@ -105,12 +106,13 @@ fn after_an_unmount_the_command_still_decides() {
 fn umount_is_refused_while_the_command_runs() {
     let case = Case::new();
     let output = case
-        .sh("boltfs db mnt -- bash -c 'echo x > mnt/b/k; \
-                          if boltfs umount mnt || boltfs umount --discard mnt; then exit 0; fi
-         echo commit > mnt/.boltfs/control; echo y > mnt/b/k; \
-                          if timeout 10 boltfs umount --discard mnt; then exit 0; fi
-         [ -e mnt/b ] && exit 3' ||
-         [ $? = 3 ]")
+        .sh(r"
+            boltfs db mnt -- bash -c 'echo x > mnt/b/k; if boltfs umount mnt || boltfs umount --discard mnt; then exit 0; fi
+                echo commit > mnt/.boltfs/control; echo y > mnt/b/k; if timeout 10 boltfs umount \
+                    --discard mnt; then exit 0; fi
+                [ -e mnt/b ] && exit 3' ||
+                [ $? = 3 ]
+        ")
         .expect_success();
     let refusal = "belongs to a running command";
     assert_eq!(output.stderr.matches(refusal).count(), 3, "{output}");

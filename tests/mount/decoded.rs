@@ -7,11 +7,18 @@ use crate::common::case::Case;
 #[test]
 fn values_of_containerd_can_be_read_and_searched() {
     let case = Case::of_program("containerd");
-    let output = case.sh("boltfs -r db mnt; cd mnt/.boltfs/decoded/v1
-         cat k8s.io/leases/*/createdat version; grep -rl 'can be a time' . | wc -l
-         cat k8s.io/labels/a; find . -type f -printf '%s ' -exec wc -c {} \\; | awk '$1 != $2'
-         diff <(find . | sort) <(cd ../../../v1; find . | sort); cd ../../../..
-         boltfs cat --decoded db 'v1/k8s.io/leases/*/createdat'; boltfs umount mnt");
+    let output = case.sh(r"
+        boltfs -r db mnt
+        cd mnt/.boltfs/decoded/v1
+        cat k8s.io/leases/*/createdat version
+        grep -rl 'can be a time' . | wc -l
+        cat k8s.io/labels/a
+        find . -type f -printf '%s ' -exec wc -c {} \; | awk '$1 != $2'
+        diff <(find . | sort) <(cd ../../../v1; find . | sort)
+        cd ../../../..
+        boltfs cat --decoded db 'v1/k8s.io/leases/*/createdat'
+        boltfs umount mnt
+    ");
     assert_eq!(
         output.expect_success().text(),
         "can be a time, as Go stores it: 2026-12-17T16:45:07.399216977Z\n\
@@ -25,9 +32,14 @@ fn values_of_containerd_can_be_read_and_searched() {
 #[test]
 fn values_of_consul_can_be_read_and_searched() {
     let case = Case::of_program("consul");
-    let output = case.sh("boltfs -r db mnt; cd mnt/.boltfs/decoded/logs
-         grep -l 10.0.0.7 *; grep -A4 'after the type byte' 0x0000000000000007; cd ../../../..
-         boltfs umount mnt");
+    let output = case.sh("
+        boltfs -r db mnt
+        cd mnt/.boltfs/decoded/logs
+        grep -l 10.0.0.7 *
+        grep -A4 'after the type byte' 0x0000000000000007
+        cd ../../../..
+        boltfs umount mnt
+    ");
     assert_eq!(
         output.expect_success().text(),
         "0x0000000000000007\n    can be MessagePack after the type byte 2:\n      Datacenter: \
@@ -41,11 +53,19 @@ fn values_of_consul_can_be_read_and_searched() {
 #[test]
 fn values_of_vault_are_named_and_its_leases_can_be_deleted() {
     let case = Case::of_program("vault");
-    let output = case.sh("boltfs db mnt; cd mnt/.boltfs/decoded
-         cat config/latest_config; head -3 config/latest_indexes
-         grep -l 'encrypted by Vault, with key 1 of' data/* | wc -l; cd ../..
-         rm data/sys%2Fexpire%2Fid%2F*; wc -l < .boltfs/pending; cd ..; boltfs umount mnt
-         boltfs ls db data | grep -c expire || true");
+    let output = case.sh("
+        boltfs db mnt
+        cd mnt/.boltfs/decoded
+        cat config/latest_config
+        head -3 config/latest_indexes
+        grep -l 'encrypted by Vault, with key 1 of' data/* | wc -l
+        cd ../..
+        rm data/sys%2Fexpire%2Fid%2F*
+        wc -l < .boltfs/pending
+        cd ..
+        boltfs umount mnt
+        boltfs ls db data | grep -c expire || true
+    ");
     assert_eq!(
         output.expect_success().text(),
         "can be a protobuf message:\n  1: 1\n  2:\n    2: \"one\"\n    3: \"127.0.0.1:8201\"\n\
@@ -58,10 +78,15 @@ fn values_of_vault_are_named_and_its_leases_can_be_deleted() {
 #[test]
 fn values_of_docker_can_be_read_and_edited() {
     let case = Case::of_program("docker");
-    let output = case.sh("boltfs db mnt; cd mnt/libnetwork
-         count=$(grep -l '\"Count\":1' *)
-         sed -i 's/\"Count\":1/\"Count\":0/' \"$count\"; cd ../..
-         boltfs umount mnt; boltfs cat --decoded db \"libnetwork/$count\"");
+    let output = case.sh(r#"
+        boltfs db mnt
+        cd mnt/libnetwork
+        count=$(grep -l '"Count":1' *)
+        sed -i 's/"Count":1/"Count":0/' "$count"
+        cd ../..
+        boltfs umount mnt
+        boltfs cat --decoded db "libnetwork/$count"
+    "#);
     assert_eq!(
         output.expect_success().text(),
         "can be JSON after the prefix 34:\n  {\n    \"Count\": 0\n  }\n"
@@ -73,10 +98,14 @@ fn values_of_docker_can_be_read_and_edited() {
 #[test]
 fn values_of_bolthold_can_be_read_and_searched() {
     let case = Case::of_program("bolthold");
-    let output = case.sh(
-        "boltfs -r db mnt; cd mnt/.boltfs/decoded; grep -rh Email .; cat User/*
-         cd ../../..; boltfs umount mnt",
-    );
+    let output = case.sh("
+        boltfs -r db mnt
+        cd mnt/.boltfs/decoded
+        grep -rh Email .
+        cat User/*
+        cd ../../..
+        boltfs umount mnt
+    ");
     assert_eq!(
         output.expect_success().text(),
         "  Email: \"me@example.com\"\ncan be gob, Go type User:\n  Name: \"Ann\"\n  Email: \
@@ -109,8 +138,17 @@ fn an_edit_that_breaks_an_encoding_is_reported() {
         let case = Case::of_program(program);
         let output = case
             .sh(&format!(
-                "boltfs --strict db mnt; cd mnt; {edit}; cd ..; not boltfs umount mnt
-             boltfs umount --discard mnt; boltfs db mnt; cd mnt; {edit}; cd ..; boltfs umount mnt"
+                "boltfs --strict db mnt
+                 cd mnt
+                 {edit}
+                 cd ..
+                 not boltfs umount mnt
+                 boltfs umount --discard mnt
+                 boltfs db mnt
+                 cd mnt
+                 {edit}
+                 cd ..
+                 boltfs umount mnt"
             ))
             .expect_success();
         assert_eq!(output.stderr.matches(message).count(), 2, "{output}");
@@ -129,14 +167,20 @@ fn an_edit_that_breaks_an_encoding_is_reported() {
 #[test]
 fn the_decoded_tree_is_read_only() {
     let case = Case::rich();
-    let output = case.sh("boltfs db mnt; cd mnt/.boltfs/decoded
-         for edit in 'touch b/new' 'rm b/text' 'mkdir c/new' 'mv b/text b/other' 'rmdir d' \
-             'truncate -s 0 b/text' 'chmod 777 b/text' 'setfattr -n user.bbolt.sequence -v 1 b' \
-             'mv b/text ../../b/other' 'mv ../../b/text b/other'; do
-             not $edit 2> /dev/null || echo \"$edit\"
-         done; not sh -c 'echo x > b/text' 2> /dev/null
-         getfattr --only-values -n user.bbolt.key b/text
-         cat b/text ../pending; cd ../../..; boltfs umount --discard mnt");
+    let output = case.sh(r#"
+        boltfs db mnt
+        cd mnt/.boltfs/decoded
+        for edit in 'touch b/new' 'rm b/text' 'mkdir c/new' 'mv b/text b/other' 'rmdir d' \
+            'truncate -s 0 b/text' 'chmod 777 b/text' 'setfattr -n user.bbolt.sequence -v 1 b' \
+                'mv b/text ../../b/other' 'mv ../../b/text b/other'; do
+            not $edit 2> /dev/null || echo "$edit"
+        done
+        not sh -c 'echo x > b/text' 2> /dev/null
+        getfattr --only-values -n user.bbolt.key b/text
+        cat b/text ../pending
+        cd ../../..
+        boltfs umount --discard mnt
+    "#);
     assert_eq!(output.expect_success().text(), "74657874some text");
 }
 
@@ -145,16 +189,33 @@ fn the_decoded_tree_is_read_only() {
 fn the_decoded_tree_reflects_edits() {
     let case = Case::rich();
     // Each value is a MessagePack map with one number.
-    let output = case.sh(r"boltfs db mnt; cd mnt; there=.boltfs/decoded
-         see() { cat $there/$1 | head -n 3 | sed 's/  */ /g'; }
-         see b/text; echo; printf '\x81\xa3one\x01' > b/text; see b/text
-         printf '\x81\xa3one\x02' > b/text; see b/text
-         ls $there/b > /dev/null; mv b/text b/other; not see b/text 2> /dev/null
-         see b/other; ls $there/b | diff - <(ls b)
-         mkdir new; printf '\x81\xa3two\x03' > new/key; see new/key
-         boltfs commit .; see new/key
-         not test -e $there/.boltfs; rm b/other; not test -e $there/b/other
-         cd ..; boltfs umount --discard mnt");
+    let output = case.sh(r"
+        boltfs db mnt
+        cd mnt
+        there=.boltfs/decoded
+        see() { cat $there/$1 | head -n 3 | sed 's/  */ /g'; }
+        see b/text
+        echo
+        printf '\x81\xa3one\x01' > b/text
+        see b/text
+        printf '\x81\xa3one\x02' > b/text
+        see b/text
+        ls $there/b > /dev/null
+        mv b/text b/other
+        not see b/text 2> /dev/null
+        see b/other
+        ls $there/b | diff - <(ls b)
+        mkdir new
+        printf '\x81\xa3two\x03' > new/key
+        see new/key
+        boltfs commit .
+        see new/key
+        not test -e $there/.boltfs
+        rm b/other
+        not test -e $there/b/other
+        cd ..
+        boltfs umount --discard mnt
+    ");
     let decoded = |name, number| format!("can be MessagePack:\n {name}: {number}\n");
     let one = decoded("one", 1);
     let two = decoded("one", 2);

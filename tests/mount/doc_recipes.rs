@@ -75,8 +75,9 @@ const BLOCKS: &[Block] = &[
         page: "docs/troubleshooting.md",
         start: "boltfs repair DIR",
         place: After(
-            "boltfs etcd restore db DIR --name control-plane-1
-             : >\"$(ls DIR/member/wal/*.wal)\"; set +e",
+            r#"boltfs etcd restore db DIR --name control-plane-1
+               : >"$(ls DIR/member/wal/*.wal)"
+               set +e"#,
         ),
         check: "set -e; boltfs check DIR; boltfs etcd get DIR cm/app -n shop | grep 10.0.0.99",
     },
@@ -84,8 +85,10 @@ const BLOCKS: &[Block] = &[
         page: "docs/troubleshooting.md",
         start: "boltfs repair DIR --from SNAPSHOT",
         place: After(
-            "boltfs etcd restore db DIR --name control-plane-1; boltfs snapshot DIR SNAPSHOT
-             rm DIR/member/snap/db; set +e",
+            "boltfs etcd restore db DIR --name control-plane-1
+             boltfs snapshot DIR SNAPSHOT
+             rm DIR/member/snap/db
+             set +e",
         ),
         check: "[ $? = 1 ] && boltfs check DIR && boltfs etcd get DIR cm/app -n shop | grep \
             10.0.0.99",
@@ -106,8 +109,12 @@ const BLOCKS: &[Block] = &[
         page: "docs/troubleshooting.md",
         start: "boltfs --recover DB mnt",
         place: After(
-            "mv db DB; boltfs DB mnt; mkdir mnt/new; kill -9 $(jq .pid mnt/.boltfs/info)
-             flock DB true; not boltfs umount mnt",
+            "mv db DB
+             boltfs DB mnt
+             mkdir mnt/new
+             kill -9 $(jq .pid mnt/.boltfs/info)
+             flock DB true
+             not boltfs umount mnt",
         ),
         check: "test -d mnt/new; boltfs umount mnt",
     },

@@ -52,7 +52,10 @@ const WORKFLOWS: [&str; 2] = [
 fn edit_copy(case: &Case, workflow: &str, options: &str, edit: &str) -> Output {
     case.sh(&format!(
         "trap 'mountpoint -q mnt && boltfs umount --discard mnt' ERR
-         rm -rf files copy; cp db copy; DB=copy OPTIONS={options} EDIT='{edit}'; {workflow}"
+         rm -rf files copy
+         cp db copy
+         DB=copy OPTIONS={options} EDIT='{edit}'
+         {workflow}"
     ))
 }
 
@@ -67,7 +70,11 @@ fn sequence(case: &Case, file: &str, path: &str) -> u64 {
 fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
     let case = application();
     // These files stand for the bucket of another database.
-    case.sh("mkdir -p far/away; cd far/away; touch $(boltfs name --int 7) $(boltfs name --int 8)")
+    case.sh("
+        mkdir -p far/away
+        cd far/away
+        touch $(boltfs name --int 7) $(boltfs name --int 8)
+    ")
         .expect_success();
     for (edit, bucket, needed) in [
         ("cp -r users new", "new", 25),
@@ -105,8 +112,10 @@ fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
             let run = |edit: String| {
                 case.sh(&format!(
                     "trap 'mountpoint -q mnt && boltfs umount --discard mnt' ERR
-                     rm -rf files copy; boltfs --create copy -- true
-                     DB=copy OPTIONS=--strict EDIT='{edit}'; {workflow}"
+                     rm -rf files copy
+                     boltfs --create copy -- true
+                     DB=copy OPTIONS=--strict EDIT='{edit}'
+                     {workflow}"
                 ))
             };
             let output = run(format!("cp -r {source}/users .; chmod -R u+w users"));
@@ -167,14 +176,17 @@ fn strict_refuses_damage_and_accepts_harmless_edits() {
 /// `many` than boltfs samples.
 fn case_with_formats() -> Case {
     let case = Case::new();
-    case.sh(r#"rm db; {
-        echo '{"path":"j/a","json":{"id":9007199254740995,"n":1}}'
-        echo '{"path":"p/a","base64":"CAESBWhlbGxvGgcKBXdvcmxk"}'
-        echo '{"path":"m/a","base64":"gaRuYW1loXk="}'
-        for i in $(seq 100 499); do
-            echo '{"path":"many/'k$i'","json":{"id":1234'$i'890123456789}}'
-        done
-        } | boltfs load db"#)
+    case.sh(r#"
+        rm db
+        {
+            echo '{"path":"j/a","json":{"id":9007199254740995,"n":1}}'
+            echo '{"path":"p/a","base64":"CAESBWhlbGxvGgcKBXdvcmxk"}'
+            echo '{"path":"m/a","base64":"gaRuYW1loXk="}'
+            for i in $(seq 100 499); do
+                echo '{"path":"many/'k$i'","json":{"id":1234'$i'890123456789}}'
+            done
+        } | boltfs load db
+    "#)
         .expect_success();
     case
 }
@@ -196,8 +208,10 @@ fn damage_is_found_in_renamed_and_copied_keys() {
         (&format!("{round} j/a >j/b; rm j/a"), "was rounded"),
         (&format!("mkdir k; {round} j/a >k/a"), "was rounded"),
         (
-            "mkdir k; for f in many/*; do echo \"$(<$f)\" >k/new-${f#*/}; done; rm many/*
-             sed -i s/456789/456800/ k/new-k480",
+            r#"mkdir k
+               for f in many/*; do echo "$(<$f)" >k/new-${f#*/}; done
+               rm many/*
+               sed -i s/456789/456800/ k/new-k480"#,
             "1234480890123456789 was rounded",
         ),
     ] {
@@ -229,24 +243,32 @@ fn damage_is_found_in_renamed_and_copied_keys() {
 #[test]
 fn the_bucket_decides_how_new_json_is_stored() {
     let case = case_with_formats();
-    case.sh(
-        r#"printf '{"name":"z"}' | boltfs put db many/named; cp db both
+    case.sh(r#"
+        printf '{"name":"z"}' | boltfs put db many/named
+        cp db both
         boltfs rm db many/named
         for file in db both; do
-            boltfs --strict --values json $file mnt; jq -n '{name: "x"}' | tee mnt/j/b >mnt/m/b
-            jq -n '{other: 1}' >mnt/j/c; boltfs umount mnt
+            boltfs --strict --values json $file mnt
+            jq -n '{name: "x"}' | tee mnt/j/b >mnt/m/b
+            jq -n '{other: 1}' >mnt/j/c
+            boltfs umount mnt
             boltfs cat --raw $file j/b j/c m/b |
                 cmp - <(printf '{"name":"x"}{"other":1}\201\244name\241x')
-        done"#,
-    )
-    .expect_success();
+        done
+    "#)
+        .expect_success();
 }
 
 // Proves U40.
 #[test]
 fn empty_buckets_that_git_drops_are_damage() {
     let case = application();
-    case.sh("boltfs db mnt; mkdir -p mnt/hollow/inside; boltfs umount mnt; cp db start")
+    case.sh("
+        boltfs db mnt
+        mkdir -p mnt/hollow/inside
+        boltfs umount mnt
+        cp db start
+    ")
         .expect_success();
     let commit = "git init -q; git add -A; git -c user.name=a -c user.email=a@b commit -qm all";
     for (export, then, files) in [
@@ -255,8 +277,11 @@ fn empty_buckets_that_git_drops_are_damage() {
         ("g/sub", "git -C g clean -qfd", "g/sub"),
     ] {
         let output = case.sh(&format!(
-            "rm -rf g clone; mkdir -p $(dirname {export}); boltfs export db {export}
-             (cd g; {commit}); {then}
+            "rm -rf g clone
+             mkdir -p $(dirname {export})
+             boltfs export db {export}
+             (cd g; {commit})
+             {then}
              boltfs apply --strict {files}"
         ));
         assert_eq!(output.code(), Some(1), "{output}");
@@ -273,11 +298,14 @@ fn empty_buckets_that_git_drops_are_damage() {
             .expect_success();
     }
     // Deleting a bucket with keys is deliberate, and so is deleting any bucket outside of Git.
-    case.sh(
-        "rm -r g/sub/log; boltfs apply --strict g/sub
-         boltfs export db g/untracked; rm -r g/untracked/hollow; boltfs apply --strict g/untracked",
-    )
-    .expect_success();
+    case.sh("
+        rm -r g/sub/log
+        boltfs apply --strict g/sub
+        boltfs export db g/untracked
+        rm -r g/untracked/hollow
+        boltfs apply --strict g/untracked
+    ")
+        .expect_success();
     let output = case.sh("rmdir g/sub/empty; boltfs apply --merge g/sub");
     let stderr = output.expect_success().stderr;
     assert!(stderr.contains("warning: empty/: "), "{stderr}");
@@ -298,7 +326,9 @@ fn advice_does_not_refer_to_a_mount_that_has_ended() {
     let (_, advice) = refused.stderr.split_once("mount point: ").unwrap();
     let command = advice.lines().next().unwrap().trim_end_matches('.');
     case.sh(&format!(
-        "boltfs --recover db mnt; (cd mnt; {command}); boltfs umount --strict mnt"
+        "boltfs --recover db mnt
+         (cd mnt; {command})
+         boltfs umount --strict mnt"
     ))
     .expect_success();
     assert_eq!(sequence(&case, "db", "new"), 25);

@@ -86,11 +86,21 @@ fn an_edited_snapshot_passes_the_hash_check_of_restore() {
     let expected = content(&case.db());
     // Reading changes nothing.
     let bytes = fs::read(case.db()).unwrap();
-    case.sh("boltfs db mnt; ls mnt/key > /dev/null; touch mnt/key; boltfs umount mnt")
+    case.sh("
+        boltfs db mnt
+        ls mnt/key > /dev/null
+        touch mnt/key
+        boltfs umount mnt
+    ")
         .expect_success();
     assert!(fs::read(case.db()).unwrap() == bytes);
 
-    case.sh("mkdir two; boltfs db mnt; ls mnt/key | sed -n 1p > first; echo hello > mnt/meta/note")
+    case.sh("
+        mkdir two
+        boltfs db mnt
+        ls mnt/key | sed -n 1p > first
+        echo hello > mnt/meta/note
+    ")
         .expect_success();
     let first = fs::read_to_string(case.join("first")).unwrap();
     let first = first.trim();
@@ -102,8 +112,10 @@ fn an_edited_snapshot_passes_the_hash_check_of_restore() {
     assert!(case.is_locked(), "the new file is not locked");
     assert_failed(&case.boltfs(&["db", "two"]), 1, "is mounted on");
     case.sh(&format!(
-        "[ -e mnt/meta/note ]; not [ -e mnt/.boltfs/base/meta/note ]; \
-         rm mnt/key/{first}; echo commit > mnt/.boltfs/control"
+        "[ -e mnt/meta/note ]
+         not [ -e mnt/.boltfs/base/meta/note ]
+         rm mnt/key/{first}
+         echo commit > mnt/.boltfs/control"
     ))
     .expect_success();
     assert_valid_hash(&case.db());
@@ -142,11 +154,19 @@ fn an_edited_snapshot_passes_the_hash_check_of_restore() {
 fn output_and_backup_of_a_snapshot_are_snapshots() {
     let case = Case::with(save_snapshot);
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs --output out db mnt; rm mnt/key/$(ls mnt/key | tail -1); boltfs umount mnt")
+    case.sh("
+        boltfs --output out db mnt
+        rm mnt/key/$(ls mnt/key | tail -1)
+        boltfs umount mnt
+    ")
         .expect_success();
     assert!(fs::read(case.db()).unwrap() == before);
     assert_valid_hash(&case.join("out"));
-    case.sh("boltfs --backup bak db mnt; rm mnt/key/$(ls mnt/key | tail -1); boltfs umount mnt")
+    case.sh("
+        boltfs --backup bak db mnt
+        rm mnt/key/$(ls mnt/key | tail -1)
+        boltfs umount mnt
+    ")
         .expect_success();
     assert!(fs::read(case.join("bak")).unwrap() == before);
     content(&case.db()).assert_same(&content(&case.join("out")), "the same edit");
@@ -205,8 +225,10 @@ fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
                  -e inject={call}:signal=KILL:when={number}"
             ));
             case.sh(&format!(
-                "until grep -q 'TracerPid:[^0-9]*[1-9]' /proc/{daemon}/status; \
-                 do sleep 0.01; done; sleep 0.05"
+                "until grep -q 'TracerPid:[^0-9]*[1-9]' /proc/{daemon}/status; do
+                     sleep 0.01
+                 done
+                 sleep 0.05"
             ))
             .expect_success();
             if case.sh("echo commit > mnt/.boltfs/control").is_success() {
@@ -228,7 +250,11 @@ fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
             } else {
                 new_count += 1;
                 // The next mount recognizes that the journal was committed.
-                case.sh("boltfs db mnt; [ -z \"$(cat mnt/.boltfs/pending)\" ]; boltfs umount mnt")
+                case.sh(r#"
+                    boltfs db mnt
+                    [ -z "$(cat mnt/.boltfs/pending)" ]
+                    boltfs umount mnt
+                "#)
                     .expect_success();
             }
             assert_valid_hash(&case.db());

@@ -19,25 +19,36 @@ enum Sbin {
 #[track_caller]
 fn sh(case: &Case, sbin: Sbin, lines: &str) -> Output {
     // The modes give ordinary users access.
-    let prelude = "
-        chmod 755 .; chmod 666 db; chmod 777 mnt
-        sbin=$(realpath /sbin); mkdir original
-        mount --bind $sbin original; mount -t tmpfs none $sbin; cp -as $PWD/original/. $sbin/
+    let prelude = r#"
+        chmod 755 .
+        chmod 666 db
+        chmod 777 mnt
+        sbin=$(realpath /sbin)
+        mkdir original
+        mount --bind $sbin original
+        mount -t tmpfs none $sbin
+        cp -as $PWD/original/. $sbin/
         rm -f $sbin/mount.fuse.boltfs $sbin/umount.fuse.boltfs
-        mount -t tmpfs none /usr/local/bin; cp $boltfs /usr/local/bin/boltfs; \
-                   chmod 755 /usr/local/bin/boltfs
+        mount -t tmpfs none /usr/local/bin
+        cp $boltfs /usr/local/bin/boltfs
+        chmod 755 /usr/local/bin/boltfs
         type() { findmnt -n -o FSTYPE mnt || true; }
         options() { findmnt -n -o OPTIONS mnt; }
         is_free() { flock -n db true; }
         await_free() { timeout 20 flock db true; }
-        daemon() { pgrep -f -- \"^boltfs --serving $PWD/db \"; }
-        fails() { local status=0; \"$@\" || status=$?; echo \"status $status\"; [ $status != 0 ]; }
-        nobody() { setpriv --reuid=nobody --regid=nogroup --clear-groups env -u HOME \"$@\"; }
-        ";
+        daemon() { pgrep -f -- "^boltfs --serving $PWD/db "; }
+        fails() {
+            local status=0
+            "$@" || status=$?
+            echo "status $status"
+            [ $status != 0 ]
+        }
+        nobody() { setpriv --reuid=nobody --regid=nogroup --clear-groups env -u HOME "$@"; }
+    "#;
     let helpers = "
-        ln -s /usr/local/bin/boltfs $sbin/mount.fuse.boltfs; \
-                   ln -s /usr/local/bin/boltfs $sbin/umount.fuse.boltfs
-        ";
+        ln -s /usr/local/bin/boltfs $sbin/mount.fuse.boltfs
+        ln -s /usr/local/bin/boltfs $sbin/umount.fuse.boltfs
+    ";
     let helpers = if sbin == Sbin::Helpers { helpers } else { "" };
     case.sh_in_namespace(&format!("{prelude}{helpers}{lines}"))
 }
@@ -56,9 +67,17 @@ fn mount_and_umount_as_root() {
         &case,
         Sbin::Helpers,
         "mount -t fuse.boltfs db mnt -o ro,allow_other,nofail,_netdev,noatime,x-test=1
-         type; options; cat mnt/b/k; not touch mnt/b/new 2> /dev/null
-         umount mnt; is_free; type
-         mount -t fuse.boltfs db mnt; echo changed > mnt/b/k; umount mnt; is_free",
+         type
+         options
+         cat mnt/b/k
+         not touch mnt/b/new 2> /dev/null
+         umount mnt
+         is_free
+         type
+         mount -t fuse.boltfs db mnt
+         echo changed > mnt/b/k
+         umount mnt
+         is_free",
     );
     let text = output.text();
     let lines: Vec<_> = text.lines().collect();
@@ -88,12 +107,21 @@ fn umount_returns_when_the_edits_are_committed_as_root() {
         "for n in 1 2 3 4 5 6 7 8 9 10; do
              mount -t fuse.boltfs db mnt
              for k in 1 2 3 4 5 6 7 8 9 10; do echo $n > mnt/b/$k; done
-             umount mnt; is_free
+             umount mnt
+             is_free
          done
          # umount waits for a slow daemon.
-         mount -t fuse.boltfs db mnt; printf slow > mnt/b/k; pid=$(daemon); kill -STOP $pid
-         umount mnt & sleep 1; kill -0 $!; test $(type) = fuse.boltfs
-         kill -CONT $pid; wait $!; is_free",
+         mount -t fuse.boltfs db mnt
+         printf slow > mnt/b/k
+         pid=$(daemon)
+         kill -STOP $pid
+         umount mnt &
+         sleep 1
+         kill -0 $!
+         test $(type) = fuse.boltfs
+         kill -CONT $pid
+         wait $!
+         is_free",
     );
     assert_eq!(case.value("b", "10").as_deref(), Some("10\n"));
     assert_eq!(case.value("b", "k").as_deref(), Some("slow"));
@@ -107,7 +135,12 @@ fn mount_and_umount_work_without_helpers_as_root() {
         &case,
         Sbin::Plain,
         "mount -t fuse.boltfs db mnt -o allow_other,uid=nobody,nofail,_netdev,x-test=1
-         type; stat -c %U mnt/b/k; echo changed > mnt/b/k; umount mnt; await_free; type",
+         type
+         stat -c %U mnt/b/k
+         echo changed > mnt/b/k
+         umount mnt
+         await_free
+         type",
     );
     assert_eq!(output.text(), "fuse.boltfs\nnobody\n");
     assert_eq!(case.value("b", "k").as_deref(), Some("changed"));
@@ -147,12 +180,18 @@ fn a_user_can_mount_an_fstab_entry_as_root() {
     let output = sh_ok(
         &case,
         Sbin::Helpers,
-        "echo \"$PWD/db $PWD/mnt fuse.boltfs noauto,user 0 0\" > /etc/fstab.boltfs
-         mount --bind /etc/fstab.boltfs /etc/fstab; rm /etc/fstab.boltfs
-         chown nobody:nogroup db mnt .; chmod 600 db
-         nobody mount mnt; options
-         nobody sh -c 'echo changed > mnt/b/k'; not cat mnt/b/k 2> /dev/null
-         nobody umount mnt; is_free; type",
+        r#"echo "$PWD/db $PWD/mnt fuse.boltfs noauto,user 0 0" > /etc/fstab.boltfs
+           mount --bind /etc/fstab.boltfs /etc/fstab
+           rm /etc/fstab.boltfs
+           chown nobody:nogroup db mnt .
+           chmod 600 db
+           nobody mount mnt
+           options
+           nobody sh -c 'echo changed > mnt/b/k'
+           not cat mnt/b/k 2> /dev/null
+           nobody umount mnt
+           is_free
+           type"#,
     );
     let text = output.text();
     assert!(text.contains("user_id=65534"), "{text}");
@@ -165,12 +204,20 @@ fn a_user_can_mount_an_fstab_entry_as_root() {
 #[test]
 fn uid_gid_and_umask_options_set_owner_and_mode() {
     let case = Case::new();
-    let output = case.sh(
-        "chmod 640 db; show() { stat -c '%u %g %a' mnt mnt/b mnt/b/k; boltfs umount mnt; echo; }
-         boltfs db mnt; show
-         boltfs -o umask=072,uid=12,gid=34 db mnt -o gid=56; show
-         boltfs -o umask=0 db mnt; show",
-    );
+    let output = case.sh("
+        chmod 640 db
+        show() {
+            stat -c '%u %g %a' mnt mnt/b mnt/b/k
+            boltfs umount mnt
+            echo
+        }
+        boltfs db mnt
+        show
+        boltfs -o umask=072,uid=12,gid=34 db mnt -o gid=56
+        show
+        boltfs -o umask=0 db mnt
+        show
+    ");
     let uid = id("-u");
     let gid = id("-g");
     let expected = format!(
@@ -205,12 +252,17 @@ fn invalid_mount_options_are_refused_as_root() {
     let output = sh_ok(
         &case,
         Sbin::Helpers,
-        "fails mount -t fuse.boltfs db mnt -o ro,alow_other; type
-         fails mount -t fuse.boltfs none mnt; type
-         mount -f -t fuse.boltfs db mnt; type
-         mount -s -t fuse.boltfs db mnt -o ro,alow_other; options
+        "fails mount -t fuse.boltfs db mnt -o ro,alow_other
+         type
+         fails mount -t fuse.boltfs none mnt
+         type
+         mount -f -t fuse.boltfs db mnt
+         type
+         mount -s -t fuse.boltfs db mnt -o ro,alow_other
+         options
          fails mount -o remount,rw mnt
-         fails umount.fuse.boltfs; fails mount.fuse.boltfs db
+         fails umount.fuse.boltfs
+         fails mount.fuse.boltfs db
          umount mnt",
     );
     let text = output.text();
@@ -247,12 +299,21 @@ fn umount_of_a_busy_mount_as_root() {
     let output = sh_ok(
         &case,
         Sbin::Helpers,
-        "mount -t fuse.boltfs db mnt; exec 7> mnt/b/open
-         fails umount mnt; type
-         umount -l mnt; type; not is_free
-         echo written later >&7; exec 7>&-; await_free
+        "mount -t fuse.boltfs db mnt
+         exec 7> mnt/b/open
+         fails umount mnt
+         type
+         umount -l mnt
+         type
+         not is_free
+         echo written later >&7
+         exec 7>&-
+         await_free
          # On an idle mount, -l makes no difference.
-         mount -t fuse.boltfs db mnt; printf lazy > mnt/b/k; umount -l mnt; is_free",
+         mount -t fuse.boltfs db mnt
+         printf lazy > mnt/b/k
+         umount -l mnt
+         is_free",
     );
     assert_eq!(output.text(), "status 32\nfuse.boltfs\n");
     for message in [
@@ -276,9 +337,18 @@ fn forced_umount_as_root() {
     let output = sh_ok(
         &case,
         Sbin::Helpers,
-        "mount -t fuse.boltfs db mnt; echo forced > mnt/b/k; umount -f mnt; is_free
-         mount -t fuse.boltfs db mnt; echo hung > mnt/b/hung; pid=$(daemon); kill -STOP $pid
-         fails umount -f mnt; type; kill -CONT $pid; await_free",
+        "mount -t fuse.boltfs db mnt
+         echo forced > mnt/b/k
+         umount -f mnt
+         is_free
+         mount -t fuse.boltfs db mnt
+         echo hung > mnt/b/hung
+         pid=$(daemon)
+         kill -STOP $pid
+         fails umount -f mnt
+         type
+         kill -CONT $pid
+         await_free",
     );
     assert_eq!(output.text(), "status 32\n");
     let printed = "does not answer";
@@ -295,10 +365,22 @@ fn umount_without_the_helper_commits_too_as_root() {
     sh_ok(
         &case,
         Sbin::Helpers,
-        "mount -t fuse.boltfs db mnt; echo one > mnt/b/1; umount -i mnt; await_free
-         mount -t fuse.boltfs db mnt; echo two > mnt/b/2; umount -i -l mnt; await_free
-         mount -t fuse.boltfs db mnt; echo three > mnt/b/3; umount -i -f mnt; await_free
-         mount -t fuse.boltfs db mnt; echo four > mnt/b/4; umount db; is_free",
+        "mount -t fuse.boltfs db mnt
+         echo one > mnt/b/1
+         umount -i mnt
+         await_free
+         mount -t fuse.boltfs db mnt
+         echo two > mnt/b/2
+         umount -i -l mnt
+         await_free
+         mount -t fuse.boltfs db mnt
+         echo three > mnt/b/3
+         umount -i -f mnt
+         await_free
+         mount -t fuse.boltfs db mnt
+         echo four > mnt/b/4
+         umount db
+         is_free",
     );
     for (key, value) in [
         ("1", "one\n"),

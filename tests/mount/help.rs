@@ -38,8 +38,11 @@ fn the_example_of_each_command_succeeds() {
         let prepare_files = "cp db db1; cp db db2; [[ $1 != *apply* ]] || boltfs export db files";
         let quoted = example.replace('\'', r"'\''");
         let output = case.sh(&format!(
-            "set -- '{quoted}'; {setup}; {prepare_files}
-             status=0; {{ {example}; }} >out || status=$?
+            "set -- '{quoted}'
+             {setup}
+             {prepare_files}
+             status=0
+             {{ {example}; }} >out || status=$?
              [ ! -e mnt/.boltfs ] || boltfs umount --discard mnt
              exit $status"
         ));
@@ -53,9 +56,13 @@ fn the_example_of_each_command_succeeds() {
 #[test]
 fn the_opening_example_reads_and_edits_an_ordinary_database() {
     let case = Case::new();
-    let fill = r#"rm db; boltfs --create db mnt; mkdir mnt/users
+    let fill = r#"
+        rm db
+        boltfs --create db mnt
+        mkdir mnt/users
         printf '{"mail":"alice@example.org"}' > mnt/users/alice
-        printf '{}' > mnt/users/bob; boltfs umount mnt"#;
+        printf '{}' > mnt/users/bob
+        boltfs umount mnt"#;
     case.sh(fill).expect_success();
     let help = case.boltfs(&["--help"]).expect_success().text();
     let (intro, _) = help.split_once("\nLook:\n").unwrap();

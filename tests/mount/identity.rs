@@ -32,11 +32,12 @@ fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
             line.split(' ').nth(2).unwrap().to_owned()
         };
         let expected = device("ma");
-        case.sh(
-            "until grep -q . ma/b/k; do sleep 0.05; done; echo of-a > ma/b/edited; \
-             sync ma/b/edited",
-        )
-        .expect_success();
+        case.sh("
+            until grep -q . ma/b/k; do sleep 0.05; done
+            echo of-a > ma/b/edited
+            sync ma/b/edited
+        ")
+            .expect_success();
         let ending = ending.replace("$A", &a.id().to_string());
         case.sh(&ending).expect_success();
         // The kernel assigns the lowest free number, so occupy all lower ones.
@@ -64,7 +65,9 @@ impl ReusedDevice {
     /// Returns the committed value of `b/edited` in `db`.
     fn edited_value(&self, db: &str) -> Option<String> {
         let shown = self.case.sh(&format!(
-            "flock {db} true; boltfs -r {db} look; cat look/b/edited || true; \
+            "flock {db} true
+             boltfs -r {db} look
+             cat look/b/edited || true
              boltfs umount look > /dev/null 2>&1"
         ));
         let text = shown.expect_success().text();
@@ -91,7 +94,12 @@ fn a_stale_daemon_does_not_answer_for_another_mount_as_root() {
         assert!(output.stderr.contains("/b"), "{output}");
         assert!(case.mount_entry_of("mb").is_none());
         reused.a.signal("CONT");
-        case.sh("mkdir look; for n in f*; do if mountpoint -q $n; then umount $n; fi; done")
+        case.sh("
+            mkdir look
+            for n in f*; do
+                if mountpoint -q $n; then umount $n; fi
+            done
+        ")
             .expect_success();
         assert_eq!(reused.edited_value("b").as_deref(), kept);
         assert_eq!(reused.edited_value("a").as_deref(), Some("of-a"));
@@ -119,7 +127,12 @@ fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
     case.sh("echo later > mb/b/later").expect_success();
     drop(user);
     case.boltfs(&["umount", "mb"]).expect_success();
-    case.sh("mkdir look; for n in f*; do if mountpoint -q $n; then umount $n; fi; done")
+    case.sh("
+        mkdir look
+        for n in f*; do
+            if mountpoint -q $n; then umount $n; fi
+        done
+    ")
         .expect_success();
     assert_eq!(reused.edited_value("a").as_deref(), Some("of-a"));
     assert_eq!(reused.edited_value("b").as_deref(), Some("of-b"));
@@ -138,10 +151,14 @@ fn an_unmounted_command_does_not_answer_for_another_mount_as_root() {
     let status = case.boltfs(&["status", "mb"]).expect_success().text();
     assert!(status.contains("/b is mounted on "), "{status}");
     case.boltfs(&["umount", "mb"]).expect_success();
-    case.sh(
-        "touch done; mkdir look; for n in f*; do if mountpoint -q $n; then umount $n; fi; done",
-    )
-    .expect_success();
+    case.sh("
+        touch done
+        mkdir look
+        for n in f*; do
+            if mountpoint -q $n; then umount $n; fi
+        done
+    ")
+        .expect_success();
     assert_eq!(reused.edited_value("b").as_deref(), Some("of-b"));
     assert_eq!(reused.edited_value("a").as_deref(), Some("of-a"));
 }
@@ -249,7 +266,11 @@ fn a_covered_mount_is_left_alone_as_root() {
     for cover in ["mount -t tmpfs none r/mnt", "mount --bind r r"] {
         let case = Case::new();
         case.sh(&format!(
-            "mkdir r; mv mnt db r; boltfs r/db r/mnt; echo x > r/mnt/b/k; {cover}"
+            "mkdir r
+             mv mnt db r
+             boltfs r/db r/mnt
+             echo x > r/mnt/b/k
+             {cover}"
         ))
         .expect_success();
         let covering = cover.rsplit(' ').next().unwrap();
@@ -274,9 +295,13 @@ fn a_covered_mount_is_left_alone_as_root() {
             }
         }
         case.sh(&format!(
-            "umount {covering}; [ \"$(cat r/mnt/b/k)\" = x ]; echo y > r/mnt/b/k; \
-             boltfs umount r/mnt; boltfs -r r/db r/mnt
-             [ \"$(cat r/mnt/b/k)\" = y ]; boltfs umount r/mnt"
+            r#"umount {covering}
+               [ "$(cat r/mnt/b/k)" = x ]
+               echo y > r/mnt/b/k
+               boltfs umount r/mnt
+               boltfs -r r/db r/mnt
+               [ "$(cat r/mnt/b/k)" = y ]
+               boltfs umount r/mnt"#
         ))
         .expect_success();
     }
@@ -288,19 +313,26 @@ fn a_covered_mount_is_left_alone_as_root() {
 fn only_the_owner_can_read_the_secret_of_a_mount_as_root() {
     needs_root!();
     let case = Case::new();
-    case.sh("chmod 755 .; chmod 644 db; boltfs -o allow_other db mnt
-         getfattr -n system.boltfs.secret mnt > secret 2>/dev/null; grep -q secret= secret
-         not setpriv --reuid=65534 --regid=65534 --clear-groups getfattr -n system.boltfs.secret mnt
-         not grep -q boltfs <(getfattr -m - -d mnt 2>&1)")
+    case.sh("
+        chmod 755 .
+        chmod 644 db
+        boltfs -o allow_other db mnt
+        getfattr -n system.boltfs.secret mnt > secret 2>/dev/null
+        grep -q secret= secret
+        not setpriv --reuid=65534 --regid=65534 --clear-groups getfattr -n system.boltfs.secret mnt
+        not grep -q boltfs <(getfattr -m - -d mnt 2>&1)
+    ")
         .expect_success();
     // Each mount has a new secret.
     let read = || fs::read(case.join("secret")).unwrap();
     let first = read();
-    case.sh(
-        "boltfs umount mnt; boltfs db mnt; getfattr -n system.boltfs.secret mnt > secret \
-         2>/dev/null; boltfs umount mnt",
-    )
-    .expect_success();
+    case.sh("
+        boltfs umount mnt
+        boltfs db mnt
+        getfattr -n system.boltfs.secret mnt > secret 2>/dev/null
+        boltfs umount mnt
+    ")
+        .expect_success();
     assert_ne!(first, read());
 }
 
@@ -308,19 +340,30 @@ fn only_the_owner_can_read_the_secret_of_a_mount_as_root() {
 #[test]
 fn a_path_inside_a_mount_selects_the_mount() {
     let case = Case::new();
-    case.sh("boltfs db mnt; echo new > mnt/b/k; ln -s mnt/b link
-         for path in mnt mnt/ mnt/b mnt/b/k mnt/./b/../b/no-such link/k ../${PWD##*/}/mnt; do
-             boltfs status $path | grep -q '1 change is pending'
-         done
-         cd mnt/b; boltfs status . | grep -q '1 change is pending'; boltfs diff . \
-             > ../../diff || true; cd ../..; grep -q +new diff
-         (cd mnt/b; boltfs commit .) 2> msgs; grep -q 'committed transaction 3' msgs; \
-             boltfs status mnt | grep -q 'Nothing is pending'
-         echo newer > mnt/b/k; boltfs discard mnt/ 2> msgs; grep -qx 'boltfs: \
-             discarded 1 change' msgs; [ \"$(cat mnt/b/k)\" = new ]
-         echo newest > mnt/b/k; (cd mnt; not boltfs umount . 2> ../msgs); grep -q 'is in use: \
-             bash ' msgs
-         boltfs umount mnt/b")
+    case.sh(r#"
+        boltfs db mnt
+        echo new > mnt/b/k
+        ln -s mnt/b link
+        for path in mnt mnt/ mnt/b mnt/b/k mnt/./b/../b/no-such link/k ../${PWD##*/}/mnt; do
+            boltfs status $path | grep -q '1 change is pending'
+        done
+        cd mnt/b
+        boltfs status . | grep -q '1 change is pending'
+        boltfs diff . > ../../diff || true
+        cd ../..
+        grep -q +new diff
+        (cd mnt/b; boltfs commit .) 2> msgs
+        grep -q 'committed transaction 3' msgs
+        boltfs status mnt | grep -q 'Nothing is pending'
+        echo newer > mnt/b/k
+        boltfs discard mnt/ 2> msgs
+        grep -qx 'boltfs: discarded 1 change' msgs
+        [ "$(cat mnt/b/k)" = new ]
+        echo newest > mnt/b/k
+        (cd mnt; not boltfs umount . 2> ../msgs)
+        grep -q 'is in use: bash ' msgs
+        boltfs umount mnt/b
+    "#)
         .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("newest"));
 }
@@ -356,7 +399,7 @@ fn discarding_a_dead_mount_removes_its_journal() {
 fn the_mount_of_another_user_is_listed_without_an_error_as_root() {
     needs_root!();
     let case = Case::new();
-    case.sh("chmod 755 .; boltfs db mnt; cp \"$(command -v boltfs)\" program")
+    case.sh(r#"chmod 755 .; boltfs db mnt; cp "$(command -v boltfs)" program"#)
         .expect_success();
     let user = "setpriv --reuid=65534 --regid=65534 --clear-groups";
     let output = case

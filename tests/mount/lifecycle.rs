@@ -50,7 +50,12 @@ fn mount_and_umount_return_when_they_are_done() {
 fn umount_commits() {
     let case = Case::new();
     case.boltfs(&["db", "mnt"]).expect_success();
-    case.sh("rm mnt/b/k; printf new > mnt/b/n; mkdir mnt/c; echo x > mnt/c/4913");
+    case.sh("
+        rm mnt/b/k
+        printf new > mnt/b/n
+        mkdir mnt/c
+        echo x > mnt/c/4913
+    ");
     // Nothing is written before the unmount.
     let before = fs::read(case.db()).unwrap();
     case.boltfs(&["umount", "mnt"]).expect_success();
@@ -89,7 +94,12 @@ fn a_refused_discard_is_forgotten() {
 #[test]
 fn relative_paths_are_resolved_in_the_callers_directory() {
     let case = Case::new();
-    case.sh("mkdir sub; ln -s ../mnt sub/link; cd sub; boltfs ../db link/")
+    case.sh("
+        mkdir sub
+        ln -s ../mnt sub/link
+        cd sub
+        boltfs ../db link/
+    ")
         .expect_success();
     assert!(case.mount_entry().is_some());
     case.sh("cd sub; boltfs umount link").expect_success();
@@ -99,7 +109,12 @@ fn relative_paths_are_resolved_in_the_callers_directory() {
 #[test]
 fn a_database_named_like_a_command_can_be_given_as_a_path() {
     let case = Case::new();
-    case.sh("mv db umount; boltfs ./umount mnt; boltfs umount mnt; mv umount db")
+    case.sh("
+        mv db umount
+        boltfs ./umount mnt
+        boltfs umount mnt
+        mv umount db
+    ")
         .expect_success();
 }
 
@@ -196,12 +211,21 @@ fn a_killed_discard_leaves_the_edits_in_the_journal_as_root() {
     let case = Case::new();
     let before = fs::read(case.db()).unwrap();
     // A copy of the mount in another namespace delays the end of the session.
-    let lines = "boltfs db mnt; echo new > mnt/b/k
-        unshare -m --propagation private sleep 600 > /dev/null 2>&1 & ns=$!
+    let lines = r#"
+        boltfs db mnt
+        echo new > mnt/b/k
+        unshare -m --propagation private sleep 600 > /dev/null 2>&1 &
+        ns=$!
         until grep -q sleep /proc/$ns/comm; do sleep 0.05; done
-        boltfs umount --discard mnt & umount=$!
-        while grep -q \"fuse.boltfs $PWD/db \" /proc/self/mountinfo; do sleep 0.01; done
-        kill -9 $umount; wait $umount || true; sleep 0.3; kill $ns";
+        boltfs umount --discard mnt &
+        umount=$!
+        while grep -q "fuse.boltfs $PWD/db " /proc/self/mountinfo; do
+            sleep 0.01
+        done
+        kill -9 $umount
+        wait $umount || true
+        sleep 0.3
+        kill $ns"#;
     case.sh(lines).expect_success();
     case.await_end();
     assert!(fs::read(case.db()).unwrap() == before);
@@ -214,7 +238,12 @@ fn a_killed_discard_leaves_the_edits_in_the_journal_as_root() {
 #[test]
 fn edits_are_rescued_if_the_database_was_replaced() {
     let case = Case::new();
-    case.sh("boltfs db mnt; printf mine > mnt/b/k; cp db other; mv other db")
+    case.sh("
+        boltfs db mnt
+        printf mine > mnt/b/k
+        cp db other
+        mv other db
+    ")
         .expect_success();
     let before = fs::read(case.db()).unwrap();
     let output = case.boltfs(&["umount", "mnt"]);
@@ -224,11 +253,19 @@ fn edits_are_rescued_if_the_database_was_replaced() {
     assert!(case.join("db.boltfs-journal").exists());
     case.sh("cp db other; mv db.rescued-* db").expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("mine"));
-    case.sh("cp db.boltfs-journal other.boltfs-journal; boltfs db mnt; boltfs umount mnt")
+    case.sh("
+        cp db.boltfs-journal other.boltfs-journal
+        boltfs db mnt
+        boltfs umount mnt
+    ")
         .expect_success();
     assert!(!case.join("db.boltfs-journal").exists());
     // With the original database, the journal can still be recovered.
-    case.sh("boltfs --recover other mnt; grep -q mine mnt/b/k; boltfs umount mnt")
+    case.sh("
+        boltfs --recover other mnt
+        grep -q mine mnt/b/k
+        boltfs umount mnt
+    ")
         .expect_success();
 }
 
@@ -250,10 +287,15 @@ fn an_interrupted_start_leaves_nothing() {
 fn no_file_of_the_caller_stays_open() {
     let case = Case::new();
     // This would hang if the daemon kept stderr open, and fail if it kept descriptor 9.
-    let output = case.sh(
-        "exec 9>lock; flock 9; out=$(boltfs db mnt 2>&1); echo \"[$out]\"; exec 9>&-
-         flock -n lock echo free; boltfs umount mnt",
-    );
+    let output = case.sh(r#"
+        exec 9>lock
+        flock 9
+        out=$(boltfs db mnt 2>&1)
+        echo "[$out]"
+        exec 9>&-
+        flock -n lock echo free
+        boltfs umount mnt
+    "#);
     assert_eq!(output.expect_success().text(), "[]\nfree\n");
 }
 
@@ -276,9 +318,14 @@ fn umount_fails_without_a_report_as_root() {
     needs_root!();
     let case = Case::new();
     // A copy of the mount in another namespace delays the end of the session.
-    case.sh("boltfs db mnt
-        unshare -m --propagation private sleep 600 > /dev/null 2>&1 & echo $! > ns
-        until grep -q sleep /proc/$(cat ns)/comm || pgrep -P $(cat ns) sleep; do sleep 0.05; done")
+    case.sh("
+        boltfs db mnt
+        unshare -m --propagation private sleep 600 > /dev/null 2>&1 &
+        echo $! > ns
+        until grep -q sleep /proc/$(cat ns)/comm || pgrep -P $(cat ns) sleep; do
+            sleep 0.05
+        done
+    ")
         .expect_success();
     let daemon = case.daemon().to_string();
     let client = case.start("boltfs umount mnt 2> msgs");
@@ -301,7 +348,12 @@ fn umount_fails_without_a_report_as_root() {
 #[test]
 fn create_makes_a_new_database() {
     let case = Case::with(|_| ());
-    case.sh("boltfs --create db mnt; mkdir mnt/first; echo x > mnt/first/key; boltfs umount mnt")
+    case.sh("
+        boltfs --create db mnt
+        mkdir mnt/first
+        echo x > mnt/first/key
+        boltfs umount mnt
+    ")
         .expect_success();
     assert_eq!(case.value("first", "key").as_deref(), Some("x\n"));
     case.refuses(&["--create", "db", "mnt"]);
@@ -317,10 +369,15 @@ fn create_makes_a_new_database() {
 #[test]
 fn a_second_mount_point_is_named_as_root() {
     let case = Case::new();
-    let output = case.sh(
-        "boltfs db mnt; mkdir second; $as_root mount --bind mnt second
-         not boltfs umount mnt 2> msgs; cat msgs; $as_root umount second; boltfs umount mnt",
-    );
+    let output = case.sh("
+        boltfs db mnt
+        mkdir second
+        $as_root mount --bind mnt second
+        not boltfs umount mnt 2> msgs
+        cat msgs
+        $as_root umount second
+        boltfs umount mnt
+    ");
     assert!(output.expect_success().text().contains("/second as well"));
 }
 
@@ -328,10 +385,14 @@ fn a_second_mount_point_is_named_as_root() {
 fn a_copy_in_another_namespace_does_not_delay_the_commit_as_root() {
     needs_root!();
     let case = Case::new();
-    let lines = "boltfs db mnt; echo new > mnt/b/k
-        unshare -m --propagation private sleep 600 > /dev/null 2>&1 & ns=$!
+    let lines = "
+        boltfs db mnt
+        echo new > mnt/b/k
+        unshare -m --propagation private sleep 600 > /dev/null 2>&1 &
+        ns=$!
         until grep -q sleep /proc/$ns/comm; do sleep 0.05; done
-        boltfs umount mnt; kill $ns";
+        boltfs umount mnt
+        kill $ns";
     let output = case.sh(lines).expect_success();
     assert!(output.stderr.contains("committed transaction"), "{output}");
     assert!(case.mount_entry().is_none() && !case.is_locked());

@@ -42,7 +42,8 @@ fn the_next_command_waits_for_the_commit_after_umount() {
         .expect_success();
     let user = case.start("sleep 3 < mnt/b/k");
     case.sh(&format!(
-        "until readlink /proc/{}/fd/0 | grep mnt/b/k; do sleep 0.05; done; fusermount3 -uz mnt
+        "until readlink /proc/{}/fd/0 | grep mnt/b/k; do sleep 0.05; done
+         fusermount3 -uz mnt
          boltfs cat db b/k",
         user.id()
     ))
@@ -74,7 +75,11 @@ fn a_mount_is_found_by_every_name_of_its_database() {
     case.sh("boltfs --wait 60 db other; boltfs umount other")
         .expect_success();
     // Another boltfs command has no mount. A renamed bash stands in for `boltfs check`.
-    case.sh("cp /bin/bash boltfs; mkfifo fifo; echo 'read -r line < fifo' > check")
+    case.sh("
+        cp /bin/bash boltfs
+        mkfifo fifo
+        echo 'read -r line < fifo' > check
+    ")
         .expect_success();
     let check = case.start("bash -c 'exec 9< db; flock 9; exec ./boltfs check'");
     let comm = format!("/proc/{}/comm", check.id());
@@ -114,7 +119,12 @@ fn a_mount_in_another_namespace_is_named_as_root() {
 fn a_child_that_inherited_the_lock_is_named() {
     let case = Case::new();
     // The process that took the lock exits, but its child still has the file open.
-    let pid = case.sh("exec 9<db; flock 9; sleep 600 > /dev/null 2>&1 & echo $!");
+    let pid = case.sh("
+        exec 9<db
+        flock 9
+        sleep 600 > /dev/null 2>&1 &
+        echo $!
+    ");
     let pid = pid.text().trim().to_owned();
     let output = case.boltfs(&["db", "mnt"]);
     signal("KILL", &pid);
@@ -128,7 +138,12 @@ fn the_holder_is_named_while_another_file_system_hangs() {
     let case = Case::new();
     // The process that took the lock has exited, so boltfs scans all processes. One of them has a
     // file open in a mount that does not respond.
-    let pid = case.sh("exec 9<db; flock 9; sleep 600 > /dev/null 2>&1 & echo $!");
+    let pid = case.sh("
+        exec 9<db
+        flock 9
+        sleep 600 > /dev/null 2>&1 &
+        echo $!
+    ");
     let pid = pid.text().trim().to_owned();
     let pending = hung.join("mnt/.boltfs/pending");
     let user = case.start(&format!("sleep 600 < {}", pending.display()));

@@ -65,7 +65,7 @@ fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
         "printf {} | boltfs put db users/$(boltfs name --int 31)".to_owned(),
     ] {
         case.sh(&format!(
-            "{{ {edit}; }} 2>msgs; eval \"$(grep -o 'boltfs sequence [^;]*' msgs)\""
+            r#"{{ {edit}; }} 2>msgs; eval "$(grep -o 'boltfs sequence [^;]*' msgs)""#
         ))
         .expect_success();
         let users = read_bucket(&case, "users");
@@ -73,11 +73,13 @@ fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
     }
     let printed = case.boltfs(&["sequence", "db", "users"]).expect_success();
     assert_eq!(printed.text(), "31\n");
-    case.sh(
-        "boltfs --strict db mnt; printf {} >mnt/users/$(boltfs name --int 32)
-         setfattr -n user.bbolt.sequence -v 32 mnt/users; boltfs umount mnt",
-    )
-    .expect_success();
+    case.sh("
+        boltfs --strict db mnt
+        printf {} >mnt/users/$(boltfs name --int 32)
+        setfattr -n user.bbolt.sequence -v 32 mnt/users
+        boltfs umount mnt
+    ")
+        .expect_success();
 }
 
 // Proves U10.
@@ -106,7 +108,9 @@ fn text_in_place_of_a_binary_number_is_refused_by_strict() {
         ("--float 0.1", 0.1f64.to_be_bytes()),
     ] {
         case.sh(&format!(
-            "boltfs --strict db mnt; boltfs value {arguments} >mnt/meta/schema; boltfs umount mnt"
+            "boltfs --strict db mnt
+             boltfs value {arguments} >mnt/meta/schema
+             boltfs umount mnt"
         ))
         .expect_success();
         let stored = &read_bucket(&case, "meta").nodes[&b"schema"[..]];
@@ -120,18 +124,25 @@ fn text_in_place_of_a_binary_number_is_refused_by_strict() {
 #[test]
 fn tools_make_temporary_files_and_backups_beside_a_binary_key() {
     for edit in [
-        "sed -i s/old/new/ $f; boltfs diff mnt >patch || true; boltfs discard mnt
+        "sed -i s/old/new/ $f
+         boltfs diff mnt >patch || true
+         boltfs discard mnt
          patch -d mnt -p1 <patch",
         "jq '.name = \"new\"' $f >$f.tmp && mv $f.tmp $f",
-        "sed -i.bak s/old/new/ $f; grep old mnt/users/*.bak
-         grep 'bak.*leftover' mnt/.boltfs/pending; rm $f.bak",
+        "sed -i.bak s/old/new/ $f
+         grep old mnt/users/*.bak
+         grep 'bak.*leftover' mnt/.boltfs/pending
+         rm $f.bak",
     ] {
         let case = application();
         let mut expected = read_bucket(&case, "users");
         let new = Node::Value(br#"{"name":"new"}"#.to_vec());
         expected.nodes.insert(1u64.to_be_bytes().to_vec(), new);
         case.sh(&format!(
-            "f=mnt/users/{ONE}; boltfs --strict db mnt; {edit}; boltfs umount mnt"
+            "f=mnt/users/{ONE}
+             boltfs --strict db mnt
+             {edit}
+             boltfs umount mnt"
         ))
         .expect_success();
         assert!(read_bucket(&case, "users") == expected, "{edit}");
@@ -143,9 +154,12 @@ fn tools_make_temporary_files_and_backups_beside_a_binary_key() {
 fn a_committed_backup_keeps_its_name() {
     application()
         .sh(&format!(
-            "boltfs db mnt; sed -i.bak s/old/new/ mnt/users/{ONE}; boltfs umount mnt
+            "boltfs db mnt
+             sed -i.bak s/old/new/ mnt/users/{ONE}
+             boltfs umount mnt
              boltfs ls db users | grep -x users/{ONE}.bak
-             boltfs mv db users/{ONE}.bak users/{ONE}; boltfs cat db users/{ONE} | grep old"
+             boltfs mv db users/{ONE}.bak users/{ONE}
+             boltfs cat db users/{ONE} | grep old"
         ))
         .expect_success();
 }
@@ -158,8 +172,11 @@ fn floats_and_binary_keys_are_decoded() {
     for read in [
         "boltfs cat --decoded db 'samples/*'",
         "boltfs db mnt; cat mnt/.boltfs/decoded/samples/*; boltfs umount mnt",
-        "boltfs db mnt; f=$(echo mnt/samples/*); boltfs value --float 21.5 >$f
-         cat mnt/.boltfs/decoded/samples/*; boltfs umount mnt",
+        "boltfs db mnt
+         f=$(echo mnt/samples/*)
+         boltfs value --float 21.5 >$f
+         cat mnt/.boltfs/decoded/samples/*
+         boltfs umount mnt",
     ] {
         let text = case.sh(read).expect_success().text();
         assert!(text.starts_with("can be a float64, big-endian: 21.5\n"));

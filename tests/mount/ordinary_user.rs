@@ -9,9 +9,14 @@ use crate::common::process::{Output, needs_root};
 /// Makes /dev/fuse accessible to everyone, as on an ordinary system. Defines `user COMMAND`, which
 /// runs a command as the owner of the directory `user`, with `db` and `mnt` in it.
 const WITH_USER: &str = r#"
-mknod fuse c 10 229; chmod 666 fuse; mount --bind fuse /dev/fuse
-cp "$(command -v boltfs)" .; mkdir user user/mnt; mv db user/db
-chmod 755 .; chown -R 65534:65534 user
+mknod fuse c 10 229
+chmod 666 fuse
+mount --bind fuse /dev/fuse
+cp "$(command -v boltfs)" .
+mkdir user user/mnt
+mv db user/db
+chmod 755 .
+chown -R 65534:65534 user
 user="setpriv --reuid=65534 --regid=65534 --clear-groups"
 user() { $user "$@"; }
 "#;
@@ -29,10 +34,14 @@ fn a_daemon_outside_the_user_namespace_is_recognised_as_root() {
     needs_root!();
     let case = Case::new();
     let output = case
-        .sh("cp \"$boltfs\" boltfs; chmod 755 . boltfs; ./boltfs db mnt
-         nobody=\"setpriv --reuid=nobody --regid=nogroup --clear-groups\"
-         not $nobody unshare --user --map-root-user ./boltfs diff $PWD/mnt
-         ./boltfs umount --discard mnt 2> /dev/null")
+        .sh(r#"
+            cp "$boltfs" boltfs
+            chmod 755 . boltfs
+            ./boltfs db mnt
+            nobody="setpriv --reuid=nobody --regid=nogroup --clear-groups"
+            not $nobody unshare --user --map-root-user ./boltfs diff $PWD/mnt
+            ./boltfs umount --discard mnt 2> /dev/null
+        "#)
         .expect_success();
     let expected = "outside this namespace";
     assert!(output.stderr.contains(expected), "{output}");
@@ -45,8 +54,12 @@ fn a_user_without_a_name_gets_a_reason_as_root() {
     let case = Case::new();
     let output = case.sh_in_namespace(
         r#"
-        mknod fuse c 10 229; chmod 666 fuse; mount --bind fuse /dev/fuse
-        cp "$boltfs" boltfs; chmod 755 . boltfs; chown -R 4321 .
+        mknod fuse c 10 229
+        chmod 666 fuse
+        mount --bind fuse /dev/fuse
+        cp "$boltfs" boltfs
+        chmod 755 . boltfs
+        chown -R 4321 .
         not setpriv --reuid=4321 --regid=4321 --clear-groups ./boltfs db mnt
         "#,
     );
@@ -63,12 +76,15 @@ fn a_fusermount3_that_is_not_setuid_is_reported_as_root() {
     let output = case
         .sh_in_namespace(
             r#"
-        mknod fuse c 10 229; chmod 666 fuse; mount --bind fuse /dev/fuse
-        cp "$boltfs" "$(command -v fusermount3)" .; chmod 755 . boltfs fusermount3
-        chown -R nobody db mnt
-        not setpriv --reuid=nobody --regid=nogroup --clear-groups \
-            env "PATH=$PWD:$PATH" boltfs db mnt
-        "#,
+            mknod fuse c 10 229
+            chmod 666 fuse
+            mount --bind fuse /dev/fuse
+            cp "$boltfs" "$(command -v fusermount3)" .
+            chmod 755 . boltfs fusermount3
+            chown -R nobody db mnt
+            not setpriv --reuid=nobody --regid=nogroup --clear-groups \
+                env "PATH=$PWD:$PATH" boltfs db mnt
+            "#,
         )
         .expect_success();
     let expected = "chmod u+s \"$(command -v fusermount3)\"";
@@ -84,23 +100,35 @@ fn an_ordinary_user_mounts_through_fusermount3_as_root() {
         r#"
         user ./boltfs user/db user/mnt
         grep -o "fuse.boltfs $PWD.*" /proc/self/mountinfo
-        user cat user/mnt/b/k; echo
+        user cat user/mnt/b/k
+        echo
         not ls user/mnt/b 2> /dev/null
-        $user sh -c 'cd user/mnt; exec sleep 600' & sleeper=$!
-        until [ "$(readlink /proc/$sleeper/cwd)" = "$PWD/user/mnt" ]; do sleep 0.05; done
+        $user sh -c 'cd user/mnt; exec sleep 600' &
+        sleeper=$!
+        until [ "$(readlink /proc/$sleeper/cwd)" = "$PWD/user/mnt" ]; do
+            sleep 0.05
+        done
         not user ./boltfs umount user/mnt 2> busy
         grep -o "has its working directory in it" busy
-        kill $sleeper; wait $sleeper || true
+        kill $sleeper
+        wait $sleeper || true
         user ./boltfs umount user/mnt 2>&1
-        $user ./boltfs -f user/db user/mnt & front=$!
+        $user ./boltfs -f user/db user/mnt &
+        front=$!
         until grep -q "fuse.boltfs $PWD" /proc/self/mountinfo; do sleep 0.05; done
-        kill -TERM $front; wait $front
+        kill -TERM $front
+        wait $front
         not grep "fuse.boltfs $PWD" /proc/self/mountinfo
-        user ./boltfs user/db user/mnt; ./boltfs umount user/mnt 2>&1
+        user ./boltfs user/db user/mnt
+        ./boltfs umount user/mnt 2>&1
         not user ./boltfs -o allow_other user/db user/mnt 2>&1
-        chmod 600 fuse; not user ./boltfs user/db user/mnt 2>&1
-        chown 0 user/db; chmod 644 user/db; not user ./boltfs user/db user/mnt 2>&1
-        chmod 600 user/db; not user ./boltfs user/db user/mnt 2>&1
+        chmod 600 fuse
+        not user ./boltfs user/db user/mnt 2>&1
+        chown 0 user/db
+        chmod 644 user/db
+        not user ./boltfs user/db user/mnt 2>&1
+        chmod 600 user/db
+        not user ./boltfs user/db user/mnt 2>&1
         "#,
     );
     let db = case.join("user/db");
@@ -170,7 +198,8 @@ fn a_reader_of_the_database_can_edit_a_copy_as_root() {
     let output = run_with_user(
         &case,
         r#"
-        chown 0:0 user/db; chmod 444 user/db
+        chown 0:0 user/db
+        chmod 444 user/db
         for option in "--output user/out" --dry-run; do
             user ./boltfs $option user/db user/mnt
             user stat -c '%u %g %a' user/mnt/b user/mnt/b/k
@@ -178,9 +207,12 @@ fn a_reader_of_the_database_can_edit_a_copy_as_root() {
             user ./boltfs umount user/mnt 2>&1
         done
         stat -c '%u %a' user/out
-        user ./boltfs -r user/out user/mnt; user cat user/mnt/c/k; echo
+        user ./boltfs -r user/out user/mnt
+        user cat user/mnt/c/k
+        echo
         user ./boltfs umount user/mnt
-        user ./boltfs --dry-run -o umask=277 user/db user/mnt; user stat -c '%u %a' user/mnt/b/k
+        user ./boltfs --dry-run -o umask=277 user/db user/mnt
+        user stat -c '%u %a' user/mnt/b/k
         not user sh -c 'echo new > user/mnt/b/k' 2> /dev/null
         user ./boltfs umount user/mnt
         "#,
@@ -208,13 +240,16 @@ fn mount_8_mounts_through_its_helper_as_root() {
     let output = case
         .sh_in_namespace(
             r#"
-        boltfs=$(command -v boltfs); mount -t tmpfs none /usr/local/bin; cp "$boltfs" /usr/local/bin
-        mount -t fuse.boltfs -o ro,allow_other,nofail,x-anything db mnt
-        grep -o "[^ ]* - fuse.boltfs $PWD.*" /proc/self/mountinfo
-        cat mnt/b/k
-        umount mnt; flock db true
-        not mount -t fuse.boltfs none mnt 2>&1
-        "#,
+            boltfs=$(command -v boltfs)
+            mount -t tmpfs none /usr/local/bin
+            cp "$boltfs" /usr/local/bin
+            mount -t fuse.boltfs -o ro,allow_other,nofail,x-anything db mnt
+            grep -o "[^ ]* - fuse.boltfs $PWD.*" /proc/self/mountinfo
+            cat mnt/b/k
+            umount mnt
+            flock db true
+            not mount -t fuse.boltfs none mnt 2>&1
+            "#,
         )
         .expect_success();
     let expected = format!(
@@ -233,14 +268,20 @@ fn the_file_mode_restricts_other_users_as_root() {
     let case = Case::new();
     let output = case
         .sh_in_namespace(
-            r#"
-        chown 0 db; chmod 755 .; chmod 600 db; boltfs -o allow_other db mnt
-        not setpriv --reuid=65534 --regid=65534 --clear-groups cat mnt/b/k 2>&1
-        boltfs umount mnt; chmod 644 db; boltfs -o allow_other db mnt
-        setpriv --reuid=65534 --regid=65534 --clear-groups cat mnt/b/k
-        not setpriv --reuid=65534 --regid=65534 --clear-groups sh -c 'echo x > mnt/b/k' 2> /dev/null
-        boltfs umount mnt
-        "#,
+            r"
+            chown 0 db
+            chmod 755 .
+            chmod 600 db
+            boltfs -o allow_other db mnt
+            not setpriv --reuid=65534 --regid=65534 --clear-groups cat mnt/b/k 2>&1
+            boltfs umount mnt
+            chmod 644 db
+            boltfs -o allow_other db mnt
+            setpriv --reuid=65534 --regid=65534 --clear-groups cat mnt/b/k
+            not setpriv --reuid=65534 --regid=65534 --clear-groups sh \
+                -c 'echo x > mnt/b/k' 2> /dev/null
+            boltfs umount mnt
+            ",
         )
         .expect_success();
     let text = output.text();

@@ -14,7 +14,11 @@ use crate::help::listed_commands;
 #[rustfmt::skip]
 const SCRIPTS: &[(&str, &str)] = &[
     ("", "mounted; crash; boltfs --recover $db $mnt; boltfs umount $mnt; edited $db"),
-    ("", "mounted; crash; mv $db $new; boltfs --recover $new $mnt; boltfs umount $mnt
+    ("", "mounted
+          crash
+          mv $db $new
+          boltfs --recover $new $mnt
+          boltfs umount $mnt
           edited $new"),
     ("", "mounted; crash; ln $db $new; boltfs --recover $new $mnt; boltfs umount $mnt; edited $db"),
     ("", "mounted --backup $new --output $other; boltfs umount $mnt; edited $other"),
@@ -25,21 +29,29 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("cat", "boltfs cat --encryption-config $keys $db 'members/*'"),
     ("diff", "cp $db $new; boltfs diff $db $new; mounted; boltfs diff $mnt || [ $? = 1 ]"),
     ("dump", "boltfs dump $db | jq .; boltfs dump --snapshot $db >$new"),
-    ("load", "boltfs dump $db >$other; boltfs load $new $other; boltfs diff $db $new
-              echo '{\"path\":\"cluster/note\",\"text\":\"1\"}' | boltfs load $db; edited $db"),
+    ("load", r#"boltfs dump $db >$other
+                boltfs load $new $other
+                boltfs diff $db $new
+                echo '{"path":"cluster/note","text":"1"}' | boltfs load $db
+                edited $db"#),
     ("stats", "boltfs stats $db; boltfs stats --json $db | jq ."),
     ("status", "mounted; boltfs status $mnt; boltfs status --json $mnt | jq -e '.[0].journal'"),
     ("status", "boltfs export $db $new; boltfs status $new; boltfs status --json $new | jq ."),
     ("journal", "mounted; crash; boltfs journal *.boltfs-journal"),
     ("put", "printf 1 >$new; boltfs put --backup $other $db cluster/note $new; edited $db"),
-    ("mv", "printf 1 | boltfs put $db cluster/old; boltfs mv --output $new $db cluster/{old,note}
+    ("mv", "printf 1 | boltfs put $db cluster/old
+            boltfs mv --output $new $db cluster/{old,note}
             edited $new"),
     ("rm", "printf 1 | boltfs put $db cluster/note; boltfs rm $db cluster/note"),
     ("sequence", "boltfs sequence $db cluster 7"),
     ("export", "boltfs export --etcd --encryption-config $keys $db $new; boltfs apply $new"),
     ("apply", "boltfs export $db $new; printf 1 >$new/cluster/note; boltfs apply $new; edited $db"),
-    ("apply", "boltfs export $db $new; mv $db $other; boltfs apply --database $other $new
-               printf 1 >$new/cluster/note; boltfs apply $new; edited $other"),
+    ("apply", "boltfs export $db $new
+               mv $db $other
+               boltfs apply --database $other $new
+               printf 1 >$new/cluster/note
+               boltfs apply $new
+               edited $other"),
     ("commit", "mounted; boltfs commit $mnt; boltfs umount --discard $mnt; edited $db"),
     ("discard", "mounted; boltfs discard $mnt; [ ! -e $mnt/cluster/note ]"),
     ("umount", "mounted; boltfs umount $mnt; edited $db"),
@@ -77,16 +89,22 @@ fn run_all(stem: &str, wrap: fn(&str) -> String) {
     for (_, script) in SCRIPTS {
         let wrapped = wrap(script);
         let output = Case::with(|_| ()).sh(&format!(
-            "s={stem}; mkdir $s; cd $s
-             db=${{s}}d mnt=${{s}}m new=${{s}}n other=${{s}}o keys=${{s}}k
-             cp '{examples}/cluster.db' $db; cp '{examples}/encryption.yaml' $keys; mkdir $mnt
-             trap 'boltfs umount --discard $mnt 2>/dev/null || true' EXIT
-             mounted() {{ boltfs \"$@\" $db $mnt; printf 1 >$mnt/cluster/note; }}
-             crash() {{
-                 kill -9 $(jq .pid <$mnt/.boltfs/info); flock $db true; fusermount3 -u $mnt
-             }}
-             edited() {{ [ \"$(boltfs cat $1 cluster/note)\" = 1 ]; }}
-             {wrapped}"
+            r#"s={stem}
+               mkdir $s
+               cd $s
+               db=${{s}}d mnt=${{s}}m new=${{s}}n other=${{s}}o keys=${{s}}k
+               cp '{examples}/cluster.db' $db
+               cp '{examples}/encryption.yaml' $keys
+               mkdir $mnt
+               trap 'boltfs umount --discard $mnt 2>/dev/null || true' EXIT
+               mounted() {{ boltfs "$@" $db $mnt; printf 1 >$mnt/cluster/note; }}
+               crash() {{
+                   kill -9 $(jq .pid <$mnt/.boltfs/info)
+                   flock $db true
+                   fusermount3 -u $mnt
+               }}
+               edited() {{ [ "$(boltfs cat $1 cluster/note)" = 1 ]; }}
+               {wrapped}"#
         ));
         if !output.is_success() {
             failures.push(format!("{script}: {output}"));
@@ -147,7 +165,9 @@ fn no_escape_sequence_of_the_data_reaches_a_terminal() {
 fn no_command_complains_of_a_closed_pipe() {
     run_all("plain", |script| {
         format!(
-            "mkfifo ../pipe; exec 4<>../pipe 3>../pipe 4<&-; rm ../pipe
+            "mkfifo ../pipe
+             exec 4<>../pipe 3>../pipe 4<&-
+             rm ../pipe
              {{ {script}; }} >&3 2>../msgs || true
              not grep -E '^boltfs: .*(Broken pipe|cannot write)|panicked' ../msgs >&2"
         )

@@ -42,14 +42,24 @@ fn case_with_keys(count: usize) -> (Case, Tree) {
 fn an_open_file_whose_content_is_discarded_is_stale() {
     let case = small_case();
     // Open the file for appending, and for reading and writing.
-    case.sh(
-        "boltfs db mnt; exec 3>> mnt/b/k 4<> mnt/b/k; head -c 50 /dev/zero | tr '\\0' x >&3
-         echo discard > mnt/.boltfs/control; [ \"$(cat mnt/b/k)\" = value ]
-         not printf 12345 >&3; not printf 12345 >&4; not cat <&4; [ \"$(cat mnt/b/k)\" = value ]
-         exec 3>> mnt/b/k; printf 12345 >&3; [ \"$(cat mnt/b/k)\" = value12345 ]
-         [ $(stat -c %s mnt/b/k) = 10 ]; exec 3>&- 4>&-; boltfs umount mnt",
-    )
-    .expect_success();
+    case.sh(r#"
+        boltfs db mnt
+        exec 3>> mnt/b/k 4<> mnt/b/k
+        head -c 50 /dev/zero | tr '\0' x >&3
+        echo discard > mnt/.boltfs/control
+        [ "$(cat mnt/b/k)" = value ]
+        not printf 12345 >&3
+        not printf 12345 >&4
+        not cat <&4
+        [ "$(cat mnt/b/k)" = value ]
+        exec 3>> mnt/b/k
+        printf 12345 >&3
+        [ "$(cat mnt/b/k)" = value12345 ]
+        [ $(stat -c %s mnt/b/k) = 10 ]
+        exec 3>&- 4>&-
+        boltfs umount mnt
+    "#)
+        .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("value12345"));
 }
 
@@ -57,12 +67,17 @@ fn an_open_file_whose_content_is_discarded_is_stale() {
 #[test]
 fn an_open_file_that_was_not_edited_survives_a_discard() {
     let case = small_case();
-    case.sh(
-        "boltfs db mnt; exec 3>> mnt/b/k 4< mnt/b/k; echo edited > mnt/c/k
-         echo discard > mnt/.boltfs/control; [ \"$(cat <&4)\" = value ]
-         printf 12345 >&3; exec 3>&- 4>&-; boltfs umount mnt",
-    )
-    .expect_success();
+    case.sh(r#"
+        boltfs db mnt
+        exec 3>> mnt/b/k 4< mnt/b/k
+        echo edited > mnt/c/k
+        echo discard > mnt/.boltfs/control
+        [ "$(cat <&4)" = value ]
+        printf 12345 >&3
+        exec 3>&- 4>&-
+        boltfs umount mnt
+    "#)
+        .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("value12345"));
     assert_eq!(case.value("c", "k").as_deref(), Some("other"));
 }
@@ -72,7 +87,12 @@ fn an_open_file_that_was_not_edited_survives_a_discard() {
 fn reads_and_appends_during_discards_see_no_zeros() {
     let case = small_case();
     fs::write(case.join("append.py"), APPEND_DURING_DISCARDS).unwrap();
-    case.sh("boltfs db mnt; python3 append.py mnt; printf end >> mnt/b/k; boltfs umount mnt")
+    case.sh("
+        boltfs db mnt
+        python3 append.py mnt
+        printf end >> mnt/b/k
+        boltfs umount mnt
+    ")
         .expect_success();
     let stored = case.value("b", "k").unwrap();
     let is_whole = stored.starts_with("value") && stored.ends_with("end");
@@ -143,7 +163,10 @@ fn a_discard_during_unlinks_keeps_the_committed_values() {
     let (case, mut content) = case_with_keys(KEYS);
     fs::write(case.join("unlink.py"), UNLINK_DURING_DISCARDS).unwrap();
     case.sh(&format!(
-        "boltfs db mnt; python3 unlink.py mnt {KEYS} 12; echo x > mnt/b/edit; rm mnt/b/edit; \
+        "boltfs db mnt
+         python3 unlink.py mnt {KEYS} 12
+         echo x > mnt/b/edit
+         rm mnt/b/edit
          boltfs umount mnt"
     ))
     .expect_success();
@@ -205,13 +228,24 @@ fn an_open_unlinked_file_survives_memory_pressure_as_root() {
     needs_root!();
     let (case, _) = case_with_keys(3000);
     fs::write(case.join("open.py"), OPEN_AND_UNLINK).unwrap();
-    case.sh(
-        "boltfs db mnt; ls -l mnt/b > /dev/null
-         ( while [ ! -e done ]; do ls -l mnt/b > /dev/null 2>&1 || true; \
-         echo 2 > /proc/sys/vm/drop_caches; done ) & drop=$!
-         python3 open.py mnt/b; status=$?; touch done; wait $drop; boltfs umount mnt; exit $status",
-    )
-    .expect_success();
+    case.sh("
+        boltfs db mnt
+        ls -l mnt/b > /dev/null
+        (
+            while [ ! -e done ]; do
+                ls -l mnt/b > /dev/null 2>&1 || true
+                echo 2 > /proc/sys/vm/drop_caches
+            done
+        ) &
+        drop=$!
+        python3 open.py mnt/b
+        status=$?
+        touch done
+        wait $drop
+        boltfs umount mnt
+        exit $status
+    ")
+        .expect_success();
 }
 
 const OPEN_AND_UNLINK: &str = "
@@ -281,9 +315,19 @@ end
 fn of_two_simultaneous_mounts_on_one_directory_one_succeeds() {
     let case = Case::rich();
     for _ in 0..10 {
-        let output = case.sh("cp db db2; boltfs db mnt & one=$!; boltfs db2 mnt & two=$!
-             done=0; wait $one && done=$((done + 1)); wait $two && done=$((done + 1))
-             echo $done $(grep -c \"$PWD/mnt \" /proc/mounts); cat mnt/b/text; boltfs umount mnt");
+        let output = case.sh(r#"
+            cp db db2
+            boltfs db mnt &
+            one=$!
+            boltfs db2 mnt &
+            two=$!
+            done=0
+            wait $one && done=$((done + 1))
+            wait $two && done=$((done + 1))
+            echo $done $(grep -c "$PWD/mnt " /proc/mounts)
+            cat mnt/b/text
+            boltfs umount mnt
+        "#);
         assert_eq!(output.expect_success().text(), "1 1\nsome text");
     }
 }
@@ -294,15 +338,19 @@ fn of_two_simultaneous_mounts_on_one_directory_one_succeeds() {
 #[test]
 fn a_mount_that_ends_during_a_refused_write_releases_the_writer_as_root() {
     let case = small_case();
-    let lines = r#"boltfs db mnt
+    let lines = r"
+        boltfs db mnt
         pid=$(jq .pid mnt/.boltfs/info)
-        exec 3>mnt/b/new; printf first >&3
+        exec 3>mnt/b/new
+        printf first >&3
         $as_root strace -qq -f -o /dev/null -p $pid -e trace=writev,fsync,fdatasync \
             -e inject=fsync,fdatasync:delay_enter=400000 -e inject=writev:delay_enter=200000 3>&- &
         until grep -q 'TracerPid:.[1-9]' /proc/$pid/status; do sleep 0.05; done
         kill $pid
-        while [ -e /proc/$pid/fd/0 ]; do printf ' late' >&3 2>/dev/null || true; done
-        wait"#;
+        while [ -e /proc/$pid/fd/0 ]; do
+            printf ' late' >&3 2>/dev/null || true
+        done
+        wait";
     case.sh(lines).expect_success();
     case.await_end();
     let stored = case.value("b", "new").expect("the key is committed");

@@ -31,7 +31,12 @@ fn options_and_help_are_accepted_in_any_position() {
 #[test]
 fn a_nested_mount_must_be_unmounted_first() {
     let case = Case::new();
-    case.sh("cp db other; boltfs db mnt; mkdir mnt/b/inner; boltfs other mnt/b/inner")
+    case.sh("
+        cp db other
+        boltfs db mnt
+        mkdir mnt/b/inner
+        boltfs other mnt/b/inner
+    ")
         .expect_success();
     let advice = format!(": boltfs umount {}", case.join("mnt/b/inner").display());
     assert_failed(&case.boltfs(&["umount", "mnt"]), 1, &advice);
@@ -58,27 +63,49 @@ fn an_etcd_data_directory_selects_its_database() {
 #[test]
 fn commands_in_messages_can_be_pasted() {
     let case = Case::rich();
-    let output = case.sh(r#"paste() { sh -c "$(sed -n "s/.*$1: //p" msgs)"; }
-           mkdir 'my files'; mv db "my files/it's"; cd 'my files'
-           not boltfs "it's" 'm p' 2> msgs; paste 'Create it'
-           boltfs "it's" 'm p'; rm 'm p/b/text'; echo 2 > 'm p/b/line'; echo 3 > 'm p/b/a b'
-           for edit in text 'a b'; do
-               not boltfs discard "m p/b/$edit" 2> msgs; paste 'undo this alone'
-           done; wc -l < 'm p/.boltfs/pending'
-           not boltfs rm "it's" b/text 2> msgs; paste 'unmount it first' 2> /dev/null
-           boltfs cat "it's" b/line; cd ..; mv "my files/it's" db"#);
+    let output = case.sh(r#"
+        paste() { sh -c "$(sed -n "s/.*$1: //p" msgs)"; }
+        mkdir 'my files'
+        mv db "my files/it's"
+        cd 'my files'
+        not boltfs "it's" 'm p' 2> msgs
+        paste 'Create it'
+        boltfs "it's" 'm p'
+        rm 'm p/b/text'
+        echo 2 > 'm p/b/line'
+        echo 3 > 'm p/b/a b'
+        for edit in text 'a b'; do
+            not boltfs discard "m p/b/$edit" 2> msgs
+            paste 'undo this alone'
+        done
+        wc -l < 'm p/.boltfs/pending'
+        not boltfs rm "it's" b/text 2> msgs
+        paste 'unmount it first' 2> /dev/null
+        boltfs cat "it's" b/line
+        cd ..
+        mv "my files/it's" db
+    "#);
     assert_eq!(output.expect_success().text(), "1\n2\n");
 }
 
 #[test]
 fn edits_can_be_recovered_after_an_overwritten_database_is_restored() {
     let case = Case::rich();
-    let output = case.sh(
-        "cp db before; boltfs --create other -- true; boltfs db mnt; rm mnt/b/text; cp other db
-         boltfs umount mnt",
-    );
+    let output = case.sh("
+        cp db before
+        boltfs --create other -- true
+        boltfs db mnt
+        rm mnt/b/text
+        cp other db
+        boltfs umount mnt
+    ");
     assert_eq!(output.code(), Some(1), "{output}");
-    case.sh("cp before db; boltfs --recover db mnt; boltfs umount mnt; not boltfs cat db b/text")
+    case.sh("
+        cp before db
+        boltfs --recover db mnt
+        boltfs umount mnt
+        not boltfs cat db b/text
+    ")
         .expect_success();
 }
 

@@ -24,13 +24,21 @@ fn common_tools_copy_all_salvaged_data() {
         stderr.contains("shows the salvaged data: 1 part is missing"),
         "{stderr}"
     );
-    case.sh(
-        "ls -R mnt > list; grep -qx key-009 list; not grep -qx key-010 list; grep -qx key-021 list
-         cp -a mnt copied; tar -C mnt -cf tar .; mkdir untarred; tar -C untarred -xf tar
-         diff -r copied untarred; diff -r copied mnt; ls copied/bad | wc -l | grep -qx 52
-         not touch mnt/good/new",
-    )
-    .expect_success();
+    case.sh("
+        ls -R mnt > list
+        grep -qx key-009 list
+        not grep -qx key-010 list
+        grep -qx key-021 list
+        cp -a mnt copied
+        tar -C mnt -cf tar .
+        mkdir untarred
+        tar -C untarred -xf tar
+        diff -r copied untarred
+        diff -r copied mnt
+        ls copied/bad | wc -l | grep -qx 52
+        not touch mnt/good/new
+    ")
+        .expect_success();
     let damage = fs::read_to_string(case.join("mnt/.boltfs/damage")).unwrap();
     assert_eq!(damage.lines().count(), 1, "{damage}");
     for part in [
@@ -56,15 +64,17 @@ fn orphaned_pages_are_in_lost_and_found() {
     let case = Case::of_fixture("page-id-mismatch.db");
     case.boltfs(&["-o", "salvage", "db", "mnt"])
         .expect_success();
-    case.sh(
-        "not ls mnt/lost+found; ls mnt mnt/.boltfs/base | not grep lost
-         ls mnt/.boltfs | grep -qx lost+found
-         find mnt/.boltfs/lost+found -type f | wc -l | grep -qx 11
-         cp -a mnt/.boltfs/lost+found found; diff -r mnt/.boltfs/lost+found found
-         grep -q '^.boltfs/lost+found/page-.*: the page carries the number of another one$' \
-           mnt/.boltfs/damage",
-    )
-    .expect_success();
+    case.sh(r"
+        not ls mnt/lost+found
+        ls mnt mnt/.boltfs/base | not grep lost
+        ls mnt/.boltfs | grep -qx lost+found
+        find mnt/.boltfs/lost+found -type f | wc -l | grep -qx 11
+        cp -a mnt/.boltfs/lost+found found
+        diff -r mnt/.boltfs/lost+found found
+        grep -q '^.boltfs/lost+found/page-.*: the page carries the number of another one$' \
+            mnt/.boltfs/damage
+    ")
+        .expect_success();
     case.boltfs(&["umount", "mnt"]).expect_success();
 
     let healthy = Case::new();

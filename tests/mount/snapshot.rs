@@ -58,7 +58,11 @@ fn a_snapshot_of_a_mounted_database_has_its_committed_state() {
     let case = Case::new();
     case.sh("mkdir copy other").expect_success();
     case.boltfs(&["db", "mnt"]).expect_success();
-    case.sh("printf edited > mnt/b/k; sync mnt/b/k; cp db.boltfs-journal journal")
+    case.sh("
+        printf edited > mnt/b/k
+        sync mnt/b/k
+        cp db.boltfs-journal journal
+    ")
         .expect_success();
     let mounted = case.boltfs(&["-r", "--snapshot", "db", "copy"]);
     let warning = mounted.expect_success().stderr;

@@ -63,7 +63,7 @@ fn under_a_descriptor_limit_a_mount_works_or_fails_cleanly() {
         }
         let line = format!("ulimit -n {files}; exec boltfs db mnt");
         if !try_mount(&case, &line) {
-            case.sh("not grep \" $PWD/mnt \" /proc/self/mountinfo")
+            case.sh(r#"not grep " $PWD/mnt " /proc/self/mountinfo"#)
                 .expect_success();
             failed += 1;
             continue;
@@ -71,8 +71,11 @@ fn under_a_descriptor_limit_a_mount_works_or_fails_cleanly() {
         mounted += 1;
         // The journal needs a descriptor, and so does each connected command.
         let lines = format!(
-            "printf {files} > mnt/b/k; boltfs status mnt > /dev/null; boltfs commit mnt
-             printf {files}. > mnt/b/k; boltfs umount mnt"
+            "printf {files} > mnt/b/k
+             boltfs status mnt > /dev/null
+             boltfs commit mnt
+             printf {files}. > mnt/b/k
+             boltfs umount mnt"
         );
         case.sh(&lines).expect_success();
         assert_eq!(case.value("b", "k"), Some(format!("{files}.")));
@@ -89,11 +92,14 @@ fn under_a_thread_limit_a_mount_works_or_fails_cleanly_as_root() {
     needs_root!();
     let case = Case::new();
     // `games` has a user name, which fusermount3 needs, and no other processes.
-    case.sh(
-        "chmod 755 .; cp \"$(command -v boltfs)\" boltfs; mkdir -p own/mnt; mv db own/db; \
-         chown -R games own",
-    )
-    .expect_success();
+    case.sh(r#"
+        chmod 755 .
+        cp "$(command -v boltfs)" boltfs
+        mkdir -p own/mnt
+        mv db own/db
+        chown -R games own
+    "#)
+        .expect_success();
     let user = "setpriv --reuid games --regid games --clear-groups";
     let mut failed = 0;
     let mut mounted = 0;
@@ -129,12 +135,23 @@ fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
     let case = Case::new();
     // strace delays mount(2) while the directory is swapped.
     let output = case
-        .sh("mkdir victim own own/mnt; echo important > victim/file
-         (timeout 60 strace -f -o calls -e trace=mount -e inject=mount:delay_enter=3000000 boltfs \
-                          db own/mnt \\
-            || echo status $?) > msgs 2>&1 &
-         for n in $(seq 300); do grep -q 'mount(' calls && break; sleep 0.02; done
-         mv own/mnt own/moved; ln -s ../victim own/mnt; wait; cat msgs victim/file")
+        .sh(r"
+            mkdir victim own own/mnt
+            echo important > victim/file
+            (
+                timeout 60 strace -f -o calls -e trace=mount \
+                    -e inject=mount:delay_enter=3000000 boltfs db own/mnt \
+                    || echo status $?
+            ) > msgs 2>&1 &
+            for n in $(seq 300); do
+                grep -q 'mount(' calls && break
+                sleep 0.02
+            done
+            mv own/mnt own/moved
+            ln -s ../victim own/mnt
+            wait
+            cat msgs victim/file
+        ")
         .expect_success();
     let text = output.text();
     assert!(
@@ -153,13 +170,21 @@ fn a_new_database_is_locked_until_it_is_mounted() {
     let case = Case::new();
     // strace delays the check of the missing mount point until long after the file is created.
     let output = case
-        .sh(
-            "(timeout 60 strace -f -o calls -e trace=readlink,readlinkat -e \
-         inject=readlink,readlinkat:delay_enter=400000 \\
-            boltfs --create new none || echo status $?) > msgs 2>&1 &
-         for n in $(seq 500); do [ -s new ] && break; sleep 0.01; done; [ -s new ]
-         boltfs new mnt 2> second || echo second $?; wait; cat msgs second",
-        )
+        .sh(r"
+            (
+                timeout 60 strace -f -o calls -e trace=readlink,readlinkat \
+                    -e inject=readlink,readlinkat:delay_enter=400000 \
+                    boltfs --create new none || echo status $?
+            ) > msgs 2>&1 &
+            for n in $(seq 500); do
+                [ -s new ] && break
+                sleep 0.01
+            done
+            [ -s new ]
+            boltfs new mnt 2> second || echo second $?
+            wait
+            cat msgs second
+        ")
         .expect_success();
     let text = output.text();
     assert!(text.starts_with("second 1\n"), "{output}");

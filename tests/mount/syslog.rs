@@ -15,13 +15,17 @@ use crate::common::process::{Output, needs_root, run};
 fn sh(case: &Case, lines: &str) -> Output {
     let prelude = "
         export PATH=$(dirname $boltfs):$PATH
-        mkdir devices; mount --rbind /dev devices; mount -t tmpfs none /dev
+        mkdir devices
+        mount --rbind /dev devices
+        mount -t tmpfs none /dev
         for name in null zero fuse random urandom tty ptmx; do
-            touch /dev/$name; mount --bind devices/$name /dev/$name
+            touch /dev/$name
+            mount --bind devices/$name /dev/$name
         done
-        touch /dev/log; mount --bind log /dev/log
+        touch /dev/log
+        mount --bind log /dev/log
         await_free() { timeout 20 flock db true; }
-        ";
+    ";
     case.sh_in_namespace(&format!("{prelude}{lines}"))
 }
 
@@ -60,8 +64,10 @@ impl SyslogCase {
 fn until_daemon_exits(lines: &str) -> String {
     // Unlike its PID, the descriptors of a process are gone even while it is a zombie.
     format!(
-        "boltfs db mnt; pid=$(jq .pid mnt/.boltfs/info); {lines}
-        while [ -e /proc/$pid/fd/0 ]; do sleep 0.02; done"
+        "boltfs db mnt
+         pid=$(jq .pid mnt/.boltfs/info)
+         {lines}
+         while [ -e /proc/$pid/fd/0 ]; do sleep 0.02; done"
     )
 }
 
@@ -80,7 +86,10 @@ fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
     let db = syslog.case.db();
     let db = db.display();
     let log = syslog.log_of(
-        "boltfs db mnt 2> /dev/null; echo new > mnt/b/k; echo x > mnt/b/4913; umount -i mnt; \
+        "boltfs db mnt 2> /dev/null
+         echo new > mnt/b/k
+         echo x > mnt/b/4913
+         umount -i mnt
          await_free",
     );
     let mounted = format!(
@@ -100,8 +109,11 @@ fn a_line_feed_in_a_path_stays_in_one_line_as_root() {
     needs_root!();
     let syslog = SyslogCase::new();
     let log = syslog.log_of(
-        "name=$'db\\nboltfs: forged'; mv db \"$name\"; boltfs \"$name\" mnt; \
-         printf new > mnt/b/k; boltfs umount mnt",
+        r#"name=$'db\nboltfs: forged'
+           mv db "$name"
+           boltfs "$name" mnt
+           printf new > mnt/b/k
+           boltfs umount mnt"#,
     );
     assert!(!log.is_empty());
     for line in &log {
@@ -153,7 +165,8 @@ fn a_commit_through_control_is_in_syslog_once_as_root() {
     for verbose in ["", "-v"] {
         let syslog = SyslogCase::new();
         let log = syslog.log_of(&format!(
-            "boltfs {verbose} db mnt; echo '{verbose}new' > mnt/b/k; \
+            "boltfs {verbose} db mnt
+             echo '{verbose}new' > mnt/b/k
              echo commit > mnt/.boltfs/control
              boltfs umount mnt"
         ));
@@ -172,7 +185,8 @@ fn a_full_syslog_socket_does_not_block_as_root() {
     // 10 messages by default, so a blocking send would hang the script.
     let log = syslog.log_of(
         "boltfs -vv db mnt 2> msgs
-         for n in $(seq 50); do echo $n > mnt/b/$n; done; boltfs umount mnt",
+         for n in $(seq 50); do echo $n > mnt/b/$n; done
+         boltfs umount mnt",
     );
     assert!(
         log.iter()
@@ -185,7 +199,11 @@ fn a_full_syslog_socket_does_not_block_as_root() {
 fn rust_log_overrides_the_verbose_option_as_root() {
     needs_root!();
     let syslog = SyslogCase::new();
-    let log = syslog.log_of("RUST_LOG=off boltfs -v db mnt; printf x > mnt/b/k; boltfs umount mnt");
+    let log = syslog.log_of(
+        "RUST_LOG=off boltfs -v db mnt
+         printf x > mnt/b/k
+         boltfs umount mnt",
+    );
     // Only the mount and the commit are logged.
     assert_eq!(log.len(), 2, "{log:?}");
 }

@@ -51,7 +51,13 @@ fn dump(file: &Path) -> Tree {
 fn commands_to_the_control_file() {
     let (_directory, file) = create_database(&sample());
     let mount = Mount::new(&file, &[]);
-    mount.sh("printf edited > b/k; rm b/l; mkdir d; cat b/k > d/k; echo commit > .boltfs/control");
+    mount.sh("
+        printf edited > b/k
+        rm b/l
+        mkdir d
+        cat b/k > d/k
+        echo commit > .boltfs/control
+    ");
     let committed = tree([
         ("b", bucket([("k", value("edited")), ("sub", bucket([]))])),
         ("c", bucket([])),
@@ -63,10 +69,15 @@ fn commands_to_the_control_file() {
     assert_eq!(report.lines().count(), 1, "{report}");
 
     // The mount continues. A discard also invalidates the kernel's caches.
-    mount.sh(
-        "echo dropped > b/k; echo dropped > b/new; mv d e; rmdir c; cat b/k b/new e/k; ls . \
-         b e; stat b/k",
-    );
+    mount.sh("
+        echo dropped > b/k
+        echo dropped > b/new
+        mv d e
+        rmdir c
+        cat b/k b/new e/k
+        ls . b e
+        stat b/k
+    ");
     mount.sh("echo discard > .boltfs/control");
     assert_eq!(
         mount.sh("ls . b; cat b/k d/k; stat -c %s b/k"),
@@ -80,7 +91,11 @@ fn commands_to_the_control_file() {
         2
     );
 
-    mount.sh("echo again > c/k; printf commit > .boltfs/control; echo last > c/k");
+    mount.sh("
+        echo again > c/k
+        printf commit > .boltfs/control
+        echo last > c/k
+    ");
     let failed = sh(mount.path(), "echo nonsense > .boltfs/control").expect_failure();
     assert!(failed.stderr.contains("Invalid argument"), "{failed}");
     assert!(mount.sh("cat .boltfs/control").contains("nonsense"));
@@ -103,8 +118,12 @@ fn the_control_directory_exists_but_is_not_listed() {
         mount.sh("ls -A .boltfs; ls .boltfs/base"),
         "base\ncontrol\ndamage\ndecoded\ninfo\npending\nb\nc\n"
     );
-    mount.sh("rm b/k; cp .boltfs/base/b/k b/; diff -r .boltfs/base .; \
-              test -z \"$(cat .boltfs/pending)\"");
+    mount.sh(r#"
+        rm b/k
+        cp .boltfs/base/b/k b/
+        diff -r .boltfs/base .
+        test -z "$(cat .boltfs/pending)"
+    "#);
 }
 
 // Proves A11.
@@ -346,10 +365,14 @@ fn errors_of_system_calls() {
 #[test]
 fn a_listing_and_a_large_write_take_one_request_each() {
     let case = Case::new();
-    case.sh(
-        "boltfs -vv -f db mnt 2> msgs & until mountpoint -q mnt; do sleep 0.1; done; ls -l mnt/b; \
-         dd if=/dev/zero of=mnt/b/long bs=1M count=1; boltfs umount mnt; wait",
-    );
+    case.sh("
+        boltfs -vv -f db mnt 2> msgs &
+        until mountpoint -q mnt; do sleep 0.1; done
+        ls -l mnt/b
+        dd if=/dev/zero of=mnt/b/long bs=1M count=1
+        boltfs umount mnt
+        wait
+    ");
     let printed = fs::read_to_string(case.join("msgs")).unwrap();
     // The kernel gets the attributes with the names, and sends a whole megabyte in one write.
     assert!(printed.contains(" READDIRPLUS "), "{printed}");

@@ -42,16 +42,28 @@ as_everybody! {
     // Proves F7.
     fn concurrent_appends_lose_no_line(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(
-            "for p in 1 2 3 4; do (for i in $(seq 250); do echo \"process $p line $i\"; \
-             done >>config/log) & done; wait",
-        );
-        mount.sh("for p in 1 2 3 4; do (for i in $(seq 50); \
-                  do echo \"process $p echo $i\" >>config/log; done) & done; wait");
+        mount.sh(r#"
+            for p in 1 2 3 4; do
+                (
+                    for i in $(seq 250); do echo "process $p line $i"; done >>config/log
+                ) &
+            done
+            wait
+        "#);
+        mount.sh(r#"
+            for p in 1 2 3 4; do
+                (
+                    for i in $(seq 50); do echo "process $p echo $i" >>config/log; done
+                ) &
+            done
+            wait
+        "#);
         assert_eq!(
-            mount.sh("wc -l <config/log; sort -u config/log | wc -l; \
-                      grep -cvxE 'process [1-4] (line|echo) [0-9]+' config/log || \
-                      true"),
+            mount.sh("
+                wc -l <config/log
+                sort -u config/log | wc -l
+                grep -cvxE 'process [1-4] (line|echo) [0-9]+' config/log || true
+            "),
             "1200\n1200\n0\n"
         );
         let log = mount.sh("cat config/log");
@@ -63,19 +75,37 @@ as_everybody! {
     // Proves F7.
     fn concurrent_writes_and_renames(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(
-            "for p in a b; do (for i in $(seq 100); do echo $p$i >config/$p-$i; done) & done; wait",
-        );
+        mount.sh("
+            for p in a b; do
+                (
+                    for i in $(seq 100); do echo $p$i >config/$p-$i; done
+                ) &
+            done
+            wait
+        ");
         mount.sh(&format!(
-            "for n in one two; do (for i in $(seq 50); \
-             do jq -c --arg n $n '.name = $n | .id = 1' {PATH_B} \
-             >members/$n && mv members/$n {PATH_B}; done) & done; wait"
+            "for n in one two; do
+                 (
+                     for i in $(seq 50); do
+                         jq -c --arg n $n '.name = $n | .id = 1' {PATH_B} >members/$n &&
+                             mv members/$n {PATH_B}
+                     done
+                 ) &
+             done
+             wait"
         ));
-        mount.sh(
-            "for p in 1 2 3 4; do (for i in $(seq 50); do rm -rf config/dir; \
-             mkdir -p config/dir/sub && echo x >config/dir/sub/x || true; \
-             done) 2>/dev/null & done; wait; rm -rf config/dir",
-        );
+        mount.sh("
+            for p in 1 2 3 4; do
+                (
+                    for i in $(seq 50); do
+                        rm -rf config/dir
+                        mkdir -p config/dir/sub && echo x >config/dir/sub/x || true
+                    done
+                ) 2>/dev/null &
+            done
+            wait
+            rm -rf config/dir
+        ");
         let name = mount.sh(&format!("jq -r .name {PATH_B}"));
         assert!(["one\n", "two\n"].contains(&&name[..]), "{name}");
         mount.expect_value(
@@ -101,10 +131,10 @@ as_everybody! {
         let mut mount = TestMount::new(user);
         mount
             .sh("ls rows | xargs -P 8 -n 7 sh -c 'for f; do sed -i s/this/that/ rows/$f; done' sh");
-        mount.sh(
-            "seq 200 | xargs -P 8 -I{} sh -c 'echo {} >hollow/{}; mv hollow/{} hollow/n{}; \
-             mkdir large/d{}; cp hollow/n{} large/d{}/'",
-        );
+        mount.sh(r"
+            seq 200 | xargs -P 8 -I{} sh \
+                -c 'echo {} >hollow/{}; mv hollow/{} hollow/n{}; mkdir large/d{}; cp hollow/n{} large/d{}/'
+        ");
         mount.sh("seq 100 | xargs -P 8 -I{} rm -r large/d{}");
         for node in mount.expected("rows").nodes.values_mut() {
             let Node::Value(value) = node else {
@@ -129,20 +159,33 @@ as_everybody! {
     fn unlinked_open_files_stay_usable(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
-            "exec 3<>{PATH_A} 4<config/lines 5>>config/new; rm {PATH_A} \
-             config/lines config/new; echo lost >&5\n\
-             grep -q 10.0.0.12 <&3; printf gone >&3; test \"$(cat <&4)\" = $'one\\ntwo\\nthree'; \
-             echo again >{PATH_A}; cat <&4; exec 3>&- 4<&- 5>&-"
+            r#"exec 3<>{PATH_A} 4<config/lines 5>>config/new
+               rm {PATH_A} config/lines config/new
+               echo lost >&5
+               grep -q 10.0.0.12 <&3
+               printf gone >&3
+               test "$(cat <&4)" = $'one\ntwo\nthree'
+               echo again >{PATH_A}
+               cat <&4
+               exec 3>&- 4<&- 5>&-"#
         ));
         assert_eq!(mount.sh(&format!("cat {PATH_A}")), "again\n");
         // The same holds across a rename, and in a deleted bucket.
-        mount.sh(
-            "exec 3>>config/python; mv config/python config/with-newline; echo ' ' >&3; exec 3>&-",
-        );
-        mount.sh(
-            "exec 3>rows/row-000; cd rows; rm -r ../rows; echo x >&3; exec 3>&-; ls; \
-             not touch z 2>/dev/null",
-        );
+        mount.sh("
+            exec 3>>config/python
+            mv config/python config/with-newline
+            echo ' ' >&3
+            exec 3>&-
+        ");
+        mount.sh("
+            exec 3>rows/row-000
+            cd rows
+            rm -r ../rows
+            echo x >&3
+            exec 3>&-
+            ls
+            not touch z 2>/dev/null
+        ");
         mount.expect_value(PATH_A, "again\n");
         mount.expect_deleted("config/lines");
         mount.expect_deleted("config/python");
@@ -174,10 +217,13 @@ as_everybody! {
 
     fn fsync_fdatasync_and_syncfs_succeed(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(
-            "echo x >>config/lines; sync config/lines; sync -d config/lines; sync -f config; \
-             sync config",
-        );
+        mount.sh("
+            echo x >>config/lines
+            sync config/lines
+            sync -d config/lines
+            sync -f config
+            sync config
+        ");
         mount.expect_value("config/lines", "one\ntwo\nthree\nx\n");
         mount.commit();
     }

@@ -8,16 +8,22 @@ as_everybody! {
     fn cp_of_a_key(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
-            "cp {PATH_A} members/copy; cp config/lines cluster/; \
-             cp config/empty config/empty-too; cp large/blob config/blob"
+            "cp {PATH_A} members/copy
+             cp config/lines cluster/
+             cp config/empty config/empty-too
+             cp large/blob config/blob"
         ));
-        mount.sh("cp 'key/0x0000000000001300' 'key/0x0000000000009900'; \
-                  cp config/python config/lines config/nested");
+        mount.sh("
+            cp 'key/0x0000000000001300' 'key/0x0000000000009900'
+            cp config/python config/lines config/nested
+        ");
         // Copy over an existing key, which keeps its style, from outside the mount, and from
         // /dev/null.
         mount.sh(&format!(
-            "cp {PATH_B} {PATH_A}; echo 3.4.27 >\"$OUT\"/v; \
-             cp \"$OUT\"/v cluster/clusterVersion; cp /dev/null config/two\\ words"
+            r#"cp {PATH_B} {PATH_A}
+               echo 3.4.27 >"$OUT"/v
+               cp "$OUT"/v cluster/clusterVersion
+               cp /dev/null config/two\ words"#
         ));
         mount.expect_value("members/copy", MEMBER_A);
         mount.expect_value(PATH_A, MEMBER_B);
@@ -53,7 +59,11 @@ as_everybody! {
     // Proves B2.
     fn cp_of_a_bucket(user) {
         let mut mount = TestMount::new(user);
-        mount.sh("cp -r config copy; cp -r rows config/nested/; cp -r key hollow members/");
+        mount.sh("
+            cp -r config copy
+            cp -r rows config/nested/
+            cp -r key hollow members/
+        ");
         let mut config = mount.expected("config").clone();
         mount.expect_bucket("copy");
         // `cp -r` copies no extended attributes, so the new bucket has the sequence 0.
@@ -80,7 +90,11 @@ as_everybody! {
     // Proves A3.
     fn cp_with_attributes(user) {
         let mut mount = TestMount::new(user);
-        mount.sh("chmod 600 config/lines; touch -d @1000000000 config/lines; cp -a config copy");
+        mount.sh("
+            chmod 600 config/lines
+            touch -d @1000000000 config/lines
+            cp -a config copy
+        ");
         assert_eq!(mount.sh("stat -c '%a %Y' copy/lines"), "600 1000000000\n");
         assert_eq!(mount.sh("diff -r config copy"), "");
         let mut config = mount.expected("config").clone();
@@ -93,22 +107,28 @@ as_everybody! {
     // Proves V11.
     fn cp_out_and_back_changes_nothing(user) {
         let mount = TestMount::new(user);
-        mount.sh("cp -a . \"$OUT\"/all; diff -r . \"$OUT\"/all");
-        mount.sh("cp -a \"$OUT\"/all/. .; cp -rT \"$OUT\"/all .");
+        mount.sh(r#"cp -a . "$OUT"/all; diff -r . "$OUT"/all"#);
+        mount.sh(r#"cp -a "$OUT"/all/. .; cp -rT "$OUT"/all ."#);
         mount.commit_nothing();
     }
 
     /// A database has neither holes nor reflinks, so only the bytes are copied.
     fn cp_of_sparse_files(user) {
         let mut mount = TestMount::new(user);
-        mount.sh("truncate -s 1M \"$OUT\"/hole; echo end >>\"$OUT\"/hole; \
-                  cp \"$OUT\"/hole config; cp --sparse=always config/hole config/hole-too; \
-                  cp --reflink=auto config/hole rows");
-        mount.sh(
-            "cmp config/hole \"$OUT\"/hole; cp --sparse=always config/hole \"$OUT\"/again; \
-             cmp \"$OUT\"/again rows/hole; tar cS config | tar x -C \"$OUT\"; \
-             cmp \"$OUT\"/config/hole-too config/hole",
-        );
+        mount.sh(r#"
+            truncate -s 1M "$OUT"/hole
+            echo end >>"$OUT"/hole
+            cp "$OUT"/hole config
+            cp --sparse=always config/hole config/hole-too
+            cp --reflink=auto config/hole rows
+        "#);
+        mount.sh(r#"
+            cmp config/hole "$OUT"/hole
+            cp --sparse=always config/hole "$OUT"/again
+            cmp "$OUT"/again rows/hole
+            tar cS config | tar x -C "$OUT"
+            cmp "$OUT"/config/hole-too config/hole
+        "#);
         mount.assert_fails(
             "cp --reflink=always config/hole config/clone",
             "failed to clone",
@@ -124,10 +144,11 @@ as_everybody! {
     // Proves F9.
     fn install(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(
-            "echo 3.4.27 >\"$OUT\"/v; install -m 640 \"$OUT\"/v cluster/clusterVersion; \
-             install -D \"$OUT\"/v new/sub/v",
-        );
+        mount.sh(r#"
+            echo 3.4.27 >"$OUT"/v
+            install -m 640 "$OUT"/v cluster/clusterVersion
+            install -D "$OUT"/v new/sub/v
+        "#);
         mount.expect_value("cluster/clusterVersion", "3.4.27");
         mount.expect_bucket("new");
         mount.expect_bucket("new/sub");
@@ -138,16 +159,18 @@ as_everybody! {
     // Proves V11.
     fn tar_out_and_in(user) {
         let mut mount = TestMount::new(user);
-        mount.sh("tar c . | tar x -C \"$OUT\"; diff -r . \"$OUT\"");
+        mount.sh(r#"tar c . | tar x -C "$OUT"; diff -r . "$OUT""#);
         // Extracting over the existing files changes nothing.
-        mount.sh("tar c -C \"$OUT\" . | tar x");
+        mount.sh(r#"tar c -C "$OUT" . | tar x"#);
         mount.assert_pending(&[]);
         // Restore buckets that were removed.
-        mount.sh("tar czf \"$OUT\"/backup.tgz .; rm -r config rows members key");
-        mount.sh(
-            "tar xzf \"$OUT\"/backup.tgz; diff -r rows .boltfs/base/rows; \
-             diff -r key .boltfs/base/key; diff -r config .boltfs/base/config",
-        );
+        mount.sh(r#"tar czf "$OUT"/backup.tgz .; rm -r config rows members key"#);
+        mount.sh(r#"
+            tar xzf "$OUT"/backup.tgz
+            diff -r rows .boltfs/base/rows
+            diff -r key .boltfs/base/key
+            diff -r config .boltfs/base/config
+        "#);
         mount.expected("config/nested").seq = 0;
         mount.commit();
     }
@@ -156,21 +179,30 @@ as_everybody! {
     // Proves X5.
     fn tar_with_attributes(user) {
         let mount = TestMount::new(user);
-        mount.sh(
-            "tar c --xattrs --xattrs-include='user.*' -f \"$OUT\"/all.tar .; rm -r config; \
-             tar x --xattrs --xattrs-include='user.*' -f \"$OUT\"/all.tar",
-        );
+        mount.sh(r#"
+            tar c --xattrs --xattrs-include='user.*' -f "$OUT"/all.tar .
+            rm -r config
+            tar x --xattrs --xattrs-include='user.*' -f "$OUT"/all.tar
+        "#);
         mount.commit();
     }
 
     fn busybox(user) {
         let mut mount = TestMount::new(user);
-        mount.sh("busybox cp -a rows copied; busybox mv copied moved; \
-                  busybox sed -i s/5/6/ cluster/clusterVersion");
-        mount.sh("busybox tar c moved | busybox tar x -C \"$OUT\"; \
-                  busybox diff -r moved \"$OUT\"/moved; busybox rm -r rows");
-        mount.sh("busybox find moved -name 'row-1*' -exec busybox rm {} +; \
-                  busybox cp -r \"$OUT\"/moved rows");
+        mount.sh("
+            busybox cp -a rows copied
+            busybox mv copied moved
+            busybox sed -i s/5/6/ cluster/clusterVersion
+        ");
+        mount.sh(r#"
+            busybox tar c moved | busybox tar x -C "$OUT"
+            busybox diff -r moved "$OUT"/moved
+            busybox rm -r rows
+        "#);
+        mount.sh(r#"
+            busybox find moved -name 'row-1*' -exec busybox rm {} +
+            busybox cp -r "$OUT"/moved rows
+        "#);
         let rows = mount.expected("rows").clone();
         mount.expect_bucket("moved");
         *mount.expected("moved") = rows;

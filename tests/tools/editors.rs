@@ -97,7 +97,12 @@ as_everybody! {
             .wait_for("Wrote")
             .send_keys("\x18");
         nano.expect_exit();
-        mount.sh("cd numbers; sed -i s/10/9/ sed; echo 9 >echo; printf 9 >printf");
+        mount.sh("
+            cd numbers
+            sed -i s/10/9/ sed
+            echo 9 >echo
+            printf 9 >printf
+        ");
         mount.assert_pending(&[
             "changed numbers/echo 2 1 final newline left off",
             "changed numbers/nano 2 1 final newline left off",
@@ -155,10 +160,11 @@ as_everybody! {
             .insert(b"bytes".to_vec(), Node::Bucket(bucket));
         let mount = TestMount::of(user, content);
         // vim exits with 1 if it warns about the encoding, but still saves the file.
-        mount.sh(
-            "for key in bytes/*; do vim -es -c 'source $VIMRUNTIME/defaults.vim' -c wq $key \
-             || true; done",
-        );
+        mount.sh("
+            for key in bytes/*; do
+                vim -es -c 'source $VIMRUNTIME/defaults.vim' -c wq $key || true
+            done
+        ");
         mount.assert_pending(&[]);
         for (key, value) in BINARY {
             let newline = if key == "utf-16" { 2 } else { 1 };
@@ -189,8 +195,8 @@ as_everybody! {
         let mut mount = TestMount::new(user);
         for (copy, version) in [("yes", "3.6.1"), ("no", "3.6.2"), ("auto", "3.6.3")] {
             mount.sh(&format!(
-                "vim -es -c 'set backup backupskip= backupcopy={copy}' -c 's/.*/{version}/' -c wq \
-                 cluster/clusterVersion"
+                r"vim -es -c 'set backup backupskip= backupcopy={copy}' -c 's/.*/{version}/' \
+                      -c wq cluster/clusterVersion"
             ));
             assert_eq!(
                 mount.sh("ls -A cluster"),
@@ -237,7 +243,7 @@ as_everybody! {
         vim.wait_for("6L, 82B")
             .send_keys("x:pre\r")
             .wait_for("preserved");
-        mount.sh("kill -9 $(cat \"$OUT\"/pid)");
+        mount.sh(r#"kill -9 $(cat "$OUT"/pid)"#);
         drop(vim);
         mount.wait_until_unused();
         let pending = mount.pending();

@@ -75,12 +75,12 @@ as_everybody! {
         let mut mount = TestMount::new(user);
         // Use a temporary file in the mount, one outside, and a shell variable.
         mount.sh(&format!(
-            "jq '.name = \"two\"' {PATH_B} >members/tmp && mv members/tmp {PATH_B}"
+            r#"jq '.name = "two"' {PATH_B} >members/tmp && mv members/tmp {PATH_B}"#
         ));
         mount.sh(
-            "jq '.ports += [8080]' config/python >\"$OUT\"/tmp && mv \"$OUT\"/tmp config/python",
+            r#"jq '.ports += [8080]' config/python >"$OUT"/tmp && mv "$OUT"/tmp config/python"#,
         );
-        mount.sh("new=$(jq -c .log=1 config/with-newline); echo \"$new\" >config/with-newline");
+        mount.sh(r#"new=$(jq -c .log=1 config/with-newline); echo "$new" >config/with-newline"#);
         mount.expect_value(
             "config/python",
             br#"{"log": "debug", "ports": [80, 443, 8080]}"#,
@@ -100,10 +100,12 @@ as_everybody! {
     // Proves V4.
     fn jq_dot_is_no_change(user) {
         let mount = TestMount::new(user);
-        mount.sh(
-            "for f in config/python config/with-newline; do jq . $f >\"$OUT\"/tmp; \
-             mv \"$OUT\"/tmp $f; done",
-        );
+        mount.sh(r#"
+            for f in config/python config/with-newline; do
+                jq . $f >"$OUT"/tmp
+                mv "$OUT"/tmp $f
+            done
+        "#);
         mount.commit_nothing();
     }
 
@@ -132,9 +134,12 @@ as_everybody! {
         mount.sh("printf 'no newline' >config/new-too");
         mount.sh("cat >config/here <<'end'\nfirst\nsecond\nend");
         mount.sh("printf ONE 1<>'config/nested/deep'");
-        mount.sh(
-            "exec 3<>config/nested/deeper/deepest; read -r -n 4 <&3; printf LEVELS >&3; exec 3>&-",
-        );
+        mount.sh("
+            exec 3<>config/nested/deeper/deepest
+            read -r -n 4 <&3
+            printf LEVELS >&3
+            exec 3>&-
+        ");
         mount.sh("{ echo a; echo b >&2; } >config/both 2>&1");
         mount.assert_fails(
             "set -o noclobber; echo x >config/lines",
@@ -178,16 +183,23 @@ as_everybody! {
     // Proves V38.
     fn conversions_of_values_are_reported(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(
-            "printf A >config/id; printf AB >config/name; printf '\\5' >config/number; \
-             echo commit >.boltfs/control",
-        );
+        mount.sh(r"
+            printf A >config/id
+            printf AB >config/name
+            printf '\5' >config/number
+            echo commit >.boltfs/control
+        ");
         mount
-            .sh("printf '\\n' >config/id; printf 'C\\n' >config/name; printf '\\n' >config/number");
-        mount.sh(
-            "echo 3.6.0 >cluster/clusterVersion; echo 12345678 >large/blob; \
-             cp members/80020537c70f3495 config/copy",
-        );
+            .sh(r"
+                printf '\n' >config/id
+                printf 'C\n' >config/name
+                printf '\n' >config/number
+            ");
+        mount.sh("
+            echo 3.6.0 >cluster/clusterVersion
+            echo 12345678 >large/blob
+            cp members/80020537c70f3495 config/copy
+        ");
         mount.sh("echo v3 >config/new; printf v3 >config/newer");
         let lines: Vec<_> = WARNINGS
             .iter()
@@ -244,14 +256,16 @@ as_everybody! {
     // Proves F2, F3.
     fn truncate_and_fallocate(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(
-            "truncate -s 3 cluster/clusterVersion; truncate -s +2 config/lines; \
-             truncate -s 0 config/python",
-        );
-        mount.sh(
-            "truncate -s 10000 config/new; fallocate -l 5000 config/solid; \
-             truncate -s 100000 large/blob",
-        );
+        mount.sh("
+            truncate -s 3 cluster/clusterVersion
+            truncate -s +2 config/lines
+            truncate -s 0 config/python
+        ");
+        mount.sh("
+            truncate -s 10000 config/new
+            fallocate -l 5000 config/solid
+            truncate -s 100000 large/blob
+        ");
         mount.assert_fails("truncate -s 2G config/huge", "File too large");
         mount.assert_fails("fallocate -l 3G config/huge", "File too large");
         mount.sh("rm config/huge");

@@ -34,15 +34,25 @@ fn mv_of_a_bucket_with_100_000_keys() {
 #[test]
 fn listing_and_deleting_among_100_000_keys() {
     let mut mount = TestMount::large(User::Caller, KEYS);
-    let counted = mount.sh("cd bucket-000000; set -- *; echo $#; ls -U | wc -l; \
-                            ls -f | sort | uniq -d | wc -l; find . -type f | wc -l");
+    let counted = mount.sh("
+        cd bucket-000000
+        set -- *
+        echo $#
+        ls -U | wc -l
+        ls -f | sort | uniq -d | wc -l
+        find . -type f | wc -l
+    ");
     assert_eq!(counted, "100000\n100000\n0\n100000\n");
     assert_eq!(
         mount.sh("compgen -f bucket-000000/key-000999 | wc -l"),
         "100\n"
     );
     assert_eq!(
-        mount.sh("cd bucket-000000; ls -l key-0000001? | wc -l; du -s --apparent-size . | cut -f1"),
+        mount.sh("
+            cd bucket-000000
+            ls -l key-0000001? | wc -l
+            du -s --apparent-size . | cut -f1
+        "),
         "10\n9766\n"
     );
     mount.sh("cd bucket-000000; find . -name 'key-*[1-9]' -delete");

@@ -33,10 +33,12 @@ as_everybody! {
     // Proves A3, T3.
     fn chmod_and_chown_are_not_committed(user) {
         let mount = TestMount::new(user);
-        mount.sh(
-            "chmod -R go-r .; chmod 400 config/lines; chmod a+x rows/row-000; \
-             chown -R $(id -u):$(id -g) .",
-        );
+        mount.sh("
+            chmod -R go-r .
+            chmod 400 config/lines
+            chmod a+x rows/row-000
+            chown -R $(id -u):$(id -g) .
+        ");
         assert_eq!(
             mount.sh("stat -c %a config config/lines rows/row-000"),
             "711\n400\n711\n"
@@ -69,10 +71,13 @@ as_everybody! {
             ));
             mount.expect_value(&format!("config/{name}"), "x\n");
         }
-        mount.sh(
-            "echo x >config/a%2Fc; echo x >config/0x00ff; echo x >config/%30xy; \
-             echo x >config/100%25; mkdir config/%2E%2E",
-        );
+        mount.sh("
+            echo x >config/a%2Fc
+            echo x >config/0x00ff
+            echo x >config/%30xy
+            echo x >config/100%25
+            mkdir config/%2E%2E
+        ");
         mount
             .expected("config")
             .nodes
@@ -84,9 +89,12 @@ as_everybody! {
         mount.expect_value("config/0xy", "x\n");
         mount.expect_value("config/100%", "x\n");
         mount.expect_bucket("config/..");
-        mount.sh("rsync -a --delete config/ \"$OUT\"/config/; rm -r config; \
-                  cp -r \"$OUT\"/config .; test -z \"$(rsync -acni --no-times --delete config/ \
-                  \"$OUT\"/config/ | grep -v '^\\.')\"");
+        mount.sh(r#"
+            rsync -a --delete config/ "$OUT"/config/
+            rm -r config
+            cp -r "$OUT"/config .
+            test -z "$(rsync -acni --no-times --delete config/ "$OUT"/config/ | grep -v '^\.')"
+        "#);
         mount.expected("config/nested").seq = 0;
         mount.commit();
     }
@@ -94,11 +102,16 @@ as_everybody! {
     // Proves F1.
     fn empty_values(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(
-            "cp config/empty config/copy; : >config/colon; >config/bare; \
-             touch config/touched; cp /dev/null config/null; printf '' | tee config/tee; \
-             mkdir e; cp config/empty e",
-        );
+        mount.sh("
+            cp config/empty config/copy
+            : >config/colon
+            >config/bare
+            touch config/touched
+            cp /dev/null config/null
+            printf '' | tee config/tee
+            mkdir e
+            cp config/empty e
+        ");
         for name in ["copy", "colon", "bare", "touched", "null", "tee"] {
             mount.expect_value(&format!("config/{name}"), "");
         }
@@ -125,10 +138,10 @@ as_everybody! {
             );
             mount.expect_value(&format!("config/{number}"), value);
             if number == "25" {
-                mount.sh(
-                    "ls config | grep -x '[0-9]*' | sort -n | tail -n +26 | sed s,^,config/, \
-                     | xargs -r rm",
-                );
+                mount.sh("
+                    ls config | grep -x '[0-9]*' | sort -n | tail -n +26 | sed s,^,config/, |
+                        xargs -r rm
+                ");
                 break;
             }
         }
@@ -139,7 +152,8 @@ as_everybody! {
     fn restoring_a_backup_copy_changes_nothing(user) {
         let mount = TestMount::new(user);
         mount.sh(&format!(
-            "cp {PATH_A} {PATH_A}.bak; sed -i s/2380/9999/ {PATH_A}; \
+            "cp {PATH_A} {PATH_A}.bak
+             sed -i s/2380/9999/ {PATH_A}
              diff {PATH_A} {PATH_A}.bak >/dev/null || mv {PATH_A}.bak {PATH_A}"
         ));
         mount.commit_nothing();
@@ -147,13 +161,18 @@ as_everybody! {
 
     fn compressing_and_shredding(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(
-            "gzip config/lines; gunzip config/lines.gz; gzip -k large/blob; \
-             zcat large/blob.gz | cmp - large/blob; rm large/blob.gz",
-        );
+        mount.sh("
+            gzip config/lines
+            gunzip config/lines.gz
+            gzip -k large/blob
+            zcat large/blob.gz | cmp - large/blob
+            rm large/blob.gz
+        ");
         mount.assert_pending(&[]);
         mount.sh(&format!(
-            "shred -u {PATH_A}; shred -n 1 config/two\\ words; cp config/lines config/'two words'"
+            r"shred -u {PATH_A}
+              shred -n 1 config/two\ words
+              cp config/lines config/'two words'"
         ));
         mount.expect_deleted(PATH_A);
         mount.expect_value("config/two words", "one\ntwo\nthree\n");
@@ -163,13 +182,15 @@ as_everybody! {
     fn patch_sort_split_and_python(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
-            "diff -u {PATH_A} <(sed s/10.0.0.12/10.0.0.99/ {PATH_A}) >\"$OUT\"/p || true; \
-             patch -s {PATH_A} <\"$OUT\"/p"
+            r#"diff -u {PATH_A} <(sed s/10.0.0.12/10.0.0.99/ {PATH_A}) >"$OUT"/p || true
+               patch -s {PATH_A} <"$OUT"/p"#
         ));
-        mount.sh(
-            "sort -o config/lines config/lines; cd config; split -l 1 lines part-; \
-             shuf -n 1 -e x -o shuffled",
-        );
+        mount.sh("
+            sort -o config/lines config/lines
+            cd config
+            split -l 1 lines part-
+            shuf -n 1 -e x -o shuffled
+        ");
         mount.sh(
             "python3 -c 'import shutil; shutil.move(\"config/shuffled\", \"hollow/s\"); \
              shutil.copytree(\"hollow\", \"rows/h\"); shutil.rmtree(\"hollow\")'",

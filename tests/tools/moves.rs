@@ -7,10 +7,12 @@ as_everybody! {
     // Proves V10.
     fn mv_of_a_key(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(
-            "mv config/python config/nested/python; mv config/lines config/renamed; \
-             mv config/with-newline rows/; mv large/blob config",
-        );
+        mount.sh("
+            mv config/python config/nested/python
+            mv config/lines config/renamed
+            mv config/with-newline rows/
+            mv large/blob config
+        ");
         mount.sh("mv config/nested/deep config/two\\ words; mv rows/row-000 hollow/");
         mount.expect_moved("config/python", "config/nested/python");
         mount.expect_moved("config/lines", "config/renamed");
@@ -26,8 +28,9 @@ as_everybody! {
     fn mv_over_a_key(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
-            "mv {PATH_A} {PATH_B}; mv config/python config/with-newline; \
-             mv -n config/lines config/empty || true; \
+            "mv {PATH_A} {PATH_B}
+             mv config/python config/with-newline
+             mv -n config/lines config/empty || true
              mv -f config/lines cluster/clusterVersion"
         ));
         mount.expect_deleted(PATH_A);
@@ -41,11 +44,17 @@ as_everybody! {
     // Proves C4.
     fn mv_in_a_circle(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(&format!("mv {PATH_A} members/t; mv {PATH_B} {PATH_A}; mv members/t {PATH_B}"));
-        mount.sh(
-            "mv config/python config/t; mv config/t config/python; mv rows t; mv t rows; \
-             mv config/nested t; mv t config/nested",
-        );
+        mount.sh(&format!("mv {PATH_A} members/t
+                           mv {PATH_B} {PATH_A}
+                           mv members/t {PATH_B}"));
+        mount.sh("
+            mv config/python config/t
+            mv config/t config/python
+            mv rows t
+            mv t rows
+            mv config/nested t
+            mv t config/nested
+        ");
         mount.assert_pending(&[
             &format!("changed {PATH_A} 64 130"),
             &format!("changed {PATH_B} 130 64"),
@@ -71,13 +80,17 @@ as_everybody! {
 
     fn mv_out_and_in(user) {
         let mut mount = TestMount::new(user);
-        mount.sh("mv config/lines rows \"$OUT\"");
+        mount.sh(r#"mv config/lines rows "$OUT""#);
         assert_eq!(
             mount.sh("ls; ls config/lines 2>&1 || true"),
             "cluster\nconfig\nhollow\nkey\nlarge\nmembers\nls: cannot access 'config/lines': \
              No such file or directory\n"
         );
-        mount.sh("rm \"$OUT\"/rows/row-1*; mv \"$OUT\"/lines config/back; mv \"$OUT\"/rows .");
+        mount.sh(r#"
+            rm "$OUT"/rows/row-1*
+            mv "$OUT"/lines config/back
+            mv "$OUT"/rows .
+        "#);
         mount.expect_moved("config/lines", "config/back");
         mount
             .expected("rows")
@@ -90,12 +103,18 @@ as_everybody! {
     // Proves B4.
     fn mv_of_a_bucket(user) {
         let mut mount = TestMount::new(user);
-        mount.sh("echo before >>config/nested/deep; mv config renamed; \
-                  echo after >>renamed/nested/deep; mv key rows members");
-        mount.sh(
-            "mv renamed/nested/deeper hollow; rm members/rows/row-00*; mv hollow/deeper top; \
-             mv members/key/0x0000000000001300 top/",
-        );
+        mount.sh("
+            echo before >>config/nested/deep
+            mv config renamed
+            echo after >>renamed/nested/deep
+            mv key rows members
+        ");
+        mount.sh("
+            mv renamed/nested/deeper hollow
+            rm members/rows/row-00*
+            mv hollow/deeper top
+            mv members/key/0x0000000000001300 top/
+        ");
         assert_eq!(
             mount.sh("getfattr --only-values -n user.bbolt.sequence renamed/nested"),
             "7"
@@ -142,10 +161,14 @@ as_everybody! {
         );
         mount.sh("rm -r rows/config");
         mount.assert_pending(&[]);
-        mount.sh(
-            "mv -T rows hollow; mkdir empty; mv -T key empty; rm -r members; mkdir members; \
-             mv -T config members",
-        );
+        mount.sh("
+            mv -T rows hollow
+            mkdir empty
+            mv -T key empty
+            rm -r members
+            mkdir members
+            mv -T config members
+        ");
         let rows = mount.expected("rows").clone();
         let key = mount.expected("key").clone();
         let config = mount.expected("config").clone();
@@ -167,8 +190,10 @@ as_everybody! {
         mount.assert_fails("rm config/absent", "No such file or directory");
         mount.assert_fails("rmdir config/lines", "Not a directory");
         mount.sh(&format!(
-            "rm {PATH_A} config/'two words' config/a%2Fb config/schlüssel; rm -f absent; \
-             rmdir hollow; rm -r config/nested key"
+            "rm {PATH_A} config/'two words' config/a%2Fb config/schlüssel
+             rm -f absent
+             rmdir hollow
+             rm -r config/nested key"
         ));
         mount.expect_deleted(PATH_A);
         mount.expect_deleted("config/two words");
@@ -191,14 +216,16 @@ as_everybody! {
 
     fn find_delete(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(
-            "find rows -name 'row-1*' -delete; find config key -type f -empty -delete; \
-             find . -type d -empty -delete",
-        );
-        mount.sh(
-            "find config/nested -delete; find members -newer rows -delete; \
-             find rows -type f -size +1k -exec false {} +",
-        );
+        mount.sh("
+            find rows -name 'row-1*' -delete
+            find config key -type f -empty -delete
+            find . -type d -empty -delete
+        ");
+        mount.sh("
+            find config/nested -delete
+            find members -newer rows -delete
+            find rows -type f -size +1k -exec false {} +
+        ");
         mount
             .expected("rows")
             .nodes
@@ -234,7 +261,12 @@ as_everybody! {
     // Proves V11.
     fn refilling_a_bucket(user) {
         let mut mount = TestMount::new(user);
-        mount.sh("rm -r config/nested/*; echo new >config/nested/new; rm rows/*; echo x >rows/x");
+        mount.sh("
+            rm -r config/nested/*
+            echo new >config/nested/new
+            rm rows/*
+            echo x >rows/x
+        ");
         mount.expected("config/nested").nodes.clear();
         mount.expect_value("config/nested/new", "new\n");
         mount.expected("rows").nodes.clear();
@@ -247,16 +279,18 @@ as_everybody! {
     fn sequences(user) {
         let mut mount = TestMount::new(user);
         assert_eq!(
-            mount.sh(
-                "getfattr --only-values -n user.bbolt.sequence config/nested; \
-                 getfattr --only-values -n user.bbolt.key \
-                 rows/row-000"
-            ),
+            mount.sh("
+                getfattr --only-values -n user.bbolt.sequence config/nested
+                getfattr --only-values -n user.bbolt.key rows/row-000
+            "),
             "7726f772d303030"
         );
-        mount.sh("setfattr -n user.bbolt.sequence -v 8 config/nested; \
-                  setfattr -n user.bbolt.sequence -v 18446744073709551615 hollow; mkdir new; \
-                  setfattr -n user.bbolt.sequence -v 1 new");
+        mount.sh("
+            setfattr -n user.bbolt.sequence -v 8 config/nested
+            setfattr -n user.bbolt.sequence -v 18446744073709551615 hollow
+            mkdir new
+            setfattr -n user.bbolt.sequence -v 1 new
+        ");
         mount.assert_fails(
             "setfattr -n user.bbolt.sequence -v -1 hollow",
             "Invalid argument",
@@ -282,7 +316,10 @@ as_everybody! {
     fn rm_is_undone_by_copying_from_the_base(user) {
         let mount = TestMount::new(user);
         mount.sh(&format!(
-            "rm {PATH_A}; cp .boltfs/base/{PATH_A} members/; rm -r rows; cp -r .boltfs/base/rows ."
+            "rm {PATH_A}
+             cp .boltfs/base/{PATH_A} members/
+             rm -r rows
+             cp -r .boltfs/base/rows ."
         ));
         mount.sh("echo x >config/python; cat .boltfs/base/config/python >config/python");
         mount.commit();
@@ -293,7 +330,12 @@ as_everybody! {
     // Proves B8.
     fn recreating_a_bucket(user) {
         let mut mount = TestMount::new(user);
-        mount.sh("cp rows/row-007 \"$OUT\"; rm -r rows; mkdir rows; cp \"$OUT\"/row-007 rows");
+        mount.sh(r#"
+            cp rows/row-007 "$OUT"
+            rm -r rows
+            mkdir rows
+            cp "$OUT"/row-007 rows
+        "#);
         assert_eq!(mount.pending()[..2], ["deleted rows/", "added rows/"]);
         mount
             .expected("rows")
@@ -305,10 +347,13 @@ as_everybody! {
     /// Replaces a bucket by a key, and a key by a bucket.
     fn a_key_becomes_a_bucket(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(
-            "rm -r config/nested; echo key >config/nested; rm config/lines; \
-             mkdir config/lines; echo x >config/lines/y",
-        );
+        mount.sh("
+            rm -r config/nested
+            echo key >config/nested
+            rm config/lines
+            mkdir config/lines
+            echo x >config/lines/y
+        ");
         mount.assert_pending(&[
             "deleted config/lines 14",
             "added config/lines/",

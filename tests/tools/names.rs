@@ -39,27 +39,46 @@ as_everybody! {
     fn long_names(user) {
         let mut mount = TestMount::of(user, with_long_keys());
         assert_eq!(
-            mount.sh("ls long | wc -l; ls long | awk 'length > 255' | wc -l; \
-                      cat long/* | jq -c .number | sort | tr -d '\\n'"),
+            mount.sh(r"
+                ls long | wc -l
+                ls long | awk 'length > 255' | wc -l
+                cat long/* | jq -c .number | sort | tr -d '\n'
+            "),
             "4\n0\n0123"
         );
         // Moving or copying the files away and back changes nothing.
-        mount.sh(
-            "cd long; for f in *; do mv \"$f\" t; mv t \"$f\"; cp \"$f\" \"$OUT\"; \
-             rm \"$f\"; cp \"$OUT/$f\" .; sed -i s/absent/x/ \"$f\"; done",
-        );
-        mount.sh(
-            "rsync -a long/ \"$OUT\"/all/; rsync -a --delete \"$OUT\"/all/ long/; \
-             tar c long | tar x",
-        );
+        mount.sh(r#"
+            cd long
+            for f in *; do
+                mv "$f" t
+                mv t "$f"
+                cp "$f" "$OUT"
+                rm "$f"
+                cp "$OUT/$f" .
+                sed -i s/absent/x/ "$f"
+            done
+        "#);
+        mount.sh(r#"
+            rsync -a long/ "$OUT"/all/
+            rsync -a --delete "$OUT"/all/ long/
+            tar c long | tar x
+        "#);
         mount.assert_pending(&[]);
-        mount.sh(
-            "cd long; for f in *; do sed -i 's/\"number\"/\"n\"/' \"$f\"; perl -pi -e 's/: \
-             /: 7/' \"$f\"; done",
-        );
-        let swap_files = mount.sh("cd long; for f in *; do vim -es -c '%s/7/8/' \
-             -c 'call writefile([swapname(bufnr())], $OUT . \"/swap\", \"a\")' -c wq \"$f\"; done
-             cat \"$OUT\"/swap");
+        mount.sh(r#"
+            cd long
+            for f in *; do
+                sed -i 's/"number"/"n"/' "$f"
+                perl -pi -e 's/: /: 7/' "$f"
+            done
+        "#);
+        let swap_files = mount.sh(r#"
+            cd long
+            for f in *; do
+                vim -es -c '%s/7/8/' \
+                    -c 'call writefile([swapname(bufnr())], $OUT . "/swap", "a")' -c wq "$f"
+            done
+            cat "$OUT"/swap
+        "#);
         assert!(!swap_files.contains("/var/tmp/"), "shared: {swap_files}");
         mount.sh("mv long moved; rm moved/ü*");
         // A copy in another bucket cannot recover the full key from a truncated name.
@@ -89,9 +108,10 @@ as_everybody! {
         mount.commit_and_mount(&["--raw"]);
         assert_eq!(mount.sh(&format!("cat {PATH_A}")), MEMBER_A);
         mount.sh(&format!(
-            "sed -i s/10.0.0.12/10.0.0.99/ {PATH_A}; \
-             echo 3.4.27 >cluster/clusterVersion; jq -c . \
-             config/python >\"$OUT\"/t; cp \"$OUT\"/t config/python"
+            r#"sed -i s/10.0.0.12/10.0.0.99/ {PATH_A}
+               echo 3.4.27 >cluster/clusterVersion
+               jq -c . config/python >"$OUT"/t
+               cp "$OUT"/t config/python"#
         ));
         mount.expect_value(PATH_A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
         mount.expect_value("cluster/clusterVersion", "3.4.27\n");
@@ -120,10 +140,13 @@ as_everybody! {
         ] {
             mount.assert_fails(line, "Read-only file system");
         }
-        mount.sh(
-            "grep -r one config >/dev/null; vim -R -es -c q config/lines; ls -lR >/dev/null; \
-             rsync -a ./ \"$OUT\"/all/; diff -r . \"$OUT\"/all",
-        );
+        mount.sh(r#"
+            grep -r one config >/dev/null
+            vim -R -es -c q config/lines
+            ls -lR >/dev/null
+            rsync -a ./ "$OUT"/all/
+            diff -r . "$OUT"/all
+        "#);
         mount.commit_nothing();
     }
 }

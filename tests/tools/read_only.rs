@@ -9,7 +9,7 @@ as_everybody! {
         assert_eq!(mount.sh("grep -rl 10.0.0.12 ."), format!("./{PATH_A}\n"));
         assert_eq!(mount.sh("grep -rc two config/lines"), "1\n");
         assert_eq!(
-            mount.sh("grep -rhoE '\"name\": \"[^\"]*\"' members"),
+            mount.sh(r#"grep -rhoE '"name": "[^"]*"' members"#),
             "\"name\": \"control-plane-1\"\n"
         );
         assert_eq!(
@@ -27,7 +27,11 @@ as_everybody! {
             "./large/blob\n./config/empty\n./key/0x0000000000000000\n"
         );
         assert_eq!(
-            mount.sh("find . -type f | wc -l; find . -links +1; find rows -newer config/lines"),
+            mount.sh("
+                find . -type f | wc -l
+                find . -links +1
+                find rows -newer config/lines
+            "),
             "333\n"
         );
         mount.commit_nothing();
@@ -50,16 +54,18 @@ as_everybody! {
             "directory 0 755\nregular file 14 644\nregular empty file 0 644\nregular file 82 644\n"
         );
         assert_eq!(
-            mount.sh("ls -lR . | grep -c '^-rw-r--r-- 1'; wc -c <large/blob; \
-                      du -s --apparent-size -B1 large | cut -f1"),
+            mount.sh("
+                ls -lR . | grep -c '^-rw-r--r-- 1'
+                wc -c <large/blob
+                du -s --apparent-size -B1 large | cut -f1
+            "),
             "333\n300000\n300000\n"
         );
         assert_eq!(
-            mount.sh(
-                "file -b config/python config/lines key/0x0000000000000000; \
-                 cat < config/lines | sort -r | head \
-                 -1"
-            ),
+            mount.sh("
+                file -b config/python config/lines key/0x0000000000000000
+                cat < config/lines | sort -r | head -1
+            "),
             "JSON text data\nASCII text\nempty\ntwo\n"
         );
         let df = mount.sh("df --output=source,size,avail,target . | tail -1");
@@ -68,20 +74,25 @@ as_everybody! {
                 && df.trim_end().ends_with(mount.mount_point().to_str().unwrap()),
             "{df}"
         );
-        mount.sh(
-            "df -h . >/dev/null; df -i . >/dev/null; du -sh . >/dev/null; stat -f . \
-             >/dev/null; findmnt -T . >/dev/null; realpath config/../rows >/dev/null",
-        );
+        mount.sh("
+            df -h . >/dev/null
+            df -i . >/dev/null
+            du -sh . >/dev/null
+            stat -f . >/dev/null
+            findmnt -T . >/dev/null
+            realpath config/../rows >/dev/null
+        ");
         mount.commit_nothing();
     }
 
     fn diff_and_git(user) {
         let mut mount = TestMount::new(user);
         assert_eq!(
-            mount.sh(
-                "diff -r .boltfs/base/members members; diff -r .boltfs/base/key key; \
-                 cmp large/blob .boltfs/base/large/blob"
-            ),
+            mount.sh("
+                diff -r .boltfs/base/members members
+                diff -r .boltfs/base/key key
+                cmp large/blob .boltfs/base/large/blob
+            "),
             ""
         );
         mount.sh(&format!(
@@ -118,15 +129,15 @@ as_everybody! {
         ));
         mount.assert_pending(&[]);
         // A repository inside the mount works too.
-        mount.sh(
-            "git init -q . && git add -A && git -c user.name=n -c user.email=e commit -qm \
-             all && echo x >rows/x && git add -A && git stash -q && git gc -q && git status \
-             --short",
-        );
-        mount.sh(
-            "rm -rf .git; git diff --no-index .boltfs/base/members members; \
-             git -C \"$OUT\" init -q . && cp -r members \"$OUT\" && git -C \"$OUT\" add -A",
-        );
+        mount.sh("
+            git init -q . && git add -A && git -c user.name=n -c user.email=e commit -qm all &&
+                echo x >rows/x && git add -A && git stash -q && git gc -q && git status --short
+        ");
+        mount.sh(r#"
+            rm -rf .git
+            git diff --no-index .boltfs/base/members members
+            git -C "$OUT" init -q . && cp -r members "$OUT" && git -C "$OUT" add -A
+        "#);
         mount.sh("echo x >>config/lines");
         mount.expect_value("config/lines", "one\ntwo\nthree\nx\n");
         mount.commit();
@@ -197,7 +208,11 @@ as_everybody! {
             mount.assert_pending(&[&format!("added config/new {digit}")]);
         }
         assert_eq!(
-            mount.sh("jq .pending .boltfs/info; echo >config/new-too; jq .pending .boltfs/info"),
+            mount.sh("
+                jq .pending .boltfs/info
+                echo >config/new-too
+                jq .pending .boltfs/info
+            "),
             "1\n2\n"
         );
         mount.sh("rm config/new config/new-too; echo x >config/lines");

@@ -110,7 +110,13 @@ fn keys_by_level(dir: &Path, depth: usize) -> Vec<BTreeSet<String>> {
 #[test]
 fn no_name_leads_out_of_the_mount() {
     let case = case();
-    case.sh("echo mine > passwd; mkdir etc; echo mine > etc/passwd; mkdir out; boltfs db mnt")
+    case.sh("
+        echo mine > passwd
+        mkdir etc
+        echo mine > etc/passwd
+        mkdir out
+        boltfs db mnt
+    ")
         .expect_success();
     let found = keys_by_level(&case.join("mnt"), 2);
     let hex = |key: &[u8]| key.iter().map(|b| format!("{b:02x}")).collect::<String>();
@@ -121,12 +127,22 @@ fn no_name_leads_out_of_the_mount() {
     };
     assert_eq!(found[1], all);
     // Copy and delete with the usual tools and options.
-    let output = case.sh(
-        "cp -a mnt/. out/cp; tar -C mnt -cf t . ; mkdir out/tar; tar -C out/tar -xf t; \
-         rsync -a mnt/ out/rsync
-         diff -r out/cp mnt; diff -r out/tar mnt; diff -r out/rsync mnt; cd mnt; \
-         rm -rf -- * ..?*; ls -A; cd ..; cat passwd etc/passwd; ls -A",
-    );
+    let output = case.sh("
+        cp -a mnt/. out/cp
+        tar -C mnt -cf t .
+        mkdir out/tar
+        tar -C out/tar -xf t
+        rsync -a mnt/ out/rsync
+        diff -r out/cp mnt
+        diff -r out/tar mnt
+        diff -r out/rsync mnt
+        cd mnt
+        rm -rf -- * ..?*
+        ls -A
+        cd ..
+        cat passwd etc/passwd
+        ls -A
+    ");
     assert_eq!(
         output.expect_success().text(),
         "mine\nmine\ndb\ndb.boltfs-journal\netc\nmnt\nout\npasswd\nt\n"
@@ -154,9 +170,13 @@ fn pending_changes_do_not_control_the_terminal() {
     let case = case();
     case.sh(&format!(
         r#"
-        boltfs db mnt; cd mnt/{CLEAR}; rm {CLEAR}
-        printf '{{"a": "\e[2J", "n": 9223940723929200000}}' > json; echo $'\e[2J' > '%2F'
-        echo $'\e[2J' > .$'\302\240'.swp; mv '../%1B]0;title%07' ../moved
+        boltfs db mnt
+        cd mnt/{CLEAR}
+        rm {CLEAR}
+        printf '{{"a": "\e[2J", "n": 9223940723929200000}}' > json
+        echo $'\e[2J' > '%2F'
+        echo $'\e[2J' > .$'\302\240'.swp
+        mv '../%1B]0;title%07' ../moved
         rmdir ../0xc29b324a 2> /dev/null || true
         "#
     ))
@@ -186,11 +206,15 @@ fn pending_changes_do_not_control_the_terminal() {
     assert_harmless(&report, "1 key added");
     assert_harmless(&report, "json: was JSON and is not any more");
     // The control file echoes an unknown command.
-    report = case.sh(
-        "boltfs -f db mnt 2> msgs & until [ -e mnt/.boltfs ]; do sleep 0.05; done
-         printf 'x\\e[2J\\n\\r\\302\\2332J' > mnt/.boltfs/control || true; \
-         cat mnt/.boltfs/control; boltfs umount mnt; wait; cat msgs",
-    );
+    report = case.sh(r"
+        boltfs -f db mnt 2> msgs &
+        until [ -e mnt/.boltfs ]; do sleep 0.05; done
+        printf 'x\e[2J\n\r\302\2332J' > mnt/.boltfs/control || true
+        cat mnt/.boltfs/control
+        boltfs umount mnt
+        wait
+        cat msgs
+    ");
     assert_harmless(&report, "unknown command \"x\\u{1b}[2J");
 }
 
@@ -212,11 +236,16 @@ fn reports_of_damage_do_not_control_the_terminal() {
     assert!(broken > 3, "{broken} pages broken");
     fs::write(case.db(), bytes).unwrap();
     assert_harmless(&case.sh("boltfs check db || true"), CLEAR);
-    let output = case.sh(
-        "boltfs -f db mnt 2> msgs & until [ -e mnt/.boltfs ]; do sleep 0.05; done
-         ls -R mnt > /dev/null 2>&1 || true; boltfs status mnt; cat mnt/.boltfs/damage
-         boltfs umount mnt; wait; cat msgs",
-    );
+    let output = case.sh("
+        boltfs -f db mnt 2> msgs &
+        until [ -e mnt/.boltfs ]; do sleep 0.05; done
+        ls -R mnt > /dev/null 2>&1 || true
+        boltfs status mnt
+        cat mnt/.boltfs/damage
+        boltfs umount mnt
+        wait
+        cat msgs
+    ");
     assert_harmless(&output, "  damage: bucket ");
     assert_harmless(&output, "of this bucket cannot be read\nbucket ");
     assert_harmless(&output, CLEAR);
@@ -227,10 +256,12 @@ fn reports_of_damage_do_not_control_the_terminal() {
 #[test]
 fn names_of_processes_do_not_control_the_terminal() {
     let case = case();
-    case.sh(
-        "cp $(which sleep) $'s\\e[2J\\302\\2332J'; cp db $'d\\e[2J\\302\\2332J'; mkdir $'m\\e[2J'",
-    )
-    .expect_success();
+    case.sh(r"
+        cp $(which sleep) $'s\e[2J\302\2332J'
+        cp db $'d\e[2J\302\2332J'
+        mkdir $'m\e[2J'
+    ")
+        .expect_success();
     let shown = "s^[[2J<U+009B>2J (pid ";
     let holder = case.start("flock --no-fork db ./s$'\\e'[2J$'\\302\\233'2J 600");
     case.await_locked();
@@ -242,14 +273,21 @@ fn names_of_processes_do_not_control_the_terminal() {
     assert_harmless(&case.boltfs(&["db", "mnt"]), shown);
     drop(holder);
     let output = case
-        .sh(
-            "d=$(echo d[!b]*) m=$(echo m[!n]*); boltfs \"$d\" \"$m\"; boltfs status || true; \
-         boltfs \"$d\" mnt 2>&1 || true
-         cd \"$m\"; ../s* 600 > /dev/null 2>&1 & sleeper=$!; cd ..
-         until [ \"$(head -c 2 /proc/$sleeper/comm)\" = $'s\\e' ]; do sleep 0.05; done
-         boltfs umount \"$m\" 2>&1 || kill $sleeper; wait $sleeper || true; boltfs umount \"$m\"; \
-         boltfs check \"$d\"",
-        )
+        .sh(r#"
+            d=$(echo d[!b]*) m=$(echo m[!n]*)
+            boltfs "$d" "$m"
+            boltfs status || true
+            boltfs "$d" mnt 2>&1 || true
+            cd "$m"
+            ../s* 600 > /dev/null 2>&1 &
+            sleeper=$!
+            cd ..
+            until [ "$(head -c 2 /proc/$sleeper/comm)" = $'s\e' ]; do sleep 0.05; done
+            boltfs umount "$m" 2>&1 || kill $sleeper
+            wait $sleeper || true
+            boltfs umount "$m"
+            boltfs check "$d"
+        "#)
         .expect_success();
     assert_harmless(&output, r"/d\x1B[2J\xC2\x9B'$'2J' is mounted on ");
     assert_harmless(&output, r"/m\x1B[2J' is in use: s^[[2J<U+009B>2J (pid ");

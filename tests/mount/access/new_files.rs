@@ -7,12 +7,22 @@ use crate::common::process::needs_root;
 const EVERY_FILE: &str = r#"
 of() { stat -c "$1 %a %u:%g" "${2:-$1}"; }
 run() {
-    boltfs --backup bak db mnt; mkdir mnt/n1; of db.boltfs-journal; boltfs umount mnt 2> /dev/null
-    of db; of bak
-    boltfs --output out db mnt; mkdir mnt/n2; of out.boltfs-journal
-    boltfs umount mnt 2> /dev/null; of out
-    boltfs db mnt; mkdir mnt/n3; mv db db.old
-    not boltfs umount mnt 2> msgs; grep -q "Your edits are safe" msgs
+    boltfs --backup bak db mnt
+    mkdir mnt/n1
+    of db.boltfs-journal
+    boltfs umount mnt 2> /dev/null
+    of db
+    of bak
+    boltfs --output out db mnt
+    mkdir mnt/n2
+    of out.boltfs-journal
+    boltfs umount mnt 2> /dev/null
+    of out
+    boltfs db mnt
+    mkdir mnt/n3
+    mv db db.old
+    not boltfs umount mnt 2> msgs
+    grep -q "Your edits are safe" msgs
     of rescued db.rescued-*
 }
 "#;
@@ -44,8 +54,13 @@ fn new_files_get_the_owner_and_mode_as_root() {
                 let output = run_script(
                     &case,
                     &format!(
-                        "{EVERY_FILE} rm -rf db* bak* out*; cp {from} db; chown 65534:12 db; \
-                         chmod {mode:o} db; umask {umask}; run; ls -A"
+                        "{EVERY_FILE} rm -rf db* bak* out*
+                         cp {from} db
+                         chown 65534:12 db
+                         chmod {mode:o} db
+                         umask {umask}
+                         run
+                         ls -A"
                     ),
                 );
                 let text = output.expect_success().text();
@@ -76,13 +91,22 @@ fn files_of_a_user_are_not_more_readable_as_root() {
         let output = run_script(
             &case,
             &format!(
-                "rm -rf dir; mkdir dir dir/mnt; cp orig dir/db; cd dir; chown 65534:{group} . \
-                 mnt db; chmod {mode:o} db; umask 000
-                 user() {{ setpriv --reuid=65534 --regid=65534 {groups} --inh-caps=-all \"$@\"; }}
-                 user ../boltfs --backup bak db mnt; user mkdir mnt/n; \
-                 stat -c '%a %u:%g' db.boltfs-journal; user ../boltfs umount mnt
-                 user ../boltfs --output out db mnt; user mkdir mnt/m; user ../boltfs umount mnt; \
-                 stat -c '%a %u:%g' bak out db"
+                r#"rm -rf dir
+                   mkdir dir dir/mnt
+                   cp orig dir/db
+                   cd dir
+                   chown 65534:{group} . mnt db
+                   chmod {mode:o} db
+                   umask 000
+                   user() {{ setpriv --reuid=65534 --regid=65534 {groups} --inh-caps=-all "$@"; }}
+                   user ../boltfs --backup bak db mnt
+                   user mkdir mnt/n
+                   stat -c '%a %u:%g' db.boltfs-journal
+                   user ../boltfs umount mnt
+                   user ../boltfs --output out db mnt
+                   user mkdir mnt/m
+                   user ../boltfs umount mnt
+                   stat -c '%a %u:%g' bak out db"#
             ),
         );
         let text = output.expect_success().text();
@@ -102,12 +126,21 @@ fn new_files_are_beside_the_database_not_its_link_as_root() {
     let output = run_script(
         &case,
         r#"
-        mkdir -m 1777 open; mkdir -m 700 own; mv db own; nobody ln -s ../own/db open/link
-        boltfs open/link mnt; echo new > mnt/b/k; ls open own
+        mkdir -m 1777 open
+        mkdir -m 700 own
+        mv db own
+        nobody ln -s ../own/db open/link
+        boltfs open/link mnt
+        echo new > mnt/b/k
+        ls open own
         # Redirect the link while the database is mounted.
-        cp orig other; rm open/link; nobody ln -s ../other open/link
-        boltfs umount mnt 2> msgs; grep -o "to $PWD/own/db: 1 key" msgs > /dev/null
-        cmp other orig; ls open own
+        cp orig other
+        rm open/link
+        nobody ln -s ../other open/link
+        boltfs umount mnt 2> msgs
+        grep -o "to $PWD/own/db: 1 key" msgs > /dev/null
+        cmp other orig
+        ls open own
         "#,
     );
     let text = output.expect_success().text();

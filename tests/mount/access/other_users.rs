@@ -68,24 +68,32 @@ fn a_user_who_cannot_read_the_file_sees_nothing_as_root() {
         &case,
         r#"
         boltfs -o allow_other db mnt
-        mkdir mnt/SECRET-BUCKET; echo SECRET-VALUE > mnt/SECRET-BUCKET/SECRET-KEY
+        mkdir mnt/SECRET-BUCKET
+        echo SECRET-VALUE > mnt/SECRET-BUCKET/SECRET-KEY
         echo commit > mnt/.boltfs/control
         printf SECRET-STAGED > mnt/SECRET-BUCKET/SECRET-STAGED
-        find mnt mnt/.boltfs | xargs stat > /dev/null; grep -r . mnt mnt/.boltfs > /dev/null
+        find mnt mnt/.boltfs | xargs stat > /dev/null
+        grep -r . mnt mnt/.boltfs > /dev/null
         cp mnt/.boltfs/pending before
-        chmod 755 .; mkdir -m 777 open
+        chmod 755 .
+        mkdir -m 777 open
         open_files=$(readlink /proc/$(jq .pid mnt/.boltfs/info)/fd/* || true)
         nobody python3 intruder mnt "$open_files"
         for command in "status mnt" "diff mnt" "umount mnt" "umount --discard mnt" "check db" \
-            "-r db open" "db open" "journal db.boltfs-journal" "--output open/out db open"
-        do nobody ./boltfs $command 2>&1 && echo "WORKS $command"; echo "$command: $?"; done
+            "-r db open" "db open" "journal db.boltfs-journal" "--output open/out db open"; do
+            nobody ./boltfs $command 2>&1 && echo "WORKS $command"
+            echo "$command: $?"
+        done
         nobody cat db db.boltfs-journal 2>&1 && echo "WORKS cat"
         nobody umount mnt 2>&1 && echo "WORKS umount"
         nobody fusermount3 -u mnt 2>&1 && echo "WORKS fusermount3"
         nobody cp -r mnt open 2>&1 && echo "WORKS cp"
         nobody tar -cf - mnt 2> /dev/null | tar -t || true
-        ls -A open; cmp mnt/.boltfs/pending before; stat -c %a mnt mnt/SECRET-BUCKET
-        cat mnt/SECRET-BUCKET/SECRET-STAGED > staged; boltfs umount mnt
+        ls -A open
+        cmp mnt/.boltfs/pending before
+        stat -c %a mnt mnt/SECRET-BUCKET
+        cat mnt/SECRET-BUCKET/SECRET-STAGED > staged
+        boltfs umount mnt
         "#,
     );
     let output = output.expect_success();
@@ -160,12 +168,14 @@ fn only_readers_of_the_file_read_the_mount_as_root() {
             &case,
             &format!(
                 r#"{PRINT_ACCESS}
-                fresh; chown 1:2 db; chmod {mode:o} db
-                file=$(may db)
-                boltfs -o allow_other db mnt
-                echo "[$file][$(may mnt/b/k)]"
-                stat -c %a:%u:%g mnt mnt/b mnt/.boltfs/base mnt/b/k mnt/.boltfs mnt/.boltfs/info
-                boltfs umount mnt"#
+                   fresh
+                   chown 1:2 db
+                   chmod {mode:o} db
+                   file=$(may db)
+                   boltfs -o allow_other db mnt
+                   echo "[$file][$(may mnt/b/k)]"
+                   stat -c %a:%u:%g mnt mnt/b mnt/.boltfs/base mnt/b/k mnt/.boltfs mnt/.boltfs/info
+                   boltfs umount mnt"#
             ),
         );
         let text = output.expect_success().text();
@@ -212,15 +222,18 @@ fn a_mount_grants_no_more_than_the_acl_as_root() {
             &case,
             &format!(
                 r#"{PRINT_ACCESS}
-                mkdir -p disk; mount -t tmpfs none disk; trap 'umount -l disk' EXIT
-                cp orig disk/db; chown 1:2 disk/db
-                python3 set-acl disk/db {acl}
-                file=$(may disk/db)
-                boltfs --backup disk/bak -o allow_other disk/db mnt
-                echo "$file;$(may mnt/b/k);$(stat -c %a mnt/b/k)"
-                echo x > mnt/b/k
-                boltfs umount mnt
-                may disk/bak"#
+                   mkdir -p disk
+                   mount -t tmpfs none disk
+                   trap 'umount -l disk' EXIT
+                   cp orig disk/db
+                   chown 1:2 disk/db
+                   python3 set-acl disk/db {acl}
+                   file=$(may disk/db)
+                   boltfs --backup disk/bak -o allow_other disk/db mnt
+                   echo "$file;$(may mnt/b/k);$(stat -c %a mnt/b/k)"
+                   echo x > mnt/b/k
+                   boltfs umount mnt
+                   may disk/bak"#
             ),
         );
         let text = output.expect_success().text();

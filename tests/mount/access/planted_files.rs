@@ -57,15 +57,27 @@ fn a_planted_journal_is_left_alone_as_root() {
         let output = run_with_plant(
             kind,
             r#"
-            fresh; plant $kind open/db.boltfs-journal; ls -lR open > listed
-            for option in '' --recover --discard; do not boltfs $option open/db mnt 2>&1; done
-            boltfs -r open/db mnt 2> looked; cat mnt/b/k > /dev/null; boltfs umount mnt
+            fresh
+            plant $kind open/db.boltfs-journal
+            ls -lR open > listed
+            for option in '' --recover --discard; do
+                not boltfs $option open/db mnt 2>&1
+            done
+            boltfs -r open/db mnt 2> looked
+            cat mnt/b/k > /dev/null
+            boltfs umount mnt
             grep -q 'never committed' looked
-            ls -lR open | cmp - listed; untouched
+            ls -lR open | cmp - listed
+            untouched
             # If it is planted before the first edit, edits stay in memory and are committed.
-            fresh; boltfs open/db mnt; plant $kind open/db.boltfs-journal; echo new > mnt/b/k
-            grep -q '"journal": null' mnt/.boltfs/info; boltfs umount mnt 2>&1
-            ls -d open/db.boltfs-journal; untouched
+            fresh
+            boltfs open/db mnt
+            plant $kind open/db.boltfs-journal
+            echo new > mnt/b/k
+            grep -q '"journal": null' mnt/.boltfs/info
+            boltfs umount mnt 2>&1
+            ls -d open/db.boltfs-journal
+            untouched
             "#,
         );
         let text = output.expect_success().text();
@@ -90,16 +102,31 @@ fn a_journal_of_another_user_is_refused_as_root() {
     let case = case();
     let output = run_script(
         &case,
-        r#"
-        mkdir -m 1777 open; cp orig open/db; boltfs open/db mnt; echo planted > mnt/b/k
-        cp open/db.boltfs-journal journal; boltfs umount --discard mnt 2> /dev/null
-        try() { cp journal open/db.boltfs-journal; chown $1 open/db.boltfs-journal; chown $2 open/db
-                boltfs --recover open/db mnt && { cat mnt/b/k; boltfs umount --discard mnt; }
-                rm -f open/db.boltfs-journal; }
-        echo stranger; try 65534 0 2> msgs; grep -c 'is not a boltfs journal' msgs
-        echo stranger; try 65534 1 2> msgs; grep -c 'is not a boltfs journal' msgs
-        echo root; try 0 0 2> /dev/null; echo owner; try 65534 65534 2> /dev/null
-        "#,
+        "
+        mkdir -m 1777 open
+        cp orig open/db
+        boltfs open/db mnt
+        echo planted > mnt/b/k
+        cp open/db.boltfs-journal journal
+        boltfs umount --discard mnt 2> /dev/null
+        try() {
+            cp journal open/db.boltfs-journal
+            chown $1 open/db.boltfs-journal
+            chown $2 open/db
+            boltfs --recover open/db mnt && { cat mnt/b/k; boltfs umount --discard mnt; }
+            rm -f open/db.boltfs-journal
+        }
+        echo stranger
+        try 65534 0 2> msgs
+        grep -c 'is not a boltfs journal' msgs
+        echo stranger
+        try 65534 1 2> msgs
+        grep -c 'is not a boltfs journal' msgs
+        echo root
+        try 0 0 2> /dev/null
+        echo owner
+        try 65534 65534 2> /dev/null
+        ",
     );
     let text = output.expect_success().text();
     assert_eq!(
@@ -116,15 +143,25 @@ fn backup_and_output_follow_no_link_as_root() {
     needs_root!();
     for kind in KINDS {
         for option in ["--backup", "--output"] {
-            let lines = r#"
-                fresh; plant $kind open/new
-                not boltfs $option open/new open/db mnt 2>&1; rm -rf open/new
-                boltfs $option open/new open/db mnt; echo new > mnt/b/k
-                plant $kind open/new; ls -ld open/new > listed
-                not bash -c 'echo commit > mnt/.boltfs/control'; cat mnt/.boltfs/control
-                ls -ld open/new | cmp - listed; untouched; cmp open/db orig
-                rm -rf open/new; boltfs umount mnt 2>&1; [ -f open/new ]; untouched
-            "#;
+            let lines = "
+                fresh
+                plant $kind open/new
+                not boltfs $option open/new open/db mnt 2>&1
+                rm -rf open/new
+                boltfs $option open/new open/db mnt
+                echo new > mnt/b/k
+                plant $kind open/new
+                ls -ld open/new > listed
+                not bash -c 'echo commit > mnt/.boltfs/control'
+                cat mnt/.boltfs/control
+                ls -ld open/new | cmp - listed
+                untouched
+                cmp open/db orig
+                rm -rf open/new
+                boltfs umount mnt 2>&1
+                [ -f open/new ]
+                untouched
+            ";
             let output = run_with_plant(kind, &format!("option={option}{lines}"));
             let text = output.expect_success().text();
             assert!(text.starts_with("boltfs: the "), "{kind}: {text}");
@@ -148,14 +185,17 @@ fn a_planted_temporary_name_is_not_followed_as_root() {
         let plant = "plant $kind open/.db.boltfs-new";
         let mount = "boltfs open/db mnt 2> /dev/null";
         for [first, then] in [[plant, mount], [mount, plant]] {
-            let lines = r#"
+            let lines = "
                 mkdir mnt/new
                 boltfs umount mnt 2>&1 || {
                     echo $?; rm -r open/.db.boltfs-new; boltfs --recover open/db mnt
                     boltfs umount mnt
-                }
-                untouched; ls -A open; stat -c %a open/db; boltfs check open/db > /dev/null
-            "#;
+                    }
+                untouched
+                ls -A open
+                stat -c %a open/db
+                boltfs check open/db > /dev/null
+            ";
             let output = run_with_plant(kind, &format!("fresh {SNAPSHOT}; {first}; {then}{lines}"))
                 .expect_success();
             let text = output.text();
@@ -185,10 +225,17 @@ fn a_rescue_file_avoids_a_planted_name_as_root() {
         let output = run_with_plant(
             kind,
             r#"
-            fresh; mkdir -m 700 tmp; export TMPDIR=$PWD/tmp; boltfs open/db mnt; echo new > mnt/b/k
+            fresh
+            mkdir -m 700 tmp
+            export TMPDIR=$PWD/tmp
+            boltfs open/db mnt
+            echo new > mnt/b/k
             pid=$(grep -o '"pid": [0-9]*' mnt/.boltfs/info | cut -d' ' -f2)
             plant $kind open/db.rescued-$pid
-            mv open/db open/old; not boltfs umount mnt 2>&1; untouched; stat -c '%a %n' tmp/*
+            mv open/db open/old
+            not boltfs umount mnt 2>&1
+            untouched
+            stat -c '%a %n' tmp/*
             "#,
         )
         .expect_success();
@@ -205,12 +252,18 @@ fn a_new_database_follows_no_link_as_root() {
     for kind in KINDS {
         let output = run_with_plant(
             kind,
-            r#"
-            plant $kind open/new; ls -ld open/* > listed
-            not boltfs --create open/new mnt 2>&1; untouched; ls -ld open/* | cmp - listed
-            rm -rf open/new; umask 000; boltfs --create open/new mnt
-            boltfs umount mnt 2> /dev/null; stat -c %a open/new
-            "#,
+            "
+            plant $kind open/new
+            ls -ld open/* > listed
+            not boltfs --create open/new mnt 2>&1
+            untouched
+            ls -ld open/* | cmp - listed
+            rm -rf open/new
+            umask 000
+            boltfs --create open/new mnt
+            boltfs umount mnt 2> /dev/null
+            stat -c %a open/new
+            ",
         );
         let text = output.expect_success().text();
         assert!(text.contains("without --create"), "{kind}: {text}");

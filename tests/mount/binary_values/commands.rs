@@ -20,15 +20,26 @@ fn config_value(case: &Case, key: &str) -> Option<Vec<u8>> {
 fn every_way_to_edit_stores_protobuf() {
     let ways = [
         "boltfs --values json --strict db mnt; sed -i s/one/vault-1/ mnt/$k; boltfs umount mnt",
-        "boltfs -o values=json db mnt; jq -S '.\"2\".\"2\" = \"vault-1\"' mnt/$k >mnt/config/t
-         mv mnt/config/t mnt/$k; boltfs umount mnt",
-        "boltfs --values json db mnt; sed -i s/one/x/ mnt/$k; boltfs commit mnt
-         sed 's/\"x\"/\"vault-1\"/' mnt/$k >t; cp t mnt/$k; boltfs umount mnt",
+        r#"boltfs -o values=json db mnt
+           jq -S '."2"."2" = "vault-1"' mnt/$k >mnt/config/t
+           mv mnt/config/t mnt/$k
+           boltfs umount mnt"#,
+        r#"boltfs --values json db mnt
+           sed -i s/one/x/ mnt/$k
+           boltfs commit mnt
+           sed 's/"x"/"vault-1"/' mnt/$k >t
+           cp t mnt/$k
+           boltfs umount mnt"#,
         "boltfs cat --values json db $k | sed s/one/vault-1/ | boltfs put --values json db $k",
-        "boltfs export --values json db files; sed -i s/one/x/ files/$k; boltfs apply files
-         sed -i 's/\"x\"/\"vault-1\"/' files/$k; boltfs apply files",
-        "boltfs export --values json db files; sed -i s/one/vault-1/ files/$k
-         printf 1 | boltfs put db config/other; boltfs apply --merge files",
+        r#"boltfs export --values json db files
+           sed -i s/one/x/ files/$k
+           boltfs apply files
+           sed -i 's/"x"/"vault-1"/' files/$k
+           boltfs apply files"#,
+        "boltfs export --values json db files
+         sed -i s/one/vault-1/ files/$k
+         printf 1 | boltfs put db config/other
+         boltfs apply --merge files",
     ];
     for way in ways {
         let case = Case::of_program("vault");
@@ -50,12 +61,16 @@ fn rewriting_and_copying_all_values_changes_no_byte() {
         let case = Case::of_program(program);
         let before = case.content();
         case.sh(&format!(
-            "boltfs --values json --strict db mnt; grep -rq '{word}' mnt/{bucket}
-             find mnt/{bucket} -type f -printf '%s ' -exec wc -c {{}} \\; |
-                 awk '$1 != $2 {{exit 1}}'
-             cp -r mnt/{bucket} mnt/copy
-             for file in $(grep -rl '{word}' mnt/{bucket}); do jq -S . $file >t; cp t $file; done
-             boltfs umount mnt"
+            r"boltfs --values json --strict db mnt
+              grep -rq '{word}' mnt/{bucket}
+              find mnt/{bucket} -type f -printf '%s ' -exec wc -c {{}} \; |
+                  awk '$1 != $2 {{exit 1}}'
+              cp -r mnt/{bucket} mnt/copy
+              for file in $(grep -rl '{word}' mnt/{bucket}); do
+                  jq -S . $file >t
+                  cp t $file
+              done
+              boltfs umount mnt"
         ))
         .expect_success();
         let after = case.content();
@@ -95,10 +110,17 @@ fn a_copied_or_moved_file_stays_binary() {
     }
     // A copy over another value keeps its own encoding, and plain JSON stays plain.
     let case = Case::of_program("vault");
-    case.sh("printf '\\201\\241k\\001' | boltfs put db config/packed
-         printf '{\"a\":1}' | boltfs put db config/plain
-         boltfs --values json db mnt; cd mnt/config; cp latest_config packed; cp plain copy
-         printf '{\"b\":2}' >new; cd ../..; boltfs umount mnt")
+    case.sh(r#"
+        printf '\201\241k\001' | boltfs put db config/packed
+        printf '{"a":1}' | boltfs put db config/plain
+        boltfs --values json db mnt
+        cd mnt/config
+        cp latest_config packed
+        cp plain copy
+        printf '{"b":2}' >new
+        cd ../..
+        boltfs umount mnt
+    "#)
         .expect_success();
     assert_eq!(config_value(&case, "packed").unwrap(), OLD);
     assert_eq!(config_value(&case, "copy").unwrap(), b"{\"a\":1}");
@@ -127,10 +149,16 @@ fn json_that_cannot_be_encoded_is_not_committed() {
         let case = Case::of_program("vault");
         let before = fs::read(case.db()).unwrap();
         case.sh(&format!(
-            "k=config/latest_config; boltfs --values json db mnt; (cd mnt; {edit})
-             not boltfs umount mnt 2>msgs; grep -F '{message}' msgs; boltfs umount --discard mnt
-             boltfs export --values json db files; (cd files; {edit})
-             not boltfs apply files 2>msgs; grep -F '{message}' msgs"
+            "k=config/latest_config
+             boltfs --values json db mnt
+             (cd mnt; {edit})
+             not boltfs umount mnt 2>msgs
+             grep -F '{message}' msgs
+             boltfs umount --discard mnt
+             boltfs export --values json db files
+             (cd files; {edit})
+             not boltfs apply files 2>msgs
+             grep -F '{message}' msgs"
         ))
         .expect_success();
         assert!(fs::read(case.db()).unwrap() == before, "{edit}");
@@ -150,10 +178,13 @@ fn json_that_cannot_be_encoded_is_not_committed() {
 #[test]
 fn a_number_that_is_rounded_inside_a_binary_value_is_damage() {
     Case::new()
-        .sh("printf '\\001{\"id\":9007199254740993}' | boltfs put db b/k
-             boltfs --values json db mnt; sed -i s/993/992/ mnt/b/k
-             grep 'number 9007199254740993 was rounded' mnt/.boltfs/pending
-             boltfs umount --discard mnt")
+        .sh(r#"
+            printf '\001{"id":9007199254740993}' | boltfs put db b/k
+            boltfs --values json db mnt
+            sed -i s/993/992/ mnt/b/k
+            grep 'number 9007199254740993 was rounded' mnt/.boltfs/pending
+            boltfs umount --discard mnt
+        "#)
         .expect_success();
 }
 
@@ -163,11 +194,17 @@ fn recovery_needs_the_same_values_option() {
     for recover in ["--recover", "--recover-partial"] {
         let case = Case::of_program("vault");
         case.sh(&format!(
-            "boltfs --values json db mnt; sed -i s/one/vault-1/ mnt/config/latest_config
-             kill -9 $(jq .pid mnt/.boltfs/info); flock db true; not boltfs umount mnt
-             boltfs journal db.boltfs-journal >msgs; grep 'with --values json' msgs
-             not boltfs {recover} db mnt 2>msgs; grep 'Add --values json' msgs
-             boltfs {recover} --values json db mnt; boltfs umount mnt"
+            "boltfs --values json db mnt
+             sed -i s/one/vault-1/ mnt/config/latest_config
+             kill -9 $(jq .pid mnt/.boltfs/info)
+             flock db true
+             not boltfs umount mnt
+             boltfs journal db.boltfs-journal >msgs
+             grep 'with --values json' msgs
+             not boltfs {recover} db mnt 2>msgs
+             grep 'Add --values json' msgs
+             boltfs {recover} --values json db mnt
+             boltfs umount mnt"
         ))
         .expect_success();
         assert_eq!(config_value(&case, "latest_config").unwrap(), NEW);
@@ -179,11 +216,12 @@ fn recovery_needs_the_same_values_option() {
 #[test]
 fn only_an_export_with_the_option_has_the_new_format() {
     Case::of_program("vault")
-        .sh(
-            "boltfs export db old; jq -e '.format == 2 and .raw == false' old/.boltfs/origin
-             boltfs export --values json db new
-             jq -e '.format == 3 and (has(\"raw\") | not)' new/.boltfs/origin",
-        )
+        .sh(r#"
+            boltfs export db old
+            jq -e '.format == 2 and .raw == false' old/.boltfs/origin
+            boltfs export --values json db new
+            jq -e '.format == 3 and (has("raw") | not)' new/.boltfs/origin
+        "#)
         .expect_success();
 }
 
@@ -191,16 +229,20 @@ fn only_an_export_with_the_option_has_the_new_format() {
 #[test]
 fn the_keys_of_etcd_are_shown_and_edited_too() {
     let case = Case::cluster();
-    case.sh(
-        "printf '\\010\\001\\022\\003one' | boltfs put db .etcd/app/a
-         boltfs --values json db mnt; cd mnt/.etcd
-         grep -x 'kind: ConfigMap' registry/configmaps/shop/app
-         cp app/a app/b; sed -i s/one/three/ app/a; cd ../..; boltfs umount mnt
-         boltfs cat db .etcd/app/a .etcd/app/b |
-             cmp - <(printf '\\b\\1\\22\\5three\\b\\1\\22\\3one')
-         not boltfs put --values json db .etcd/app/a <(printf '{\"2\":1}')",
-    )
-    .expect_success();
+    case.sh(r#"
+        printf '\010\001\022\003one' | boltfs put db .etcd/app/a
+        boltfs --values json db mnt
+        cd mnt/.etcd
+        grep -x 'kind: ConfigMap' registry/configmaps/shop/app
+        cp app/a app/b
+        sed -i s/one/three/ app/a
+        cd ../..
+        boltfs umount mnt
+        boltfs cat db .etcd/app/a .etcd/app/b |
+            cmp - <(printf '\b\1\22\5three\b\1\22\3one')
+        not boltfs put --values json db .etcd/app/a <(printf '{"2":1}')
+    "#)
+        .expect_success();
 }
 
 // Proves V23.
@@ -208,9 +250,13 @@ fn the_keys_of_etcd_are_shown_and_edited_too() {
 fn diff_shows_the_fields_that_changed() {
     let case = Case::of_program("vault");
     fs::write(case.join("new"), NEW).unwrap();
-    let output = case.sh("cp db old; boltfs put db config/latest_config new
-         not boltfs diff old db; not boltfs diff --values json old db
-         boltfs diff --raw old db | grep -c '^.0000' || true");
+    let output = case.sh("
+        cp db old
+        boltfs put db config/latest_config new
+        not boltfs diff old db
+        not boltfs diff --values json old db
+        boltfs diff --raw old db | grep -c '^.0000' || true
+    ");
     assert_eq!(
         output.expect_success().text(),
         "Values a/config/latest_config and b/config/latest_config differ: 25 bytes; 29 bytes\n\
@@ -220,13 +266,17 @@ fn diff_shows_the_fields_that_changed() {
          \"3\": \"127.0.0.1:8201\"\n   }\n }\n4\n"
     );
     // Diff a prefix, which JSON does not show, and a format that cannot be edited.
-    let output = case.sh(
-        "printf '\\001{}' | boltfs put db config/k; printf a | gzip | boltfs put db config/z
-         cp db old; printf '\\003{}' | boltfs put db config/k
-         boltfs diff --values json old db | grep '^[-+]' || true
-         boltfs db mnt; printf b | gzip >mnt/config/z; boltfs diff mnt | grep '^[-+]' || true
-         boltfs umount --discard mnt",
-    );
+    let output = case.sh(r"
+        printf '\001{}' | boltfs put db config/k
+        printf a | gzip | boltfs put db config/z
+        cp db old
+        printf '\003{}' | boltfs put db config/k
+        boltfs diff --values json old db | grep '^[-+]' || true
+        boltfs db mnt
+        printf b | gzip >mnt/config/z
+        boltfs diff mnt | grep '^[-+]' || true
+        boltfs umount --discard mnt
+    ");
     assert_eq!(
         output.expect_success().text(),
         "-$prefix: \"0x01\"\n+$prefix: \"0x03\"\n-  a\n+  b\n"

@@ -6,9 +6,16 @@ use crate::common::process::{Output, run};
 /// Runs a failing command on a terminal, and types `answer` at the prompt.
 fn fail_at_a_terminal(case: &Case, answer: &str) -> Output {
     let line = format!(
-        "{{ for n in $(seq 300); do grep -q 'later .k..' msgs && break; sleep 0.1; done; \
-         echo {answer}; sleep 1; }} |
-         script -qfec \"boltfs db mnt -- sh -c 'printf new > mnt/b/new; rm mnt/b/k; exit 3'\" msgs"
+        r#"{{
+               for n in $(seq 300); do
+                   grep -q 'later .k..' msgs && break
+                   sleep 0.1
+               done
+               echo {answer}
+               sleep 1
+           }} |
+         script -qfec \
+               "boltfs db mnt -- sh -c 'printf new > mnt/b/new; rm mnt/b/k; exit 3'" msgs"#
     );
     run(case.command("bash").args(["-c", &line]))
 }

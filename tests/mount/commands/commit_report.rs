@@ -89,10 +89,12 @@ fn emptying_a_database_can_be_undone() {
 #[test]
 fn a_damage_warning_is_shown_before_editor_leftovers() {
     let case = Case::rich();
-    let output = case.sh(
-        "boltfs db mnt; for n in $(seq 10); do touch mnt/b/.$n.swp; done
-         printf '{broken' > mnt/b/json; boltfs umount mnt",
-    );
+    let output = case.sh("
+        boltfs db mnt
+        for n in $(seq 10); do touch mnt/b/.$n.swp; done
+        printf '{broken' > mnt/b/json
+        boltfs umount mnt
+    ");
     let message = output.expect_success().stderr;
     let find = |word| message.find(word).expect(word);
     assert!(find("b/json") < find(".swp"), "{message}");

@@ -36,14 +36,22 @@ fn diff_is_empty_without_pending_changes() {
 fn each_kind_of_change_is_shown() {
     let case = Case::rich();
     case.boltfs(&["db", "mnt"]).expect_success();
-    case.sh(
-        r#"cd mnt; sed -i s/two/2/ b/line; sed -i 's/"x"/"y"/' b/json; rm b/text b/empty
+    case.sh(r#"
+        cd mnt
+        sed -i s/two/2/ b/line
+        sed -i 's/"x"/"y"/' b/json
+        rm b/text b/empty
         printf '\0' > b/binary
-        mkdir n; echo new > 'n/two words'; : > n/empty; echo '{' > n/4913~; mv c/deep c/moved
+        mkdir n
+        echo new > 'n/two words'
+        : > n/empty
+        echo '{' > n/4913~
+        mv c/deep c/moved
         rmdir d
-        setfattr -n user.bbolt.sequence -v 7 c; mkdir n/sub"#,
-    )
-    .expect_success();
+        setfattr -n user.bbolt.sequence -v 7 c
+        mkdir n/sub
+    "#)
+        .expect_success();
     let expected = "Values a/b/binary and b/b/binary differ: 3 bytes; 1 byte
 -00000000: 0001 ff                                  ...
 +00000000: 00                                       .
@@ -103,18 +111,31 @@ Note on b/n/two words: ends in a newline
 fn patch_applies_the_diff() {
     let case = Case::rich();
     case.boltfs(&["db", "mnt"]).expect_success();
-    case.sh(r#"cp -r mnt/.boltfs/base before; cd mnt
-        seq 1 1000 > b/numbers; echo commit > .boltfs/control; cp b/numbers ../before/b/
+    case.sh(r#"
+        cp -r mnt/.boltfs/base before
+        cd mnt
+        seq 1 1000 > b/numbers
+        echo commit > .boltfs/control
+        cp b/numbers ../before/b/
         chmod -R u+w ../before
-        sed -i '3d;500s/$/ and more/;700i between' b/numbers; sed -i 's/"x"/"y",\n  "z": []/' b/json
-        rm b/text; printf '\1\2' > d/bytes; echo more >> b/line; printf 'no end' > c/new
-        echo b > 'c/two words'"#)
+        sed -i '3d;500s/$/ and more/;700i between' b/numbers
+        sed -i 's/"x"/"y",\n  "z": []/' b/json
+        rm b/text
+        printf '\1\2' > d/bytes
+        echo more >> b/line
+        printf 'no end' > c/new
+        echo b > 'c/two words'
+    "#)
         .expect_success();
-    case.sh(
-        "boltfs diff mnt > patch || [ $? = 1 ]; cd before; patch -p1 < ../patch
-         diff -r b ../mnt/b; diff -r c ../mnt/c; not [ -e b/text ]",
-    )
-    .expect_success();
+    case.sh("
+        boltfs diff mnt > patch || [ $? = 1 ]
+        cd before
+        patch -p1 < ../patch
+        diff -r b ../mnt/b
+        diff -r c ../mnt/c
+        not [ -e b/text ]
+    ")
+        .expect_success();
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
 }
@@ -123,9 +144,12 @@ fn patch_applies_the_diff() {
 #[test]
 fn large_binary_values_are_shown_by_hash() {
     let case = Case::rich();
-    case.sh("boltfs db mnt; head -c 5000000 /dev/zero > mnt/b/long; \
-             (yes no || true) | head -c 4194304 > mnt/b/lines
-         sha256sum < mnt/b/long > sum")
+    case.sh("
+        boltfs db mnt
+        head -c 5000000 /dev/zero > mnt/b/long
+        (yes no || true) | head -c 4194304 > mnt/b/lines
+        sha256sum < mnt/b/long > sum
+    ")
         .expect_success();
     let text = pending_diff(&case);
     let sum = &fs::read_to_string(case.join("sum")).unwrap()[..64];
@@ -144,9 +168,13 @@ fn large_binary_values_are_shown_by_hash() {
 #[test]
 fn control_characters_are_escaped() {
     let case = Case::rich();
-    case.sh(r"boltfs db mnt; printf '\e[2J\e]0;title\a' > mnt/b/binary
+    case.sh(r"
+        boltfs db mnt
+        printf '\e[2J\e]0;title\a' > mnt/b/binary
         printf '\e[31mred\e[m\r\n' > mnt/b/line
-        printf 'x\302\2332J' > mnt/b/text; mkdir mnt/$'\e'[2J 2> refused || true")
+        printf 'x\302\2332J' > mnt/b/text
+        mkdir mnt/$'\e'[2J 2> refused || true
+    ")
         .expect_success();
     // On a terminal, the diff has colours.
     let output = case
@@ -176,18 +204,29 @@ fn a_closed_or_stalled_pipe_blocks_nothing() {
     let head = case.sh("boltfs diff mnt | head -3 || [ ${PIPESTATUS[0]} = 1 ]");
     assert_eq!(head.expect_success().stderr, "");
     // A reader that holds the pipe open without reading blocks neither edits nor the unmount.
-    case.sh(
-        "mkfifo pipe; sleep 600 < pipe & reader=$!; boltfs diff mnt > pipe & diff=$!; sleep 0.5
-         echo x > mnt/b/x; echo commit > mnt/.boltfs/control; rm mnt/b/1; boltfs umount mnt
-         kill $reader $diff; wait || true",
-    )
-    .expect_success();
+    case.sh("
+        mkfifo pipe
+        sleep 600 < pipe &
+        reader=$!
+        boltfs diff mnt > pipe &
+        diff=$!
+        sleep 0.5
+        echo x > mnt/b/x
+        echo commit > mnt/.boltfs/control
+        rm mnt/b/1
+        boltfs umount mnt
+        kill $reader $diff
+        wait || true
+    ")
+        .expect_success();
     assert_eq!(case.value("b", "1"), None);
     assert_eq!(case.value("b", "x").as_deref(), Some("x\n"));
-    let full = case.sh(
-        "boltfs db mnt; echo y > mnt/b/x; boltfs diff mnt > /dev/full || echo $?; \
-         boltfs umount mnt",
-    );
+    let full = case.sh("
+        boltfs db mnt
+        echo y > mnt/b/x
+        boltfs diff mnt > /dev/full || echo $?
+        boltfs umount mnt
+    ");
     assert!(
         full.stderr.contains("cannot write to standard output"),
         "{full}"

@@ -11,11 +11,17 @@ fn a_discard_leaves_the_database_unchanged_and_no_journal() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
     let time = fs::metadata(case.db()).unwrap().modified().unwrap();
-    case.sh(
-        "boltfs db mnt; cd mnt; rm -r b c; rmdir d; mkdir n; seq 100000 > n/k; sync n/k
-         [ -s ../db.boltfs-journal ]",
-    )
-    .expect_success();
+    case.sh("
+        boltfs db mnt
+        cd mnt
+        rm -r b c
+        rmdir d
+        mkdir n
+        seq 100000 > n/k
+        sync n/k
+        [ -s ../db.boltfs-journal ]
+    ")
+        .expect_success();
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
     assert!(case.mount_entry().is_none() && !case.is_locked());
@@ -23,7 +29,11 @@ fn a_discard_leaves_the_database_unchanged_and_no_journal() {
     assert_eq!(fs::metadata(case.db()).unwrap().modified().unwrap(), time);
     assert!(!case.join("db.boltfs-journal").exists());
     // The next mount finds no journal.
-    let output = case.sh("boltfs db mnt; cat mnt/.boltfs/pending; boltfs umount --discard mnt");
+    let output = case.sh("
+        boltfs db mnt
+        cat mnt/.boltfs/pending
+        boltfs umount --discard mnt
+    ");
     assert_eq!(output.expect_success().text(), "");
 }
 
@@ -31,11 +41,14 @@ fn a_discard_leaves_the_database_unchanged_and_no_journal() {
 #[test]
 fn a_discard_keeps_earlier_commits() {
     let case = Case::rich();
-    case.sh(
-        "boltfs db mnt; echo one > mnt/b/new; echo commit > mnt/.boltfs/control; \
-         echo two > mnt/b/new; rm mnt/b/text",
-    )
-    .expect_success();
+    case.sh("
+        boltfs db mnt
+        echo one > mnt/b/new
+        echo commit > mnt/.boltfs/control
+        echo two > mnt/b/new
+        rm mnt/b/text
+    ")
+        .expect_success();
     let committed = fs::read(case.db()).unwrap();
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
@@ -49,17 +62,29 @@ fn a_discard_keeps_earlier_commits() {
 fn a_discard_through_the_control_file_keeps_the_mount() {
     let case = Case::rich();
     let before = Oracle::shared().dump(&case.db()).unwrap();
-    case.sh(
-        "boltfs db mnt; cd mnt; echo x > b/new; rm b/text; mv c/deep n; rmdir d; \
-         cat b/new > /dev/null
-         [ -e ../db.boltfs-journal ]; echo discard > .boltfs/control
-         [ \"$(cat .boltfs/control)\" = 'discarded 4 changes' ]; [ -z \"$(cat .boltfs/pending)\" ]
-         not [ -e ../db.boltfs-journal ]; not [ -e b/new ]; not [ -e n ]; [ -d d ]; \
-         [ \"$(cat c/deep/k)\" = v ]
-         [ \"$(cat b/text)\" = 'some text' ]; diff -r .boltfs/base/b b; diff -r .boltfs/base/c c
-         echo after > b/after",
-    )
-    .expect_success();
+    case.sh(r#"
+        boltfs db mnt
+        cd mnt
+        echo x > b/new
+        rm b/text
+        mv c/deep n
+        rmdir d
+        cat b/new > /dev/null
+        [ -e ../db.boltfs-journal ]
+        echo discard > .boltfs/control
+        [ "$(cat .boltfs/control)" = 'discarded 4 changes' ]
+        [ -z "$(cat .boltfs/pending)" ]
+        not [ -e ../db.boltfs-journal ]
+        not [ -e b/new ]
+        not [ -e n ]
+        [ -d d ]
+        [ "$(cat c/deep/k)" = v ]
+        [ "$(cat b/text)" = 'some text' ]
+        diff -r .boltfs/base/b b
+        diff -r .boltfs/base/c c
+        echo after > b/after
+    "#)
+        .expect_success();
     case.boltfs(&["umount", "mnt"]).expect_success();
     let mut expected: Tree = before;
     expected
@@ -77,11 +102,13 @@ fn a_discard_through_the_control_file_keeps_the_mount() {
 #[test]
 fn unmounting_a_busy_mount_is_refused_without_effect() {
     let case = Case::rich();
-    case.sh(
-        "boltfs db mnt; echo staged > mnt/b/text; cp $(which sleep) mnt/b/prog; \
-         chmod +x mnt/b/prog",
-    )
-    .expect_success();
+    case.sh("
+        boltfs db mnt
+        echo staged > mnt/b/text
+        cp $(which sleep) mnt/b/prog
+        chmod +x mnt/b/prog
+    ")
+        .expect_success();
     let pending = || fs::read_to_string(case.join("mnt/.boltfs/pending")).unwrap();
     let before = pending();
     let users = [
@@ -116,7 +143,7 @@ fn unmounting_a_busy_mount_is_refused_without_effect() {
             assert_failed(&output, 1, usage);
             assert!(case.mount_entry().is_some() && case.is_locked());
             assert_eq!(pending(), before);
-            case.sh("echo staged > mnt/b/text; [ \"$(cat mnt/b/text)\" = staged ]")
+            case.sh(r#"echo staged > mnt/b/text; [ "$(cat mnt/b/text)" = staged ]"#)
                 .expect_success();
         }
     }
@@ -172,10 +199,13 @@ fn the_first_of_two_unmounts_decides() {
     for _ in 0..50 {
         case.sh("boltfs db mnt; echo x > mnt/b/text")
             .expect_success();
-        let output = case.sh(
-            "set +e; (boltfs umount mnt 2> one; echo $? >> one) & (boltfs umount --discard mnt 2> \
-             two; echo $? >> two) & wait; cat one two",
-        );
+        let output = case.sh("
+            set +e
+            (boltfs umount mnt 2> one; echo $? >> one) &
+            (boltfs umount --discard mnt 2> two; echo $? >> two) &
+            wait
+            cat one two
+        ");
         let text = output.expect_success().text();
         case.await_end();
         let [commit, discard] = parse_unmounts(&text);
@@ -206,7 +236,11 @@ fn the_first_of_two_unmounts_decides() {
         let value = case.value("b", "text");
         let expected = if discarded { "some text" } else { "x" };
         assert_eq!(value.as_deref(), Some(expected), "{text}");
-        case.sh("boltfs db mnt; printf 'some text' > mnt/b/text; boltfs umount mnt")
+        case.sh("
+            boltfs db mnt
+            printf 'some text' > mnt/b/text
+            boltfs umount mnt
+        ")
             .expect_success();
     }
     println!("50 rounds: both got a report {both_reported} times, {discards} discards");
@@ -222,8 +256,13 @@ fn failed_unmounts_do_not_block_others() {
         .expect_success();
     let user = case.start("env -C mnt/b sleep 600");
     user.await_program("sleep");
-    let output =
-        case.sh("for n in 1 2 3 4; do boltfs umount mnt 2> msgs$n & done; wait; cat msgs?");
+    let output = case.sh("
+        for n in 1 2 3 4; do
+            boltfs umount mnt 2> msgs$n &
+        done
+        wait
+        cat msgs?
+    ");
     let text = output.expect_success().text();
     assert_eq!(text.matches(" is in use: sleep (pid ").count(), 4, "{text}");
     drop(user);
@@ -236,10 +275,20 @@ fn failed_unmounts_do_not_block_others() {
 #[test]
 fn a_discard_of_one_file_does_not_drop_the_others() {
     let case = Case::rich();
-    let output = case.sh("boltfs db mnt; echo 1 > mnt/b/text; echo 2 > mnt/b/line
-         for command in discard 'umount --discard'; do
-             not boltfs $command mnt/b/text; not boltfs $command mnt/b
-         done; wc -l < mnt/.boltfs/pending; cd mnt; boltfs discard .; cd ..
-         wc -l < mnt/.boltfs/pending; boltfs umount mnt");
+    let output = case.sh("
+        boltfs db mnt
+        echo 1 > mnt/b/text
+        echo 2 > mnt/b/line
+        for command in discard 'umount --discard'; do
+            not boltfs $command mnt/b/text
+            not boltfs $command mnt/b
+        done
+        wc -l < mnt/.boltfs/pending
+        cd mnt
+        boltfs discard .
+        cd ..
+        wc -l < mnt/.boltfs/pending
+        boltfs umount mnt
+    ");
     assert_eq!(output.expect_success().text(), "2\n0\n");
 }

@@ -71,10 +71,13 @@ fn info_is_complete() {
 fn info_names_a_database_whose_path_is_not_text() {
     let case = Case::rich();
     let text = case
-        .sh(
-            "mv db $'d\\xff'; boltfs $'d\\xff' mnt; echo x > mnt/b/new; cat mnt/.boltfs/info; \
-             boltfs umount mnt",
-        )
+        .sh(r"
+            mv db $'d\xff'
+            boltfs $'d\xff' mnt
+            echo x > mnt/b/new
+            cat mnt/.boltfs/info
+            boltfs umount mnt
+        ")
         .expect_success()
         .text();
     let info: Vec<_> = text

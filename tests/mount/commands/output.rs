@@ -42,8 +42,13 @@ fn a_closed_pipe_is_not_an_error() {
     for command in COMMANDS {
         // The pipe is closed before anything is written to it.
         let line = format!(
-            "rm -f new; mkfifo fifo; (exec 3< fifo; sleep 0.1) & exec 4> fifo; wait; \
-             boltfs {command} >&4; rm fifo"
+            "rm -f new
+             mkfifo fifo
+             (exec 3< fifo; sleep 0.1) &
+             exec 4> fifo
+             wait
+             boltfs {command} >&4
+             rm fifo"
         );
         let output =
             case.sh(&line.replace("boltfs diff mnt >&4", "(boltfs diff mnt >&4 || [ $? = 1 ])"));

@@ -15,9 +15,15 @@ fn status_warns_of_edits_without_a_journal() {
     // Only root can write to the directory, and another user owns the database.
     let user = as_ordinary_user();
     case.sh(&format!(
-        "mkdir dir; mv db dir/db; chown 65534 dir/db mnt; chmod 755 . dir; cp $(which boltfs) .; \
+        "mkdir dir
+         mv db dir/db
+         chown 65534 dir/db mnt
+         chmod 755 . dir
+         cp $(which boltfs) .
          PATH=.:$PATH
-         {user} boltfs dir/db mnt; {user} sh -c 'echo x > mnt/b/k'; {user} boltfs status mnt > msgs
+         {user} boltfs dir/db mnt
+         {user} sh -c 'echo x > mnt/b/k'
+         {user} boltfs status mnt > msgs
          {user} boltfs umount --discard mnt"
     ))
     .expect_success();
@@ -29,11 +35,17 @@ fn status_warns_of_edits_without_a_journal() {
 /// The variant for an ordinary user, who removes the write permission of the directory.
 fn assert_warning_in_a_read_only_directory() {
     let case = Case::new();
-    case.sh(
-        "mkdir dir; mv db dir/db; chmod 500 dir; boltfs dir/db mnt; echo x > mnt/b/k
-         boltfs status mnt > msgs; boltfs umount --discard mnt; chmod 700 dir",
-    )
-    .expect_success();
+    case.sh("
+        mkdir dir
+        mv db dir/db
+        chmod 500 dir
+        boltfs dir/db mnt
+        echo x > mnt/b/k
+        boltfs status mnt > msgs
+        boltfs umount --discard mnt
+        chmod 700 dir
+    ")
+        .expect_success();
     let printed = fs::read_to_string(case.join("msgs")).unwrap();
     assert!(printed.contains("No journal could be written"), "{printed}");
 }
@@ -50,15 +62,20 @@ fn status_of_a_users_mount_is_available_only_as_root() {
         "sudo -n env PATH=$PATH"
     };
     case.sh(&format!(
-        "cp $(which boltfs) .; PATH=$PWD:$PATH; chmod 755 .; $as_root chown -R 65534 db mnt; \
-         $as_root chmod 777 .
-         [ -z '{user}' ] && $as_root chown $(id -u) db mnt
-         {user} boltfs db mnt; {user} sh -c 'echo x > mnt/b/k'
-         {root} ls mnt > listed 2>&1 || true
-         {root} boltfs status mnt > msgs; {root} boltfs diff mnt > shown || [ $? = 1 ]
-         $as_root setpriv --reuid=1 --regid=1 --clear-groups $(which boltfs) status $PWD/mnt > \
-         other 2>&1 || echo $? >> other
-         {user} boltfs umount mnt"
+        r"cp $(which boltfs) .
+          PATH=$PWD:$PATH
+          chmod 755 .
+          $as_root chown -R 65534 db mnt
+          $as_root chmod 777 .
+          [ -z '{user}' ] && $as_root chown $(id -u) db mnt
+          {user} boltfs db mnt
+          {user} sh -c 'echo x > mnt/b/k'
+          {root} ls mnt > listed 2>&1 || true
+          {root} boltfs status mnt > msgs
+          {root} boltfs diff mnt > shown || [ $? = 1 ]
+          $as_root setpriv --reuid=1 --regid=1 --clear-groups $(which boltfs) status $PWD/mnt \
+              > other 2>&1 || echo $? >> other
+          {user} boltfs umount mnt"
     ))
     .expect_success();
     let read = |name| fs::read_to_string(case.join(name)).unwrap();
@@ -122,12 +139,15 @@ fn invisible_characters_are_escaped() {
 #[test]
 fn status_json_equals_the_info_file() {
     let case = Case::rich();
-    case.sh("boltfs db mnt; rm mnt/b/text
-         boltfs status --json mnt | jq '.[0] | del(.changes)' | cmp - <(jq . mnt/.boltfs/info)
-         [ \"$(boltfs status --json mnt | jq '.[0].pending')\" = 1 ]
-         # 1: the mount of another test has just died.
-         { boltfs status --json || [ $? = 1 ]; } > all
-         jq -e --arg mnt $PWD/mnt 'any(.mountpoint == $mnt)' all")
+    case.sh(r#"
+        boltfs db mnt
+        rm mnt/b/text
+        boltfs status --json mnt | jq '.[0] | del(.changes)' | cmp - <(jq . mnt/.boltfs/info)
+        [ "$(boltfs status --json mnt | jq '.[0].pending')" = 1 ]
+        # 1: the mount of another test has just died.
+        { boltfs status --json || [ $? = 1 ]; } > all
+        jq -e --arg mnt $PWD/mnt 'any(.mountpoint == $mnt)' all
+    "#)
         .expect_success();
     let daemon = case.daemon().to_string();
     signal("STOP", &daemon);
@@ -141,10 +161,13 @@ fn status_json_equals_the_info_file() {
 #[test]
 fn json_lists_every_pending_change() {
     let case = Case::new();
-    let output = case.sh(
-        "boltfs db mnt; rm mnt/b/k; for i in $(seq 100); do printf 1 >mnt/b/new$i; done
-         boltfs status --json mnt; boltfs umount --discard mnt",
-    );
+    let output = case.sh("
+        boltfs db mnt
+        rm mnt/b/k
+        for i in $(seq 100); do printf 1 >mnt/b/new$i; done
+        boltfs status --json mnt
+        boltfs umount --discard mnt
+    ");
     let states: serde_json::Value = serde_json::from_str(&output.expect_success().text()).unwrap();
     let changes = states[0]["changes"].as_array().unwrap();
     assert_eq!((changes.len(), &states[0]["pending"]), (101, &101.into()));

@@ -93,16 +93,17 @@ const ROWS: &[Row] = &[
     },
     Row {
         task: "copy a file from revision N",
-        setup: "set +o pipefail; n=$(boltfs etcd get db /registry/configmaps/shop/notes 2>&1 | \
-         sed -n 's/.*--revision \\([0-9]*\\).*/\\1/p'); boltfs db mnt",
+        setup: r"set +o pipefail
+                 n=$(boltfs etcd get db /registry/configmaps/shop/notes 2>&1 | sed -n 's/.*--revision \([0-9]*\).*/\1/p')
+                 boltfs db mnt",
         replace: "@N=@$n",
         check: "; cd ../..; boltfs umount mnt
          boltfs etcd get db /registry/configmaps/shop/notes | grep plumber",
     },
     Row {
         task: "put a manifest",
-        setup: "printf 'apiVersion: v1\\nkind: ConfigMap\\ndata: {a: new}\\n' > app.yaml; \
-            boltfs db mnt",
+        setup: r"printf 'apiVersion: v1\nkind: ConfigMap\ndata: {a: new}\n' > app.yaml
+                 boltfs db mnt",
         check: "; boltfs umount mnt; boltfs etcd get db cm/app -n shop | grep 'a: new'",
         ..PLAIN
     },
@@ -135,15 +136,15 @@ const ROWS: &[Row] = &[
     },
     Row {
         task: "see what would come back",
-        setup: "cp db backup.db; boltfs rm -r db \
-            .etcd/registry/{configmaps,secrets,namespaces}/shop",
+        setup: "cp db backup.db
+                boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop",
         check: "| grep shop/app; not boltfs etcd get db ns/shop",
         ..PLAIN
     },
     Row {
         task: "bring back a namespace",
-        setup: "cp db backup.db; boltfs rm -r db \
-            .etcd/registry/{configmaps,secrets,namespaces}/shop",
+        setup: "cp db backup.db
+                boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop",
         check: "; boltfs etcd get db ns/shop secret/db-password -o keys | grep -c shop | grep 2
          boltfs etcd get db cm/app -n shop | grep 10.0.0.99",
         ..PLAIN
@@ -160,9 +161,9 @@ const ROWS: &[Row] = &[
     },
     Row {
         task: "fill the gaps of the history",
-        setup:
-            "cp db backup.db; boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop
-         boltfs etcd compact db",
+        setup: "cp db backup.db
+                boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop
+                boltfs etcd compact db",
         check: "; boltfs etcd get db ns/shop secret/db-password -o keys | grep -c shop | grep 2
          boltfs etcd get db cm/app -n shop | grep 10.0.0.99",
         ..PLAIN

@@ -10,13 +10,17 @@ use crate::help::listed_commands;
 /// Scripts that each commit the file `value` as the key `$KEY`, with the options `$OPTIONS`.
 const FORMS: &[&str] = &[
     "boltfs $OPTIONS db mnt; cp value mnt/$KEY; boltfs umount mnt",
-    "boltfs -o \"$(echo $OPTIONS | tr -d - | tr ' ' ,)\" db mnt; cp value mnt/$KEY
-     boltfs commit mnt",
+    r#"boltfs -o "$(echo $OPTIONS | tr -d - | tr ' ' ,)" db mnt
+       cp value mnt/$KEY
+       boltfs commit mnt"#,
     "boltfs db mnt; cp value mnt/$KEY; boltfs umount $OPTIONS mnt",
     "boltfs db mnt; cp value mnt/$KEY; boltfs commit $OPTIONS mnt",
     CONTROL_FILE,
-    "(until [ -e mnt/.boltfs ]; do sleep 0.02; done; cp value mnt/$KEY
-      kill -INT $(jq .pid mnt/.boltfs/info)) &
+    "(
+         until [ -e mnt/.boltfs ]; do sleep 0.02; done
+         cp value mnt/$KEY
+         kill -INT $(jq .pid mnt/.boltfs/info)
+     ) &
      env --default-signal=INT boltfs -f $OPTIONS db mnt",
     "boltfs $OPTIONS db -- sh -c 'cp value \"$BOLTFS_MOUNT\"/$KEY'",
     // Without the right to mount, the command works on exported files.
@@ -34,9 +38,13 @@ const FORMS: &[&str] = &[
 ];
 
 /// The only form that cannot prompt, because it commits by a write to a file.
-const CONTROL_FILE: &str = "boltfs db mnt; cp value mnt/$KEY
-    status=0; echo commit $OPTIONS >mnt/.boltfs/control || status=1
-    cat mnt/.boltfs/control >&2; exit $status";
+const CONTROL_FILE: &str = "
+boltfs db mnt
+cp value mnt/$KEY
+status=0
+echo commit $OPTIONS >mnt/.boltfs/control || status=1
+cat mnt/.boltfs/control >&2
+exit $status";
 
 /// Commands that make edits of their own, each with an edit that only `--force` commits. All of
 /// these edits are damage.
@@ -59,12 +67,17 @@ struct Sample {
 impl Sample {
     fn new() -> Sample {
         let case = Case::cluster();
-        case.sh(
-            r#"boltfs db mnt; mkdir mnt/app mnt/ids; printf old >mnt/app/text
-            printf '{"id":1234567890123456789}' >mnt/app/json; touch mnt/ids/{1,2,3}
-            setfattr -n user.bbolt.sequence -v 3 mnt/ids; boltfs umount mnt; cp db start"#,
-        )
-        .expect_success();
+        case.sh(r#"
+            boltfs db mnt
+            mkdir mnt/app mnt/ids
+            printf old >mnt/app/text
+            printf '{"id":1234567890123456789}' >mnt/app/json
+            touch mnt/ids/{1,2,3}
+            setfattr -n user.bbolt.sequence -v 3 mnt/ids
+            boltfs umount mnt
+            cp db start
+        "#)
+            .expect_success();
         Sample { case }
     }
 

@@ -84,8 +84,12 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
     for option in ["--meta 0 -r", "-o ro,meta=0", "-r -o meta=0 --meta=0"] {
         let output = case
             .sh(&format!(
-                "boltfs {option} db mnt; cat mnt/b/text; ls mnt mnt/b; boltfs status mnt; \
-             cat mnt/.boltfs/info >&2; boltfs umount mnt"
+                "boltfs {option} db mnt
+                 cat mnt/b/text
+                 ls mnt mnt/b
+                 boltfs status mnt
+                 cat mnt/.boltfs/info >&2
+                 boltfs umount mnt"
             ))
             .expect_success();
         let text = output.text();
@@ -96,7 +100,12 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
     }
     // Selecting the current state causes no warning.
     let output = case
-        .sh("boltfs --meta 1 db mnt; cat mnt/b/text; boltfs status mnt; boltfs umount mnt")
+        .sh("
+            boltfs --meta 1 db mnt
+            cat mnt/b/text
+            boltfs status mnt
+            boltfs umount mnt
+        ")
         .expect_success();
     assert!(output.text().starts_with("newer"), "{output}");
     assert!(!output.text().contains("older"), "{output}");
@@ -189,8 +198,11 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
 fn later_commits_build_on_the_first_one() {
     let case = case_with_two_states();
     case.boltfs(&["--meta", "0", "db", "mnt"]).expect_success();
-    let committed =
-        case.sh("echo 1 > mnt/b/one; echo commit > mnt/.boltfs/control; cat mnt/.boltfs/control");
+    let committed = case.sh("
+        echo 1 > mnt/b/one
+        echo commit > mnt/.boltfs/control
+        cat mnt/.boltfs/control
+    ");
     let text = committed.expect_success().text();
     assert!(text.contains("and gives up transaction 3"), "{text}");
     case.sh("cp db copy").expect_success();
@@ -273,7 +285,11 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
             "mount without --meta and with --recover",
         ],
     );
-    case.sh("boltfs --meta 0 --discard db mnt; boltfs umount mnt; not [ -e db.boltfs-journal ]")
+    case.sh("
+        boltfs --meta 0 --discard db mnt
+        boltfs umount mnt
+        not [ -e db.boltfs-journal ]
+    ")
         .expect_success();
     assert!(fs::read(case.db()).unwrap() == before);
 
@@ -286,7 +302,12 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
         "--meta 0",
         &["start from transaction 5, its current state; this is"],
     );
-    case.sh("boltfs --recover db mnt; [ -e mnt/b/x ]; not [ -e mnt/b/text ]; boltfs umount mnt")
+    case.sh("
+        boltfs --recover db mnt
+        [ -e mnt/b/x ]
+        not [ -e mnt/b/text ]
+        boltfs umount mnt
+    ")
         .expect_success();
     assert_eq!(case.value("b", "x").as_deref(), Some("x\n"));
 }
@@ -294,8 +315,12 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
 #[test]
 fn a_failed_commit_advises_recovery_with_the_same_meta_page() {
     let case = case_with_two_states();
-    case.sh("boltfs --meta 0 db mnt; echo x > mnt/b/x; sleep 0.02; \
-             printf '\\1' | dd of=db bs=1 seek=9000 conv=notrunc status=none")
+    case.sh(r"
+        boltfs --meta 0 db mnt
+        echo x > mnt/b/x
+        sleep 0.02
+        printf '\1' | dd of=db bs=1 seek=9000 conv=notrunc status=none
+    ")
         .expect_success();
     let output = case.boltfs(&["umount", "mnt"]);
     assert_failed(&output, 1, "NOT COMMITTED: ");
@@ -313,11 +338,14 @@ fn the_older_state_is_suggested_if_the_newer_one_is_corrupted() {
     let mounted = case.boltfs(&["-r", "db", "mnt"]).expect_success();
     let printed = format!("has no such error: boltfs --meta 1 -r {db} MOUNTPOINT. ");
     assert!(mounted.stderr.contains(&printed), "{mounted}");
-    case.sh(
-        "boltfs umount mnt; boltfs --meta 1 db mnt; echo x > mnt/good/x; boltfs umount mnt; \
-         boltfs check db",
-    )
-    .expect_success();
+    case.sh("
+        boltfs umount mnt
+        boltfs --meta 1 db mnt
+        echo x > mnt/good/x
+        boltfs umount mnt
+        boltfs check db
+    ")
+        .expect_success();
     Oracle::shared().assert_sound(&case.db());
 
     // The newer meta page has an invalid root.
@@ -348,7 +376,11 @@ fn the_older_state_is_suggested_if_the_newer_one_is_corrupted() {
 fn the_hash_of_a_snapshot_is_renewed() {
     let case = Case::of_fixture("etcd-snapshot.db");
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs --meta 1 db mnt; echo x > mnt/cluster/x; boltfs umount mnt")
+    case.sh("
+        boltfs --meta 1 db mnt
+        echo x > mnt/cluster/x
+        boltfs umount mnt
+    ")
         .expect_success();
     let output = case.boltfs(&["check", "db"]);
     assert!(output.text().contains("a SHA-256 that matches"), "{output}");

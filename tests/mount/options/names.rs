@@ -50,12 +50,18 @@ fn keys_that_are_mostly_text_can_be_typed() {
         "%00%00%00%00%00%00%00%0E\n%1B[2Jx\ncaf%E9%2Fmenu\nfake%2F6be8:17a%00%01%02chunk\n"
     );
     // In each mode, a typed name selects the right key, and reports use the same name.
-    let output = case.sh(
-        "boltfs -o names=text db mnt; echo x > mnt/b/%00%07; rm mnt/b/caf%E9%2Fmenu
-         cat mnt/.boltfs/pending; boltfs umount mnt
-         boltfs -o names=hex db mnt; rm mnt/b/0x0007; mv mnt/b/0x1b5b324a78 mnt/b/plain
-         boltfs umount mnt; boltfs ls db b",
-    );
+    let output = case.sh("
+        boltfs -o names=text db mnt
+        echo x > mnt/b/%00%07
+        rm mnt/b/caf%E9%2Fmenu
+        cat mnt/.boltfs/pending
+        boltfs umount mnt
+        boltfs -o names=hex db mnt
+        rm mnt/b/0x0007
+        mv mnt/b/0x1b5b324a78 mnt/b/plain
+        boltfs umount mnt
+        boltfs ls db b
+    ");
     let text = output.expect_success().text();
     assert!(text.contains("added\tb/%00%07"), "{text}");
     let rest = "b/0x000000000000000e\nb/fake%2F6be8:17a%00%01%02chunk\nb/plain\n";

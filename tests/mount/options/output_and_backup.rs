@@ -54,20 +54,24 @@ fn a_backup_has_the_state_before_the_first_commit() {
     }
     assert!(fs::read(case.join("bak0")).unwrap() == before);
     // `info` names the backup. Without a commit, there is none.
-    let quiet = case.sh(
-        "boltfs --backup none db mnt; grep -c '\"backup\": \".*/none\"' mnt/.boltfs/info; \
-         boltfs umount mnt
-         boltfs --backup none db mnt; echo x > mnt/b/y; boltfs umount --discard mnt; \
-         boltfs -o ro,backup=none db mnt; boltfs umount mnt",
-    );
+    let quiet = case.sh(r#"
+        boltfs --backup none db mnt
+        grep -c '"backup": ".*/none"' mnt/.boltfs/info
+        boltfs umount mnt
+        boltfs --backup none db mnt
+        echo x > mnt/b/y
+        boltfs umount --discard mnt
+        boltfs -o ro,backup=none db mnt
+        boltfs umount mnt
+    "#);
     assert_eq!(quiet.expect_success().text(), "1\n");
     assert!(!case.join("none").exists());
     // The mount of a command makes a backup too.
-    case.sh(
-        "boltfs --backup cmd db -- sh -c 'echo z > $BOLTFS_MOUNT/b/z'; \
-         boltfs --backup failed db -- false || true",
-    )
-    .expect_success();
+    case.sh("
+        boltfs --backup cmd db -- sh -c 'echo z > $BOLTFS_MOUNT/b/z'
+        boltfs --backup failed db -- false || true
+    ")
+        .expect_success();
     assert!(case.join("cmd").exists() && !case.join("failed").exists());
 }
 
@@ -75,7 +79,12 @@ fn a_backup_has_the_state_before_the_first_commit() {
 #[test]
 fn an_existing_file_is_never_replaced() {
     let case = Case::rich();
-    case.sh("echo mine > there; ln -s nowhere link; mkdir dir ro; ln -s dir linked")
+    case.sh("
+        echo mine > there
+        ln -s nowhere link
+        mkdir dir ro
+        ln -s dir linked
+    ")
         .expect_success();
     for option in ["--backup", "--output"] {
         for file in [
@@ -97,10 +106,16 @@ fn an_existing_file_is_never_replaced() {
         let mounted = fs::read(case.db()).unwrap();
         let output = case
             .sh(&format!(
-                "boltfs {option} new db mnt; echo x > mnt/b/text; ln -s there new
-             not sh -c 'echo commit > mnt/.boltfs/control'; cat mnt/.boltfs/control; \
-             cat mnt/.boltfs/pending; rm new
-             boltfs umount mnt; [ -f new ]; rm new"
+                "boltfs {option} new db mnt
+                 echo x > mnt/b/text
+                 ln -s there new
+                 not sh -c 'echo commit > mnt/.boltfs/control'
+                 cat mnt/.boltfs/control
+                 cat mnt/.boltfs/pending
+                 rm new
+                 boltfs umount mnt
+                 [ -f new ]
+                 rm new"
             ))
             .expect_success();
         let text = output.text();
@@ -110,7 +125,11 @@ fn an_existing_file_is_never_replaced() {
         let is_unchanged = fs::read(case.db()).unwrap() == mounted;
         assert_eq!(is_unchanged, option == "--output", "{option}");
         if option == "--backup" {
-            case.sh("boltfs db mnt; printf 'some text' > mnt/b/text; boltfs umount mnt")
+            case.sh("
+                boltfs db mnt
+                printf 'some text' > mnt/b/text
+                boltfs umount mnt
+            ")
                 .expect_success();
         }
     }
@@ -125,15 +144,23 @@ fn output_leaves_the_database_unchanged() {
     let before = fs::read(case.db()).unwrap();
     let time = fs::metadata(case.db()).unwrap().modified().unwrap();
     let out = case.join("out");
-    case.sh(
-        "chmod 440 db; boltfs --output out db mnt; rm mnt/b/text; echo 1 > mnt/b/new; \
-         mv mnt/c/deep mnt/moved",
-    )
-    .expect_success();
+    case.sh("
+        chmod 440 db
+        boltfs --output out db mnt
+        rm mnt/b/text
+        echo 1 > mnt/b/new
+        mv mnt/c/deep mnt/moved
+    ")
+        .expect_success();
     assert!(!out.exists());
     assert!(case.join("out.boltfs-journal").exists() && !case.join("db.boltfs-journal").exists());
     // Other processes can read the database meanwhile.
-    case.sh("mkdir two; boltfs -r db two; cat two/b/text; boltfs umount two")
+    case.sh("
+        mkdir two
+        boltfs -r db two
+        cat two/b/text
+        boltfs umount two
+    ")
         .expect_success();
     case.sh("echo commit > mnt/.boltfs/control; grep -q '/out, a copy of ' mnt/.boltfs/control")
         .expect_success();
@@ -154,11 +181,13 @@ fn output_leaves_the_database_unchanged() {
     assert_eq!(names, "db\nmnt\nout\ntwo\n", "stray files");
 
     // After a discard, there is no output.
-    case.sh(
-        "boltfs --output none db mnt; rm mnt/b/text; boltfs umount --discard mnt
-         boltfs --output none db -- sh -c 'rm $BOLTFS_MOUNT/b/text; exit 3' || [ $? = 3 ]",
-    )
-    .expect_success();
+    case.sh("
+        boltfs --output none db mnt
+        rm mnt/b/text
+        boltfs umount --discard mnt
+        boltfs --output none db -- sh -c 'rm $BOLTFS_MOUNT/b/text; exit 3' || [ $? = 3 ]
+    ")
+        .expect_success();
     assert!(!case.join("none").exists());
     case.sh("boltfs --output cmd db -- sh -c 'rm $BOLTFS_MOUNT/b/text'")
         .expect_success();
@@ -172,11 +201,21 @@ fn output_leaves_the_database_unchanged() {
 fn an_output_is_made_without_changes() {
     let case = Case::rich();
     let output = case
-        .sh("boltfs --output one db -- true; cmp one db
-         boltfs --output two db mnt; boltfs umount mnt; cmp two db; [ -w two ]
-         boltfs --output three db mnt; fusermount3 -u mnt; until cmp three db; do sleep 0.05; done
-         not boltfs --output none db -- false; not [ -e none ]
-         boltfs --dry-run db -- true; ls -A")
+        .sh("
+            boltfs --output one db -- true
+            cmp one db
+            boltfs --output two db mnt
+            boltfs umount mnt
+            cmp two db
+            [ -w two ]
+            boltfs --output three db mnt
+            fusermount3 -u mnt
+            until cmp three db; do sleep 0.05; done
+            not boltfs --output none db -- false
+            not [ -e none ]
+            boltfs --dry-run db -- true
+            ls -A
+        ")
         .expect_success();
     assert_eq!(output.text(), "db\nmnt\none\nthree\ntwo\n", "{output}");
     // With `--meta`, the output has the selected state.
@@ -205,11 +244,12 @@ fn backup_and_output_work_together() {
         fs::read(case.db()).unwrap() == before && fs::read(case.join("bak")).unwrap() == before
     );
     assert_eq!(value(&case.join("out"), "text"), None);
-    case.sh(
-        "rm out bak; boltfs -o backup=bak --output out db -- sh -c 'rm $BOLTFS_MOUNT/b/text'; \
-         [ -s bak -a -s out ]",
-    )
-    .expect_success();
+    case.sh("
+        rm out bak
+        boltfs -o backup=bak --output out db -- sh -c 'rm $BOLTFS_MOUNT/b/text'
+        [ -s bak -a -s out ]
+    ")
+        .expect_success();
 }
 
 // Proves T15.
@@ -217,10 +257,14 @@ fn backup_and_output_work_together() {
 fn a_dry_run_writes_nothing() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
-    case.sh(
-        "chmod 440 db; boltfs --dry-run db mnt; rm mnt/b/text; echo x > mnt/b/4913; mkdir mnt/new",
-    )
-    .expect_success();
+    case.sh("
+        chmod 440 db
+        boltfs --dry-run db mnt
+        rm mnt/b/text
+        echo x > mnt/b/4913
+        mkdir mnt/new
+    ")
+        .expect_success();
     assert!(!case.join("db.boltfs-journal").exists());
     let counts = "1 key added, 1 deleted; 1 bucket added";
     let control = case.sh("echo commit > mnt/.boltfs/control; cat mnt/.boltfs/control");
@@ -239,18 +283,19 @@ fn a_dry_run_writes_nothing() {
     let output = case.boltfs(&["umount", "mnt"]).expect_success();
     assert_eq!(output.stderr, format!("boltfs: {report}"));
     // `--dry-run` can be added to any command line.
-    case.sh(
-        "boltfs --dry-run --output out --backup bak db -- sh -c 'rm $BOLTFS_MOUNT/b/text'
-         boltfs --dry-run db -- sh -c 'rm -r $BOLTFS_MOUNT/b; exit 4' || [ $? = 4 ]
-         boltfs --dry-run -o backup=bak db -- true; not ls out bak 2> /dev/null",
-    )
-    .expect_success();
+    case.sh("
+        boltfs --dry-run --output out --backup bak db -- sh -c 'rm $BOLTFS_MOUNT/b/text'
+        boltfs --dry-run db -- sh -c 'rm -r $BOLTFS_MOUNT/b; exit 4' || [ $? = 4 ]
+        boltfs --dry-run -o backup=bak db -- true
+        not ls out bak 2> /dev/null
+    ")
+        .expect_success();
     assert!(fs::read(case.db()).unwrap() == before);
     // The real commit reports the same numbers.
-    let output = case.sh(
-        "chmod 640 db; boltfs db -- sh -c 'rm $BOLTFS_MOUNT/b/text; \
-         echo x > $BOLTFS_MOUNT/b/4913; mkdir $BOLTFS_MOUNT/new'",
-    );
+    let output = case.sh("
+        chmod 640 db
+        boltfs db -- sh -c 'rm $BOLTFS_MOUNT/b/text; echo x > $BOLTFS_MOUNT/b/4913; mkdir $BOLTFS_MOUNT/new'
+    ");
     assert!(output.expect_success().stderr.contains(&format!(
         "committed transaction 3 to {}: {counts}\n",
         case.db().display()
@@ -269,16 +314,19 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
         let case = Case::rich();
         let option = option.replace("/full", &case.join("full").display().to_string());
         case.sh(&format!(
-            "mkdir full; $as_root mount -t tmpfs -o size=1m,mode=777 tmpfs full; boltfs {option} \
-             db mnt; echo new > mnt/b/text
+            "mkdir full
+             $as_root mount -t tmpfs -o size=1m,mode=777 tmpfs full
+             boltfs {option} db mnt
+             echo new > mnt/b/text
              head -c 2M /dev/zero > full/filler || true"
         ))
         .expect_success();
         let before = fs::read(case.db()).unwrap();
-        let output = case.sh(
-            "not sh -c 'echo commit > mnt/.boltfs/control'; cat mnt/.boltfs/control; \
-             cat mnt/.boltfs/pending",
-        );
+        let output = case.sh("
+            not sh -c 'echo commit > mnt/.boltfs/control'
+            cat mnt/.boltfs/control
+            cat mnt/.boltfs/pending
+        ");
         let text = output.expect_success().text();
         assert!(
             text.starts_with("NOT COMMITTED: ") && text.contains(message),
@@ -295,7 +343,10 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
             "full/out"
         };
         let output = case.sh(&format!(
-            "rm full/filler; boltfs umount mnt; ls -A full | wc -l; boltfs cat {edited} b/text
+            "rm full/filler
+             boltfs umount mnt
+             ls -A full | wc -l
+             boltfs cat {edited} b/text
              $as_root umount full"
         ));
         assert_eq!(output.expect_success().text(), "1\nnew");
@@ -307,13 +358,16 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
 #[test]
 fn a_commit_on_a_full_disk_can_be_retried_as_root() {
     let case = Case::rich();
-    case.sh(
-        "mkdir full; $as_root mount -t tmpfs -o size=2m,mode=777 tmpfs full; cp db full/db; \
-         boltfs full/db mnt
-         head -c 600K /dev/urandom > mnt/b/large; echo new > mnt/b/text; \
-         head -c 3M /dev/zero > full/filler || true",
-    )
-    .expect_success();
+    case.sh("
+        mkdir full
+        $as_root mount -t tmpfs -o size=2m,mode=777 tmpfs full
+        cp db full/db
+        boltfs full/db mnt
+        head -c 600K /dev/urandom > mnt/b/large
+        echo new > mnt/b/text
+        head -c 3M /dev/zero > full/filler || true
+    ")
+        .expect_success();
     let db = case.join("full/db");
     let before = dump(&case.db());
     // Compare the content, because unreachable pages may have been written.
@@ -322,10 +376,11 @@ fn a_commit_on_a_full_disk_can_be_retried_as_root() {
         before.assert_same(&dump(&case.join("now")), "the database");
     };
     assert_unchanged();
-    let output = case.sh(
-        "not sh -c 'echo commit > mnt/.boltfs/control'; cat mnt/.boltfs/control; \
-         wc -l < mnt/.boltfs/pending",
-    );
+    let output = case.sh("
+        not sh -c 'echo commit > mnt/.boltfs/control'
+        cat mnt/.boltfs/control
+        wc -l < mnt/.boltfs/pending
+    ");
     let text = output.expect_success().text();
     assert!(text.starts_with("NOT COMMITTED: "), "{text}");
     assert!(
@@ -345,10 +400,14 @@ fn a_commit_on_a_full_disk_can_be_retried_as_root() {
     assert_failed(&output, 1, &format!("safe in {journal}"));
     assert_failed(&output, 1, "--recover");
     assert_unchanged();
-    let output = case.sh(
-        "rm full/filler; boltfs --recover full/db mnt; boltfs umount mnt; \
-         cp full/db db; ls -A full; $as_root umount full",
-    );
+    let output = case.sh("
+        rm full/filler
+        boltfs --recover full/db mnt
+        boltfs umount mnt
+        cp full/db db
+        ls -A full
+        $as_root umount full
+    ");
     assert_eq!(output.expect_success().text(), "db\n");
     assert_eq!(case.value("b", "text").as_deref(), Some("new"));
     let content = case.content();

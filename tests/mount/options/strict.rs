@@ -7,7 +7,11 @@ use crate::common::case::Case;
 /// Creates a strict mount with an editor's leftover and a harmless edit.
 fn case_with_warning() -> Case {
     let case = Case::new();
-    case.sh("boltfs --strict db mnt; echo x > mnt/b/4913; printf fine > mnt/b/k")
+    case.sh("
+        boltfs --strict db mnt
+        echo x > mnt/b/4913
+        printf fine > mnt/b/k
+    ")
         .expect_success();
     case
 }
@@ -50,7 +54,11 @@ fn a_plain_unmount_keeps_the_edits_in_the_journal() {
     case.sh("fusermount3 -u mnt").expect_success();
     case.await_end();
     assert!(fs::read(case.db()).unwrap() == before);
-    case.sh("boltfs --recover --strict db mnt; not boltfs umount mnt; fusermount3 -u mnt")
+    case.sh("
+        boltfs --recover --strict db mnt
+        not boltfs umount mnt
+        fusermount3 -u mnt
+    ")
         .expect_success();
     case.await_end();
     case.sh("boltfs --recover db mnt; boltfs umount mnt")
