@@ -8,6 +8,7 @@ mod shell;
 use std::path::Path;
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::process::script;
 
 // Proves T53.
 #[test]
@@ -89,13 +90,14 @@ fn after_an_unmount_the_command_still_decides() {
     let output = case.sh("boltfs db mnt -- sh -c 'echo x > mnt/b/k; fusermount3 -u mnt; exit 3'");
     assert_failed(&output, 3, "discarded 1 change");
     // The command keeps running until the warning appears.
+    let command = r#"
+        echo x > mnt/b/k
+        fusermount3 -u mnt
+        until grep "was unmounted while the command runs: " msgs; do sleep 0.05; done"#;
     let output = case
-        .sh(r#"
-            touch msgs
-            boltfs db mnt -- sh -c 'echo x > mnt/b/k; fusermount3 -u mnt
-                until grep "was unmounted while the command runs: " msgs; do sleep 0.05; done' 2> msgs
-            cat msgs
-        "#)
+        .sh(&format!(
+            "boltfs db mnt -- sh -c '{command}' 2> msgs; cat msgs"
+        ))
         .expect_success();
     assert!(output.text().contains("committed"), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("x"));
@@ -105,15 +107,19 @@ fn after_an_unmount_the_command_still_decides() {
 #[test]
 fn umount_is_refused_while_the_command_runs() {
     let case = Case::new();
-    let output = case
-        .sh(r"
-            boltfs db mnt -- bash -c 'echo x > mnt/b/k; if boltfs umount mnt || boltfs umount --discard mnt; then exit 0; fi
-                echo commit > mnt/.boltfs/control; echo y > mnt/b/k; if timeout 10 boltfs umount \
-                    --discard mnt; then exit 0; fi
-                [ -e mnt/b ] && exit 3' ||
-                [ $? = 3 ]
-        ")
-        .expect_success();
+    let command = script(
+        "
+        echo x > mnt/b/k
+        not boltfs umount mnt
+        not boltfs umount --discard mnt
+        echo commit > mnt/.boltfs/control
+        echo y > mnt/b/k
+        not boltfs umount --discard mnt
+        test -e mnt/b
+        exit 3",
+    );
+    let output = case.boltfs(&["db", "mnt", "--", "bash", "-ec", &command]);
+    assert_eq!(output.code(), Some(3), "{output}");
     let refusal = "belongs to a running command";
     assert_eq!(output.stderr.matches(refusal).count(), 3, "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("x"));

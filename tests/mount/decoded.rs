@@ -13,6 +13,7 @@ fn values_of_containerd_can_be_read_and_searched() {
         cat k8s.io/leases/*/createdat version
         grep -rl 'can be a time' . | wc -l
         cat k8s.io/labels/a
+        # Print the files whose size is not the length of their content.
         find . -type f -printf '%s ' -exec wc -c {} \; | awk '$1 != $2'
         diff <(find . | sort) <(cd ../../../v1; find . | sort)
         cd ../../../..
@@ -42,8 +43,13 @@ fn values_of_consul_can_be_read_and_searched() {
     ");
     assert_eq!(
         output.expect_success().text(),
-        "0x0000000000000007\n    can be MessagePack after the type byte 2:\n      Datacenter: \
-         \"dc1\"\n      DirEnt:\n        CreateIndex: 0\n        Flags: 0\n"
+        r#"0x0000000000000007
+    can be MessagePack after the type byte 2:
+      Datacenter: "dc1"
+      DirEnt:
+        CreateIndex: 0
+        Flags: 0
+"#
     );
 }
 
@@ -108,9 +114,18 @@ fn values_of_bolthold_can_be_read_and_searched() {
     ");
     assert_eq!(
         output.expect_success().text(),
-        "  Email: \"me@example.com\"\ncan be gob, Go type User:\n  Name: \"Ann\"\n  Email: \
-         \"me@example.com\"\n  Age: 41\n  Tags:\n    - \"a\"\n    - \"b\"\n  Created: \
-         2023-11-14T22:13:20Z\n  Meta:\n    k: \"v\"\n"
+        r#"  Email: "me@example.com"
+can be gob, Go type User:
+  Name: "Ann"
+  Email: "me@example.com"
+  Age: 41
+  Tags:
+    - "a"
+    - "b"
+  Created: 2023-11-14T22:13:20Z
+  Meta:
+    k: "v"
+"#
     );
 }
 
@@ -167,20 +182,25 @@ fn an_edit_that_breaks_an_encoding_is_reported() {
 #[test]
 fn the_decoded_tree_is_read_only() {
     let case = Case::rich();
-    let output = case.sh(r#"
+    let output = case.sh("
         boltfs db mnt
         cd mnt/.boltfs/decoded
-        for edit in 'touch b/new' 'rm b/text' 'mkdir c/new' 'mv b/text b/other' 'rmdir d' \
-            'truncate -s 0 b/text' 'chmod 777 b/text' 'setfattr -n user.bbolt.sequence -v 1 b' \
-                'mv b/text ../../b/other' 'mv ../../b/text b/other'; do
-            not $edit 2> /dev/null || echo "$edit"
-        done
+        not touch b/new
+        not rm b/text
+        not mkdir c/new
+        not mv b/text b/other
+        not rmdir d
+        not truncate -s 0 b/text
+        not chmod 777 b/text
+        not setfattr -n user.bbolt.sequence -v 1 b
+        not mv b/text ../../b/other
+        not mv ../../b/text b/other
         not sh -c 'echo x > b/text' 2> /dev/null
         getfattr --only-values -n user.bbolt.key b/text
         cat b/text ../pending
         cd ../../..
         boltfs umount --discard mnt
-    "#);
+    ");
     assert_eq!(output.expect_success().text(), "74657874some text");
 }
 

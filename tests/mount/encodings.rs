@@ -38,11 +38,7 @@ fn json_keeps_its_encoding_and_syntax_errors_are_located() {
     assert_stored("json", json, "{\"a\":2}", "b/json: was saved as UTF-16");
     let broken = "printf '{\\n  \"a\": 1\\n  \"b\": 2\\n}\\n'";
     let printed = "line 3: expected `,` or `}`";
-    assert_stored("json", broken, "{\n  \"a\": 1\n  \"b\": 2\n}\n", printed);
-    assert_stored(
-        "json",
-        broken,
-        "{\n  \"a\": 1\n  \"b\": 2\n}\n",
-        "to undo this commit, before",
-    );
+    let stored = "{\n  \"a\": 1\n  \"b\": 2\n}\n";
+    assert_stored("json", broken, stored, printed);
+    assert_stored("json", broken, stored, "to undo this commit, before");
 }

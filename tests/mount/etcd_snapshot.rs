@@ -11,7 +11,7 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use crate::common::case::{Case, assert_failed};
 use crate::common::etcd::{Etcd, etcdctl};
 use crate::common::mount::BOLTFS;
-use crate::common::process::{free_port, run};
+use crate::common::process::{WAIT_LIMIT, free_port, run, wait_until};
 use crate::common::tree::from_hex;
 use crate::common::{Oracle, TempDir, Tree};
 
@@ -77,14 +77,8 @@ fn content(file: &Path) -> Tree {
 
 // Proves T16, T79.
 #[test]
-fn an_edited_snapshot_passes_the_hash_check_of_restore() {
+fn reading_leaves_a_snapshot_unchanged() {
     let case = Case::with(save_snapshot);
-    assert_valid_hash(&case.db());
-    case.sh("chmod 604 db; [ $(id -u) != 0 ] || chown 1:2 db")
-        .expect_success();
-    let before = fs::metadata(case.db()).unwrap();
-    let expected = content(&case.db());
-    // Reading changes nothing.
     let bytes = fs::read(case.db()).unwrap();
     case.sh("
         boltfs db mnt
@@ -94,6 +88,17 @@ fn an_edited_snapshot_passes_the_hash_check_of_restore() {
     ")
         .expect_success();
     assert!(fs::read(case.db()).unwrap() == bytes);
+}
+
+// Proves T16, T79.
+#[test]
+fn an_edited_snapshot_passes_the_hash_check_of_restore() {
+    let case = Case::with(save_snapshot);
+    assert_valid_hash(&case.db());
+    case.sh("chmod 604 db; [ $(id -u) != 0 ] || chown 1:2 db")
+        .expect_success();
+    let before = fs::metadata(case.db()).unwrap();
+    let expected = content(&case.db());
 
     case.sh("
         mkdir two
@@ -211,6 +216,7 @@ fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
     let original = fs::read(case.db()).unwrap();
     let calls = "ioctl copy_file_range sendfile flock ftruncate pwrite64 write fdatasync fsync \
                  fchown fchmod fremovexattr linkat rename renameat2 unlink";
+    let log = case.join("strace.log");
     let mut old_count = 0;
     let mut new_count = 0;
     for call in calls.split_whitespace() {
@@ -222,15 +228,13 @@ fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
             let daemon = case.daemon();
             let strace = case.start(&format!(
                 "strace -f -p {daemon} -o /dev/null -e trace={call} \
-                 -e inject={call}:signal=KILL:when={number}"
+                 -e inject={call}:signal=KILL:when={number} 2> strace.log"
             ));
-            case.sh(&format!(
-                "until grep -q 'TracerPid:[^0-9]*[1-9]' /proc/{daemon}/status; do
-                     sleep 0.01
-                 done
-                 sleep 0.05"
-            ))
-            .expect_success();
+            // strace reports this once it has attached to all threads.
+            wait_until("strace is attached", WAIT_LIMIT, || {
+                fs::read_to_string(&log).is_ok_and(|text| text.contains("attached"))
+            });
+            fs::remove_file(&log).unwrap();
             if case.sh("echo commit > mnt/.boltfs/control").is_success() {
                 drop(strace);
                 case.boltfs(&["umount", "mnt"]).expect_success();

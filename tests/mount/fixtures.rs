@@ -82,11 +82,12 @@ fn name_of(key: &[u8], level: Level) -> Vec<u8> {
     }
     let mut name = Vec::new();
     for part in parts {
-        if name.len() + part.len() > 255 - 18 {
+        if name.len() + part.len() > 255 - "%~0123456789abcdef".len() {
             break;
         }
         name.extend(part);
     }
+    // FNV-1a with 64 bits.
     let hash = key.iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
     });
@@ -268,7 +269,7 @@ fn unusable_fixtures_are_refused_with_advice() {
             assert!(refused.stderr.starts_with("boltfs: "), "{refused}");
             assert!(refused.stderr.contains(file.to_str().unwrap()), "{refused}");
             assert!(
-                refused.stderr.trim_end().matches(". ").count() >= 1,
+                refused.stderr.trim_end().contains(". "),
                 "no advice: {refused}"
             );
         }

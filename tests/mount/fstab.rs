@@ -23,6 +23,8 @@ fn sh(case: &Case, sbin: Sbin, lines: &str) -> Output {
         chmod 755 .
         chmod 666 db
         chmod 777 mnt
+
+        # Replace /sbin by a writable copy without the helpers, and install boltfs.
         sbin=$(realpath /sbin)
         mkdir original
         mount --bind $sbin original
@@ -32,7 +34,8 @@ fn sh(case: &Case, sbin: Sbin, lines: &str) -> Output {
         mount -t tmpfs none /usr/local/bin
         cp $boltfs /usr/local/bin/boltfs
         chmod 755 /usr/local/bin/boltfs
-        type() { findmnt -n -o FSTYPE mnt || true; }
+
+        mounted_type() { findmnt -n -o FSTYPE mnt || true; }
         options() { findmnt -n -o OPTIONS mnt; }
         is_free() { flock -n db true; }
         await_free() { timeout 20 flock db true; }
@@ -67,13 +70,13 @@ fn mount_and_umount_as_root() {
         &case,
         Sbin::Helpers,
         "mount -t fuse.boltfs db mnt -o ro,allow_other,nofail,_netdev,noatime,x-test=1
-         type
+         mounted_type
          options
          cat mnt/b/k
          not touch mnt/b/new 2> /dev/null
          umount mnt
          is_free
-         type
+         mounted_type
          mount -t fuse.boltfs db mnt
          echo changed > mnt/b/k
          umount mnt
@@ -104,9 +107,9 @@ fn umount_returns_when_the_edits_are_committed_as_root() {
     sh_ok(
         &case,
         Sbin::Helpers,
-        "for n in 1 2 3 4 5 6 7 8 9 10; do
+        "for n in $(seq 10); do
              mount -t fuse.boltfs db mnt
-             for k in 1 2 3 4 5 6 7 8 9 10; do echo $n > mnt/b/$k; done
+             for k in $(seq 10); do echo $n > mnt/b/$k; done
              umount mnt
              is_free
          done
@@ -118,7 +121,7 @@ fn umount_returns_when_the_edits_are_committed_as_root() {
          umount mnt &
          sleep 1
          kill -0 $!
-         test $(type) = fuse.boltfs
+         test $(mounted_type) = fuse.boltfs
          kill -CONT $pid
          wait $!
          is_free",
@@ -135,12 +138,12 @@ fn mount_and_umount_work_without_helpers_as_root() {
         &case,
         Sbin::Plain,
         "mount -t fuse.boltfs db mnt -o allow_other,uid=nobody,nofail,_netdev,x-test=1
-         type
+         mounted_type
          stat -c %U mnt/b/k
          echo changed > mnt/b/k
          umount mnt
          await_free
-         type",
+         mounted_type",
     );
     assert_eq!(output.text(), "fuse.boltfs\nnobody\n");
     assert_eq!(case.value("b", "k").as_deref(), Some("changed"));
@@ -159,9 +162,14 @@ fn mount_from_fstab_as_root() {
 $PWD/a\040db $PWD/mnt fuse.boltfs $with 0 0
 $PWD/none $PWD/mnt fuse.boltfs noauto,ro 0 0
 END
-         mv db 'a db'; mount -T fstab -a; options; stat -c '%U %G %a' mnt/b mnt/b/k
+         mv db 'a db'
+         mount -T fstab -a
+         options
+         stat -c '%U %G %a' mnt/b mnt/b/k
          echo changed > mnt/b/k
-         umount mnt; flock -n 'a db' true; mv 'a db' db"#,
+         umount mnt
+         flock -n 'a db' true
+         mv 'a db' db"#,
     );
     let text = output.text();
     assert!(text.contains("noexec"), "{text}");
@@ -191,7 +199,7 @@ fn a_user_can_mount_an_fstab_entry_as_root() {
            not cat mnt/b/k 2> /dev/null
            nobody umount mnt
            is_free
-           type"#,
+           mounted_type"#,
     );
     let text = output.text();
     assert!(text.contains("user_id=65534"), "{text}");
@@ -232,8 +240,7 @@ fn id(which: &str) -> String {
 }
 
 #[test]
-fn invalid_mount_options_are_refused_as_root() {
-    needs_root!();
+fn invalid_mount_options_are_refused() {
     let case = Case::new();
     let assert_refused = |options: &str, message: &str| {
         assert_failed(&case.boltfs(&["-o", options, "db", "mnt"]), 2, message);
@@ -248,16 +255,22 @@ fn invalid_mount_options_are_refused_as_root() {
     assert_refused("umask=99", "'umask=99': give three octal digits");
     assert_refused("backup=", "'backup=': give the file");
     assert_refused("remount,ro", "remount is not supported");
+}
+
+#[test]
+fn the_helpers_fail_with_the_exit_statuses_of_mount_as_root() {
+    needs_root!();
+    let case = Case::new();
 
     let output = sh_ok(
         &case,
         Sbin::Helpers,
         "fails mount -t fuse.boltfs db mnt -o ro,alow_other
-         type
+         mounted_type
          fails mount -t fuse.boltfs none mnt
-         type
+         mounted_type
          mount -f -t fuse.boltfs db mnt
-         type
+         mounted_type
          mount -s -t fuse.boltfs db mnt -o ro,alow_other
          options
          fails mount -o remount,rw mnt
@@ -302,9 +315,9 @@ fn umount_of_a_busy_mount_as_root() {
         "mount -t fuse.boltfs db mnt
          exec 7> mnt/b/open
          fails umount mnt
-         type
+         mounted_type
          umount -l mnt
-         type
+         mounted_type
          not is_free
          echo written later >&7
          exec 7>&-
@@ -346,7 +359,7 @@ fn forced_umount_as_root() {
          pid=$(daemon)
          kill -STOP $pid
          fails umount -f mnt
-         type
+         mounted_type
          kill -CONT $pid
          await_free",
     );

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use crate::common::case::Case;
+use crate::common::mount::boltfs;
 
 /// Returns the commands that `boltfs --help` lists.
 pub fn listed_commands() -> BTreeSet<String> {
-    let help = Case::new().boltfs(&["--help"]).expect_success().text();
+    let help = boltfs().arg("--help").run().expect_success().text();
     let (_, groups) = help.split_once("\nLook:\n").unwrap();
     let (groups, _) = groups.split_once("\nUsage:").unwrap();
     groups
@@ -35,12 +36,16 @@ fn the_example_of_each_command_succeeds() {
         } else {
             "printf note > note.txt; boltfs put db cluster/note note.txt"
         };
-        let prepare_files = "cp db db1; cp db db2; [[ $1 != *apply* ]] || boltfs export db files";
-        let quoted = example.replace('\'', r"'\''");
+        let export = if example.contains("apply") {
+            "boltfs export db files"
+        } else {
+            ""
+        };
         let output = case.sh(&format!(
-            "set -- '{quoted}'
-             {setup}
-             {prepare_files}
+            "{setup}
+             cp db db1
+             cp db db2
+             {export}
              status=0
              {{ {example}; }} >out || status=$?
              [ ! -e mnt/.boltfs ] || boltfs umount --discard mnt

@@ -22,7 +22,8 @@ struct ReusedDevice {
 fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
     for _ in 0..20 {
         let case = Case::new();
-        case.sh("cp db a; mv db b; mkdir ma mb").expect_success();
+        case.sh("cp db a; mv db b; mkdir ma mb look")
+            .expect_success();
         let a = case.start(mount);
         wait_until("a is mounted", WAIT_LIMIT, || {
             case.mount_entry_of("ma").is_some()
@@ -62,6 +63,17 @@ fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
 }
 
 impl ReusedDevice {
+    /// Unmounts the file systems that occupy the lower device numbers.
+    fn unmount_fillers(&self) {
+        self.case
+            .sh("
+                for dir in f*; do
+                    if mountpoint -q $dir; then umount $dir; fi
+                done
+            ")
+            .expect_success();
+    }
+
     /// Returns the committed value of `b/edited` in `db`.
     fn edited_value(&self, db: &str) -> Option<String> {
         let shown = self.case.sh(&format!(
@@ -94,13 +106,7 @@ fn a_stale_daemon_does_not_answer_for_another_mount_as_root() {
         assert!(output.stderr.contains("/b"), "{output}");
         assert!(case.mount_entry_of("mb").is_none());
         reused.a.signal("CONT");
-        case.sh("
-            mkdir look
-            for n in f*; do
-                if mountpoint -q $n; then umount $n; fi
-            done
-        ")
-            .expect_success();
+        reused.unmount_fillers();
         assert_eq!(reused.edited_value("b").as_deref(), kept);
         assert_eq!(reused.edited_value("a").as_deref(), Some("of-a"));
     }
@@ -127,13 +133,7 @@ fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
     case.sh("echo later > mb/b/later").expect_success();
     drop(user);
     case.boltfs(&["umount", "mb"]).expect_success();
-    case.sh("
-        mkdir look
-        for n in f*; do
-            if mountpoint -q $n; then umount $n; fi
-        done
-    ")
-        .expect_success();
+    reused.unmount_fillers();
     assert_eq!(reused.edited_value("a").as_deref(), Some("of-a"));
     assert_eq!(reused.edited_value("b").as_deref(), Some("of-b"));
 }
@@ -151,14 +151,8 @@ fn an_unmounted_command_does_not_answer_for_another_mount_as_root() {
     let status = case.boltfs(&["status", "mb"]).expect_success().text();
     assert!(status.contains("/b is mounted on "), "{status}");
     case.boltfs(&["umount", "mb"]).expect_success();
-    case.sh("
-        touch done
-        mkdir look
-        for n in f*; do
-            if mountpoint -q $n; then umount $n; fi
-        done
-    ")
-        .expect_success();
+    case.sh("touch done").expect_success();
+    reused.unmount_fillers();
     assert_eq!(reused.edited_value("b").as_deref(), Some("of-b"));
     assert_eq!(reused.edited_value("a").as_deref(), Some("of-a"));
 }

@@ -17,17 +17,6 @@ fn stdout_of(args: &[&str]) -> String {
     run(Command::new(BOLTFS).args(args)).expect_success().text()
 }
 
-/// Returns the commands that `boltfs --help` lists, such as `ls` and `etcd get`.
-fn commands() -> Vec<String> {
-    let help = stdout_of(&["--help"]);
-    let (_, list) = help.split_once("\nLook:\n").unwrap();
-    let (list, _) = list.split_once("\nUsage:").unwrap();
-    list.lines()
-        .filter_map(|line| line.strip_prefix("  "))
-        .map(|entry| entry.split("  ").next().unwrap().to_owned())
-        .collect()
-}
-
 #[test]
 fn help_is_on_one_screen() {
     let help = stdout_of(&["-h"]);

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use crate::common::case::{Case, assert_failed, signal};
-use crate::common::process::{is_root, needs_root, wait_until};
+use crate::common::process::{WAIT_LIMIT, is_root, needs_root, wait_until};
 use crate::common::{Oracle, Tree};
+use crate::lock_holder::await_waiting_for_lock;
 
 // Proves T8, T10.
 #[test]
@@ -55,7 +55,8 @@ fn umount_commits() {
         printf new > mnt/b/n
         mkdir mnt/c
         echo x > mnt/c/4913
-    ");
+    ")
+        .expect_success();
     // Nothing is written before the unmount.
     let before = fs::read(case.db()).unwrap();
     case.boltfs(&["umount", "mnt"]).expect_success();
@@ -70,7 +71,8 @@ fn umount_commits() {
 fn umount_discard_drops_everything() {
     let case = Case::new();
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs db mnt; rm mnt/b/k; echo new > mnt/b/n");
+    case.sh("boltfs db mnt; rm mnt/b/k; echo new > mnt/b/n")
+        .expect_success();
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
     assert_eq!(fs::read(case.db()).unwrap(), before);
@@ -80,7 +82,8 @@ fn umount_discard_drops_everything() {
 #[test]
 fn a_refused_discard_is_forgotten() {
     let case = Case::new();
-    case.sh("boltfs db mnt; echo new > mnt/b/n");
+    case.sh("boltfs db mnt; echo new > mnt/b/n")
+        .expect_success();
     let user = case.start("env -C mnt sleep 600");
     user.await_program("sleep");
     let output = case.boltfs(&["umount", "--discard", "mnt"]);
@@ -224,7 +227,6 @@ fn a_killed_discard_leaves_the_edits_in_the_journal_as_root() {
         done
         kill -9 $umount
         wait $umount || true
-        sleep 0.3
         kill $ns"#;
     case.sh(lines).expect_success();
     case.await_end();
@@ -275,11 +277,15 @@ fn an_interrupted_start_leaves_nothing() {
     let holder = case.start("flock --no-fork db sleep 600");
     case.await_locked();
     let waiting = case.start("boltfs --wait 600 db mnt");
-    std::thread::sleep(Duration::from_millis(300));
+    await_waiting_for_lock(&case, &waiting);
     waiting.signal_group("INT");
-    assert_eq!(waiting.end().0, 128 + 2);
+    let (status, stderr) = waiting.end();
+    assert_eq!(status, 128 + 2, "{stderr}");
+    // No process is left that could mount once the lock is free.
+    wait_until("no daemon is left", WAIT_LIMIT, || {
+        case.daemons().is_empty()
+    });
     drop(holder);
-    std::thread::sleep(Duration::from_millis(300));
     assert!(case.mount_entry().is_none() && !case.is_locked());
 }
 
@@ -331,11 +337,9 @@ fn umount_fails_without_a_report_as_root() {
     let client = case.start("boltfs umount mnt 2> msgs");
     // Wait until umount reports that it is waiting for the daemon.
     let read_stderr = || fs::read_to_string(case.join("msgs")).unwrap_or_default();
-    wait_until(
-        "umount waits for the daemon",
-        Duration::from_secs(30),
-        || read_stderr().contains("another mount namespace"),
-    );
+    wait_until("umount waits for the daemon", WAIT_LIMIT, || {
+        read_stderr().contains("another mount namespace")
+    });
     signal("KILL", &daemon);
     let (status, _) = client.end();
     let stderr = read_stderr();
@@ -405,7 +409,7 @@ fn root_cannot_execute_a_file_without_execute_bits() {
     case.boltfs(&["db", "mnt"]).expect_success();
     case.sh("test -x mnt/b && test -r mnt/b/k && test -w mnt/b/k && cd mnt/b")
         .expect_success();
-    assert_failed(&case.sh("test -x mnt/b/k"), 1, "");
+    assert_eq!(case.sh("test -x mnt/b/k").code(), Some(1));
     assert_failed(
         &case.sh("printf '#!/bin/sh\necho ran' > mnt/b/k; mnt/b/k"),
         126,
@@ -413,7 +417,7 @@ fn root_cannot_execute_a_file_without_execute_bits() {
     );
     let ran = case.sh("chmod u+x mnt/b/k && test -x mnt/b/k && mnt/b/k && chmod a-x mnt/b/k");
     assert_eq!(ran.expect_success().text(), "ran\n");
-    assert_failed(&case.sh("test -x mnt/b/k"), 1, "");
+    assert_eq!(case.sh("test -x mnt/b/k").code(), Some(1));
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
 }

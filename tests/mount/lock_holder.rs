@@ -3,14 +3,32 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use crate::common::case::{Case, assert_failed, signal};
-use crate::common::process::{needs_root, run_within, wait_until};
+use crate::common::case::{Case, Running, assert_failed, signal};
+use crate::common::process::{WAIT_LIMIT, needs_root, run_within, wait_until};
+
+/// Waits until `boltfs --wait` or its daemon sleeps with the database open, as it does between two
+/// attempts to take the lock.
+pub fn await_waiting_for_lock(case: &Case, boltfs: &Running) {
+    let is_waiting = |pid: i32| {
+        let Ok(files) = fs::read_dir(format!("/proc/{pid}/fd")) else {
+            return false;
+        };
+        let has_database = files
+            .flatten()
+            .any(|file| fs::read_link(file.path()).is_ok_and(|path| path == case.db()));
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+        has_database && stat.contains(") S ")
+    };
+    wait_until("boltfs waits for the lock", WAIT_LIMIT, || {
+        is_waiting(boltfs.id().cast_signed()) || case.daemons().into_iter().any(is_waiting)
+    });
+}
 
 #[test]
 fn the_holder_of_the_lock_is_named() {
     let case = Case::new();
     let holder = case.start("flock --no-fork db sleep 600");
-    case.await_locked();
+    holder.await_program("sleep");
     let in_use = format!("is in use by sleep (pid {})", holder.id());
     let output = case.boltfs(&["db", "mnt"]);
     assert_failed(&output, 1, &in_use);
@@ -26,7 +44,7 @@ fn the_holder_of_the_lock_is_named() {
     assert!(start.elapsed() >= Duration::from_secs(1));
 
     let mut waiting = case.start("boltfs --wait 60 db mnt");
-    std::thread::sleep(Duration::from_millis(300));
+    await_waiting_for_lock(&case, &waiting);
     assert!(waiting.is_running() && case.mount_entry().is_none());
     drop(holder);
     assert_eq!(waiting.end(), (0, String::new()));
@@ -74,7 +92,12 @@ fn a_mount_is_found_by_every_name_of_its_database() {
     drop(user);
     case.sh("boltfs --wait 60 db other; boltfs umount other")
         .expect_success();
-    // Another boltfs command has no mount. A renamed bash stands in for `boltfs check`.
+}
+
+#[test]
+fn a_boltfs_command_without_a_mount_is_named() {
+    let case = Case::new();
+    // A renamed bash stands in for `boltfs check`.
     case.sh("
         cp /bin/bash boltfs
         mkfifo fifo
@@ -83,10 +106,10 @@ fn a_mount_is_found_by_every_name_of_its_database() {
         .expect_success();
     let check = case.start("bash -c 'exec 9< db; flock 9; exec ./boltfs check'");
     let comm = format!("/proc/{}/comm", check.id());
-    wait_until("the process has the lock", Duration::from_secs(30), || {
+    wait_until("the process has the lock", WAIT_LIMIT, || {
         fs::read_to_string(&comm).is_ok_and(|comm| comm.trim() == "boltfs")
     });
-    let refused = case.boltfs(&["db", "other"]);
+    let refused = case.boltfs(&["db", "mnt"]);
     let holder = format!("in use by boltfs (pid {})", check.id());
     for part in [&holder, "Stop that process", "--wait"] {
         assert_failed(&refused, 1, part);
@@ -148,7 +171,7 @@ fn the_holder_is_named_while_another_file_system_hangs() {
     let pending = hung.join("mnt/.boltfs/pending");
     let user = case.start(&format!("sleep 600 < {}", pending.display()));
     let open = format!("/proc/{}/fd/0", user.id());
-    wait_until("the file is open", Duration::from_secs(30), || {
+    wait_until("the file is open", WAIT_LIMIT, || {
         fs::read_link(&open).is_ok_and(|file| file == pending)
     });
     let daemon = hung.daemon().to_string();

@@ -1,7 +1,6 @@
 //! Mounts by users other than root, through `fusermount3` or `mount`.
 
 use std::fs;
-use std::path::Path;
 
 use crate::common::case::Case;
 use crate::common::process::{Output, needs_root};
@@ -103,6 +102,8 @@ fn an_ordinary_user_mounts_through_fusermount3_as_root() {
         user cat user/mnt/b/k
         echo
         not ls user/mnt/b 2> /dev/null
+
+        # A busy mount is not unmounted.
         $user sh -c 'cd user/mnt; exec sleep 600' &
         sleeper=$!
         until [ "$(readlink /proc/$sleeper/cwd)" = "$PWD/user/mnt" ]; do
@@ -113,22 +114,18 @@ fn an_ordinary_user_mounts_through_fusermount3_as_root() {
         kill $sleeper
         wait $sleeper || true
         user ./boltfs umount user/mnt 2>&1
+
+        # A signal unmounts.
         $user ./boltfs -f user/db user/mnt &
         front=$!
         until grep -q "fuse.boltfs $PWD" /proc/self/mountinfo; do sleep 0.05; done
         kill -TERM $front
         wait $front
         not grep "fuse.boltfs $PWD" /proc/self/mountinfo
+
+        # Root can unmount the user's mount.
         user ./boltfs user/db user/mnt
         ./boltfs umount user/mnt 2>&1
-        not user ./boltfs -o allow_other user/db user/mnt 2>&1
-        chmod 600 fuse
-        not user ./boltfs user/db user/mnt 2>&1
-        chown 0 user/db
-        chmod 644 user/db
-        not user ./boltfs user/db user/mnt 2>&1
-        chmod 600 user/db
-        not user ./boltfs user/db user/mnt 2>&1
         "#,
     );
     let db = case.join("user/db");
@@ -146,6 +143,28 @@ fn an_ordinary_user_mounts_through_fusermount3_as_root() {
     let nothing_to_commit = format!("boltfs: nothing to commit, {db} is unchanged");
     assert_eq!(lines.next(), Some(nothing_to_commit.as_str()), "{output}");
     assert_eq!(lines.next(), Some(nothing_to_commit.as_str()), "{output}");
+    assert_eq!(lines.next(), None, "{output}");
+}
+
+#[test]
+fn an_ordinary_user_is_told_which_permission_is_missing_as_root() {
+    needs_root!();
+    let case = Case::new();
+    let output = run_with_user(
+        &case,
+        "
+        not user ./boltfs -o allow_other user/db user/mnt 2>&1
+        chmod 600 fuse
+        not user ./boltfs user/db user/mnt 2>&1
+        chown 0 user/db
+        chmod 644 user/db
+        not user ./boltfs user/db user/mnt 2>&1
+        chmod 600 user/db
+        not user ./boltfs user/db user/mnt 2>&1
+        ",
+    );
+    let text = output.text();
+    let mut lines = text.lines();
     for expected in [
         "`user_allow_other` into /etc/fuse.conf",
         "chmod 666 /dev/fuse",
@@ -169,22 +188,36 @@ fn a_killed_discard_of_a_user_drops_nothing_as_root() {
     needs_root!();
     let case = Case::new();
     let before = fs::read(case.db()).unwrap();
+    let slow_fusermount3 = format!(
+        r#"#!/bin/bash
+        if [ "$1" = -u ]; then
+            touch {dir}/begun
+            until [ -e {dir}/go ]; do sleep 0.05; done
+        fi
+        exec /bin/fusermount3 "$@""#,
+        dir = case.join("user").display()
+    );
+    fs::write(case.join("slow-fusermount3"), slow_fusermount3).unwrap();
     run_with_user(
         &case,
         r#"
         mkdir slow
-        printf '#!/bin/bash
-if [ "$1" = -u ]; then touch user/begun; until [ -e user/go ]; do sleep 0.05; done; fi
-exec /bin/fusermount3 "$@"
-' > slow/fusermount3
-        sed -i "s|user/|$PWD/user/|g" slow/fusermount3; chmod 755 slow slow/fusermount3
+        mv slow-fusermount3 slow/fusermount3
+        chmod 755 slow slow/fusermount3
         PATH="$PWD/slow:$PATH" $user ./boltfs user/db user/mnt
         $user sh -c 'echo new > user/mnt/b/k'
-        $user ./boltfs umount --discard user/mnt & umount=$!
+        $user ./boltfs umount --discard user/mnt &
+        umount=$!
         until [ -e user/begun ]; do sleep 0.05; done
-        kill -9 $umount; wait $umount || true; sleep 0.3; touch user/go
-        while grep -q "fuse.boltfs $PWD/user/db " /proc/self/mountinfo; do sleep 0.05; done
-        flock user/db true; cp user/db db; ls user/db.boltfs-journal
+        kill -9 $umount
+        wait $umount || true
+        touch user/go
+        while grep -q "fuse.boltfs $PWD/user/db " /proc/self/mountinfo; do
+            sleep 0.05
+        done
+        flock user/db true
+        cp user/db db
+        ls user/db.boltfs-journal
         "#,
     );
     assert!(fs::read(case.db()).unwrap() == before);
@@ -289,5 +322,5 @@ fn the_file_mode_restricts_other_users_as_root() {
         text.contains("Permission denied") && text.ends_with("value"),
         "{output}"
     );
-    assert!(Path::new(&case.db()).exists());
+    assert!(case.db().exists());
 }

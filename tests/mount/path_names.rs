@@ -166,6 +166,7 @@ fn no_command_complains_of_a_closed_pipe() {
     run_all("plain", |script| {
         format!(
             "mkfifo ../pipe
+             # Descriptor 3 is a pipe whose only reader is closed.
              exec 4<>../pipe 3>../pipe 4<&-
              rm ../pipe
              {{ {script}; }} >&3 2>../msgs || true

@@ -252,13 +252,12 @@ fn assert_same(file: usize, found: &[u8], expected: &[u8]) {
     if found == expected {
         return;
     }
-    let at = found
+    let common_len = found
         .iter()
         .zip(expected)
         .take_while(|(a, b)| a == b)
-        .count()
-        / RECORD
-        * RECORD;
+        .count();
+    let at = common_len - common_len % RECORD;
     let show = |bytes: &[u8]| {
         let record = bytes.get(at..(at + RECORD).min(bytes.len()));
         record.unwrap_or_default().escape_ascii().to_string()

@@ -41,25 +41,29 @@ fn case_with_keys(count: usize) -> (Case, Tree) {
 #[test]
 fn an_open_file_whose_content_is_discarded_is_stale() {
     let case = small_case();
-    // Open the file for appending, and for reading and writing.
-    case.sh(r#"
+    let output = case.sh(r#"
         boltfs db mnt
+        # Open the file for appending (3), and for reading and writing (4).
         exec 3>> mnt/b/k 4<> mnt/b/k
         head -c 50 /dev/zero | tr '\0' x >&3
         echo discard > mnt/.boltfs/control
-        [ "$(cat mnt/b/k)" = value ]
+        echo "discarded: $(cat mnt/b/k)"
+
         not printf 12345 >&3
         not printf 12345 >&4
         not cat <&4
-        [ "$(cat mnt/b/k)" = value ]
+        echo "refused: $(cat mnt/b/k)"
+
         exec 3>> mnt/b/k
         printf 12345 >&3
-        [ "$(cat mnt/b/k)" = value12345 ]
-        [ $(stat -c %s mnt/b/k) = 10 ]
+        echo "reopened: $(cat mnt/b/k), $(stat -c %s mnt/b/k) bytes"
         exec 3>&- 4>&-
         boltfs umount mnt
-    "#)
-        .expect_success();
+    "#);
+    assert_eq!(
+        output.expect_success().text(),
+        "discarded: value\nrefused: value\nreopened: value12345, 10 bytes\n"
+    );
     assert_eq!(case.value("b", "k").as_deref(), Some("value12345"));
 }
 
@@ -67,17 +71,17 @@ fn an_open_file_whose_content_is_discarded_is_stale() {
 #[test]
 fn an_open_file_that_was_not_edited_survives_a_discard() {
     let case = small_case();
-    case.sh(r#"
+    let output = case.sh("
         boltfs db mnt
         exec 3>> mnt/b/k 4< mnt/b/k
         echo edited > mnt/c/k
         echo discard > mnt/.boltfs/control
-        [ "$(cat <&4)" = value ]
+        cat <&4
         printf 12345 >&3
         exec 3>&- 4>&-
         boltfs umount mnt
-    "#)
-        .expect_success();
+    ");
+    assert_eq!(output.expect_success().text(), "value");
     assert_eq!(case.value("b", "k").as_deref(), Some("value12345"));
     assert_eq!(case.value("c", "k").as_deref(), Some("other"));
 }
@@ -86,7 +90,7 @@ fn an_open_file_that_was_not_edited_survives_a_discard() {
 #[test]
 fn reads_and_appends_during_discards_see_no_zeros() {
     let case = small_case();
-    fs::write(case.join("append.py"), APPEND_DURING_DISCARDS).unwrap();
+    fs::write(case.join("append.py"), include_str!("races/append.py")).unwrap();
     case.sh("
         boltfs db mnt
         python3 append.py mnt
@@ -99,126 +103,27 @@ fn reads_and_appends_during_discards_see_no_zeros() {
     assert!(is_whole && !stored.contains('\0'), "{stored:?}");
 }
 
-/// One thread discards continuously. Two threads read, and append numbered lines through a
-/// descriptor that they keep until it is stale. Every read must return the committed content,
-/// followed by consecutive lines of each writer. ESTALE is allowed.
-///
-/// Discards race with both reads and writes. A read never overlaps a write: the kernel's page cache
-/// can then return zeros without any discard (F7).
-const APPEND_DURING_DISCARDS: &str = r"
-import errno, os, sys, threading, time
-path, done, faults, read_well = sys.argv[1] + '/b/k', False, [], [0, 0]
-one_at_a_time = threading.Lock()
-def discard():
-    while not done:
-        with open(sys.argv[1] + '/.boltfs/control', 'w') as file:
-            file.write('discard')
-        time.sleep(0.001)
-def is_whole(content):
-    first, *lines = content.split(b'\n')
-    last = {}
-    for line in lines:
-        writer, _, number = line.partition(b' ')
-        if writer not in (b'0', b'1') or not number.isdigit():
-            return False
-        if int(number) != last.get(writer, int(number) - 1) + 1:
-            return False
-        last[writer] = int(number)
-    return first == b'value'
-def work(writer):
-    file, number = None, 0
-    while read_well[writer] < 200 and not faults:
-        try:
-            if file is None:
-                file = os.open(path, os.O_RDWR | os.O_APPEND)
-            number += 1
-            with one_at_a_time:
-                os.write(file, b'\n%d %d' % (writer, number))
-            with open(path, 'rb') as other, one_at_a_time:
-                content = other.read()
-            if not is_whole(content):
-                faults.append((writer, number, content))
-            read_well[writer] += 1
-        except OSError as e:
-            if e.errno != errno.ESTALE:
-                faults.append((writer, number, e))
-            if file is not None:
-                os.close(file)
-            file = None
-discarder = threading.Thread(target=discard)
-writers = [threading.Thread(target=work, args=(writer,)) for writer in range(2)]
-for thread in [discarder] + writers:
-    thread.start()
-for thread in writers:
-    thread.join()
-done = True
-discarder.join()
-assert not faults, faults
-";
-
 // Proves C16.
 #[test]
 fn a_discard_during_unlinks_keeps_the_committed_values() {
     const KEYS: usize = 1000;
+    const ROUNDS: usize = 12;
     let (case, mut content) = case_with_keys(KEYS);
-    fs::write(case.join("unlink.py"), UNLINK_DURING_DISCARDS).unwrap();
+    fs::write(case.join("unlink.py"), include_str!("races/unlink.py")).unwrap();
     case.sh(&format!(
         "boltfs db mnt
-         python3 unlink.py mnt {KEYS} 12
+         python3 unlink.py mnt {KEYS} {ROUNDS}
          echo x > mnt/b/edit
          rm mnt/b/edit
          boltfs umount mnt"
     ))
     .expect_success();
-    if let Some(Node::Bucket(b)) = content.nodes.get_mut(&b"b"[..]) {
-        for node in b.nodes.values_mut() {
-            *node = Node::Value(b"committed".to_vec());
-        }
+    let bucket = content.bucket_mut(&[b"b".to_vec()]).unwrap();
+    for node in bucket.nodes.values_mut() {
+        *node = value("committed");
     }
     content.assert_same(&case.content(), "the database");
 }
-
-/// Four processes unlink keys, with a discard at a random time. Every remaining key must have its
-/// committed value.
-const UNLINK_DURING_DISCARDS: &str = r"
-import os, random, sys, time
-mnt, keys, rounds = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
-names = ['%s/b/key%04d' % (mnt, number) for number in range(keys)]
-def control(word):
-    with open(mnt + '/.boltfs/control', 'w') as file:
-        file.write(word)
-def unlink(share):
-    for name in share:
-        try:
-            os.unlink(name)
-        except FileNotFoundError:
-            pass
-for name in names:
-    with open(name, 'w') as file:
-        file.write('committed')
-control('commit')
-took = 0.05
-for round in range(rounds):
-    begun = time.monotonic()
-    children = []
-    for start in range(4):
-        child = os.fork()
-        if child == 0:
-            unlink(names[start::4])
-            os._exit(0)
-        children.append(child)
-    time.sleep(random.random() * took)
-    control('discard')
-    for child in children:
-        os.waitpid(child, 0)
-    took = time.monotonic() - begun
-    for name in os.listdir(mnt + '/b'):
-        with open(mnt + '/b/' + name) as file:
-            content = file.read()
-        assert content == 'committed', (round, name, content)
-    control('discard')
-    assert len(os.listdir(mnt + '/b')) == keys
-";
 
 /// Under memory pressure the kernel sends FORGET for an inode, and may look it up again before the
 /// daemon handles that request.
@@ -227,40 +132,25 @@ for round in range(rounds):
 fn an_open_unlinked_file_survives_memory_pressure_as_root() {
     needs_root!();
     let (case, _) = case_with_keys(3000);
-    fs::write(case.join("open.py"), OPEN_AND_UNLINK).unwrap();
+    fs::write(case.join("open.py"), include_str!("races/open.py")).unwrap();
     case.sh("
         boltfs db mnt
         ls -l mnt/b > /dev/null
-        (
-            while [ ! -e done ]; do
-                ls -l mnt/b > /dev/null 2>&1 || true
-                echo 2 > /proc/sys/vm/drop_caches
-            done
-        ) &
-        drop=$!
-        python3 open.py mnt/b
-        status=$?
+        until [ -e done ]; do
+            ls -l mnt/b > /dev/null 2>&1 || true
+            echo 2 > /proc/sys/vm/drop_caches
+        done &
+        pressure=$!
+        # End the loop even if the check fails.
+        status=0
+        python3 open.py mnt/b || status=$?
         touch done
-        wait $drop
+        wait $pressure
         boltfs umount mnt
         exit $status
     ")
         .expect_success();
 }
-
-const OPEN_AND_UNLINK: &str = "
-import os, sys
-for number in range(3000):
-    path = '%s/key%04d' % (sys.argv[1], number)
-    with open(path, 'r+b', buffering=0) as file:
-        content = b'edited %d' % number
-        file.write(content)
-        os.unlink(path)
-        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        file.seek(0)
-        read = file.read()
-        assert read == content, (path, read)
-";
 
 /// The program does not flush its mapping.
 // Proves F6.
@@ -321,10 +211,11 @@ fn of_two_simultaneous_mounts_on_one_directory_one_succeeds() {
             one=$!
             boltfs db2 mnt &
             two=$!
-            done=0
-            wait $one && done=$((done + 1))
-            wait $two && done=$((done + 1))
-            echo $done $(grep -c "$PWD/mnt " /proc/mounts)
+            successes=0
+            for pid in $one $two; do
+                if wait $pid; then successes=$((successes + 1)); fi
+            done
+            echo $successes $(grep -c "$PWD/mnt " /proc/mounts)
             cat mnt/b/text
             boltfs umount mnt
         "#);

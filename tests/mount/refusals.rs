@@ -64,6 +64,7 @@ fn an_etcd_data_directory_selects_its_database() {
 fn commands_in_messages_can_be_pasted() {
     let case = Case::rich();
     let output = case.sh(r#"
+        # Runs the command that follows the given words in the last message.
         paste() { sh -c "$(sed -n "s/.*$1: //p" msgs)"; }
         mkdir 'my files'
         mv db "my files/it's"
@@ -91,14 +92,15 @@ fn commands_in_messages_can_be_pasted() {
 #[test]
 fn edits_can_be_recovered_after_an_overwritten_database_is_restored() {
     let case = Case::rich();
-    let output = case.sh("
+    case.sh("
         cp db before
         boltfs --create other -- true
         boltfs db mnt
         rm mnt/b/text
         cp other db
-        boltfs umount mnt
-    ");
+    ")
+        .expect_success();
+    let output = case.boltfs(&["umount", "mnt"]);
     assert_eq!(output.code(), Some(1), "{output}");
     case.sh("
         cp before db

@@ -135,16 +135,13 @@ fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
     let case = Case::new();
     // strace delays mount(2) while the directory is swapped.
     let output = case
-        .sh(r"
+        .sh("
             mkdir victim own own/mnt
             echo important > victim/file
-            (
-                timeout 60 strace -f -o calls -e trace=mount \
-                    -e inject=mount:delay_enter=3000000 boltfs db own/mnt \
-                    || echo status $?
-            ) > msgs 2>&1 &
-            for n in $(seq 300); do
-                grep -q 'mount(' calls && break
+            delay='-e trace=mount -e inject=mount:delay_enter=3000000'
+            (timeout 60 strace -f -o calls $delay boltfs db own/mnt || echo status $?) > msgs 2>&1 &
+            until grep -qs 'mount(' calls; do
+                kill -0 $!
                 sleep 0.02
             done
             mv own/mnt own/moved
@@ -170,17 +167,15 @@ fn a_new_database_is_locked_until_it_is_mounted() {
     let case = Case::new();
     // strace delays the check of the missing mount point until long after the file is created.
     let output = case
-        .sh(r"
+        .sh("
+            delay='-e trace=readlink,readlinkat -e inject=readlink,readlinkat:delay_enter=400000'
             (
-                timeout 60 strace -f -o calls -e trace=readlink,readlinkat \
-                    -e inject=readlink,readlinkat:delay_enter=400000 \
-                    boltfs --create new none || echo status $?
+                timeout 60 strace -f -o calls $delay boltfs --create new none || echo status $?
             ) > msgs 2>&1 &
-            for n in $(seq 500); do
-                [ -s new ] && break
+            until [ -s new ]; do
+                kill -0 $!
                 sleep 0.01
             done
-            [ -s new ]
             boltfs new mnt 2> second || echo second $?
             wait
             cat msgs second

@@ -260,11 +260,11 @@ fn edits_survive_a_full_disk_as_root() {
     needs_root!();
     let directory = TempDir::new("full");
     let disk = SmallDisk::new(directory.join("disk"));
-    let file = disk.0.join("db");
+    let file = disk.point.join("db");
     fs::write(&file, database(&sample(), 4096)).unwrap();
     let mount = Mount::new(&file, &[]);
     mount.sh("echo first > b/k");
-    let mut ballast = File::create(disk.0.join("ballast")).unwrap();
+    let mut ballast = File::create(disk.point.join("ballast")).unwrap();
     while ballast.write_all(&[7; 1024]).is_ok() {}
     let full = sh(mount.path(), "head -c 100000 /dev/zero > b/large").expect_failure();
     assert!(full.stderr.contains("No space left on device"), "{full}");
@@ -283,7 +283,7 @@ fn edits_survive_a_full_disk_as_root() {
     );
 
     drop(ballast);
-    fs::remove_file(disk.0.join("ballast")).unwrap();
+    fs::remove_file(disk.point.join("ballast")).unwrap();
     mount.sh("echo second > b/l; rm -f b/large; mkdir d");
     mount.umount();
     let expected = tree([
@@ -300,14 +300,16 @@ fn edits_survive_a_full_disk_as_root() {
     ]);
     expected.assert_same(&dump(&file), "committed");
     assert_eq!(
-        fs::read_dir(&disk.0).unwrap().count(),
+        fs::read_dir(&disk.point).unwrap().count(),
         1,
         "no journal is left"
     );
 }
 
 /// A file system of 256 KiB.
-struct SmallDisk(PathBuf);
+struct SmallDisk {
+    point: PathBuf,
+}
 
 impl SmallDisk {
     fn new(point: PathBuf) -> SmallDisk {
@@ -316,13 +318,13 @@ impl SmallDisk {
             .args(["-t", "tmpfs", "-o", "size=256k", "boltfs-test"])
             .arg(&point))
         .expect_success();
-        SmallDisk(point)
+        SmallDisk { point }
     }
 }
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        let _ = run(Command::new("umount").arg("-l").arg(&self.0));
+        let _ = run(Command::new("umount").arg("-l").arg(&self.point));
     }
 }
 
@@ -372,7 +374,8 @@ fn a_listing_and_a_large_write_take_one_request_each() {
         dd if=/dev/zero of=mnt/b/long bs=1M count=1
         boltfs umount mnt
         wait
-    ");
+    ")
+        .expect_success();
     let printed = fs::read_to_string(case.join("msgs")).unwrap();
     // The kernel gets the attributes with the names, and sends a whole megabyte in one write.
     assert!(printed.contains(" READDIRPLUS "), "{printed}");

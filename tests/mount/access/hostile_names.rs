@@ -151,7 +151,7 @@ fn no_name_leads_out_of_the_mount() {
     assert!(case.content().nodes.is_empty());
 }
 
-/// Asserts that the output has no control characters, and contains `seen`.
+/// Asserts that the output has no control characters, and contains `expected`.
 #[track_caller]
 fn assert_harmless(output: &Output, expected: &str) {
     for text in [&output.text(), &output.stderr] {
@@ -190,7 +190,7 @@ fn pending_changes_do_not_control_the_terminal() {
         "ls -lR mnt",
         "boltfs db 2>&1 || true; boltfs --recover db mnt 2>&1 || true; ls mnt",
     ] {
-        assert_harmless(&case.sh(line).expect_success(), CLEAR.split_at(4).0);
+        assert_harmless(&case.sh(line).expect_success(), "0x1b");
     }
     // The prompt about an existing journal summarizes its edits.
     let daemon = case.daemon().to_string();
@@ -274,19 +274,23 @@ fn names_of_processes_do_not_control_the_terminal() {
     drop(holder);
     let output = case
         .sh(r#"
-            d=$(echo d[!b]*) m=$(echo m[!n]*)
-            boltfs "$d" "$m"
+            db=$'d\e[2J\302\2332J'
+            mnt=$'m\e[2J'
+            boltfs "$db" "$mnt"
             boltfs status || true
-            boltfs "$d" mnt 2>&1 || true
-            cd "$m"
+            not boltfs "$db" mnt 2>&1
+
+            # Keep the mount busy with the renamed sleep.
+            cd "$mnt"
             ../s* 600 > /dev/null 2>&1 &
             sleeper=$!
             cd ..
             until [ "$(head -c 2 /proc/$sleeper/comm)" = $'s\e' ]; do sleep 0.05; done
-            boltfs umount "$m" 2>&1 || kill $sleeper
+            not boltfs umount "$mnt" 2>&1
+            kill $sleeper
             wait $sleeper || true
-            boltfs umount "$m"
-            boltfs check "$d"
+            boltfs umount "$mnt"
+            boltfs check "$db"
         "#)
         .expect_success();
     assert_harmless(&output, r"/d\x1B[2J\xC2\x9B'$'2J' is mounted on ");

@@ -5,25 +5,25 @@ use crate::common::process::needs_root;
 
 /// Defines `run`, which creates every kind of file, and prints its mode and owner.
 const EVERY_FILE: &str = r#"
-of() { stat -c "$1 %a %u:%g" "${2:-$1}"; }
+show() { stat -c "$1 %a %u:%g" "${2:-$1}"; }
 run() {
     boltfs --backup bak db mnt
     mkdir mnt/n1
-    of db.boltfs-journal
+    show db.boltfs-journal
     boltfs umount mnt 2> /dev/null
-    of db
-    of bak
+    show db
+    show bak
     boltfs --output out db mnt
     mkdir mnt/n2
-    of out.boltfs-journal
+    show out.boltfs-journal
     boltfs umount mnt 2> /dev/null
-    of out
+    show out
     boltfs db mnt
     mkdir mnt/n3
     mv db db.old
     not boltfs umount mnt 2> msgs
     grep -q "Your edits are safe" msgs
-    of rescued db.rescued-*
+    show rescued db.rescued-*
 }
 "#;
 
@@ -54,7 +54,8 @@ fn new_files_get_the_owner_and_mode_as_root() {
                 let output = run_script(
                     &case,
                     &format!(
-                        "{EVERY_FILE} rm -rf db* bak* out*
+                        "{EVERY_FILE}
+                         rm -rf db* bak* out*
                          cp {from} db
                          chown 65534:12 db
                          chmod {mode:o} db

@@ -7,7 +7,10 @@ use crate::common::process::{Output, needs_root};
 /// Defines `plant KIND NAME`, which plants a file, and `untouched`, which fails if the target of a
 /// planted link has changed.
 const PLANT: &str = r#"
-mkdir -m 1777 open; echo victim > victim; chmod 600 victim; stat -c %a:%s:%Y:%u:%g victim > was
+mkdir -m 1777 open
+echo victim > victim
+chmod 600 victim
+stat -c %a:%s:%Y:%u:%g victim > was
 plant() {
     case $1 in
         dangling) nobody ln -s "$PWD/open/nowhere" $2 ;;
@@ -25,7 +28,11 @@ untouched() {
     stat -c %a:%s:%Y:%u:%g victim | cmp - was
 }
 cp orig orig-for-all; chmod 644 orig-for-all
-fresh() { rm -rf open/* open/.db*; cp ${1:-orig} open/db; chmod 600 open/db; }
+fresh() {
+    rm -rf open/* open/.db*
+    cp ${1:-orig} open/db
+    chmod 600 open/db
+}
 "#;
 
 const KINDS: [&str; 7] = [
@@ -109,6 +116,7 @@ fn a_journal_of_another_user_is_refused_as_root() {
         echo planted > mnt/b/k
         cp open/db.boltfs-journal journal
         boltfs umount --discard mnt 2> /dev/null
+        # The arguments are the owners of the journal and of the database.
         try() {
             cp journal open/db.boltfs-journal
             chown $1 open/db.boltfs-journal
@@ -187,10 +195,14 @@ fn a_planted_temporary_name_is_not_followed_as_root() {
         for [first, then] in [[plant, mount], [mount, plant]] {
             let lines = "
                 mkdir mnt/new
-                boltfs umount mnt 2>&1 || {
-                    echo $?; rm -r open/.db.boltfs-new; boltfs --recover open/db mnt
+                status=0
+                boltfs umount mnt 2>&1 || status=$?
+                if [ $status != 0 ]; then
+                    echo $status
+                    rm -r open/.db.boltfs-new
+                    boltfs --recover open/db mnt
                     boltfs umount mnt
-                    }
+                fi
                 untouched
                 ls -A open
                 stat -c %a open/db
@@ -224,19 +236,19 @@ fn a_rescue_file_avoids_a_planted_name_as_root() {
     for kind in KINDS {
         let output = run_with_plant(
             kind,
-            r#"
+            "
             fresh
             mkdir -m 700 tmp
             export TMPDIR=$PWD/tmp
             boltfs open/db mnt
             echo new > mnt/b/k
-            pid=$(grep -o '"pid": [0-9]*' mnt/.boltfs/info | cut -d' ' -f2)
+            pid=$(jq .pid mnt/.boltfs/info)
             plant $kind open/db.rescued-$pid
             mv open/db open/old
             not boltfs umount mnt 2>&1
             untouched
             stat -c '%a %n' tmp/*
-            "#,
+            ",
         )
         .expect_success();
         let text = output.text();

@@ -63,6 +63,7 @@ fn rewriting_and_copying_all_values_changes_no_byte() {
         case.sh(&format!(
             r"boltfs --values json --strict db mnt
               grep -rq '{word}' mnt/{bucket}
+              # The size of each file is the length of its content.
               find mnt/{bucket} -type f -printf '%s ' -exec wc -c {{}} \; |
                   awk '$1 != $2 {{exit 1}}'
               cp -r mnt/{bucket} mnt/copy
@@ -108,7 +109,11 @@ fn a_copied_or_moved_file_stays_binary() {
             assert_eq!(config_value(&case, "new").unwrap(), expected, "{lines}");
         }
     }
-    // A copy over another value keeps its own encoding, and plain JSON stays plain.
+}
+
+// Proves V21, V35.
+#[test]
+fn a_copy_keeps_its_own_encoding_and_plain_json_stays_plain() {
     let case = Case::of_program("vault");
     case.sh(r#"
         printf '\201\241k\001' | boltfs put db config/packed
@@ -163,6 +168,11 @@ fn json_that_cannot_be_encoded_is_not_committed() {
         .expect_success();
         assert!(fs::read(case.db()).unwrap() == before, "{edit}");
     }
+}
+
+// Proves V20, V36.
+#[test]
+fn put_stores_json_that_cannot_be_encoded_only_with_force() {
     let case = Case::of_program("vault");
     case.sh("printf '{\"1\":[[]]}' >json
          not boltfs put --values json db config/latest_config json
@@ -255,15 +265,27 @@ fn diff_shows_the_fields_that_changed() {
         boltfs put db config/latest_config new
         not boltfs diff old db
         not boltfs diff --values json old db
+        # Count the lines of the hex dumps.
         boltfs diff --raw old db | grep -c '^.0000' || true
     ");
     assert_eq!(
         output.expect_success().text(),
-        "Values a/config/latest_config and b/config/latest_config differ: 25 bytes; 29 bytes\n\
-         -2.2: \"one\"\n+2.2: \"vault-1\"\n\
-         --- a/config/latest_config\n+++ b/config/latest_config\n@@ -1,7 +1,7 @@\n {\n   \
-         \"1\": 1,\n   \"2\": {\n-    \"2\": \"one\",\n+    \"2\": \"vault-1\",\n     \
-         \"3\": \"127.0.0.1:8201\"\n   }\n }\n4\n"
+        r#"Values a/config/latest_config and b/config/latest_config differ: 25 bytes; 29 bytes
+-2.2: "one"
++2.2: "vault-1"
+--- a/config/latest_config
++++ b/config/latest_config
+@@ -1,7 +1,7 @@
+ {
+   "1": 1,
+   "2": {
+-    "2": "one",
++    "2": "vault-1",
+     "3": "127.0.0.1:8201"
+   }
+ }
+4
+"#
     );
     // Diff a prefix, which JSON does not show, and a format that cannot be edited.
     let output = case.sh(r"

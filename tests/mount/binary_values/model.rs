@@ -153,6 +153,7 @@ impl Model {
             Model::Text(text) => out.extend(text.as_bytes()),
             Model::Bytes(bytes) => out.extend(bytes),
             Model::Time(time) => {
+                // Go's encoding: version 1, seconds since the year 1, nanoseconds, and -1 for UTC.
                 let nanos = time.as_nanosecond() + 62_135_596_800_000_000_000;
                 out.push(1);
                 out.extend(((nanos / 1_000_000_000) as i64).to_be_bytes());
@@ -203,6 +204,7 @@ impl Model {
             }
             _ => {
                 let bytes = self.to_bytes(format);
+                // A `fixstr` or a `str16`.
                 match bytes.len() as u16 {
                     len @ ..32 => out.push(0xa0 | len as u8),
                     len => out.extend([0xda, (len >> 8) as u8, len as u8]),

@@ -1,28 +1,26 @@
 //! The edits of a command that fails.
 
 use crate::common::case::Case;
-use crate::common::process::{Output, run};
+use crate::common::process::Output;
 
 /// Runs a failing command on a terminal, and types `answer` at the prompt.
 fn fail_at_a_terminal(case: &Case, answer: &str) -> Output {
-    let line = format!(
-        r#"{{
-               for n in $(seq 300); do
-                   grep -q 'later .k..' msgs && break
-                   sleep 0.1
-               done
-               echo {answer}
-               sleep 1
-           }} |
-         script -qfec \
-               "boltfs db mnt -- sh -c 'printf new > mnt/b/new; rm mnt/b/k; exit 3'" msgs"#
-    );
-    run(case.command("bash").args(["-c", &line]))
+    case.sh(&format!(
+        r#"
+        command='printf new > mnt/b/new; rm mnt/b/k; exit 3'
+        # A FIFO that is also open for writing never gives the terminal an end of file.
+        mkfifo keyboard
+        exec 3<> keyboard
+        script -qfec "boltfs db mnt -- sh -c '$command'" screen <&3 &
+        until grep -qsF 'later [k]?' screen || ! kill -0 $!; do sleep 0.05; done
+        echo {answer} >&3
+        wait $!"#
+    ))
 }
 
 // Proves T29.
 #[test]
-fn a_terminal_gets_a_prompt_to_commit_discard_or_keep() {
+fn the_prompt_on_a_terminal_can_commit() {
     let case = Case::new();
     let output = fail_at_a_terminal(&case, "c");
     // tests/messages has no terminal, so the question and its outcomes are checked here.
@@ -36,14 +34,22 @@ fn a_terminal_gets_a_prompt_to_commit_discard_or_keep() {
     assert_eq!(output.code(), Some(3), "{output}");
     assert_eq!(case.value("b", "new").as_deref(), Some("new"));
     assert_eq!(case.value("b", "k"), None);
+}
 
+// Proves T29.
+#[test]
+fn the_prompt_on_a_terminal_can_discard() {
     let case = Case::new();
     let output = fail_at_a_terminal(&case, "d");
     assert!(output.text().contains("discarded 2 changes"), "{output}");
     assert_eq!(output.code(), Some(3), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     assert!(!case.join("db.boltfs-journal").exists());
+}
 
+// Proves T29.
+#[test]
+fn the_prompt_on_a_terminal_can_keep_the_edits() {
     let case = Case::new();
     let output = fail_at_a_terminal(&case, "k");
     assert!(output.text().contains("nothing was committed"), "{output}");

@@ -31,7 +31,11 @@ fn a_failed_command_keeps_the_recovered_edits() {
     for (command, status) in [
         ("no-such-program -r foo", 127),
         (
-            "sh -c 'cat mnt/b/kept; echo more > mnt/b/more; rm -r mnt/b/kept mnt/c; mkdir mnt/new; exit 3'",
+            "sh -c 'cat mnt/b/kept
+                    echo more > mnt/b/more
+                    rm -r mnt/b/kept mnt/c
+                    mkdir mnt/new
+                    exit 3'",
             3,
         ),
         ("sh -c 'echo more >> mnt/b/kept; kill -KILL $$'", 137),
@@ -55,9 +59,11 @@ fn a_failed_command_keeps_the_recovered_edits() {
 #[test]
 fn a_commit_or_discard_by_the_command_settles_the_recovered_edits() {
     let case = case_with_journal();
-    let output = case.sh(r"
-        boltfs --recover db mnt -- sh \
-            -c 'echo commit > mnt/.boltfs/control; echo more > mnt/b/more; exit 3'
+    let output = case.sh("
+        boltfs --recover db mnt -- sh -c '
+            echo commit > mnt/.boltfs/control
+            echo more > mnt/b/more
+            exit 3'
     ");
     assert_failed(&output, 3, "discarded 1 change, ");
     assert_eq!(case.value("b", "kept").as_deref(), Some("kept\n"));
@@ -65,9 +71,11 @@ fn a_commit_or_discard_by_the_command_settles_the_recovered_edits() {
     assert!(!case.join("db.boltfs-journal").exists());
 
     let case = case_with_journal();
-    let output = case.sh(r"
-        boltfs --recover db mnt -- sh \
-            -c 'echo discard > mnt/.boltfs/control; echo more > mnt/b/more; exit 3'
+    let output = case.sh("
+        boltfs --recover db mnt -- sh -c '
+            echo discard > mnt/.boltfs/control
+            echo more > mnt/b/more
+            exit 3'
     ");
     assert_failed(&output, 3, "discarded 1 change, ");
     assert_eq!(case.value("b", "kept"), None);

@@ -157,7 +157,7 @@ fn large_binary_values_are_shown_by_hash() {
     assert!(text.ends_with(&expected), "{}", &text[text.len() - 200..]);
     assert_eq!(
         text.lines().filter(|&line| line == "+no").count(),
-        1_398_101
+        4_194_304 / "no\n".len()
     );
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
@@ -206,16 +206,16 @@ fn a_closed_or_stalled_pipe_blocks_nothing() {
     // A reader that holds the pipe open without reading blocks neither edits nor the unmount.
     case.sh("
         mkfifo pipe
-        sleep 600 < pipe &
-        reader=$!
         boltfs diff mnt > pipe &
         diff=$!
-        sleep 0.5
+        exec 3< pipe
+        # The diff has started, and is far larger than the pipe's buffer.
+        read -r first_line <&3
         echo x > mnt/b/x
         echo commit > mnt/.boltfs/control
         rm mnt/b/1
         boltfs umount mnt
-        kill $reader $diff
+        kill $diff
         wait || true
     ")
         .expect_success();

@@ -62,7 +62,7 @@ fn a_discard_keeps_earlier_commits() {
 fn a_discard_through_the_control_file_keeps_the_mount() {
     let case = Case::rich();
     let before = Oracle::shared().dump(&case.db()).unwrap();
-    case.sh(r#"
+    let output = case.sh("
         boltfs db mnt
         cd mnt
         echo x > b/new
@@ -70,21 +70,23 @@ fn a_discard_through_the_control_file_keeps_the_mount() {
         mv c/deep n
         rmdir d
         cat b/new > /dev/null
-        [ -e ../db.boltfs-journal ]
+        test -e ../db.boltfs-journal
+
         echo discard > .boltfs/control
-        [ "$(cat .boltfs/control)" = 'discarded 4 changes' ]
-        [ -z "$(cat .boltfs/pending)" ]
-        not [ -e ../db.boltfs-journal ]
-        not [ -e b/new ]
-        not [ -e n ]
-        [ -d d ]
-        [ "$(cat c/deep/k)" = v ]
-        [ "$(cat b/text)" = 'some text' ]
+        cat .boltfs/control .boltfs/pending
+        not test -e ../db.boltfs-journal
+        not test -e b/new
+        not test -e n
+        test -d d
+        paste c/deep/k b/text
         diff -r .boltfs/base/b b
         diff -r .boltfs/base/c c
         echo after > b/after
-    "#)
-        .expect_success();
+    ");
+    assert_eq!(
+        output.expect_success().text(),
+        "discarded 4 changes\nv\tsome text\n"
+    );
     case.boltfs(&["umount", "mnt"]).expect_success();
     let mut expected: Tree = before;
     expected
@@ -113,28 +115,16 @@ fn unmounting_a_busy_mount_is_refused_without_effect() {
     let before = pending();
     let users = [
         (
-            "env -C mnt/b sleep 600".to_owned(),
+            "env -C mnt/b sleep 600",
             "sleep",
             "has its working directory in it",
         ),
-        (
-            "sleep 600 < mnt/b/line".to_owned(),
-            "sleep",
-            "mnt/b/line open",
-        ),
-        (
-            "sleep 600 3>> mnt/b/text".to_owned(),
-            "sleep",
-            "mnt/b/text open",
-        ),
-        (
-            "mnt/b/prog 600".to_owned(),
-            "prog",
-            "has a file of it mapped",
-        ),
+        ("sleep 600 < mnt/b/line", "sleep", "mnt/b/line open"),
+        ("sleep 600 3>> mnt/b/text", "sleep", "mnt/b/text open"),
+        ("mnt/b/prog 600", "prog", "has a file of it mapped"),
     ];
     for (line, name, usage) in users {
-        let user = case.start(&line);
+        let user = case.start(line);
         user.await_program(name);
         let process = format!("{name} (pid {}) has ", user.id());
         for options in [&["umount", "mnt"][..], &["umount", "--discard", "mnt"]] {
@@ -201,8 +191,8 @@ fn the_first_of_two_unmounts_decides() {
             .expect_success();
         let output = case.sh("
             set +e
-            (boltfs umount mnt 2> one; echo $? >> one) &
-            (boltfs umount --discard mnt 2> two; echo $? >> two) &
+            (boltfs umount mnt; echo $? >&2) 2> one &
+            (boltfs umount --discard mnt; echo $? >&2) 2> two &
             wait
             cat one two
         ");

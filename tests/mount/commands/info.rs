@@ -80,12 +80,7 @@ fn info_names_a_database_whose_path_is_not_text() {
         ")
         .expect_success()
         .text();
-    let info: Vec<_> = text
-        .lines()
-        .take_while(|line| *line != "}")
-        .chain(["}"])
-        .collect();
-    let info: Value = serde_json::from_str(&info.join("\n")).unwrap();
+    let info: Value = serde_json::from_str(&text).unwrap();
     let journal = info["journal"].as_str().expect("the journal exists");
     assert!(journal.ends_with("d\u{fffd}.boltfs-journal"), "{journal}");
 }

@@ -40,21 +40,16 @@ fn a_full_disk_is_an_error() {
 fn a_closed_pipe_is_not_an_error() {
     let case = case();
     for command in COMMANDS {
-        // The pipe is closed before anything is written to it.
-        let line = format!(
-            "rm -f new
+        let output = case.sh(&format!(
+            "rm -f new fifo
              mkfifo fifo
-             (exec 3< fifo; sleep 0.1) &
-             exec 4> fifo
-             wait
-             boltfs {command} >&4
-             rm fifo"
-        );
-        let output =
-            case.sh(&line.replace("boltfs diff mnt >&4", "(boltfs diff mnt >&4 || [ $? = 1 ])"));
-        assert!(
-            !output.expect_success().stderr.contains("standard output"),
-            "{command}"
-        );
+             # Close the pipe's only reader before anything is written to it.
+             exec 3<> fifo 4> fifo 3<&-
+             boltfs {command} >&4"
+        ));
+        // `diff` exits with 1 if there are differences.
+        let status = if command == "diff mnt" { 1 } else { 0 };
+        assert_eq!(output.code(), Some(status), "{output}");
+        assert!(!output.stderr.contains("standard output"), "{output}");
     }
 }

@@ -67,7 +67,8 @@ fn status_of_a_users_mount_is_available_only_as_root() {
           chmod 755 .
           $as_root chown -R 65534 db mnt
           $as_root chmod 777 .
-          [ -z '{user}' ] && $as_root chown $(id -u) db mnt
+          # A caller other than root mounts the database itself.
+          if [ -z '{user}' ]; then $as_root chown $(id -u) db mnt; fi
           {user} boltfs db mnt
           {user} sh -c 'echo x > mnt/b/k'
           {root} ls mnt > listed 2>&1 || true

@@ -94,7 +94,8 @@ const ROWS: &[Row] = &[
     Row {
         task: "copy a file from revision N",
         setup: r"set +o pipefail
-                 n=$(boltfs etcd get db /registry/configmaps/shop/notes 2>&1 | sed -n 's/.*--revision \([0-9]*\).*/\1/p')
+                 n=$(boltfs etcd get db /registry/configmaps/shop/notes 2>&1 |
+                     sed -n 's/.*--revision \([0-9]*\).*/\1/p')
                  boltfs db mnt",
         replace: "@N=@$n",
         check: "; cd ../..; boltfs umount mnt

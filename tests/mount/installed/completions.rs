@@ -52,14 +52,21 @@ fn path_with_boltfs() -> String {
 
 /// Returns the completions that bash offers for the last of the words.
 fn bash_completions(dir: &Path, words: &[&str]) -> Vec<String> {
+    let quoted: Vec<_> = words.iter().map(|word| format!("'{word}'")).collect();
     let last = words.len() - 1;
     let script = format!(
-        "PATH={}; HOME=$PWD/..; source ../boltfs; COMP_WORDS=({}); COMP_CWORD={last}
-         _boltfs_paths boltfs '{}' '{}'; printf '%s\\n' \"${{COMPREPLY[@]}}\"; complete -p boltfs",
-        path_with_boltfs(),
-        Vec::from_iter(words.iter().map(|word| format!("'{word}'"))).join(" "),
-        words[last],
-        words[last - 1],
+        r#"PATH={path}
+           HOME=$PWD/..
+           source ../boltfs
+           COMP_WORDS=({quoted})
+           COMP_CWORD={last}
+           _boltfs_paths boltfs '{current}' '{previous}'
+           printf '%s\n' "${{COMPREPLY[@]}}"
+           complete -p boltfs"#,
+        path = path_with_boltfs(),
+        quoted = quoted.join(" "),
+        current = words[last],
+        previous = words[last - 1],
     );
     let output = sh(&dir.join("files"), &script).expect_success();
     // Where it has nothing to offer, readline falls back to file names.
@@ -119,64 +126,70 @@ fn fish_completes() {
     assert!(keys.contains("/registry/configmaps/"), "{keys}");
 }
 
-/// zsh completes only on a terminal. The test types a line with tabs, and a shell function named
-/// `boltfs` records the completed arguments.
+/// Loads the completions. Creates `ready` when the line editor starts to read keys. In place of
+/// boltfs, a function writes the completed arguments to `out`. The shell exits after one command.
+const ZSHRC: &str = r#"
+PS1= RPS1= PROMPT_EOL_MARK=
+unset zle_bracketed_paste
+fpath=(.. $fpath)
+autoload -U compinit
+compinit -u
+zle-line-init() { : > ../ready }
+zle -N zle-line-init
+boltfs() { print -r -- "<$*>" > ../out }
+preexec() { precmd() { exit } }
+"#;
+
+/// Types `$LINE` into zsh on a terminal. The FIFO is also open for writing, so that the terminal
+/// gets no end of file.
+const TYPE_LINE: &str = r#"
+rm -f ../ready ../out ../keyboard
+mkfifo ../keyboard
+exec 3<> ../keyboard
+script -qec 'zsh -i' /dev/null <&3 &
+until [ -e ../ready ] || ! kill -0 $!; do sleep 0.02; done
+printf '%s\n' "$LINE" >&3
+wait
+"#;
+
+/// zsh completes only on a terminal, so the test types lines with tabs.
 #[test]
 fn zsh_completes() {
     let dir = prepare_home("zsh", "_boltfs");
-    let type_line = |line: &str, wait: u32| {
-        let rc = "PS1= RPS1= PROMPT_EOL_MARK=; unset zle_bracketed_paste
-            fpath=(.. $fpath); autoload -U compinit; compinit -D -u; \
-                  boltfs() { print -r -- \"<$*>\" > ../out }";
-        fs::write(dir.join(".zshrc"), rc).unwrap();
-        let script = format!(
-            "(sleep {wait}; printf '{line}'; sleep {wait}; sleep 1; printf '\\n'; sleep {wait}; \
-             printf 'exit\\n') | script -qec 'zsh -i' /dev/null"
-        );
+    fs::write(dir.join(".zshrc"), ZSHRC).unwrap();
+    let assert_completes = |line: &str, expected: &str| {
         let output = run(Command::new("bash")
-            .args(["-c", &script])
+            .args(["-ec", TYPE_LINE])
+            .env("LINE", line)
             .env("ZDOTDIR", dir.path())
             .env("HOME", dir.path())
             .env("TERM", "dumb")
             .env("PATH", path_with_boltfs())
             .current_dir(dir.join("files")));
-        fs::read_to_string(dir.join("out")).unwrap_or_else(|e| panic!("{e}: {output}"))
+        let arguments = fs::read_to_string(dir.join("out")).unwrap_or_default();
+        assert_eq!(arguments.trim(), expected, "{line}: {output}");
     };
-    // zsh does not signal the end of a completion, so a busy machine gets longer delays.
-    let assert_completes = |line: &str, expected: &str| {
-        let mut arguments = String::new();
-        for wait in [1, 4, 12] {
-            arguments = type_line(line, wait);
-            if arguments.trim() == expected {
-                return;
-            }
-        }
-        assert_eq!(arguments.trim(), expected, "{line}");
-    };
-    assert_completes("boltfs um\\t my-m\\t", "<umount my-mnt>");
-    assert_completes("boltfs my-d\\t my-m\\t", "<my-db my-mnt>");
+    assert_completes("boltfs um\t my-m\t", "<umount my-mnt>");
+    assert_completes("boltfs my-d\t my-m\t", "<my-db my-mnt>");
     assert_completes(
-        "boltfs --read\\t my-d\\t my-m\\t",
+        "boltfs --read\t my-d\t my-m\t",
         "<--read-only my-db my-mnt>",
     );
+    assert_completes("boltfs umount --dis\t my-m\t", "<umount --discard my-mnt>");
     assert_completes(
-        "boltfs umount --dis\\t my-m\\t",
-        "<umount --discard my-mnt>",
-    );
-    assert_completes(
-        "boltfs cat real.db members/8\\t",
+        "boltfs cat real.db members/8\t",
         "<cat real.db members/80020537c70f3495>",
     );
     let home = format!("{}/files/real.db", dir.path().display());
     let expanded = [&home, "with space.db", "with space.db", "../data"];
     for (typed, database) in DATABASES.iter().zip(expanded) {
         assert_completes(
-            &format!("boltfs cat {} lea\\t", typed.replace('\\', "\\\\")),
+            &format!("boltfs cat {typed} lea\t"),
             &format!("<cat {database} lease/>"),
         );
     }
     assert_completes(
-        "boltfs etcd get cluster.db /registry/configmaps/sh\\t",
+        "boltfs etcd get cluster.db /registry/configmaps/sh\t",
         "<etcd get cluster.db /registry/configmaps/shop/>",
     );
 }

@@ -5,10 +5,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::commands;
 use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
+use crate::help::listed_commands;
 
 /// Runs the script with the program under test, so that nothing is built.
 #[track_caller]
@@ -56,7 +56,7 @@ fn installed_files() -> Vec<String> {
     ]
     .map(String::from)
     .to_vec();
-    for command in commands() {
+    for command in listed_commands() {
         files.push(format!(
             "share/man/man1/boltfs-{}.1",
             command.replace(' ', "-")

@@ -6,9 +6,10 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use super::{commands, stdout_of};
+use super::stdout_of;
 use crate::common::TempDir;
 use crate::common::process::run;
+use crate::help::listed_commands;
 
 /// The rendered text of each page that `boltfs generate man --dir` writes, by file name.
 static PAGES: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
@@ -77,7 +78,8 @@ fn the_printed_pages_are_the_written_ones() {
 
 #[test]
 fn every_command_has_a_page_that_the_overview_names() {
-    let commands = commands();
+    let commands = listed_commands();
+    // The other two pages are the overview and the semantics.
     assert_eq!(PAGES.len(), commands.len() + 2);
     for command in commands {
         let name = format!("boltfs-{}", command.replace(' ', "-"));
@@ -209,7 +211,7 @@ fn long_options(text: &str) -> BTreeSet<String> {
 #[test]
 fn the_man_pages_have_every_option() {
     let mut known = BTreeSet::new();
-    for command in commands().into_iter().chain([String::new()]) {
+    for command in listed_commands().into_iter().chain([String::new()]) {
         let words: Vec<_> = command.split_whitespace().collect();
         let in_help = long_options(&stdout_of(&[&words[..], &["--help"]].concat()));
         let page = format!("{}.1", [&["boltfs"], &words[..]].concat().join("-"));

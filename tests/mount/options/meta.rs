@@ -121,7 +121,11 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
     ]);
     assert_eq!(command.expect_success().text(), "some text");
     assert!(fs::read(case.db()).unwrap() == before);
+}
 
+#[test]
+fn an_invalid_meta_option_is_a_usage_error() {
+    let case = Case::new();
     for invalid in ["--meta 2", "--meta", "-o meta=2", "-o meta"] {
         assert_eq!(case.sh(&format!("boltfs {invalid} db mnt")).code(), Some(2));
     }
@@ -138,7 +142,6 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
 #[test]
 fn a_commit_keeps_the_older_state_and_the_edits() {
     let case = case_with_two_states();
-    let newer = case.content();
     let before = fs::read(case.db()).unwrap();
     case.boltfs(&["--meta", "0", "db", "mnt"]).expect_success();
     let pending = case
@@ -159,9 +162,14 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
         (probe.before, probe.write, probe.after),
         (vec![], Ok(()), vec![])
     );
+}
 
-    // Repeat with `--dry-run`, `--output` and `--backup`.
-    fs::write(case.db(), &before).unwrap();
+// Proves T51.
+#[test]
+fn the_older_state_works_with_dry_run_output_and_backup() {
+    let case = case_with_two_states();
+    let newer = case.content();
+    let before = fs::read(case.db()).unwrap();
     let dry = case
         .sh(&format!(
             "boltfs --dry-run --meta 0 db mnt; {EDITS}; boltfs umount mnt"
@@ -318,6 +326,7 @@ fn a_failed_commit_advises_recovery_with_the_same_meta_page() {
     case.sh(r"
         boltfs --meta 0 db mnt
         echo x > mnt/b/x
+        # Let the clock tick, so that the next write changes the file's timestamps.
         sleep 0.02
         printf '\1' | dd of=db bs=1 seek=9000 conv=notrunc status=none
     ")
@@ -347,8 +356,10 @@ fn the_older_state_is_suggested_if_the_newer_one_is_corrupted() {
     ")
         .expect_success();
     Oracle::shared().assert_sound(&case.db());
+}
 
-    // The newer meta page has an invalid root.
+#[test]
+fn the_older_state_is_suggested_if_the_newer_root_is_invalid() {
     let case = case_with_two_states();
     let mut bytes = fs::read(case.db()).unwrap();
     let mut newer = Metas::find(&bytes).unwrap().get(1).unwrap();

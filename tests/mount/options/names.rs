@@ -42,8 +42,7 @@ fn keys_that_are_mostly_text_can_be_typed() {
     assert_eq!(
         list_names(&case, "-o names=hex"),
         "0x000000000000000e\n0x1b5b324a78\n0x636166e92f6d656e75\n\
-         0x66616b652f366265383a31376100010263 68756e6b\n"
-            .replace(' ', "")
+         0x66616b652f366265383a3137610001026368756e6b\n"
     );
     assert_eq!(
         list_names(&case, "-o names=text"),

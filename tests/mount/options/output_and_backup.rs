@@ -23,10 +23,9 @@ pub fn value(file: &Path, key: &str) -> Option<String> {
 fn a_backup_has_the_state_before_the_first_commit() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
-    for (number, options) in ["--backup", "-o backup="].into_iter().enumerate() {
+    for (number, options) in ["--backup ", "-o backup="].into_iter().enumerate() {
         let bak = case.join(&format!("bak{number}"));
-        let space = if options.ends_with('=') { "" } else { " " };
-        let option = format!("{options}{space}bak{number}");
+        let option = format!("{options}bak{number}");
         case.sh(&format!(
             "chmod 640 db; boltfs {option} db mnt; echo one > mnt/b/new"
         ))
@@ -53,7 +52,13 @@ fn a_backup_has_the_state_before_the_first_commit() {
             .expect_success();
     }
     assert!(fs::read(case.join("bak0")).unwrap() == before);
-    // `info` names the backup. Without a commit, there is none.
+}
+
+// Proves T13.
+#[test]
+fn only_a_commit_makes_a_backup() {
+    let case = Case::rich();
+    // `info` names the backup before it exists.
     let quiet = case.sh(r#"
         boltfs --backup none db mnt
         grep -c '"backup": ".*/none"' mnt/.boltfs/info
@@ -294,7 +299,10 @@ fn a_dry_run_writes_nothing() {
     // The real commit reports the same numbers.
     let output = case.sh("
         chmod 640 db
-        boltfs db -- sh -c 'rm $BOLTFS_MOUNT/b/text; echo x > $BOLTFS_MOUNT/b/4913; mkdir $BOLTFS_MOUNT/new'
+        boltfs db -- sh -c '
+            rm $BOLTFS_MOUNT/b/text
+            echo x > $BOLTFS_MOUNT/b/4913
+            mkdir $BOLTFS_MOUNT/new'
     ");
     assert!(output.expect_success().stderr.contains(&format!(
         "committed transaction 3 to {}: {counts}\n",
