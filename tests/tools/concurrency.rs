@@ -8,17 +8,7 @@ as_everybody! {
     // Proves F6.
     fn mmap_writes_are_committed(user) {
         let mut mount = TestMount::new(user);
-        mount.sh("python3 - <<'end'\nimport mmap\n\
-                  with open('large/blob', 'r+b') as f:\n    m = mmap.mmap(f.fileno(), 0)\n\
-            m[0:4] = b'MMAP'; m[200000:200004] = b'PAMM'; m.flush(); m[-1:] = b'.'; m.close()\n\
-                  with open('config/lines', 'r+b') as f: m = mmap.mmap(f.fileno(), 0)\n\
-                  m[0:3] = b'ONE'; del m\n\
-                  with open('config/new', 'w+b') as f:\n    f.truncate(10000); \
-                  m = mmap.mmap(f.fileno(), 0); m[9000:9003] = b'abc'; m.resize(20000); \
-                  m[19997:] = b'end'; m.close()\n\
-                  with open('rows/row-001', 'rb') as f: m = mmap.mmap(f.fileno(), 0, \
-                  prot=mmap.PROT_READ)\n\
-                  assert m[:11] == b'this is row'\nend");
+        mount.python(include_str!("concurrency/mmap_writes.py"));
         assert_eq!(
             mount.sh("head -c 4 large/blob; head -1 config/lines; tail -c 3 config/new"),
             "MMAPONE\nend"
@@ -131,9 +121,12 @@ as_everybody! {
         let mut mount = TestMount::new(user);
         mount
             .sh("ls rows | xargs -P 8 -n 7 sh -c 'for f; do sed -i s/this/that/ rows/$f; done' sh");
-        mount.sh(r"
-            seq 200 | xargs -P 8 -I{} sh \
-                -c 'echo {} >hollow/{}; mv hollow/{} hollow/n{}; mkdir large/d{}; cp hollow/n{} large/d{}/'
+        mount.sh("
+            seq 200 | xargs -P 8 -I{} sh -c '
+                echo {} >hollow/{}
+                mv hollow/{} hollow/n{}
+                mkdir large/d{}
+                cp hollow/n{} large/d{}/'
         ");
         mount.sh("seq 100 | xargs -P 8 -I{} rm -r large/d{}");
         for node in mount.expected("rows").nodes.values_mut() {
@@ -205,11 +198,13 @@ as_everybody! {
             "flock {PATH_A} sed -i s/10.0.0.12/10.0.0.99/ {PATH_A}; flock -s rows true"
         ));
         mount.sh("exec 3<config/lines; flock -n 3; not flock -n config/lines true");
-        mount.sh(
-            "python3 - <<'end'\nimport fcntl\nwith open('config/lines', 'r+') as f:\n    \
-             fcntl.lockf(f, fcntl.LOCK_EX); f.write('ONE'); \
-             fcntl.lockf(f, fcntl.LOCK_UN)\nend",
-        );
+        mount.python("
+            import fcntl
+            with open('config/lines', 'r+') as file:
+                fcntl.lockf(file, fcntl.LOCK_EX)
+                file.write('ONE')
+                fcntl.lockf(file, fcntl.LOCK_UN)
+        ");
         mount.expect_value(PATH_A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
         mount.expect_value("config/lines", "ONE\ntwo\nthree\n");
         mount.commit();

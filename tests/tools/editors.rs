@@ -20,9 +20,21 @@ const BINARY: [(&str, &[u8]); 8] = [
     ("utf-16", b"\xff\xfeh\0i\0"),
 ];
 
+/// Ctrl-K, in nano and emacs.
+const CUT_LINE: &str = "\x0b";
+
 /// Returns [`MEMBER_A`] with a corrected address.
 fn fixed_member() -> String {
     MEMBER_A.replace("10.0.0.12", "10.0.0.99")
+}
+
+/// Saves with Ctrl-O under the same name, and quits with Ctrl-X.
+#[track_caller]
+fn save_and_quit_nano(mut nano: Terminal) {
+    nano.send_keys("\x0f").wait_for("Write");
+    nano.send_keys("\r").wait_for("Wrote");
+    nano.send_keys("\x18");
+    nano.expect_exit();
 }
 
 as_everybody! {
@@ -90,13 +102,8 @@ as_everybody! {
         vim.wait_for("[noeol]").send_keys("cc9\x1b:wq\r");
         vim.expect_exit();
         let mut nano = Terminal::start(&mount, "nano numbers/nano");
-        nano.wait_for("Exit")
-            .send_keys("\x0b9\x0f")
-            .wait_for("Write")
-            .send_keys("\r")
-            .wait_for("Wrote")
-            .send_keys("\x18");
-        nano.expect_exit();
+        nano.wait_for("Exit").send_keys(CUT_LINE).send_keys("9");
+        save_and_quit_nano(nano);
         mount.sh("
             cd numbers
             sed -i s/10/9/ sed
@@ -178,13 +185,8 @@ as_everybody! {
         mount.sh("cp .boltfs/base/bytes/* bytes/");
         for (key, _) in BINARY {
             let mut nano = Terminal::start(&mount, &format!("nano bytes/{key}"));
-            nano.wait_for("Exit")
-                .send_keys("\x0f")
-                .wait_for("Write")
-                .send_keys("\r")
-                .wait_for("Wrote")
-                .send_keys("\x18");
-            nano.expect_exit();
+            nano.wait_for("Exit");
+            save_and_quit_nano(nano);
         }
         mount.assert_pending(&[]);
         mount.commit_nothing();
@@ -278,23 +280,13 @@ as_everybody! {
     fn nano(user) {
         let mut mount = TestMount::new(user);
         let mut nano = Terminal::start(&mount, "nano cluster/clusterVersion");
-        nano.wait_for("Exit")
-            .send_keys("\x0b3.4.27\x0f")
-            .wait_for("Write")
-            .send_keys("\r")
-            .wait_for("Wrote")
-            .send_keys("\x18");
-        nano.expect_exit();
+        nano.wait_for("Exit").send_keys(CUT_LINE).send_keys("3.4.27");
+        save_and_quit_nano(nano);
         mount.assert_pending(&["changed cluster/clusterVersion 5 6 final newline left off"]);
         // Cut and paste the first line of the JSON, which changes only whitespace.
         let mut nano = Terminal::start(&mount, &format!("nano {PATH_B}"));
-        nano.wait_for("Exit")
-            .send_keys("\x0b\x15 \x0f")
-            .wait_for("Write")
-            .send_keys("\r")
-            .wait_for("Wrote")
-            .send_keys("\x18");
-        nano.expect_exit();
+        nano.wait_for("Exit").send_keys(CUT_LINE).send_keys("\x15 ");
+        save_and_quit_nano(nano);
         mount.assert_pending(&["changed cluster/clusterVersion 5 6 final newline left off"]);
         assert_eq!(
             mount.sh("ls -A cluster members"),
@@ -313,12 +305,8 @@ as_everybody! {
             mount.sh("ls -A cluster"),
             ".clusterVersion.swp\nclusterVersion\n"
         );
-        nano.send_keys("\x0b3.4.27\x0f")
-            .wait_for("Write")
-            .send_keys("\r")
-            .wait_for("Wrote")
-            .send_keys("\x18");
-        nano.expect_exit();
+        nano.send_keys(CUT_LINE).send_keys("3.4.27");
+        save_and_quit_nano(nano);
         mount.assert_pending(&[
             "changed cluster/clusterVersion 5 6 final newline left off",
             "added cluster/clusterVersion~ 5 looks like an editor's leftover",
@@ -341,7 +329,8 @@ as_everybody! {
         );
         emacs
             .wait_for("3.5.0")
-            .send_keys("\x0b3.4.27\x18\x13")
+            .send_keys(CUT_LINE)
+            .send_keys("3.4.27\x18\x13")
             .wait_for("Wrote")
             .send_keys("\x18\x03");
         emacs.expect_exit();

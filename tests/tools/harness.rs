@@ -198,6 +198,14 @@ impl TestMount {
         output.text()
     }
 
+    /// Runs a Python program in the mount, and asserts that it succeeds. The program may be
+    /// indented.
+    #[track_caller]
+    pub fn python(&self, program: &str) {
+        let run_stdin = "import sys, textwrap; exec(textwrap.dedent(sys.stdin.read()))";
+        self.sh(&format!("python3 -c '{run_stdin}' <<'end'\n{program}\nend"));
+    }
+
     /// Runs a bash script in the mount, and asserts that it fails with `message` in its stderr.
     #[track_caller]
     pub fn assert_fails(&self, line: &str, message: &str) {

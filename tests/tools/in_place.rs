@@ -189,12 +189,11 @@ as_everybody! {
             printf '\5' >config/number
             echo commit >.boltfs/control
         ");
-        mount
-            .sh(r"
-                printf '\n' >config/id
-                printf 'C\n' >config/name
-                printf '\n' >config/number
-            ");
+        mount.sh(r"
+            printf '\n' >config/id
+            printf 'C\n' >config/name
+            printf '\n' >config/number
+        ");
         mount.sh("
             echo 3.6.0 >cluster/clusterVersion
             echo 12345678 >large/blob
@@ -349,14 +348,21 @@ as_everybody! {
     // Proves V5.
     fn python_rewrites_json(user) {
         let mut mount = TestMount::new(user);
-        mount.sh(&format!(
-            "python3 - <<'end'\nimport json\n\
-             with open('{PATH_B}', 'r+') as f:\n    m = json.load(f); \
-             m['name'] = 'two'\n    f.seek(0); \
-             json.dump(m, f); f.truncate()\n\
-             with open('config/python') as f: c = json.load(f)\n\
-             c['log'] = 'info'\n\
-             with open('config/python', 'w') as f: json.dump(c, f, indent=4)\nend"
+        mount.python(&format!(
+            "
+            import json
+            with open('{PATH_B}', 'r+') as file:
+                member = json.load(file)
+                member['name'] = 'two'
+                file.seek(0)
+                json.dump(member, file)
+                file.truncate()
+            with open('config/python') as file:
+                config = json.load(file)
+            config['log'] = 'info'
+            with open('config/python', 'w') as file:
+                json.dump(config, file, indent=4)
+            "
         ));
         mount.expect_value(PATH_B, MEMBER_B.replace("control-plane-1", "two"));
         mount.expect_value("config/python", br#"{"log": "info", "ports": [80, 443]}"#);

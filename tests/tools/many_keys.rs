@@ -5,6 +5,9 @@ use crate::harness::{TestMount, User};
 
 const KEYS: u32 = 100_000;
 
+/// The length of each value of [`TestMount::large`].
+const VALUE_LEN: u32 = 100;
+
 // Proves B3.
 #[test]
 fn rm_of_a_bucket_with_100_000_keys() {
@@ -22,10 +25,7 @@ fn mv_of_a_bucket_with_100_000_keys() {
     let mut mount = TestMount::large(User::Caller, KEYS);
     mount.sh("mv bucket-000000 renamed");
     mount.assert_pending(&["moved renamed/ from bucket-000000/"]);
-    let content = mount.expected("bucket-000000").clone();
-    mount.expect_bucket_deleted("bucket-000000");
-    mount.expect_bucket("renamed");
-    *mount.expected("renamed") = content;
+    mount.expect_moved("bucket-000000", "renamed");
     mount.commit();
 }
 
@@ -53,7 +53,7 @@ fn listing_and_deleting_among_100_000_keys() {
             ls -l key-0000001? | wc -l
             du -s --apparent-size . | cut -f1
         "),
-        "10\n9766\n"
+        format!("10\n{}\n", (KEYS * VALUE_LEN).div_ceil(1024))
     );
     mount.sh("cd bucket-000000; find . -name 'key-*[1-9]' -delete");
     assert_eq!(mount.sh("ls bucket-000000 | wc -l"), "10000\n");

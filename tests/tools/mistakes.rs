@@ -21,9 +21,9 @@ as_everybody! {
         );
         mount.assert_fails("echo x >config/%41", "Invalid argument");
         mount.assert_fails("mkdir .boltfs", "File exists");
-        mount.assert_fails("rmdir .boltfs", "");
-        mount.assert_fails("rm -r .boltfs", "");
-        mount.assert_fails("mv .boltfs x", "");
+        mount.assert_fails("rmdir .boltfs", "Operation not permitted");
+        mount.assert_fails("rm -r .boltfs", "Read-only file system");
+        mount.assert_fails("mv .boltfs x", "Operation not permitted");
         mount.sh("echo x >>config/lines");
         mount.expect_value("config/lines", "one\ntwo\nthree\nx\n");
         mount.commit();
@@ -64,11 +64,9 @@ as_everybody! {
             "!",
             "...",
         ] {
-            mount.sh(&format!(
-                "cat >\"$OUT\"/name <<'end'\n{name}\nend\nread -r name \
-                 <\"$OUT\"/name || true; IFS= read -r name <\"$OUT\"/name; \
-                 echo x >\"config/$name\"; cat \"config/$name\" >/dev/null"
-            ));
+            let quoted = name.replace('\'', r"'\''");
+            mount.sh(&format!("echo x >'config/{quoted}'"));
+            assert_eq!(mount.sh(&format!("cat 'config/{quoted}'")), "x\n");
             mount.expect_value(&format!("config/{name}"), "x\n");
         }
         mount.sh("
@@ -93,8 +91,10 @@ as_everybody! {
             rsync -a --delete config/ "$OUT"/config/
             rm -r config
             cp -r "$OUT"/config .
-            test -z "$(rsync -acni --no-times --delete config/ "$OUT"/config/ | grep -v '^\.')"
         "#);
+        // A line that starts with a dot is a file that needs no transfer.
+        let changes = mount.sh(r#"rsync -acni --no-times --delete config/ "$OUT"/config/"#);
+        assert!(changes.lines().all(|line| line.starts_with('.')), "{changes}");
         mount.expected("config/nested").seq = 0;
         mount.commit();
     }
@@ -191,14 +191,15 @@ as_everybody! {
             split -l 1 lines part-
             shuf -n 1 -e x -o shuffled
         ");
-        mount.sh(
-            "python3 -c 'import shutil; shutil.move(\"config/shuffled\", \"hollow/s\"); \
-             shutil.copytree(\"hollow\", \"rows/h\"); shutil.rmtree(\"hollow\")'",
-        );
-        mount.sh("python3 -c 'import tempfile, os; \
-                  f = tempfile.NamedTemporaryFile(\"w\", dir=\"cluster\", delete=False); \
-                  f.write(\"3.4.27\\n\"); f.close(); \
-                  os.replace(f.name, \"cluster/clusterVersion\")'");
+        mount.python(r"
+            import os, shutil, tempfile
+            shutil.move('config/shuffled', 'hollow/s')
+            shutil.copytree('hollow', 'rows/h')
+            shutil.rmtree('hollow')
+            with tempfile.NamedTemporaryFile('w', dir='cluster', delete=False) as file:
+                file.write('3.4.27\n')
+            os.replace(file.name, 'cluster/clusterVersion')
+        ");
         mount.expect_value(PATH_A, MEMBER_A.replace("10.0.0.12", "10.0.0.99"));
         mount.expect_value("config/lines", "one\nthree\ntwo\n");
         for (name, line) in [("aa", "one\n"), ("ab", "three\n"), ("ac", "two\n")] {

@@ -1,5 +1,6 @@
 //! Moving and deleting keys and buckets with mv and rm.
 
+use crate::common::tree::to_hex;
 use crate::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount};
 
 as_everybody! {
@@ -169,16 +170,9 @@ as_everybody! {
             mkdir members
             mv -T config members
         ");
-        let rows = mount.expected("rows").clone();
-        let key = mount.expected("key").clone();
-        let config = mount.expected("config").clone();
-        for gone in ["rows", "key", "config"] {
-            mount.expect_bucket_deleted(gone);
-        }
-        *mount.expected("hollow") = rows;
-        *mount.expected("members") = config;
-        mount.expect_bucket("empty");
-        *mount.expected("empty") = key;
+        mount.expect_moved("rows", "hollow");
+        mount.expect_moved("key", "empty");
+        mount.expect_moved("config", "members");
         mount.commit();
     }
 
@@ -278,13 +272,10 @@ as_everybody! {
     // Proves X3, X6.
     fn sequences(user) {
         let mut mount = TestMount::new(user);
-        assert_eq!(
-            mount.sh("
-                getfattr --only-values -n user.bbolt.sequence config/nested
-                getfattr --only-values -n user.bbolt.key rows/row-000
-            "),
-            "7726f772d303030"
-        );
+        let sequence = mount.sh("getfattr --only-values -n user.bbolt.sequence config/nested");
+        assert_eq!(sequence, "7");
+        let key = mount.sh("getfattr --only-values -n user.bbolt.key rows/row-000");
+        assert_eq!(key, to_hex(b"row-000"));
         mount.sh("
             setfattr -n user.bbolt.sequence -v 8 config/nested
             setfattr -n user.bbolt.sequence -v 18446744073709551615 hollow

@@ -38,14 +38,9 @@ as_everybody! {
     // Proves N10.
     fn long_names(user) {
         let mut mount = TestMount::of(user, with_long_keys());
-        assert_eq!(
-            mount.sh(r"
-                ls long | wc -l
-                ls long | awk 'length > 255' | wc -l
-                cat long/* | jq -c .number | sort | tr -d '\n'
-            "),
-            "4\n0\n0123"
-        );
+        assert_eq!(mount.sh("ls long | wc -l"), "4\n");
+        assert_eq!(mount.sh("ls long | awk 'length > 255'"), "");
+        assert_eq!(mount.sh("cat long/* | jq -c .number | sort"), "0\n1\n2\n3\n");
         // Moving or copying the files away and back changes nothing.
         mount.sh(r#"
             cd long
@@ -94,10 +89,7 @@ as_everybody! {
             .expected(BUCKET)
             .nodes
             .remove("ü".repeat(200).as_bytes());
-        let moved = mount.expected(BUCKET).clone();
-        mount.expect_bucket_deleted(BUCKET);
-        mount.expect_bucket("moved");
-        *mount.expected("moved") = moved;
+        mount.expect_moved(BUCKET, "moved");
         mount.commit();
     }
 

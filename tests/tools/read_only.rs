@@ -98,9 +98,7 @@ as_everybody! {
         mount.sh(&format!(
             "sed -i s/10.0.0.12/10.0.0.99/ {PATH_A}; rm rows/row-000"
         ));
-        let diff = mount
-            .try_sh("diff -r .boltfs/base/members members; diff -r .boltfs/base/rows rows")
-            .text();
+        let diff = mount.try_sh("diff -r .boltfs/base/members members").text();
         assert!(
             diff.contains(
                 "<     \"https://10.0.0.12:2380\"\n---\n>     \"https://10.0.0.99:2380\""
@@ -130,13 +128,21 @@ as_everybody! {
         mount.assert_pending(&[]);
         // A repository inside the mount works too.
         mount.sh("
-            git init -q . && git add -A && git -c user.name=n -c user.email=e commit -qm all &&
-                echo x >rows/x && git add -A && git stash -q && git gc -q && git status --short
+            git init -q .
+            git add -A
+            git -c user.name=n -c user.email=e commit -qm all
+            echo x >rows/x
+            git add -A
+            git stash -q
+            git gc -q
+            git status --short
         ");
         mount.sh(r#"
             rm -rf .git
             git diff --no-index .boltfs/base/members members
-            git -C "$OUT" init -q . && cp -r members "$OUT" && git -C "$OUT" add -A
+            git -C "$OUT" init -q .
+            cp -r members "$OUT"
+            git -C "$OUT" add -A
         "#);
         mount.sh("echo x >>config/lines");
         mount.expect_value("config/lines", "one\ntwo\nthree\nx\n");
