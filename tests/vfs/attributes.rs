@@ -7,7 +7,7 @@ use boltfs::vfs::{Error, FreeSpace, SetAttr, SetIdBits, SetTime, SetXattr, VfsOp
 
 use crate::assert_refused;
 use crate::common::fs::{Fs, GID, UID, bucket, options, tree, value};
-use crate::common::tree::{Node, Tree};
+use crate::common::tree::Tree;
 
 fn sample() -> Tree {
     tree([("b", bucket([("k", value("v")), ("sub", bucket([]))]))])
@@ -241,19 +241,14 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
         ..SetAttr::default()
     };
     let current_mode = || fs.stat("b/k").unwrap().attrs.mode;
-    let ways: [(&str, &dyn Fn(bool)); 2] = [
-        ("write", &|drop_ids| {
-            let set_ids = if drop_ids {
-                SetIdBits::Clear
-            } else {
-                SetIdBits::Keep
-            };
+    let ways: [(&str, &dyn Fn(SetIdBits)); 2] = [
+        ("write", &|set_ids| {
             fs.vfs.write_with(k, 0, b"x", set_ids).unwrap()
         }),
-        ("truncate", &|drop_ids| {
+        ("truncate", &|set_ids| {
             let set = SetAttr {
                 size: Some(0),
-                drop_ids,
+                drop_ids: matches!(set_ids, SetIdBits::Clear),
                 ..SetAttr::default()
             };
             fs.vfs.setattr(k, set).unwrap();
@@ -261,9 +256,9 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
     ];
     for (what, way) in ways {
         set_attrs(&fs, "b/k", mode(0o6755));
-        way(false);
+        way(SetIdBits::Keep);
         assert_eq!(current_mode(), 0o6755, "{what} by a superuser");
-        way(true);
+        way(SetIdBits::Clear);
         assert_eq!(current_mode(), 0o755, "{what} by an ordinary user");
     }
     set_attrs(&fs, "b/k", mode(0o6745));
@@ -327,9 +322,7 @@ fn the_key_of_a_name_can_be_read_as_an_attribute() {
 #[test]
 fn the_sequence_of_a_bucket_is_an_attribute() {
     let mut content = sample();
-    if let Some(Node::Bucket(b)) = content.nodes.get_mut(&b"b"[..]) {
-        b.seq = 41;
-    }
+    content.bucket_mut(&[b"b".to_vec()]).unwrap().seq = 41;
     let mut fs = Fs::new(&content);
     let name = b"user.bbolt.sequence";
     let get_sequence = |fs: &Fs, path: &str| fs.vfs.getxattr(fs.at(path).unwrap(), name);

@@ -16,9 +16,7 @@ fn sample() -> Tree {
         ("b", bucket([("k", value("3"))])),
         ("empty", bucket([])),
     ]);
-    if let Some(Node::Bucket(a)) = content.nodes.get_mut(&b"a"[..]) {
-        a.seq = 5;
-    }
+    content.bucket_mut(&[b"a".to_vec()]).unwrap().seq = 5;
     content
 }
 
@@ -77,9 +75,7 @@ fn rmdir_removes_only_empty_buckets() {
     fs.rm("b/new").unwrap();
     fs.rmdir("b").unwrap();
     let mut left = tree([("a", bucket([("k", value("1"))]))]);
-    if let Some(Node::Bucket(a)) = left.nodes.get_mut(&b"a"[..]) {
-        a.seq = 5;
-    }
+    left.bucket_mut(&[b"a".to_vec()]).unwrap().seq = 5;
     left.assert_same(&fs.commit(), "committed");
 }
 
@@ -178,7 +174,7 @@ fn the_flags_of_renameat2_work() {
         ("1".to_owned(), "3".to_owned())
     );
     fs.rename("a", "b", RenameMode::Exchange).unwrap();
-    let expected = tree([
+    let mut expected = tree([
         (
             "a",
             bucket([("free", value("3")), ("k", bucket([("deep", value("2"))]))]),
@@ -186,11 +182,8 @@ fn the_flags_of_renameat2_work() {
         ("b", bucket([("sub", value("1"))])),
         ("empty", bucket([])),
     ]);
-    let mut committed = fs.commit();
-    if let Some(Node::Bucket(b)) = committed.nodes.get_mut(&b"b"[..]) {
-        assert_eq!(std::mem::take(&mut b.seq), 5);
-    }
-    expected.assert_same(&committed, "committed");
+    expected.bucket_mut(&[b"b".to_vec()]).unwrap().seq = 5;
+    expected.assert_same(&fs.commit(), "committed");
 }
 
 // Proves B8.

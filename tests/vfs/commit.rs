@@ -115,14 +115,9 @@ fn a_discard_goes_back_to_the_last_commit() {
         forgotten.names.contains(&(b, b"new".to_vec())),
         "the kernel's entry is invalidated"
     );
-    assert_eq!(
-        (fs.text("b/k"), fs.ls("b"), fs.ls("")),
-        (
-            "committed".into(),
-            vec!["k".into(), "l".into()],
-            vec!["b".to_owned(), "c".into()]
-        )
-    );
+    assert_eq!(fs.text("b/k"), "committed");
+    assert_eq!(fs.ls("b"), ["k", "l"]);
+    assert_eq!(fs.ls(""), ["b", "c"]);
     assert!(fs.pending().is_empty());
 }
 

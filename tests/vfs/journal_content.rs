@@ -212,7 +212,7 @@ fn lost_content_is_left_out_of_a_rescued_file() {
     for gone in ["dir", "gone", "moved", "new"] {
         assert_eq!(value_at(&tree, "b", gone), None, "{gone}");
     }
-    assert_eq!(value_at(&tree, "b/dir", "k"), None);
+    assert_eq!(tree.value(&[b"b".to_vec(), b"dir".to_vec()], b"k"), None);
 }
 
 /// Returns JSON, indented by `indent` spaces, that is long enough to be kept only in the journal.

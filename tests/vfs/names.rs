@@ -4,7 +4,7 @@ use boltfs::vfs::Error;
 use boltfs::view::name::{self, Parent};
 
 use crate::assert_refused;
-use crate::common::fs::{Fs, bucket, tree, value};
+use crate::common::fs::{Fs, tree, value};
 use crate::common::tree::{Node, Tree};
 
 fn tree_with_keys(keys: &[&[u8]]) -> Tree {
@@ -13,9 +13,7 @@ fn tree_with_keys(keys: &[&[u8]]) -> Tree {
         seq: 0,
         nodes: nodes.collect(),
     };
-    let mut content = tree([("b", bucket([]))]);
-    content.nodes.insert(b"b".to_vec(), Node::Bucket(sub));
-    content
+    tree([("b", Node::Bucket(sub))])
 }
 
 // Proves N1.
@@ -97,7 +95,8 @@ fn a_hashed_name_works_for_an_existing_key() {
     };
     for key in [&key, &binary] {
         let path = path(key);
-        assert_eq!((path.len() > 240, fs.text(&path)), (true, "v".to_owned()));
+        assert!(path.len() > 240, "{path}");
+        assert_eq!(fs.text(&path), "v");
         fs.save(&path, "edited").unwrap();
         fs.save_by_rename_from("b/temporary", &path, "renamed over")
             .unwrap();

@@ -10,11 +10,15 @@ use crate::common::tree::{Node, Tree};
 
 use model::{Driver, PAGE_SIZES, View};
 
+/// The depth of the root bucket. Depth decreases towards the leaves.
+const ROOT_DEPTH: usize = 3;
+
 /// Returns a random value. For [`View::Formatted`] most values are JSON or text.
 fn random_value(rng: &mut Rng, view: View) -> Vec<u8> {
+    const BINARY: usize = 4;
     let kind = match view {
-        View::Formatted => rng.below(5),
-        View::Raw => 9,
+        View::Formatted => rng.below(BINARY + 1),
+        View::Raw => BINARY,
     };
     let n = rng.below(50);
     match kind {
@@ -31,12 +35,11 @@ fn random_value(rng: &mut Rng, view: View) -> Vec<u8> {
 
 fn random_tree(rng: &mut Rng, view: View, depth: usize) -> Tree {
     let mut tree = Tree::default();
-    if depth < 3 {
+    if depth < ROOT_DEPTH {
         tree.seq = [0, 0, 7, u64::MAX][rng.below(4)];
     }
     let keys = match (depth, rng.below(4)) {
-        (3, _) => 0, // the root
-        (_, 0) => 0,
+        (ROOT_DEPTH, _) | (_, 0) => 0,
         (_, 1) => rng.below(100),
         _ => rng.below(12),
     };
@@ -56,7 +59,7 @@ fn compare_with_model(first_seed: u64, view: View) {
     let mut options = options();
     std::sync::Arc::make_mut(&mut options.view).raw = view == View::Raw;
     seeded_from(first_seed, 150, |_, rng| {
-        let base = random_tree(rng, view, 3);
+        let base = random_tree(rng, view, ROOT_DEPTH);
         let page_size = *rng.pick(&PAGE_SIZES);
         let fs = Fs::over(database(&base, page_size), options.clone());
         let mut driver = Driver::new(fs, base, view);

@@ -163,10 +163,8 @@ impl Merge {
         let path = |keys: &[Vec<u8>]| String::from_utf8(keys.join(&b'/')).unwrap();
         self.skipped
             .iter()
-            .filter_map(|skipped| {
-                let is_sequence = matches!(skipped.edit, SkippedEdit::Sequence(_));
-                (!is_sequence).then(|| path(&skipped.path))
-            })
+            .filter(|skipped| !matches!(skipped.edit, SkippedEdit::Sequence(_)))
+            .map(|skipped| path(&skipped.path))
             .collect()
     }
 

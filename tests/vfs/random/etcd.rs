@@ -71,6 +71,7 @@ fn etcd_with_keys(keys: &BTreeMap<String, Vec<u8>>, mut lease: impl FnMut() -> i
     }
     let mut leases = Tree::default();
     for lease in LEASES {
+        // A protobuf `Lease` with its ID (field 1) and a TTL of 60 seconds (field 2).
         let record = value([8, lease as u8, 16, 60]);
         leases.nodes.insert(lease.to_be_bytes().to_vec(), record);
     }

@@ -176,6 +176,21 @@ impl Model {
         }
     }
 
+    fn sequence(&self, dir: Id) -> u64 {
+        match &self.nodes[dir] {
+            Body::Dir { seq, .. } => *seq,
+            Body::File { .. } => panic!("a file has no sequence"),
+        }
+    }
+
+    /// Returns the bucket of the base that the node came from, if any.
+    fn origin(&self, id: Id) -> Option<&Origin> {
+        match &self.nodes[id] {
+            Body::Dir { origin, .. } => origin.as_ref(),
+            Body::File { .. } => None,
+        }
+    }
+
     fn is_dir(&self, id: Id) -> bool {
         matches!(self.nodes[id], Body::Dir { .. })
     }
@@ -264,16 +279,9 @@ impl Model {
         let Some(content) = content else {
             return own.clone().unwrap_or_default();
         };
-        let in_base = match &self.nodes[dir] {
-            Body::Dir {
-                origin: Some(origin),
-                ..
-            } => match origin.tree.nodes.get(key) {
-                Some(Node::Value(value)) => Some(value.clone()),
-                _ => None,
-            },
-            _ => None,
-        };
+        let in_base = self
+            .origin(dir)
+            .and_then(|origin| origin.tree.value(&[], key));
         let last = self.last.as_ref();
         if let Some(last) = last
             && let Some((Some(_), value)) = last.files.get(&id)
@@ -291,7 +299,7 @@ impl Model {
                 }
                 at_key.map(|(_, value)| value.clone())
             }
-            None => in_base,
+            None => in_base.map(<[u8]>::to_vec),
         };
         // Content that equals the originally mounted content restores the original bytes.
         let at_mounting = match last {
@@ -373,13 +381,7 @@ impl Model {
     fn is_still_linked(&self, path: &[Vec<u8>]) -> bool {
         self.linked(NodeKind::Directory)
             .into_iter()
-            .any(|id| match &self.nodes[id] {
-                Body::Dir {
-                    origin: Some(origin),
-                    ..
-                } => origin.path == path,
-                _ => false,
-            })
+            .any(|id| self.is_from(id, Some(path)))
     }
 
     /// Returns the changes that must be reported as pending.
@@ -389,39 +391,17 @@ impl Model {
         changes
     }
 
-    /// Returns the pending change of the base's bucket `sub`. `now` is its node, unless it has
-    /// moved.
-    fn pending_bucket(
-        &self,
-        sub: &Tree,
-        path: Option<&[Vec<u8>]>,
-        now: Option<Id>,
-    ) -> Option<ChangeKind> {
-        match now.map(|id| &self.nodes[id]) {
-            Some(Body::Dir { seq, .. }) => (*seq != sub.seq).then_some(ChangeKind::Changed),
-            _ => (!self.is_still_linked(path.unwrap_or(&[]))).then_some(ChangeKind::Deleted),
-        }
-    }
-
     /// Returns true if the node is the bucket that the base has at `path`.
     fn is_from(&self, id: Id, path: Option<&[Vec<u8>]>) -> bool {
-        match &self.nodes[id] {
-            Body::Dir { origin, .. } => {
-                path.is_some() && origin.as_ref().map(|o| &o.path[..]) == path
-            }
-            Body::File { .. } => false,
-        }
+        self.origin(id)
+            .is_some_and(|origin| path == Some(&origin.path[..]))
     }
 
     /// Appends the pending changes below `dir`, which is at `path`, to `changes`.
     fn diff_dir(&self, base: &Tree, dir: Id, path: &mut Vec<Vec<u8>>, changes: &mut Vec<Change>) {
-        let Body::Dir {
-            entries, origin, ..
-        } = &self.nodes[dir]
-        else {
-            return;
-        };
-        let old_nodes = origin.as_ref().map(|origin| &origin.tree.nodes);
+        let entries = self.entries(dir);
+        let origin = self.origin(dir);
+        let old_nodes = origin.map(|origin| &origin.tree.nodes);
         let old_keys = old_nodes.into_iter().flat_map(BTreeMap::keys);
         for key in entries.keys().chain(old_keys).collect::<BTreeSet<_>>() {
             path.push(key.clone());
@@ -435,14 +415,16 @@ impl Model {
             };
             let in_base = old_nodes.and_then(|nodes| nodes.get(key));
             let current_id = entries.get(key).copied();
-            let base_path = origin
-                .as_ref()
-                .map(|o| [&o.path[..], std::slice::from_ref(key)].concat());
+            let base_path = origin.map(|o| [&o.path[..], std::slice::from_ref(key)].concat());
             let is_unmoved = current_id.is_some_and(|id| self.is_from(id, base_path.as_deref()));
             if let Some(Node::Bucket(sub)) = in_base {
-                let now = current_id.filter(|_| is_unmoved);
-                let kind = self.pending_bucket(sub, base_path.as_deref(), now);
-                changes.extend(kind.map(bucket_change));
+                if is_unmoved {
+                    if self.sequence(entries[key]) != sub.seq {
+                        changes.push(bucket_change(ChangeKind::Changed));
+                    }
+                } else if !self.is_still_linked(base_path.as_deref().unwrap()) {
+                    changes.push(bucket_change(ChangeKind::Deleted));
+                }
             }
             let old = match in_base {
                 Some(Node::Value(value)) => Some(value),
@@ -467,7 +449,7 @@ impl Model {
                         changes.push(value(ChangeKind::Deleted, None));
                     }
                     match origin {
-                        _ if is_unmoved => {}
+                        Some(_) if is_unmoved => {}
                         Some(origin) => changes.push(Change {
                             from: Some(origin.path.clone()),
                             ..bucket_change(ChangeKind::Moved)

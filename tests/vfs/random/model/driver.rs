@@ -121,13 +121,10 @@ impl Driver {
         let name = name::encode(key, Parent::root_if(dir == ROOT));
         // A long key has a hashed name, which is only valid if the directory or the base has the
         // key.
-        let in_base = match &self.model.nodes[dir] {
-            Body::Dir {
-                origin: Some(origin),
-                ..
-            } => origin.tree.nodes.contains_key(key),
-            _ => false,
-        };
+        let in_base = self
+            .model
+            .origin(dir)
+            .is_some_and(|origin| origin.tree.nodes.contains_key(key));
         let known = in_base || self.model.entries(dir).contains_key(key);
         (name, key.len() <= 255 || known)
     }
@@ -333,10 +330,10 @@ impl Driver {
         }
         let source = self.model.unlink(dir, key).unwrap();
         if let Some(other) = self.model.unlink(new_dir, new_key) {
-            match mode {
-                RenameMode::Exchange => self.model.link(dir, key.to_vec(), other),
-                _ if !self.model.is_dir(other) => self.open.push(other),
-                _ => {}
+            if mode == RenameMode::Exchange {
+                self.model.link(dir, key.to_vec(), other);
+            } else if !self.model.is_dir(other) {
+                self.open.push(other);
             }
         }
         self.model.link(new_dir, new_key.to_vec(), source);

@@ -18,14 +18,12 @@ impl Driver {
         let mut untouched: BTreeSet<Vec<u8>> = self.model.entries(dir).keys().cloned().collect();
         let mut seen = BTreeMap::new();
         let mut cookie = 0;
-        let in_base = match &self.model.nodes[dir] {
-            Body::Dir {
-                origin: Some(origin),
-                ..
-            } => origin.tree.nodes.len(),
-            _ => 0,
-        };
+        let in_base = self
+            .model
+            .origin(dir)
+            .map_or(0, |origin| origin.tree.nodes.len());
         let mut calls = 0;
+        // At worst one call for each entry, including `.` and `..`, and one to spare.
         let max_calls = untouched.len() + in_base + 3;
         loop {
             let mut left = rng.range(1, 6);
