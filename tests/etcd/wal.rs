@@ -6,6 +6,7 @@ mod auth;
 mod continuity;
 mod differential;
 mod edit;
+mod encode;
 mod failed_requests;
 #[path = "../fuzz/src/wal.rs"]
 mod fuzzed;

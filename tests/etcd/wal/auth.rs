@@ -63,9 +63,10 @@ fn random_auth_change(rng: &mut Rng) -> (&'static str, Value) {
 
 /// Bucket `authUsers` without the password hashes, for which each member of 3.4 draws its own salt.
 fn without_hashes(mut users: Content) -> Content {
+    const PASSWORD_FIELD: u32 = 2;
     for user in users.values_mut() {
         let fields = Fields::new(user).map(|field| field.expect("a user"));
-        let kept = fields.filter(|field| field.number != 2);
+        let kept = fields.filter(|field| field.number != PASSWORD_FIELD);
         *user = kept.flat_map(|field| field.raw).copied().collect();
     }
     users

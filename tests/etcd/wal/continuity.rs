@@ -162,7 +162,8 @@ fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
         let output = recover(&backup, data, &dir.join(name), &options).expect_success();
         (list_keys(&dir.join(name)), output.stderr)
     };
-    assert_eq!(recovered(&follower, "x", &[]).0, "a0\nb0\n");
+    let (found, _) = recovered(&follower, "x", &[]);
+    assert_eq!(found, "a0\nb0\n");
     let (found, output) = recovered(&leader, "y", &[]);
     assert_eq!(found, "a0\nb0\n");
     assert!(output.contains("--include-uncommitted"), "{output}");

@@ -21,6 +21,16 @@ fn random_words(rng: &mut Rng) -> Words {
     words
 }
 
+/// Returns the member's database with one to four random pages zeroed, but no meta page.
+fn with_zeroed_pages(member: &Member, rng: &mut Rng) -> Map {
+    let mut file = member.file.clone();
+    for _ in 0..rng.range(1, 4) {
+        let page = rng.range(2, file.len() / PAGE - 1);
+        file[page * PAGE..][..PAGE].fill(0);
+    }
+    Map::from(file)
+}
+
 // Proves K57.
 #[test]
 fn an_exact_rebuild_equals_the_replay() {
@@ -36,12 +46,7 @@ fn an_exact_rebuild_equals_the_replay() {
                 segment[at] ^= 0x55;
             }
             let wal = read_wal(&segment);
-            let mut file = member.file.clone();
-            for _ in 0..rng.range(1, 4) {
-                let page = rng.range(2, file.len() / PAGE - 1);
-                file[page * PAGE..][..PAGE].fill(0);
-            }
-            let map = Map::from(file);
+            let map = with_zeroed_pages(&member, rng);
             let rebuilder = Rebuilder::new(&map, &wal, &|| {});
             let Rebuilt {
                 content, report, ..
@@ -87,9 +92,13 @@ fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
             let mut file = member.file.clone();
             file[*offset] ^= 0x20;
             let is_found = matches!(defect(&file), Some(Defect::Write(_)));
-            assert!(is_found || first > 1, "{record:?}");
-            changed += usize::from(first > 1);
-            found += usize::from(first > 1 && is_found);
+            if first == 1 {
+                // A whole WAL reveals every changed value.
+                assert!(is_found, "{record:?}");
+            } else {
+                changed += 1;
+                found += usize::from(is_found);
+            }
         }
     });
     println!("{found} of {changed} changed values are found with a WAL that lacks its start");
@@ -109,12 +118,7 @@ fn a_state_without_doubtful_keys_is_one_that_the_member_had() {
             let last = rng.range(first, member.last_entry() as usize);
             let segment = member.wal_between(first, last);
             let wal = read_wal(&segment);
-            let mut file = member.file.clone();
-            for _ in 0..rng.range(1, 4) {
-                let page = rng.range(2, file.len() / PAGE - 1);
-                file[page * PAGE..][..PAGE].fill(0);
-            }
-            let map = Map::from(file);
+            let map = with_zeroed_pages(&member, rng);
             let base = database_at(Some(rng.range(1, last) as u64), None);
             let options = JoinOptions {
                 base: rng.one_in(2).then_some(&base),

@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::meta::Cluster;
 use boltfs::etcd::wal::entry::{EntryData, RaftEntry};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use serde_json::{Value, json};
 
+use super::encode;
 use super::recovery::{
     crash_back_to, database_path, read_bucket, read_status, recover, save_backup, try_request,
 };
@@ -154,6 +154,7 @@ fn membership_changes_are_validated() {
     );
     // The database of 3.4 holds membership changes from after its consistent_index.
     let mut bytes = fs::read(&expected).unwrap();
+    // The hash at the end of the snapshot is cut off.
     bytes.truncate(bytes.len() / 512 * 512);
     fs::write(database_path(&data), bytes).unwrap();
     assert_eq!(
@@ -224,43 +225,27 @@ fn lease_checkpoints_are_kept() {
     }
 }
 
-/// Returns a protobuf message with these numbers in the fields 1, 2 and so on.
-fn encode_numbers(numbers: &[u64]) -> Vec<u8> {
-    let mut message = Vec::new();
-    for (field, &number) in (1..).zip(numbers) {
-        put_number(&mut message, field, number);
-    }
-    message
-}
-
 /// Rewrites the only WAL file of a data directory, with a lease checkpoint at its end.
-fn append_checkpoint(data: &Path, lease: u64, remaining: u64) {
+fn append_checkpoint(data: &Path, lease: i64, remaining: i64) {
     let file = data.join("member/wal/0000000000000000-0000000000000000.wal");
     let bytes = &fs::read(&file).unwrap()[..];
     let wal = Wal::read(vec![Segment { name: "", bytes }]);
-    let mut checkpoints = Vec::new();
-    let mut request = encode_numbers(&[1]);
-    put_bytes(&mut checkpoints, 1, &encode_numbers(&[lease, remaining]));
-    put_bytes(&mut request, 11, &checkpoints);
+    let request_id = encode::numbers(&[1]);
+    let request = [request_id, encode::lease_checkpoint(lease, remaining)].concat();
     let last = RaftEntry {
         index: wal.range().unwrap().last + 1,
         term: wal.hard_state.term,
         content: EntryData::Request(&request),
     };
     let mut writer = WalWriter::after(0);
-    let metadata = encode_numbers(&[wal.metadata.member, wal.metadata.cluster]);
+    let metadata = encode::numbers(&[wal.metadata.member, wal.metadata.cluster]);
     writer.record(RecordType::Metadata, &metadata);
-    writer.record(RecordType::Snapshot, &encode_numbers(&[0, 0]));
+    // The WAL of a new cluster starts with a snapshot record of index 0 and term 0.
+    writer.record(RecordType::Snapshot, &encode::numbers(&[0, 0]));
     for entry in wal.after(0).chain([last]) {
-        let (kind, data) = match entry.content {
-            EntryData::Request(data) => (0, data),
-            EntryData::ConfChange(data) => (1, data),
-        };
-        let mut record = encode_numbers(&[kind, entry.term, entry.index]);
-        put_bytes(&mut record, 4, data);
-        writer.record(RecordType::Entry, &record);
+        writer.record(RecordType::Entry, &encode::entry(&entry));
     }
-    let state = encode_numbers(&[last.term, wal.hard_state.vote, last.index]);
+    let state = encode::numbers(&[last.term, wal.hard_state.vote, last.index]);
     writer.record(RecordType::HardState, &state);
     fs::write(file, writer.into_bytes()).unwrap();
 }

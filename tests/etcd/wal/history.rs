@@ -10,12 +10,11 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use boltfs::codec::protobuf::{put_bytes, put_number};
-use boltfs::etcd::wal::entry::EntryData;
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use serde_json::Value;
 
+use super::encode;
 use crate::common::etcd::etcdctl;
 use crate::common::process::{KillOnDrop, WAIT_LIMIT, wait_until};
 use crate::common::{Etcd, TempDir};
@@ -65,6 +64,7 @@ impl Watch {
 
 /// Parses the output of `etcdctl watch -w json`, whose last line may be incomplete.
 fn read_history(file: &Path) -> History {
+    const DELETE_EVENT: i64 = 1;
     let text = fs::read_to_string(file).expect("etcdctl prints text");
     let answers = text
         .lines()
@@ -74,7 +74,7 @@ fn read_history(file: &Path) -> History {
         for event in answer["Events"].as_array().into_iter().flatten() {
             let key = from_base64(event["kv"]["key"].as_str().expect("a key"));
             let key = String::from_utf8(key).expect("text");
-            let is_deletion = number(&event["type"]) == 1;
+            let is_deletion = number(&event["type"]) == DELETE_EVENT;
             let revision = number(&event["kv"]["mod_revision"]);
             let changes = history.entry(revision).or_default();
             changes.insert((key, is_deletion));
@@ -96,29 +96,20 @@ pub fn purge_wal_before(data: &Path, first: u64) {
     let bytes: Vec<_> = files.iter().map(|file| fs::read(file).unwrap()).collect();
     let segments = bytes.iter().map(|bytes| Segment { name: "wal", bytes });
     let old = Wal::read(segments.collect());
+
     let mut writer = WalWriter::after(0);
-    let mut metadata = Vec::new();
-    put_number(&mut metadata, 1, old.metadata.member);
-    put_number(&mut metadata, 2, old.metadata.cluster);
+    let metadata = encode::numbers(&[old.metadata.member, old.metadata.cluster]);
     writer.record(RecordType::Metadata, &metadata);
     for entry in old.after(first - 1) {
-        let (kind, data) = match entry.content {
-            EntryData::Request(data) => (0, data),
-            EntryData::ConfChange(data) => (1, data),
-        };
-        let mut record = Vec::new();
-        put_number(&mut record, 1, kind);
-        put_number(&mut record, 2, entry.term);
-        put_number(&mut record, 3, entry.index);
-        put_bytes(&mut record, 4, data);
-        writer.record(RecordType::Entry, &record);
+        writer.record(RecordType::Entry, &encode::entry(&entry));
     }
-    let mut state = Vec::new();
-    put_number(&mut state, 1, old.hard_state.term);
-    put_number(&mut state, 2, old.hard_state.vote);
-    put_number(&mut state, 3, old.hard_state.commit);
+    let state = &old.hard_state;
+    let state = encode::numbers(&[state.term, state.vote, state.commit]);
     writer.record(RecordType::HardState, &state);
-    files.iter().for_each(|file| fs::remove_file(file).unwrap());
+
+    for file in files {
+        fs::remove_file(file).unwrap();
+    }
     let name = format!("{:016x}-{first:016x}.wal", 1);
     fs::write(wal.join(name), writer.into_bytes()).unwrap();
 }

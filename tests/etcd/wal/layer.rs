@@ -75,6 +75,7 @@ fn a_mount_replays_the_wal_without_copying_the_database() {
     let etcd = Etcd::start_existing(&data, "one", &peer);
     let keys = etcd.ask(&["get", "", "--from-key", "--keys-only"]);
     let keys = keys.lines().filter(|line| !line.is_empty());
+    // One large key is removed, and there are three small ones.
     assert_eq!(keys.count(), LARGE_COUNT - 1 + 3);
 }
 

@@ -248,8 +248,10 @@ fn deleting_a_missing_key_is_no_certain_change() {
         .expect_success();
     let etcd = Etcd::start_existing(&data, "one", &peer);
     let start = served_revision(&etcd);
-    let requests = "put /a 1,put /b 1,del /c,del /c,put /a 2,del /c,del /a,put /d 1";
-    for request in requests.split(',') {
+    let requests = [
+        "put /a 1", "put /b 1", "del /c", "del /c", "put /a 2", "del /c", "del /a", "put /d 1",
+    ];
+    for request in requests {
         etcd.ask(&request.split(' ').collect::<Vec<_>>());
     }
     etcd.ask(&["compact", "--physical", &(start + 5).to_string()]);

@@ -6,16 +6,19 @@ use boltfs::etcd::membership::members::raft::membership;
 use boltfs::etcd::meta::Cluster;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::wal::continuity;
+use boltfs::etcd::wal::entry::{EntryData, RaftEntry};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::etcd::wal::replay::{ReplayLimit, replay};
 
+use super::encode::{self, request_field};
 use super::recovery::save_backup;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Rng, TempDir};
 use crate::support::keys::open;
 
-/// Put, delete, transaction, leases, alarm, changes of the auth store, member attributes.
+/// Field numbers of `InternalRaftRequest`: put, delete, transaction, leases, alarm, changes of the
+/// auth store, and member attributes.
 const REQUESTS: &[u32] = &[
     4, 5, 6, 8, 9, 10, 11, 1000, 1011, 1101, 1104, 1105, 1200, 1201, 1203, 1204, 1301,
 ];
@@ -27,32 +30,49 @@ fn random_message(rng: &mut Rng, depth: usize) -> Vec<u8> {
         let field = rng.range(1, 5) as u32;
         match rng.below(4) {
             0 => put_number(&mut message, field, *rng.pick(&[0, 1, 2, 3, u64::MAX])),
-            1 if depth > 0 => put_bytes(&mut message, field, &self::random_message(rng, depth - 1)),
+            1 if depth > 0 => put_bytes(&mut message, field, &random_message(rng, depth - 1)),
             _ => put_bytes(&mut message, field, rng.pick(TEXTS).as_bytes()),
         }
     }
     message
 }
 
+fn random_conf_change(rng: &mut Rng) -> Vec<u8> {
+    const TYPE: u32 = 2;
+    const NODE_ID: u32 = 3;
+    const CONTEXT: u32 = 4;
+    let mut change = Vec::new();
+    put_number(&mut change, TYPE, rng.below(4) as u64);
+    put_number(&mut change, NODE_ID, rng.range(1, 4) as u64);
+    put_bytes(&mut change, CONTEXT, rng.pick(&TEXTS[3..]).as_bytes());
+    change
+}
+
+fn random_request(rng: &mut Rng) -> Vec<u8> {
+    const USERNAME: u32 = 2;
+    const AUTH_REVISION: u32 = 3;
+    let mut header = Vec::new();
+    put_bytes(&mut header, USERNAME, rng.pick(TEXTS).as_bytes());
+    put_number(&mut header, AUTH_REVISION, *rng.pick(&[0, u64::MAX]));
+    let mut request = Vec::new();
+    put_bytes(&mut request, request_field::HEADER, &header);
+    put_bytes(&mut request, *rng.pick(REQUESTS), &random_message(rng, 3));
+    request
+}
+
 fn random_entry(rng: &mut Rng, index: u64) -> Vec<u8> {
-    let mut entry = Vec::new();
-    let mut data = Vec::new();
+    let entry = |content: EntryData<'_>| {
+        encode::entry(&RaftEntry {
+            index,
+            term: 2,
+            content,
+        })
+    };
     if rng.one_in(5) {
-        put_number(&mut entry, 1, 1);
-        put_number(&mut data, 2, rng.below(4) as u64);
-        put_number(&mut data, 3, rng.range(1, 4) as u64);
-        put_bytes(&mut data, 4, rng.pick(&TEXTS[3..]).as_bytes());
+        entry(EntryData::ConfChange(&random_conf_change(rng)))
     } else {
-        let mut header = Vec::new();
-        put_bytes(&mut header, 2, rng.pick(TEXTS).as_bytes());
-        put_number(&mut header, 3, *rng.pick(&[0, u64::MAX]));
-        put_bytes(&mut data, 100, &header);
-        put_bytes(&mut data, *rng.pick(REQUESTS), &random_message(rng, 3));
+        entry(EntryData::Request(&random_request(rng)))
     }
-    put_number(&mut entry, 2, 2);
-    put_number(&mut entry, 3, index);
-    put_bytes(&mut entry, 4, &data);
-    entry
 }
 
 #[test]
@@ -69,8 +89,7 @@ fn arbitrary_entries_are_applied_refused_or_reported() {
     let mut completed = 0;
     seeded(3000, |_, rng| {
         let mut writer = WalWriter::after(0);
-        let mut metadata = Vec::new();
-        put_number(&mut metadata, 1, cluster.members[0].id);
+        let metadata = encode::numbers(&[cluster.members[0].id]);
         writer.record(RecordType::Metadata, &metadata);
         for index in rng.range(1, 3) as u64..applied + 6 {
             writer.record(RecordType::Entry, &random_entry(rng, index));

@@ -230,16 +230,13 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
     etcd.kill();
 
     let wal = data.to_str().expect("a UTF-8 path");
-    let until =
-        |revision: i64| ["--wal", wal, "--revision", &revision.to_string()].map(str::to_owned);
-    let options = until(last + 1);
-    let refused = restore(
-        &options.each_ref().map(String::as_str),
-        &file,
-        &dir.join("x"),
-    )
-    .expect_failure()
-    .stderr;
+    let restore_until = |revision: i64, target: &Path| {
+        let options = ["--wal", wal, "--revision", &revision.to_string()];
+        restore(&options, &file, target)
+    };
+    let refused = restore_until(last + 1, &dir.join("x"))
+        .expect_failure()
+        .stderr;
     assert!(
         refused.contains(&format!("the WAL ends at revision {last}")),
         "{refused}"
@@ -248,8 +245,7 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
 
     // The directory itself can take the result.
     for place in [&dir.join("new"), &data] {
-        let options = until(revision);
-        restore(&options.each_ref().map(String::as_str), &file, place).expect_success();
+        restore_until(revision, place).expect_success();
         let etcd = Etcd::start_existing(place, "one", &peer);
         assert_eq!(served_keys(&etcd), keys);
     }

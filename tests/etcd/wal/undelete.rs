@@ -101,6 +101,7 @@ fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
         found[SERVICE_KEY.as_bytes()].value,
         SERVICE_VALUE.as_bytes()
     );
+    // The others are the Service, `other/a` and `other/b`.
     assert_eq!(found.len(), VALUES.len() + 3);
 }
 

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, HashSet};
 
 use boltfs::bolt::writer::{Shape, write_whole};
 use boltfs::bolt::{BucketEdit, Changes, CommitOptions, Edit, Edits, Snapshot, Source, commit};
-use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, META_BUCKET, bucket};
 use boltfs::etcd::meta::FINISHED;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::{Record, Revision};
 use boltfs::etcd::rebuild::RebuiltContent;
+use boltfs::etcd::wal::entry::{EntryData, RaftEntry};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::etcd::wal::replay::{ReplayLimit, replay};
@@ -19,8 +19,9 @@ use boltfs::etcd::wal::request::Request;
 
 use crate::common::Rng;
 use crate::common::disk::MemDisk;
+use crate::wal::encode;
 use crate::wal::history::clients::{Clients, Words};
-use crate::wal::history::model::{Model, bytes_field, number_field};
+use crate::wal::history::model::Model;
 
 pub const PAGE: usize = 1024;
 
@@ -71,13 +72,11 @@ struct Traffic<'a> {
 impl<'a> Traffic<'a> {
     fn random(words: &'a Words, rng: &mut Rng) -> Traffic<'a> {
         let mut model = Model::new();
-        model
-            .wal
-            .push((1, bytes_field(1300, &bytes_field(1, b"3.4.0"))));
+        model.wal.push((1, encode::cluster_version("3.4.0")));
         let has_auth = rng.one_in(8);
         let has_alarms = rng.one_in(8);
         let compacts = rng.one_in(2);
-        let kubernetes = *rng.pick(&[0, 30, 70, 100]);
+        let kubernetes_percent = *rng.pick(&[0, 30, 70, 100]);
         let mut denied = HashSet::new();
         let mut compactions = BTreeMap::new();
         let mut clients = Clients { model, rng, words };
@@ -89,9 +88,7 @@ impl<'a> Traffic<'a> {
                 0..2 if compacts => {
                     let last = compactions.values().last().map_or(1, |last| last + 1);
                     let at = rng.range(last as usize, revision.max(last) as usize) as i64;
-                    model
-                        .wal
-                        .push((revision, bytes_field(7, &number_field(1, at))));
+                    model.wal.push((revision, encode::compaction(at)));
                     if at <= revision {
                         compactions.insert(model.wal.len(), at);
                     }
@@ -108,13 +105,11 @@ impl<'a> Traffic<'a> {
                     }
                 }
                 16..20 => {
-                    let checkpoint =
-                        [number_field(1, lease), number_field(2, rng.below(3) as i64)].concat();
-                    model
-                        .wal
-                        .push((revision, bytes_field(11, &bytes_field(1, &checkpoint))));
+                    let checkpoint = encode::lease_checkpoint(lease, rng.below(3) as i64);
+                    model.wal.push((revision, checkpoint));
                 }
                 20..24 => {
+                    // The last TTL is above etcd's maximum.
                     let ttl = *rng.pick(&[1, 7, 10_000_000_000]);
                     let grant = Request::Grant { id: lease, ttl };
                     if ttl < 100 {
@@ -123,8 +118,13 @@ impl<'a> Traffic<'a> {
                         model.deny(&grant);
                     }
                 }
-                _ if rng.below(100) < kubernetes => clients.act_as_apiserver(),
-                _ => clients.send_random(),
+                _ => {
+                    if rng.below(100) < kubernetes_percent {
+                        clients.act_as_apiserver();
+                    } else {
+                        clients.send_random();
+                    }
+                }
             }
         }
         if has_auth {
@@ -158,16 +158,11 @@ impl Member {
         let advance = |file: &MemDisk, last: usize| {
             let base = file.snapshot();
             let index = Index::latest(&base).unwrap();
-            let entry = Some(last as u64);
-            let replayed = replay(
-                &base,
-                &index,
-                &wal,
-                ReplayLimit {
-                    entry,
-                    revision: None,
-                },
-            );
+            let limit = ReplayLimit {
+                entry: Some(last as u64),
+                revision: None,
+            };
+            let replayed = replay(&base, &index, &wal, limit);
             commit_to(file, &base, replayed.unwrap().edits());
         };
         let whole = write_content(&RebuiltContent::default());
@@ -179,6 +174,7 @@ impl Member {
             (model.revision, &modeled)
         );
 
+        // The database is written in a few batches, and lags behind the WAL in half of the cases.
         let file = write_content(&RebuiltContent::default());
         let applied = model.wal.len() - rng.below(2) * rng.below(30);
         let mut ends: Vec<_> = (0..4).map(|_| rng.range(1, applied)).collect();
@@ -324,11 +320,12 @@ pub fn write_content(content: &RebuiltContent<'_>) -> MemDisk {
 fn encode_wal(requests: &[(i64, Vec<u8>)], first: usize) -> Vec<u8> {
     let mut writer = WalWriter::after(0);
     for (index, (_, request)) in (1..).zip(requests).skip(first - 1) {
-        let mut entry = Vec::new();
-        put_number(&mut entry, 2, 2);
-        put_number(&mut entry, 3, index);
-        put_bytes(&mut entry, 4, request);
-        writer.record(RecordType::Entry, &entry);
+        let entry = RaftEntry {
+            index,
+            term: 2,
+            content: EntryData::Request(request),
+        };
+        writer.record(RecordType::Entry, &encode::entry(&entry));
     }
     writer.into_bytes()
 }

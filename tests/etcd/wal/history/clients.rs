@@ -4,8 +4,9 @@ use boltfs::etcd::wal::request::{
     Compare, CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn,
 };
 
-use super::model::{GENERATED, Model, single_key};
+use super::model::{ALARM_MEMBER, Model, NOSPACE, single_key};
 use crate::common::Rng;
+use crate::wal::encode::FIRST_GENERATED_LEASE;
 
 /// The keys and values that requests borrow.
 pub struct Words {
@@ -55,13 +56,16 @@ impl<'a> Clients<'a, '_> {
             operator: CompareOperator::Equal,
             with: CompareTarget::Modified(revision),
         };
+        // A failed update or deletion reads the current value; a failed creation does not.
+        let failure = if revision == 0 {
+            Vec::new()
+        } else {
+            vec![Operation::Read(0)]
+        };
         self.send(&Request::Transaction(Txn {
             comparisons: vec![compare],
             success: vec![operation],
-            failure: (revision != 0)
-                .then_some(Operation::Read(0))
-                .into_iter()
-                .collect(),
+            failure,
         }))
     }
 
@@ -76,16 +80,9 @@ impl<'a> Clients<'a, '_> {
 
     /// Acts once as kube-apiserver: renews a leader lease, writes an object, or manages a lease.
     pub fn act_as_apiserver(&mut self) {
-        let newest = self
-            .model
-            .leases
-            .iter()
-            .copied()
-            .max()
-            .filter(|&id| id >= GENERATED);
         let key = match self.rng.below(100) {
             0..2 => {
-                let id = GENERATED + self.model.wal.len() as i64;
+                let id = FIRST_GENERATED_LEASE + self.model.wal.len() as i64;
                 self.send(&Request::Grant { id, ttl: 60 });
                 return;
             }
@@ -99,11 +96,13 @@ impl<'a> Clients<'a, '_> {
         };
         let is_object = !key.ends_with(b"leader");
         let current = self.model.mod_revision(key);
-        let lease = newest.filter(|_| is_object && self.rng.one_in(10));
+        let newest_lease = self.model.leases.iter().copied().max().unwrap_or(0);
+        let has_lease = newest_lease >= FIRST_GENERATED_LEASE && is_object && self.rng.one_in(10);
+        let lease = if has_lease { newest_lease } else { 0 };
         let operation = if is_object && current != 0 && self.rng.one_in(6) {
             Operation::Delete(single_key(key))
         } else {
-            self.random_put_of(key, lease.unwrap_or(0))
+            self.random_put_of(key, lease)
         };
         if self.rng.one_in(12) {
             // The watch cache is behind, or another client has created the object.
@@ -142,9 +141,11 @@ impl<'a> Clients<'a, '_> {
     pub fn toggle_alarm(&mut self) {
         // etcd raises an active alarm again for each refused write.
         let on = !self.model.has_no_space || self.rng.one_in(3);
-        let member = 1;
-        let kind = 1;
-        self.model.apply(&Request::Alarm { on, member, kind });
+        self.model.apply(&Request::Alarm {
+            on,
+            member: ALARM_MEMBER,
+            kind: NOSPACE,
+        });
     }
 
     fn random_key(&mut self) -> &'a [u8] {
@@ -211,34 +212,33 @@ impl<'a> Clients<'a, '_> {
     fn random_txn(&mut self, depth: usize, has_deletions: bool) -> Txn<'a> {
         let count = *self.rng.pick(&[0, 1, 1, 1, 2]);
         let comparisons = (0..count).map(|_| self.random_comparison()).collect();
-        let mut taken = Vec::new();
-        let [success, failure] = [(); 2].map(|()| {
-            let count = *self.rng.pick(&[0, 1, 1, 2, 3]);
-            taken.clear();
-            for _ in 0..count {
-                let operation = match self.rng.below(20) {
-                    0..5 if has_deletions => Operation::Delete(self.random_range()),
-                    0..14 => Operation::Put(self.random_put(!has_deletions)),
-                    14..17 if depth < 2 => {
-                        Operation::Transaction(self.random_txn(depth + 1, has_deletions))
-                    }
-                    17 => Operation::Read(self.model.revision + self.rng.below(2) as i64),
-                    _ => Operation::Read(0),
-                };
-                // etcd rejects a branch that puts a key twice before it reaches the WAL.
-                let mut keys = put_keys(&taken);
-                keys.retain(|key| put_keys(std::slice::from_ref(&operation)).contains(key));
-                if keys.is_empty() {
-                    taken.push(operation);
-                }
-            }
-            taken.clone()
-        });
         Txn {
             comparisons,
-            success,
-            failure,
+            success: self.random_branch(depth, has_deletions),
+            failure: self.random_branch(depth, has_deletions),
         }
+    }
+
+    fn random_branch(&mut self, depth: usize, has_deletions: bool) -> Vec<Operation<'a>> {
+        let count = *self.rng.pick(&[0, 1, 1, 2, 3]);
+        let mut branch = Vec::new();
+        for _ in 0..count {
+            let operation = match self.rng.below(20) {
+                0..5 if has_deletions => Operation::Delete(self.random_range()),
+                0..14 => Operation::Put(self.random_put(!has_deletions)),
+                14..17 if depth < 2 => {
+                    Operation::Transaction(self.random_txn(depth + 1, has_deletions))
+                }
+                17 => Operation::Read(self.model.revision + self.rng.below(2) as i64),
+                _ => Operation::Read(0),
+            };
+            // etcd rejects a branch that puts a key twice before it reaches the WAL.
+            let new_keys = put_keys(std::slice::from_ref(&operation));
+            if !put_keys(&branch).iter().any(|key| new_keys.contains(key)) {
+                branch.push(operation);
+            }
+        }
+        branch
     }
 }
 

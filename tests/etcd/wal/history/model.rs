@@ -1,16 +1,18 @@
-//! A reference model of etcd's MVCC store, and the WAL encoding of its requests.
+//! A reference model of etcd's MVCC store.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashSet};
 
-use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 use boltfs::etcd::wal::history::CompactedDatabase;
-use boltfs::etcd::wal::request::{Compare, CompareTarget, KeyRange, Operation, Put, Request, Txn};
+use boltfs::etcd::wal::request::{
+    Compare, CompareOperator, CompareTarget, KeyRange, Operation, Request, Txn,
+};
 
-/// Field numbers of etcd's `InternalRaftRequest`.
-const AUTH_ENABLE: u32 = 1000;
-const AUTH_DISABLE: u32 = 1011;
+use crate::wal::encode::{self, bytes_field, request_field};
+
+/// The member ID and the `AlarmType` of the model's only alarm.
+pub const ALARM_MEMBER: u64 = 1;
+pub const NOSPACE: u64 = 1;
 
 /// The state of the model, and its whole history.
 #[derive(Default)]
@@ -43,25 +45,25 @@ impl<'a> Model<'a> {
             self.disable_auth();
         } else {
             self.auth = true;
-            self.wal
-                .push((self.revision, bytes_field(AUTH_ENABLE, &[])));
+            let request = bytes_field(request_field::AUTH_ENABLE, &[]);
+            self.wal.push((self.revision, request));
         }
     }
 
     pub fn disable_auth(&mut self) {
         self.auth = false;
-        let request = bytes_field(AUTH_DISABLE, &[]);
+        let request = bytes_field(request_field::AUTH_DISABLE, &[]);
         self.wal.push((self.revision, request));
     }
 
     /// Writes `request` to the WAL only, as for a user without permission.
     pub fn deny(&mut self, request: &Request<'a>) {
-        self.wal.push((self.revision, encode(request)));
+        self.wal.push((self.revision, encode::request(request)));
     }
 
     /// Writes `request` to the WAL and applies it. Returns true if it created a revision.
     pub fn apply(&mut self, request: &Request<'a>) -> bool {
-        self.wal.push((self.revision, encode(request)));
+        self.wal.push((self.revision, encode::request(request)));
         let mut operations = Vec::new();
         let is_put = |operation: &Operation<'_>| matches!(operation, Operation::Put(_));
         match *request {
@@ -84,10 +86,13 @@ impl<'a> Model<'a> {
             Request::Alarm { on, .. } => self.has_no_space = on,
             _ => unreachable!("no client sends {request:?}"),
         }
-        operations
+        if !operations
             .iter()
             .all(|operation| self.is_allowed(operation))
-            && self.write(&operations)
+        {
+            return false;
+        }
+        self.write(&operations)
     }
 
     fn choose_operations(&self, txn: &Txn<'a>, chosen: &mut Vec<Operation<'a>>) {
@@ -124,13 +129,13 @@ impl<'a> Model<'a> {
                 CompareTarget::Value(operand) => kv.value.cmp(operand),
                 CompareTarget::Lease(operand) => kv.lease.cmp(&operand),
             };
-            let results = [
-                Ordering::is_eq,
-                Ordering::is_gt,
-                Ordering::is_lt,
-                Ordering::is_ne,
-            ];
-            results[compare.operator as usize](order)
+            match compare.operator {
+                CompareOperator::Equal => order.is_eq(),
+                CompareOperator::Greater => order.is_gt(),
+                CompareOperator::Less => order.is_lt(),
+                CompareOperator::NotEqual => order.is_ne(),
+                _ => unreachable!("no client sends {compare:?}"),
+            }
         })
     }
 
@@ -145,6 +150,7 @@ impl<'a> Model<'a> {
         }
     }
 
+    /// Applies the operations as one revision. Returns false if they change nothing.
     fn write(&mut self, operations: &[Operation<'a>]) -> bool {
         let main = self.revision + 1;
         let mut changes = Vec::new();
@@ -173,13 +179,19 @@ impl<'a> Model<'a> {
                     changes.push(kv);
                 }
                 Operation::Delete(range) => self.keys.retain(|key, _| {
-                    changes.extend(range.contains(key).then(|| KeyValue::tombstone(key)));
-                    !range.contains(key)
+                    let is_deleted = range.contains(key);
+                    if is_deleted {
+                        changes.push(KeyValue::tombstone(key));
+                    }
+                    !is_deleted
                 }),
                 _ => {}
             }
         }
-        self.revision += i64::from(!changes.is_empty());
+        if changes.is_empty() {
+            return false;
+        }
+        self.revision = main;
         for (sub, kv) in (0..).zip(changes) {
             let key = RecordKey {
                 revision: Revision { main, sub },
@@ -187,7 +199,7 @@ impl<'a> Model<'a> {
             };
             self.records.push(Record { key, kv });
         }
-        self.revision == main
+        true
     }
 
     /// Returns the records that are left when a compaction at `compacted` has got as far as `done`.
@@ -205,7 +217,11 @@ impl<'a> Model<'a> {
             compacted,
             records: Box::new(records.into_iter().map(Some)),
             leases: self.leases.clone(),
-            alarms: self.has_no_space.then_some((1, 1)).into_iter().collect(),
+            alarms: if self.has_no_space {
+                [(ALARM_MEMBER, NOSPACE)].into()
+            } else {
+                Default::default()
+            },
             auth: self.auth,
         }
     }
@@ -229,90 +245,4 @@ pub fn state_at<'a>(
 
 pub fn single_key(key: &[u8]) -> KeyRange<'_> {
     KeyRange { key, end: &[] }
-}
-
-/// Lease IDs from this one on are encoded as if etcd had generated them.
-pub const GENERATED: i64 = 1 << 40;
-
-pub fn bytes_field(field: u32, bytes: &[u8]) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_bytes(&mut out, field, bytes);
-    out
-}
-
-pub fn number_field(field: u32, number: i64) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_number(&mut out, field, number as u64);
-    out
-}
-
-fn encode(request: &Request<'_>) -> Vec<u8> {
-    match *request {
-        Request::Put(put) => bytes_field(4, &encode_put(put)),
-        Request::Delete(range) => bytes_field(5, &encode_range(range)),
-        Request::Transaction(ref txn) => bytes_field(6, &encode_txn(txn)),
-        Request::Grant { id, ttl } => {
-            let header = number_field(1, if id >= GENERATED { id + 1 } else { 1 << 50 });
-            let grant = [number_field(1, ttl), number_field(2, id)].concat();
-            [bytes_field(8, &grant), bytes_field(100, &header)].concat()
-        }
-        Request::Revoke(id) => bytes_field(9, &number_field(1, id)),
-        Request::Alarm { on, .. } => {
-            let action = number_field(1, if on { 1 } else { 2 });
-            bytes_field(
-                10,
-                &[action, number_field(2, 1), number_field(3, 1)].concat(),
-            )
-        }
-        _ => unreachable!("no client sends {request:?}"),
-    }
-}
-
-fn encode_put(put: Put<'_>) -> Vec<u8> {
-    let flags = [(5, put.ignore_value), (6, put.ignore_lease)];
-    let flags = flags.map(|(field, flag)| number_field(field, flag.into()));
-    let lease = number_field(3, put.lease);
-    [
-        bytes_field(1, put.key),
-        bytes_field(2, put.value),
-        lease,
-        flags.concat(),
-    ]
-    .concat()
-}
-
-fn encode_range(range: KeyRange<'_>) -> Vec<u8> {
-    [bytes_field(1, range.key), bytes_field(2, range.end)].concat()
-}
-
-fn encode_txn(txn: &Txn<'_>) -> Vec<u8> {
-    let mut out = Vec::new();
-    for compare in &txn.comparisons {
-        let (target, operand) = match compare.with {
-            CompareTarget::Version(operand) => (0, number_field(4, operand)),
-            CompareTarget::Created(operand) => (1, number_field(5, operand)),
-            CompareTarget::Modified(operand) => (2, number_field(6, operand)),
-            CompareTarget::Value(operand) => (3, bytes_field(7, operand)),
-            CompareTarget::Lease(operand) => (4, number_field(8, operand)),
-        };
-        let key = bytes_field(3, compare.keys.key);
-        let end = bytes_field(64, compare.keys.end);
-        let result = number_field(1, compare.operator as i64);
-        out.extend(bytes_field(
-            1,
-            &[result, number_field(2, target), key, operand, end].concat(),
-        ));
-    }
-    for (field, branch) in [(2, &txn.success), (3, &txn.failure)] {
-        for operation in branch {
-            let operation = match operation {
-                Operation::Read(revision) => bytes_field(1, &number_field(4, *revision)),
-                Operation::Put(put) => bytes_field(2, &encode_put(*put)),
-                Operation::Delete(range) => bytes_field(3, &encode_range(*range)),
-                Operation::Transaction(nested) => bytes_field(4, &encode_txn(nested)),
-            };
-            out.extend(bytes_field(field, &operation));
-        }
-    }
-    out
 }
