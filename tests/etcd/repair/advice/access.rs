@@ -1,6 +1,7 @@
 //! Paths that are nearly right, and files that boltfs or etcd may not open.
 
 use super::printed_command;
+use crate::common::etcd::QUICK_ELECTION;
 use crate::common::process::{as_ordinary_user, needs_root};
 use crate::repair::{exits_unchanged, fill, quoted, save};
 use crate::support::assert_contains;
@@ -15,7 +16,10 @@ fn debian_layout() -> DataDirs {
     save(&etcd, "old.db");
     fill(&Gateway::new(&etcd), 10..20);
     etcd.stop();
-    dirs.sh("mkdir lib; mv d lib/default; cp $(type -p boltfs) .; chmod 755 . lib boltfs");
+    dirs.sh("mkdir lib
+         mv d lib/default
+         cp $(type -p boltfs) .
+         chmod 755 . lib boltfs");
     dirs
 }
 
@@ -24,17 +28,29 @@ fn debian_layout() -> DataDirs {
 fn count_keys_served_to_user(dirs: &DataDirs) -> Option<usize> {
     let client = format!("http://127.0.0.1:{}", crate::common::process::free_port());
     let report = dirs.sh(&format!(
-        "ETCD_UNSUPPORTED_ARCH=$(dpkg --print-architecture) {} $(type -p etcd) --name one \
-           --data-dir lib/default --listen-peer-urls {} --listen-client-urls {client} \
-           --advertise-client-urls {client} >user.log 2>&1 &
-         trap 'kill -KILL $! 2>/dev/null || true; wait' EXIT
-         while kill -0 $! 2>/dev/null; do
-           ETCDCTL_API=3 etcdctl --endpoints {client} --command-timeout 1s get /app --prefix \
-             --keys-only >keys 2>/dev/null || continue
-           echo served $(grep -c /app keys); break
+        r"export ETCD_UNSUPPORTED_ARCH=$(dpkg --print-architecture) ETCDCTL_API=3
+         rm -f user.log
+         {as_user} $(type -p etcd) --name one --data-dir lib/default {election} \
+             --listen-peer-urls {peer} --listen-client-urls {client} \
+             --advertise-client-urls {client} >user.log 2>&1 &
+         etcd=$!
+         trap 'kill -KILL $etcd 2>/dev/null || true; wait' EXIT
+
+         # Ask until etcd answers or exits.
+         while kill -0 $etcd 2>/dev/null; do
+             # An etcdctl that starts before etcd listens would wait for its whole timeout.
+             if ! grep -qs 'ready to serve client requests' user.log; then
+                 sleep 0.02
+                 continue
+             fi
+             etcdctl --endpoints {client} --command-timeout 1s get /app --prefix \
+                 --keys-only >keys 2>/dev/null || continue
+             echo served $(grep -c /app keys)
+             break
          done",
-        as_ordinary_user(),
-        dirs.peer
+        as_user = as_ordinary_user(),
+        election = QUICK_ELECTION.join(" "),
+        peer = dirs.peer
     ));
     let (_, count) = report.split_once("served ")?;
     count.lines().next()?.parse().ok()
@@ -72,7 +88,9 @@ fn an_unreadable_directory_is_reported_as_permission_denied() {
             let user = as_ordinary_user();
             let command = command.replace("{}", "lib/default");
             let report = dirs.sh(&format!(
-                "chmod -R a+rX lib; chmod 0 {closed}; trap 'chmod 755 {closed}' EXIT
+                "chmod -R a+rX lib
+                 chmod 0 {closed}
+                 trap 'chmod 755 {closed}' EXIT
                  not {user} ./boltfs {command}"
             ));
             assert_contains(&report, "permission denied");
@@ -96,7 +114,10 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
     ] {
         println!("{mistake}");
         dirs.sh(&format!(
-            "rm -r lib; cp -a sound lib; cd lib/default; {mistake}"
+            "rm -r lib
+             cp -a sound lib
+             cd lib/default
+             {mistake}"
         ));
         let report = exits_unchanged(&dirs.case, "lib", 1, "check lib/default");
         exits_unchanged(&dirs.case, "lib", 0, "repair lib/default --dry-run");
@@ -120,14 +141,19 @@ fn a_new_member_belongs_to_etcds_user_as_root() {
     dirs.sh("chown -R 65534:65534 lib; cp -a lib sound");
     for (lines, keys) in [
         (
-            "rm $d/member/snap/db; cp old.db $d/member/snap/db; boltfs repair $d",
+            "rm $d/member/snap/db
+             cp old.db $d/member/snap/db
+             boltfs repair $d",
             20,
         ),
         ("chown -R 0:0 $d/member; boltfs rm $d .etcd/app/k000", 19),
         ("rm -r $d; boltfs etcd restore old.db $d", 10),
     ] {
         dirs.sh(&format!(
-            "rm -r lib; cp -a sound lib; d=lib/default; {lines}"
+            "rm -r lib
+             cp -a sound lib
+             d=lib/default
+             {lines}"
         ));
         assert_eq!(count_keys_served_to_user(&dirs), Some(keys), "{lines}");
     }
@@ -138,14 +164,19 @@ fn a_new_member_belongs_to_etcds_user_as_root() {
 fn repair_does_not_change_the_owner_of_a_link_target_as_root() {
     needs_root!();
     let dirs = debian_layout();
-    dirs.sh("chown -R 65534:65534 lib; touch private; chmod 600 private");
+    dirs.sh("chown -R 65534:65534 lib
+         touch private
+         chmod 600 private");
     for option in ["-s", ""] {
         dirs.sh(&format!(
             "ln -f {option} $PWD/private lib/default/member/snap/planted.snap
-             not boltfs repair lib/default; test $(stat -c %u private) = 0"
+             not boltfs repair lib/default
+             test $(stat -c %u private) = 0"
         ));
     }
     // A container that runs as root, with a user's directory as its volume, is no error.
-    dirs.sh("rm lib/default/member/snap/planted.snap; chown -R 0:0 lib; chown 1000 lib/default");
+    dirs.sh("rm lib/default/member/snap/planted.snap
+         chown -R 0:0 lib
+         chown 1000 lib/default");
     dirs.exits(0, "check lib/default");
 }
