@@ -123,37 +123,37 @@ fn served_resources(server: &ApiServer) -> Vec<Resource> {
 
 /// Returns the objects of a stream whose kinds the server has, in the versions that it serves.
 fn adapt_to_server(resources: &[Resource], stream: &str) -> String {
-    let objects = stream.split("\n---\n").filter_map(|object| {
-        let field = |name: &str| {
-            let mut lines = object.lines();
-            lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
-        };
-        let version = field("apiVersion")?;
-        let kind = field("kind")?;
-        let group = |version: &str| {
-            version
-                .rsplit_once('/')
-                .map_or("", |(group, _)| group)
-                .to_owned()
-        };
-        // The server does not know the kinds of a CRD in the same stream yet.
-        if version == "example.com/v1" {
-            return Some(object.to_owned());
-        }
-        let resource = resources
-            .iter()
-            .find(|known| known.kind == kind && group(&known.api_version) == group(version))?;
-        let served = &resource.api_version;
-        let was = format!("apiVersion: {version}\n");
-        let object = object.replacen(&was, &format!("apiVersion: {served}\n"), 1);
-        Some(match (kind, &**served) {
-            ("Ingress", "networking.k8s.io/v1beta1") => {
-                object.replace(INGRESS_PATH, OLD_INGRESS_PATH)
-            }
-            _ => object,
-        })
-    });
-    objects.collect::<Vec<_>>().join("\n---\n")
+    let objects: Vec<_> = stream
+        .split("\n---\n")
+        .filter_map(|object| adapt_object(resources, object))
+        .collect();
+    objects.join("\n---\n")
+}
+
+/// Returns a manifest in the version that the server serves, or `None` if it lacks the kind.
+fn adapt_object(resources: &[Resource], object: &str) -> Option<String> {
+    let field = |prefix: &str| object.lines().find_map(|line| line.strip_prefix(prefix));
+    let version = field("apiVersion: ")?;
+    let kind = field("kind: ")?;
+    // The server does not know the kinds of a CRD in the same stream yet.
+    if version == "example.com/v1" {
+        return Some(object.to_owned());
+    }
+    let resource = resources
+        .iter()
+        .find(|known| known.kind == kind && api_group(&known.api_version) == api_group(version))?;
+    let served = &resource.api_version;
+    let old_line = format!("apiVersion: {version}\n");
+    let object = object.replacen(&old_line, &format!("apiVersion: {served}\n"), 1);
+    if kind == "Ingress" && served == "networking.k8s.io/v1beta1" {
+        return Some(object.replace(INGRESS_PATH, OLD_INGRESS_PATH));
+    }
+    Some(object)
+}
+
+/// Returns the group of an `apiVersion`. The core group is empty.
+fn api_group(api_version: &str) -> &str {
+    api_version.rsplit_once('/').map_or("", |(group, _)| group)
 }
 
 /// Adds a field to every object in a mount. The server must serve each with that field, and no
@@ -204,8 +204,7 @@ fn every_kind_is_edited_as_yaml_and_served() {
         .remove("Widget/shop/new")
         .expect("the new widget is served");
     assert_eq!(new["spec"], json!({"size": 1.5}));
-    let patch = "{\"spec\":{\"size\":2}}";
-    let patch = ["--type=merge", "-p", patch];
+    let patch = ["--type=merge", "-p", r#"{"spec":{"size":2}}"#];
     server.ask(&[&["-n", "shop", "patch", "widget", "new"], &patch[..]].concat());
     assert!(
         edited >= expected.len(),
@@ -227,13 +226,14 @@ fn edit_every_object(file: &Path) -> usize {
     let mount = Mount::new(file, &["--etcd"]);
     // grep -L exits with 1 when no file at all has the line.
     mount.sh(
-        "{ grep -rLZ '^  generateName:' registry || (($? == 1)); } | xargs -0 grep -lZ '^  uid:' |
-        xargs -0 sed -i 's/^metadata:$/&\\n  generateName: edited-/'",
+        r"{ grep -rLZ '^  generateName:' registry || (($? == 1)); } |
+            xargs -0 grep -lZ '^  uid:' |
+            xargs -0 sed -i 's/^metadata:$/&\n  generateName: edited-/'",
     );
     let edited = mount.sh("cat .boltfs/pending").lines().count();
     mount.sh(
-        "printf 'apiVersion: example.com/v1\\nkind: Widget\\nspec: {size: 1.5}\\n' \
-         >registry/example.com/widgets/shop/new",
+        r"printf 'apiVersion: example.com/v1\nkind: Widget\nspec: {size: 1.5}\n' \
+            >registry/example.com/widgets/shop/new",
     );
     mount.umount();
     check(&open(file), &mut |finding| panic!("{finding:?}"));

@@ -67,7 +67,7 @@ fn faults<'a>(key: &'a [u8], good: KeyValue<'_>) -> Vec<Fault<'a>> {
         served_wrongly(|kv| kv.mod_revision -= 1, "mod_revision"),
         served_wrongly(|kv| kv.version += 1, "version"),
         served_wrongly(|kv| kv.create_revision -= 1, "create_revision"),
-        served_wrongly(|kv| kv.lease = 12345, "lease 3039"),
+        served_wrongly(|kv| kv.lease = 0x3039, "lease 3039"),
         served_wrongly(|kv| kv.key = b"/new", "version"),
         ends_etcd(b"meta", b"consistent_index", &[0; 7], "8 bytes"),
         ends_etcd(b"meta", b"finishedCompactRev", &[0; 9], "17 bytes"),

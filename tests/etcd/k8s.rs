@@ -18,7 +18,7 @@ use std::process::Command;
 use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, read, save};
 use boltfs::k8s::format::protobuf_decode::DecodeError;
 use boltfs::k8s::format::{json, yaml_read, yaml_write};
-use boltfs::k8s::node::Node;
+use boltfs::k8s::node::{MapMember, Node, Value};
 use boltfs::k8s::schema::Schema;
 use boltfs::k8s::{apply_form, object};
 
@@ -134,6 +134,7 @@ fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
         let is_object = value.starts_with(object::MAGIC) || value.starts_with(b"{");
         assert_eq!(matches!(shown, ShownValue::Object(_)), is_object, "{key}");
     }
+    // An envelope with the apiVersion `v9`, the kind `Foo` and an empty object.
     let unknown = b"k8s\0\x0a\x09\x0a\x02v9\x12\x03Foo\x12\x00\x1a\x00\x22\x00";
     let error = object::decode(Schema::get(), unknown).unwrap_err();
     assert!(matches!(error, DecodeError::UnknownKind { .. }), "{error}");
@@ -145,12 +146,11 @@ fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
 #[test]
 fn fields_that_the_schema_lacks_are_preserved() {
     let stored = &protobuf_objects()["/registry/configmaps/default/immutable"];
-    // ConfigMap: field 100, a text; after the message of the kind, before contentEncoding.
+    // Field 100 with the text `new`, which is `ogYDbmV3` in base64.
     let extra = b"\xa2\x06\x03new";
-    let message = stored.len() - 4;
-    let mut newer = stored[..message].to_vec();
-    newer.extend_from_slice(extra);
-    newer.extend_from_slice(&stored[message..]);
+    // The envelope ends with two empty fields of two bytes: contentEncoding and contentType.
+    let (up_to_object_end, trailer) = stored.split_at(stored.len() - 4);
+    let newer = [up_to_object_end, extra, trailer].concat();
     let newer = grow_envelope_length(&newer, extra.len());
     let yaml = yaml_of(&newer);
     assert!(yaml.contains("$unknown: ogYDbmV3\n"), "{yaml}");
@@ -191,9 +191,15 @@ fn a_definition_is_applied_in_the_version_that_is_served() {
 // Proves K95.
 #[test]
 fn an_endpoint_slice_is_applied_in_the_version_that_is_served() {
-    let text = "apiVersion: discovery.k8s.io/v1beta1\nkind: EndpointSlice\naddressType: IPv4\n\
-        endpoints:\n- addresses: [10.1.1.2]\n  topology: {kubernetes.io/hostname: n1, a: b,\n    \
-        topology.kubernetes.io/zone: z}\nmetadata: {name: es}\n";
+    let text = r"
+apiVersion: discovery.k8s.io/v1beta1
+kind: EndpointSlice
+addressType: IPv4
+endpoints:
+- addresses: [10.1.1.2]
+  topology: {kubernetes.io/hostname: n1, a: b, topology.kubernetes.io/zone: z}
+metadata: {name: es}
+";
     let Ok(Saved::Changed(stored)) = save(text.as_bytes(), None) else {
         panic!("not shown as an object");
     };
@@ -205,11 +211,13 @@ fn an_endpoint_slice_is_applied_in_the_version_that_is_served() {
     assert_eq!(endpoint.get("topology"), None);
 }
 
-/// Adds to the length of field 2 of the envelope, which takes two bytes.
+/// Adds `more` to the length of the object in an envelope. That length must be a two-byte varint.
 fn grow_envelope_length(stored: &[u8], more: usize) -> Vec<u8> {
     let mut stored = stored.to_vec();
-    let names = usize::from(stored[5]);
-    let at = 6 + names + 1;
+    // The layout is: magic, tag, one-byte length, TypeMeta, tag, length, object.
+    let type_meta_start = object::MAGIC.len() + 2;
+    let type_meta_len = usize::from(stored[type_meta_start - 1]);
+    let at = type_meta_start + type_meta_len + 1;
     let length = usize::from(stored[at] & 0x7f) | usize::from(stored[at + 1]) << 7;
     let length = length + more;
     stored[at] = (length & 0x7f) as u8 | 0x80;
@@ -259,7 +267,6 @@ fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
     for _ in 0..4000 {
         texts.push((0..rng.range(0, 7)).map(|_| *rng.pick(FRAGMENTS)).collect());
     }
-    use boltfs::k8s::node::{MapMember, Value};
     texts.sort();
     texts.dedup();
     let members: Vec<MapMember> = texts
@@ -282,9 +289,12 @@ fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
     let dir = TempDir::new("yaml");
     std::fs::write(dir.join("texts.yaml"), &written).unwrap();
     std::fs::write(dir.join("texts.json"), &json).unwrap();
-    let script = "import json, sys, yaml\n\
-        read = lambda name, f: f(open(sys.argv[1] + name, encoding='utf-8', newline=''))\n\
-                  assert read('/texts.yaml', yaml.safe_load) == read('/texts.json', json.load)\n";
+    let script = r"
+import json, sys, yaml
+def text(name):
+    return open(sys.argv[1] + name, encoding='utf-8', newline='')
+assert yaml.safe_load(text('/texts.yaml')) == json.load(text('/texts.json'))
+";
     let output = run(Command::new("python3").args(["-c", script]).arg(dir.path()));
     assert!(
         output.is_success(),

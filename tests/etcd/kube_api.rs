@@ -66,7 +66,11 @@ fn data_dir_with(dir: &TempDir, values: &[(&str, Vec<u8>)]) -> PathBuf {
 /// Returns a stored ConfigMap of the namespace `shop`.
 fn config_map(name: &str, value: &str) -> Vec<u8> {
     encode_object(&format!(
-        "{{apiVersion: v1, kind: ConfigMap, metadata: {{name: {name}, namespace: shop}}, \
-         data: {{a: '{value}'}}}}"
+        r"
+apiVersion: v1
+kind: ConfigMap
+metadata: {{name: {name}, namespace: shop}}
+data: {{a: '{value}'}}
+"
     ))
 }

@@ -122,7 +122,7 @@ fn quoted(report: &str) -> Vec<&str> {
 /// the damage.
 #[track_caller]
 fn boltfs(case: &Case, arguments: &str) -> Output {
-    let words = Vec::from_iter(arguments.split_whitespace());
+    let words: Vec<_> = arguments.split_whitespace().collect();
     let output = case.boltfs(&words);
     if matches!(words[0], "check" | "repair") && !words.contains(&"--json") {
         let lines = output.text().lines().count() + output.stderr.lines().count();
@@ -221,8 +221,11 @@ fn read_revision(gateway: &Gateway) -> i64 {
 }
 
 fn try_read_state(gateway: &Gateway) -> Option<(Keys, i64)> {
-    let all = json!({"key": text([0]), "range_end": text([0])});
-    let answer = gateway.call("kv/range", &all).ok()??;
+    // The range from `\0` to `\0` means all keys.
+    let all_keys = json!({"key": text([0]), "range_end": text([0])});
+    let Ok(Some(answer)) = gateway.call("kv/range", &all_keys) else {
+        return None;
+    };
     Some((
         keys_in_response(&answer),
         number(&answer["header"]["revision"]),

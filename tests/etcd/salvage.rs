@@ -22,6 +22,9 @@ use crate::support::keys::{
     served_state, start_restored, unpack,
 };
 
+/// The length of the SHA-256 at the end of a snapshot.
+const HASH_LEN: usize = 32;
+
 /// Returns every record of the bucket `key`.
 fn records(snapshot: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let bucket = snapshot.root().bucket(b"key").unwrap().unwrap();
@@ -76,6 +79,8 @@ fn lose_each_page(file: &Path) {
     let sound = open(file);
     let whole = records(&sound);
     let bytes = fs::read(file).unwrap();
+    let original = indexed_keys(&sound, &Index::latest(&sound).unwrap());
+    let latest = latest_revision(&sound);
     for (pgid, run) in key_bucket_pages(&sound) {
         let mut damaged = bytes.clone();
         let page_size = sound.page_size();
@@ -92,8 +97,7 @@ fn lose_each_page(file: &Path) {
         // An outdated value is only allowed together with a reported loss.
         let missing = etcd::salvage::missing_revisions(&new);
         let index = Index::latest(&new).unwrap();
-        let original = indexed_keys(&sound, &Index::latest(&sound).unwrap());
-        if missing.is_empty() && index.revision() == latest_revision(&sound) {
+        if missing.is_empty() && index.revision() == latest {
             for (key, key_state) in indexed_keys(&new, &index) {
                 assert_eq!(
                     original.get(&key),
@@ -224,7 +228,7 @@ fn likely_restores_the_records_that_a_compaction_kept() {
     let mut bytes = fs::read(&file).unwrap();
     bytes[branch as usize * page_size..][..page_size].fill(0);
     let damaged = dir.join("damaged.db");
-    fs::write(&damaged, &bytes[..bytes.len() - 32]).unwrap();
+    fs::write(&damaged, &bytes[..bytes.len() - HASH_LEN]).unwrap();
     let salvage = |options: &[&str], name: &str| {
         let salvaged = dir.join(name);
         let command = boltfs().arg("salvage").args(options);
@@ -271,7 +275,7 @@ fn etcd_serves_a_salvaged_database() {
     bytes[element.offset as usize / page_size * page_size..][..page_size].fill(0);
     // The hash at the end is that of the sound file.
     let damaged = dir.join("damaged.db");
-    fs::write(&damaged, &bytes[..bytes.len() - 32]).unwrap();
+    fs::write(&damaged, &bytes[..bytes.len() - HASH_LEN]).unwrap();
     let salvaged = dir.join("made.db");
     let output = boltfs().arg("salvage").arg(&damaged).arg(&salvaged).run();
     assert_eq!(output.code(), Some(1), "{output}");
@@ -338,6 +342,7 @@ fn a_stale_top_page_loses_no_key_of_a_file_or_a_data_directory() {
     let size = sound.page_size();
     let pages = key_bucket_pages(&sound);
     let (top, _) = pages[0];
+    // The walk takes the last child first, so it ends at the first leaf.
     let (leaf, _) = pages[pages.len() - 1];
     let mut bytes = fs::read(&file).unwrap();
     drop(sound);

@@ -13,29 +13,8 @@ use crate::common::case::Case;
 use crate::common::process::Output;
 use crate::support::keys::served_keys;
 
-/// Shell functions for the scripts. `object KEY API KIND METADATA [MEMBERS]` stores an object below
-/// `/registry/`, and encrypts a Secret with the key in `enc.yaml`.
-const FUNCTIONS: &str = r#"
-export ETCDCTL_API=3
-put() { etcdctl put -- "$@" >/dev/null; }
-del() { for key in "$@"; do etcdctl del "/registry/$key" >/dev/null; done; }
-object() {
-    local metadata="creationTimestamp: '2025-12-31T23:59:59Z', $4"
-    printf 'apiVersion: %s\nkind: %s\nmetadata: {%s}\n%b\n' "$2" "$3" "$metadata" "${5-}" |
-        boltfs etcd encode - --encryption-config enc.yaml --key "/registry/$1" | put "/registry/$1"
-}
-ns() { object namespaces/$1 v1 Namespace "name: $1, uid: ns-$1${2-}" "${3-}"; }
-cm() {
-    object configmaps/$1/$2 v1 ConfigMap "name: $2, namespace: $1, uid: $1-$2${4-}" "data: {v: $3}"
-}
-secret() { object secrets/$1/$2 v1 Secret "name: $2, namespace: $1, uid: $1-$2" "data: {p: $3}"; }
-marked=', deletionTimestamp: "2026-01-01T00:00:00Z"'
-terminate() { ns $1 "$marked" 'status: {phase: Terminating}'; }
-compact() {
-    put /tick 1; put /tick 2
-    etcdctl compact --physical $(etcdctl get /tick -w json | jq .header.revision) >/dev/null
-}
-"#;
+/// The shell functions that the scripts of these tests use.
+const FUNCTIONS: &str = include_str!("undelete/functions.sh");
 
 const KEY_FILE: &str = include_str!("../../examples/encryption.yaml");
 

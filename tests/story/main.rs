@@ -33,11 +33,8 @@ impl BrokenCluster {
         let etcd = Etcd::start_new(&dir.join("data"), NAME);
         for number in 0..100 {
             let key = format!("/registry/pods/shop/pod-{number}");
-            etcd.ask(&[
-                "put",
-                &key,
-                &format!("{{\"kind\":\"Pod\",\"metadata\":{{\"name\":\"pod-{number}\"}}}}"),
-            ]);
+            let pod = format!(r#"{{"kind":"Pod","metadata":{{"name":"pod-{number}"}}}}"#);
+            etcd.ask(&["put", &key, &pod]);
         }
         etcd.ask(&["put", "/registry/pods/shop/pod-7", "changed once"]);
         etcd.ask(&["del", "/registry/pods/shop/pod-8"]);
@@ -240,7 +237,7 @@ fn etcd_starts_after_vim_has_saved_each_of_its_values() {
     for path in ["authUsers/backup", "lease/0x", "meta/consistent_index"] {
         assert!(saved.contains(path), "{path} was not tried: {saved}");
     }
-    // vim has written them.
+    // vim has written them: it has added a newline to these 8 bytes.
     let len = mount.sh("stat -c %s meta/consistent_index");
     assert_eq!(len, "9\n");
     assert_eq!(mount.sh("cat .boltfs/pending"), "");

@@ -117,13 +117,19 @@ fn is_reconciled(objects: &BTreeMap<String, Value>) -> bool {
         .filter_map(|pod| pod["metadata"]["labels"]["app"].as_str())
         .collect();
     apps.sort_unstable();
+    let without_generation = [
+        "Pod",
+        "Endpoints",
+        "Service",
+        "PersistentVolumeClaim",
+        "ResourceQuota",
+        "Secret",
+    ];
     let is_observed = |object: &Value| {
-        let generation = &object["metadata"]["generation"];
-        let has_generation = !["Pod", "Endpoints", "Service", "PersistentVolumeClaim"]
+        without_generation
             .iter()
-            .chain(&["ResourceQuota", "Secret"])
-            .any(|kind| object["kind"] == *kind);
-        !has_generation || *generation == object["status"]["observedGeneration"]
+            .any(|kind| object["kind"] == *kind)
+            || object["metadata"]["generation"] == object["status"]["observedGeneration"]
     };
     apps == WORKLOADS
         && objects.values().all(is_observed)

@@ -201,7 +201,8 @@ fn assert_tables_match(server: &ApiServer, dir: &Path) {
         };
         let expected = cells_printed_by("kubectl get");
         let found = cells_printed_by("boltfs etcd get db -o table");
-        assert!(expected.len() >= if kind == "pods" { PODS } else { 1 });
+        let min_rows = if kind == "pods" { PODS } else { 1 };
+        assert!(expected.len() >= min_rows);
         assert_eq!(found.len(), expected.len(), "{kind}");
         for (name, row) in &expected {
             let object = || server.ask(&["get", kind, name, "-o", "yaml"]);
@@ -259,17 +260,18 @@ fn random_pod(rng: &mut Rng, number: usize, is_current: bool) -> Value {
         ("initContainers", "initContainerStatuses", 0),
         ("containers", "containerStatuses", 1),
     ] {
+        let is_init = list == "initContainers";
         let mut containers = Vec::new();
         let mut reported = Vec::new();
         for index in 0..rng.range(least, 2 + least) {
             let name = format!("{}{index}", list.to_lowercase());
             let mut container = json!({"name": name, "image": "i"});
-            if is_current && least == 0 && rng.one_in(2) {
+            if is_current && is_init && rng.one_in(2) {
                 container["restartPolicy"] = json!("Always");
             }
             containers.push(container);
             // Releases differ in how they combine a completed container with the others.
-            let may_complete = is_current || least == 0;
+            let may_complete = is_current || is_init;
             reported.push(random_container_status(
                 rng,
                 &name,

@@ -94,10 +94,7 @@ fn the_recipes_apply_a_lost_cluster_to_a_running_one() {
 #[test]
 #[ignore = "needs kubectl: scripts/test-kubernetes"]
 fn the_first_kubectl_example_of_each_page_shows_an_object_of_the_sample() {
-    let case = Case::with(|db| {
-        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
-        std::fs::copy(sample, db).expect("the sample can be copied");
-    });
+    let case = Case::cluster();
     for page in [include_str!("../../../README.md"), PAGE] {
         let is_example = |code: &&str| code.starts_with("boltfs etcd shell db -- kubectl");
         let example = page.split('`').find(is_example).expect("an example");

@@ -117,11 +117,14 @@ impl ApiServer {
 fn launch(program: &OsStr, minor: u32, etcd: &Etcd, directory: &Path) -> Child {
     let port = free_port();
     let config = format!(
-        "apiVersion: v1\nkind: Config\ncurrent-context: it\n\
-         clusters: [{{name: it, cluster: {{server: 'https://127.0.0.1:{port}', \
-         insecure-skip-tls-verify: true}}}}]\n\
-         users: [{{name: it, user: {{token: {TOKEN}}}}}]\n\
-         contexts: [{{name: it, context: {{cluster: it, user: it}}}}]\n"
+        r"apiVersion: v1
+kind: Config
+current-context: it
+clusters:
+- {{name: it, cluster: {{server: 'https://127.0.0.1:{port}', insecure-skip-tls-verify: true}}}}
+users: [{{name: it, user: {{token: {TOKEN}}}}}]
+contexts: [{{name: it, context: {{cluster: it, user: it}}}}]
+"
     );
     fs::write(directory.join("config"), config).unwrap();
     let file = |name: &str| directory.join(name).into_os_string().into_string().unwrap();

@@ -97,39 +97,37 @@ fn remove_null_times(value: &mut Value) {
 fn objects_by_path(list: &str) -> BTreeMap<String, Value> {
     let mut list: Value = serde_json::from_str(list).expect("JSON");
     remove_null_times(&mut list);
-    let objects = list["items"].as_array_mut().expect("a list").drain(..);
-    let objects = objects.map(|mut object| {
-        // Releases before 1.20 derive it from the URL.
-        object["metadata"]
-            .as_object_mut()
-            .expect("metadata")
-            .remove("selfLink");
-        // The schema has fields of later releases, and an empty struct is never omitted.
-        if object["status"] == serde_json::json!({}) {
-            object.as_object_mut().expect("an object").remove("status");
-        }
-        // Releases before 1.22 lack this field, and a zero is never omitted either.
-        if object["kind"] == "StatefulSet" && object["status"]["availableReplicas"] == 0 {
-            let status = object["status"].as_object_mut().expect("a status");
-            status.remove("availableReplicas");
-        }
-        // A CRD is stored as v1beta1, which spells out the default of v1.
-        if object["spec"]["preserveUnknownFields"] == false {
-            object["spec"]
-                .as_object_mut()
-                .expect("a spec")
-                .remove("preserveUnknownFields");
-        }
+    let mut objects = BTreeMap::new();
+    for mut object in list["items"].as_array_mut().expect("a list").drain(..) {
+        remove_release_specific_fields(&mut object);
         let metadata = &object["metadata"];
-        (
-            format!(
-                "{}/{}/{}",
-                object["kind"], metadata["namespace"], metadata["name"]
-            ),
-            object,
-        )
-    });
-    objects.collect()
+        let path = format!(
+            "{}/{}/{}",
+            object["kind"], metadata["namespace"], metadata["name"]
+        );
+        objects.insert(path, object);
+    }
+    objects
+}
+
+fn remove_release_specific_fields(object: &mut Value) {
+    let remove = |parent: &mut Value, field: &str| {
+        parent.as_object_mut().expect("an object").remove(field);
+    };
+    // Releases before 1.20 derive the link from the URL.
+    remove(&mut object["metadata"], "selfLink");
+    // The schema has fields of later releases, and an empty struct is never omitted.
+    if object["status"] == serde_json::json!({}) {
+        remove(object, "status");
+    }
+    // Releases before 1.22 lack this field, and a zero is never omitted either.
+    if object["kind"] == "StatefulSet" && object["status"]["availableReplicas"] == 0 {
+        remove(&mut object["status"], "availableReplicas");
+    }
+    // A CRD is stored as v1beta1, which spells out the default of v1.
+    if object["spec"]["preserveUnknownFields"] == false {
+        remove(&mut object["spec"], "preserveUnknownFields");
+    }
 }
 
 fn create_objects(server: &ApiServer) {
@@ -152,15 +150,23 @@ fn create_objects(server: &ApiServer) {
     // `describe` finds the events of an object by its UID.
     let pod = server.object("/api/v1/namespaces/shop/pods/stuck");
     let event = format!(
-        "{{apiVersion: v1, kind: Event, metadata: {{name: stuck.1, namespace: shop}}, \
-         type: Warning, reason: BackOff, message: it crashes, count: 3, \
-         source: {{component: kubelet, host: a}}, \
-         firstTimestamp: '2020-01-01T00:00:00Z', lastTimestamp: '2020-01-02T00:00:00Z', \
-         involvedObject: {{kind: Pod, namespace: shop, name: stuck, uid: {}}}}}",
+        r"---
+apiVersion: v1
+kind: Event
+metadata: {{name: stuck.1, namespace: shop}}
+type: Warning
+reason: BackOff
+message: it crashes
+count: 3
+source: {{component: kubelet, host: a}}
+firstTimestamp: '2020-01-01T00:00:00Z'
+lastTimestamp: '2020-01-02T00:00:00Z'
+involvedObject: {{kind: Pod, namespace: shop, name: stuck, uid: {}}}
+",
         pod["metadata"]["uid"]
     );
     server
-        .kubectl_with_manifests(&["create"], &format!("---\n{event}"))
+        .kubectl_with_manifests(&["create"], &event)
         .expect_success();
 }
 
@@ -204,6 +210,8 @@ fn kubectl_prints_the_same_through_the_shell() {
         commands.push("get -n shop events.events.k8s.io -o yaml".to_owned());
         commands.push("events -n shop".to_owned());
     }
+
+    // `bash ask NAME` writes the output of command N to the file `NAME.N`.
     let lines = commands
         .iter()
         .enumerate()

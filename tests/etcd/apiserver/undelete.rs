@@ -111,10 +111,16 @@ fn await_field(server: &ApiServer, arguments: &str, field: &str, expected: &str)
 /// objects, too. `app` must be the only other ConfigMap of namespace `shop`.
 #[track_caller]
 fn await_garbage_collector(server: &ApiServer) {
-    let orphan = "{apiVersion: v1, kind: ConfigMap, metadata: {name: orphan, namespace: shop, \
-        ownerReferences: [{apiVersion: v1, kind: Secret, name: gone, uid: gone}]}}";
+    let orphan = r"---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: orphan
+  namespace: shop
+  ownerReferences: [{apiVersion: v1, kind: Secret, name: gone, uid: gone}]
+";
     server
-        .kubectl_with_manifests(&["create"], &format!("---\n{orphan}"))
+        .kubectl_with_manifests(&["create"], orphan)
         .expect_success();
     await_field(server, "cm", "metadata.name", "app");
 }

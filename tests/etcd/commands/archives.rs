@@ -7,24 +7,30 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::rng::seeded;
 
 /// Makes each form of backup from `db`. `rke1.zip` also has a state file.
-const PACK: &str = r#"gzip -k db; zstd -q db
+const PACK: &str = r#"
+    gzip -k db
+    zstd -q db
     python3 -c "import zipfile; zipfile.ZipFile('stored.zip', 'w').write('db')"
-    mkdir -p backup etc; cp db backup/etcd; echo '{}' >etc/cluster.rkestate
+
+    mkdir -p backup etc
+    cp db backup/etcd
+    echo '{}' >etc/cluster.rkestate
     python3 -m zipfile -c rke1.zip etc backup
     tar -czf db.tar.gz etc backup
+
     keys=static-pod-resources/kube-apiserver-pod-7/secrets/encryption-config
-    mkdir -p openshift $keys; cp encryption.yaml $keys/encryption-config
+    mkdir -p openshift $keys
+    cp encryption.yaml $keys/encryption-config
     cp db openshift/snapshot_2026-01-02_030405.db
-    tar -czf openshift/static_kuberesources_2026-01-02_030405.tar.gz static-pod-resources"#;
+    tar -czf openshift/static_kuberesources_2026-01-02_030405.tar.gz static-pod-resources
+"#;
 
 const SECRET: &str = "/registry/secrets/shop/db-password";
 
 fn case_with_backups() -> Case {
-    let example = |name| format!("{}/examples/{name}", env!("CARGO_MANIFEST_DIR"));
-    let case = Case::with(|db| {
-        fs::copy(example("cluster.db"), db).unwrap();
-    });
-    fs::copy(example("encryption.yaml"), case.join("encryption.yaml")).unwrap();
+    let case = Case::cluster();
+    let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
+    fs::copy(keys, case.join("encryption.yaml")).unwrap();
     case.sh(PACK).expect_success();
     case
 }
@@ -77,7 +83,12 @@ const TABLE: &[(&str, Use)] = &[
     ("export", Reads("boltfs export $b out; ls out")),
     (
         "apply",
-        Edits("rm -rf files; boltfs export $b files; touch files/cluster/x; boltfs apply files"),
+        Edits(
+            "rm -rf files
+             boltfs export $b files
+             touch files/cluster/x
+             boltfs apply files",
+        ),
     ),
     ("check", Reads("boltfs check $b >/dev/null")),
     ("repair", Rewrites("boltfs repair $b")),
@@ -103,8 +114,11 @@ const TABLE: &[(&str, Use)] = &[
     (
         "etcd undelete",
         Reads(
-            "boltfs rm db .etcd/registry/configmaps/shop/app --output out; boltfs etcd compact out
-             cp db old; boltfs etcd undelete out cm/app -n shop --from ${b/#db/old}
+            "boltfs rm db .etcd/registry/configmaps/shop/app --output out
+             boltfs etcd compact out
+             # For the plain database, the backup is a copy named `old`.
+             cp db old
+             boltfs etcd undelete out cm/app -n shop --from ${b/#db/old}
              boltfs etcd get out cm/app -n shop",
         ),
     ),
@@ -136,7 +150,7 @@ fn every_command_reads_a_backup_and_none_changes_it() {
     let listed: BTreeSet<_> = TABLE.iter().map(|(name, _)| *name).collect();
     assert_eq!(listed, all, "each command needs a row");
 
-    // Only the checksum of `bad.gz` is wrong.
+    // Only the checksum of `bad.gz` is wrong. gzip ends with a CRC and a length, of 4 bytes each.
     let mut bad = fs::read(case.join("db.gz")).unwrap();
     let checksum = bad.len() - 8;
     bad[checksum] ^= 1;
@@ -174,20 +188,28 @@ fn every_command_reads_a_backup_and_none_changes_it() {
 #[test]
 fn each_format_yields_the_same_bytes_and_leaves_no_file() {
     let case = case_with_backups();
-    case.sh("for tool in gzip zstd; do
-            (head -c 5000 db | $tool; tail -c +5001 db | $tool) >parts.$tool
+    let script = r"
+        # Two compressed streams in one file.
+        for tool in gzip zstd; do
+            head -c 5000 db | $tool >parts.$tool
+            tail -c +5001 db | $tool >>parts.$tool
         done
-        (printf 'P*M\\x18\\1\\0\\0\\0x'; cat db.zst) >skippable.zst
+        # A skippable zstd frame of one byte comes first.
+        (printf 'P*M\x18\1\0\0\0x'; cat db.zst) >skippable.zst
         (cat db.tar.gz; head -c 999 /dev/zero) >padded
         tar -cf - db | zstd >db.tar.zst
         tar -czPf climbing.tgz --transform 's,^,../climbed/,' db
+
         mkdir -p tmp/below
         for b in db.gz db.zst *.zip db.tar.* parts.* skippable.zst padded climbing.tgz; do
-            rm -f out; TMPDIR=tmp/below boltfs snapshot $b out; cmp db out
+            rm -f out
+            TMPDIR=tmp/below boltfs snapshot $b out
+            cmp db out
             test $(stat -c %a out) = 600
         done
-        rmdir tmp/below tmp")
-        .expect_success();
+        # rmdir fails if a file is left.
+        rmdir tmp/below tmp";
+    case.sh(script).expect_success();
 }
 
 // Proves K128.
@@ -223,9 +245,11 @@ fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
 #[test]
 fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
     let case = case_with_backups();
-    case.sh("mkdir -p d/member/{snap,wal}; cp db d/member/snap
+    case.sh("mkdir -p d/member/{snap,wal}
+        cp db d/member/snap
         touch d/member/wal/0000000000000000-0000000000000000.wal
-        tar -czf directory.tgz d; python3 -m zipfile -c two.zip db backup
+        tar -czf directory.tgz d
+        python3 -m zipfile -c two.zip db backup
         tar -czf none.tgz etc")
         .expect_success();
     for (archive, words, member) in [
@@ -246,7 +270,9 @@ fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
         .expect_success();
     }
     // etcd would not unpack its database, and a database may start with anything after damage.
-    let inside = case.sh("rm -r d/member/wal; cp db.gz d/member/snap/db; boltfs ls d");
+    let inside = case.sh("rm -r d/member/wal
+         cp db.gz d/member/snap/db
+         boltfs ls d");
     assert!(inside.expect_failure().stderr.contains("a gzip file"));
     case.sh("head -c 512 db.gz | dd of=db conv=notrunc status=none; boltfs ls db")
         .expect_success();
@@ -269,7 +295,8 @@ fn a_truncated_archive_gets_a_command_only_if_that_unpacks_something() {
         assert_eq!(advice.is_some(), is_readable, "{output}");
         if let Some((_, command)) = advice {
             case.sh(&format!(
-                "({command}) || true; cmp -n 8192 db $(find unpacked -name db -o -name etcd)
+                "({command}) || true
+                cmp -n 8192 db $(find unpacked -name db -o -name etcd)
                 rm -r unpacked"
             ))
             .expect_success();
@@ -280,8 +307,10 @@ fn a_truncated_archive_gets_a_command_only_if_that_unpacks_something() {
 #[test]
 fn the_member_that_is_read_is_named_if_another_may_hold_a_database() {
     let case = case_with_backups();
-    case.sh("cp db.gz other; python3 -m zipfile -c mix.zip db other
-        tar -cf old.tar db; tar -czf mix.tgz old.tar db")
+    case.sh("cp db.gz other
+        python3 -m zipfile -c mix.zip db other
+        tar -cf old.tar db
+        tar -czf mix.tgz old.tar db")
         .expect_success();
     for (archive, other) in [("mix.zip", "other"), ("mix.tgz", "old.tar")] {
         let report = case.boltfs(&["ls", archive]).expect_success().stderr;
@@ -332,7 +361,8 @@ sys.stdout.buffer.write(member.tobuf(tarfile.GNU_FORMAT))" | gzip >huge.tgz
 #[test]
 fn too_little_space_is_refused_with_the_numbers_as_root() {
     let output = case_with_backups().sh_in_namespace(
-        "mkdir small; mount -t tmpfs -o size=16k tmpfs small
+        "mkdir small
+        mount -t tmpfs -o size=16k tmpfs small
         TMPDIR=small boltfs snapshot db.gz out",
     );
     assert_failed(&output, 1, "needs 1 MiB, and small has 0 MiB free");

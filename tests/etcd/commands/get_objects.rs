@@ -82,6 +82,7 @@ fn printed_names(output: &Output, format: &str) -> Vec<String> {
 #[test]
 fn a_namespace_narrows_every_selection_in_every_format() {
     let case = shop_case();
+    // The arguments, the names that are printed, and the exit status.
     let selections: [(&str, &[&str], i32); 12] = [
         ("", &["app", "password", "secrets", "shop"], 0),
         (" --apply", &["app", "password", "secrets", "shop"], 0),
@@ -210,8 +211,11 @@ fn finished_jobs_and_pods_are_omitted_or_printed_with_a_warning() {
         assert!(all.stderr.contains(key), "{all}");
     }
     get(&case, "--apply job/migrate").expect_failure();
-    let files = case.sh("boltfs -r -o k8s=apply db mnt; cd mnt/.etcd/registry
-         grep -rl ^leftOut jobs pods | sort; cd - >/dev/null; boltfs umount mnt");
+    let files = case.sh("boltfs -r -o k8s=apply db mnt
+         cd mnt/.etcd/registry
+         grep -rl ^leftOut jobs pods | sort
+         cd - >/dev/null
+         boltfs umount mnt");
     let expected = "jobs/shop/broken.yaml\njobs/shop/migrate.yaml\n\
                     pods/shop/evicted.yaml\npods/shop/once.yaml\n";
     assert_eq!(files.expect_success().text(), expected);
@@ -288,18 +292,10 @@ fn a_request_for_kubectl_prints_the_command_that_answers_it() {
     );
 }
 
-/// Returns a case whose `db` is the sample cluster. Its only Secret is encrypted.
-fn sample_case() -> Case {
-    Case::with(|db| {
-        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
-        fs::copy(sample, db).expect("the sample can be copied");
-    })
-}
-
 // Proves K96.
 #[test]
 fn namespaces_and_definitions_come_first_and_webhooks_last() {
-    let text = get(&sample_case(), "--apply").text();
+    let text = get(&Case::cluster(), "--apply").text();
     let mut kinds: Vec<_> = text
         .lines()
         .filter_map(|line| line.strip_prefix("kind: "))
@@ -312,7 +308,8 @@ fn namespaces_and_definitions_come_first_and_webhooks_last() {
 // Proves K103.
 #[test]
 fn objects_that_cannot_be_applied_are_omitted_with_exit_status_1() {
-    let output = get(&sample_case(), "-n shop --all");
+    // The only Secret of the sample is encrypted.
+    let output = get(&Case::cluster(), "-n shop --all");
     assert_eq!(output.code(), Some(1), "{output}");
     assert!(output.text().contains("kind: ConfigMap"), "{output}");
     assert!(!output.text().contains("kind: Secret"), "{output}");

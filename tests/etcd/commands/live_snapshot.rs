@@ -2,45 +2,20 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use crate::common::mount::BOLTFS;
-use crate::common::process::{WAIT_LIMIT, run, wait_until};
+use crate::common::process::{KillOnDrop, WAIT_LIMIT, run, wait_until};
 use crate::common::read::read_all;
 use crate::common::{Etcd, Node, Oracle, TempDir};
 
-/// Puts keys as fast as etcd takes them, over two connections, until it is killed.
-const CLIENTS: &str = r#"
-import base64, http.client, json, sys, threading
-def put(client):
-    connection = http.client.HTTPConnection(sys.argv[1])
-    text = lambda s: base64.b64encode(s.encode()).decode()
-    n = 0
-    while True:
-        n += 1
-        pair = {"key": text(f"{client}/{n % 500}"), "value": text(f"{n} " * (1 + n % 300))}
-        connection.request("POST", "/v3/kv/put", json.dumps(pair))
-        connection.getresponse().read()
-threads = [threading.Thread(target=put, args=(client,)) for client in range(2)]
-for thread in threads: thread.start()
-"#;
-
-struct Clients(Child);
-
-impl Clients {
-    fn of(etcd: &Etcd) -> Clients {
-        let address = etcd.client().trim_start_matches("http://");
-        let mut python = Command::new("python3");
-        python.args(["-c", CLIENTS, address]);
-        Clients(python.stderr(Stdio::null()).spawn().expect("python3 runs"))
-    }
-}
-
-impl Drop for Clients {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Starts clients that write to `etcd` until the result is dropped.
+fn start_clients(etcd: &Etcd) -> KillOnDrop {
+    let address = etcd.client().trim_start_matches("http://");
+    let python = Command::new("python3")
+        .args(["-c", include_str!("live_snapshot_clients.py"), address])
+        .spawn();
+    KillOnDrop(python.expect("python3 runs"))
 }
 
 /// Returns the last revision of a copy, which must have all revisions before it.
@@ -67,22 +42,21 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
     // etcd commits after every write, instead of ten times a second.
     let often = ["--backend-batch-limit=1", "--backend-batch-interval=1ms"];
     let etcd = Etcd::start_new_with(&directory.join("data"), "busy", &often);
-    let _clients = Clients::of(&etcd);
+    let _clients = start_clients(&etcd);
     let mut last = 0;
     for round in 0..12 {
         let mut command = Command::new(BOLTFS);
         command.arg("snapshot").arg(etcd.database()).arg(&copy);
         let is_frozen = round % 3 == 2;
-        let (option, how) = if is_frozen {
-            (&["--freeze"][..], "and has resumed")
+        let expected = if is_frozen {
+            command.arg("--freeze");
+            "and has resumed"
         } else {
-            (
-                &["--wait", "300"][..],
-                "no commit ended while it was copied",
-            )
+            command.args(["--wait", "300"]);
+            "no commit ended while it was copied"
         };
-        let output = run(command.args(option)).expect_success();
-        assert!(output.stderr.contains(how), "{output}");
+        let output = run(&mut command).expect_success();
+        assert!(output.stderr.contains(expected), "{output}");
         let now = verified_revision(&copy);
         assert!(now >= last, "{now} after {last}");
         fs::remove_file(&copy).unwrap();

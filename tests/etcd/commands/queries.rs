@@ -255,6 +255,7 @@ fn encrypted_values_are_decoded_and_encoded_with_the_keys() {
         let text = String::from_utf8(output.stdout).expect("text");
         assert!(text.contains("shop"), "{key}: {text}");
         let encoded = run_piped(&["etcd", "encode", &option, "-"], text.as_bytes()).stdout;
+        // The first bytes name the provider: `k8s:enc:PROVIDER`.
         assert!(encoded.starts_with(&value[..16]), "{key}");
         assert_eq!(
             run_piped(&["etcd", "decode", &option], &encoded).stdout,

@@ -19,7 +19,7 @@ use crate::support::keys::{
 
 /// Runs `boltfs etcd COMMAND DATABASE`, with the other arguments after them.
 pub fn run_etcd_command(arguments: &[&str], database: &Path) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_boltfs"));
+    let mut command = Command::new(BOLTFS);
     command.args(["etcd", arguments[0]]).arg(database);
     run(command.args(&arguments[1..]))
 }
@@ -28,8 +28,11 @@ pub fn run_etcd_command(arguments: &[&str], database: &Path) -> Output {
 fn parse_documents(stream: &str) -> Vec<Value> {
     let dir = TempDir::new("documents");
     std::fs::write(dir.join("stream.yaml"), stream).unwrap();
-    let script = "import json, sys, yaml\n\
-        print(json.dumps(list(yaml.safe_load_all(open(sys.argv[1], encoding='utf-8')))))\n";
+    let script = r"
+import json, sys, yaml
+documents = yaml.safe_load_all(open(sys.argv[1], encoding='utf-8'))
+print(json.dumps(list(documents)))
+";
     let output = run(Command::new("python3")
         .args(["-c", script])
         .arg(dir.join("stream.yaml")))
@@ -320,9 +323,7 @@ fn other_databases_are_refused_with_a_message() {
 #[test]
 fn edits_that_keep_etcd_from_starting_are_refused() {
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/etcd-sample.db");
-    let case = Case::with(|db| {
-        std::fs::copy(&sample, db).unwrap();
-    });
+    let case = Case::copy_of(&sample);
     let member = "members/80020537c70f3495";
     let edits = [
         ("boltfs mv db members alarm", "alarm/members/"),
@@ -337,12 +338,16 @@ fn edits_that_keep_etcd_from_starting_are_refused() {
             member,
         ),
         (
-            "boltfs export db out; sed -i.bak s/12/13/ out/members/*; boltfs apply out",
+            "boltfs export db out
+             sed -i.bak s/12/13/ out/members/*
+             boltfs apply out",
             member,
         ),
         // etcd takes the backup file of `sed` for a member, whose ID it cannot parse.
         (
-            "boltfs db mnt; sed -i.bak s/12/13/ mnt/members/*; boltfs umount mnt",
+            "boltfs db mnt
+             sed -i.bak s/12/13/ mnt/members/*
+             boltfs umount mnt",
             member,
         ),
     ];

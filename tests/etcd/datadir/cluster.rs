@@ -66,8 +66,9 @@ impl Cluster {
         [first, second, third]
     }
 
+    /// Runs lines of bash that must succeed. Returns their standard output and error.
     #[track_caller]
-    fn sh(&self, lines: &str) -> String {
+    pub fn sh(&self, lines: &str) -> String {
         let lines = format!("exec 2>&1; {lines}");
         self.case.sh(&lines).expect_success().text()
     }
@@ -79,18 +80,18 @@ pub fn run_under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> V
     let done = AtomicUsize::new(0);
     let stop = AtomicBool::default();
     let write = |client: usize| {
-        let keys = (0..)
-            .map(|number| format!("/load/{client}/{number}"))
-            .take_while(|_| !stop.load(Ordering::Relaxed));
-        let acknowledged = keys.filter(|key| {
-            let answer = gateway.call("kv/put", &json!({"key": text(key)}));
-            matches!(answer, Ok(Some(_)))
-        });
-        acknowledged
-            .inspect(|_| {
+        let mut acknowledged = Vec::new();
+        for number in 0.. {
+            if stop.load(Ordering::Relaxed) {
+                break;
+            }
+            let key = format!("/load/{client}/{number}");
+            if let Ok(Some(_)) = gateway.call("kv/put", &json!({"key": text(&key)})) {
+                acknowledged.push(key);
                 done.fetch_add(1, Ordering::Relaxed);
-            })
-            .collect::<Vec<_>>()
+            }
+        }
+        acknowledged
     };
     /// Stops the clients, also if the test fails.
     struct Stop<'a>(&'a AtomicBool);
@@ -136,7 +137,7 @@ fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
     let report = cluster.sh(&recipe.expect("the recipe").replace("/var/lib/etcd", "m0"));
     assert_contains(&report, "the only member of a new cluster");
     let first = cluster.start(0);
-    assert_ne!(ids(&first)[0], old_ids[0]);
+    assert_ne!(ids(&first).cluster, old_ids.cluster);
     first.ask(&["put", "/after", "1"]);
 
     // The other two have quorum among themselves, and their leader sends to m0.
@@ -201,7 +202,7 @@ fn a_database_received_from_the_leader_is_the_database() {
     // m2 is killed when it is about to rename the received file.
     let client = format!("http://127.0.0.1:{}", free_port());
     cluster.sh(&format!(
-        "timeout 100 strace -f -o /dev/null -P $PWD/m2/member/snap/db \
+        r"timeout 100 strace -f -o /dev/null -P $PWD/m2/member/snap/db \
              -e inject=?rename,?renameat,renameat2:signal=KILL \
              etcd --name m2 --data-dir $PWD/m2 --listen-peer-urls {} \
              --listen-client-urls {client} --advertise-client-urls {client} >log 2>&1 || true
@@ -214,7 +215,9 @@ fn a_database_received_from_the_leader_is_the_database() {
             "boltfs etcd get {path} -o keys 2>/dev/null | wc -l"
         ))
     };
-    cluster.sh("boltfs snapshot m2 copy; boltfs salvage m2 salvaged; boltfs compact m2 compacted");
+    cluster.sh("boltfs snapshot m2 copy
+         boltfs salvage m2 salvaged
+         boltfs compact m2 compacted");
     for path in ["m2", "copy", "salvaged", "compacted"] {
         assert_eq!(count(path).trim(), expected.len().to_string(), "{path}");
     }

@@ -73,7 +73,9 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("stats", "boltfs stats d", OmitsWal),
     (
         "status",
-        "boltfs d mnt; boltfs status mnt; boltfs umount mnt",
+        "boltfs d mnt
+         boltfs status mnt
+         boltfs umount mnt",
         Prints("revision 6"),
     ),
     ("journal", "", OpensNoDatabase),
@@ -97,22 +99,32 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ),
     (
         "apply",
-        "boltfs export d files; touch files/cluster/x; boltfs apply files",
+        "boltfs export d files
+         touch files/cluster/x
+         boltfs apply files",
         Serves("d"),
     ),
     (
         "commit",
-        "boltfs d mnt; touch mnt/cluster/x; boltfs commit mnt; boltfs umount mnt",
+        "boltfs d mnt
+         touch mnt/cluster/x
+         boltfs commit mnt
+         boltfs umount mnt",
         Serves("d"),
     ),
     (
         "discard",
-        "boltfs d mnt; rm -r mnt/.etcd/new; boltfs discard mnt; boltfs umount mnt",
+        "boltfs d mnt
+         rm -r mnt/.etcd/new
+         boltfs discard mnt
+         boltfs umount mnt",
         Serves("d"),
     ),
     (
         "umount",
-        "boltfs d mnt; touch mnt/cluster/x; boltfs umount mnt",
+        "boltfs d mnt
+         touch mnt/cluster/x
+         boltfs umount mnt",
         Serves("d"),
     ),
     ("check", "boltfs check d", OmitsWal),
@@ -125,7 +137,9 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ),
     (
         "repair",
-        "rm -rf wal; mv d/member/wal wal; not boltfs repair d --wal-dir wal --output out 2>errors
+        "rm -rf wal
+         mv d/member/wal wal
+         not boltfs repair d --wal-dir wal --output out 2>errors
          $(sed -n 's/.*file with all writes: //p' errors)",
         Copies("out"),
     ),
@@ -299,12 +313,15 @@ fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
 #[test]
 fn the_journal_of_a_partial_recovery_is_still_there_after_the_commit() {
     let dirs = killed_etcd(&[]);
-    dirs.sh("boltfs d mnt; rm mnt/.etcd/old/1; printf mine > mnt/.etcd/old/2");
+    dirs.sh("boltfs d mnt
+         rm mnt/.etcd/old/1
+         printf mine > mnt/.etcd/old/2");
     signal("KILL", &dirs.case.daemon().to_string());
-    dirs.sh(
-        "boltfs ls d --wait 60; boltfs umount mnt || true; mv d/member/snap/db.boltfs-journal away
-         printf theirs | boltfs put d /old/2; mv away d/member/snap/db.boltfs-journal",
-    );
+    dirs.sh("boltfs ls d --wait 60
+         boltfs umount mnt || true
+         mv d/member/snap/db.boltfs-journal away
+         printf theirs | boltfs put d /old/2
+         mv away d/member/snap/db.boltfs-journal");
     let report = dirs.sh("boltfs --recover-partial d -- true 2>&1");
     assert_contains(&report, "not recovered: the write to .etcd/old/2");
     dirs.sh(advised_command(&report, "as files: "));

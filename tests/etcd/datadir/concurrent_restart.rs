@@ -65,7 +65,8 @@ fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
     let first = start_blocked_etcd(&dirs);
     source.unlock().unwrap();
     assert_contains(&first.wait_for_exit(), "invalid database");
-    assert_eq!(restore.end().0, 0);
+    let (status, stderr) = restore.end();
+    assert_eq!(status, 0, "{stderr}");
     assert_eq!(key_names(&dirs.start("d")), ALL_KEYS[3..]);
     assert_backup_is_whole(&dirs);
 }
@@ -74,7 +75,9 @@ fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
 #[test]
 fn a_commit_that_cannot_invalidate_a_waiting_etcd_is_refused_with_its_pid() {
     let dirs = killed_etcd(&[]);
-    dirs.sh("ln d/member/snap/db linked; boltfs d mnt; rm mnt/.etcd/old/1");
+    dirs.sh("ln d/member/snap/db linked
+         boltfs d mnt
+         rm mnt/.etcd/old/1");
     let etcd = start_blocked_etcd(&dirs);
     let report = dirs.refused("boltfs commit mnt");
     assert_contains(&report, &format!("etcd (pid {})", etcd.pid()));
@@ -89,14 +92,18 @@ fn a_commit_that_cannot_invalidate_a_waiting_etcd_is_refused_with_its_pid() {
 fn without_a_waiting_process_the_old_database_is_not_copied() {
     let dirs = killed_etcd(&[]);
     for edit in [
-        "boltfs d mnt; rm mnt/.etcd/old/1; boltfs umount mnt",
+        "boltfs d mnt
+         rm mnt/.etcd/old/1
+         boltfs umount mnt",
         "boltfs rm d .etcd/old/2",
         "boltfs etcd restore before.db d",
         "boltfs etcd restore d d",
     ] {
         dirs.sh(&format!(
-            "before=$(stat -c %i d/member/snap/db); {edit}
-             test $(stat -c %i d/member.old-*/snap/db) = $before; rm -r d/member.old-*"
+            "before=$(stat -c %i d/member/snap/db)
+             {edit}
+             test $(stat -c %i d/member.old-*/snap/db) = $before
+             rm -r d/member.old-*"
         ));
     }
 }

@@ -10,11 +10,21 @@ use crate::common::process::free_port;
 use crate::support::assert_contains;
 use crate::support::keys::served_revision;
 
-/// The cluster ID and the member ID that etcd answers with.
-pub fn ids(etcd: &Etcd) -> [u64; 2] {
+/// The IDs in the header of etcd's responses.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Ids {
+    pub cluster: u64,
+    pub member: u64,
+}
+
+pub fn ids(etcd: &Etcd) -> Ids {
     let answer = etcd.ask(&["get", "x", "--consistency=s", "-w", "json"]);
     let answer: Value = serde_json::from_str(&answer).expect("JSON");
-    ["cluster_id", "member_id"].map(|id| answer["header"][id].as_u64().expect("an ID"))
+    let id = |name: &str| answer["header"][name].as_u64().expect("an ID");
+    Ids {
+        cluster: id("cluster_id"),
+        member: id("member_id"),
+    }
 }
 
 // Proves K19, K267, K269.
@@ -28,7 +38,9 @@ fn ids_are_new_and_revisions_rise_in_every_generation() {
     for line in ["true", edit, restore, restore, edit, restore] {
         dirs.sh(line);
         let etcd = dirs.start("d");
-        assert!(ids(&etcd).iter().all(|&id| used_ids.insert(id)), "{line}");
+        let Ids { cluster, member } = ids(&etcd);
+        assert!(used_ids.insert(cluster), "{line}: the cluster ID is reused");
+        assert!(used_ids.insert(member), "{line}: the member ID is reused");
         let revision = served_revision(&etcd);
         assert!(
             revision > last_revision,
@@ -71,8 +83,10 @@ fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
             .map(|(name, url)| Etcd::launch(&dirs.case.join(name), name, url, &[]));
         members.iter().for_each(Etcd::wait_until_healthy);
         let [a, b] = members.each_ref().map(ids);
-        assert_eq!(a[0], b[0]);
-        assert!([a[0], a[1], b[1]].iter().all(|&id| used_ids.insert(id)));
+        assert_eq!(a.cluster, b.cluster);
+        for id in [a.cluster, a.member, b.member] {
+            assert!(used_ids.insert(id), "{id:x} is reused");
+        }
         put_keys(&members[0], "/more", 2);
         let revision = served_revision(&members[1]);
         assert!(

@@ -21,10 +21,12 @@ fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
         "no *.wal",
     );
 
-    dirs.sh(
-        "boltfs d mnt --wal-dir wal; rm mnt/.etcd/old/1; boltfs commit mnt; rm mnt/.etcd/old/2
-         boltfs umount mnt; test $(ls -d wal.old-* | wc -l) = 1",
-    );
+    dirs.sh("boltfs d mnt --wal-dir wal
+         rm mnt/.etcd/old/1
+         boltfs commit mnt
+         rm mnt/.etcd/old/2
+         boltfs umount mnt
+         test $(ls -d wal.old-* | wc -l) = 1");
     // The backup has its WAL.
     let old = dirs.sh("boltfs etcd get d/member.old-* -o keys");
     assert!(old.lines().eq(ALL_KEYS), "{old}");
@@ -58,11 +60,13 @@ fn a_restore_to_another_path_also_replaces_the_wal_dir() {
 fn a_kill_between_member_and_wal_dir_never_mixes_them() {
     let dirs = killed_etcd(WAL_DIR);
     dirs.sh("mv d killed; mv wal killed-wal");
+    // For each kill that left etcd unable to start: true if the remedy led to the new state.
     let mut guarded = Vec::new();
     for (call, count) in [("renameat2", 1..=5), ("?unlink,unlinkat", 1..=6)] {
         for number in count {
             let report = dirs.sh(&format!(
-                "rm -rf d wal wal.old-* .wal.*; cp -a --sparse=always killed d
+                r"rm -rf d wal wal.old-* .wal.*
+                 cp -a --sparse=always killed d
                  cp -a --sparse=always killed-wal wal
                  strace -f -o /dev/null -e inject={call}:signal=KILL:when={number} \
                      boltfs rm d .etcd/old/1 --wal-dir wal >/dev/null 2>&1 || true
@@ -93,19 +97,23 @@ fn a_kill_between_member_and_wal_dir_never_mixes_them() {
 #[test]
 fn linked_directories_stay_on_their_disks_with_their_modes() {
     let dirs = killed_etcd(&[]);
-    dirs.sh(
-        "mkdir fast faster; mv d/member fast; ln -s ../fast/member d/member
-         mv fast/member/wal faster; ln -s ../../faster/wal fast/member/wal
+    dirs.sh(r#"mkdir fast faster
+         mv d/member fast
+         ln -s ../fast/member d/member
+         mv fast/member/wal faster
+         ln -s ../../faster/wal fast/member/wal
          chmod 750 fast/member fast/member/snap faster/wal
          chmod 640 fast/member/snap/db faster/wal/*
+
          modes() { stat -Lc %a d/member d/member/{snap,snap/db,wal} d/member/wal/*.wal; }
          modes >before
          for command in 'rm d .etcd/old/1' 'etcd restore d d'; do
-             boltfs $command; modes | diff before -; test \"$(ls -A d)\" = member
+             boltfs $command
+             modes | diff before -
+             test "$(ls -A d)" = member
              test $(realpath d/member) = $PWD/fast/member
              test $(realpath d/member/wal) = $PWD/faster/wal
-         done",
-    );
+         done"#);
     assert_eq!(
         key_names(&dirs.start("d")),
         ["/new/1", "/new/2", "/new/3", "/old/2"]
@@ -137,8 +145,10 @@ fn a_mount_point_is_refused_before_any_edit_as_root() {
     let dirs = killed_etcd(&[]);
     for part in ["member", "member/wal", "member/snap"] {
         let output = dirs.case.sh_in_namespace(&format!(
-            "exec 2>&1; mount --bind d/{part} d/{part}
-             not boltfs d mnt; not boltfs etcd restore before.db d"
+            "exec 2>&1
+             mount --bind d/{part} d/{part}
+             not boltfs d mnt
+             not boltfs etcd restore before.db d"
         ));
         let report = output.expect_success().text();
         assert_eq!(report.matches("is a mount point").count(), 2, "{report}");
@@ -166,7 +176,9 @@ fn the_printed_command_goes_back_to_the_previous_state() {
 #[test]
 fn status_locates_the_wal_of_a_member_that_was_put_back_without_it() {
     let dirs = killed_etcd(WAL_DIR);
-    dirs.sh("boltfs rm d .etcd/old/1 --wal-dir wal; rm -r d/member; mv d/member.old-* d/member");
+    dirs.sh("boltfs rm d .etcd/old/1 --wal-dir wal
+         rm -r d/member
+         mv d/member.old-* d/member");
     let report = dirs.sh("boltfs etcd status d --wal-dir wal");
     dirs.sh(advised_command(&report, "before etcd starts: "));
     assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
@@ -176,7 +188,10 @@ fn status_locates_the_wal_of_a_member_that_was_put_back_without_it() {
 #[test]
 fn an_edit_of_a_copy_leaves_the_linked_wal_of_the_original_alone() {
     let dirs = killed_etcd(&[]);
-    dirs.sh("mv d/member/wal wal; ln -s $PWD/wal d/member/wal; cp -a d copy; cp -aL d whole");
+    dirs.sh("mv d/member/wal wal
+         ln -s $PWD/wal d/member/wal
+         cp -a d copy
+         cp -aL d whole");
     assert_contains(
         &dirs.refused("boltfs rm copy .etcd/old/1"),
         "looks like a copy",

@@ -60,12 +60,18 @@ fn compaction_needs_space_only_for_the_result_and_reports_how_much_as_root() {
     // Unlike a disk, tmpfs allocates a hole that is read through a mapping. etcd 3.5 leaves the end
     // of its database sparse, so the copy is written in full.
     let output = dirs.case.sh_in_namespace(
-        "exec 2>&1; mkdir small; mount -t tmpfs -o size=16m tmpfs small
-         cp -a --sparse=always d small; cp --sparse=never d/member/snap/db small/d/member/snap/db
+        "exec 2>&1
+         mkdir small
+         mount -t tmpfs -o size=16m tmpfs small
+         cp -a --sparse=always d small
+         cp --sparse=never d/member/snap/db small/d/member/snap/db
+         # Fill the disk. Removing `spare` later frees enough for the result.
          head -c 300K /dev/zero > small/spare
          not dd if=/dev/zero of=small/filler bs=4K status=none
-         not boltfs etcd compact small/d; cmp d/member/snap/db small/d/member/snap/db
-         rm small/spare; boltfs etcd compact small/d",
+         not boltfs etcd compact small/d
+         cmp d/member/snap/db small/d/member/snap/db
+         rm small/spare
+         boltfs etcd compact small/d",
     );
     let report = output.expect_success().text();
     let (_, needed) = report

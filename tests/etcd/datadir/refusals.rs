@@ -67,9 +67,10 @@ fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
         for line in ["rm d .etcd/v3/1", "etcd restore d new", "etcd restore d d"] {
             assert_contains(&dirs.refused(&format!("boltfs {line}")), "would lose");
         }
-        dirs.sh(
-            "boltfs d mnt; rm mnt/.etcd/v3/1; not boltfs umount mnt; boltfs umount --discard mnt",
-        );
+        dirs.sh("boltfs d mnt
+             rm mnt/.etcd/v3/1
+             not boltfs umount mnt
+             boltfs umount --discard mnt");
         assert!(dirs.backups().is_empty());
 
         // A compaction keeps them.
@@ -150,13 +151,15 @@ fn every_way_to_split_a_cluster_gives_the_same_warning_first() {
 #[test]
 fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
     let dirs = killed_etcd(&[]);
-    let calls = dirs.sh("mv d killed; cp -a --sparse=always killed d
+    let calls = dirs.sh("mv d killed
+         cp -a --sparse=always killed d
          strace -f -o calls -e trace=fsync boltfs etcd restore before.db d 2>/dev/null
          grep -c 'fsync(' calls");
     let mut outcomes = Vec::new();
     for number in 1..=calls.trim().parse().unwrap() {
         let report = dirs.refused(&format!(
-            "rm -r d; cp -a --sparse=always killed d
+            r"rm -r d
+             cp -a --sparse=always killed d
              strace -f -o /dev/null -e inject=fsync:error=EIO:when={number} \
                  boltfs etcd restore before.db d"
         ));

@@ -5,6 +5,7 @@
 
 mod upgrades;
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use boltfs::etcd::meta::Cluster;
@@ -35,7 +36,9 @@ fn unpack(name: &str) -> DataDirs {
 /// Makes `d` a copy of the directory `name`, and runs `lines`.
 fn copy_and_run(dirs: &DataDirs, name: &str, lines: &str) {
     dirs.sh(&format!(
-        "rm -rf d; cp -a --sparse=always {name} d; {lines}"
+        "rm -rf d
+         cp -a --sparse=always {name} d
+         {lines}"
     ));
 }
 
@@ -84,7 +87,7 @@ fn assert_new_member(dirs: &DataDirs, release: &str, keys: &Keys) {
     let bytes = &fs::read(dirs.case.join("start.wal")).unwrap();
     let wal = Wal::read(vec![Segment { name, bytes }]);
     let cluster = Cluster::read(&open(&dirs.case.join("d/member/snap/db")));
-    let ids = Vec::from_iter(cluster.members.iter().map(|member| member.id));
+    let ids: Vec<_> = cluster.members.iter().map(|member| member.id).collect();
     assert_eq!(ids, [wal.metadata.member]);
     let recorded = wal.members_at_snapshot(wal.hard_state.commit);
     assert_eq!(recorded, Some((cluster.consistent_index.unwrap(), ids)));
@@ -112,12 +115,14 @@ fn readers_show_what_each_release_served() {
             assert_eq!(status["revision"], state["revision"]);
             assert_eq!(status["leases"], state["leases"].as_array().unwrap().len());
             let members = |list: &Value, learner: &str| {
-                let all = list["members"]
+                list["members"]
                     .as_array()
                     .unwrap()
                     .iter()
-                    .map(|one| format!("{} {} {}", one["id"], one["name"], one[learner]));
-                std::collections::BTreeSet::from_iter(all)
+                    .map(|member| {
+                        format!("{} {} {}", member["id"], member["name"], member[learner])
+                    })
+                    .collect::<BTreeSet<_>>()
             };
             assert_eq!(members(&status, "isLearner"), members(&state, "learner"));
             let check = run_json(&dirs, &format!("check {name}"));
@@ -151,10 +156,12 @@ fn a_lost_or_outdated_database_is_repaired_exactly() {
     for release in RELEASES {
         let dirs = unpack(release);
         let (_, keys) = expected_state(&dirs, "single");
-        let snap_files = if release == "3.6" { "" } else { "*.snap" };
         for damage in ["cp single.early-db d/member/snap/db", "rm d/member/snap/db"] {
-            let lines = format!("{damage}; find d -name '{snap_files}' -delete");
-            copy_and_run(&dirs, "single", &lines);
+            copy_and_run(&dirs, "single", damage);
+            if release != "3.6" {
+                // Later releases need no .snap files.
+                dirs.sh("find d -name '*.snap' -delete");
+            }
             assert_contains(&dirs.refused("boltfs check d"), BEHIND);
             dirs.sh("boltfs repair d");
             assert_new_member(&dirs, release, &keys);

@@ -95,11 +95,12 @@ fn cbor_objects_are_edited_as_yaml_and_new_ones_are_stored_as_cbor() {
     let file = unpack("k134-cbor.db", &dir);
     let before = live_values(&file);
     let mount = Mount::new(&file, &["--etcd"]);
-    mount.sh(
-        "cd registry/example.com/gadgets/shop; cp all ../all; cat ../all >all; rm ../all
+    mount.sh(r"cd registry/example.com/gadgets/shop
+         cp all ../all
+         cat ../all >all
+         rm ../all
          sed -i s/10.0.0.99/10.0.0.100/ one
-         printf 'apiVersion: example.com/v1\\nkind: Gadget\\nspec: {size: 1.5}\\n' >new",
-    );
+         printf 'apiVersion: example.com/v1\nkind: Gadget\nspec: {size: 1.5}\n' >new");
     assert_eq!(mount.sh("cut -f 1 .boltfs/pending"), "added\nchanged\n");
     mount.umount();
     let manifest = dir.join("manifest.json");
@@ -126,15 +127,12 @@ fn cbor_objects_are_edited_as_yaml_and_new_ones_are_stored_as_cbor() {
         assert_eq!(node.text_at(&["metadata", "name"]), name);
         assert_eq!(node.text_at(&["metadata", "namespace"]), "shop");
         assert_eq!(node.text_at(&["metadata", "uid"]).len(), 36);
-        let host = if name == "one" {
-            "10.0.0.100"
-        } else {
-            "10.0.0.99"
-        };
         let is_changed = before.get(key) != Some(value);
         assert_eq!(is_changed, ["new", "one", "put"].contains(&name), "{name}");
-        if ["one", "two"].contains(&name) {
-            assert_eq!(node.text_at(&["spec", "host"]), host);
+        match name {
+            "one" => assert_eq!(node.text_at(&["spec", "host"]), "10.0.0.100"),
+            "two" => assert_eq!(node.text_at(&["spec", "host"]), "10.0.0.99"),
+            _ => {}
         }
     }
     assert_eq!(after.len(), before.len() + 2);
@@ -183,24 +181,26 @@ fn a_cbor_object_that_is_copied_among_json_objects_becomes_json() {
 fn invalid_cbor_is_found() {
     let verify = |body: &[u8]| verify(Schema::get(), &[cbor::MAGIC, body].concat());
     let broken = [
-        &b"\x1b\x80\0\0\0\0\0\0\0"[..], // more than an int64
-        b"\xf9\x7e\x00",                // no number
-        b"\xf9\x7c\x00",                // an infinite one
-        b"\xf7",                        // undefined
-        b"\xa2\x41a\x01\x41a\x02",      // a name twice
-        b"\x82\x01",                    // an item is missing
-        b"\x9b\xff\xff\xff\xff\xff\xff\xff\xff",
-        b"\xbb\xff\xff\xff\xff\xff\xff\xff\xff",
-        b"\x5b\xff\xff\xff\xff\xff\xff\xff\xff",
-        b"\x01\x01",
+        &b"\x1b\x80\0\0\0\0\0\0\0"[..],          // more than an int64
+        b"\xf9\x7e\x00",                         // NaN
+        b"\xf9\x7c\x00",                         // infinity
+        b"\xf7",                                 // undefined
+        b"\xa2\x41a\x01\x41a\x02",               // a name twice
+        b"\x82\x01",                             // an item is missing
+        b"\x9b\xff\xff\xff\xff\xff\xff\xff\xff", // an array of 2^64 - 1 items
+        b"\xbb\xff\xff\xff\xff\xff\xff\xff\xff", // a map of that length
+        b"\x5b\xff\xff\xff\xff\xff\xff\xff\xff", // a string of that length
+        b"\x01\x01",                             // a second value
         b"",
     ];
     for body in broken {
         assert_eq!(verify(body), Err(Unreadable::Cbor), "{body:x?}");
     }
     // These values are valid CBOR without a JSON form, so they are shown as stored.
-    let deep = [&[0x81; 500][..], &[0]].concat();
-    for body in [&b"\xa1\x41a\x41\xff"[..], b"\xa1\x41a\xc0\x41b", &deep] {
+    let not_utf8 = b"\xa1\x41a\x41\xff";
+    let tagged = b"\xa1\x41a\xc0\x41b";
+    let nested_arrays = [&[0x81; 500][..], &[0]].concat();
+    for body in [&not_utf8[..], tagged, &nested_arrays] {
         assert_eq!(verify(body), Ok(()));
         let stored = [cbor::MAGIC, body].concat();
         assert_eq!(cbor::read(&stored), Err(CborError::Foreign));

@@ -82,9 +82,9 @@ fn unquoted_scalars_are_read_as_kubectl_reads_them() {
         ("\"yes\"", "\"yes\""),
     ] {
         let text = format!("{object}  a: {written}\n");
-        let expected = format!(
-            "{{\"apiVersion\":\"example.com/v1\",\"kind\":\"Foo\",\"spec\":{{\"a\":{stored}}}}}\n"
-        );
+        let expected =
+            format!(r#"{{"apiVersion":"example.com/v1","kind":"Foo","spec":{{"a":{stored}}}}}"#)
+                + "\n";
         assert_eq!(
             save(text.as_bytes(), None),
             Ok(Saved::Changed(expected.into_bytes()))

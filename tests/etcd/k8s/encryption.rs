@@ -32,17 +32,17 @@ fn open_database(name: &str) -> Snapshot {
 }
 
 /// A stored value, and its row in the fixture's table.
-struct Value {
+struct RecordedValue {
     key: String,
     stored: Vec<u8>,
     provider: String,
+    /// The name of the encryption key.
     name: String,
-    /// The SHA-256 of the plaintext.
-    text: String,
+    plaintext_sha256: String,
     outcome: String,
 }
 
-fn recorded_values(name: &str) -> Vec<Value> {
+fn recorded_values(name: &str) -> Vec<RecordedValue> {
     let snapshot = open_database(name);
     let bucket = bucket(&snapshot, KEY_BUCKET).expect("an intact page");
     let elements: Vec<_> = bucket.expect("the bucket `key` exists").iter().collect();
@@ -56,7 +56,7 @@ fn recorded_values(name: &str) -> Vec<Value> {
     let table = String::from_utf8(read_fixture(&format!("{name}.values.tsv"))).expect("text");
     let value = |line: &str| {
         let columns: Vec<&str> = line.split('\t').collect();
-        let [key, revision, provider, name, text, outcome] = columns[..] else {
+        let [key, revision, provider, name, sha256, outcome] = columns[..] else {
             panic!("six columns: {line}");
         };
         let revision: i64 = revision.parse().expect("a number");
@@ -65,12 +65,12 @@ fn recorded_values(name: &str) -> Vec<Value> {
             .find(|record| record.kv.mod_revision == revision);
         let kv = found.expect("the fixture has the value").kv;
         assert_eq!(kv.key, key.as_bytes());
-        Value {
+        RecordedValue {
             key: key.to_owned(),
             stored: kv.value.to_vec(),
             provider: provider.to_owned(),
             name: name.to_owned(),
-            text: text.to_owned(),
+            plaintext_sha256: sha256.to_owned(),
             outcome: outcome.to_owned(),
         }
     };
@@ -99,7 +99,7 @@ fn every_value_decrypts_to_the_servers_plaintext() {
         for value in recorded_values(name) {
             let key = value.key.as_bytes();
             let text = keys.decrypt(key, &value.stored).expect(&value.key);
-            assert_eq!(sha256_hex(&text), value.text, "{}", value.key);
+            assert_eq!(sha256_hex(&text), value.plaintext_sha256, "{}", value.key);
             if value.provider == "identity" {
                 continue;
             }
@@ -129,7 +129,7 @@ fn each_cause_of_a_failed_decryption_has_its_own_error() {
         let decrypted = keys.decrypt(value.key.as_bytes(), &value.stored);
         let outcome = match &decrypted {
             Ok(text) => {
-                assert_eq!(sha256_hex(text), value.text, "{}", value.key);
+                assert_eq!(sha256_hex(text), value.plaintext_sha256, "{}", value.key);
                 "readable"
             }
             Err(DecryptError::Elsewhere(other)) => {
@@ -197,11 +197,18 @@ fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
 }
 
 /// A key file whose entries select resources with wildcards.
-const WILDCARD_KEY_FILE: &[u8] =
-    b"kind: EncryptionConfiguration\nresources:\n- resources: ['*.*']\n  providers:\n  - kms: \
-       {name: vault}\n- resources: ['*.apps']\n  providers:\n  - secretbox: {keys: [{name: a, \
-       secret: dGVzdCBrZXksIG5vdCBzZWNyZXQ6IGJveCAuLi4uLi4=}]}\n- resources: ['*.', pods]\n  \
-       providers: [identity: {}]\n";
+const WILDCARD_KEY_FILE: &[u8] = br"
+kind: EncryptionConfiguration
+resources:
+- resources: ['*.*']
+  providers:
+  - kms: {name: vault}
+- resources: ['*.apps']
+  providers:
+  - secretbox: {keys: [{name: a, secret: dGVzdCBrZXksIG5vdCBzZWNyZXQ6IGJveCAuLi4uLi4=}]}
+- resources: ['*.', pods]
+  providers: [identity: {}]
+";
 
 // Proves K200.
 #[test]
@@ -277,7 +284,7 @@ fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
 #[test]
 fn decryption_never_panics_and_detects_changes_to_authenticated_ciphertext() {
     let keys = read_key_file("providers.keys.yaml");
-    let stored: Vec<Value> = recorded_values("damaged");
+    let stored = recorded_values("damaged");
     seeded(5000, |_, rng| {
         let value = &stored[rng.below(stored.len())];
         let mut bytes = value.stored.clone();

@@ -10,14 +10,6 @@ use crate::support::keys::unpack;
 
 const POD: &str = "spec: {containers: [{name: c, image: i}]}";
 
-/// Returns a case whose `db` is the sample cluster.
-pub(super) fn sample_case() -> Case {
-    Case::with(|db| {
-        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
-        fs::copy(sample, db).unwrap();
-    })
-}
-
 /// Returns a manifest. `kind` is `APIVERSION KIND`, and `name` may have a namespace: `shop/web`.
 pub(super) fn manifest(kind: &str, name: &str, rest: &str) -> String {
     let (version, kind) = kind.split_once(' ').unwrap();
@@ -53,8 +45,13 @@ pub(super) fn get_object(case: &Case, key: &str) -> Value {
 const WRITE_COMMANDS: [&str; 4] = [
     "boltfs put db .etcd$key f $force",
     "trap 'boltfs umount --discard mnt || true' EXIT
-     boltfs db mnt; install -D f mnt/.etcd$key; boltfs umount mnt $force",
-    "rm -rf out; boltfs export --etcd db out; install -D f out$key; boltfs apply out $force",
+     boltfs db mnt
+     install -D f mnt/.etcd$key
+     boltfs umount mnt $force",
+    "rm -rf out
+     boltfs export --etcd db out
+     install -D f out$key
+     boltfs apply out $force",
     "boltfs etcd encode f --key $key $force >encoded; boltfs put db --raw --force $key encoded",
 ];
 
@@ -63,7 +60,7 @@ const WRITE_COMMANDS: [&str; 4] = [
 fn every_command_makes_the_same_decision() {
     let job = "spec: {template: {spec: {restartPolicy: Never, containers: [{name: c}]}}}";
     for command in WRITE_COMMANDS {
-        let case = sample_case();
+        let case = Case::cluster();
         for (text, key, words) in [
             (
                 manifest("v1 Service", "new", "spec: {ports: [{port: 80}]}"),
@@ -98,67 +95,52 @@ fn every_command_makes_the_same_decision() {
     }
 }
 
+/// Checks that a manifest is stored at `wrong_key` only with `--force`, and that the refusal and
+/// `check` both name `correct_key`. The keys are relative to `/registry/`.
+#[track_caller]
+fn assert_misplaced(text: &str, wrong_key: &str, correct_key: &str) {
+    let case = Case::cluster();
+    let wrong_key = format!("/registry/{wrong_key}");
+    let correct_key = format!("/registry/{correct_key}");
+    fs::write(case.join("f"), text).unwrap();
+    let write = format!("boltfs put db {wrong_key} f");
+    assert_refused(&case, &write, &format!(" {correct_key}"));
+
+    case.sh(&format!("{write} --force")).expect_success();
+    let report = case.boltfs(&["check", "db"]).expect_failure().text();
+    assert!(report.contains(&format!("{wrong_key}: ")), "{report}");
+    assert!(report.contains(&format!(" {correct_key}")), "{report}");
+
+    let repair = format!("boltfs mv db {wrong_key} {correct_key}; boltfs check db");
+    case.sh(&repair).expect_success();
+}
+
 // Proves K38, K107.
 #[test]
 fn an_object_at_the_wrong_key_is_refused_with_its_key_and_found_by_check() {
-    let service = "spec: {clusterIP: None}";
-    for (kind, name, rest, key, correct_key) in [
-        ("v1 ConfigMap", "shop/a", "", "configmaps/a", ""),
-        ("v1 ConfigMap", "shop/a", "", "configmaps/shop/a.yaml", ""),
-        ("v1 ConfigMap", "shop/a", "", "configmaps/default/a", ""),
-        ("v1 ConfigMap", "shop/a", "", "configmaps/shop/x/a", ""),
-        ("v1 ConfigMap", "shop/a", "", "a", ""),
-        (
-            "v1 Service",
-            "shop/a",
-            service,
-            "services/shop/a",
-            "services/specs/shop/a",
-        ),
-        (
-            "networking.k8s.io/v1 Ingress",
-            "a",
-            "",
-            "ingresses/shop/a",
-            "ingress/shop/a",
-        ),
-        ("v1 Node", "a", "", "nodes/a", "minions/a"),
-        ("v1 Node", "a", "", "minions/shop/a", "minions/a"),
-        (
-            "example.com/v1 Database",
-            "shop/a",
-            "",
-            "databases/shop/a",
-            "example.com/databases/shop/a",
-        ),
-        (
-            "example.com/v1 Database",
-            "shop/a",
-            "",
-            "example.com/databases/a",
-            "example.com/databases/shop/a",
-        ),
+    let config_map = manifest("v1 ConfigMap", "shop/a", "");
+    for key in [
+        "configmaps/a",
+        "configmaps/shop/a.yaml",
+        "configmaps/default/a",
+        "configmaps/shop/x/a",
+        "a",
     ] {
-        let case = sample_case();
-        let correct_key = if correct_key.is_empty() {
-            "configmaps/shop/a"
-        } else {
-            correct_key
-        };
-        let correct_key = format!("/registry/{correct_key}");
-        fs::write(case.join("f"), manifest(kind, name, rest)).unwrap();
-        let write = format!("boltfs put db /registry/{key} f");
-        assert_refused(&case, &write, &format!(" {correct_key}"));
-        case.sh(&format!("{write} --force")).expect_success();
-        let found = case.boltfs(&["check", "db"]).expect_failure().text();
-        assert!(found.contains(&format!("/registry/{key}: ")), "{found}");
-        assert!(found.contains(&format!(" {correct_key}")), "{found}");
-        case.sh(&format!(
-            "boltfs mv db /registry/{key} {correct_key}; boltfs check db"
-        ))
-        .expect_success();
+        assert_misplaced(&config_map, key, "configmaps/shop/a");
     }
-    let case = sample_case();
+    let service = manifest("v1 Service", "shop/a", "spec: {clusterIP: None}");
+    assert_misplaced(&service, "services/shop/a", "services/specs/shop/a");
+    let ingress = manifest("networking.k8s.io/v1 Ingress", "a", "");
+    assert_misplaced(&ingress, "ingresses/shop/a", "ingress/shop/a");
+    for key in ["nodes/a", "minions/shop/a"] {
+        assert_misplaced(&manifest("v1 Node", "a", ""), key, "minions/a");
+    }
+    let custom = manifest("example.com/v1 Database", "shop/a", "");
+    for key in ["databases/shop/a", "example.com/databases/a"] {
+        assert_misplaced(&custom, key, "example.com/databases/shop/a");
+    }
+
+    let case = Case::cluster();
     fs::write(case.join("f"), manifest("v1 ConfigMap", "shop/a", "")).unwrap();
     let outside = "boltfs put db .etcd/configmaps/shop/a f";
     assert_refused(&case, outside, " /registry/configmaps/shop/a");
@@ -260,7 +242,7 @@ fn refused_workloads() -> Vec<(&'static str, String, &'static str)> {
 // Proves K37, K159, K168.
 #[test]
 fn objects_that_need_a_server_or_break_a_controller_are_refused() {
-    let case = sample_case();
+    let case = Case::cluster();
     for (kind, rest, words) in [refused_manifests(), refused_workloads()].concat() {
         fs::write(case.join("f"), manifest(kind, "shop/new", &rest)).unwrap();
         assert_refused(&case, "boltfs etcd put db f", words);
@@ -274,7 +256,7 @@ fn objects_that_need_a_server_or_break_a_controller_are_refused() {
 // Proves K162.
 #[test]
 fn a_new_cluster_ip_must_be_in_a_service_cidr_if_there_are_any() {
-    let case = sample_case();
+    let case = Case::cluster();
     let service = |name: &str, addresses: &str| {
         let spec = format!("spec: {{{addresses}, ports: [{{port: 80}}]}}\n---");
         manifest("v1 Service", &format!("shop/{name}"), &spec)
@@ -300,8 +282,8 @@ fn a_new_cluster_ip_must_be_in_a_service_cidr_if_there_are_any() {
 
 // Proves K154, K155, K163.
 #[test]
-fn a_manifest_keeps_the_assigned_fields_and_an_edit_may_remove_them() {
-    let case = sample_case();
+fn a_service_keeps_its_assigned_address_and_node_ports() {
+    let case = Case::cluster();
     let key = "/registry/services/specs/shop/web";
     let service = |spec: &str| manifest("v1 Service", "shop/web", &format!("spec: {{{spec}}}"));
     let ports = "ports: [{name: a, port: 80, nodePort: 30080}]";
@@ -329,7 +311,12 @@ fn a_manifest_keeps_the_assigned_fields_and_an_edit_may_remove_them() {
         get_object(&case, key)["spec"]["ports"][0]["nodePort"],
         Value::Null
     );
+}
 
+// Proves K154.
+#[test]
+fn a_manifest_keeps_the_binding_and_finalizers_and_an_edit_may_remove_them() {
+    let case = Case::cluster();
     let key = "/registry/persistentvolumes/v";
     let spec = "capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], hostPath: {path: /a}";
     let volume = |rest: &str| manifest("v1 PersistentVolume", "v", rest);
@@ -368,15 +355,22 @@ fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects()
     let dir = crate::common::TempDir::new("stored-objects");
     fs::copy(unpack("k136.snap.db", &dir), case.db()).unwrap();
     // The compaction leaves no record from which the objects could be copied byte for byte.
-    case.sh("cp db before
+    case.sh(r"cp db before
         boltfs rm -r db /registry/{services,pods,persistentvolumeclaims,deployments,minions}
         boltfs etcd compact db
-        boltfs export --etcd before out; rm -r out/registry/{ranges,peerserverleases}
+
+        # Put all objects back, from one stream. The result equals the original.
+        boltfs export --etcd before out
+        rm -r out/registry/{ranges,peerserverleases}
         find out/registry -type f -exec sed -s '1i---' {} + >all
-        boltfs etcd put db all; boltfs check db
-        boltfs export --etcd db after; rm -r after/registry/{ranges,peerserverleases}
+        boltfs etcd put db all
+        boltfs check db
+        boltfs export --etcd db after
+        rm -r after/registry/{ranges,peerserverleases}
         diff -r out/registry after/registry
-        sed -i -e 's/^  uid: /&other-/' -e 's/10\\.0\\.0\\./10.9.0./' all
+
+        # The same objects of another cluster have other UIDs and addresses.
+        sed -i -e 's/^  uid: /&other-/' -e 's/10\.0\.0\./10.9.0./' all
         boltfs etcd put db all")
         .expect_success();
     let service = get_object(&case, "/registry/services/specs/default/kubernetes");
@@ -386,7 +380,7 @@ fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects()
 // Proves K39, K159.
 #[test]
 fn etcd_put_derives_the_keys_of_documents_and_lists() {
-    let case = sample_case();
+    let case = Case::cluster();
     let definition = "spec: {group: a.example, scope: Cluster, names: {plural: mice, kind: Mouse},
   versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]}";
     let documents = [
@@ -421,7 +415,8 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
         "echo '{\"a\" 1}' | boltfs etcd put db -",
         "this is not JSON",
     );
-    let changes = case.sh("cp db before; boltfs etcd put db a - -n shop <b
+    let changes = case.sh("cp db before
+        boltfs etcd put db a - -n shop <b
         diff <(boltfs etcd get before -o keys) <(boltfs etcd get db -o keys) |
             grep '^[<>]' || true");
     let keys = [
@@ -441,7 +436,7 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
 // Proves K38, K39.
 #[test]
 fn the_key_prefix_of_the_cluster_is_detected() {
-    let case = sample_case();
+    let case = Case::cluster();
     case.sh("boltfs rm -r db /registry/secrets; boltfs mv db /registry .etcd/prod/one")
         .expect_success();
     let text = manifest("v1 Namespace", "new", "---\n") + &manifest("v1 ConfigMap", "new/a", "");
@@ -460,13 +455,13 @@ fn the_key_prefix_of_the_cluster_is_detected() {
 // Proves K158.
 #[test]
 fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
-    let case = sample_case();
+    let case = Case::cluster();
     let job = "spec: {template: {spec: {restartPolicy: Never, containers: [{name: c}]}}}";
     fs::write(case.join("f"), manifest("batch/v1 Job", "new", job)).unwrap();
-    let output = case.sh(
-        "boltfs db mnt; install -D f mnt/.etcd/registry/jobs/shop/new
-        boltfs commit mnt 2>/dev/null; boltfs umount mnt",
-    );
+    let output = case.sh("boltfs db mnt
+        install -D f mnt/.etcd/registry/jobs/shop/new
+        boltfs commit mnt 2>/dev/null
+        boltfs umount mnt");
     assert!(output.stderr.contains("nothing"), "{output}");
     let job = get_object(&case, "/registry/jobs/shop/new");
     assert_eq!(job["metadata"]["generation"], 1);
@@ -475,7 +470,7 @@ fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
 // Proves K151.
 #[test]
 fn merge_keys_are_merged_or_refused() {
-    let case = sample_case();
+    let case = Case::cluster();
     let database = |spec: &str| manifest("example.com/v1 Database", "shop/m", spec);
     put_manifest(
         &case,

@@ -9,14 +9,14 @@ const PREFIXES: [&str; 3] = ["/kubernetes.io/cluster1", "/one", "/a/b.example/po
 /// Returns a case with the sample cluster in `usual`, and the same objects below `prefix` in `db`.
 /// The Secrets are left out, because they are encrypted for their keys.
 fn case_with_prefix(prefix: &str) -> Case {
-    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
-    let case = Case::with(|db| {
-        fs::copy(format!("{examples}/cluster.db"), db).unwrap();
-    });
-    fs::copy(format!("{examples}/encryption.yaml"), case.join("keys")).unwrap();
+    let case = Case::cluster();
+    let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
+    fs::copy(keys, case.join("keys")).unwrap();
     case.sh(&format!(
-        "boltfs rm -r db /registry/secrets; cp db usual
-         boltfs mv db /registry .etcd{prefix}; boltfs etcd compact db"
+        "boltfs rm -r db /registry/secrets
+         cp db usual
+         boltfs mv db /registry .etcd{prefix}
+         boltfs etcd compact db"
     ))
     .expect_success();
     case
@@ -59,8 +59,10 @@ fn a_namespace_comes_back_with_its_content_below_any_prefix() {
         let case = case_with_prefix(prefix);
         case.sh(&format!(
             "boltfs etcd get db >before
-             boltfs rm -r db {prefix}/{{namespaces,configmaps,deployments}}/shop; cp db by-key
-             boltfs etcd undelete db namespace/shop; boltfs etcd get db | diff before -
+             boltfs rm -r db {prefix}/{{namespaces,configmaps,deployments}}/shop
+             cp db by-key
+             boltfs etcd undelete db namespace/shop
+             boltfs etcd get db | diff before -
              boltfs etcd undelete by-key {prefix}/namespaces/shop
              boltfs etcd get by-key | diff before -"
         ))
@@ -76,7 +78,8 @@ fn a_new_secret_is_encrypted_below_any_prefix() {
         case.sh(&format!(
             "echo '{{apiVersion: v1, kind: Secret, metadata: {{name: s}}, data: {{a: YQ==}}}}' >f
              boltfs etcd put db f --namespace shop --encryption-config keys
-             boltfs etcd get db -o raw {prefix}/secrets/shop/s >stored; grep -qa ^k8s:enc: stored"
+             boltfs etcd get db -o raw {prefix}/secrets/shop/s >stored
+             grep -qa ^k8s:enc: stored"
         ))
         .expect_success();
     }
@@ -86,10 +89,10 @@ fn a_new_secret_is_encrypted_below_any_prefix() {
 #[test]
 fn a_second_cluster_is_neither_mixed_in_silently_nor_created_by_a_typo() {
     let case = case_with_prefix("/t/a");
-    let both = case.sh(
-        "boltfs etcd get usual ns/kube-system >ns; boltfs etcd get usual cm/app >cm
-         boltfs etcd get usual ns/shop >shop; boltfs etcd put db ns shop cm --etcd-prefix /t/b",
-    );
+    let both = case.sh("boltfs etcd get usual ns/kube-system >ns
+         boltfs etcd get usual cm/app >cm
+         boltfs etcd get usual ns/shop >shop
+         boltfs etcd put db ns shop cm --etcd-prefix /t/b");
     both.expect_success();
     let mixed = case.sh("boltfs etcd get db -n shop").stderr;
     assert!(mixed.contains("several clusters: /t/a/, /t/b/"), "{mixed}");

@@ -4,14 +4,15 @@ use std::fs;
 
 use serde_json::json;
 
-use super::manifests::{assert_refused, get_object, manifest, put_manifest, sample_case};
+use super::manifests::{assert_refused, get_object, manifest, put_manifest};
+use crate::common::case::Case;
 
 const PUT: &str = "boltfs etcd put db f";
 
 // Proves K153, K154.
 #[test]
 fn a_replacement_keeps_the_field_managers_and_the_marks_of_helm() {
-    let case = sample_case();
+    let case = Case::cluster();
     let key = "/registry/configmaps/shop/chart";
     let plain = json!({"apiVersion": "v1", "kind": "ConfigMap",
                        "metadata": {"name": "chart", "namespace": "shop"}, "data": {"a": "2"}});
@@ -43,7 +44,7 @@ fn a_replacement_keeps_the_field_managers_and_the_marks_of_helm() {
 // Proves K164.
 #[test]
 fn two_live_objects_cannot_share_a_uid() {
-    let case = sample_case();
+    let case = Case::cluster();
     for key in ["deployments/shop/web", "example.com/databases/shop/orders"] {
         let key = format!("/registry/{key}");
         let mut copy = get_object(&case, &key);
@@ -61,17 +62,19 @@ fn two_live_objects_cannot_share_a_uid() {
     fs::write(case.join("f"), twins.join("---\n")).unwrap();
     assert_refused(&case, PUT, "/registry/minions/a has the same");
     // A renamed object is the only one with its UID.
-    case.sh(
-        "boltfs export --etcd db out; cd out/registry/configmaps/shop
-        sed 's/^  name: app/  name: new/' app >new; rm app; cd -; boltfs apply out",
-    )
-    .expect_success();
+    case.sh("boltfs export --etcd db out
+        cd out/registry/configmaps/shop
+        sed 's/^  name: app/  name: new/' app >new
+        rm app
+        cd -
+        boltfs apply out")
+        .expect_success();
 }
 
 // Proves V41, K161.
 #[test]
 fn a_copied_service_cannot_take_an_address_and_a_restored_one_gets_a_warning() {
-    let case = sample_case();
+    let case = Case::cluster();
     let mut copy = get_object(&case, "/registry/services/specs/default/kubernetes");
     copy["metadata"]["name"] = json!("copy");
     copy["metadata"]["creationTimestamp"] = json!("2020-01-02T03:04:05Z");
@@ -91,9 +94,10 @@ fn a_copied_service_cannot_take_an_address_and_a_restored_one_gets_a_warning() {
 // Proves K37.
 #[test]
 fn fields_whose_absence_makes_a_controller_panic_are_required() {
-    let case = sample_case();
+    let case = Case::cluster();
     let job = |fields: &str| {
         let pod = "{spec: {restartPolicy: Never, containers: [{name: c}]}}";
+        // The length gives each Job of this test its own name.
         let name = format!("shop/job{}", fields.len());
         let spec = format!("spec: {{{fields}, template: {pod}}}");
         manifest("batch/v1 Job", &name, &spec)
@@ -125,24 +129,25 @@ fn fields_whose_absence_makes_a_controller_panic_are_required() {
 // Proves K165.
 #[test]
 fn an_object_above_the_request_limit_of_etcd_needs_force() {
-    let case = sample_case();
+    const REQUEST_LIMIT: usize = 1536 * 1024;
+    let case = Case::cluster();
     let sized = |len: usize| {
         let data = format!("data: {{a: {}}}", "x".repeat(len));
         manifest("v1 ConfigMap", "shop/large", &data)
     };
-    put_manifest(&case, &sized((3 << 19) - 1000));
-    fs::write(case.join("f"), sized(3 << 19)).unwrap();
+    put_manifest(&case, &sized(REQUEST_LIMIT - 1000));
+    fs::write(case.join("f"), sized(REQUEST_LIMIT)).unwrap();
     assert_refused(&case, PUT, "request limit of 1.5 MiB");
     assert_refused(&case, "boltfs etcd encode f", "request limit of 1.5 MiB");
     case.sh(&format!("{PUT} --force")).expect_success();
     // This cluster may have a higher limit.
-    put_manifest(&case, &sized((3 << 19) + 1));
+    put_manifest(&case, &sized(REQUEST_LIMIT + 1));
 }
 
 // Proves K38.
 #[test]
 fn the_newest_built_in_kinds_have_their_keys_and_hide_no_custom_resource() {
-    let case = sample_case();
+    let case = Case::cluster();
     for (kind, key) in [
         ("scheduling.k8s.io/v1alpha3 Workload", "workloads/shop/a"),
         ("scheduling.k8s.io/v1alpha3 PodGroup", "podgroups/shop/a"),
@@ -182,7 +187,7 @@ fn the_newest_built_in_kinds_have_their_keys_and_hide_no_custom_resource() {
 // Proves K154.
 #[test]
 fn a_manifest_keeps_the_owners_of_the_replaced_object() {
-    let case = sample_case();
+    let case = Case::cluster();
     let owner = "ownerReferences: [{apiVersion: v1, kind: Namespace, name: shop, uid: u}]";
     let owned = manifest("v1 ConfigMap", &format!("shop/owned, {owner}"), "");
     put_manifest(&case, &owned);
@@ -198,7 +203,7 @@ fn a_manifest_keeps_the_owners_of_the_replaced_object() {
 // Proves K157, K163.
 #[test]
 fn a_changed_selector_or_volume_is_refused_unless_the_object_is_recreated() {
-    let case = sample_case();
+    let case = Case::cluster();
     let claim = |volume: &str| {
         let request = "accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}";
         let spec = format!("spec: {{{request}, storageClassName: a, volumeName: {volume}}}");
@@ -223,7 +228,7 @@ fn a_changed_selector_or_volume_is_refused_unless_the_object_is_recreated() {
 // Proves K158.
 #[test]
 fn string_data_becomes_data() {
-    let case = sample_case();
+    let case = Case::cluster();
     // The other Secrets are encrypted, so a plaintext one would be refused.
     case.sh("boltfs rm -r db /registry/secrets")
         .expect_success();
@@ -239,7 +244,7 @@ fn string_data_becomes_data() {
 // Proves K166.
 #[test]
 fn an_object_without_its_namespace_is_stored_with_a_warning() {
-    let case = sample_case();
+    let case = Case::cluster();
     let report = put_manifest(&case, &manifest("v1 ConfigMap", "gone/a", ""));
     assert!(
         report.contains("namespace \"gone\" does not exist"),

@@ -33,6 +33,7 @@ fn a_manifest_gets_its_name_from_the_key_and_the_server_set_fields() {
     let metadata = |name| new.text_at(&["metadata", name]);
     assert_eq!((metadata("name"), metadata("namespace")), ("app", "shop"));
     assert!(metadata("creationTimestamp").ends_with('Z'));
+    // A random UUID has the form xxxxxxxx-xxxx-4xxx-xxxx-xxxxxxxxxxxx.
     assert_eq!((metadata("uid").len(), &metadata("uid")[14..15]), (36, "4"));
     assert_eq!(metadata("resourceVersion"), "");
     let other = finish_manifest("/registry/configmaps/shop/other", text, None);
@@ -51,8 +52,14 @@ fn a_manifest_gets_its_name_from_the_key_and_the_server_set_fields() {
 fn an_object_that_replaces_another_keeps_its_uid() {
     let stored = &protobuf_objects()[CONFIG];
     let old = object::read(stored).unwrap();
-    let manifest =
-        "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: cm-1\n  uid: other\ndata: {a: b}\n";
+    let manifest = r"
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: cm-1
+  uid: other
+data: {a: b}
+";
     let new = finish_manifest(CONFIG, manifest, Some(stored));
     for name in ["uid", "creationTimestamp", "namespace"] {
         let path = ["metadata", name];
@@ -72,41 +79,29 @@ fn an_object_that_replaces_another_keeps_its_uid() {
 #[test]
 fn removing_the_last_finalizer_deletes_a_terminating_object() {
     let key = "/registry/persistentvolumes/pv-1";
-    let volume = |lines: &str| {
-        let text = "apiVersion: v1\nkind: PersistentVolume\nmetadata:\n  name: pv-1\n  uid: a\n";
-        let text = format!("{text}  creationTimestamp: \"2026-01-01T00:00:00Z\"\n{lines}");
-        encode_manifest(&text, None)
+    let head = r#"
+apiVersion: v1
+kind: PersistentVolume
+metadata:
+  name: pv-1
+  uid: a
+  creationTimestamp: "2026-01-01T00:00:00Z"
+"#;
+    let volume =
+        |metadata: &[&str]| encode_manifest(&(head.to_owned() + &metadata.join("\n")), None);
+    let is_removed = |before: &[&str], after: &[&str]| {
+        finish(key.as_bytes(), &volume(after), Some(&volume(before)), None) == Finished::Removed
     };
-    let deleted = "  deletionTimestamp: \"2026-01-02T00:00:00Z\"\n";
-    let held = "  finalizers: [a, b]\n";
-    let grace = "  deletionGracePeriodSeconds: 30\n";
-    for (before, after, is_removed) in [
-        (format!("{deleted}{held}"), deleted.to_owned(), true),
-        (format!("{deleted}{held}"), String::new(), true),
-        (
-            format!("{deleted}{held}"),
-            format!("{deleted}  finalizers: [a]\n"),
-            false,
-        ),
-        (held.to_owned(), String::new(), false),
-        (
-            format!("{deleted}{grace}{held}"),
-            format!("{deleted}{grace}"),
-            false,
-        ),
-    ] {
-        let found = finish(
-            key.as_bytes(),
-            &volume(&after),
-            Some(&volume(&before)),
-            None,
-        );
-        assert_eq!(
-            found == Finished::Removed,
-            is_removed,
-            "{before} to {after}"
-        );
-    }
+    let deleted = r#"  deletionTimestamp: "2026-01-02T00:00:00Z""#;
+    let held = "  finalizers: [a, b]";
+    let still_held = "  finalizers: [a]";
+    let grace = "  deletionGracePeriodSeconds: 30";
+
+    assert!(is_removed(&[deleted, held], &[deleted]));
+    assert!(is_removed(&[deleted, held], &[]));
+    assert!(!is_removed(&[deleted, held], &[deleted, still_held]));
+    assert!(!is_removed(&[held], &[]));
+    assert!(!is_removed(&[deleted, grace, held], &[deleted, grace]));
 }
 
 /// Simulates `sed` on the stored bytes. A mount shows these for kinds that are newer than boltfs.
@@ -139,6 +134,7 @@ fn a_text_edit_that_breaks_the_lengths_is_found_in_every_kind() {
             assert!(verify(&broken).is_err(), "{}", String::from_utf8_lossy(to));
         }
     }
+    // The CBOR of `{kind: Foo, spec: {a: [1, 258]}}`.
     let cbor = b"\xd9\xd9\xf7\xa2\x44kind\x43Foo\x44spec\xa1\x41a\x82\x01\x19\x01\x02";
     assert_eq!(verify(cbor), Ok(()));
     assert!(verify(&replace(cbor, b"Foo", b"Gadget")).is_err());

@@ -57,18 +57,34 @@ fn text_encoding_and_line_endings_do_not_change_an_object() {
 // Proves K28.
 #[test]
 fn field_order_and_indentation_do_not_change_an_object() {
-    let clean = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: app\n\
-                 data:\n  a: b\n  c: |\n    d\n    e\n";
+    let clean = r"apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: app
+data:
+  a: b
+  c: |
+    d
+    e
+";
+    let reordered = r"data:
+    c: |
+        d
+        e
+    a: 'b'
+kind: ConfigMap
+metadata: {name: app}
+apiVersion: v1
+";
+    let json = r#"{"kind": "ConfigMap", "apiVersion": "v1",
+        "data": {"a": "b", "c": "d\ne\n"}, "metadata": {"name": "app"}}"#;
+    let flow_style =
+        r#"{kind: ConfigMap, apiVersion: v1, data: {a: b, c: "d\ne\n"}, metadata: {name: app}}"#;
+
     let Ok(Saved::Changed(expected)) = save(clean.as_bytes(), None) else {
         panic!("not shown as an object");
     };
-    for other in [
-        "data:\n    c: |\n        d\n        e\n    a: 'b'\nkind: ConfigMap\n\
-         metadata: {name: app}\napiVersion: v1\n",
-        "{\"kind\": \"ConfigMap\", \"apiVersion\": \"v1\",\n \
-         \"data\": {\"a\": \"b\", \"c\": \"d\\ne\\n\"}, \"metadata\": {\"name\": \"app\"}}",
-        "{kind: ConfigMap, apiVersion: v1, data: {a: b, c: \"d\\ne\\n\"}, metadata: {name: app}}",
-    ] {
+    for other in [reordered, json, flow_style] {
         assert_eq!(
             save(other.as_bytes(), None),
             Ok(Saved::Changed(expected.clone())),
@@ -82,7 +98,12 @@ fn field_order_and_indentation_do_not_change_an_object() {
 fn likely_mistakes_are_refused_with_line_and_cause() {
     let key = "/registry/configmaps/default/cm-1";
     let stored = &fixture_values("k136.snap.db")[key];
-    let head = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: cm-1\ndata:\n";
+    let head = r"apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: cm-1
+data:
+";
     for (rest, words) in [
         (
             "  a: “b”\n".to_owned(),

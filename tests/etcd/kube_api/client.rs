@@ -94,8 +94,9 @@ impl Shell {
         while !head.ends_with("\r\n\r\n") {
             assert!(reader.read_line(&mut head).unwrap() > 0, "{head}");
         }
+        let status = head.split(' ').nth(1).expect("a status line");
         Response {
-            code: head[9..12].parse().expect("a status"),
+            code: status.parse().expect("a status"),
             headers: head.to_lowercase(),
             reader,
         }
@@ -208,7 +209,7 @@ impl Response {
         let mut line = String::new();
         self.reader.read_line(&mut line).ok()?;
         let len = usize::from_str_radix(line.trim_end(), 16).ok()?;
-        let mut chunk = vec![0; len + 2];
+        let mut chunk = vec![0; len + "\r\n".len()];
         self.reader.read_exact(&mut chunk).ok()?;
         chunk.truncate(len);
         Some(chunk)
@@ -219,14 +220,16 @@ impl Response {
         let mut lines = self.headers.lines();
         if let Some(len) = lines.find_map(|line| line.strip_prefix("content-length: ")) {
             let mut body = vec![0; len.parse().expect("a number")];
-            return self.reader.read_exact(&mut body).ok().map(|()| body);
+            self.reader.read_exact(&mut body).ok()?;
+            return Some(body);
         }
         let mut body = Vec::new();
         loop {
-            match self.read_chunk()? {
-                chunk if chunk.is_empty() => return Some(body),
-                chunk => body.extend(chunk),
+            let chunk = self.read_chunk()?;
+            if chunk.is_empty() {
+                return Some(body);
             }
+            body.extend(chunk);
         }
     }
 

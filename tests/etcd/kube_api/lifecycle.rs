@@ -11,12 +11,6 @@ use crate::common::{Etcd, TempDir};
 
 const REVIEW: &str = "POST /apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
 
-fn sample_case() -> Case {
-    Case::with(|db| {
-        fs::copy(super::example_path("cluster.db"), db).unwrap();
-    })
-}
-
 // Proves K47.
 #[test]
 fn a_request_without_the_secret_of_this_run_is_unauthorized() {
@@ -66,6 +60,7 @@ fn a_request_without_the_secret_of_this_run_is_unauthorized() {
     // The kernel's table of sockets has the listener on 127.0.0.1, not on all interfaces.
     let port: u16 = shell.address.rsplit(':').next().unwrap().parse().unwrap();
     let host = u32::from_ne_bytes([127, 0, 0, 1]);
+    // The columns are the local address, the remote address, and the state, where 0A is LISTEN.
     let listener = format!("{host:08X}:{port:04X} 00000000:0000 0A");
     assert!(
         fs::read_to_string("/proc/net/tcp")
@@ -98,7 +93,8 @@ fn requests_are_limited_in_size_and_a_stalled_client_blocks_no_other() {
         );
     }
     let chunked = [&*authorization, "Transfer-Encoding: chunked"];
-    let body = format!("10001\r\n{}", "a".repeat(0x10001));
+    let chunk_len = 64 * 1024 + 1;
+    let body = format!("{chunk_len:x}\r\n{}", "a".repeat(chunk_len));
     shell.send(REVIEW, &chunked, body.as_bytes()).message(413);
     assert_eq!(shell.send("GET /a b c", &[&authorization], b"").code, 400);
     shell.write(REVIEW, b"{").message(400);
@@ -186,7 +182,7 @@ fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
 // Proves K117.
 #[test]
 fn the_exit_status_is_that_of_the_command_or_125() {
-    let case = sample_case();
+    let case = Case::cluster();
     let shell = |rest: &str| {
         case.sh(&format!(
             "mkdir -p tmp; TMPDIR=tmp boltfs etcd shell {rest}"
@@ -226,13 +222,17 @@ fn the_exit_status_is_that_of_the_command_or_125() {
 // Proves K73.
 #[test]
 fn neither_bashrc_nor_helms_variables_lead_to_the_real_cluster() {
-    let case = sample_case();
+    let case = Case::cluster();
     let output = case.sh(
-        r#"echo 'export KUBECONFIG=/etc/kubernetes/admin.conf; was_read=yes' >.bashrc
+        r#"echo 'export KUBECONFIG=$HOME/admin.conf; was_read=yes' >.bashrc
         export HOME=$PWD HELM_KUBECONTEXT=production
         echo 'grep current-context $KUBECONFIG; echo ${HELM_KUBECONTEXT-unset}' >lines
         SHELL=/bin/sh boltfs etcd shell db <lines
-        mkdir bin; printf '#!/bin/sh\nexec /bin/bash "$@" -i' >bin/bash; chmod +x bin/bash
+
+        # This bash is interactive without a terminal, so it reads .bashrc.
+        mkdir bin
+        printf '#!/bin/sh\nexec /bin/bash "$@" -i' >bin/bash
+        chmod +x bin/bash
         echo 'echo $was_read' | cat lines - | SHELL=bin/bash setsid -w boltfs etcd shell db"#,
     );
     let output = output.expect_success();
@@ -277,7 +277,7 @@ fn a_cluster_is_found_under_any_prefix_and_several_need_a_choice() {
 // Proves K120.
 #[test]
 fn a_cluster_below_a_usual_prefix_is_not_served_as_an_empty_one() {
-    let case = sample_case();
+    let case = Case::cluster();
     case.sh("boltfs rm -r db /registry/secrets; boltfs mv db /registry .etcd/kubernetes.io/one")
         .expect_success();
     let shell = Shell::start(&case.db(), &[]);
@@ -302,7 +302,7 @@ fn impersonation_is_refused() {
 // Proves K121.
 #[test]
 fn without_the_key_file_the_error_has_the_command_that_lists_the_names() {
-    let case = sample_case();
+    let case = Case::cluster();
     let shell = Shell::start(&case.db(), &[]);
     for path in ["/api/v1/secrets", "/api/v1/namespaces/shop/secrets"] {
         let message = shell.error(path, 500);

@@ -50,30 +50,27 @@ fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
             }
         }
     }
-    let stored = live_values(&file)
-        .into_iter()
-        .filter_map(|(key, value)| Some((key, boltfs::k8s::object::read(&value)?)))
-        .map(|(key, object)| (key, object.text_at(&["metadata", "uid"]).to_owned()));
-    let missing: Vec<_> = stored
-        .filter(|(_, uid)| !uid.is_empty() && !found.contains(uid))
-        .collect();
-    assert!(
-        missing.is_empty() && found.len() > 100,
-        "{missing:?} of {}",
-        found.len()
-    );
+    assert!(found.len() > 100, "{} objects", found.len());
+    for (key, value) in live_values(&file) {
+        if let Some(object) = boltfs::k8s::object::read(&value) {
+            let uid = object.text_at(&["metadata", "uid"]);
+            assert!(uid.is_empty() || found.contains(uid), "{key} is not served");
+        }
+    }
 }
 
 // Proves K118.
 #[test]
-fn pages_add_up_to_the_list_and_bad_parameters_are_named() {
+fn pages_add_up_to_the_list() {
     let dir = TempDir::new("shell-pages");
     let shell = Shell::start(&copy_sample(&dir), &[]);
     let services = "/apis/apiregistration.k8s.io/v1/apiservices";
-    for selector in ["", "kube-aggregator.kubernetes.io%2Fautomanaged+in+(true)"] {
+    // The sample has 22 APIServices, one of them with this label.
+    let by_label = "kube-aggregator.kubernetes.io%2Fautomanaged+in+(true)";
+    for (selector, count) in [("", 22), (by_label, 1)] {
         let list = format!("{services}?labelSelector={selector}");
         let all = shell.names(&list);
-        assert_eq!(all.len(), if selector.is_empty() { 22 } else { 1 });
+        assert_eq!(all.len(), count);
         for limit in [1, 5, 22, 23] {
             let mut paged = Vec::new();
             let mut token = Some(String::new());
@@ -89,6 +86,13 @@ fn pages_add_up_to_the_list_and_bad_parameters_are_named() {
     let others = shell.names("/api/v1/configmaps?fieldSelector=metadata.namespace!%3Dkube-system");
     assert_eq!(others, ["app"]);
     assert!(shell.names("/api/v1/namespaces/sho/configmaps").is_empty());
+}
+
+// Proves K118.
+#[test]
+fn bad_parameters_and_paths_are_refused_with_the_cause() {
+    let dir = TempDir::new("shell-parameters");
+    let shell = Shell::start(&copy_sample(&dir), &[]);
     for (query, code, words) in [
         ("limit=-1", 400, "invalid limit"),
         ("continue=0", 400, "continue token"),

@@ -49,9 +49,7 @@ harmless
 ";
 
 fn case_with_startup_files() -> Case {
-    let case = Case::with(|db| {
-        fs::copy(super::example_path("cluster.db"), db).unwrap();
-    });
+    let case = Case::cluster();
     case.sh(
         "mkdir -p bin rke2 .config/fish .local/share/fish/generated_completions
         ln -s $(which env grep sed mkdir uname) bin

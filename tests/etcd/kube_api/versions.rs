@@ -9,8 +9,22 @@ use crate::common::TempDir;
 
 fn api_service(name: &str) -> Vec<u8> {
     encode_object(&format!(
-        "{{apiVersion: apiregistration.k8s.io/v1beta1, kind: APIService, \
-         metadata: {{name: {name}}}}}"
+        r"
+apiVersion: apiregistration.k8s.io/v1beta1
+kind: APIService
+metadata: {{name: {name}}}
+"
+    ))
+}
+
+fn autoscaler(name: &str, version: &str, field: &str) -> Vec<u8> {
+    encode_object(&format!(
+        r"
+apiVersion: autoscaling/{version}
+kind: HorizontalPodAutoscaler
+metadata: {{name: {name}, namespace: shop}}
+spec: {{maxReplicas: 3, {field}}}
+"
     ))
 }
 
@@ -30,12 +44,6 @@ fn offered_versions(shell: &Shell, group: &str) -> Vec<Value> {
 #[test]
 fn a_built_in_object_is_converted_only_if_no_field_is_lost() {
     let dir = TempDir::new("shell-versions");
-    let autoscaler = |name: &str, version: &str, field: &str| {
-        encode_object(&format!(
-            "{{apiVersion: autoscaling/{version}, kind: HorizontalPodAutoscaler, metadata: \
-             {{name: {name}, namespace: shop}}, spec: {{maxReplicas: 3, {field}}}}}"
-        ))
-    };
     let old = autoscaler("old", "v1", "targetCPUUtilizationPercentage: 70");
     let new = autoscaler("new", "v2", "metrics: [{type: Resource}]");
     let cron_job = "{apiVersion: batch/v1beta1, kind: CronJob, spec: {schedule: '@daily'}}";
@@ -58,7 +66,7 @@ fn a_built_in_object_is_converted_only_if_no_field_is_lost() {
     ];
     let data = data_dir_with(&dir, &values);
 
-    // With only the old object, kubectl must not prefer v2.
+    // Revision 6 is the fifth put. With only the old object, kubectl must not prefer v2.
     assert_eq!(
         offered_versions(&Shell::start(&data, &["--revision", "6"]), "autoscaling"),
         ["v1"]
@@ -116,8 +124,13 @@ spec:
 
 fn custom_resource(kind: &str) -> Vec<u8> {
     encode_object(&format!(
-        "{{apiVersion: {}s.example/v1, kind: {kind}, metadata: {{name: a}}, size: 3, conditions: \
-         [{{type: Synced, status: 'False'}}, {{type: Ready, status: 'True'}}]}}",
+        r"
+apiVersion: {}s.example/v1
+kind: {kind}
+metadata: {{name: a}}
+size: 3
+conditions: [{{type: Synced, status: 'False'}}, {{type: Ready, status: 'True'}}]
+",
         kind.to_lowercase()
     ))
 }

@@ -12,6 +12,7 @@ use crate::support::keys::{
     send_random_changes, served_keys_at, served_state, start_restored,
 };
 
+/// The new value of each edited key. `None` deletes the key.
 pub type Edits = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 fn to_changes(edits: &Edits) -> BTreeMap<Vec<u8>, KeyChange<'_>> {
@@ -221,7 +222,8 @@ fn a_revision_bump_marks_older_revisions_as_compacted() {
         std::fs::copy(dir.join("snapshot.db"), &file).unwrap();
         commit_to(&open_writable(&file), &open(&file), appended.edits());
         let mut keys = before.clone();
-        keys.extend(expected_state(&Keys::new(), last - 1, &edits).0);
+        let (added, _) = expected_state(&Keys::new(), last - 1, &edits);
+        keys.extend(added);
         let ours = open(&file);
         assert_eq!(indexed_keys(&ours, &Index::latest(&ours).unwrap()), keys);
         check(&ours, &mut |finding| panic!("{finding:?}"));

@@ -216,6 +216,7 @@ fn a_damaged_database_is_not_compacted() {
         .unwrap()
         .pgid();
     let disk = std::fs::File::options().write(true).open(&file).unwrap();
+    // The element headers follow the page header of 16 bytes.
     disk.write_all_at(&[0xff; 64], page * snapshot.page_size() as u64 + 16)
         .unwrap();
     let refused = run_etcd_command(&["compact"], &file).expect_failure();

@@ -74,7 +74,9 @@ fn keys_from_before_a_new_wal_are_missed_if_their_page_is_lost() {
 fn the_wal_is_not_applied_twice_to_a_restored_database() {
     let (dirs, source, _) = small_etcd(Whole);
     dirs.restore("d.snapshot", "restored");
-    dirs.sh("cp restored/member/snap/db d/member/snap/db; cp -a d without; rm without/*/*/*.snap");
+    dirs.sh("cp restored/member/snap/db d/member/snap/db
+         cp -a d without
+         rm without/*/*/*.snap");
     for directory in ["d", "without"] {
         let report = dirs.exits(1, &format!("check {directory}"));
         assert_contains(&report, "applied twice");

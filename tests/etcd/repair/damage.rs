@@ -5,8 +5,18 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use crate::common::Rng;
+use crate::support::keys;
 
 pub const PAGE: usize = 4096;
+/// The length of the page ID, with which each page starts.
+pub const PAGE_ID_LEN: usize = 8;
+
+/// The file offsets of the top page of bucket `key`, and of its outermost children.
+pub struct KeyBucketPages {
+    pub top: usize,
+    pub first_child: usize,
+    pub last_child: usize,
+}
 
 /// A record of a WAL segment.
 pub struct WalRecord {
@@ -105,22 +115,23 @@ impl MemberFiles {
 
     /// Returns the offsets of the WAL records of more than 300 bytes, which are writes.
     pub fn writes(&self) -> Vec<usize> {
-        let long = self
-            .records()
+        self.records()
             .into_iter()
-            .filter(|record| record.bytes.len() > 300);
-        long.map(|record| record.offset).collect()
+            .filter(|record| record.bytes.len() > 300)
+            .map(|record| record.offset)
+            .collect()
     }
 
     /// Returns the offsets of the WAL records of raft snapshots.
     pub fn snapshot_records(&self) -> Vec<usize> {
         // The type follows the length field and one tag byte.
+        const TYPE_OFFSET: usize = 9;
         const SNAPSHOT: u8 = 5;
-        let found = self
-            .records()
+        self.records()
             .into_iter()
-            .filter(|record| record.bytes[9] == SNAPSHOT);
-        found.map(|record| record.offset).collect()
+            .filter(|record| record.bytes[TYPE_OFFSET] == SNAPSHOT)
+            .map(|record| record.offset)
+            .collect()
     }
 
     /// Returns the first WAL record that contains `text`.
@@ -141,7 +152,9 @@ impl MemberFiles {
         let last = self.records().pop().expect("a record");
         // A record of 4,096 bytes: an entry with a checksum and 4,085 bytes of data.
         let head = [
-            0x08, 0x02, 0x10, 0x81, 0x81, 0x81, 0x81, 0x01, 0x1a, 0xf5, 0x1f,
+            0x08, 0x02, // type
+            0x10, 0x81, 0x81, 0x81, 0x81, 0x01, // CRC
+            0x1a, 0xf5, 0x1f, // length of the data
         ];
         let torn = [&4096_u64.to_le_bytes()[..], &head, &[b'x'; 100]].concat();
         overwrite(&self.wal(), last.end(), &torn);
@@ -157,6 +170,27 @@ impl MemberFiles {
         }
         assert_ne!(zeroed, 0, "no {text}");
         fs::write(self.db(), bytes).expect("the database is writable");
+    }
+
+    /// Locates the top of bucket `key`, which must be a branch page.
+    pub fn key_bucket_pages(&self) -> KeyBucketPages {
+        let snapshot = keys::open(&self.db());
+        let records = snapshot.root().bucket(b"key").unwrap().unwrap();
+        let top = records.root_page().unwrap();
+        let child = |index| top.child(index).unwrap().pgid as usize * PAGE;
+        KeyBucketPages {
+            top: top.offset() as usize,
+            first_child: child(0),
+            last_child: child(top.count() - 1),
+        }
+    }
+
+    /// Gives the page at offset `to` the content of the page at `from`. The page keeps its ID, so
+    /// it looks like a stale page of an earlier commit.
+    pub fn copy_page(&self, from: usize, to: usize) {
+        let database = fs::read(self.db()).expect("the database is readable");
+        let content = &database[from + PAGE_ID_LEN..from + PAGE];
+        overwrite(&self.db(), to + PAGE_ID_LEN, content);
     }
 
     pub fn zero_meta_pages(&self) {

@@ -275,7 +275,9 @@ fn a_restored_or_edited_directory_is_healthy_before_and_after_its_first_start() 
         &format!("rm -r d; {restore} --name one"),
         &format!("rm -r d; {restore} --name one --keep-revisions"),
         "boltfs etcd restore d d",
-        "rm -r d; cp -a source d; boltfs etcd restore early.snapshot d --wal d",
+        "rm -r d
+         cp -a source d
+         boltfs etcd restore early.snapshot d --wal d",
         "echo edited | boltfs put d .etcd/app/k001; boltfs rm d .etcd/app/k002",
         "boltfs etcd compact d",
         "boltfs compact --in-place d; boltfs wipe d",
@@ -283,7 +285,7 @@ fn a_restored_or_edited_directory_is_healthy_before_and_after_its_first_start() 
     dirs.restore("d.snapshot", "d");
     for change in changes {
         println!("== {change}");
-        dirs.sh(&format!("true; {change}"));
+        dirs.sh(change);
         assert_healthy(&dirs.case, "d");
         assert_stays_healthy(&dirs, &[], |_, gateway| fill(gateway, 0..5));
     }

@@ -104,6 +104,7 @@ fn a_lost_database_that_etcd_would_not_notice_is_reported() {
     let (dirs, source, _) = small_etcd(Recent);
     dirs.sh("rm d/member/snap/*");
     let served = dirs.keys_if_started("d").expect("etcd starts");
+    // The 20 keys from before the restore are not in the WAL.
     assert_eq!(served.len(), source.keys.len() - 20);
     dirs.rejected("d");
     exits_unchanged(&dirs.case, "d", 1, "repair d");
@@ -116,7 +117,9 @@ fn a_database_without_the_bucket_key_or_meta_is_damaged() {
     for bucket in ["key", "meta"] {
         dirs.copy("intact", "d");
         dirs.sh(&format!(
-            "cp d/member/snap/db one; boltfs rm -r --force one {bucket}; cp one d/member/snap/db"
+            "cp d/member/snap/db one
+             boltfs rm -r --force one {bucket}
+             cp one d/member/snap/db"
         ));
         assert_repaired_exactly(&dirs, &source);
     }
@@ -227,7 +230,8 @@ fn salvage_a_salvage_mount_and_get_show_the_state_that_repair_writes() {
         assert_eq!(get("saved"), shown);
         assert_eq!(boltfs(&dirs.case, "etcd get d").code(), salvage.code());
         let mounted = dirs.sh("boltfs -o salvage d mnt >/dev/null 2>&1
-             ls mnt/.etcd/app | wc -l; head -c 9 mnt/.etcd/app/k050
+             ls mnt/.etcd/app | wc -l
+             head -c 9 mnt/.etcd/app/k050
              boltfs umount mnt >/dev/null 2>&1");
         assert_eq!(mounted, format!("{}\nvalue050-", source.keys.len()));
         let repair = boltfs(&dirs.case, "repair d");
@@ -259,11 +263,15 @@ fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
 // Proves K233.
 #[test]
 fn one_damaged_meta_page_is_repaired_in_the_file() {
+    // The offsets of two fields in a meta page.
+    const TXID: usize = 64;
+    const CHECKSUM: usize = 72;
     let (dirs, source, d) = small_etcd(Whole);
     let bytes = std::fs::read(d.db()).expect("the database is readable");
-    let txid = |page: usize| u64::from_le_bytes(bytes[page * PAGE + 64..][..8].try_into().unwrap());
+    let txid =
+        |page: usize| u64::from_le_bytes(bytes[page * PAGE + TXID..][..8].try_into().unwrap());
     let older = usize::from(txid(1) < txid(0));
-    flip(&d.db(), older * PAGE + 72);
+    flip(&d.db(), older * PAGE + CHECKSUM);
     let wal = fingerprint(&dirs.case, "d/member/wal");
     dirs.exits(0, "repair d");
     assert_eq!(dirs.sh("ls d"), "member\n");

@@ -4,12 +4,12 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::damage::{MemberFiles, PAGE, flip, overwrite};
+use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN, flip, overwrite};
 use super::{assert_exact, boltfs, call, fill, put, read, read_keys, save, wrong_values};
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::{Gateway, text};
-use crate::support::keys::{Keys, open};
+use crate::support::keys::Keys;
 
 /// Runs `boltfs repair --json` with `arguments`. Returns the plan, which must not be exact.
 #[track_caller]
@@ -26,19 +26,10 @@ fn lose_wal_from(d: &MemberFiles, text: &str) {
     overwrite(&d.wal(), d.record_with(text).offset, &vec![0; 1 << 20]);
 }
 
-/// Returns the offsets of the top page of bucket `key` and of its first and last child.
-fn top_pages(d: &MemberFiles) -> [usize; 3] {
-    let state = open(&d.db());
-    let records = state.root().bucket(b"key").unwrap().unwrap();
-    let top = records.root_page().unwrap();
-    let child = |index| top.child(index).unwrap().pgid as usize * PAGE;
-    [top.offset() as usize, child(0), child(top.count() - 1)]
-}
-
-/// Gives the page at `to` the content of the page at `from`, as an earlier commit can leave it.
-fn make_stale(d: &MemberFiles, from: usize, to: usize) {
-    let database = fs::read(d.db()).unwrap();
-    overwrite(&d.db(), to + 8, &database[from + 8..from + PAGE]);
+/// Returns the revision at which [`fill`] writes key `number` in a new cluster, whose first write
+/// makes revision 2.
+fn revision_of_key(number: i64) -> i64 {
+    number + 2
 }
 
 /// Creates `d`, whose WAL lacks the writes of its first `count` keys.
@@ -51,11 +42,9 @@ fn create_restored(dirs: &DataDirs, count: usize) {
 }
 
 fn keys_up_to(keys: &Keys, revision: i64) -> Keys {
-    let keys = keys
-        .iter()
-        .filter(|(_, key_state)| key_state.mod_revision <= revision);
-    keys.map(|(key, key_state)| (key.clone(), key_state.clone()))
-        .collect()
+    let mut keys = keys.clone();
+    keys.retain(|_, key_state| key_state.mod_revision <= revision);
+    keys
 }
 
 // Proves K78, K242.
@@ -74,7 +63,10 @@ fn a_repair_stops_before_the_first_hole_unless_later_writes_are_asked_for() {
     let hole = &mixed["missing_revisions"][0];
     let first = hole["first"].as_i64().unwrap();
     let end = hole["last"].as_i64().unwrap();
-    assert!((82..=102).contains(&first) && end >= 102, "{mixed}");
+    // The hole is after the end of the WAL, and includes the key whose page is zeroed.
+    let zeroed = revision_of_key(100);
+    assert!((revision_of_key(80)..=zeroed).contains(&first), "{mixed}");
+    assert!(end >= zeroed, "{mixed}");
     assert_eq!(mixed["is_mixture"], true);
     let mut surviving = truth.clone();
     surviving.retain(|_, key_state| !(first..=end).contains(&key_state.mod_revision));
@@ -110,9 +102,10 @@ fn a_repair_stops_before_a_gap_in_the_wal_that_no_page_fills() {
     d.corrupt_record("value090-");
 
     let plan = repair_with_losses(&dirs, "d");
-    assert_eq!(plan["revision"], 91);
+    let before_gap = revision_of_key(89);
+    assert_eq!(plan["revision"], before_gap);
     assert_eq!(plan["later_writes"]["fragments"][0]["key"], "/app/k091");
-    assert_exact(&keys_up_to(&truth, 91), &dirs.keys_served("d"));
+    assert_exact(&keys_up_to(&truth, before_gap), &dirs.keys_served("d"));
 }
 
 // Proves K79.
@@ -181,8 +174,8 @@ fn a_last_leaf_in_place_of_the_top_page_loses_no_key() {
     let truth = read_keys(&Gateway::new(&etcd));
     etcd.stop();
     let d = MemberFiles(dirs.case.join("d"));
-    let [top, _, last_leaf] = top_pages(&d);
-    make_stale(&d, last_leaf, top);
+    let pages = d.key_bucket_pages();
+    d.copy_page(pages.last_child, pages.top);
     lose_wal_from(&d, "value198-");
 
     repair_with_losses(&dirs, "d");
@@ -201,7 +194,7 @@ fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditio
         let key = text(format!("/app/k{number:03}"));
         let value = text(format!("updated-{number}"));
         let update = serde_json::json!({
-            "compare": [{"key": key, "target": "MOD", "mod_revision": number + 2}],
+            "compare": [{"key": key, "target": "MOD", "mod_revision": revision_of_key(number)}],
             "success": [{"request_put": {"key": key, "value": value}}],
         });
         assert_eq!(call(&gateway, "kv/txn", update)["succeeded"], true);
@@ -209,8 +202,8 @@ fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditio
     let truth = read_keys(&gateway);
     etcd.stop();
     let d = MemberFiles(dirs.case.join("d"));
-    let [top, first_leaf, _] = top_pages(&d);
-    make_stale(&d, first_leaf, top);
+    let pages = d.key_bucket_pages();
+    d.copy_page(pages.first_child, pages.top);
 
     assert_contains(&dirs.exits(1, "check d"), "stale page");
     repair_with_losses(&dirs, "d");
@@ -229,11 +222,11 @@ fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
     etcd.stop();
     let d = MemberFiles(dirs.case.join("d"));
     // etcd may have reused all earlier versions of the page, so one is added as a free page.
-    let top = top_pages(&d)[0];
+    let top = d.key_bucket_pages().top;
     let mut database = fs::read(d.db()).unwrap();
     let pgid = (database.len() / PAGE) as u64;
     database.extend(pgid.to_le_bytes());
-    database.extend_from_within(top + 8..top + PAGE);
+    database.extend_from_within(top + PAGE_ID_LEN..top + PAGE);
     database[top..top + PAGE].fill(0);
     fs::write(d.db(), database).unwrap();
 

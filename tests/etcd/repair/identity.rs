@@ -26,34 +26,51 @@ fn assert_named(dirs: &DataDirs, directory: &str) {
     assert_contains(&members, &format!(", one, {}, ", dirs.peer));
 }
 
+/// The only place that still has the member's name and peer URL.
+#[derive(Debug, PartialEq)]
+enum Kept {
+    SnapFile,
+    Page,
+    Wal,
+    Backup,
+    Nothing,
+}
+
 // Proves K77.
 #[test]
 fn the_member_identity_is_recovered_from_any_one_file() {
     let (dirs, source, d) = small_etcd(Whole);
     dirs.copy("d", "intact");
-    for kept in ["snap", "page", "wal", "backup", "nothing"] {
-        println!("== {kept}");
+    for kept in [
+        Kept::SnapFile,
+        Kept::Page,
+        Kept::Wal,
+        Kept::Backup,
+        Kept::Nothing,
+    ] {
+        println!("== {kept:?}");
         dirs.copy("intact", "d");
-        if kept != "snap" {
+        if kept != Kept::SnapFile {
             d.remove_snaps();
         }
-        if kept == "wal" {
+        if kept == Kept::Wal {
             d.corrupt_record("value099-");
         } else {
             corrupt_members_in_wal(&d, "value099-");
         }
-        if kept == "page" {
+        if kept == Kept::Page {
             // The root bucket is unreadable, and the inline bucket `members` is still on its page.
             dirs.sh("LC_ALL=C sed -i s/alarm/zzzzz/g d/member/snap/db");
         } else {
             d.zero_pages_with("peerURLs");
         }
-        if kept == "nothing" {
+
+        if kept == Kept::Nothing {
             let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --force");
             assert_contains(&refusal, "--name NAME --peer-url URL");
             continue;
         }
-        let from = if kept == "backup" {
+        let from = if kept == Kept::Backup {
             "--from early.snapshot"
         } else {
             ""
@@ -89,5 +106,5 @@ fn the_other_members_in_a_snap_file_still_prevent_a_split() {
         .trim_end()
         .rsplit_once("etcdctl ")
         .expect("a command");
-    etcd.ask(&Vec::from_iter(add.split(' ')));
+    etcd.ask(&add.split(' ').collect::<Vec<_>>());
 }

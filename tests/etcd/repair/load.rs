@@ -148,6 +148,7 @@ impl<'r> Load<'r> {
         let mut compact_next = None;
         for done in 1..=steps {
             self.step(&gateway);
+            // Like kube-apiserver, compact up to the revision of the previous interval.
             if done % 300 == 0
                 && let Some(revision) = compact_next.replace(self.revision)
             {
@@ -201,6 +202,7 @@ impl<'r> Load<'r> {
     fn write(&mut self, gateway: &Gateway, key: String, size: Option<usize>, lease: usize) {
         let known = self.mod_revisions.get(&key).copied().unwrap_or(0);
         let is_stale = known != 0 && self.rng.one_in(33);
+        // An arbitrary old revision imitates a conflict with another client.
         let expected = if is_stale { 7 } else { known };
         let operation = match size {
             Some(size) => {

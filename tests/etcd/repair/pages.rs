@@ -8,12 +8,9 @@ use boltfs::etcd::rebuild::report::KeyDoubt;
 use boltfs::etcd::rebuild::{JoinOptions, Rebuilder};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
-use super::damage::MemberFiles;
+use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN};
 use crate::common::rng::seeded;
 use crate::support::data_dirs::DataDirs;
-use crate::support::keys::open;
-
-const PAGE: usize = 4096;
 
 /// Returns the database and the WAL of an etcd whose last put is `last`, to the key `/last`.
 fn write_database_and_wal(last: &str) -> (Vec<u8>, Vec<u8>) {
@@ -30,7 +27,8 @@ fn write_database_and_wal(last: &str) -> (Vec<u8>, Vec<u8>) {
     etcd.stop();
     let d = MemberFiles(dirs.case.join("d"));
     let mut wal = fs::read(d.wal()).unwrap();
-    wal.truncate(1 << 17);
+    // The rest of the segment is preallocated zeros.
+    wal.truncate(128 * 1024);
     (fs::read(d.db()).unwrap(), wal)
 }
 
@@ -49,19 +47,15 @@ fn arbitrary_damage_never_makes_a_rebuild_panic() {
             };
             let page = rng.below(file.len().min(40 * PAGE) / PAGE) * PAGE;
             // Page and element headers, and record keys, lie at the start of a page.
-            let at = page
-                + if rng.one_in(3) {
-                    rng.below(PAGE - 8)
-                } else {
-                    rng.below(160)
-                };
+            let reach = if rng.one_in(3) { PAGE - 8 } else { 160 };
+            let at = page + rng.below(reach);
             match rng.below(4) {
                 0 => file[page..page + PAGE].fill(0),
                 1 => file[at..at + 8].copy_from_slice(&rng.pick(&[i64::MAX, -1, 0]).to_be_bytes()),
                 2 => file[at] = rng.next() as u8,
                 _ => {
                     let other = rng.below(file.len() / PAGE) * PAGE;
-                    file.copy_within(other + 8..other + PAGE, page + 8);
+                    file.copy_within(other + PAGE_ID_LEN..other + PAGE, page + PAGE_ID_LEN);
                 }
             }
         }
@@ -130,20 +124,8 @@ fn an_old_leaf_in_place_of_the_root_of_bucket_key_is_found() {
     }
     etcd.stop();
     let d = MemberFiles(dirs.case.join("d"));
-    let mut database = fs::read(d.db()).unwrap();
-    let state = open(&d.db());
-    let root = state
-        .root()
-        .bucket(b"key")
-        .unwrap()
-        .unwrap()
-        .root_page()
-        .unwrap();
-    let from = root.child(0).unwrap().pgid as usize * PAGE;
-    let to = root.offset() as usize;
-    database.copy_within(from + 8..from + PAGE, to + 8);
-    drop(state);
-    fs::write(d.db(), database).unwrap();
+    let pages = d.key_bucket_pages();
+    d.copy_page(pages.first_child, pages.top);
     dirs.exits(1, "check d");
     dirs.exits(0, "repair d");
     assert_eq!(dirs.keys_served("d").len(), 24);

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::damage::{MemberFiles, PAGE, flip, overwrite, remove, truncate};
+use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN, flip, overwrite, remove, truncate};
 use super::load::{Source, small_etcd};
 use super::options::enable_authentication;
 use super::{
@@ -21,11 +21,13 @@ use crate::support::keys::open;
 #[track_caller]
 fn edit_database(dirs: &DataDirs, lines: &str) {
     dirs.sh(&format!(
-        "cp d/member/snap/db one; {lines}; cp one d/member/snap/db"
+        "cp d/member/snap/db one
+         {lines}
+         cp one d/member/snap/db"
     ));
 }
 
-/// Returns the path of the MVCC record of a put.
+/// Returns the path of the MVCC record of a put: the revision, `_` (0x5f), and the sub-revision 0.
 fn record_path(revision: i64) -> String {
     format!("key/0x{revision:016x}5f{:016x}", 0)
 }
@@ -225,7 +227,7 @@ fn root_pages_from_before_a_restore_are_ignored() {
     let root = early.meta().root as usize * PAGE;
     let pgid = bytes.len() / PAGE;
     bytes.extend((pgid as u64).to_le_bytes());
-    bytes.extend(&early.map()[root + 8..root + PAGE]);
+    bytes.extend(&early.map()[root + PAGE_ID_LEN..root + PAGE]);
     std::fs::write(d.db(), bytes).expect("the database is writable");
     d.zero_meta_pages();
     dirs.exits(0, "repair d");

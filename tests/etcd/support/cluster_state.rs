@@ -14,9 +14,16 @@ pub struct ClusterState {
     pub revision: i64,
     /// etcd's own hash of all MVCC records.
     pub hash: i64,
-    /// The granted TTL and the attached keys of each lease.
-    pub leases: BTreeMap<String, (i64, Vec<String>)>,
+    /// The leases by their hexadecimal ID.
+    pub leases: BTreeMap<String, Lease>,
     pub keys: Keys,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Lease {
+    granted_ttl: i64,
+    /// The attached keys, sorted.
+    keys: Vec<String>,
 }
 
 impl ClusterState {
@@ -29,23 +36,21 @@ impl ClusterState {
         let (keys, revision) = served_state(etcd);
         let hash = json(&["endpoint", "hashkv"]);
         let hash = number(&hash[0]["HashKV"]["hash"]);
-        let leases = json(&["lease", "list"]);
-        let leases = leases["leases"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(|lease| {
-                let id = format!("{:x}", number(&lease["id"]));
-                let about = json(&["lease", "timetolive", &id, "--keys"]);
-                let mut attached: Vec<_> = about["keys"].as_array().into_iter().flatten().collect();
-                attached.sort_by_key(|key| key.to_string());
-                let attached = attached.into_iter().map(Value::to_string).collect();
-                (id, (number(&about["granted-ttl"]), attached))
-            });
+        let mut leases = BTreeMap::new();
+        let list = json(&["lease", "list"]);
+        for lease in list["leases"].as_array().into_iter().flatten() {
+            let id = format!("{:x}", number(&lease["id"]));
+            let details = json(&["lease", "timetolive", &id, "--keys"]);
+            let attached = details["keys"].as_array().into_iter().flatten();
+            let mut keys: Vec<_> = attached.map(Value::to_string).collect();
+            keys.sort();
+            let granted_ttl = number(&details["granted-ttl"]);
+            leases.insert(id, Lease { granted_ttl, keys });
+        }
         ClusterState {
             revision,
             hash,
-            leases: leases.collect(),
+            leases,
             keys,
         }
     }

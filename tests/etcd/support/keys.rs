@@ -5,6 +5,8 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use boltfs::bolt::{Changes, CommitOptions, DbFile, Disk, Edits, OpenOptions, Snapshot, commit};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::KeyValue;
@@ -104,20 +106,7 @@ pub fn live_values(file: &Path) -> BTreeMap<String, Vec<u8>> {
 
 /// Decodes standard base64, in which etcd's JSON encodes bytes.
 pub fn from_base64(text: &str) -> Vec<u8> {
-    let digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut out = Vec::new();
-    let mut bits = 0u32;
-    let mut count = 0;
-    for digit in text.bytes().filter(|&b| b != b'=') {
-        let digit = digits.bytes().position(|d| d == digit).expect("base64");
-        bits = bits << 6 | digit as u32;
-        count += 6;
-        if count >= 8 {
-            count -= 8;
-            out.push((bits >> count) as u8);
-        }
-    }
-    out
+    STANDARD.decode(text).expect("base64")
 }
 
 /// Opens a database.
@@ -163,9 +152,11 @@ pub fn random_key(rng: &mut Rng) -> String {
     let depth = rng.range(1, 3);
     let path: Vec<_> = (0..depth).map(|_| *rng.pick(&parts)).collect();
     let slash = if rng.one_in(4) { "" } else { "/" };
-    match format!("{slash}{}", path.join("/")) {
-        empty if empty.is_empty() => "plain".to_owned(),
-        key => key,
+    let key = format!("{slash}{}", path.join("/"));
+    if key.is_empty() {
+        "plain".to_owned()
+    } else {
+        key
     }
 }
 

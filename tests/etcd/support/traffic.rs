@@ -70,8 +70,11 @@ impl<'r> Random<'r> {
                         json!({"ID": self.leases.swap_remove(index)}),
                     )
                 }
-                _ if !self.rng.one_in(4) => continue,
                 _ => {
+                    if !self.rng.one_in(4) {
+                        continue;
+                    }
+                    // The revision may be compacted already, or in the future.
                     let revision = self.rng.range(1, self.revision as usize + 3);
                     ("kv/compaction", json!({"revision": revision.to_string()}))
                 }
@@ -100,6 +103,7 @@ impl<'r> Random<'r> {
         match self.rng.below(100) {
             0..15 if !self.has_deletion => put["ignore_lease"] = true.into(),
             15..50 if !self.leases.is_empty() => put["lease"] = self.rng.pick(&self.leases).clone(),
+            // No lease has this ID.
             50..53 => put["lease"] = "12345".into(),
             _ => {}
         }

@@ -80,6 +80,7 @@ fn edits_in_a_mount_are_indistinguishable_from_client_writes() {
             .into_iter()
             .filter(|(key, value)| try_edit_file(&path_of(&mount, &before, key), value.as_deref()))
             .collect();
+        // Only the five new keys of `random_edits` can collide with a file, and not all do.
         assert!(applied.len() + 5 > count, "{} of {count}", applied.len());
         let report = mount.umount();
         let (keys, last) = expected_state(&before, revision, &applied);

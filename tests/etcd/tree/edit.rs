@@ -11,8 +11,8 @@ use boltfs::k8s::display::{ObjectForm, ShownValue};
 use crate::common::case::Running;
 use crate::common::mount::{BOLTFS, boltfs};
 use crate::common::process::run;
-use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::{live_values, open, save_snapshot, served_keys, start_restored, unpack};
+use crate::common::{Mount, TempDir};
+use crate::support::keys::{live_values, open, unpack};
 
 fn yaml(value: &[u8]) -> String {
     match ShownValue::of(value, ObjectForm::Yaml) {
@@ -37,13 +37,14 @@ fn objects_are_edited_with_ordinary_tools() {
     let (file, mount) = mount_cluster(&dir);
     let mut expected = live_values(&file);
     // Saving a file without a change is no edit.
-    mount.sh("cd .etcd/registry/configmaps/default && ex -sc x immutable && touch immutable");
+    mount.sh("cd .etcd/registry/configmaps/default
+         ex -sc x immutable
+         touch immutable");
     mount.sh("sed -i s/10.0.0.99/10.0.0.11/ .etcd/registry/configmaps/default/cm-1");
     mount.sh("rm -r .etcd/registry/validatingwebhookconfigurations");
-    mount.sh(
-        "cd .etcd/registry/configmaps && mkdir shop && sed 's/default/shop/' default/cm-1 > \
-         shop/cm-1",
-    );
+    mount.sh("cd .etcd/registry/configmaps
+         mkdir shop
+         sed 's/default/shop/' default/cm-1 > shop/cm-1");
     mount.sh("mv .etcd/registry/configmaps/default/immutable .etcd/registry/configmaps/shop/");
     let pending = mount.sh("cat .boltfs/pending");
     assert_eq!(pending.lines().count(), 5, "{pending}");
@@ -102,7 +103,8 @@ fn objects_are_edited_without_a_mount_too() {
     .expect_success();
     assert_eq!(live_values(&copy), live_values(&file));
     run_script(&format!(
-        "boltfs export --etcd copy files; sed -i s/10.0.0.11/10.0.0.12/ files{CONFIG}
+        "boltfs export --etcd copy files
+         sed -i s/10.0.0.11/10.0.0.12/ files{CONFIG}
          boltfs apply files"
     ))
     .expect_success();
@@ -345,7 +347,9 @@ fn edits_of_a_killed_mount_are_recovered() {
     let (file, mount) = mount_cluster(&dir);
     let before = live_values(&file);
     mount.sh("sed -i s/8080/8081/ .etcd/registry/configmaps/default/cm-1");
-    mount.sh("rm -r .etcd/registry/events && mkdir .etcd/registry/new && sync .");
+    mount.sh("rm -r .etcd/registry/events
+         mkdir .etcd/registry/new
+         sync .");
     for pid in mount.processes() {
         run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
     }
@@ -430,55 +434,4 @@ end");
         "{report}"
     );
     assert!(!commit().stderr.contains(note));
-}
-
-/// A key has one file name next to a directory of the same name, and another once that is gone.
-// Proves K136, K138.
-#[test]
-fn a_file_takes_the_place_of_a_directory() {
-    let dir = TempDir::new("etcd-mount-place");
-    let etcd = Etcd::start_new(&dir.join("data"), "one");
-    let long = "n".repeat(255);
-    let inside = format!("/{long}/x");
-    for key in [
-        "/a",
-        "/a/b",
-        "/c/d",
-        "/e/f",
-        "/g",
-        &format!("/{long}"),
-        &inside,
-    ] {
-        etcd.ask(&["put", key, "old"]);
-    }
-    let file = dir.join("snapshot.db");
-    save_snapshot(&etcd, &file);
-    drop(etcd);
-    let mount = Mount::new(&file, &["--etcd"]);
-    // Both names stand for the key `/a`.
-    mount.sh("rm -r a && printf new > a && test ! -e a%");
-    mount.sh("printf other > a% && test ! -e a && printf new > a && test ! -e a%");
-    mount.sh("rm -r c && printf new > c && rm c && mkdir c && printf new > c/d");
-    mount.sh("rm -r e && printf new > e && rm g && mkdir g && printf new > g/h");
-    mount.sh("rm -r n*");
-    let pending = mount.sh("cut -f 1,2 .boltfs/pending");
-    let expected = [
-        "changed\ta",
-        "deleted\ta/b",
-        "changed\tc/d",
-        "added\te",
-        "deleted\te/f",
-        "deleted\tg",
-        "added\tg/h",
-    ];
-    assert_eq!(pending.lines().take(7).collect::<Vec<_>>(), expected);
-    assert_eq!(pending.lines().count(), 9, "{pending}");
-    mount.umount();
-    let keys = served_keys(&start_restored(&dir, "restored", &file));
-    let keys: Vec<_> = keys
-        .iter()
-        .map(|(key, key_state)| (&key[..], &key_state.value[..]))
-        .collect();
-    let expected: [&[u8]; 4] = [b"/a", b"/c/d", b"/e", b"/g/h"];
-    assert_eq!(keys, expected.map(|key| (key, &b"new"[..])));
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::{live_values, save_snapshot};
+use crate::support::keys::{live_values, save_snapshot, served_keys, start_restored};
 
 /// Creates a database in which `/p` lost the key below it and got another value. Revision 5 has
 /// both keys, and revision 2 only `/p`.
@@ -33,7 +33,11 @@ fn keys_after(file: &Path, lines: &[&str]) -> BTreeMap<String, String> {
         mount.sh(line);
     }
     mount.umount();
-    live_values(&copy)
+    text_values(&copy)
+}
+
+fn text_values(file: &Path) -> BTreeMap<String, String> {
+    live_values(file)
         .into_iter()
         .map(|(key, value)| (key, String::from_utf8(value).unwrap()))
         .collect()
@@ -59,7 +63,9 @@ fn a_prefix_is_restored_over_a_live_key() {
         "cp -r .etcd@5/. .etcd/",
         "cp -a .etcd@5/. .etcd/",
         "rsync -a .etcd@5/ .etcd/",
-        "mv .etcd/p .etcd/p% && mkdir .etcd/p && cp -r .etcd@5/* .etcd/",
+        "mv .etcd/p .etcd/p%
+         mkdir .etcd/p
+         cp -r .etcd@5/* .etcd/",
     ];
     for line in lines {
         // With and without the old name in the kernel's cache.
@@ -75,7 +81,9 @@ fn a_prefix_is_restored_over_a_live_key() {
         "rsync -a .etcd@2/ .etcd/",
     ];
     for line in lines {
-        let before = "cp -r .etcd@5/. .etcd/ && rm -r .etcd/p .etcd/q && test -e .etcd/p%";
+        let before = "cp -r .etcd@5/. .etcd/
+             rm -r .etcd/p .etcd/q
+             test -e .etcd/p%";
         assert_eq!(keys_after(&file, &[before, line]), alone, "{line}");
     }
 }
@@ -94,7 +102,10 @@ fn the_last_write_to_either_name_wins() {
         ("printf 1 > .etcd/x; mv .etcd/x .etcd/p%", "1"),
         // An open file descriptor follows the rename.
         (
-            "exec 3>>.etcd/p; printf 1 > .etcd/p; mv .etcd/p .etcd/p%; printf 2 >&3",
+            "exec 3>>.etcd/p
+             printf 1 > .etcd/p
+             mv .etcd/p .etcd/p%
+             printf 2 >&3",
             "12",
         ),
     ];
@@ -109,7 +120,11 @@ fn the_last_write_to_either_name_wins() {
 fn discard_restores_the_original_name() {
     let dir = TempDir::new("etcd-twins-discard");
     let mount = Mount::new(&create_database(&dir), &["--etcd"]);
-    mount.sh("cat p && printf 1 > p% && test ! -e p && mkdir p && printf 1 > p/c");
+    mount.sh("cat p
+         printf 1 > p%
+         test ! -e p
+         mkdir p
+         printf 1 > p/c");
     boltfs()
         .arg("discard")
         .arg(mount.path())
@@ -136,8 +151,10 @@ fn a_killed_mount_finds_the_key_under_either_name() {
         let copy = file.with_extension("copy");
         std::fs::copy(&file, &copy).unwrap();
         let mount = Mount::new(&copy, &[]);
-        mount
-            .sh("printf 0 > .etcd/p%; printf 0 > .etcd/x; mv .etcd/x .etcd/p; printf 1 > .etcd/p%");
+        mount.sh("printf 0 > .etcd/p%
+             printf 0 > .etcd/x
+             mv .etcd/x .etcd/p
+             printf 1 > .etcd/p%");
         mount.sh("mkdir .etcd/empty");
         if commits {
             boltfs()
@@ -146,17 +163,16 @@ fn a_killed_mount_finds_the_key_under_either_name() {
                 .run()
                 .expect_success();
         }
-        mount.sh("printf 2 >> .etcd/p%; mkdir .etcd/p; printf new > .etcd/p/c");
+        mount.sh("printf 2 >> .etcd/p%
+             mkdir .etcd/p
+             printf new > .etcd/p/c");
         mount.sh("printf new > .etcd/empty/x; sync .");
         for pid in mount.processes() {
             run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
         }
         drop(mount);
         Mount::new(&copy, &["--recover"]).umount();
-        let found = live_values(&copy)
-            .into_iter()
-            .map(|(key, value)| (key, String::from_utf8(value).unwrap()));
-        assert_eq!(found.collect::<BTreeMap<_, _>>(), expected, "{commits}");
+        assert_eq!(text_values(&copy), expected, "{commits}");
     }
 }
 
@@ -165,7 +181,74 @@ fn a_killed_mount_finds_the_key_under_either_name() {
 fn an_open_file_is_stale_once_the_other_name_replaces_it() {
     let dir = TempDir::new("etcd-twins-stale");
     let mount = Mount::new(&create_database(&dir), &["--etcd"]);
-    let report = mount.sh("exec 3>>p; printf 1 > p%; not /usr/bin/printf 2 2>&1 >&3");
+    let report = mount.sh("exec 3>>p
+         printf 1 > p%
+         not /usr/bin/printf 2 2>&1 >&3");
     assert!(report.contains("Stale file handle"), "{report}");
     assert_eq!(mount.sh("cat p%"), "1");
+}
+
+/// A key has one file name next to a directory of the same name, and another once that is gone.
+// Proves K136, K138.
+#[test]
+fn a_file_takes_the_place_of_a_directory() {
+    let dir = TempDir::new("etcd-mount-place");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    let long = "n".repeat(255);
+    let inside = format!("/{long}/x");
+    for key in [
+        "/a",
+        "/a/b",
+        "/c/d",
+        "/e/f",
+        "/g",
+        &format!("/{long}"),
+        &inside,
+    ] {
+        etcd.ask(&["put", key, "old"]);
+    }
+    let file = dir.join("snapshot.db");
+    save_snapshot(&etcd, &file);
+    drop(etcd);
+    let mount = Mount::new(&file, &["--etcd"]);
+    // Both names stand for the key `/a`.
+    mount.sh("rm -r a
+         printf new > a
+         test ! -e a%");
+    mount.sh("printf other > a%
+         test ! -e a
+         printf new > a
+         test ! -e a%");
+    mount.sh("rm -r c
+         printf new > c
+         rm c
+         mkdir c
+         printf new > c/d");
+    mount.sh("rm -r e
+         printf new > e
+         rm g
+         mkdir g
+         printf new > g/h");
+    mount.sh("rm -r n*");
+    let pending = mount.sh("cut -f 1,2 .boltfs/pending");
+    let expected = [
+        "changed\ta",
+        "deleted\ta/b",
+        "changed\tc/d",
+        "added\te",
+        "deleted\te/f",
+        "deleted\tg",
+        "added\tg/h",
+    ];
+    assert_eq!(pending.lines().take(7).collect::<Vec<_>>(), expected);
+    // The two keys with the long name follow.
+    assert_eq!(pending.lines().count(), expected.len() + 2, "{pending}");
+    mount.umount();
+    let keys = served_keys(&start_restored(&dir, "restored", &file));
+    let keys: Vec<_> = keys
+        .iter()
+        .map(|(key, key_state)| (&key[..], &key_state.value[..]))
+        .collect();
+    let expected: [&[u8]; 4] = [b"/a", b"/c/d", b"/e", b"/g/h"];
+    assert_eq!(keys, expected.map(|key| (key, &b"new"[..])));
 }

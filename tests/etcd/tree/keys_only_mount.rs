@@ -34,7 +34,11 @@ fn the_mount_point_has_the_keys_that_etcd_serves() {
     }
 
     // Delete all keys, and add one in the root and one in a directory.
-    mount.sh("rm -r ./* && printf 1 > top && mkdir -p a/b && printf 2 > a/b/c");
+    let replace_keys = "rm -r ./*
+         printf 1 > top
+         mkdir -p a/b
+         printf 2 > a/b/c";
+    mount.sh(replace_keys);
     let edited = mounted_keys(mount.path());
     assert_eq!(edited.len(), 2, "{edited:?}");
     assert!(mount.sh("cat .boltfs/pending").contains("added\ttop\t"));
@@ -46,7 +50,7 @@ fn the_mount_point_has_the_keys_that_etcd_serves() {
         .expect_success();
     assert_eq!(mounted_keys(mount.path()), keys);
 
-    mount.sh("rm -r ./* && printf 1 > top && mkdir -p a/b && printf 2 > a/b/c");
+    mount.sh(replace_keys);
     mount.umount();
     drop(etcd);
     let keys = served_keys(&start_restored(&dir, "restored", &file));

@@ -156,7 +156,7 @@ fn a_compacted_or_future_revision_gives_erange() {
     }
 }
 
-/// One page of the bucket `key` is zeroed.
+/// Page 53 of the fixture, which belongs to the bucket `key`, is zeroed.
 // Proves K86.
 #[test]
 fn listing_a_damaged_database_fails_instead_of_omitting_keys() {

@@ -40,15 +40,25 @@ fn keys_that_are_also_prefixes_are_restored_in_any_order() {
         format!("mkdir .etcd/s && tar -C {old} -c . | tar -C .etcd/s -x"),
         format!("rsync -a {old} .etcd/"),
         // The key comes first, or the directory does.
-        format!("mkdir .etcd/s && cp -r {old}/*% .etcd/s && cp -r {old}/* .etcd/s"),
-        format!("mkdir -p .etcd/s/q && cp {old}/q% .etcd/s && cp -r {old}/* .etcd/s"),
+        format!(
+            "mkdir .etcd/s
+             cp -r {old}/*% .etcd/s
+             cp -r {old}/* .etcd/s"
+        ),
+        format!(
+            "mkdir -p .etcd/s/q
+             cp {old}/q% .etcd/s
+             cp -r {old}/* .etcd/s"
+        ),
     ];
     let mount = Mount::new(&file, &[]);
     for line in lines {
         mount.sh(&line);
         mount.sh(&format!("diff -r {old} .etcd/s"));
         // One key has one name at a time.
-        mount.sh("rm -r .etcd/s/q && echo > .etcd/s/q && test ! -e .etcd/s/q%");
+        mount.sh("rm -r .etcd/s/q
+             echo > .etcd/s/q
+             test ! -e .etcd/s/q%");
         mount.sh("cut -f 2 .boltfs/pending | grep -qx .etcd/s/q");
         boltfs()
             .arg("discard")
@@ -144,7 +154,11 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     save_snapshot(&etcd, &file);
     drop(etcd);
     let mount = Mount::new(&file, &["--etcd"]);
-    mount.sh("mv a a2 && sed -i s/value/new/ a2 && mv b live && mv d d2 && cp c plain");
+    mount.sh("mv a a2
+         sed -i s/value/new/ a2
+         mv b live
+         mv d d2
+         cp c plain");
     mount.sh("cp -a e/x e/y && sync .");
     for pid in mount.processes() {
         run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();

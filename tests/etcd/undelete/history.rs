@@ -12,7 +12,11 @@ use crate::wal::history::purge_wal_before;
 #[test]
 fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
     let mut cluster = Cluster::new();
-    cluster.run_online("secret shop s YQ==; secret shop s Yg==; del secrets/shop/s");
+    cluster.run_online(
+        "secret shop s YQ==
+         secret shop s Yg==
+         del secrets/shop/s",
+    );
     for line in [
         "boltfs etcd log d -p --encryption-config enc.yaml",
         "BOLTFS_ENCRYPTION_CONFIG=enc.yaml boltfs etcd log d -p",
@@ -32,8 +36,14 @@ fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
 #[test]
 fn changes_are_selected_by_kind_name_and_namespace() {
     let mut cluster = Cluster::new();
+    // These writes have the revisions 2 to 7.
     cluster.run_online(
-        "ns shop; cm shop app a; cm ci app b; cm shop apple c; del configmaps/shop/app; put cms 4",
+        "ns shop
+         cm shop app a
+         cm ci app b
+         cm shop apple c
+         del configmaps/shop/app
+         put cms 4",
     );
     for (arguments, revisions) in [
         ("cm/app", "6 4 3"),
@@ -57,7 +67,11 @@ fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
     let mut cluster = Cluster::new();
     cluster.run_online("put /app/a value; ns shop");
     cluster.start_new_wal().run_online(
-        "put /app/c c; etcdctl del /app/a; terminate shop; del namespaces/shop; compact",
+        "put /app/c c
+         etcdctl del /app/a
+         terminate shop
+         del namespaces/shop
+         compact",
     );
     let hint = cluster.run_offline(1, "boltfs etcd get d /app/a").stderr;
     assert!(!hint.contains("--revision"), "{hint}");
@@ -101,9 +115,13 @@ fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
     cluster.run_online("put /old/a 1");
     cluster.run_offline(0, "cp d/member/snap/db old.db");
     cluster.run_online(
-        r#"put /before 2; put /spoiled spoiled-value; etcdctl get /spoiled -w json >spoiled
-        etcdctl endpoint status -w json | jq '.[0].Status.raftIndex' >index; put /after 3
-        printf 'mod("/t") = "0"\n\nput /t 4\n\n\n' | etcdctl txn; etcdctl del --prefix /old/"#,
+        r#"put /before 2
+        put /spoiled spoiled-value
+        etcdctl get /spoiled -w json >spoiled
+        etcdctl endpoint status -w json | jq '.[0].Status.raftIndex' >index
+        put /after 3
+        printf 'mod("/t") = "0"\n\nput /t 4\n\n\n' | etcdctl txn
+        etcdctl del --prefix /old/"#,
     );
     cluster.run_offline(
         0,
@@ -126,9 +144,8 @@ fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
     assert!(!diff.contains("/t"), "{diff}");
 
     // The segment with the entries after the database's last one was purged.
-    let index = cluster
-        .run_offline(0, "rm -r d; mv intact d; cat index")
-        .text();
+    cluster.run_offline(0, "rm -r d; mv intact d");
+    let index = fs::read_to_string(cluster.case.join("index")).unwrap();
     purge_wal_before(
         &cluster.case.join("d"),
         index.trim().parse::<u64>().unwrap() + 1,

@@ -2,29 +2,8 @@
 
 use super::{Cluster, assert_contains_all};
 
-/// Shell functions for namespace `shop`: `thing NAME` is a custom resource, `record VERSION STATUS`
-/// the record of a Helm release. `owner API KIND NAME UID` and `at SECOND`, a mark, print metadata.
-const OBJECTS: &str = r#"
-json() { put /registry/$1 '{"apiVersion":"example.com/v1","kind":"Thing","metadata":{'"$2"'}}'; }
-things=example.com/things/shop
-put /registry/apiextensions.k8s.io/customresourcedefinitions/things.example.com '{
-    "apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition",
-    "metadata":{"name":"things.example.com","uid":"d"},"spec":{"group":"example.com",
-    "scope":"Namespaced","names":{"kind":"Thing","plural":"things"},"versions":[{"name":"v1",
-    "served":true,"storage":true,"schema":{"openAPIV3Schema":{"type":"object"}}}]}}'
-thing() { json $things/$1 '"name":"'$1'","namespace":"shop","uid":"'$1'"'; }
-owner() { echo ", ownerReferences: [{apiVersion: $1, kind: $2, name: $3, uid: $4}]"; }
-pod() {
-    object pods/shop/$1 v1 Pod "name: $1, namespace: shop, uid: $1$2" \
-        'spec: {containers: [{name: c, image: c}]}\nstatus: {phase: Pending}'
-}
-at() { echo ", deletionTimestamp: \"2026-01-01T00:00:$1Z\""; }
-record() {
-    object secrets/shop/sh.helm.release.v1.web.v$1 v1 Secret "name: sh.helm.release.v1.web.v$1,
-        namespace: shop, uid: r$1, labels: {owner: helm, name: web, status: $2}"
-}
-released=', annotations: {meta.helm.sh/release-name: web, meta.helm.sh/release-namespace: shop}'
-"#;
+/// More shell functions, for custom resources, Pods and Helm releases.
+const OBJECTS: &str = include_str!("incidents.sh");
 
 impl Cluster {
     /// Like [`Cluster::run_online`], with [`OBJECTS`].
@@ -49,26 +28,57 @@ impl Cluster {
     }
 }
 
+/// Four bursts of deletions, with unrelated writes in between.
+const FOUR_INCIDENTS: &str = r#"
+    # Routine deletions, which are no incident.
+    del pods/shop/replaced leases/shop/l
+
+    # An owner, and then its dependents.
+    del $things/db
+    put /busy 1
+    del configmaps/shop/child
+    put /busy 2
+    del configmaps/shop/grandchild
+
+    # An object of another namespace.
+    del configmaps/ci/revoked
+    cm shop between x
+
+    # A sweep over three objects, the last of which is only marked.
+    cm shop a 1x "$(marked_at 10)"
+    put /busy 3
+    cm shop b 1x "$(marked_at 11)"
+    del configmaps/shop/a
+    cm ci elsewhere x
+    cm shop c 1x "$(marked_at 12)"
+    del configmaps/shop/b
+
+    # A deletion half a minute later.
+    cm shop late 1x "$(marked_at 40)"
+    del configmaps/shop/late
+    compact
+"#;
+
 // Proves K50, K179, K183, K184.
 #[test]
 fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     let mut cluster = Cluster::new();
     cluster.run_online_with_objects(
-        r#"ns shop; ns ci; for name in a b c late; do cm shop $name 1x; done; cm ci revoked x
-        thing db; cm shop child x "$(owner example.com/v1 Thing db db)"
+        r#"ns shop
+        ns ci
+        for name in a b c late; do
+            cm shop $name 1x
+        done
+        cm ci revoked x
+        thing db
+        cm shop child x "$(owner example.com/v1 Thing db db)"
         cm shop grandchild x "$(owner v1 ConfigMap child shop-child)"
-        pod replaced "$(owner v1 ConfigMap a shop-a)"; put /registry/leases/shop/l x"#,
+        pod replaced "$(owner v1 ConfigMap a shop-a)"
+        put /registry/leases/shop/l x"#,
     );
     let mut expected = cluster.values();
     expected.retain(|key, _| !key.ends_with("/replaced") && !key.contains("/leases/"));
-    cluster.run_online_with_objects(
-        r#"del pods/shop/replaced leases/shop/l $things/db; put /busy 1
-        del configmaps/shop/child; put /busy 2; del configmaps/shop/grandchild
-        del configmaps/ci/revoked; cm shop between x
-        cm shop a 1x "$(at 10)"; put /busy 3; cm shop b 1x "$(at 11)"; del configmaps/shop/a
-        cm ci elsewhere x; cm shop c 1x "$(at 12)"; del configmaps/shop/b
-        cm shop late 1x "$(at 40)"; del configmaps/shop/late; compact"#,
-    );
+    cluster.run_online_with_objects(FOUR_INCIDENTS);
     for (key, value) in cluster.values() {
         expected.entry(key).or_insert(value);
     }
@@ -108,13 +118,25 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
 fn a_name_selects_from_its_incident_with_its_dependents() {
     let mut cluster = Cluster::new();
     cluster.run_online_with_objects(
-        r#"ns shop; thing db; thing other; cm shop child x "$(owner example.com/v1 Thing db db)"
-        for name in a b earlier; do cm shop $name x; done; secret shop s YQ==
+        r#"ns shop
+        thing db
+        thing other
+        cm shop child x "$(owner example.com/v1 Thing db db)"
+        for name in a b earlier; do
+            cm shop $name x
+        done
+        secret shop s YQ==
         etcdctl snapshot save backup.db
-        del configmaps/shop/earlier; cm shop between x
-        cm shop a x "$marked"; put /busy 1; del configmaps/shop/a; put /busy 2
-        del configmaps/shop/b $things/{db,other}; put /busy 3
-        del configmaps/shop/child secrets/shop/s; etcdctl snapshot save late.db"#,
+        del configmaps/shop/earlier
+        cm shop between x
+        cm shop a x "$marked"
+        put /busy 1
+        del configmaps/shop/a
+        put /busy 2
+        del configmaps/shop/b $things/{db,other}
+        put /busy 3
+        del configmaps/shop/child secrets/shop/s
+        etcdctl snapshot save late.db"#,
     );
     let mut added = |status, arguments: &str| {
         let line = format!("boltfs etcd undelete {arguments} --dry-run");
@@ -123,10 +145,14 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
         let names = lines.lines().filter_map(|line| line.rsplit('/').next());
         (names.collect::<Vec<_>>().join(" "), output.stderr)
     };
-    assert_eq!(added(0, "d /registry/configmaps/shop").0, "a b child");
-    let with_keys = "d thing/db --encryption-config enc.yaml";
-    assert_eq!(added(0, with_keys).0, "child db");
-    assert_eq!(added(0, "d thing/db --revision 10").0, "child db");
+    for (arguments, expected) in [
+        ("d /registry/configmaps/shop", "a b child"),
+        ("d thing/db --encryption-config enc.yaml", "child db"),
+        ("d thing/db --revision 10", "child db"),
+    ] {
+        let (names, _) = added(0, arguments);
+        assert_eq!(names, expected, "{arguments}");
+    }
     let (names, report) = added(1, "d thing/db");
     assert_eq!(names, "child db");
     assert_contains_all(
@@ -140,14 +166,17 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
 
     // A second run does not go on to the previous incident.
     let line = "cp late.db twice.db
-        for run in 1 2; do boltfs etcd undelete twice.db /registry/configmaps/shop; done
+        for run in 1 2; do
+            boltfs etcd undelete twice.db /registry/configmaps/shop
+        done
         not boltfs etcd get twice.db cm/earlier";
     cluster.run_offline(0, line);
 
     // Without any trace of the deletion, the backup shows the dependents.
     cluster.run_offline(0, "boltfs etcd compact late.db");
     let line = "boltfs etcd undelete late.db thing/db --from backup.db --encryption-config enc.yaml
-        boltfs etcd get late.db thing/db cm/child; not boltfs etcd get late.db cm/earlier";
+        boltfs etcd get late.db thing/db cm/child
+        not boltfs etcd get late.db cm/earlier";
     cluster.run_offline(0, line);
 }
 
@@ -161,13 +190,19 @@ fn a_helm_release_comes_back_as_deployed() {
     ] {
         let mut cluster = Cluster::new();
         cluster.run_online_with_objects(
-            r#"ns shop; record 0 superseded; del secrets/shop/sh.helm.release.v1.web.v0
-            record 1 superseded; record 2 pending-upgrade; cm shop app a "$released"
+            r#"ns shop
+            record 0 superseded
+            del secrets/shop/sh.helm.release.v1.web.v0
+            record 1 superseded
+            record 2 pending-upgrade
+            cm shop app a "$released"
             record 2 deployed"#,
         );
         let before = cluster.values();
         cluster.run_online_with_objects(&format!(
-            "record 2 uninstalling; del configmaps/shop/app; {end}"
+            "record 2 uninstalling
+             del configmaps/shop/app
+             {end}"
         ));
         if end.starts_with("del") {
             let list = cluster.incidents("");
@@ -190,17 +225,27 @@ fn a_backup_supplies_only_the_values_that_the_history_lacks() {
     for first_attempt in [false, true] {
         let mut cluster = Cluster::new();
         cluster.run_online(
-            "ns shop; for name in old changed revoked gone; do cm shop $name a; done
-             etcdctl snapshot save backup.db; del configmaps/shop/gone; compact",
+            "ns shop
+             for name in old changed revoked gone; do
+                 cm shop $name a
+             done
+             etcdctl snapshot save backup.db
+             del configmaps/shop/gone
+             compact",
         );
         cluster.start_new_wal().run_online(
-            "put /first 1; cm shop changed b; cm shop later b; del configmaps/shop/revoked",
+            "put /first 1
+             cm shop changed b
+             cm shop later b
+             del configmaps/shop/revoked",
         );
         // The WAL is all that is left.
         cluster.run_offline(0, "rm -r d/member.old-*");
         let mut before = cluster.values();
         cluster.run_online(
-            "terminate shop; del configmaps/shop/{old,changed,later} namespaces/shop; compact",
+            "terminate shop
+             del configmaps/shop/{old,changed,later} namespaces/shop
+             compact",
         );
         assert_contains_all(&cluster.incidents("")[0], &["1 value is older"]);
         if first_attempt {
@@ -223,16 +268,26 @@ fn a_backup_supplies_only_the_values_that_the_history_lacks() {
 #[test]
 fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
     let mut cluster = Cluster::new();
-    cluster
-        .run_online("ns shop; cm shop revoked a; cm shop kept a; etcdctl snapshot save backup.db");
+    cluster.run_online(
+        "ns shop
+         cm shop revoked a
+         cm shop kept a
+         etcdctl snapshot save backup.db",
+    );
     cluster.start_new_wal().run_online(
         r#"delete() { printf 'value("%s") != "x"\n\ndel %s\n\n\n' $1 $1 | etcdctl txn; }
-        delete /never; delete /registry/configmaps/shop/revoked; delete /neither
-        terminate shop; del configmaps/shop/kept namespaces/shop; compact"#,
+        delete /never
+        delete /registry/configmaps/shop/revoked
+        delete /neither
+        terminate shop
+        del configmaps/shop/kept namespaces/shop
+        compact"#,
     );
-    let line = "rm -r d/member.old-*; boltfs etcd log d cm/revoked | grep '~.*delete'
+    let line = "rm -r d/member.old-*
+        boltfs etcd log d cm/revoked | grep '~.*delete'
         boltfs etcd undelete d ns/shop --from backup.db || test $? = 1
-        boltfs etcd get d cm/kept; not boltfs etcd get d cm/revoked 2>error";
+        boltfs etcd get d cm/kept
+        not boltfs etcd get d cm/revoked 2>error";
     let report = cluster.run_offline(0, line).stderr;
     assert!(!report.contains("shop/revoked"), "{report}");
 }
@@ -241,7 +296,12 @@ fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
 #[test]
 fn a_backup_names_the_keys_of_a_deleted_range() {
     let mut cluster = Cluster::new();
-    cluster.run_online("put /app/old 1; put /app/new 1; etcdctl snapshot save backup.db; compact");
+    cluster.run_online(
+        "put /app/old 1
+         put /app/new 1
+         etcdctl snapshot save backup.db
+         compact",
+    );
     cluster.start_new_wal().run_online("put /app/new 2");
     cluster.run_offline(0, "rm -r d/member.old-*");
     let before = cluster.values();
@@ -259,12 +319,19 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
 fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
     let mut cluster = Cluster::new();
     cluster.run_online(
-        "lease=$(etcdctl lease grant 100000 | cut -d' ' -f2); etcdctl put /lock/a 1 --lease $lease
-         etcdctl lease revoke $lease; etcdctl snapshot save locks.db
-         for key in a b c; do put /app/$key 1; done; etcdctl snapshot save backup.db
-         etcdctl del /app/a; etcdctl del /app/b
+        "lease=$(etcdctl lease grant 100000 | cut -d' ' -f2)
+         etcdctl put /lock/a 1 --lease $lease
+         etcdctl lease revoke $lease
+         etcdctl snapshot save locks.db
+         for key in a b c; do
+             put /app/$key 1
+         done
+         etcdctl snapshot save backup.db
+         etcdctl del /app/a
+         etcdctl del /app/b
          etcdctl compact --physical $(etcdctl get /app/c -w json | jq .header.revision)
-         etcdctl del /app/c; etcdctl snapshot save late.db",
+         etcdctl del /app/c
+         etcdctl snapshot save late.db",
     );
     let report = cluster.run_offline(1, "boltfs etcd undelete locks.db /lock");
     assert_contains_all(&report.stderr, &["have ended", "/lock/a"]);
@@ -279,8 +346,13 @@ fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
 #[test]
 fn the_member_that_a_restore_has_replaced_is_no_part_of_the_history() {
     let mut cluster = Cluster::new();
-    cluster
-        .run_online("put /a 1; put /b 1; compact; etcdctl snapshot save backup.db; etcdctl del /a");
+    cluster.run_online(
+        "put /a 1
+         put /b 1
+         compact
+         etcdctl snapshot save backup.db
+         etcdctl del /a",
+    );
     cluster.run_online("put /c 1; etcdctl del /c");
     cluster.run_offline(0, "boltfs etcd restore backup.db d");
     assert_eq!(cluster.incidents(""), [""; 0]);

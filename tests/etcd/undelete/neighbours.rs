@@ -36,12 +36,30 @@ fn rest_of_line<'r>(report: &'r str, words: &str) -> &'r str {
 fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
     let mut cluster = Cluster::new();
     cluster.run_online(&format!(
-        "{WRITES} ns blog; ns shop; for name in a b c old old2 x z; do cm blog $name v; done
-         cm shop a v; cm shop old v
-         tick 10; del configmaps/shop/old configmaps/blog/old
-         tick 13; del configmaps/blog/c
-         tick 20; del configmaps/blog/x; tick 24; del configmaps/blog/z configmaps/shop/a
-         tick 31; del configmaps/blog/b; tick 32; del configmaps/blog/a"
+        "{WRITES}
+         ns blog
+         ns shop
+         for name in a b c old old2 x z; do
+             cm blog $name v
+         done
+         cm shop a v
+         cm shop old v
+
+         tick 10
+         del configmaps/shop/old configmaps/blog/old
+
+         tick 13
+         del configmaps/blog/c
+
+         tick 20
+         del configmaps/blog/x
+         tick 24
+         del configmaps/blog/z configmaps/shop/a
+
+         tick 31
+         del configmaps/blog/b
+         tick 32
+         del configmaps/blog/a"
     ));
     let expected = [
         "old in shop",
@@ -70,10 +88,15 @@ fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
 fn an_unreadable_dependent_in_the_next_incident_is_named() {
     let mut cluster = Cluster::new();
     cluster.run_online(&format!(
-        "{WRITES} ns shop; secret shop s YQ==
+        r"{WRITES}
+         ns shop
+         secret shop s YQ==
          object controllerrevisions/shop/r apps/v1 ControllerRevision \
              'name: r, namespace: shop, uid: r' 'revision: 1'
-         tick 10; del controllerrevisions/shop/r; tick 19; del secrets/shop/s"
+         tick 10
+         del controllerrevisions/shop/r
+         tick 19
+         del secrets/shop/s"
     ));
     assert_eq!(deleted_per_incident(&mut cluster).len(), 2);
     let report = cluster.undelete(1, "controllerrevision/r --dry-run");
@@ -86,14 +109,19 @@ fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {
     let mut cluster = Cluster::new();
     let before = cluster
         .run_online(
-            "for key in /app/{0,a,b} flat{1,2} /loop/{a,b/c} /two/{a,b}/{1,2}
-                 do put $key v; done",
+            "for key in /app/{0,a,b} flat{1,2} /loop/{a,b/c} /two/{a,b}/{1,2}; do
+                 put $key v
+             done",
         )
         .values();
     cluster.run_online(
-        "etcdctl del /app/0; etcdctl del --prefix /app/; etcdctl del --prefix flat
-         etcdctl del /loop/a; etcdctl del /loop/b/c
-         etcdctl del --prefix /two/a/; etcdctl del --prefix /two/b/",
+        "etcdctl del /app/0
+         etcdctl del --prefix /app/
+         etcdctl del --prefix flat
+         etcdctl del /loop/a
+         etcdctl del /loop/b/c
+         etcdctl del --prefix /two/a/
+         etcdctl del --prefix /two/b/",
     );
     assert_eq!(deleted_per_incident(&mut cluster).len(), 6);
     assert_contains_all(&cluster.undelete(1, "/two --dry-run"), &["/two/a/1\n"]);
@@ -111,12 +139,22 @@ fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {
 fn the_command_for_a_refused_value_runs_whichever_source_has_the_value() {
     let mut cluster = Cluster::new();
     cluster.run_online(&format!(
-        "{WRITES} ns shop; service web; put '/app/a b' old; put /app/c 1; put /app/d 1
+        "{WRITES}
+         ns shop
+         service web
+         put '/app/a b' old
+         put /app/c 1
+         put /app/d 1
          cm shop child v ', ownerReferences: [{{apiVersion: v1,
              kind: Service, name: web, uid: web}}]'
-         etcdctl snapshot save backup.db; etcdctl del --prefix /app/; put '/app/a b' new
-         del services/specs/shop/web configmaps/shop/child; service thief
-         etcdctl snapshot save early.db; compact; etcdctl snapshot save late.db"
+         etcdctl snapshot save backup.db
+         etcdctl del --prefix /app/
+         put '/app/a b' new
+         del services/specs/shop/web configmaps/shop/child
+         service thief
+         etcdctl snapshot save early.db
+         compact
+         etcdctl snapshot save late.db"
     ));
     // The second commit to `d` finds the values in the old member that the first has left.
     for (arguments, value) in [

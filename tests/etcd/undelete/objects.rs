@@ -2,22 +2,37 @@
 
 use super::{Cluster, assert_contains_all};
 
-const SHOP: &str = "
-    ns shop; ns ci; cm shop app a; cm shop gone x; cm ci shop old; secret shop s YQ==
+const SHOP: &str = r"
+    ns shop
+    ns ci
+    cm shop app a
+    cm shop gone x
+    cm ci shop old
+    secret shop s YQ==
     object clusterrolebindings/shop rbac.authorization.k8s.io/v1 ClusterRoleBinding \
         'name: shop, uid: b' 'roleRef: {kind: ClusterRole, name: a}'
     del configmaps/shop/gone";
 
 /// `claim NAME` and `volume NAME CLAIM PHASE POLICY`.
 const STORAGE: &str = r#"
-    claim() { object persistentvolumeclaims/shop/$1 v1 PersistentVolumeClaim \
-        "name: $1, namespace: shop, uid: c-$1" \
-        "spec: {volumeName: pv-$1, accessModes: [ReadWriteOnce],
-        resources: {requests: {storage: 1}}}"; }
-    volume() { object persistentvolumes/pv-$1 v1 PersistentVolume "name: pv-$1, uid: v-$1" \
-        "spec: {claimRef: {namespace: shop, name: $2}, persistentVolumeReclaimPolicy: $4,
-        accessModes: [ReadWriteOnce], capacity: {storage: 1}, hostPath: {path: /data}}
-status: {phase: $3}"; }
+claim() {
+    object persistentvolumeclaims/shop/$1 v1 PersistentVolumeClaim \
+        "name: $1, namespace: shop, uid: c-$1" "
+spec:
+  volumeName: pv-$1
+  accessModes: [ReadWriteOnce]
+  resources: {requests: {storage: 1}}"
+}
+volume() {
+    object persistentvolumes/pv-$1 v1 PersistentVolume "name: pv-$1, uid: v-$1" "
+spec:
+  claimRef: {namespace: shop, name: $2}
+  persistentVolumeReclaimPolicy: $4
+  accessModes: [ReadWriteOnce]
+  capacity: {storage: 1}
+  hostPath: {path: /data}
+status: {phase: $3}"
+}
 "#;
 
 // Proves K186, K187.
@@ -34,8 +49,11 @@ fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
         let mut expected = cluster.run_online(SHOP).values();
         expected.retain(|key, _| key.contains("/shop/") || key == "/registry/namespaces/shop");
         cluster.run_online(&format!(
-            "{begin}; del configmaps/shop/{{app,late}} clusterrolebindings/shop secrets/shop/s
-             del namespaces/shop; cm ci shop new; {end}"
+            "{begin}
+             del configmaps/shop/{{app,late}} clusterrolebindings/shop secrets/shop/s
+             del namespaces/shop
+             cm ci shop new
+             {end}"
         ));
         let deleted = cluster.values();
         expected.extend(deleted.clone());
@@ -58,8 +76,12 @@ fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
 fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
     let mut cluster = Cluster::new();
     cluster.run_online(
-        r#"ns shop; cm shop app a; cm shop held a ', finalizers: [a.io/one, a.io/two]'
-        cm shop reborn old; terminate shop; del configmaps/shop/{app,reborn}
+        r#"ns shop
+        cm shop app a
+        cm shop held a ', finalizers: [a.io/one, a.io/two]'
+        cm shop reborn old
+        terminate shop
+        del configmaps/shop/{app,reborn}
         cm shop held newer "$marked, finalizers: [a.io/two, foregroundDeletion]"
         object configmaps/shop/reborn v1 ConfigMap 'name: reborn, namespace: shop, uid: second' \
             'data: {v: new}'"#,
@@ -94,16 +116,26 @@ fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
 fn claims_bring_their_volumes_and_no_others() {
     let mut cluster = Cluster::new();
     cluster.run_online(&format!(
-        "{STORAGE} ns shop; volume other unrelated Bound Delete
-         for name in kept erased taken; do claim $name; volume $name $name Bound Retain; done
-         volume erased erased Bound Delete; claim lost"
+        "{STORAGE}
+         ns shop
+         volume other unrelated Bound Delete
+         for name in kept erased taken; do
+             claim $name
+             volume $name $name Bound Retain
+         done
+         volume erased erased Bound Delete
+         claim lost"
     ));
     let before = cluster.values();
     cluster.run_online(&format!(
-        "{STORAGE} terminate shop; del persistentvolumeclaims/shop/{{kept,erased,taken,lost}}
-         volume kept kept Released Retain; volume erased erased Released Delete
+        "{STORAGE}
+         terminate shop
+         del persistentvolumeclaims/shop/{{kept,erased,taken,lost}}
+         volume kept kept Released Retain
+         volume erased erased Released Delete
          volume taken another Bound Retain
-         del persistentvolumes/pv-{{erased,other}} namespaces/shop; compact"
+         del persistentvolumes/pv-{{erased,other}} namespaces/shop
+         compact"
     ));
     let mut expected = before;
     expected.remove("/registry/persistentvolumes/pv-other");
@@ -120,11 +152,17 @@ fn claims_bring_their_volumes_and_no_others() {
 #[test]
 fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
     let mut cluster = Cluster::new();
-    cluster.run_online("ns shop; cm shop old a; secret shop s YQ==");
+    cluster.run_online(
+        "ns shop
+         cm shop old a
+         secret shop s YQ==",
+    );
     cluster.start_new_wal().run_online("cm shop new b");
     let before = cluster.values();
     cluster.run_online(
-        "terminate shop; del configmaps/shop/{old,new} secrets/shop/s namespaces/shop; compact",
+        "terminate shop
+         del configmaps/shop/{old,new} secrets/shop/s namespaces/shop
+         compact",
     );
     let report = cluster.undelete(1, "namespace/shop");
     let missing = "\n    /registry/configmaps/shop/old\n    /registry/secrets/shop/s\n";
@@ -150,10 +188,18 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
 fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
     let mut cluster = Cluster::new();
     cluster.run_online(
-        "ns kube-system; ns shop; cm shop first a; cm shop second b; etcdctl snapshot save backup.db
-         terminate shop; del configmaps/shop/first; compact
-         del configmaps/shop/second namespaces/shop; etcdctl snapshot save late.db
-         ns kube-system ', labels: {a: b}'; del namespaces/kube-system
+        "ns kube-system
+         ns shop
+         cm shop first a
+         cm shop second b
+         etcdctl snapshot save backup.db
+         terminate shop
+         del configmaps/shop/first
+         compact
+         del configmaps/shop/second namespaces/shop
+         etcdctl snapshot save late.db
+         ns kube-system ', labels: {a: b}'
+         del namespaces/kube-system
          object namespaces/kube-system v1 Namespace 'name: kube-system, uid: other'",
     );
     let report = cluster
@@ -166,7 +212,8 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
     cluster.run_offline(
         0,
         "boltfs etcd undelete late.db ns/shop --from backup.db
-         boltfs etcd get late.db cm/first cm/second; boltfs check late.db",
+         boltfs etcd get late.db cm/first cm/second
+         boltfs check late.db",
     );
     let report = cluster.undelete(2, "ns/shop --from backup.db");
     assert_contains_all(&report, &["another Kubernetes cluster"]);
@@ -177,11 +224,18 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
 fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
     let mut cluster = Cluster::new();
     cluster.run_online(
-        r#"ns shop; ns ci; cm shop app a; cm ci app b; cm shop live c
+        r#"ns shop
+        ns ci
+        cm shop app a
+        cm ci app b
+        cm shop live c
         cm shop owned d ', ownerReferences: [{apiVersion: v1, kind: Pod, name: w, uid: w}]'
-        service() { object services/specs/shop/$1 v1 Service "name: $1, namespace: shop, uid: $1" \
-            "spec: {clusterIP: $2, type: ClusterIP, ports: [{port: 80}]}"; }
-        service web 10.0.0.5; service db 10.0.0.6
+        service() {
+            object services/specs/shop/$1 v1 Service "name: $1, namespace: shop, uid: $1" \
+                "spec: {clusterIP: $2, type: ClusterIP, ports: [{port: 80}]}"
+        }
+        service web 10.0.0.5
+        service db 10.0.0.6
         del configmaps/{shop,ci}/app configmaps/shop/owned services/specs/shop/{web,db}
         service other 10.0.0.5"#,
     );
@@ -229,8 +283,9 @@ fn a_definition_comes_back_with_its_custom_resources() {
     };
     let mut cluster = Cluster::new();
     cluster.run_online(&definition("")).run_online(
-        "ns shop; object example.com/widgets/shop/a example.com/v1 Widget \
-         'name: a, namespace: shop, uid: a' 'spec: {size: 1.50}'",
+        r"ns shop
+         object example.com/widgets/shop/a example.com/v1 Widget \
+             'name: a, namespace: shop, uid: a' 'spec: {size: 1.50}'",
     );
     let before = cluster.values();
     cluster.run_online(&definition(
@@ -248,11 +303,17 @@ fn a_definition_comes_back_with_its_custom_resources() {
 fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
     let mut cluster = Cluster::new();
     cluster.run_online(
-        "sed -i 's/\\[secrets\\]/[secrets, namespaces]/' enc.yaml
-         sed 's/key1/key2/' enc.yaml >other.yaml; ns shop; secret shop s YQ==",
+        r"sed -i 's/\[secrets\]/[secrets, namespaces]/' enc.yaml
+         sed 's/key1/key2/' enc.yaml >other.yaml
+         ns shop
+         secret shop s YQ==",
     );
     let before = cluster.values();
-    cluster.run_online("terminate shop; del secrets/shop/s namespaces/shop; compact");
+    cluster.run_online(
+        "terminate shop
+         del secrets/shop/s namespaces/shop
+         compact",
+    );
     let report = cluster.undelete(2, "ns/shop");
     assert_contains_all(&report, &["--encryption-config FILE, or --revision"]);
     let report = cluster.undelete(2, "ns/shop --revision 3 --encryption-config other.yaml");
@@ -261,8 +322,9 @@ fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
     cluster.undelete(0, "ns/shop --encryption-config enc.yaml");
     cluster.run_offline(
         0,
-        "cmp <(boltfs etcd get keyless.db -o raw secret/s) \
-         <(boltfs etcd get d -o raw secret/s)",
+        "boltfs etcd get keyless.db -o raw secret/s >without-key
+         boltfs etcd get d -o raw secret/s >with-key
+         cmp without-key with-key",
     );
     assert_eq!(cluster.values(), before);
 }

@@ -189,7 +189,10 @@ fn assert_different_records_are_found(cluster: &Cluster) {
 fn assert_damage_hides_no_other_member(cluster: &Cluster) {
     for damage in ["rm snap/db", ": >snap/db", "rm -r wal"] {
         cluster.sh(&format!(
-            "rm -rf broken; cp -a m0 broken; cd broken/member; {damage}"
+            "rm -rf broken
+             cp -a m0 broken
+             cd broken/member
+             {damage}"
         ));
         let (message, report) = cluster.compare("broken m2 m1", 1);
         let verdicts = column(&report["members"], "verdict");

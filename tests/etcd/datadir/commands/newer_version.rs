@@ -13,26 +13,44 @@ const REFUSAL: &str = "Use a newer boltfs";
 /// Wraps each call of boltfs: notes its messages and any write without `--force` in `calls`, and
 /// follows the advice of a refusal. A mount has had its `--force` before it commits.
 const WRAPPER: &str = r#"
-    state() { cksum {d,new}/member/snap/db 2>&1 || true; ls d; }
+    state() {
+        cksum {d,new}/member/snap/db 2>&1 || true
+        ls d
+    }
     boltfs() {
         local before=$(state) status=0
+        # A second attempt needs the same input.
         cat >input
         command boltfs "$@" <input 2>errors || status=$?
         tee -a calls <errors >&2
-        case "$*" in commit*|umount*|*--force*) return $status; esac
-        [ "$before" = "$(state)" ] || echo "unguarded: $*" >>calls
+        case "$*" in
+            commit* | umount* | *--force*) return $status ;;
+        esac
+        if [ "$before" != "$(state)" ]; then
+            echo "unguarded: $*" >>calls
+        fi
         grep -q 'Use a newer boltfs' errors || return $status
-        [ $status != 0 ] && [ ! -e out ] || echo "unguarded: $*" >>calls
-        if [ "$1" = d ]; then set -- --force "$@"; else set -- "$@" --force; fi
-        command boltfs "$@" <input
+
+        # The command was refused, so it must have failed without creating its output.
+        if [ $status = 0 ] || [ -e out ]; then
+            echo "unguarded: $*" >>calls
+        fi
+        if [ "$1" = d ]; then
+            # The arguments of a mount may end with `-- COMMAND`.
+            command boltfs --force "$@" <input
+        else
+            command boltfs "$@" --force <input
+        fi
     }
 "#;
 
 fn with_storage_version(version: &str) -> DataDirs {
     let dirs = killed_etcd(&[]);
     dirs.sh(&format!(
-        "for file in alone.db before.db; do printf {version} | boltfs put $file meta/storageVersion
-         done; cp alone.db d/member/snap/db"
+        "for file in alone.db before.db; do
+             printf {version} | boltfs put $file meta/storageVersion
+         done
+         cp alone.db d/member/snap/db"
     ));
     dirs
 }

@@ -2,15 +2,14 @@
 //! keys: each works with the recovered state, or refuses and names `repair`.
 
 use std::collections::BTreeSet;
-use std::fs;
 
 use super::all_commands;
 use crate::common::Etcd;
 use crate::datadir::{key_names, killed_etcd};
+use crate::repair::damage::MemberFiles;
 use crate::support::assert_contains;
 use crate::support::data_dirs::{DataDirs, WalSpan};
 
-const PAGE: usize = 4096;
 const KEYS: usize = 24;
 
 /// The expected behaviour of a command on the damaged directory.
@@ -57,7 +56,10 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("diff", "boltfs diff d intact", Shows("")),
     (
         "dump",
-        "boltfs dump d >lines; dumped=$?; boltfs load out lines; exit $dumped",
+        "boltfs dump d >lines
+         dumped=$?
+         boltfs load out lines
+         exit $dumped",
         Copies,
     ),
     (
@@ -86,7 +88,9 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ),
     (
         "apply",
-        "boltfs export d files || true; touch files/cluster/x; boltfs apply files {}",
+        "boltfs export d files || true
+         touch files/cluster/x
+         boltfs apply files {}",
         Refuses,
     ),
     ("check", "not boltfs check d", Other),
@@ -157,20 +161,14 @@ fn with_stale_page(wal: WalSpan) -> DataDirs {
     put_large_values(&etcd, 20..KEYS);
     etcd.stop();
     dirs.sh("cp -a --sparse=always d intact; mv d damaged");
-    let path = dirs.case.join("damaged/member/snap/db");
-    let mut bytes = fs::read(&path).unwrap();
-    let state = crate::support::keys::open(&path);
-    let records = state.root().bucket(b"key").unwrap().unwrap();
-    let top = records.root_page().unwrap();
-    let leaf = top.child(0).unwrap().pgid as usize * PAGE;
-    bytes.copy_within(leaf + 8..leaf + PAGE, top.offset() as usize + 8);
-    drop(state);
-    fs::write(path, bytes).unwrap();
+    let damaged = MemberFiles(dirs.case.join("damaged"));
+    let pages = damaged.key_bucket_pages();
+    damaged.copy_page(pages.first_child, pages.top);
     dirs
 }
 
 /// Runs `line` on a fresh copy `d` of the damaged directory. Returns true if it succeeds, and its
-/// output.
+/// output. As the condition of an `if`, the line goes on after a command that fails.
 fn run_on_damaged_copy(dirs: &DataDirs, line: &str) -> (bool, String) {
     dirs.sh("rm -rf d new out files; cp -a --sparse=always damaged d");
     let report = dirs.sh(&format!("if ({line}); then echo status=0; fi"));
@@ -195,6 +193,10 @@ fn run_table(wal: WalSpan) {
         println!("{line}");
         let (is_done, report) = run_on_damaged_copy(&dirs, &line);
         dirs.sh("cmp d/member/snap/db damaged/member/snap/db; test $(ls d) = member");
+        let assert_copied = || {
+            assert_eq!(is_done, is_exact, "{report}");
+            assert_eq!(count_keys(&dirs, "out"), KEYS, "{report}");
+        };
         match expected {
             Shows(words) => {
                 assert_contains(
@@ -203,11 +205,9 @@ fn run_table(wal: WalSpan) {
                 );
                 assert_contains(&report, words);
             }
-            Copies | CopiesIfExact if is_exact || matches!(expected, Copies) => {
-                assert_eq!(is_done, is_exact, "{report}");
-                assert_eq!(count_keys(&dirs, "out"), KEYS, "{report}");
-            }
-            Refuses | Copies | CopiesIfExact => {
+            Copies => assert_copied(),
+            CopiesIfExact if is_exact => assert_copied(),
+            Refuses | CopiesIfExact => {
                 assert!(!is_done, "{report}");
                 assert_contains(&report, "A repair saves 24 keys: boltfs repair");
                 dirs.sh("test ! -e out; test ! -e new");

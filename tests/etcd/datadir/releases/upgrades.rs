@@ -1,6 +1,6 @@
 //! `boltfs check` warns of upgrade blockers, and each remedy removes its warning.
 
-use serde_json::{Value, json as value};
+use serde_json::{Value, json};
 
 use super::{read_keys, run_json, unpack};
 use crate::common::Etcd;
@@ -38,10 +38,11 @@ fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
         assert_contains(warning, &format!("etcd {release} "));
         assert_contains(warning, words);
         let command = &warning[warning.find("boltfs ").expect("a command")..];
-        let found = blockers(&dirs, name)
+        let reported: Vec<_> = blockers(&dirs, name)
             .into_iter()
-            .map(|one| value!([one["kind"], one["release"], one["command"]]));
-        assert_eq!(Vec::from_iter(found), [value!([kind, release, command])]);
+            .map(|blocker| json!([blocker["kind"], blocker["release"], blocker["command"]]))
+            .collect();
+        assert_eq!(reported, [json!([kind, release, command])]);
 
         let keys_before = read_keys(&dirs, name);
         let status_before = run_json(&dirs, &format!("etcd status {name}"));

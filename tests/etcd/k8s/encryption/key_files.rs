@@ -1,11 +1,22 @@
 //! Parsing of encryption key files in the forms that users have.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use boltfs::k8s::encryption::{EncryptionKeys, KeyFileError};
 
 use super::{read_fixture, read_key_file};
 use crate::common::rng::seeded;
+use crate::support::assert_contains;
 
-const SECRET: &str = "dGVzdCBrZXksIG5vdCBzZWNyZXQ6IGJveCAuLi4uLi4=";
+// Secrets of the fixtures `providers.keys.yaml` and `talos.keys.yaml`, which hold them in base64.
+const CBC16_SECRET: &str = "test key cbc16 .";
+const CBC32_SECRET: &str = "test key, not secret: cbc32 ....";
+const TALOS_AESCBC_SECRET: &str = "test key, not secret: talos 1 ..";
+const TALOS_SECRETBOX_SECRET: &str = "test key, not secret: talos 2 ..";
+
+fn providers_file() -> String {
+    String::from_utf8(read_fixture("providers.keys.yaml")).expect("text")
+}
 
 fn key_names(keys: &EncryptionKeys) -> Vec<String> {
     keys.all().iter().map(|key| format!("{key:?}")).collect()
@@ -18,54 +29,89 @@ fn parse_key_names(text: &str) -> Result<Vec<String>, String> {
 
 #[test]
 fn text_encoding_and_formatting_do_not_change_the_keys() {
-    let file = String::from_utf8(read_fixture("providers.keys.yaml")).expect("text");
+    let file = providers_file();
     let expected = read_key_file("providers.keys.yaml");
-    let utf16 = |of: fn(u16) -> [u8; 2]| {
-        let text = format!("\u{feff}{file}");
-        text.encode_utf16().flat_map(of).collect::<Vec<u8>>()
+    let with_bom = format!("\u{feff}{file}");
+    let utf16 = |to_bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
+        with_bom.encode_utf16().flat_map(to_bytes).collect()
     };
-    let broken = file.replace("IGNiYzMyIC4uLi4=", "\n          IGNiYzMyIC4uLi4=");
-    for saved in [
-        format!("\u{feff}{file}").into_bytes(),
-        file.replace('\n', "\r\n").into_bytes(),
-        utf16(u16::to_le_bytes),
-        utf16(u16::to_be_bytes),
-        format!("# of the cluster\n---\n{file}\n---\n# nothing\n").into_bytes(),
-        broken.into_bytes(),
-        file.replace("Li4=", "Li4").into_bytes(),
+    let commented = format!("# of the cluster\n---\n{file}\n---\n# nothing\n");
+    let secret = BASE64.encode(CBC32_SECRET);
+    let (start, end) = secret.split_at(secret.len() / 2);
+    let wrapped = file.replace(&secret, &format!("{start}\n          {end}"));
+
+    for (variant, saved) in [
+        ("UTF-16LE", utf16(u16::to_le_bytes)),
+        ("UTF-16BE", utf16(u16::to_be_bytes)),
+        ("a byte order mark", with_bom.into_bytes()),
+        ("CRLF", file.replace('\n', "\r\n").into_bytes()),
+        ("comments and an empty document", commented.into_bytes()),
+        ("a secret on two lines", wrapped.into_bytes()),
+        ("base64 without padding", file.replace('=', "").into_bytes()),
     ] {
-        let read = EncryptionKeys::read(&saved);
-        assert_eq!(
-            read.as_ref(),
-            Ok(&expected),
-            "{}",
-            String::from_utf8_lossy(&saved)
-        );
+        assert_ne!(saved, file.as_bytes(), "{variant}");
+        let keys = EncryptionKeys::read(&saved);
+        assert_eq!(keys.as_ref(), Ok(&expected), "{variant}");
     }
+}
+
+/// Returns the machine configuration of a Talos node. Its aescbc secret may be empty.
+fn talos_machine_config(aescbc_secret: &str) -> String {
+    let secretbox = BASE64.encode(TALOS_SECRETBOX_SECRET);
+    let aescbc = BASE64.encode(aescbc_secret);
+    format!(
+        r#"
+version: v1alpha1
+machine:
+  type: controlplane
+cluster:
+  secretboxEncryptionSecret: {secretbox}
+  aescbcEncryptionSecret: "{aescbc}"
+---
+apiVersion: v1alpha1
+kind: HostnameConfig
+hostname: a
+"#
+    )
 }
 
 #[test]
 fn keys_are_read_from_talos_configurations() {
-    let expected = Ok(vec!["secretbox \"key2\"".to_owned()]);
-    let machine = format!(
-        "version: v1alpha1\nmachine:\n  type: controlplane\ncluster:\n  secretboxEncryptionSecret: \
-         {SECRET}\n  aescbcEncryptionSecret: \"\"\n---\napiVersion: v1alpha1\nkind: \
-         HostnameConfig\nhostname: a\n"
+    let secret = BASE64.encode(TALOS_SECRETBOX_SECRET);
+    let secrets_bundle = format!(
+        r"
+secrets:
+    secretboxencryptionsecret: {secret}
+"
     );
-    assert_eq!(parse_key_names(&machine), expected);
-    let bundle = format!("secrets:\n    secretboxencryptionsecret: {SECRET}\n");
-    assert_eq!(parse_key_names(&bundle), expected);
-    let own = format!(
-        "version: v1alpha1\n---\napiVersion: v1alpha1\nkind: KubeEtcdEncryptionConfig\nconfig:\n  \
-         resources:\n  - resources: [secrets]\n    providers:\n    - secretbox: {{keys: [{{name: \
-         key2, secret: {SECRET}}}]}}\n"
+    let encryption_document = format!(
+        r"
+version: v1alpha1
+---
+apiVersion: v1alpha1
+kind: KubeEtcdEncryptionConfig
+config:
+  resources:
+  - resources: [secrets]
+    providers:
+    - secretbox: {{keys: [{{name: key2, secret: {secret}}}]}}
+"
     );
-    assert_eq!(parse_key_names(&own), expected);
-    // The server's EncryptionConfiguration in such a cluster has the same keys.
-    let old = machine.replace("\"\"", "dGVzdCBrZXksIG5vdCBzZWNyZXQ6IHRhbG9zIDEgLi4=");
-    let old = old.replace(SECRET, "dGVzdCBrZXksIG5vdCBzZWNyZXQ6IHRhbG9zIDIgLi4=");
+    for text in [
+        talos_machine_config(""),
+        secrets_bundle,
+        encryption_document,
+    ] {
+        let names = parse_key_names(&text).expect(&text);
+        assert_eq!(names, [r#"secretbox "key2""#], "{text}");
+    }
+}
+
+#[test]
+fn a_talos_machine_configuration_has_the_keys_of_its_kube_apiserver() {
+    let machine = talos_machine_config(TALOS_AESCBC_SECRET);
     assert_eq!(
-        EncryptionKeys::read(old.as_bytes()),
+        EncryptionKeys::read(machine.as_bytes()),
         Ok(read_key_file("talos.keys.yaml"))
     );
 }
@@ -73,28 +119,42 @@ fn keys_are_read_from_talos_configurations() {
 // Proves K21.
 #[test]
 fn several_files_are_one_set_of_keys() {
-    let mut all = read_key_file("providers.wrong.keys.yaml");
-    all.add(read_key_file("providers.keys.yaml"));
-    all.add(read_key_file("providers.keys.yaml"));
-    assert_eq!(
-        all.all().len(),
-        2 * read_key_file("providers.keys.yaml").all().len()
-    );
-    assert!(
-        !format!("{all:?}").contains("116, 101, 115, 116"),
-        "{all:?}"
-    );
+    let keys_per_file = read_key_file("providers.keys.yaml").all().len();
+    // The first file has the same names with other secrets. A repeated file adds nothing.
+    let mut keys = read_key_file("providers.wrong.keys.yaml");
+    keys.add(read_key_file("providers.keys.yaml"));
+    keys.add(read_key_file("providers.keys.yaml"));
+    assert_eq!(keys.all().len(), 2 * keys_per_file);
 }
 
 #[test]
-fn a_file_without_keys_is_refused_with_the_cause() {
-    let manifest = "kind: Pod\nspec:\n  containers:\n  - command:\n    - kube-apiserver\n    - \
-                    --encryption-provider-config=/etc/kubernetes/enc.yaml\n    - --v=1\n";
+fn debug_output_reveals_no_secret() {
+    let output = format!("{:?}", read_key_file("providers.keys.yaml"));
+    // Every secret starts with `test`. A derived `Debug` would print its bytes in decimal.
+    let secret_start = b"test".map(|byte| byte.to_string()).join(", ");
+    assert!(!output.contains(&secret_start), "{output}");
+}
+
+#[test]
+fn the_manifest_of_kube_apiserver_is_refused_with_the_path_of_its_key_file() {
+    let manifest = r"
+kind: Pod
+spec:
+  containers:
+  - command:
+    - kube-apiserver
+    - --encryption-provider-config=/etc/kubernetes/enc.yaml
+    - --v=1
+";
     let path = "/etc/kubernetes/enc.yaml".to_owned();
     assert_eq!(
         EncryptionKeys::read(manifest.as_bytes()),
         Err(KeyFileError::Manifest(path))
     );
+}
+
+#[test]
+fn a_file_without_keys_is_refused_with_the_cause() {
     for (text, expected) in [
         ("", "not an EncryptionConfiguration"),
         ("kind: Pod\n", "not an EncryptionConfiguration"),
@@ -107,35 +167,30 @@ fn a_file_without_keys_is_refused_with_the_cause() {
         let report = parse_key_names(text).unwrap_err();
         assert!(report.contains(expected), "{text:?}: {report}");
     }
+    let invalid_utf8 = b"\x80\x81";
     assert_eq!(
-        EncryptionKeys::read(b"\x80\x81"),
+        EncryptionKeys::read(invalid_utf8),
         Err(KeyFileError::NotText)
     );
-    let file = String::from_utf8(read_fixture("providers.keys.yaml")).expect("text");
-    for (from, to, expected) in [
-        (
-            "dGVzdCBrZXkgY2JjMTYgLg==",
-            "dGVz",
-            "line 30: the secret has 3 bytes",
-        ),
-        (
-            "dGVzdCBrZXkgY2JjMTYgLg==",
-            "-dGVz",
-            "line 30: the secret is not base64",
-        ),
-        (
-            "- secretbox",
-            "- future",
-            "line 21: there is no provider \"future\"",
-        ),
-    ] {
-        let report = parse_key_names(&file.replace(from, to)).unwrap_err();
-        assert!(report.contains(expected), "{report}");
-    }
+}
+
+#[test]
+fn an_invalid_secret_or_provider_is_refused_with_its_line() {
+    let error_after_replacing =
+        |old: &str, new: &str| parse_key_names(&providers_file().replace(old, new)).unwrap_err();
+    let secret = BASE64.encode(CBC16_SECRET);
+
+    let error = error_after_replacing(&secret, &BASE64.encode("abc"));
+    assert_contains(&error, "line 30: the secret has 3 bytes");
+    let error = error_after_replacing(&secret, "-oops");
+    assert_contains(&error, "line 30: the secret is not base64");
+    let error = error_after_replacing("- secretbox", "- future");
+    assert_contains(&error, r#"line 21: there is no provider "future""#);
 }
 
 #[test]
 fn a_damaged_key_file_never_causes_a_panic() {
+    const YAML_SYNTAX: &[u8] = b":-{}[]\"' \n#&*!|>%@";
     let files = ["providers.keys.yaml", "k3s.keys.json", "kms.keys.yaml"].map(read_fixture);
     let mut accepted = 0;
     seeded(1000, |_, rng| {
@@ -147,7 +202,7 @@ fn a_damaged_key_file_never_causes_a_panic() {
                 1 => {
                     file.remove(at);
                 }
-                2 => file[at] = b":-{}[]\"' \n#&*!|>%@"[rng.below(18)],
+                2 => file[at] = *rng.pick(YAML_SYNTAX),
                 _ => file[at] = rng.next() as u8,
             }
         }

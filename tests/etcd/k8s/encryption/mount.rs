@@ -13,6 +13,9 @@ use crate::support::keys::{live_values, unpack};
 const SECRET: &str = "/registry/secrets/shop/db-password";
 /// The password of [`SECRET`], in base64.
 const PASSWORD: &str = "Y29ycmVjdCBob3JzZQpiYXR0ZXJ5";
+/// Another value of [`SECRET`] and its replacement: `shop` and `shop2` in base64.
+const OLD_VALUE: &str = "c2hvcA==";
+const NEW_VALUE: &str = "c2hvcDI=";
 
 struct Cluster {
     dir: TempDir,
@@ -60,12 +63,18 @@ fn encrypted_objects_are_edited_as_yaml_and_encrypted_again() {
         "{text}"
     );
     // Objects are saved unchanged, edited, copied and moved.
-    mount.sh("cd .etcd/registry
-         for file in $(find . -type f); do cp $file ../copy; cat ../copy >$file; done; rm ../copy
-         sed -i s/c2hvcA==/c2hvcDI=/ secrets/shop/db-password
+    mount.sh(&format!(
+        "cd .etcd/registry
+         for file in $(find . -type f); do
+             cp $file ../copy
+             cat ../copy >$file
+         done
+         rm ../copy
+         sed -i s/{OLD_VALUE}/{NEW_VALUE}/ secrets/shop/db-password
          sed 's/name: app/name: new/; /^  uid/d' configmaps/shop/app >configmaps/shop/new
          mv configmaps/shop/app configmaps/shop/moved
-         sed -i 's/name: app/name: moved/' configmaps/shop/moved");
+         sed -i 's/name: app/name: moved/' configmaps/shop/moved"
+    ));
     let pending = mount.sh("cut -f 1,2 .boltfs/pending");
     assert_eq!(
         pending,
@@ -93,6 +102,7 @@ fn encrypted_objects_are_edited_as_yaml_and_encrypted_again() {
         );
         assert!(text(&key).contains("10.0.0.99"), "{key}");
     }
+    // Of the old keys, only the Secret and the moved ConfigMap differ.
     let same = before
         .iter()
         .filter(|(key, value)| after.get(*key) == Some(value));
@@ -104,7 +114,7 @@ fn encrypted_objects_are_edited_as_yaml_and_encrypted_again() {
 fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
     let cluster = Cluster::providers();
     let mount = cluster.mount();
-    mount.sh(&format!("sed -i s/c2hvcA==/c2hvcDI=/ .etcd{SECRET}"));
+    mount.sh(&format!("sed -i s/{OLD_VALUE}/{NEW_VALUE}/ .etcd{SECRET}"));
     mount.sh(&format!("echo '# {PASSWORD}' >>.etcd{SECRET}~"));
     mount.sh(&format!("dd if=/dev/zero bs=1k count=100 >>.etcd{SECRET}~"));
     mount.sh(&format!("rm .etcd{SECRET}~"));
@@ -113,6 +123,7 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
     };
     signal("KILL", &process.to_string());
     drop(mount);
+
     let journal = cluster.dir.join("sealed/providers.db.boltfs-journal");
     let bytes = fs::read(&journal).expect("there is a journal");
     let contains = |text: &str| {
@@ -121,9 +132,10 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
             .any(|part| part == text.as_bytes())
     };
     assert!(contains("db-password"), "the journal lacks the key name");
-    for text in [PASSWORD, "c2hvcDI=", "kind: Secret", "password:"] {
+    for text in [PASSWORD, NEW_VALUE, "kind: Secret", "password:"] {
         assert!(!contains(text), "{text}");
     }
+
     let refused = Mount::try_new(&cluster.database, &["--recover"]);
     let refused = refused.err().expect("recovery needs the key file");
     assert!(
@@ -139,6 +151,7 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
         refused.stderr.contains("was encrypted with keys that"),
         "{refused}"
     );
+
     let saved = cluster.dir.join("saved");
     let save = || {
         boltfs()
@@ -152,11 +165,12 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
     save().arg(cluster.option()).run().expect_success();
     let text =
         fs::read_to_string(saved.join(format!(".etcd{SECRET}"))).expect("the edit was saved");
-    assert!(text.contains("c2hvcDI="), "{text}");
+    assert!(text.contains(NEW_VALUE), "{text}");
+
     let mount = Mount::new(&cluster.database, &["--recover", &cluster.option()]);
     let text = mount.sh(&format!("cat .etcd{SECRET}"));
     assert!(
-        text.contains("c2hvcDI=") && text.contains(PASSWORD),
+        text.contains(NEW_VALUE) && text.contains(PASSWORD),
         "{text}"
     );
     let report = mount.umount();
@@ -188,7 +202,7 @@ fn commands_without_a_mount_accept_the_key_file() {
 
     // An exported directory knows its key file.
     let files = cluster.dir.join("files");
-    let edited = text.replace("c2hvcA==", "c2hvcDI=");
+    let edited = text.replace(OLD_VALUE, NEW_VALUE);
     let export = boltfs().args(&["export", "--etcd", &option]);
     export.arg(database).arg(&files).run().expect_success();
     let file = files.join(SECRET.trim_start_matches('/'));
@@ -220,14 +234,19 @@ fn an_edit_without_the_key_file_is_refused_and_names_the_option() {
 #[test]
 fn an_object_that_only_a_plugin_could_encrypt_is_refused() {
     let cluster = unpack_cluster("kms", "kms.keys.yaml");
-    let only = String::from_utf8(read_fixture("kms.keys.yaml")).expect("text");
-    fs::write(&cluster.keys, only.replace("  - identity: {}\n", ""))
-        .expect("the file can be written");
+    let key_file = String::from_utf8(read_fixture("kms.keys.yaml")).expect("text");
+    let kms_only = key_file.replace("  - identity: {}\n", "");
+    fs::write(&cluster.keys, kms_only).expect("the file can be written");
     let mount = cluster.mount();
-    mount.sh(
-        "cd .etcd/registry/secrets/shop; printf 'apiVersion: v1\\nkind: Secret\\nmetadata:\\n  \
-         name: new\\n  namespace: shop\\n' >new",
-    );
+    let manifest = r"apiVersion: v1
+kind: Secret
+metadata:
+  name: new
+  namespace: shop
+";
+    mount.sh(&format!(
+        "printf '{manifest}' >.etcd/registry/secrets/shop/new"
+    ));
     let refused = mount.umount_with(&[]).expect_failure();
     assert!(
         refused.stderr.contains("KMS plugin \"vault-kms\""),
@@ -293,7 +312,8 @@ fn a_secret_is_changed_and_compared_without_a_mount() {
     let text = run("cat", &[database, key]).expect_success().text();
     assert!(text.contains(PASSWORD), "{text}");
     let new = cluster.dir.join("new");
-    fs::write(&new, text.replace(PASSWORD, "bmV3")).expect("a file can be written");
+    let new_password = "bmV3"; // `new` in base64
+    fs::write(&new, text.replace(PASSWORD, new_password)).expect("a file can be written");
     run("put", &[database, key, &new]).expect_success();
     let report = run("diff", &[&before, database]).text();
     let changed: Vec<_> = report
@@ -302,9 +322,9 @@ fn a_secret_is_changed_and_compared_without_a_mount() {
         .collect();
     let expected = [
         format!("-  password: {PASSWORD}"),
-        "+  password: bmV3".to_owned(),
+        format!("+  password: {new_password}"),
     ];
     assert_eq!(changed, expected, "{report}");
     let stored = fs::read(database).expect("the database can be read");
-    assert!(!stored.windows(4).any(|bytes| bytes == b"bmV3"));
+    assert!(!String::from_utf8_lossy(&stored).contains(new_password));
 }

@@ -23,12 +23,6 @@ fn start_restored(dirs: &DataDirs, flags: &[&str]) -> Etcd {
     etcd
 }
 
-/// Runs lines of bash that must fail. Returns all that they print.
-#[track_caller]
-fn run_expecting_failure(dirs: &DataDirs, line: &str) -> String {
-    dirs.sh(&format!("not {line}"))
-}
-
 // Proves K253.
 #[test]
 fn the_printed_command_saves_every_write() {
@@ -43,7 +37,7 @@ fn the_printed_command_saves_every_write() {
         let dirs = DataDirs::new();
         let etcd = start_restored(&dirs, &[]);
         dirs.sh(&format!("cd {QUOTED}; {deletion}"));
-        let report = run_expecting_failure(&dirs, &format!("boltfs check {QUOTED}"));
+        let report = dirs.sh(&format!("not boltfs check {QUOTED}"));
         // etcd goes on while the operator reads.
         fill(&Gateway::new(&etcd), 30..40);
         let truth = read_keys(&Gateway::new(&etcd));

@@ -50,7 +50,9 @@ fn every_printed_command_names_the_separate_wal() {
     fill(&Gateway::new(&etcd), 0..40);
     put(&Gateway::new(&etcd), "/app/k000", "second");
     etcd.stop();
-    dirs.sh("rm *.log; mkdir saved; cp -a --sparse=always the* saved");
+    dirs.sh("rm *.log
+         mkdir saved
+         cp -a --sparse=always the* saved");
     let files = MemberFiles(dirs.case.join("the data"));
     let damages: [&dyn Fn(); 4] = [
         &|| {},
@@ -64,7 +66,9 @@ fn every_printed_command_names_the_separate_wal() {
     let mut wrong = Vec::new();
     for damage in damages {
         for command in COMMANDS {
-            dirs.sh("rm -rf out the*; cp -a --sparse=always saved/* .; touch 'the wal'/*");
+            dirs.sh("rm -rf out the*
+                 cp -a --sparse=always saved/* .
+                 touch 'the wal'/*");
             damage();
             let command = command.replace("{}", &format!("{DATA} {WAL}"));
             let report = dirs.sh(&format!("boltfs {command} || true"));

@@ -24,7 +24,10 @@ fn later_writes_are_counted_and_the_printed_command_keeps_them() {
 
     for (damage, flag) in [("", ""), ("", "--dry-run"), ("rm d/member/snap/db", "")] {
         let report = dirs.sh(&format!(
-            "rm -r d the*; cp -a --sparse=always killed/* .; touch the*/*; {damage}
+            "rm -r d the*
+             cp -a --sparse=always killed/* .
+             touch the*/*
+             {damage}
              boltfs etcd restore old.db d --wal-dir 'the wal' {flag}"
         ));
         assert_contains(&report, "d has 7 later writes");

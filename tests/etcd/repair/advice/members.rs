@@ -22,20 +22,15 @@ fn cluster_with_stale_member() -> (Cluster, Keys) {
     let truth = read_keys(&Gateway::new(&second));
     first.stop();
     second.stop();
-    sh(
-        &cluster,
-        "mkdir saved; cp -a --sparse=always m0 m1 m2 saved",
-    );
+    cluster.sh("mkdir saved; cp -a --sparse=always m0 m1 m2 saved");
     (cluster, truth)
 }
 
+/// Replaces the three data directories with their saved copies, and runs the command `damage`.
 #[track_caller]
-fn sh(cluster: &Cluster, lines: &str) -> String {
-    cluster
-        .case
-        .sh(&format!("exec 2>&1; {lines}"))
-        .expect_success()
-        .text()
+fn reset_and_damage(cluster: &Cluster, damage: &str) {
+    cluster.sh("rm -r m0 m1 m2; cp -a --sparse=always saved/* .");
+    cluster.sh(damage);
 }
 
 /// Runs the printed repair, and returns its exit status and the keys that etcd then serves.
@@ -61,18 +56,11 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
         ("rm -r m0/member/wal m1/member/wal", "m2 m1", 1),
     ] {
         println!("{damage}");
-        sh(
-            &cluster,
-            &format!("rm -r m0 m1 m2; cp -a --sparse=always saved/* .; {damage}"),
-        );
-        let report = sh(
-            &cluster,
-            &format!("boltfs check {directories} || test $? = 1"),
-        );
-        let json = sh(
-            &cluster,
-            &format!("boltfs check --json {directories} 2>/dev/null || true"),
-        );
+        reset_and_damage(&cluster, damage);
+        let report = cluster.sh(&format!("boltfs check {directories} || test $? = 1"));
+        let json = cluster.sh(&format!(
+            "boltfs check --json {directories} 2>/dev/null || true"
+        ));
         let json: Value = serde_json::from_str(&json).expect("JSON");
         assert!(report.lines().count() <= 12, "{report}");
         assert_eq!(
@@ -85,27 +73,26 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
     }
 
     // The B+tree of the best member is unreadable, and only its pages show how far it is.
-    sh(
-        &cluster,
-        "rm -r m0 m1 m2; cp -a --sparse=always saved/* .; rm m0/member/wal/*",
-    );
+    reset_and_damage(&cluster, "rm m0/member/wal/*");
     MemberFiles(cluster.case.join("m0")).zero_meta_pages();
     assert_contains(&exits(&cluster.case, 1, "check m2 m0"), "Continue with m0");
 
     // No directory identifies its member, so the operator has to supply the name.
-    sh(
-        &cluster,
-        "rm -r m0 m1 m2; cp -a --sparse=always saved/* .; rm m?/member/wal/*",
-    );
+    reset_and_damage(&cluster, "rm m?/member/wal/*");
     for directories in ["m2 m0", "m0"] {
         let report = exits(&cluster.case, 1, &format!("check {directories}"));
         let command = printed_command(&report, "boltfs salvage").replace("NAME", "m0");
-        sh(
-            &cluster,
-            &format!("rm -rf m0 saved.db; cp -a saved/m0 .; rm m0/member/wal/*; set +e; {command}"),
-        );
+        cluster.sh(&format!(
+            "rm -rf m0 saved.db
+             cp -a saved/m0 .
+             rm m0/member/wal/*
+             set +e
+             {command}"
+        ));
         assert_exact(&truth, &read_keys(&Gateway::new(&cluster.start(0))));
-        sh(&cluster, "rm -r m0; cp -a saved/m0 .; rm m0/member/wal/*");
+        cluster.sh("rm -r m0
+             cp -a saved/m0 .
+             rm m0/member/wal/*");
     }
 }
 
@@ -117,7 +104,7 @@ fn the_command_for_the_last_directory_keeps_the_last_acknowledged_write() {
     fill(&Gateway::new(&members[0]), 0..5);
     let truth = read_keys(&Gateway::new(&members[0]));
     drop(members);
-    sh(&cluster, "rm m0/member/snap/db");
+    cluster.sh("rm m0/member/snap/db");
     let report = exits(&cluster.case, 1, "check m0");
     assert_contains(&report, "has 5 keys");
     let (_, served) = run_printed_repair(&cluster, &report);

@@ -99,6 +99,7 @@ fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
     let path = printed_command(&report, "go back: ").replace("go back: ", "");
     assert_eq!(dirs.sh(&format!("stat -c %a {path}")), "600\n");
     let file = dirs.sh(&format!("cat {path}"));
+    // The other database has the 30 numbered keys, and the two that need quoting.
     let lost = file.lines().filter(|line| line.starts_with("lost: "));
     assert_eq!(lost.count(), 32, "{file}");
     assert_contains(&file, r"lost: $'/z\nlost: /forged\x1b[2J': ");
@@ -187,12 +188,23 @@ fn repair_on_a_full_disk_reports_the_needed_space_and_two_remedies_as_root() {
     // With no free space the rebuild fails, and with little space the new WAL.
     for spare in ["0", "2M"] {
         let output = dirs.case.sh_in_namespace(&format!(
-            "exec 2>&1; rm -rf new; mkdir -p small; mount -t tmpfs -o size=80m tmpfs small
-             cp -a --sparse=always d small; fallocate -l 64000000 small/d/member/wal/0.tmp
-             head -c {spare} /dev/zero >small/spare; fallocate -l 1 small/d/member/snap/db
+            "exec 2>&1
+             rm -rf new
+             mkdir -p small
+             mount -t tmpfs -o size=80m tmpfs small
+             cp -a --sparse=always d small
+             fallocate -l 64000000 small/d/member/wal/0.tmp
+             head -c {spare} /dev/zero >small/spare
+             fallocate -l 1 small/d/member/snap/db
              cat small/d/member/snap/db >/dev/null
-             not dd if=/dev/zero of=small/filler bs=64K status=none 2>/dev/null; rm small/spare
-             not boltfs repair small/d 2>errors; cat errors; test $(ls -A small/d) = member
+             # Fill the disk, and then free the spare bytes.
+             not dd if=/dev/zero of=small/filler bs=64K status=none 2>/dev/null
+             rm small/spare
+
+             not boltfs repair small/d 2>errors
+             cat errors
+             test $(ls -A small/d) = member
+             # Run the advised command, with `new` as the other disk.
              $(sed -n 's/.*another disk: //; s,/OTHER/DISK/etcd,new,p' errors) >/dev/null"
         ));
         let report = output.expect_success().text();
@@ -201,6 +213,7 @@ fn repair_on_a_full_disk_reports_the_needed_space_and_two_remedies_as_root() {
             .nth(3)
             .and_then(|mib| mib.parse().ok())
             .expect(&report);
+        // A new WAL segment alone takes 64,000,000 bytes, a little over 61 MiB.
         assert!((62..128).contains(&needed), "{report}");
         assert_contains(&report, "0.tmp (61 MiB) is safe to delete");
         assert_exact(&source.keys, &dirs.keys_served("new"));
