@@ -133,6 +133,7 @@ fn members_of(database: &Path) -> Vec<(String, String)> {
 #[test]
 fn removing_a_dead_member_restores_quorum() {
     let broken = BrokenCluster::new();
+    let bytes_before = fs::read(&broken.copy).unwrap();
     let before = Oracle::shared().dump(&broken.copy).unwrap();
 
     let mount = Mount::new(&broken.copy, &[]);
@@ -151,11 +152,7 @@ fn removing_a_dead_member_restores_quorum() {
     assert!(!mount.join(dead).exists());
     assert_eq!(mount.sh("ls members").lines().count(), 1);
     // Nothing is written before the unmount.
-    let database = std::fs::read(&broken.copy).unwrap();
-    let dead_is_stored = database
-        .windows(broken.dead_peer.len())
-        .any(|bytes| bytes == broken.dead_peer.as_bytes());
-    assert!(dead_is_stored);
+    assert!(fs::read(&broken.copy).unwrap() == bytes_before);
     let report = mount.umount();
     assert!(report.contains("committed transaction"), "{report}");
     assert!(report.contains(": 1 key deleted"), "{report}");

@@ -203,7 +203,7 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
             String::from_utf8_lossy(&expected)
         );
     }
-    assert!(!run_piped(&["etcd", "decode"], b"").is_success());
+    run_piped(&["etcd", "decode"], b"").expect_failure();
 
     // Encoding gives the same object, for the key that its metadata implies.
     let output = run_piped(&["etcd", "encode", "-"], &expected);
@@ -230,8 +230,9 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
         "/registry/configmaps/default/other",
         "-",
     ];
-    let refused = run_piped(&other, yaml.as_bytes());
-    assert!(!refused.is_success() && refused.stdout.is_empty());
+    let refused = run_piped(&other, yaml.as_bytes()).expect_failure();
+    assert!(refused.stderr.contains("cm-1"), "{refused}");
+    assert!(refused.stdout.is_empty(), "{refused}");
 }
 
 // Proves K26.

@@ -462,6 +462,7 @@ fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
         install -D f mnt/.etcd/registry/jobs/shop/new
         boltfs commit mnt 2>/dev/null
         boltfs umount mnt");
+    let output = output.expect_success();
     assert!(output.stderr.contains("nothing"), "{output}");
     let job = get_object(&case, "/registry/jobs/shop/new");
     assert_eq!(job["metadata"]["generation"], 1);

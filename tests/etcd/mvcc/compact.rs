@@ -169,7 +169,9 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
         std::fs::read(&file).unwrap() == before,
         "the file was written to"
     );
-    assert!(!run_etcd_command(&["compact", "--output", &path("copy.db")], &file).is_success());
+    let refused =
+        run_etcd_command(&["compact", "--output", &path("copy.db")], &file).expect_failure();
+    assert!(refused.stderr.contains("exists"), "{refused}");
 
     let middle = (revision - 5).to_string();
     let arguments = [

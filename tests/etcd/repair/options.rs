@@ -125,7 +125,7 @@ fn a_snapshot_of_another_cluster_is_never_merged() {
         assert_contains(&report, snapshot);
     }
     dirs.exits(1, &format!("repair d --from {}", foreign.display()));
-    let keys = dirs.keys_if_started("d").unwrap_or_default();
+    let keys = dirs.keys_served("d");
     assert!(!keys.keys().any(|key| key.starts_with(b"/other")));
 }
 

@@ -84,7 +84,8 @@ fn the_mounted_tree_matches_etcd_at_every_revision() {
     for gone in [middle - 11, latest + 1] {
         assert!(fs::read_dir(mount.join(&format!(".etcd@{gone}"))).is_err());
     }
-    assert!(fs::write(mount.join(".etcd/new"), "").is_err());
+    let error = fs::write(mount.join(".etcd/new"), "").unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::ReadOnlyFilesystem);
 }
 
 // Proves K140.
@@ -105,7 +106,8 @@ fn the_apply_form_shows_read_only_manifests() {
         text.contains("\n  name: cm-1\n") && !text.contains("uid"),
         "{text}"
     );
-    assert!(fs::write(config.join("cm-1.yaml"), "").is_err());
+    let error = fs::write(config.join("cm-1.yaml"), "").unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::ReadOnlyFilesystem);
 }
 
 // Proves K134.

@@ -53,7 +53,12 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("ls", "boltfs ls d .etcd", Shows(".etcd/k15")),
     ("ls", "boltfs ls d/member/snap/db .etcd", Shows(".etcd/k15")),
     ("cat", "boltfs cat d .etcd/k15", Shows("value-15")),
-    ("diff", "boltfs diff d intact", Shows("")),
+    (
+        "diff",
+        "boltfs diff d intact >changes
+         grep k15 changes || echo 'k15 is the same'",
+        Shows("k15 is the same"),
+    ),
     (
         "dump",
         "boltfs dump d >lines
