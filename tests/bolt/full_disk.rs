@@ -11,8 +11,7 @@ fn nothing_is_left_on_a_full_disk_as_root() {
     let case = Case::with(with_deleted_secret);
     let content = read_all(&case.db());
     let bytes = fs::read(case.db()).unwrap();
-    case.sh("mkdir full; $as_root mount -t tmpfs -o size=64k,mode=777 tmpfs full")
-        .expect_success();
+    case.sh_ok("mkdir full; $as_root mount -t tmpfs -o size=64k,mode=777 tmpfs full");
     for (line, status) in [
         ("boltfs compact db full/out", 1),
         ("boltfs snapshot db full/out", 1),
@@ -20,7 +19,7 @@ fn nothing_is_left_on_a_full_disk_as_root() {
         ("boltfs wipe db --backup full/out", 1),
     ] {
         assert_failed(&case.sh(line), status, "Make room on its disk.");
-        let left = case.sh("ls -A full").expect_success().text();
+        let left = case.sh_ok("ls -A full").text();
         assert_eq!(left, "", "{line}");
         assert!(bytes == fs::read(case.db()).unwrap(), "{line}");
     }
@@ -31,6 +30,6 @@ fn nothing_is_left_on_a_full_disk_as_root() {
         boltfs wipe full/db
         cp full/db wiped
         $as_root umount full";
-    case.sh(lines).expect_success();
+    case.sh_ok(lines);
     content.assert_same(&read_all(&case.join("wiped")), "wiped");
 }

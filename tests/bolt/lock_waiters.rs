@@ -84,7 +84,7 @@ fn a_waiter_for_a_replaced_snapshot_gets_an_error() {
         ("check db", "compact --in-place db"),
     ] {
         let case = Case::of_fixture("etcd-snapshot.db");
-        case.sh(&format!("boltfs {before}")).expect_success();
+        case.sh_ok(&format!("boltfs {before}"));
         match write_concurrently(&case, arguments) {
             Ok(()) => panic!("{arguments}: bbolt wrote to the replaced file"),
             Err(failure) => assert!(failure.to_string().contains("invalid"), "{failure}"),

@@ -10,11 +10,12 @@ use crate::common::case::{Case, assert_failed};
 /// Adds the bucket `users`, with the IDs 1 to 3 and the sequence 20.
 fn case_with_users() -> Case {
     let case = Case::new();
-    case.sh("for id in 1 2 3; do
+    case.sh_ok(
+        "for id in 1 2 3; do
              printf old | boltfs put -p db users/$(boltfs name --int $id)
          done
-         boltfs sequence db users 20")
-        .expect_success();
+         boltfs sequence db users 20",
+    );
     case
 }
 
@@ -22,10 +23,11 @@ fn case_with_users() -> Case {
 #[test]
 fn cat_reports_a_bucket_and_prints_the_later_keys() {
     let case = Case::new();
-    case.sh("for key in x1/a x1/m/k x1/z x2/y; do
+    case.sh_ok(
+        "for key in x1/a x1/m/k x1/z x2/y; do
              printf $key, | boltfs put -p db $key
-         done")
-        .expect_success();
+         done",
+    );
     let output = case.sh("boltfs cat db 'x?/*' 2>errors || echo $?; grep -c 'x1/m/ is a' errors");
     assert_eq!(output.expect_success().text(), "x1/a,x1/z,x2/y,1\n1\n");
 }
@@ -34,10 +36,11 @@ fn cat_reports_a_bucket_and_prints_the_later_keys() {
 #[test]
 fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
     let case = case_with_users();
-    case.sh("printf new | boltfs put db users/14 2>stderr
+    case.sh_ok(
+        "printf new | boltfs put db users/14 2>stderr
          boltfs mv db users/14 $(grep -o 'rename it to [^ ]*' stderr | cut -d ' ' -f 4)
-         [ $(boltfs cat db users/0x000000000000000e) = new ]")
-        .expect_success();
+         [ $(boltfs cat db users/0x000000000000000e) = new ]",
+    );
     let printed = case.sh("printf new | boltfs put db users/2").to_string();
     assert!(
         printed.contains("exists already as users/0x0000000000000002"),
@@ -50,8 +53,7 @@ fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
 #[test]
 fn sequence_shows_every_refusal_that_force_overrides() {
     let case = case_with_users();
-    case.sh("printf last | boltfs put -p db notes/last")
-        .expect_success();
+    case.sh_ok("printf last | boltfs put -p db notes/last");
     let mut bytes = fs::read(case.db()).unwrap();
     let metas = Metas::find(&bytes).unwrap();
     let newer = usize::from(metas.current().unwrap()) * metas.page_size as usize;

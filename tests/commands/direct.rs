@@ -15,7 +15,8 @@ use crate::common::steps::at_each_step;
 fn ls_and_cat_show_what_a_mount_shows() {
     for name in ["all-bytes.db", "weird-keys.db", "long-keys.db", "json.db"] {
         let case = Case::of_fixture(name);
-        case.sh(r#"boltfs -r db mnt
+        case.sh_ok(
+            r#"boltfs -r db mnt
              # Lists the mount, with the prefix $1 for directories and $2 for files.
              list() {
                  find mnt -mindepth 1 -type d -printf "$1%P/\n" -o -printf "$2%P\n" | sort
@@ -26,8 +27,8 @@ fn ls_and_cat_show_what_a_mount_shows() {
              list '' '' | grep -v '/$' | sed -n 1,200p | while IFS= read -r key; do
                  boltfs cat -- db "$key" | cmp - "mnt/$key"
              done
-             boltfs umount mnt"#)
-            .expect_success();
+             boltfs umount mnt"#,
+        );
     }
 }
 
@@ -92,7 +93,7 @@ fn each_edit_command_commits_one_transaction() {
 fn a_command_that_fails_changes_nothing() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
-    case.sh("echo 1 > one").expect_success();
+    case.sh_ok("echo 1 > one");
     for (command, reason) in [
         ("rm db b/text b/nope", "has no b/nope"),
         ("rm db b/text d", "d/ is a bucket"),
@@ -123,9 +124,7 @@ fn a_command_that_fails_changes_nothing() {
 fn a_dry_run_changes_nothing() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
-    let output = case
-        .sh("boltfs rm -n db 'b/t*' c/deep/k; boltfs mv -n db b/line c")
-        .expect_success();
+    let output = case.sh_ok("boltfs rm -n db 'b/t*' c/deep/k; boltfs mv -n db b/line c");
     assert!(
         output
             .text()
@@ -140,11 +139,9 @@ fn a_dry_run_changes_nothing() {
 fn output_and_backup_preserve_the_original() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs rm --output copy db b/text; not boltfs cat copy b/text")
-        .expect_success();
+    case.sh_ok("boltfs rm --output copy db b/text; not boltfs cat copy b/text");
     assert!(fs::read(case.db()).unwrap() == before);
-    case.sh("printf '\\1\\2' > one; boltfs put --backup bak db b/text one")
-        .expect_success();
+    case.sh_ok("printf '\\1\\2' > one; boltfs put --backup bak db b/text one");
     assert!(fs::read(case.join("copy")).unwrap() != before);
     assert!(fs::read(case.db()).unwrap() != before);
     assert!(fs::read(case.join("bak")).unwrap() == before);
@@ -178,8 +175,7 @@ fn an_interrupted_command_is_atomic() {
 #[test]
 fn edits_are_refused_while_a_journal_exists() {
     let case = Case::rich();
-    case.sh("boltfs db mnt; echo new > mnt/b/text")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo new > mnt/b/text");
     assert_refused(&case, "rm db b/text", "is mounted on");
     case.kill();
     assert_refused(&case, "rm db b/text", "edits of an earlier mount");
@@ -190,11 +186,11 @@ fn edits_are_refused_while_a_journal_exists() {
 #[test]
 fn common_options_of_ls_and_rm_are_accepted() {
     let case = Case::rich();
-    let output = case
-        .sh("boltfs ls -lah db b/text
+    let output = case.sh_ok(
+        "boltfs ls -lah db b/text
              boltfs rm -rf db b/none c
-             boltfs ls db -1")
-        .expect_success();
+             boltfs ls db -1",
+    );
     assert!(output.text().starts_with("     9 bytes  b/text\nb/\n"));
     assert!(output.stderr.contains("committed transaction"));
 }
@@ -217,23 +213,23 @@ fn a_deleted_database_can_be_saved_from_an_open_descriptor() {
 #[test]
 fn a_value_from_a_closed_input_is_refused() {
     let case = Case::rich();
-    case.sh("not boltfs put db b/text <&-; boltfs put db b/text < /dev/null")
-        .expect_success();
+    case.sh_ok("not boltfs put db b/text <&-; boltfs put db b/text < /dev/null");
     assert_eq!(case.value("b", "text").as_deref(), Some(""));
 }
 
 #[test]
 fn commands_wait_for_each_other() {
     let case = Case::rich();
-    case.sh("pids=()
+    case.sh_ok(
+        "pids=()
          for n in $(seq 12); do
              echo $n | boltfs put --wait 60 db b/n$n &
              pids+=($!)
          done
          for pid in ${pids[@]}; do
              wait $pid
-         done")
-        .expect_success();
+         done",
+    );
     for n in 1..=12 {
         let value = case.value("b", &format!("n{n}"));
         assert_eq!(value, Some(format!("{n}\n")), "{n}");

@@ -17,7 +17,7 @@ fn name_and_key_convert_in_both_directions() {
         ("boltfs key --hex 0x00ff ab", "00ff\n6162\n"),
         ("boltfs name --int 14 | boltfs key --int", "14\n"),
     ] {
-        assert_eq!(case.sh(line).expect_success().text(), expected, "{line}");
+        assert_eq!(case.sh_ok(line).text(), expected, "{line}");
     }
 }
 
@@ -65,7 +65,7 @@ const COMPOSITE_KEYS: &str =
 #[test]
 fn patterns_match_the_bytes_of_keys() {
     let case = Case::new();
-    case.sh(COMPOSITE_KEYS).expect_success();
+    case.sh_ok(COMPOSITE_KEYS);
     for (pattern, count) in [
         ("al%2Fice*", 3),
         ("al?ice%00*", 3),
@@ -99,7 +99,7 @@ fn patterns_match_keys_as_the_user_reads_them() {
     let zero = "%30xa";
     let backup = "0x00ff.bak";
     let case = Case::new();
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "for name in {alice} {bob} {slash} {zero}; do
              printf v | boltfs put -p db i/$name
          done
@@ -107,8 +107,7 @@ fn patterns_match_keys_as_the_user_reads_them() {
              printf v | boltfs put -p db n/$name
          done
          printf v | boltfs put -p db d/{backup}"
-    ))
-    .expect_success();
+    ));
     for (pattern, expected) in [
         ("i/[!a]*", &[zero, bob][..]),
         ("i/[!0]*", &[slash, alice, bob]),

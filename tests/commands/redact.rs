@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::etcd::{Etcd, restore};
-use crate::common::process::{free_port, run};
+use crate::common::process::{free_url, run};
 
 /// Creates a case with the etcd database of a Kubernetes cluster.
 fn cluster_case() -> Case {
@@ -43,7 +43,7 @@ fn etcd_serves_the_same_keys_without_their_secrets() {
 
     let served_records = |file: &str| {
         let data = case.join(&format!("{file}.data"));
-        let peer = format!("http://127.0.0.1:{}", free_port());
+        let peer = free_url();
         restore(&case.join(file), &data, "one", &peer);
         let records = Etcd::start_existing(&data, "one", &peer).everything();
         records.as_array().unwrap().clone()
@@ -133,7 +133,7 @@ fn encrypted_objects_are_redacted_with_and_without_the_key() {
 fn etcd_snapshot_after(lines: &str) -> Case {
     let case = Case::with(|_| {});
     let etcd = Etcd::start_new(&case.join("data"), "one");
-    case.sh(&format!(
+    case.sh_ok(&format!(
         r#"e() {{ etcdctl --endpoints {} "$@" >/dev/null; }}
         object() {{
             printf 'apiVersion: %s\nkind: %s\nmetadata: {{name: a, namespace: shop}}\n%s\n' \
@@ -142,8 +142,7 @@ fn etcd_snapshot_after(lines: &str) -> Case {
         {lines}
         e snapshot save db"#,
         etcd.client()
-    ))
-    .expect_success();
+    ));
     case
 }
 

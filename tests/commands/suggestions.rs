@@ -182,7 +182,7 @@ fn cat_separates_several_values_only_on_a_terminal() {
     let case = Case::rich();
     let shown = |paths: &str| {
         let line = format!("script -qec \"boltfs cat db {paths}\" /dev/null | tr -d '\\r'");
-        case.sh(&line).expect_success().text()
+        case.sh_ok(&line).text()
     };
     let both = "==> b/line <==\none\ntwo\nthree\n\n==> b/text <==\nsome text\n";
     assert_eq!(shown("b/line b/text"), both);

@@ -70,7 +70,7 @@ fn edits_that_cannot_be_committed_are_kept() {
     let output = run_unmounted(&case, "", "echo x > top");
     assert_failed(&output, 125, "can hold only buckets");
     assert_failed(&output, 125, " commits them, rm -r ");
-    case.sh("cat tmp/*/db/top").expect_success();
+    case.sh_ok("cat tmp/*/db/top");
 }
 
 // Proves U6.
@@ -78,7 +78,7 @@ fn edits_that_cannot_be_committed_are_kept() {
 fn an_ignored_file_is_kept() {
     let case = Case::rich();
     run_unmounted(&case, "", "echo x > .notes").expect_success();
-    case.sh("cat tmp/*/db/.notes").expect_success();
+    case.sh_ok("cat tmp/*/db/.notes");
 }
 
 // Proves U44.
@@ -136,6 +136,6 @@ fn files_of_a_killed_command_are_removed_or_reported() {
     let output = run_unmounted(&case, "", "true").expect_success();
     assert_eq!(count_leftovers(&case), 1);
     assert!(output.stderr.contains("left its edits"), "{output}");
-    case.sh("boltfs apply tmp/*/db").expect_success();
+    case.sh_ok("boltfs apply tmp/*/db");
     assert_eq!(case.value("b", "text").as_deref(), Some("kept"));
 }

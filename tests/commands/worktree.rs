@@ -85,13 +85,12 @@ fn apply_commits_the_same_as_a_mount() {
 #[test]
 fn invalid_exports_and_applies_are_refused() {
     let case = Case::rich();
-    case.sh("boltfs export db out; mkdir plain")
-        .expect_success();
+    case.sh_ok("boltfs export db out; mkdir plain");
     assert_refused(&case, "export db out", "exists already");
     assert_refused(&case, "apply plain", "not created by boltfs export");
-    case.sh("ln -s x out/b/link").expect_success();
+    case.sh_ok("ln -s x out/b/link");
     assert_refused(&case, "apply out", "neither a file nor a directory");
-    case.sh("rm out/b/link; echo x > out/top").expect_success();
+    case.sh_ok("rm out/b/link; echo x > out/top");
     assert_refused(&case, "apply out", "only buckets");
 }
 
@@ -100,8 +99,7 @@ fn invalid_exports_and_applies_are_refused() {
 fn a_dry_run_of_apply_changes_nothing() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs export db out; rm out/b/text")
-        .expect_success();
+    case.sh_ok("boltfs export db out; rm out/b/text");
     let output = case.boltfs(&["apply", "-n", "out"]).expect_success();
     assert_eq!(output.text(), "deleted b/text\n");
     assert!(fs::read(case.db()).unwrap() == before);
@@ -111,13 +109,11 @@ fn a_dry_run_of_apply_changes_nothing() {
 #[test]
 fn apply_is_refused_if_the_database_has_other_changes() {
     let case = Case::rich();
-    case.sh("boltfs export db out; rm out/b/text")
-        .expect_success();
-    case.sh("boltfs rm db b/line").expect_success();
+    case.sh_ok("boltfs export db out; rm out/b/text");
+    case.sh_ok("boltfs rm db b/line");
     assert_refused(&case, "apply out", "changed since the export");
     // The same change on both sides is not a conflict.
-    case.sh("boltfs rm db b/text; rm out/b/line; boltfs apply out")
-        .expect_success();
+    case.sh_ok("boltfs rm db b/text; rm out/b/line; boltfs apply out");
 }
 
 // Proves U38.
@@ -126,16 +122,16 @@ fn apply_refuses_another_users_directory_as_root() {
     needs_root!();
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs export db out
+    case.sh_ok(
+        "boltfs export db out
          rm out/b/text
-         chown 4321 out/.boltfs/origin")
-        .expect_success();
+         chown 4321 out/.boltfs/origin",
+    );
     let output = case.boltfs(&["apply", "out"]);
     assert_failed(&output, 1, "was exported by user 4321");
     assert!(fs::read(case.db()).unwrap() == before);
     // Follow the advice of the message.
-    case.sh("chown -R 0 out/.boltfs; boltfs apply out")
-        .expect_success();
+    case.sh_ok("chown -R 0 out/.boltfs; boltfs apply out");
     assert_eq!(case.value("b", "text"), None);
 }
 
@@ -144,27 +140,27 @@ fn apply_refuses_another_users_directory_as_root() {
 #[test]
 fn a_symlink_in_place_of_the_base_copy_is_refused() {
     let case = Case::rich();
-    case.sh("boltfs export db out
+    case.sh_ok(
+        "boltfs export db out
          cp db other
          rm out/b/text
-         ln -sf ../../other out/.boltfs/base")
-        .expect_success();
+         ln -sf ../../other out/.boltfs/base",
+    );
     assert_refused(&case, "apply out", "is a symbolic link");
-    case.sh("cmp db other").expect_success();
+    case.sh_ok("cmp db other");
 }
 
 // Proves U42.
 #[test]
 fn the_database_can_be_renamed() {
     let case = Case::rich();
-    case.sh("boltfs export db out; mv db new; rm out/b/text")
-        .expect_success();
+    case.sh_ok("boltfs export db out; mv db new; rm out/b/text");
     assert_failed(&case.boltfs(&["apply", "out"]), 1, "--database");
-    case.sh("boltfs apply --database new out").expect_success();
+    case.sh_ok("boltfs apply --database new out");
     assert_failed(&case.sh("boltfs cat new b/text"), 1, "has no b/text");
 
     // The directory remembers the new name.
-    case.sh("rm out/b/line; boltfs apply out").expect_success();
+    case.sh_ok("rm out/b/line; boltfs apply out");
     assert_failed(&case.sh("boltfs cat new b/line"), 1, "has no b/line");
 }
 
@@ -186,23 +182,23 @@ fn two_exports_do_not_write_to_one_directory() {
     let case = Case::rich();
     let output = case.sh("mkdir out.boltfs-partial; flock out.boltfs-partial boltfs export db out");
     assert_failed(&output, 1, "another process is writing ");
-    case.sh("boltfs export db out; [ ! -e out.boltfs-partial ]")
-        .expect_success();
+    case.sh_ok("boltfs export db out; [ ! -e out.boltfs-partial ]");
 }
 
 /// Other users may have write access to the directory.
 #[test]
 fn a_planted_link_is_not_followed() {
     let case = Case::rich();
-    case.sh("boltfs export db out
+    case.sh_ok(
+        "boltfs export db out
          echo mine > other
          ln -s ../../other out/.boltfs/origin.new
          ln -s ../../other out/.boltfs/buckets.new
          rm out/b/text
          boltfs apply out
          [ $(cat other) = mine ]
-         boltfs apply out")
-        .expect_success();
+         boltfs apply out",
+    );
     assert_eq!(case.value("b", "text"), None);
 }
 
@@ -218,17 +214,18 @@ fn an_interrupted_export_or_apply_is_atomic() {
     let boltfs = env!("CARGO_BIN_EXE_boltfs");
     let steps = at_each_step(&[boltfs, "export", db, out], |step| {
         if case.join("out").exists() {
-            case.sh("boltfs apply out; rm -r out").expect_success();
+            case.sh_ok("boltfs apply out; rm -r out");
         }
         assert!(fs::read(case.db()).unwrap() == before, "{step:?}");
     });
     assert!(steps > 2, "{steps}");
 
-    case.sh("boltfs export db out
+    case.sh_ok(
+        "boltfs export db out
          rm out/b/text
          rm -r out/c
-         cp -r out kept")
-        .expect_success();
+         cp -r out kept",
+    );
     let steps = at_each_step(&[boltfs, "apply", out], |step| {
         Oracle::shared().assert_sound(&case.db());
         let has_key = case.value("b", "text").is_some();
@@ -238,7 +235,7 @@ fn an_interrupted_export_or_apply_is_atomic() {
         case.boltfs(&["apply", "out"]).expect_success();
         assert_eq!(case.value("b", "text"), None, "{step:?}");
         fs::write(case.db(), &before).unwrap();
-        case.sh("rm -r out; cp -r kept out").expect_success();
+        case.sh_ok("rm -r out; cp -r kept out");
     });
     assert!(steps > 4, "{steps}");
 }
@@ -248,7 +245,8 @@ fn an_interrupted_export_or_apply_is_atomic() {
 #[test]
 fn merge_combines_changes_that_do_not_conflict() {
     let case = Case::rich();
-    case.sh("boltfs export db out
+    case.sh_ok(
+        "boltfs export db out
          echo ours > out/b/text
          echo ours > out/b/new
          rm -r out/d
@@ -256,8 +254,8 @@ fn merge_combines_changes_that_do_not_conflict() {
          mkdir out/c/deep/k
          echo theirs | boltfs put db b/line
          echo theirs | boltfs put db c/new
-         boltfs rm db b/binary")
-        .expect_success();
+         boltfs rm db b/binary",
+    );
     assert_refused(&case, "apply out", "changed since the export");
     let merged = case.boltfs(&["apply", "--merge", "out"]).expect_success();
     assert!(merged.stderr.contains("1 key added, 1 changed"), "{merged}");
@@ -271,18 +269,18 @@ fn merge_combines_changes_that_do_not_conflict() {
     assert_eq!(case.value("c", "new").as_deref(), Some("theirs\n"));
 
     // The directory still has the old values of the keys that changed in the database.
-    case.sh("echo ours > out/b/line; rm -r out/c")
-        .expect_success();
+    case.sh_ok("echo ours > out/b/line; rm -r out/c");
     assert_refused(&case, "apply out", "b/line");
     assert_refused(
         &case,
         "apply --merge out",
         "conflicting changes: b/line, c/",
     );
-    case.sh("boltfs cat db b/line > out/b/line
+    case.sh_ok(
+        "boltfs cat db b/line > out/b/line
          mkdir -p out/c/deep/k
-         boltfs apply --merge out")
-        .expect_success();
+         boltfs apply --merge out",
+    );
     assert_eq!(value("line").as_deref(), Some("theirs\n"));
 }
 
@@ -351,7 +349,7 @@ fn edits_are_detected_despite_equal_timestamps() {
 #[test]
 fn mount_commands_on_an_exported_directory_suggest_apply() {
     let case = Case::rich();
-    case.sh("boltfs export db out").expect_success();
+    case.sh_ok("boltfs export db out");
     for command in ["commit", "discard", "umount"] {
         let output = case.boltfs(&[command, "out"]);
         assert_failed(&output, 1, "boltfs apply out;");
@@ -378,11 +376,12 @@ fn a_moved_bucket_that_is_committed_is_not_moved_again() {
 #[test]
 fn a_database_change_inside_a_moved_bucket_is_a_conflict() {
     let case = Case::rich();
-    case.sh("boltfs export db out
+    case.sh_ok(
+        "boltfs export db out
          mv out/c out/moved
          echo ours > out/moved/deep/k
-         echo theirs | boltfs put db c/deep/k")
-        .expect_success();
+         echo theirs | boltfs put db c/deep/k",
+    );
     assert_refused(&case, "apply --merge out", "conflicting changes: c/");
     let content = case.content();
     let value = content.value(&[b"c".to_vec(), b"deep".to_vec()], b"k");

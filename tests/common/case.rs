@@ -135,6 +135,12 @@ impl Case {
             .args(["-euo", "pipefail", "-c", &script(lines)]))
     }
 
+    /// Like [`sh`](Self::sh), and asserts that the script succeeds.
+    #[track_caller]
+    pub fn sh_ok(&self, lines: &str) -> Output {
+        self.sh(lines).expect_success()
+    }
+
     /// Runs a bash script in a new mount namespace, which requires root. Unmounts propagate into
     /// the namespace, so that it does not keep the mounts of other tests alive.
     #[track_caller]

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use super::process::{KillOnDrop, Output, WAIT_LIMIT, free_port, run, wait_until};
+use super::process::{KillOnDrop, Output, WAIT_LIMIT, free_url, run, wait_until};
 
 const NEEDS: &str =
     "the tests run a real etcd: apt-get install etcd-server etcd-client (scripts/test does it)";
@@ -38,7 +38,7 @@ impl Etcd {
     /// As [`start_new`](Self::start_new), with more options.
     #[track_caller]
     pub fn start_new_with(data: &Path, name: &str, options: &[&str]) -> Etcd {
-        let peer = format!("http://127.0.0.1:{}", free_port());
+        let peer = free_url();
         let cluster = format!("{name}={peer}");
         let options = [&["--initial-cluster", &cluster], options].concat();
         Etcd::start_with(data, name, &peer, &options)
@@ -68,7 +68,7 @@ impl Etcd {
     /// Starts the process, and does not wait until it answers.
     #[track_caller]
     pub fn launch(data: &Path, name: &str, peer: &str, options: &[&str]) -> Etcd {
-        let client = format!("http://127.0.0.1:{}", free_port());
+        let client = free_url();
         let log = data.with_extension("log");
         let out =
             File::create(&log).unwrap_or_else(|e| panic!("cannot create {}: {e}", log.display()));

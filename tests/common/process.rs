@@ -318,6 +318,11 @@ pub fn free_port() -> u16 {
     port
 }
 
+/// Returns an HTTP URL on 127.0.0.1 with a [`free_port`].
+pub fn free_url() -> String {
+    format!("http://127.0.0.1:{}", free_port())
+}
+
 /// Creates an unnamed file for a child's output.
 fn output_file() -> File {
     // With O_APPEND, a background process that still writes is not affected by our seeks.

@@ -98,9 +98,7 @@ pub fn round_trip(rng: &mut Rng, rounds: usize) -> [usize; 2] {
 impl RoundTrip<'_> {
     fn export(&mut self) {
         self.history = vec![format!("export {:?}", self.stored.bucket_paths().len())];
-        self.case
-            .sh("rm -rf out; boltfs export db out")
-            .expect_success();
+        self.case.sh_ok("rm -rf out; boltfs export db out");
         self.files = self.stored.clone();
         self.synced = self.stored.clone();
         self.doubtful.clear();
@@ -252,8 +250,7 @@ impl RoundTrip<'_> {
         let place = display_path(&to);
         self.history.push(format!("{command} {from} {place}"));
         self.case
-            .sh(&format!("cd out; {command} {from} {place}"))
-            .expect_success();
+            .sh_ok(&format!("cd out; {command} {from} {place}"));
         if transfer == Transfer::Move {
             if self.synced.bucket(&path).is_some() {
                 self.moved.insert(path.clone());

@@ -155,7 +155,7 @@ fn fingerprint(case: &Case, directory: &str) -> String {
         "find {directory} -printf '%p %m\\n' | sort
          find {directory} -type f -exec cksum {{}} + | sort"
     );
-    case.sh(&lines).expect_success().text()
+    case.sh_ok(&lines).text()
 }
 
 /// Checks that `check` gives no alarm for a directory, and that `repair` would replace nothing.

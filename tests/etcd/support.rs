@@ -7,14 +7,14 @@ pub mod keys;
 pub mod traffic;
 
 use crate::common::etcd::DEFAULT_ELECTION;
-use crate::common::process::free_port;
+use crate::common::process::free_url;
 use crate::common::{Etcd, TempDir};
 
 /// Adds the member `two` to the cluster of `first`, and starts it in `dir`. `first` must run with
 /// [`DEFAULT_ELECTION`].
 #[track_caller]
 pub fn add_second_member(first: &Etcd, dir: &TempDir) -> Etcd {
-    let peer = format!("http://127.0.0.1:{}", free_port());
+    let peer = free_url();
     first.ask(&["member", "add", "two", "--peer-urls", &peer]);
     let cluster = format!(
         "--initial-cluster={}={},two={peer}",

@@ -49,7 +49,7 @@ impl Cluster {
     fn run_online(&mut self, lines: &str) -> &mut Cluster {
         let endpoint = self.etcd().client().to_owned();
         let script = format!("export ETCDCTL_ENDPOINTS={endpoint}\n{FUNCTIONS}{lines}");
-        self.case.sh(&script).expect_success();
+        self.case.sh_ok(&script);
         self
     }
 

@@ -22,10 +22,9 @@ use crate::common::{Node, Tree};
 /// Mounts `db` on `mnt` with a foreground daemon, whose standard error goes to the file `stderr`.
 #[track_caller]
 pub fn mount(case: &Case, options: &str) {
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "boltfs -f {options} db mnt > /dev/null 2> stderr &"
-    ))
-    .expect_success();
+    ));
     case.await_mounted();
     // The mount appears shortly before the daemon answers commands.
     wait_until("the daemon answers", WAIT_LIMIT, || {

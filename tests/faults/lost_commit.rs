@@ -38,10 +38,9 @@ fn with_damaged_meta(damaged: MetaPage) -> Case {
         let bytes = fs::read(sample).unwrap();
         fs::write(db, &bytes[..bytes.len() / 512 * 512]).unwrap();
     });
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "printf old | boltfs put -p db notes/old; printf '{LAST_WRITE}' | boltfs put db notes/last"
-    ))
-    .expect_success();
+    ));
     let mut bytes = fs::read(case.db()).unwrap();
     let metas = Metas::find(&bytes).unwrap();
     let newer = usize::from(metas.current().unwrap());
@@ -52,14 +51,13 @@ fn with_damaged_meta(damaged: MetaPage) -> Case {
     let checksum = slot * metas.page_size as usize + HEADER + META_LEN - size_of::<u64>();
     bytes[checksum] ^= 1;
     fs::write(case.db(), bytes).unwrap();
-    case.sh("boltfs export db out notes; echo new > out/notes/new")
-        .expect_success();
+    case.sh_ok("boltfs export db out notes; echo new > out/notes/new");
     case
 }
 
 fn assert_salvaged(case: &Case, file: &str) {
     let lines = format!("boltfs salvage {file} saved || true; grep -q '{LAST_WRITE}' saved");
-    case.sh(&lines).expect_success();
+    case.sh_ok(&lines);
 }
 
 // Proves D20.
@@ -71,8 +69,7 @@ fn every_writer_refuses_until_it_is_forced() {
         assert_failed(&case.sh(&format!("boltfs {writer}")), 1, "boltfs salvage");
         assert!(fs::read(case.db()).unwrap() == before, "{writer}");
         assert_salvaged(&case, "db");
-        case.sh(&format!("boltfs {writer} --force"))
-            .expect_success();
+        case.sh_ok(&format!("boltfs {writer} --force"));
         assert!(fs::read(case.db()).unwrap() != before, "{writer}");
         Oracle::shared().assert_sound(&case.db());
     }
@@ -83,7 +80,7 @@ fn every_writer_refuses_until_it_is_forced() {
 fn a_damaged_older_meta_stops_no_writer() {
     for writer in WRITERS {
         let case = with_damaged_meta(MetaPage::Older);
-        case.sh(&format!("boltfs {writer}")).expect_success();
+        case.sh_ok(&format!("boltfs {writer}"));
         assert_eq!(case.value("notes", "last").as_deref(), Some(LAST_WRITE));
     }
 }
@@ -94,8 +91,7 @@ fn a_backup_or_an_output_keeps_the_commit() {
     for writer in ["put db notes/new /dev/null", "repair db"] {
         for (option, kept) in [("--backup", "copy"), ("--output", "db")] {
             let case = with_damaged_meta(MetaPage::Newer);
-            case.sh(&format!("boltfs {writer} {option} copy"))
-                .expect_success();
+            case.sh_ok(&format!("boltfs {writer} {option} copy"));
             assert_salvaged(&case, kept);
         }
     }
@@ -107,7 +103,7 @@ fn a_mount_warns_at_once_and_keeps_its_edits() {
     let case = with_damaged_meta(MetaPage::Newer);
     let stderr = case.boltfs(&["db", "mnt"]).expect_success().stderr;
     assert!(stderr.contains("a commit will be refused"), "{stderr}");
-    case.sh("printf new > mnt/notes/new").expect_success();
+    case.sh_ok("printf new > mnt/notes/new");
     case.refuses(&["commit", "mnt"]);
     case.refuses(&["umount", "mnt"]);
     // The advice must work while the mount holds the lock.
@@ -115,7 +111,7 @@ fn a_mount_warns_at_once_and_keeps_its_edits() {
         stderr.contains(" COPY; boltfs salvage COPY OUT"),
         "{stderr}"
     );
-    case.sh("cp db copy").expect_success();
+    case.sh_ok("cp db copy");
     assert_salvaged(&case, "copy");
     case.boltfs(&["umount", "--force", "mnt"]).expect_success();
     assert_eq!(case.value("notes", "new").as_deref(), Some("new"));

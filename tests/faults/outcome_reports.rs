@@ -26,12 +26,13 @@ fn a_value_that_is_a_database_is_stored_like_any_other() {
     let mut inner = database(&content, 1 << 16);
     inner.resize(1 << 20, 0);
     fs::write(case.join("inner"), &inner).unwrap();
-    case.sh("boltfs put db b/backup inner
+    case.sh_ok(
+        "boltfs put db b/backup inner
          boltfs compact db compacted
          boltfs salvage db salvaged
          boltfs redact db redacted b/k
-         boltfs compact --in-place db")
-        .expect_success();
+         boltfs compact --in-place db",
+    );
     for file in ["db", "compacted", "salvaged", "redacted"] {
         let content = Oracle::shared().dump(&case.join(file)).unwrap();
         let stored = content.value(&[b"b".to_vec()], b"backup");
@@ -86,8 +87,7 @@ fn messages_name_lost_content_before_a_wrong_freelist() {
 #[test]
 fn the_next_wipe_finishes_one_that_was_interrupted() {
     let case = Case::new();
-    case.sh("seq -f TOPSECRET%g 1000 | boltfs put db b/secret; boltfs rm db b/secret")
-        .expect_success();
+    case.sh_ok("seq -f TOPSECRET%g 1000 | boltfs put db b/secret; boltfs rm db b/secret");
     append_hash(&case);
     let db = case.db();
     let before = fs::read(case.db()).unwrap();

@@ -16,14 +16,15 @@ fn a_panic_fails_one_request_and_commits_nothing() {
     for request in ["cat mnt/.boltfs/info", "echo discard > mnt/.boltfs/control"] {
         let case = Case::with(create_database);
         let before = fs::read(case.db()).unwrap();
-        case.sh("boltfs db mnt
+        case.sh_ok(
+            "boltfs db mnt
              echo first > mnt/b/k
              mkdir mnt/new
-             rm mnt/b/l")
-            .expect_success();
+             rm mnt/b/l",
+        );
         case.kill();
         // Recovery replays the edits before any thread starts, so no thread has called `getrandom`.
-        case.sh("boltfs --recover db mnt").expect_success();
+        case.sh_ok("boltfs --recover db mnt");
         let strace = inject(&case, "getrandom", FAULT);
         let failed = case.sh(request);
         drop(strace);
@@ -45,10 +46,11 @@ fn a_panic_fails_one_request_and_commits_nothing() {
             fs::read(case.db()).unwrap() == before,
             "{request}: the database was written to"
         );
-        case.sh(r#"boltfs --recover db mnt
+        case.sh_ok(
+            r#"boltfs --recover db mnt
              [ "$(wc -l < mnt/.boltfs/pending)" = 3 ]
-             boltfs umount mnt"#)
-            .expect_success();
+             boltfs umount mnt"#,
+        );
         assert_eq!(case.value("b", "k").as_deref(), Some("first"));
         assert_eq!(case.value("b", "l"), None);
     }
@@ -56,7 +58,7 @@ fn a_panic_fails_one_request_and_commits_nothing() {
 
 /// Asserts that the mount shows the acknowledged edits, and refuses further edits and a commit.
 fn assert_read_only_with_edits(case: &Case) {
-    let shown = case.sh("cat mnt/b/k; ls mnt").expect_success();
+    let shown = case.sh_ok("cat mnt/b/k; ls mnt");
     assert_eq!(shown.text(), "first\nb\nnew\n");
     for edit in ["echo x > mnt/b/k", "mkdir mnt/other"] {
         assert_failed(&case.sh(edit), 1, "Read-only file system");
@@ -64,7 +66,7 @@ fn assert_read_only_with_edits(case: &Case) {
 
     case.sh("echo commit > mnt/.boltfs/control")
         .expect_failure();
-    let refusal = case.sh("cat mnt/.boltfs/control").expect_success().text();
+    let refusal = case.sh_ok("cat mnt/.boltfs/control").text();
     assert_eq!(refusal.lines().count(), 1, "{refusal}");
     assert!(
         refusal.starts_with("NOT COMMITTED: internal error"),
@@ -78,7 +80,7 @@ fn assert_read_only_with_edits(case: &Case) {
     ] {
         assert!(refusal.contains(part), "{refusal}");
     }
-    let unedited = case.sh("cat mnt/b/key000").expect_success();
+    let unedited = case.sh_ok("cat mnt/b/key000");
     assert_eq!(unedited.text(), "a".repeat(100));
 }
 
@@ -86,15 +88,15 @@ fn assert_read_only_with_edits(case: &Case) {
 #[test]
 fn a_failed_thread_start_fails_only_its_command() {
     let case = Case::with(create_database);
-    case.sh("boltfs db mnt; echo first > mnt/b/k")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo first > mnt/b/k");
     let strace = inject(&case, "clone,clone3", "error=EAGAIN");
     let failed = case.sh("echo commit > mnt/.boltfs/control");
     drop(strace);
     assert!(failed.stderr.contains("Input/output error"), "{failed}");
-    case.sh("echo second > mnt/b/l
+    case.sh_ok(
+        "echo second > mnt/b/l
          echo commit > mnt/.boltfs/control
-         boltfs umount mnt")
-        .expect_success();
+         boltfs umount mnt",
+    );
     assert_eq!(case.value("b", "l").as_deref(), Some("second"));
 }

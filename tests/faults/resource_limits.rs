@@ -26,9 +26,8 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
     let before = dump(&case.db());
     let blocks = fs::metadata(case.db()).unwrap().len() / 1024 + 8;
     // The journal reaches the limit first. The write that does not fit is refused atomically.
-    let output = case
-        .sh(&format!(
-            "(ulimit -f {blocks}; boltfs db mnt)
+    let output = case.sh_ok(&format!(
+        "(ulimit -f {blocks}; boltfs db mnt)
              echo new > mnt/b/k
              cp mnt/.boltfs/pending was
              not bash -c 'head -c 100K /dev/zero > mnt/b/large'
@@ -36,8 +35,7 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
              rm mnt/b/large
              cmp mnt/.boltfs/pending was
              boltfs umount mnt"
-        ))
-        .expect_success();
+    ));
     assert!(output.stderr.contains("File too large"), "{output}");
     assert!(output.stderr.contains(": 1 key changed\n"), "{output}");
 
@@ -61,9 +59,7 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
     );
     assert_failed(&output, 1, "db.boltfs-journal: mount again with --recover.");
     grown.assert_same(&dump(&case.db()), "after the commit that failed");
-    let output = case
-        .sh("boltfs --recover db mnt; boltfs umount mnt")
-        .expect_success();
+    let output = case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert!(output.stderr.contains("30 keys added"), "{output}");
     let (keys, buckets) = before.count();
     assert_eq!(dump(&case.db()).count(), (keys + 30, buckets));
@@ -158,17 +154,15 @@ fn a_full_disk_accepts_removals_as_root() {
     assert_eq!(deleted, "  deleted  b/key001  100 bytes", "{output}");
     assert!(unjournaled.starts_with("No journal"), "{output}");
     let daemon = case.daemon();
-    let output = case
-        .sh(&format!(
-            "kill -9 {daemon}
+    let output = case.sh_ok(&format!(
+        "kill -9 {daemon}
              $as_root umount -l mnt
              boltfs --recover full/db mnt
              boltfs umount mnt
              cp full/db db
              ls -A full | grep -v filler
              $as_root umount -l full"
-        ))
-        .expect_success();
+    ));
     assert_eq!(output.text(), "db\n", "{output}");
     assert!(
         output.stderr.contains("1 key added, 90 deleted"),
@@ -214,7 +208,7 @@ fn removals_accepted_on_a_full_disk_are_committed_as_root() {
 #[test]
 fn holes_are_read_on_a_full_tmpfs_as_root() {
     let case = Case::with(create_database);
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "{FILL}
          head -c 200K /dev/zero > zeros
          boltfs put db b/zeros zeros
@@ -232,8 +226,7 @@ fn holes_are_read_on_a_full_tmpfs_as_root() {
          boltfs rm full/db b/k
          cp full/db db
          $as_root umount -l full"
-    ))
-    .expect_success();
+    ));
     assert_eq!(case.value("b", "k"), None);
 }
 
@@ -243,7 +236,7 @@ fn holes_are_read_on_a_full_tmpfs_as_root() {
 fn an_edit_that_does_not_fit_changes_nothing_as_root() {
     let case = Case::with(create_database);
     let long = "n".repeat(250);
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "{FILL}
          mkdir full
          $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full
@@ -258,13 +251,12 @@ fn an_edit_that_does_not_fit_changes_nothing_as_root() {
              printf x >> mnt/b/l || break
          done 2> /dev/null
          [ $n -lt 400 ]"
-    ))
-    .expect_success();
+    ));
     let state = r"find mnt -printf '%p %y %s\n' | sort
         cat mnt/b/k mnt/b/l mnt/.boltfs/pending
         getfattr -Rd mnt/b/sub
         stat -c %s full/db.boltfs-journal";
-    let before = case.sh(state).expect_success().text();
+    let before = case.sh_ok(state).text();
     for edit in [
         format!("touch mnt/b/{long}"),
         format!("mkdir mnt/{long}"),
@@ -286,17 +278,18 @@ fn an_edit_that_does_not_fit_changes_nothing_as_root() {
             output.stderr.contains("No space left on device"),
             "{output}"
         );
-        let after = case.sh(state).expect_success().text();
+        let after = case.sh_ok(state).text();
         assert_eq!(after, before, "{edit}");
     }
     // With free space again, edits work and are committed.
-    case.sh("rm full/filler*
+    case.sh_ok(
+        "rm full/filler*
          echo end > mnt/b/sub/new
          boltfs umount mnt
          cp full/db db
          ls -A full
-         $as_root umount -l full")
-        .expect_success();
+         $as_root umount -l full",
+    );
     assert_eq!(case.value("b", "k").as_deref(), Some("first"));
 }
 
@@ -311,9 +304,8 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
         );
         fs::copy(fixtures, db).unwrap();
     });
-    let output = case
-        .sh(&format!(
-            "{FILL}
+    let output = case.sh_ok(&format!(
+        "{FILL}
              mkdir full
              size=$(stat -c %s db)
              $as_root mount -t tmpfs -o size=$((size + 100000)),mode=777 tmpfs full
@@ -332,8 +324,7 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
              boltfs --recover db mnt
              boltfs umount mnt
              boltfs check db"
-        ))
-        .expect_success();
+    ));
     assert!(output.text().starts_with("1\n"), "{output}");
     assert!(output.stderr.contains("NOT COMMITTED: "), "{output}");
     assert!(
@@ -351,8 +342,8 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
 #[test]
 fn many_commits_with_few_open_files_lose_nothing_as_root() {
     let case = Case::with(create_database);
-    let output = case
-        .sh("(ulimit -n 64; boltfs db mnt)
+    let output = case.sh_ok(
+        "(ulimit -n 64; boltfs db mnt)
              yes long | head -c 1000 > long || true
              for n in $(seq 200); do
                  { echo $n; cat long; } > one
@@ -366,8 +357,8 @@ fn many_commits_with_few_open_files_lose_nothing_as_root() {
                  { echo $n; cat long; } | cmp - mnt/b/n$n
              done
              timeout 60 boltfs umount mnt
-             ls db*")
-        .expect_success();
+             ls db*",
+    );
     assert_eq!(output.text(), "db\n", "{output}");
     let content = case.content();
     let b = [b"b".to_vec()];
@@ -385,8 +376,7 @@ fn many_commits_with_few_open_files_lose_nothing_as_root() {
 #[test]
 fn the_limit_of_open_files_is_raised() {
     let case = Case::with(create_database);
-    case.sh("(ulimit -Sn 64; ulimit -Hn 300; boltfs db mnt)")
-        .expect_success();
+    case.sh_ok("(ulimit -Sn 64; ulimit -Hn 300; boltfs db mnt)");
     let limits = fs::read_to_string(format!("/proc/{}/limits", case.daemon())).unwrap();
     let line = limits
         .lines()

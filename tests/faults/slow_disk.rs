@@ -45,8 +45,7 @@ fn start_until_blocked(case: &Case, command: &str) -> Running {
 fn a_slow_commit_prints_a_notice_as_root() {
     needs_root!();
     let case = Case::with(create_database);
-    case.sh("boltfs db mnt; printf hello > mnt/b/k")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; printf hello > mnt/b/k");
     let strace = inject(&case, "fdatasync", "delay_enter=3s:when=1");
     let output = case.boltfs(&["umount", "mnt"]).expect_success();
     drop(strace);
@@ -68,8 +67,7 @@ fn a_slow_commit_prints_a_notice_as_root() {
 fn a_slow_discard_prints_no_commit_notice_as_root() {
     needs_root!();
     let case = Case::with(create_database);
-    case.sh("boltfs db mnt; echo hello > mnt/b/k")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo hello > mnt/b/k");
     let strace = inject(&case, "unlink,unlinkat", "delay_enter=3s:when=1");
     let output = case
         .boltfs(&["umount", "--discard", "mnt"])
@@ -118,11 +116,12 @@ const STALLS: [Stall; 3] = [
 #[test]
 fn readers_do_not_wait_for_a_slow_disk() {
     let case = Case::with(create_database);
-    case.sh("boltfs db mnt
+    case.sh_ok(
+        "boltfs db mnt
          mkdir mnt/c mnt/d
          echo x > mnt/c/k
-         echo commit > mnt/.boltfs/control")
-        .expect_success();
+         echo commit > mnt/.boltfs/control",
+    );
     for stall in STALLS {
         let strace = block_calls(&case, "fdatasync,fsync");
         let mut cause = start_until_blocked(&case, stall.cause);
@@ -162,7 +161,8 @@ fn readers_do_not_wait_for_a_slow_disk() {
 #[test]
 fn cached_reads_do_not_wait_for_blocked_ones() {
     let case = Case::with(create_database);
-    case.sh("for n in 1 2 3 4 5 6 7 8; do
+    case.sh_ok(
+        "for n in 1 2 3 4 5 6 7 8; do
              head -c 5000000 /dev/urandom > large$n
              boltfs put db b/large$n large$n
          done
@@ -175,8 +175,8 @@ fn cached_reads_do_not_wait_for_blocked_ones() {
          boltfs -r outer disk
          boltfs -r disk/b/db mnt
          ls -lR mnt > listed
-         cat mnt/b/text")
-        .expect_success();
+         cat mnt/b/text",
+    );
     let outer_daemon = processes_with(&[OsStr::new("--serving"), OsStr::new("outer")])
         .iter()
         .find(|pid| case.daemons().contains(pid))
@@ -193,18 +193,18 @@ fn cached_reads_do_not_wait_for_blocked_ones() {
     for reader in blocked_readers {
         assert_eq!(reader.end(), (0, String::new()));
     }
-    case.sh("boltfs umount mnt; boltfs umount disk")
-        .expect_success();
+    case.sh_ok("boltfs umount mnt; boltfs umount disk");
 }
 
 #[test]
 fn a_slow_commit_shows_progress_on_a_terminal() {
     let case = Case::with(create_database);
-    case.sh("boltfs db mnt
+    case.sh_ok(
+        "boltfs db mnt
          for n in $(seq 9); do
              head -c 1M /dev/zero > mnt/b/large$n
-         done")
-        .expect_success();
+         done",
+    );
     let _strace = inject(&case, "pwrite64", "delay_enter=200000");
     let output = case.sh("script -qec 'boltfs commit mnt' typescript; tr '\\r' '\\n' < typescript");
     let text = output.expect_success().text();
@@ -217,8 +217,7 @@ fn a_slow_commit_shows_progress_on_a_terminal() {
 fn a_database_that_is_replaced_during_a_commit_is_left_alone_as_root() {
     needs_root!();
     let case = Case::with(create_database);
-    case.sh("cp db new; boltfs db mnt; echo edited > mnt/b/k")
-        .expect_success();
+    case.sh_ok("cp db new; boltfs db mnt; echo edited > mnt/b/k");
     let strace = block_calls(&case, "pwrite64");
     let umount = case.start("boltfs umount mnt");
     await_call(&case, "pwrite64");

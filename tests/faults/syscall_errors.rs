@@ -45,12 +45,11 @@ pub fn inject(case: &Case, call: &str, how: &str) -> Running {
         "strace -f -p {daemon} -o trace -e trace={call} -e inject={call}:{how}"
     ));
     // Wait until every thread is traced.
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "for task in /proc/{daemon}/task/*; do
              while grep -q 'TracerPid:[^0-9]*0' $task/status; do sleep 0.01; done
          done 2>&-"
-    ))
-    .expect_success();
+    ));
     strace
 }
 
@@ -64,8 +63,7 @@ impl States {
     fn record() -> States {
         let case = Case::with(create_database);
         let old = content(&case.db());
-        case.sh(&format!("boltfs db mnt; {EDIT}; boltfs umount mnt"))
-            .expect_success();
+        case.sh_ok(&format!("boltfs db mnt; {EDIT}; boltfs umount mnt"));
         let new = content(&case.db());
         States { old, new }
     }
@@ -99,7 +97,7 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
             for number in 1.. {
                 assert!(number < 100, "too many system calls");
                 std::fs::write(case.db(), &original).unwrap();
-                case.sh(&format!("boltfs db mnt; {EDIT}")).expect_success();
+                case.sh_ok(&format!("boltfs db mnt; {EDIT}"));
                 let strace = inject(&case, call, &format!("signal=KILL:when={number}"));
                 if case.sh(commit).is_success() {
                     drop(strace);
@@ -124,17 +122,17 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
                 if found.difference(&old).is_none() {
                     old_count += 1;
                     assert!(has_journal, "{what}: the edits are lost");
-                    case.sh("boltfs --recover db mnt; boltfs umount mnt")
-                        .expect_success();
+                    case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
                 } else {
                     new_count += 1;
                     new.assert_same(&found, &what);
                     // The journal is recognized as committed, and is removed without `--recover`.
-                    case.sh(r#"boltfs db mnt
+                    case.sh_ok(
+                        r#"boltfs db mnt
                          [ -z "$(cat mnt/.boltfs/pending)" ]
                          boltfs umount mnt
-                         [ "$(echo db*)" = db ]"#)
-                        .expect_success();
+                         [ "$(echo db*)" = db ]"#,
+                    );
                 }
                 new.assert_same(&content(&case.db()), &what);
             }
@@ -154,13 +152,14 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
 fn a_restored_database_with_the_same_meta_keeps_the_journal_as_root() {
     needs_root!();
     let case = Case::with(create_database);
-    case.sh("cp db other
+    case.sh_ok(
+        "cp db other
          boltfs other mnt
          printf theirs > mnt/b/k
          boltfs umount mnt
          boltfs db mnt
-         printf edited > mnt/b/k")
-        .expect_success();
+         printf edited > mnt/b/k",
+    );
     let strace = inject(&case, "unlink", "signal=KILL:when=1");
     let killed = case.sh("boltfs commit mnt");
     assert_eq!(killed.code(), Some(1), "{killed}");
@@ -170,17 +169,19 @@ fn a_restored_database_with_the_same_meta_keeps_the_journal_as_root() {
     let metas = "for f in db other; do head -c 8192 $f | sha256sum; done | uniq | wc -l";
     assert_eq!(case.sh(metas).text(), "1\n");
     assert_eq!(case.value("b", "k").as_deref(), Some("edited"));
-    case.sh("cp db committed
+    case.sh_ok(
+        "cp db committed
          cat other > db
          not boltfs db mnt
-         [ -e db.boltfs-journal ]")
-        .expect_success();
+         [ -e db.boltfs-journal ]",
+    );
     assert_eq!(case.value("b", "k").as_deref(), Some("theirs"));
-    case.sh("cat committed > db
+    case.sh_ok(
+        "cat committed > db
          boltfs db mnt
          boltfs umount mnt
-         [ ! -e db.boltfs-journal ]")
-        .expect_success();
+         [ ! -e db.boltfs-journal ]",
+    );
 }
 
 /// Returns true if a commit succeeds although the call with this `number` fails with `error`.
@@ -217,7 +218,7 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
             for number in 1.. {
                 assert!(number < 100, "too many system calls");
                 std::fs::write(case.db(), &original).unwrap();
-                case.sh(&format!("boltfs db mnt; {EDIT}")).expect_success();
+                case.sh_ok(&format!("boltfs db mnt; {EDIT}"));
                 let strace = inject(&case, call, &format!("error={error}:when={number}"));
                 let output = case.sh(commit);
                 let what = format!("{commit}, {error} at {call} {number}");
@@ -238,7 +239,7 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
                 }
                 failed += 1;
                 assert!(case.join("db.boltfs-journal").exists(), "{what}");
-                case.sh("cp db copy").expect_success();
+                case.sh_ok("cp db copy");
                 let found = content(&case.join("copy"));
                 if commit == INTERMEDIATE_COMMIT {
                     assert_eq!(output.code(), Some(1), "{what}: {output}");
@@ -253,8 +254,7 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
                         "/db.boltfs-journal: mount again with --recover.",
                     );
                     states.assert_old_unless_unknown(&found, &output.stderr, &what);
-                    case.sh("boltfs --recover db mnt; boltfs umount mnt")
-                        .expect_success();
+                    case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
                 }
                 new.assert_same(&content(&case.db()), &what);
                 assert!(!case.join("db.boltfs-journal").exists(), "{what}");
@@ -274,7 +274,7 @@ fn verify_failed_commit(
     found: &Tree,
     what: &str,
 ) -> String {
-    let text = case.sh("cat mnt/.boltfs/control").expect_success().text();
+    let text = case.sh_ok("cat mnt/.boltfs/control").text();
     assert!(text.starts_with("NOT COMMITTED: "), "{what}: {text}");
     assert!(text.contains(reason), "{what}: {text}");
     // If the last step failed, the commit can neither be undone nor serve as a base.
@@ -285,7 +285,7 @@ fn verify_failed_commit(
         " Your edits are still pending, and kept in "
     };
     assert!(text.contains(kept), "{what}: {text}");
-    let pending = case.sh("cat mnt/.boltfs/pending").expect_success().text();
+    let pending = case.sh_ok("cat mnt/.boltfs/pending").text();
     assert_eq!(pending.lines().count(), CHANGES, "{what}: {pending}");
     states.assert_old_unless_unknown(found, &text, what);
     if is_visible {
@@ -302,18 +302,18 @@ fn verify_failed_commit(
             1,
             "it is not known whether",
         );
-        case.sh(r#"boltfs db mnt
+        case.sh_ok(
+            r#"boltfs db mnt
              [ -z "$(cat mnt/.boltfs/pending)" ]
-             boltfs umount mnt"#)
-            .expect_success();
+             boltfs umount mnt"#,
+        );
         return text;
     }
     // The fault is gone, so a retry commits all edits.
-    case.sh(
+    case.sh_ok(
         "echo commit > mnt/.boltfs/control || { cat mnt/.boltfs/control; exit 1; }
          boltfs umount mnt",
-    )
-    .expect_success();
+    );
     text
 }
 

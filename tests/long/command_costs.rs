@@ -71,8 +71,7 @@ fn cat_keeps_no_list_of_the_matching_keys() {
 fn diff_does_no_work_for_each_equal_key() {
     let [few, many] = [FEW, MANY].map(|count| {
         let case = case_with_entries(count, &value("v"));
-        case.sh("cp db new; printf w | boltfs put new b/key-000500")
-            .expect_success();
+        case.sh_ok("cp db new; printf w | boltfs put new b/key-000500");
         measure(1, &[&"diff", &"--stat", &case.db(), &case.join("new")])
     });
     let is_flat = many.allocations < few.allocations + 100;
@@ -108,8 +107,7 @@ fn redact_of_nested_buckets_takes_linear_memory() {
     let [few, many] = [1_000, 4_000].map(|depth| {
         let case = Case::new();
         let key = "a/".repeat(depth) + "k";
-        case.sh(&format!("printf secret | boltfs put -p db {key}"))
-            .expect_success();
+        case.sh_ok(&format!("printf secret | boltfs put -p db {key}"));
         let cost = measure(0, &[&"redact", &case.db(), &case.join("out"), &"a/a"]);
         assert_eq!(case.boltfs(&["cat", "out", &key]).text(), "xxxxxx");
         cost

@@ -22,14 +22,15 @@ fresh() { rm -rf db* bak* out*; cp orig db; }
 /// `boltfs` that other users can run.
 fn case() -> Case {
     let case = Case::new();
-    case.sh(r#"
+    case.sh_ok(
+        r#"
         chmod 755 .
         cp "$(command -v boltfs)" boltfs
         chmod 755 boltfs
         cp db orig
         chmod 600 db orig
-    "#)
-        .expect_success();
+    "#,
+    );
     case
 }
 

@@ -40,7 +40,7 @@ fn edits_are_committed_only_if_the_command_succeeds() {
     // A failed commit has its own exit status.
     let output = case.sh("boltfs db mnt -- sh -c 'echo two > mnt/b/k; mv db away'");
     assert_eq!(output.code(), Some(125), "{output}");
-    case.sh("mv away db").expect_success();
+    case.sh_ok("mv away db");
     assert_eq!(case.value("b", "k").as_deref(), Some("one"));
 }
 
@@ -67,8 +67,7 @@ fn signals_reach_the_command_and_not_the_mount() {
     let case = Case::new();
     let running = case.start("boltfs db mnt -- sh -c 'echo x > mnt/b/k; exec sleep 600'");
     case.await_mounted();
-    case.sh("until grep -q x mnt/b/k; do sleep 0.05; done")
-        .expect_success();
+    case.sh_ok("until grep -q x mnt/b/k; do sleep 0.05; done");
     // Ctrl-C goes to the whole process group.
     running.signal_group("INT");
     let (status, stderr) = running.end();
@@ -94,11 +93,9 @@ fn after_an_unmount_the_command_still_decides() {
         echo x > mnt/b/k
         fusermount3 -u mnt
         until grep "was unmounted while the command runs: " msgs; do sleep 0.05; done"#;
-    let output = case
-        .sh(&format!(
-            "boltfs db mnt -- sh -c '{command}' 2> msgs; cat msgs"
-        ))
-        .expect_success();
+    let output = case.sh_ok(&format!(
+        "boltfs db mnt -- sh -c '{command}' 2> msgs; cat msgs"
+    ));
     assert!(output.text().contains("committed"), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("x"));
 }
@@ -127,12 +124,11 @@ fn umount_is_refused_while_the_command_runs() {
     let running = case
         .start("boltfs db mnt -- bash -c 'echo z > mnt/b/k; until [ -e go ]; do sleep 0.05; done'");
     case.await_mounted();
-    case.sh("until grep -q z mnt/b/k; do sleep 0.05; done")
-        .expect_success();
+    case.sh_ok("until grep -q z mnt/b/k; do sleep 0.05; done");
     let discard = case.boltfs(&["umount", "--discard", "mnt"]);
     assert_failed(&discard, 1, refusal);
     assert!(case.mount_entry().is_some());
-    case.sh("touch go").expect_success();
+    case.sh_ok("touch go");
     let (status, stderr) = running.end();
     assert_eq!(status, 0, "{stderr}");
     assert_eq!(case.value("b", "k").as_deref(), Some("z"));

@@ -151,9 +151,8 @@ fn an_edit_that_breaks_an_encoding_is_reported() {
         ),
     ] {
         let case = Case::of_program(program);
-        let output = case
-            .sh(&format!(
-                "boltfs --strict db mnt
+        let output = case.sh_ok(&format!(
+            "boltfs --strict db mnt
                  cd mnt
                  {edit}
                  cd ..
@@ -164,8 +163,7 @@ fn an_edit_that_breaks_an_encoding_is_reported() {
                  {edit}
                  cd ..
                  boltfs umount mnt"
-            ))
-            .expect_success();
+        ));
         assert_eq!(output.stderr.matches(message).count(), 2, "{output}");
         assert!(
             output.stderr.contains("--strict commits no damage"),

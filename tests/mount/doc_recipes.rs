@@ -317,6 +317,6 @@ fn the_dead_member_is_the_one_without_a_name() {
     let case = sample();
     let grep = "grep -L '\"name\"' mnt/members/*";
     assert!(include_str!("../../docs/etcd.md").contains(grep));
-    let dead = case.sh(&format!("boltfs db mnt; {grep}")).expect_success();
+    let dead = case.sh_ok(&format!("boltfs db mnt; {grep}"));
     assert_eq!(dead.text(), "mnt/members/dd212e7b59732e04\n");
 }

@@ -70,12 +70,13 @@ fn sequence(case: &Case, file: &str, path: &str) -> u64 {
 fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
     let case = application();
     // These files stand for the bucket of another database.
-    case.sh("
+    case.sh_ok(
+        "
         mkdir -p far/away
         cd far/away
         touch $(boltfs name --int 7) $(boltfs name --int 8)
-    ")
-        .expect_success();
+    ",
+    );
     for (edit, bucket, needed) in [
         ("cp -r users new", "new", 25),
         ("rsync -a jobs/ new", "new", 3),
@@ -95,7 +96,7 @@ fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
             let stderr = edit_copy(&case, workflow, "", edit).expect_success().stderr;
             let (_, advice) = stderr.split_once("raise the sequence: ").expect(&stderr);
             let command = advice.split([';', '\n']).next().unwrap();
-            case.sh(command).expect_success();
+            case.sh_ok(command);
             assert_eq!(sequence(&case, "copy", bucket), needed, "{edit}: {stderr}");
         }
     }
@@ -105,8 +106,7 @@ fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
 #[test]
 fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
     let case = application();
-    case.sh("mkdir from; boltfs export db exported; boltfs -r db from")
-        .expect_success();
+    case.sh_ok("mkdir from; boltfs export db exported; boltfs -r db from");
     for source in ["../from", "../exported"] {
         for workflow in WORKFLOWS {
             let run = |edit: String| {
@@ -125,7 +125,7 @@ fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
             assert_eq!(sequence(&case, "copy", "users"), 25);
         }
     }
-    case.sh("boltfs umount from").expect_success();
+    case.sh_ok("boltfs umount from");
 }
 
 // Proves V14, V17, V39, V40, V42, V47.
@@ -176,7 +176,8 @@ fn strict_refuses_damage_and_accepts_harmless_edits() {
 /// `many` than boltfs samples.
 fn case_with_formats() -> Case {
     let case = Case::new();
-    case.sh(r#"
+    case.sh_ok(
+        r#"
         rm db
         {
             echo '{"path":"j/a","json":{"id":9007199254740995,"n":1}}'
@@ -186,8 +187,8 @@ fn case_with_formats() -> Case {
                 echo '{"path":"many/'k$i'","json":{"id":1234'$i'890123456789}}'
             done
         } | boltfs load db
-    "#)
-        .expect_success();
+    "#,
+    );
     case
 }
 
@@ -243,7 +244,8 @@ fn damage_is_found_in_renamed_and_copied_keys() {
 #[test]
 fn the_bucket_decides_how_new_json_is_stored() {
     let case = case_with_formats();
-    case.sh(r#"
+    case.sh_ok(
+        r#"
         printf '{"name":"z"}' | boltfs put db many/named
         cp db both
         boltfs rm db many/named
@@ -255,21 +257,22 @@ fn the_bucket_decides_how_new_json_is_stored() {
             boltfs cat --raw $file j/b j/c m/b |
                 cmp - <(printf '{"name":"x"}{"other":1}\201\244name\241x')
         done
-    "#)
-        .expect_success();
+    "#,
+    );
 }
 
 // Proves U40.
 #[test]
 fn empty_buckets_that_git_drops_are_damage() {
     let case = application();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs db mnt
         mkdir -p mnt/hollow/inside
         boltfs umount mnt
         cp db start
-    ")
-        .expect_success();
+    ",
+    );
     let commit = "git init -q; git add -A; git -c user.name=a -c user.email=a@b commit -qm all";
     for (export, then, files) in [
         ("g", "git clone -q g clone", "clone"),
@@ -292,20 +295,20 @@ fn empty_buckets_that_git_drops_are_damage() {
             .collect();
         assert_eq!(advice.len(), 2, "{output}");
         for (_, command) in advice {
-            case.sh(command.trim_end_matches('.')).expect_success();
+            case.sh_ok(command.trim_end_matches('.'));
         }
-        case.sh(&format!("boltfs apply --strict {files}; cmp db start"))
-            .expect_success();
+        case.sh_ok(&format!("boltfs apply --strict {files}; cmp db start"));
     }
     // Deleting a bucket with keys is deliberate, and so is deleting any bucket outside of Git.
-    case.sh("
+    case.sh_ok(
+        "
         rm -r g/sub/log
         boltfs apply --strict g/sub
         boltfs export db g/untracked
         rm -r g/untracked/hollow
         boltfs apply --strict g/untracked
-    ")
-        .expect_success();
+    ",
+    );
     let output = case.sh("rmdir g/sub/empty; boltfs apply --merge g/sub");
     let stderr = output.expect_success().stderr;
     assert!(stderr.contains("warning: empty/: "), "{stderr}");
@@ -325,12 +328,11 @@ fn advice_does_not_refer_to_a_mount_that_has_ended() {
     }
     let (_, advice) = refused.stderr.split_once("mount point: ").unwrap();
     let command = advice.lines().next().unwrap().trim_end_matches('.');
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "boltfs --recover db mnt
          (cd mnt; {command})
          boltfs umount --strict mnt"
-    ))
-    .expect_success();
+    ));
     assert_eq!(sequence(&case, "db", "new"), 25);
 }
 

@@ -16,9 +16,7 @@ fn assert_stored(key: &str, make: &str, expected: &str, message: &str) {
     for way in WAYS {
         let case = Case::rich();
         let store = way.replace("KEY", key);
-        let output = case
-            .sh(&format!("{make} > saved; {store}"))
-            .expect_success();
+        let output = case.sh_ok(&format!("{make} > saved; {store}"));
         assert_eq!(case.value("b", key).as_deref(), Some(expected), "{output}");
         assert!(output.stderr.contains(message), "{output}");
     }

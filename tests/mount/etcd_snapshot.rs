@@ -11,7 +11,7 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use crate::common::case::{Case, assert_failed};
 use crate::common::etcd::{Etcd, etcdctl};
 use crate::common::mount::BOLTFS;
-use crate::common::process::{WAIT_LIMIT, free_port, run, wait_until};
+use crate::common::process::{WAIT_LIMIT, free_url, run, wait_until};
 use crate::common::tree::from_hex;
 use crate::common::{Oracle, TempDir, Tree};
 
@@ -57,7 +57,7 @@ fn assert_valid_hash(file: &Path) {
 fn restore(case: &Case, file: &Path) -> Etcd {
     let data = case.join("restored");
     let _ = fs::remove_dir_all(&data);
-    let peer = format!("http://127.0.0.1:{}", free_port());
+    let peer = free_url();
     run(etcdctl()
         .args(["snapshot", "restore"])
         .arg(file)
@@ -80,13 +80,14 @@ fn content(file: &Path) -> Tree {
 fn reading_leaves_a_snapshot_unchanged() {
     let case = Case::with(save_snapshot);
     let bytes = fs::read(case.db()).unwrap();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs db mnt
         ls mnt/key > /dev/null
         touch mnt/key
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
     assert!(fs::read(case.db()).unwrap() == bytes);
 }
 
@@ -95,36 +96,34 @@ fn reading_leaves_a_snapshot_unchanged() {
 fn an_edited_snapshot_passes_the_hash_check_of_restore() {
     let case = Case::with(save_snapshot);
     assert_valid_hash(&case.db());
-    case.sh("chmod 604 db; [ $(id -u) != 0 ] || chown 1:2 db")
-        .expect_success();
+    case.sh_ok("chmod 604 db; [ $(id -u) != 0 ] || chown 1:2 db");
     let before = fs::metadata(case.db()).unwrap();
     let expected = content(&case.db());
 
-    case.sh("
+    case.sh_ok(
+        "
         mkdir two
         boltfs db mnt
         ls mnt/key | sed -n 1p > first
         echo hello > mnt/meta/note
-    ")
-        .expect_success();
+    ",
+    );
     let first = fs::read_to_string(case.join("first")).unwrap();
     let first = first.trim();
     // After a commit in a live mount, the new file is in place, locked and valid. The mount keeps
     // the old state as its base.
-    case.sh("echo commit > mnt/.boltfs/control")
-        .expect_success();
+    case.sh_ok("echo commit > mnt/.boltfs/control");
     assert_valid_hash(&case.db());
     assert!(case.is_locked(), "the new file is not locked");
     assert_failed(&case.boltfs(&["db", "two"]), 1, "is mounted on");
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "[ -e mnt/meta/note ]
          not [ -e mnt/.boltfs/base/meta/note ]
          rm mnt/key/{first}
          echo commit > mnt/.boltfs/control"
-    ))
-    .expect_success();
+    ));
     assert_valid_hash(&case.db());
-    case.sh("rm mnt/meta/note").expect_success();
+    case.sh_ok("rm mnt/meta/note");
     let output = case.boltfs(&["umount", "mnt"]).expect_success();
     assert!(output.stderr.contains("committed transaction"), "{output}");
     assert_valid_hash(&case.db());
@@ -159,20 +158,22 @@ fn an_edited_snapshot_passes_the_hash_check_of_restore() {
 fn output_and_backup_of_a_snapshot_are_snapshots() {
     let case = Case::with(save_snapshot);
     let before = fs::read(case.db()).unwrap();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --output out db mnt
         rm mnt/key/$(ls mnt/key | tail -1)
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
     assert!(fs::read(case.db()).unwrap() == before);
     assert_valid_hash(&case.join("out"));
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --backup bak db mnt
         rm mnt/key/$(ls mnt/key | tail -1)
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
     assert!(fs::read(case.join("bak")).unwrap() == before);
     content(&case.db()).assert_same(&content(&case.join("out")), "the same edit");
     restore(&case, &case.join("out")).kill();
@@ -182,11 +183,8 @@ fn output_and_backup_of_a_snapshot_are_snapshots() {
 #[test]
 fn a_commit_removes_a_wrong_hash() {
     let case = Case::with(save_snapshot);
-    case.sh("printf X | dd of=db bs=1 seek=$(($(stat -c %s db) - 5)) conv=notrunc")
-        .expect_success();
-    let output = case
-        .sh("boltfs db mnt; echo x > mnt/meta/note; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("printf X | dd of=db bs=1 seek=$(($(stat -c %s db) - 5)) conv=notrunc");
+    let output = case.sh_ok("boltfs db mnt; echo x > mnt/meta/note; boltfs umount mnt");
     let warning = "boltfs: warning: ";
     assert!(output.stderr.starts_with(warning), "{output}");
     assert!(
@@ -223,8 +221,7 @@ fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
         for number in 1.. {
             assert!(number < 100, "too many calls of {call}");
             fs::write(case.db(), &original).unwrap();
-            case.sh("boltfs db mnt; echo hello > mnt/meta/note")
-                .expect_success();
+            case.sh_ok("boltfs db mnt; echo hello > mnt/meta/note");
             let daemon = case.daemon();
             let strace = case.start(&format!(
                 "strace -f -p {daemon} -o /dev/null -e trace={call} \
@@ -249,17 +246,17 @@ fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
             if current == old {
                 old_count += 1;
                 assert!(has_journal, "{call} {number}: the edit is lost");
-                case.sh("boltfs --recover db mnt; boltfs umount mnt")
-                    .expect_success();
+                case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
             } else {
                 new_count += 1;
                 // The next mount recognizes that the journal was committed.
-                case.sh(r#"
+                case.sh_ok(
+                    r#"
                     boltfs db mnt
                     [ -z "$(cat mnt/.boltfs/pending)" ]
                     boltfs umount mnt
-                "#)
-                    .expect_success();
+                "#,
+                );
             }
             assert_valid_hash(&case.db());
             let edited = content(&case.db());

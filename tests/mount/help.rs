@@ -24,9 +24,7 @@ fn the_example_of_each_command_succeeds() {
     assert!(commands.len() > 20, "{commands:?}");
     for command in commands {
         let case = Case::cluster();
-        let help = case
-            .sh(&format!("boltfs {command} --help"))
-            .expect_success();
+        let help = case.sh_ok(&format!("boltfs {command} --help"));
         let help = help.text();
         let example = help.lines().find_map(|line| line.strip_prefix("Example: "));
         let example = example.unwrap_or_else(|| panic!("boltfs {command} has no example: {help}"));
@@ -68,7 +66,7 @@ fn the_opening_example_reads_and_edits_an_ordinary_database() {
         printf '{"mail":"alice@example.org"}' > mnt/users/alice
         printf '{}' > mnt/users/bob
         boltfs umount mnt"#;
-    case.sh(fill).expect_success();
+    case.sh_ok(fill);
     let help = case.boltfs(&["--help"]).expect_success().text();
     let (intro, _) = help.split_once("\nLook:\n").unwrap();
     let example = intro
@@ -78,7 +76,7 @@ fn the_opening_example_reads_and_edits_an_ordinary_database() {
         .join("\n");
     let mail = r#"  "mail": "alice@example.org""#;
     assert_eq!(
-        case.sh(&example).expect_success().text(),
+        case.sh_ok(&example).text(),
         format!("{{\n{mail}\n}}\nmnt/users/alice:{mail}\n")
     );
     assert!(case.value("users", "alice").is_some());

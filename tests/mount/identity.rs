@@ -22,8 +22,7 @@ struct ReusedDevice {
 fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
     for _ in 0..20 {
         let case = Case::new();
-        case.sh("cp db a; mv db b; mkdir ma mb look")
-            .expect_success();
+        case.sh_ok("cp db a; mv db b; mkdir ma mb look");
         let a = case.start(mount);
         wait_until("a is mounted", WAIT_LIMIT, || {
             case.mount_entry_of("ma").is_some()
@@ -33,23 +32,22 @@ fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
             line.split(' ').nth(2).unwrap().to_owned()
         };
         let expected = device("ma");
-        case.sh("
+        case.sh_ok(
+            "
             until grep -q . ma/b/k; do sleep 0.05; done
             echo of-a > ma/b/edited
             sync ma/b/edited
-        ")
-            .expect_success();
+        ",
+        );
         let ending = ending.replace("$A", &a.id().to_string());
-        case.sh(&ending).expect_success();
+        case.sh_ok(&ending);
         // The kernel assigns the lowest free number, so occupy all lower ones.
         for n in 0..200 {
-            case.sh(&format!("mkdir f{n}; mount -t tmpfs none f{n}"))
-                .expect_success();
+            case.sh_ok(&format!("mkdir f{n}; mount -t tmpfs none f{n}"));
             if device(&format!("f{n}")) == expected {
-                case.sh(&format!(
+                case.sh_ok(&format!(
                     "umount f{n}; boltfs b mb; echo of-b > mb/b/edited"
-                ))
-                .expect_success();
+                ));
                 if device("mb") == expected {
                     return ReusedDevice { case, a };
                 }
@@ -65,13 +63,13 @@ fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
 impl ReusedDevice {
     /// Unmounts the file systems that occupy the lower device numbers.
     fn unmount_fillers(&self) {
-        self.case
-            .sh("
+        self.case.sh_ok(
+            "
                 for dir in f*; do
                     if mountpoint -q $dir; then umount $dir; fi
                 done
-            ")
-            .expect_success();
+            ",
+        );
     }
 
     /// Returns the committed value of `b/edited` in `db`.
@@ -125,12 +123,12 @@ fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
     });
     reused.a.signal("TERM");
     reused.a.signal("CONT");
-    case.sh("flock a true").expect_success();
+    case.sh_ok("flock a true");
     assert!(
         case.mount_entry_of("mb").is_some(),
         "another mount was removed"
     );
-    case.sh("echo later > mb/b/later").expect_success();
+    case.sh_ok("echo later > mb/b/later");
     drop(user);
     case.boltfs(&["umount", "mb"]).expect_success();
     reused.unmount_fillers();
@@ -151,7 +149,7 @@ fn an_unmounted_command_does_not_answer_for_another_mount_as_root() {
     let status = case.boltfs(&["status", "mb"]).expect_success().text();
     assert!(status.contains("/b is mounted on "), "{status}");
     case.boltfs(&["umount", "mb"]).expect_success();
-    case.sh("touch done").expect_success();
+    case.sh_ok("touch done");
     reused.unmount_fillers();
     assert_eq!(reused.edited_value("b").as_deref(), Some("of-b"));
     assert_eq!(reused.edited_value("a").as_deref(), Some("of-a"));
@@ -171,8 +169,7 @@ fn run_and_interrupt(case: &Case, args: &[&str], seconds: u64) -> Output {
 #[test]
 fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
     let case = Case::new();
-    case.sh("boltfs db mnt; echo precious > mnt/b/k")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo precious > mnt/b/k");
     let daemon = case.daemon();
     signal("STOP", &daemon.to_string());
     let commands = [
@@ -206,8 +203,7 @@ fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
     assert!(output.text().contains(&printed), "{output}");
     // An unmount now commits. Retry, because another test that lists all mounts keeps this one open
     // until its request times out.
-    case.sh("until fusermount3 -u mnt; do sleep 0.1; done")
-        .expect_success();
+    case.sh_ok("until fusermount3 -u mnt; do sleep 0.1; done");
     signal("CONT", &daemon.to_string());
     case.await_end();
     assert_eq!(case.value("b", "k").as_deref(), Some("precious"));
@@ -222,8 +218,7 @@ fn a_stopped_umount_blocks_nobody_and_a_cancelled_discard_is_forgotten() {
     let mut discarded = 0;
     let mut committed = 0;
     for round in 0..40u64 {
-        case.sh(&format!("boltfs db mnt; echo {round} > mnt/b/k"))
-            .expect_success();
+        case.sh_ok(&format!("boltfs db mnt; echo {round} > mnt/b/k"));
         let discard = case.start("boltfs umount --discard mnt");
         thread::sleep(Duration::from_micros(round * 500));
         discard.signal("STOP");
@@ -244,7 +239,7 @@ fn a_stopped_umount_blocks_nobody_and_a_cancelled_discard_is_forgotten() {
             );
             assert_ne!(kept, format!("{round}"), "{output}");
             // If it was killed before the daemon exited, the journal still has the edit.
-            case.sh("rm -f db.boltfs-journal").expect_success();
+            case.sh_ok("rm -f db.boltfs-journal");
             discarded += 1;
         }
     }
@@ -259,14 +254,13 @@ fn a_covered_mount_is_left_alone_as_root() {
     needs_root!();
     for cover in ["mount -t tmpfs none r/mnt", "mount --bind r r"] {
         let case = Case::new();
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "mkdir r
              mv mnt db r
              boltfs r/db r/mnt
              echo x > r/mnt/b/k
              {cover}"
-        ))
-        .expect_success();
+        ));
         let covering = cover.rsplit(' ').next().unwrap();
         let covered = format!(
             "{} covers {}",
@@ -288,7 +282,7 @@ fn a_covered_mount_is_left_alone_as_root() {
                 assert_failed(&output, 1, &covered);
             }
         }
-        case.sh(&format!(
+        case.sh_ok(&format!(
             r#"umount {covering}
                [ "$(cat r/mnt/b/k)" = x ]
                echo y > r/mnt/b/k
@@ -296,8 +290,7 @@ fn a_covered_mount_is_left_alone_as_root() {
                boltfs -r r/db r/mnt
                [ "$(cat r/mnt/b/k)" = y ]
                boltfs umount r/mnt"#
-        ))
-        .expect_success();
+        ));
     }
 }
 
@@ -307,7 +300,8 @@ fn a_covered_mount_is_left_alone_as_root() {
 fn only_the_owner_can_read_the_secret_of_a_mount_as_root() {
     needs_root!();
     let case = Case::new();
-    case.sh("
+    case.sh_ok(
+        "
         chmod 755 .
         chmod 644 db
         boltfs -o allow_other db mnt
@@ -315,18 +309,19 @@ fn only_the_owner_can_read_the_secret_of_a_mount_as_root() {
         grep -q secret= secret
         not setpriv --reuid=65534 --regid=65534 --clear-groups getfattr -n system.boltfs.secret mnt
         not grep -q boltfs <(getfattr -m - -d mnt 2>&1)
-    ")
-        .expect_success();
+    ",
+    );
     // Each mount has a new secret.
     let read = || fs::read(case.join("secret")).unwrap();
     let first = read();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs umount mnt
         boltfs db mnt
         getfattr -n system.boltfs.secret mnt > secret 2>/dev/null
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
     assert_ne!(first, read());
 }
 
@@ -334,7 +329,8 @@ fn only_the_owner_can_read_the_secret_of_a_mount_as_root() {
 #[test]
 fn a_path_inside_a_mount_selects_the_mount() {
     let case = Case::new();
-    case.sh(r#"
+    case.sh_ok(
+        r#"
         boltfs db mnt
         echo new > mnt/b/k
         ln -s mnt/b link
@@ -357,8 +353,8 @@ fn a_path_inside_a_mount_selects_the_mount() {
         (cd mnt; not boltfs umount . 2> ../msgs)
         grep -q 'is in use: bash ' msgs
         boltfs umount mnt/b
-    "#)
-        .expect_success();
+    "#,
+    );
     assert_eq!(case.value("b", "k").as_deref(), Some("newest"));
 }
 
@@ -371,10 +367,9 @@ fn discarding_a_dead_mount_removes_its_journal() {
     ] {
         let case = Case::new();
         let before = fs::read(case.db()).unwrap();
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "boltfs {options} db mnt; echo x > mnt/b/k; [ -e {journal} ]"
-        ))
-        .expect_success();
+        ));
         signal("KILL", &case.daemon().to_string());
         case.await_unlocked();
         let output = case
@@ -384,7 +379,7 @@ fn discarding_a_dead_mount_removes_its_journal() {
         assert!(output.stderr.contains(&dropped), "{output}");
         assert!(case.mount_entry().is_none() && !case.join(journal).exists());
         assert!(fs::read(case.db()).unwrap() == before);
-        case.sh("boltfs db mnt; boltfs umount mnt").expect_success();
+        case.sh_ok("boltfs db mnt; boltfs umount mnt");
     }
 }
 
@@ -393,12 +388,9 @@ fn discarding_a_dead_mount_removes_its_journal() {
 fn the_mount_of_another_user_is_listed_without_an_error_as_root() {
     needs_root!();
     let case = Case::new();
-    case.sh(r#"chmod 755 .; boltfs db mnt; cp "$(command -v boltfs)" program"#)
-        .expect_success();
+    case.sh_ok(r#"chmod 755 .; boltfs db mnt; cp "$(command -v boltfs)" program"#);
     let user = "setpriv --reuid=65534 --regid=65534 --clear-groups";
-    let output = case
-        .sh(&format!("{user} ./program status"))
-        .expect_success();
+    let output = case.sh_ok(&format!("{user} ./program status"));
     let listed = format!(
         "{} is mounted on {}\n  It was mounted by user 0",
         case.db().display(),
@@ -406,8 +398,7 @@ fn the_mount_of_another_user_is_listed_without_an_error_as_root() {
     );
     assert!(output.text().contains(&listed), "{output}");
     // Run as root of a user namespace that maps only the caller.
-    case.sh("unshare --user --map-root-user ./program status mnt")
-        .expect_success();
+    case.sh_ok("unshare --user --map-root-user ./program status mnt");
     let outside = case.sh(&format!(
         "{user} unshare --user --map-root-user ./program status mnt 2>&1 || true"
     ));

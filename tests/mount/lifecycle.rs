@@ -50,13 +50,14 @@ fn mount_and_umount_return_when_they_are_done() {
 fn umount_commits() {
     let case = Case::new();
     case.boltfs(&["db", "mnt"]).expect_success();
-    case.sh("
+    case.sh_ok(
+        "
         rm mnt/b/k
         printf new > mnt/b/n
         mkdir mnt/c
         echo x > mnt/c/4913
-    ")
-        .expect_success();
+    ",
+    );
     // Nothing is written before the unmount.
     let before = fs::read(case.db()).unwrap();
     case.boltfs(&["umount", "mnt"]).expect_success();
@@ -71,8 +72,7 @@ fn umount_commits() {
 fn umount_discard_drops_everything() {
     let case = Case::new();
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs db mnt; rm mnt/b/k; echo new > mnt/b/n")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; rm mnt/b/k; echo new > mnt/b/n");
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
     assert_eq!(fs::read(case.db()).unwrap(), before);
@@ -82,8 +82,7 @@ fn umount_discard_drops_everything() {
 #[test]
 fn a_refused_discard_is_forgotten() {
     let case = Case::new();
-    case.sh("boltfs db mnt; echo new > mnt/b/n")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo new > mnt/b/n");
     let user = case.start("env -C mnt sleep 600");
     user.await_program("sleep");
     let output = case.boltfs(&["umount", "--discard", "mnt"]);
@@ -97,28 +96,30 @@ fn a_refused_discard_is_forgotten() {
 #[test]
 fn relative_paths_are_resolved_in_the_callers_directory() {
     let case = Case::new();
-    case.sh("
+    case.sh_ok(
+        "
         mkdir sub
         ln -s ../mnt sub/link
         cd sub
         boltfs ../db link/
-    ")
-        .expect_success();
+    ",
+    );
     assert!(case.mount_entry().is_some());
-    case.sh("cd sub; boltfs umount link").expect_success();
+    case.sh_ok("cd sub; boltfs umount link");
     assert!(case.mount_entry().is_none());
 }
 
 #[test]
 fn a_database_named_like_a_command_can_be_given_as_a_path() {
     let case = Case::new();
-    case.sh("
+    case.sh_ok(
+        "
         mv db umount
         boltfs ./umount mnt
         boltfs umount mnt
         mv umount db
-    ")
-        .expect_success();
+    ",
+    );
 }
 
 // Proves T8, T49.
@@ -128,7 +129,7 @@ fn readers_share_the_lock() {
     case.boltfs(&["-r", "db", "mnt"]).expect_success();
     let line = case.mount_entry().unwrap();
     assert!(line.contains(" ro,nosuid,nodev,"), "{line}");
-    case.sh("mkdir two three").expect_success();
+    case.sh_ok("mkdir two three");
     case.boltfs(&["-o", "ro", "db", "two"]).expect_success();
     assert_failed(&case.boltfs(&["db", "three"]), 1, "is mounted on");
     assert_failed(&case.sh("echo x > mnt/b/k"), 1, "Read-only file system");
@@ -149,10 +150,9 @@ fn every_kind_of_unmount_commits() {
         &["fusermount3 -u mnt", "fusermount3 -uz mnt"]
     };
     for unmount in unmounts {
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "boltfs db mnt; echo '{unmount}' > mnt/b/k; {unmount}"
-        ))
-        .expect_success();
+        ));
         case.await_end();
         // The value had no final newline, so the one from `echo` is stripped.
         assert_eq!(case.value("b", "k").as_deref(), Some(*unmount));
@@ -166,8 +166,7 @@ fn signals_commit() {
     for name in ["INT", "TERM", "HUP"] {
         let foreground = case.start("boltfs -f db mnt");
         case.await_mounted();
-        case.sh(&format!("printf {name} > mnt/b/k"))
-            .expect_success();
+        case.sh_ok(&format!("printf {name} > mnt/b/k"));
         foreground.signal(name);
         let (status, stderr) = foreground.end();
         assert_eq!(status, 0, "{stderr}");
@@ -176,8 +175,7 @@ fn signals_commit() {
         assert_eq!(case.value("b", "k").as_deref(), Some(name));
     }
     // A daemon in the background commits too.
-    case.sh("boltfs db mnt; echo background > mnt/b/k")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo background > mnt/b/k");
     signal("TERM", &case.daemon().to_string());
     case.await_end();
     assert_eq!(case.value("b", "k").as_deref(), Some("background"));
@@ -190,11 +188,10 @@ fn a_signal_ends_a_busy_mount_too() {
     let foreground = case.start("boltfs -f db mnt");
     case.await_mounted();
     let user = case.start("sleep 600 > mnt/b/k");
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "until readlink /proc/{}/fd/1 | grep mnt/b/k; do sleep 0.05; done; echo more > mnt/b/more",
         user.id()
-    ))
-    .expect_success();
+    ));
     foreground.signal("TERM");
     let (status, stderr) = foreground.end();
     assert_eq!(status, 0, "{stderr}");
@@ -228,11 +225,10 @@ fn a_killed_discard_leaves_the_edits_in_the_journal_as_root() {
         kill -9 $umount
         wait $umount || true
         kill $ns"#;
-    case.sh(lines).expect_success();
+    case.sh_ok(lines);
     case.await_end();
     assert!(fs::read(case.db()).unwrap() == before);
-    case.sh("boltfs --recover db mnt; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 }
 
@@ -240,35 +236,38 @@ fn a_killed_discard_leaves_the_edits_in_the_journal_as_root() {
 #[test]
 fn edits_are_rescued_if_the_database_was_replaced() {
     let case = Case::new();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs db mnt
         printf mine > mnt/b/k
         cp db other
         mv other db
-    ")
-        .expect_success();
+    ",
+    );
     let before = fs::read(case.db()).unwrap();
     let output = case.boltfs(&["umount", "mnt"]);
     assert_failed(&output, 1, "NOT COMMITTED: ");
     assert_eq!(fs::read(case.db()).unwrap(), before);
     // A mount of the rescued file recognizes that it has the edits of the journal.
     assert!(case.join("db.boltfs-journal").exists());
-    case.sh("cp db other; mv db.rescued-* db").expect_success();
+    case.sh_ok("cp db other; mv db.rescued-* db");
     assert_eq!(case.value("b", "k").as_deref(), Some("mine"));
-    case.sh("
+    case.sh_ok(
+        "
         cp db.boltfs-journal other.boltfs-journal
         boltfs db mnt
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
     assert!(!case.join("db.boltfs-journal").exists());
     // With the original database, the journal can still be recovered.
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --recover other mnt
         grep -q mine mnt/b/k
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
 }
 
 #[test]
@@ -308,8 +307,7 @@ fn no_file_of_the_caller_stays_open() {
 #[test]
 fn a_dead_mount_is_replaced() {
     let case = Case::new();
-    case.sh("boltfs db mnt; printf edited > mnt/b/k")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; printf edited > mnt/b/k");
     signal("KILL", &case.daemon().to_string());
     case.await_unlocked();
     let output = case.boltfs(&["--recover", "db", "mnt"]).expect_success();
@@ -324,15 +322,16 @@ fn umount_fails_without_a_report_as_root() {
     needs_root!();
     let case = Case::new();
     // A copy of the mount in another namespace delays the end of the session.
-    case.sh("
+    case.sh_ok(
+        "
         boltfs db mnt
         unshare -m --propagation private sleep 600 > /dev/null 2>&1 &
         echo $! > ns
         until grep -q sleep /proc/$(cat ns)/comm || pgrep -P $(cat ns) sleep; do
             sleep 0.05
         done
-    ")
-        .expect_success();
+    ",
+    );
     let daemon = case.daemon().to_string();
     let client = case.start("boltfs umount mnt 2> msgs");
     // Wait until umount reports that it is waiting for the daemon.
@@ -343,7 +342,7 @@ fn umount_fails_without_a_report_as_root() {
     signal("KILL", &daemon);
     let (status, _) = client.end();
     let stderr = read_stderr();
-    case.sh("kill $(cat ns)").expect_success();
+    case.sh_ok("kill $(cat ns)");
     assert_eq!(status, 1, "{stderr}");
     let expected = "ended without saying whether the edits were committed";
     assert!(stderr.contains(expected), "{stderr}");
@@ -352,17 +351,17 @@ fn umount_fails_without_a_report_as_root() {
 #[test]
 fn create_makes_a_new_database() {
     let case = Case::with(|_| ());
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --create db mnt
         mkdir mnt/first
         echo x > mnt/first/key
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
     assert_eq!(case.value("first", "key").as_deref(), Some("x\n"));
     case.refuses(&["--create", "db", "mnt"]);
-    case.sh("boltfs --create empty mnt; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs --create empty mnt; boltfs umount mnt");
     let empty = Oracle::shared().dump(&case.join("empty")).unwrap();
     Tree::default().assert_same(&empty, "a new database");
     // If the mount fails, the new file is removed.
@@ -397,7 +396,7 @@ fn a_copy_in_another_namespace_does_not_delay_the_commit_as_root() {
         until grep -q sleep /proc/$ns/comm; do sleep 0.05; done
         boltfs umount mnt
         kill $ns";
-    let output = case.sh(lines).expect_success();
+    let output = case.sh_ok(lines);
     assert!(output.stderr.contains("committed transaction"), "{output}");
     assert!(case.mount_entry().is_none() && !case.is_locked());
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
@@ -407,8 +406,7 @@ fn a_copy_in_another_namespace_does_not_delay_the_commit_as_root() {
 fn root_cannot_execute_a_file_without_execute_bits() {
     let case = Case::new();
     case.boltfs(&["db", "mnt"]).expect_success();
-    case.sh("test -x mnt/b && test -r mnt/b/k && test -w mnt/b/k && cd mnt/b")
-        .expect_success();
+    case.sh_ok("test -x mnt/b && test -r mnt/b/k && test -w mnt/b/k && cd mnt/b");
     assert_eq!(case.sh("test -x mnt/b/k").code(), Some(1));
     assert_failed(
         &case.sh("printf '#!/bin/sh\necho ran' > mnt/b/k; mnt/b/k"),

@@ -56,54 +56,50 @@ fn the_holder_of_the_lock_is_named() {
 #[test]
 fn the_next_command_waits_for_the_commit_after_umount() {
     let case = Case::new();
-    case.sh("boltfs db mnt; echo new > mnt/b/k")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo new > mnt/b/k");
     let user = case.start("sleep 3 < mnt/b/k");
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "until readlink /proc/{}/fd/0 | grep mnt/b/k; do sleep 0.05; done
          fusermount3 -uz mnt
          boltfs cat db b/k",
         user.id()
-    ))
-    .expect_success();
+    ));
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 }
 
 #[test]
 fn a_mount_is_found_by_every_name_of_its_database() {
     let case = Case::new();
-    case.sh("ln db hard; mkdir other; boltfs db mnt")
-        .expect_success();
+    case.sh_ok("ln db hard; mkdir other; boltfs db mnt");
     let mount_point = case.join("mnt").display().to_string();
     let refused = case.boltfs(&["hard", "other"]);
     assert_failed(&refused, 1, &format!("/hard is mounted on {mount_point} "));
     assert_failed(&refused, 1, &format!("boltfs umount {mount_point}\n"));
     let daemon = case.daemon();
     let user = case.start("sleep 600 < mnt/b/k");
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "until readlink /proc/{}/fd/0 | grep mnt/b/k; do sleep 0.05; done; fusermount3 -uz mnt",
         user.id()
-    ))
-    .expect_success();
+    ));
     let refused = case.boltfs(&["db", "other"]);
     assert_failed(&refused, 1, &format!("in use by boltfs (pid {daemon})"));
     assert_failed(&refused, 1, "was unmounted");
     assert_failed(&refused, 1, "--wait");
     drop(user);
-    case.sh("boltfs --wait 60 db other; boltfs umount other")
-        .expect_success();
+    case.sh_ok("boltfs --wait 60 db other; boltfs umount other");
 }
 
 #[test]
 fn a_boltfs_command_without_a_mount_is_named() {
     let case = Case::new();
     // A renamed bash stands in for `boltfs check`.
-    case.sh("
+    case.sh_ok(
+        "
         cp /bin/bash boltfs
         mkfifo fifo
         echo 'read -r line < fifo' > check
-    ")
-        .expect_success();
+    ",
+    );
     let check = case.start("bash -c 'exec 9< db; flock 9; exec ./boltfs check'");
     let comm = format!("/proc/{}/comm", check.id());
     wait_until("the process has the lock", WAIT_LIMIT, || {

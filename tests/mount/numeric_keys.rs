@@ -50,7 +50,7 @@ fn strict_refusal(case: &Case, lines: &str) -> String {
     let output = case.boltfs(&["--strict", "db", "--", "sh", "-c", &lines]);
     assert_eq!(output.code(), Some(125), "{output}");
     assert!(case.content() == before);
-    case.sh("rm -f db.boltfs-journal").expect_success();
+    case.sh_ok("rm -f db.boltfs-journal");
     output.to_string()
 }
 
@@ -64,22 +64,22 @@ fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
         format!("boltfs db mnt; (cd mnt; {add}); boltfs umount mnt"),
         "printf {} | boltfs put db users/$(boltfs name --int 31)".to_owned(),
     ] {
-        case.sh(&format!(
+        case.sh_ok(&format!(
             r#"{{ {edit}; }} 2>msgs; eval "$(grep -o 'boltfs sequence [^;]*' msgs)""#
-        ))
-        .expect_success();
+        ));
         let users = read_bucket(&case, "users");
         assert_eq!(users.seq, users.nodes.len() as u64);
     }
     let printed = case.boltfs(&["sequence", "db", "users"]).expect_success();
     assert_eq!(printed.text(), "31\n");
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --strict db mnt
         printf {} >mnt/users/$(boltfs name --int 32)
         setfattr -n user.bbolt.sequence -v 32 mnt/users
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
 }
 
 // Proves U10.
@@ -88,8 +88,7 @@ fn a_sequence_that_repeats_ids_needs_force() {
     let case = application();
     case.refuses(&["sequence", "db", "users", "2"]);
     case.refuses(&["sequence", "db", "meta/schema", "2"]);
-    case.sh("boltfs sequence --force db users 1")
-        .expect_success();
+    case.sh_ok("boltfs sequence --force db users 1");
     assert_eq!(read_bucket(&case, "users").seq, 1);
     assert_failed(&case.boltfs(&["sequence", "db", "users", "2"]), 1, "Give 3");
 }
@@ -107,12 +106,11 @@ fn text_in_place_of_a_binary_number_is_refused_by_strict() {
         ("--int -2 --little-endian", (-2i64).to_le_bytes()),
         ("--float 0.1", 0.1f64.to_be_bytes()),
     ] {
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "boltfs --strict db mnt
              boltfs value {arguments} >mnt/meta/schema
              boltfs umount mnt"
-        ))
-        .expect_success();
+        ));
         let stored = &read_bucket(&case, "meta").nodes[&b"schema"[..]];
         assert!(*stored == Node::Value(expected.to_vec()), "{arguments}");
     }
@@ -138,13 +136,12 @@ fn tools_make_temporary_files_and_backups_beside_a_binary_key() {
         let mut expected = read_bucket(&case, "users");
         let new = Node::Value(br#"{"name":"new"}"#.to_vec());
         expected.nodes.insert(1u64.to_be_bytes().to_vec(), new);
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "f=mnt/users/{ONE}
              boltfs --strict db mnt
              {edit}
              boltfs umount mnt"
-        ))
-        .expect_success();
+        ));
         assert!(read_bucket(&case, "users") == expected, "{edit}");
     }
 }
@@ -178,7 +175,7 @@ fn floats_and_binary_keys_are_decoded() {
          cat mnt/.boltfs/decoded/samples/*
          boltfs umount mnt",
     ] {
-        let text = case.sh(read).expect_success().text();
+        let text = case.sh_ok(read).text();
         assert!(text.starts_with("can be a float64, big-endian: 21.5\n"));
         assert!(text.ends_with(key), "{text}");
     }

@@ -32,16 +32,16 @@ fn run_with_user(case: &Case, lines: &str) -> Output {
 fn a_daemon_outside_the_user_namespace_is_recognised_as_root() {
     needs_root!();
     let case = Case::new();
-    let output = case
-        .sh(r#"
+    let output = case.sh_ok(
+        r#"
             cp "$boltfs" boltfs
             chmod 755 . boltfs
             ./boltfs db mnt
             nobody="setpriv --reuid=nobody --regid=nogroup --clear-groups"
             not $nobody unshare --user --map-root-user ./boltfs diff $PWD/mnt
             ./boltfs umount --discard mnt 2> /dev/null
-        "#)
-        .expect_success();
+        "#,
+    );
     let expected = "outside this namespace";
     assert!(output.stderr.contains(expected), "{output}");
 }

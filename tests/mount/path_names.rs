@@ -143,8 +143,7 @@ fn no_escape_sequence_of_the_data_reaches_a_terminal() {
     let case = Case::new();
     fs::write(case.join("value"), "\x1b[2Jy").unwrap();
     fs::write(case.join("long"), "é".repeat(1 << 20) + "\x1b[2J").unwrap();
-    case.sh("boltfs put db b/0x1b5b324a value; boltfs put db b/long long")
-        .expect_success();
+    case.sh_ok("boltfs put db b/0x1b5b324a value; boltfs put db b/long long");
     for line in [
         "etcd decode value",
         "key 0x1b5b324a",
@@ -156,7 +155,7 @@ fn no_escape_sequence_of_the_data_reaches_a_terminal() {
         let output = case.sh(&format!("script -qec 'boltfs {line}' /dev/null </dev/null"));
         assert_eq!(output.code(), Some(1), "{output}");
         assert!(!output.text().contains("\x1b[2J"), "{line}");
-        let piped = case.sh(&format!("boltfs {line}")).expect_success();
+        let piped = case.sh_ok(&format!("boltfs {line}"));
         assert!(piped.text().contains("\x1b[2J"), "{line}");
     }
 }

@@ -91,13 +91,14 @@ fn an_open_file_that_was_not_edited_survives_a_discard() {
 fn reads_and_appends_during_discards_see_no_zeros() {
     let case = small_case();
     fs::write(case.join("append.py"), include_str!("races/append.py")).unwrap();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs db mnt
         python3 append.py mnt
         printf end >> mnt/b/k
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
     let stored = case.value("b", "k").unwrap();
     let is_whole = stored.starts_with("value") && stored.ends_with("end");
     assert!(is_whole && !stored.contains('\0'), "{stored:?}");
@@ -110,14 +111,13 @@ fn a_discard_during_unlinks_keeps_the_committed_values() {
     const ROUNDS: usize = 12;
     let (case, mut content) = case_with_keys(KEYS);
     fs::write(case.join("unlink.py"), include_str!("races/unlink.py")).unwrap();
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "boltfs db mnt
          python3 unlink.py mnt {KEYS} {ROUNDS}
          echo x > mnt/b/edit
          rm mnt/b/edit
          boltfs umount mnt"
-    ))
-    .expect_success();
+    ));
     let bucket = content.bucket_mut(&[b"b".to_vec()]).unwrap();
     for node in bucket.nodes.values_mut() {
         *node = value("committed");
@@ -133,7 +133,8 @@ fn an_open_unlinked_file_survives_memory_pressure_as_root() {
     needs_root!();
     let (case, _) = case_with_keys(3000);
     fs::write(case.join("open.py"), include_str!("races/open.py")).unwrap();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs db mnt
         ls -l mnt/b > /dev/null
         until [ -e done ]; do
@@ -148,8 +149,8 @@ fn an_open_unlinked_file_survives_memory_pressure_as_root() {
         wait $pressure
         boltfs umount mnt
         exit $status
-    ")
-        .expect_success();
+    ",
+    );
 }
 
 /// The program does not flush its mapping.
@@ -242,7 +243,7 @@ fn a_mount_that_ends_during_a_refused_write_releases_the_writer_as_root() {
             printf ' late' >&3 2>/dev/null || true
         done
         wait";
-    case.sh(lines).expect_success();
+    case.sh_ok(lines);
     case.await_end();
     let stored = case.value("b", "new").expect("the key is committed");
     assert!(stored.starts_with("first"), "{stored}");

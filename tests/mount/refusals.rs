@@ -7,14 +7,11 @@ use crate::common::process::needs_root;
 fn options_and_help_are_accepted_in_any_position() {
     let case = Case::new();
     // Options may precede a command.
-    case.sh("boltfs db mnt; echo new > mnt/b/k; boltfs --discard umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo new > mnt/b/k; boltfs --discard umount mnt");
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
-    case.sh("boltfs -v db mnt; boltfs -v umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs -v db mnt; boltfs -v umount mnt");
     // An existing file takes precedence over a guessed command.
-    case.sh("cp db unmount; boltfs unmount mnt; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("cp db unmount; boltfs unmount mnt; boltfs umount mnt");
     let help = case.boltfs(&["--help"]).expect_success().text();
     assert_eq!(case.boltfs(&["help"]).expect_success().text(), help);
     let help = case.boltfs(&["umount", "--help"]).expect_success().text();
@@ -31,29 +28,28 @@ fn options_and_help_are_accepted_in_any_position() {
 #[test]
 fn a_nested_mount_must_be_unmounted_first() {
     let case = Case::new();
-    case.sh("
+    case.sh_ok(
+        "
         cp db other
         boltfs db mnt
         mkdir mnt/b/inner
         boltfs other mnt/b/inner
-    ")
-        .expect_success();
+    ",
+    );
     let advice = format!(": boltfs umount {}", case.join("mnt/b/inner").display());
     assert_failed(&case.boltfs(&["umount", "mnt"]), 1, &advice);
-    case.sh("boltfs umount mnt/b/inner; boltfs umount --discard mnt")
-        .expect_success();
+    case.sh_ok("boltfs umount mnt/b/inner; boltfs umount --discard mnt");
 }
 
 // Proves K204.
 #[test]
 fn an_etcd_data_directory_selects_its_database() {
     let case = Case::new();
-    case.sh("mkdir -p data/member/snap data/member/wal; cp db data/member/snap/db")
-        .expect_success();
+    case.sh_ok("mkdir -p data/member/snap data/member/wal; cp db data/member/snap/db");
     for given in ["data", "data/member", "data/member/snap/db"] {
         let output = case.boltfs(&["-r", given, "mnt"]).expect_success();
         assert_eq!(output.stderr, "");
-        let info = case.sh("cat mnt/.boltfs/info").expect_success().text();
+        let info = case.sh_ok("cat mnt/.boltfs/info").text();
         assert!(info.contains("data/member/snap/db"), "{info}");
         case.boltfs(&["umount", "mnt"]).expect_success();
     }
@@ -92,23 +88,25 @@ fn commands_in_messages_can_be_pasted() {
 #[test]
 fn edits_can_be_recovered_after_an_overwritten_database_is_restored() {
     let case = Case::rich();
-    case.sh("
+    case.sh_ok(
+        "
         cp db before
         boltfs --create other -- true
         boltfs db mnt
         rm mnt/b/text
         cp other db
-    ")
-        .expect_success();
+    ",
+    );
     let output = case.boltfs(&["umount", "mnt"]);
     assert_eq!(output.code(), Some(1), "{output}");
-    case.sh("
+    case.sh_ok(
+        "
         cp before db
         boltfs --recover db mnt
         boltfs umount mnt
         not boltfs cat db b/text
-    ")
-        .expect_success();
+    ",
+    );
 }
 
 #[test]
@@ -133,5 +131,5 @@ fn missing_proc_and_dev_are_reported_as_root() {
     run_in_bare_root("boltfs compact db small && echo new > f && boltfs put db b/k f")
         .expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
-    case.sh("boltfs check small").expect_success();
+    case.sh_ok("boltfs check small");
 }

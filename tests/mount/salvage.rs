@@ -17,14 +17,15 @@ fn common_tools_copy_all_salvaged_data() {
     assert_failed(&case.sh("ls -R mnt"), 1, "Input/output error");
     case.boltfs(&["umount", "mnt"]).expect_success();
 
-    case.sh("mkdir tmp other").expect_success();
+    case.sh_ok("mkdir tmp other");
     let mounted = case.sh("TMPDIR=$PWD/tmp boltfs -o salvage db mnt");
     let stderr = mounted.expect_success().stderr;
     assert!(
         stderr.contains("shows the salvaged data: 1 part is missing"),
         "{stderr}"
     );
-    case.sh("
+    case.sh_ok(
+        "
         ls -R mnt > list
         grep -qx key-009 list
         not grep -qx key-010 list
@@ -37,8 +38,8 @@ fn common_tools_copy_all_salvaged_data() {
         diff -r copied mnt
         ls copied/bad | wc -l | grep -qx 52
         not touch mnt/good/new
-    ")
-        .expect_success();
+    ",
+    );
     let damage = fs::read_to_string(case.join("mnt/.boltfs/damage")).unwrap();
     assert_eq!(damage.lines().count(), 1, "{damage}");
     for part in [
@@ -53,7 +54,7 @@ fn common_tools_copy_all_salvaged_data() {
     // The database can be used meanwhile.
     assert!(!case.is_locked());
     case.boltfs(&["umount", "mnt"]).expect_success();
-    case.sh("rmdir tmp").expect_success();
+    case.sh_ok("rmdir tmp");
     assert!(before == fs::read(case.db()).unwrap());
 }
 
@@ -64,7 +65,8 @@ fn orphaned_pages_are_in_lost_and_found() {
     let case = Case::of_fixture("page-id-mismatch.db");
     case.boltfs(&["-o", "salvage", "db", "mnt"])
         .expect_success();
-    case.sh(r"
+    case.sh_ok(
+        r"
         not ls mnt/lost+found
         ls mnt mnt/.boltfs/base | not grep lost
         ls mnt/.boltfs | grep -qx lost+found
@@ -73,8 +75,8 @@ fn orphaned_pages_are_in_lost_and_found() {
         diff -r mnt/.boltfs/lost+found found
         grep -q '^.boltfs/lost+found/page-.*: the page carries the number of another one$' \
             mnt/.boltfs/damage
-    ")
-        .expect_success();
+    ",
+    );
     case.boltfs(&["umount", "mnt"]).expect_success();
 
     let healthy = Case::new();

@@ -11,19 +11,18 @@ use crate::common::process::{WAIT_LIMIT, wait_until};
 #[test]
 fn a_database_in_use_can_be_mounted_as_a_snapshot() {
     let case = Case::new();
-    case.sh("mkdir tmp other").expect_success();
+    case.sh_ok("mkdir tmp other");
     // Start a bbolt process that commits continuously.
     let writer = case.start(&format!("{} churn live 16", oracle::program().display()));
     wait_until("bbolt writes", WAIT_LIMIT, || {
         fs::metadata(case.join("live")).is_ok_and(|file| file.len() > 1 << 16)
     });
-    case.sh("TMPDIR=$PWD/tmp boltfs --wait 120 -r --snapshot live mnt")
-        .expect_success();
+    case.sh_ok("TMPDIR=$PWD/tmp boltfs --wait 120 -r --snapshot live mnt");
     let marks = "cat mnt/b/*-mark | sha256sum";
-    let before = case.sh(marks).expect_success().text();
-    case.sh("not touch mnt/b/new").expect_success();
-    case.sh("ls mnt/b | wc -l | grep -qx 24").expect_success();
-    assert_eq!(before, case.sh(marks).expect_success().text());
+    let before = case.sh_ok(marks).text();
+    case.sh_ok("not touch mnt/b/new");
+    case.sh_ok("ls mnt/b | wc -l | grep -qx 24");
+    assert_eq!(before, case.sh_ok(marks).text());
     let status = case.boltfs(&["status", "mnt"]).expect_success();
     assert!(status.text().contains("live"), "{status}");
     // The writer has the lock, not the mount.
@@ -34,7 +33,7 @@ fn a_database_in_use_can_be_mounted_as_a_snapshot() {
         "{refused}"
     );
     case.boltfs(&["umount", "mnt"]).expect_success();
-    case.sh("rmdir tmp").expect_success();
+    case.sh_ok("rmdir tmp");
     drop(writer);
     Oracle::shared().assert_sound(&case.join("live"));
 }
@@ -46,7 +45,7 @@ fn a_snapshot_mount_does_not_lock_the_database() {
     case.boltfs(&["-r", "--snapshot", "db", "mnt"])
         .expect_success();
     assert!(!case.is_locked());
-    case.sh("grep -qx value mnt/b/k").expect_success();
+    case.sh_ok("grep -qx value mnt/b/k");
     case.boltfs(&["umount", "mnt"]).expect_success();
     let editable = case.boltfs(&["--snapshot", "db", "mnt"]);
     assert_eq!(editable.code(), Some(2), "{editable}");
@@ -56,14 +55,15 @@ fn a_snapshot_mount_does_not_lock_the_database() {
 #[test]
 fn a_snapshot_of_a_mounted_database_has_its_committed_state() {
     let case = Case::new();
-    case.sh("mkdir copy other").expect_success();
+    case.sh_ok("mkdir copy other");
     case.boltfs(&["db", "mnt"]).expect_success();
-    case.sh("
+    case.sh_ok(
+        "
         printf edited > mnt/b/k
         sync mnt/b/k
         cp db.boltfs-journal journal
-    ")
-        .expect_success();
+    ",
+    );
     let mounted = case.boltfs(&["-r", "--snapshot", "db", "copy"]);
     let warning = mounted.expect_success().stderr;
     assert!(
@@ -71,7 +71,7 @@ fn a_snapshot_of_a_mounted_database_has_its_committed_state() {
         "{warning}"
     );
     assert!(!warning.contains("earlier"), "{warning}");
-    case.sh("grep -qx value copy/b/k").expect_success();
+    case.sh_ok("grep -qx value copy/b/k");
     // The error names the mount that has the lock, not the mount of the copy.
     let refused = case.boltfs(&["db", "other"]);
     let advice = format!(
@@ -80,9 +80,9 @@ fn a_snapshot_of_a_mounted_database_has_its_committed_state() {
     );
     assert!(refused.stderr.ends_with(&advice), "{refused}");
     case.boltfs(&["umount", "copy"]).expect_success();
-    case.sh("cmp db.boltfs-journal journal").expect_success();
+    case.sh_ok("cmp db.boltfs-journal journal");
     case.boltfs(&["umount", "mnt"]).expect_success();
     case.boltfs(&["-r", "db", "mnt"]).expect_success();
-    case.sh("grep -qx edited mnt/b/k").expect_success();
+    case.sh_ok("grep -qx edited mnt/b/k");
     case.boltfs(&["umount", "mnt"]).expect_success();
 }

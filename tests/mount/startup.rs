@@ -39,7 +39,7 @@ fn under_a_memory_limit_a_mount_works_or_fails_cleanly() {
         let line = format!("ulimit -v {kilobytes}; exec boltfs db mnt");
         if try_mount(&case, &line) {
             mounted += 1;
-            case.sh("fusermount3 -u mnt").expect_success();
+            case.sh_ok("fusermount3 -u mnt");
             case.await_end();
         } else {
             failed += 1;
@@ -63,8 +63,7 @@ fn under_a_descriptor_limit_a_mount_works_or_fails_cleanly() {
         }
         let line = format!("ulimit -n {files}; exec boltfs db mnt");
         if !try_mount(&case, &line) {
-            case.sh(r#"not grep " $PWD/mnt " /proc/self/mountinfo"#)
-                .expect_success();
+            case.sh_ok(r#"not grep " $PWD/mnt " /proc/self/mountinfo"#);
             failed += 1;
             continue;
         }
@@ -77,7 +76,7 @@ fn under_a_descriptor_limit_a_mount_works_or_fails_cleanly() {
              printf {files}. > mnt/b/k
              boltfs umount mnt"
         );
-        case.sh(&lines).expect_success();
+        case.sh_ok(&lines);
         assert_eq!(case.value("b", "k"), Some(format!("{files}.")));
     }
     assert!(
@@ -92,14 +91,15 @@ fn under_a_thread_limit_a_mount_works_or_fails_cleanly_as_root() {
     needs_root!();
     let case = Case::new();
     // `games` has a user name, which fusermount3 needs, and no other processes.
-    case.sh(r#"
+    case.sh_ok(
+        r#"
         chmod 755 .
         cp "$(command -v boltfs)" boltfs
         mkdir -p own/mnt
         mv db own/db
         chown -R games own
-    "#)
-        .expect_success();
+    "#,
+    );
     let user = "setpriv --reuid games --regid games --clear-groups";
     let mut failed = 0;
     let mut mounted = 0;
@@ -120,7 +120,7 @@ fn under_a_thread_limit_a_mount_works_or_fails_cleanly_as_root() {
         let lines = format!(
             "{user} timeout 20 ls own/mnt; {user} fusermount3 -u own/mnt; flock own/db true"
         );
-        assert_eq!(case.sh(&lines).expect_success().text(), "b\n");
+        assert_eq!(case.sh_ok(&lines).text(), "b\n");
     }
     assert!(
         failed > 0 && mounted > 0,
@@ -134,8 +134,8 @@ fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
     needs_root!();
     let case = Case::new();
     // strace delays mount(2) while the directory is swapped.
-    let output = case
-        .sh("
+    let output = case.sh_ok(
+        "
             mkdir victim own own/mnt
             echo important > victim/file
             delay='-e trace=mount -e inject=mount:delay_enter=3000000'
@@ -148,8 +148,8 @@ fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
             ln -s ../victim own/mnt
             wait
             cat msgs victim/file
-        ")
-        .expect_success();
+        ",
+    );
     let text = output.text();
     assert!(
         text.contains("something else was put in the place of "),
@@ -166,8 +166,8 @@ fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
 fn a_new_database_is_locked_until_it_is_mounted() {
     let case = Case::new();
     // strace delays the check of the missing mount point until long after the file is created.
-    let output = case
-        .sh("
+    let output = case.sh_ok(
+        "
             delay='-e trace=readlink,readlinkat -e inject=readlink,readlinkat:delay_enter=400000'
             (
                 timeout 60 strace -f -o calls $delay boltfs --create new none || echo status $?
@@ -179,8 +179,8 @@ fn a_new_database_is_locked_until_it_is_mounted() {
             boltfs new mnt 2> second || echo second $?
             wait
             cat msgs second
-        ")
-        .expect_success();
+        ",
+    );
     let text = output.text();
     assert!(text.starts_with("second 1\n"), "{output}");
     assert!(

@@ -367,15 +367,16 @@ fn errors_of_system_calls() {
 #[test]
 fn a_listing_and_a_large_write_take_one_request_each() {
     let case = Case::new();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs -vv -f db mnt 2> msgs &
         until mountpoint -q mnt; do sleep 0.1; done
         ls -l mnt/b
         dd if=/dev/zero of=mnt/b/long bs=1M count=1
         boltfs umount mnt
         wait
-    ")
-        .expect_success();
+    ",
+    );
     let printed = fs::read_to_string(case.join("msgs")).unwrap();
     // The kernel gets the attributes with the names, and sends a whole megabyte in one write.
     assert!(printed.contains(" READDIRPLUS "), "{printed}");

@@ -13,10 +13,9 @@ const VERSIONS: [&str; 2] = ["0.1.0", "0.2.0"];
 /// and two more edits.
 fn export_of(version: &str) -> Case {
     let case = Case::new();
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "cp -r '{RELEASED}/{version}/exported'/* .; sed -i s,/srv/db,$PWD/db, out/.boltfs/origin"
-    ))
-    .expect_success();
+    ));
     case
 }
 
@@ -61,16 +60,15 @@ fn assert_completes_interrupted_apply(case: &Case) {
     let db = case.db();
     let out = case.join("out");
     let before = fs::read(&db).unwrap();
-    case.sh("cp -a out kept").expect_success();
+    case.sh_ok("cp -a out kept");
     let command = [env!("CARGO_BIN_EXE_boltfs"), "apply", out.to_str().unwrap()];
     let steps = at_each_step(&command, |step| {
-        case.sh("printf two > out/config/name; boltfs apply out")
-            .expect_success();
+        case.sh_ok("printf two > out/config/name; boltfs apply out");
         let name = case.value("config", "name");
         assert_eq!(name.as_deref(), Some("two"), "{step:?}");
         assert_eq!(case.value("jobs", "1"), None, "{step:?}");
         fs::write(&db, &before).unwrap();
-        case.sh("rm -r out; cp -a kept out").expect_success();
+        case.sh_ok("rm -r out; cp -a kept out");
     });
     assert!(steps > 8, "{steps}");
 }

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 
 use common::etcd::{Etcd, restore};
-use common::process::free_port;
+use common::process::free_url;
 use common::{Edit, Mount, Options, Oracle, TempDir};
 
 /// A cluster of one with keys, revisions, a lease and a user, to which a second member was added
@@ -56,7 +56,7 @@ impl BrokenCluster {
         assert_eq!(content.as_array().map(Vec::len), Some(100));
 
         // The mistake: the new member never starts, and one of two members is no quorum.
-        let dead_peer = format!("http://127.0.0.1:{}", free_port());
+        let dead_peer = free_url();
         etcd.ask(&[
             "member",
             "add",
@@ -86,7 +86,7 @@ impl BrokenCluster {
 
     /// Restores `database`, starts etcd from it, and checks that it has one member and every key.
     fn assert_recovers(&self, database: &Path) {
-        let peer = format!("http://127.0.0.1:{}", free_port());
+        let peer = free_url();
         let data = self.dir.join("restored");
         restore(database, &data, NAME, &peer);
         let etcd = Etcd::start_existing(&data, NAME, &peer);
@@ -250,7 +250,7 @@ fn etcd_starts_after_vim_has_saved_each_of_its_values() {
 #[test]
 fn without_the_edit_the_dead_member_comes_back() {
     let broken = BrokenCluster::new();
-    let peer = format!("http://127.0.0.1:{}", free_port());
+    let peer = free_url();
     let data = broken.dir.join("unedited");
     restore(&broken.copy, &data, NAME, &peer);
     let members = members_of(&data.join("member/snap/db"));

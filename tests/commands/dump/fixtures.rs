@@ -50,10 +50,10 @@ fn the_databases_of_real_programs_survive_dump_and_load() {
     for file in files {
         let case = Case::new();
         let lines = format!("gzip -dcf '{file}' >db; boltfs dump db | boltfs load --strict new");
-        case.sh(&lines).expect_success();
+        case.sh_ok(&lines);
         let original = Oracle::shared().dump(&case.db()).unwrap();
         original.assert_same(&read_content(&case, "new"), &file);
-        let again = case.sh("boltfs dump db | boltfs load db").expect_success();
+        let again = case.sh_ok("boltfs dump db | boltfs load db");
         assert!(again.stderr.contains("nothing to commit"), "{again}");
     }
 }
@@ -92,7 +92,7 @@ fn both_json_listings_have_the_sequence_and_can_be_loaded() {
     let lines = "boltfs sequence db c/deep 18446744073709551615
         boltfs ls -R --json db | boltfs load new
         boltfs dump db";
-    let dump = case.sh(lines).expect_success().text();
+    let dump = case.sh_ok(lines).text();
     assert!(dump.contains(r#"{"path":"c/deep","bucket":true,"sequence":18446744073709551615}"#));
     assert!(dump.contains(r#"{"path":"b/json","json":{"id":9223940723929199765,"name":"x"}}"#));
     case.content()
@@ -107,9 +107,7 @@ fn read_commands_suggest_snapshot_for_a_locked_database() {
     let run_with_snapshot = |line: &str| {
         let refused = case.sh(line).expect_failure();
         assert!(refused.stderr.ends_with("add --snapshot.\n"), "{refused}");
-        case.sh(&format!("{line} --snapshot"))
-            .expect_success()
-            .text()
+        case.sh_ok(&format!("{line} --snapshot")).text()
     };
     while_in_use(&case.db(), || {
         assert!(run_with_snapshot("boltfs ls db b").contains("b/text"));
@@ -122,7 +120,7 @@ fn read_commands_suggest_snapshot_for_a_locked_database() {
     });
     assert_eq!(fs::read(case.join("files/b/text")).unwrap(), b"some text");
     let apply = "printf new >files/b/text; boltfs apply files";
-    case.sh(apply).expect_success();
+    case.sh_ok(apply);
     assert_eq!(case.value("b", "text").unwrap(), "new");
 }
 
@@ -130,30 +128,31 @@ fn read_commands_suggest_snapshot_for_a_locked_database() {
 #[test]
 fn the_recovery_that_a_dump_advises_works_after_the_database_has_changed() {
     let case = Case::rich();
-    case.sh("boltfs db mnt
+    case.sh_ok(
+        "boltfs db mnt
          printf new >mnt/b/text
          kill -9 $(jq .pid mnt/.boltfs/info)
          # Wait until the daemon has released its lock.
          flock db true
-         not boltfs umount mnt")
-        .expect_success();
+         not boltfs umount mnt",
+    );
 
     // Change the database like an application that is unaware of the journal.
-    case.sh("mkdir aside
+    case.sh_ok(
+        "mkdir aside
          mv db.boltfs-journal aside
          cp db other
          printf v | boltfs put other b/x
          printf v | boltfs put other b/y
          cat other >db
-         mv aside/* .")
-        .expect_success();
+         mv aside/* .",
+    );
     let refused = case.boltfs(&["put", "db", "b/z", "/dev/null"]);
     assert_failed(&refused, 1, "with --recover-partial or");
 
     let warning = case.boltfs(&["dump", "db"]).expect_success().stderr;
     let (_, advice) = warning.rsplit_once(": ").expect(&warning);
-    case.sh(&advice.replace("MOUNTPOINT", "mnt"))
-        .expect_success();
+    case.sh_ok(&advice.replace("MOUNTPOINT", "mnt"));
     case.boltfs(&["umount", "mnt"]).expect_success();
     assert_eq!(case.value("b", "text").as_deref(), Some("new"));
     assert_eq!(case.value("b", "y").as_deref(), Some("v"));

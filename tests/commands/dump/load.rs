@@ -46,10 +46,7 @@ fn line_endings_and_blank_lines_do_not_affect_a_load() {
 #[test]
 fn the_order_of_the_lines_does_not_matter() {
     let case = Case::rich();
-    let dump = case
-        .sh("boltfs sequence db c 9; boltfs dump db")
-        .expect_success()
-        .text();
+    let dump = case.sh_ok("boltfs sequence db c 9; boltfs dump db").text();
     seeded(12, |seed, rng| {
         let mut lines: Vec<_> = dump.lines().collect();
         for _ in 0..rng.range(1, 6) {
@@ -174,7 +171,7 @@ fn dump_and_load_need_less_memory_than_the_data() {
         boltfs load new in
         boltfs dump new | boltfs load db
         boltfs dump db | grep -c xxx";
-    assert_eq!(case.sh(limited).expect_success().text(), "24000\n");
+    assert_eq!(case.sh_ok(limited).text(), "24000\n");
 }
 
 // Proves U47.

@@ -100,7 +100,7 @@ fn a_truncated_dump_is_refused() {
         assert_refused(&case, "new", &dump[..len], &[words]);
     }
     let part = "boltfs dump db | sed '$d' | grep -v '\"format\"' | boltfs load new";
-    case.sh(part).expect_success();
+    case.sh_ok(part);
 }
 
 // Proves U13.

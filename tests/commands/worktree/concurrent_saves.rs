@@ -48,7 +48,7 @@ fn a_file_saved_during_an_apply_is_seen_by_the_next_one() {
 fn save_at_open(number: u32, save: &Save) -> bool {
     let case = Case::rich();
     let file = case.join("out/b/text");
-    case.sh("boltfs export db out").expect_success();
+    case.sh_ok("boltfs export db out");
     fs::write(&file, save.before).unwrap();
     let (apply, stopped) = stopped_at(&case, "openat2", number, "apply out");
     let is_opened = stopped.is_some();

@@ -33,13 +33,14 @@ fn a_partial_export_on_a_full_disk_must_be_repeated_as_root() {
 fn a_commit_is_reported_even_if_the_directory_is_full_as_root() {
     needs_root!();
     let case = Case::rich();
-    case.sh("mkdir full
+    case.sh_ok(
+        "mkdir full
          mount -t tmpfs -o size=1m tmpfs full
          boltfs export db full/out
          printf two > full/out/b/text
          mv full/out/c full/out/moved
-         dd if=/dev/zero of=full/fill bs=4k status=none || true")
-        .expect_success();
+         dd if=/dev/zero of=full/fill bs=4k status=none || true",
+    );
     let stderr = case.boltfs(&["apply", "full/out"]).expect_success().stderr;
     assert!(stderr.contains("committed transaction 3"), "{stderr}");
     assert!(
@@ -50,7 +51,7 @@ fn a_commit_is_reported_even_if_the_directory_is_full_as_root() {
     assert!(!stderr.contains("Nothing was changed"), "{stderr}");
     assert_eq!(case.value("b", "text").as_deref(), Some("two"));
 
-    case.sh("printf six > full/out/b/text").expect_success();
+    case.sh_ok("printf six > full/out/b/text");
     let refused = case.boltfs(&["apply", "full/out"]);
     assert_failed(&refused, 1, "apply again");
     assert_eq!(case.value("b", "text").as_deref(), Some("two"));

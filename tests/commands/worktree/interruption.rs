@@ -44,13 +44,14 @@ fn an_edit_reverted_after_an_interrupted_apply_is_committed() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
     let content = case.content();
-    case.sh("boltfs export db out
+    case.sh_ok(
+        "boltfs export db out
          echo two > out/b/text
          mv out/c out/d/c
          rm out/b/binary
          mkdir out/b/binary
-         cp -a out kept")
-        .expect_success();
+         cp -a out kept",
+    );
     let out = case.join("out");
     let command = [env!("CARGO_BIN_EXE_boltfs"), "apply", out.to_str().unwrap()];
     for external_edits in ["", "boltfs put db d/theirs <(echo x); boltfs rm db b/line"] {
@@ -87,7 +88,7 @@ fn an_edit_reverted_after_an_interrupted_apply_is_committed() {
                 expected.assert_same(&case.content(), &format!("{step:?}"));
             }
             fs::write(case.db(), &before).unwrap();
-            case.sh("rm -r out; cp -a kept out").expect_success();
+            case.sh_ok("rm -r out; cp -a kept out");
         });
         assert!(steps > 8 && refused < 5, "{steps} {refused}");
     }

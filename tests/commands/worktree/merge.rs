@@ -8,10 +8,11 @@ use crate::common::case::Case;
 #[test]
 fn a_new_key_in_a_deleted_bucket_is_a_conflict() {
     let case = Case::rich();
-    case.sh("boltfs export db out
+    case.sh_ok(
+        "boltfs export db out
          printf F > out/c/deep/new
-         boltfs rm -r db c")
-        .expect_success();
+         boltfs rm -r db c",
+    );
     assert_refused(&case, "apply --merge out", "Move out/c/ out of");
     let output = case.sh("mv out/c saved
          boltfs apply --merge out
@@ -30,10 +31,9 @@ fn a_bucket_moved_on_both_sides_is_a_conflict() {
         ("boltfs rm -r db c/deep", ""),
     ] {
         let case = Case::rich();
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "boltfs export db out; mv out/c/deep out/x2; {theirs}"
-        ))
-        .expect_success();
+        ));
         assert_refused(&case, "apply --merge out", "back to out/c/deep/");
         let output = case.sh("mv out/x2/ out/c/deep/
              boltfs apply --merge out

@@ -15,19 +15,21 @@ fn a_partial_export_leaves_other_buckets_untouched() {
         ". ./c ./c/deep ./c/deep/k ./d\n"
     );
 
-    case.sh("echo x > out/c/deep/k
+    case.sh_ok(
+        "echo x > out/c/deep/k
          echo y > out/c/new
-         boltfs apply out")
-        .expect_success();
+         boltfs apply out",
+    );
     assert_eq!(case.value("c", "new").as_deref(), Some("y\n"));
     assert_eq!(case.value("b", "text").as_deref(), Some("some text"));
 
     // The first apply changes the database, but nothing that the second directory contains.
-    case.sh("boltfs export db second b
+    case.sh_ok(
+        "boltfs export db second b
          rm -r out/c/deep second/b/*
          boltfs apply out
-         boltfs apply second")
-        .expect_success();
+         boltfs apply second",
+    );
     assert_eq!(case.value("c", "new").as_deref(), Some("y\n"));
     let content = case.content();
     assert!(content.bucket(&[b"b".to_vec()]).unwrap().nodes.is_empty());
@@ -38,11 +40,12 @@ fn a_partial_export_leaves_other_buckets_untouched() {
 #[test]
 fn a_key_that_was_not_exported_is_not_deleted_with_its_bucket() {
     let case = Case::rich();
-    case.sh("boltfs export db out c
+    case.sh_ok(
+        "boltfs export db out c
          boltfs mv db c/deep/k d/k
          boltfs put db c/secret <(echo s)
-         rm -r out/c")
-        .expect_success();
+         rm -r out/c",
+    );
     assert_refused(&case, "apply --merge out", "conflicting changes: c/");
 }
 

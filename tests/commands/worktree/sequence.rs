@@ -112,15 +112,13 @@ fn a_sequence_changed_on_both_sides_is_a_conflict() {
             .edit(&case.db(), &[vec![edit]], Options::default())
             .unwrap();
     };
-    case.sh("boltfs export db out; rm out/b/n").expect_success();
+    case.sh_ok("boltfs export db out; rm out/b/n");
     set_sequence(40);
-    case.sh("boltfs apply --merge out").expect_success();
+    case.sh_ok("boltfs apply --merge out");
     assert_eq!(sequences(&case), "a=1 a/x=2 a/x/y=3 b=40 b/x=5");
-    case.sh("setfattr -n user.bbolt.sequence -v 9 out/b")
-        .expect_success();
+    case.sh_ok("setfattr -n user.bbolt.sequence -v 9 out/b");
     assert_refused(&case, "apply --merge out", "conflicting changes");
     assert_eq!(sequences(&case), "a=1 a/x=2 a/x/y=3 b=40 b/x=5");
-    case.sh("setfattr -n user.bbolt.sequence -v x out/b")
-        .expect_success();
+    case.sh_ok("setfattr -n user.bbolt.sequence -v x out/b");
     assert_refused(&case, "apply out", "is not a number");
 }

@@ -12,7 +12,7 @@ fn diff_of_a_directory_equals_diff_of_a_mount() {
         rm -r c
         mkdir n
         echo x > n/k";
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "boltfs export db out
          (cd out; {edits})
          boltfs db mnt
@@ -22,8 +22,7 @@ fn diff_of_a_directory_equals_diff_of_a_mount() {
              not boltfs diff $options out | cmp - pending
          done
          boltfs umount --discard mnt"
-    ))
-    .expect_success();
+    ));
 }
 
 // Proves U33.

@@ -98,7 +98,7 @@ fn the_first_kubectl_example_of_each_page_shows_an_object_of_the_sample() {
     for page in [include_str!("../../../README.md"), PAGE] {
         let is_example = |code: &&str| code.starts_with("boltfs etcd shell db -- kubectl");
         let example = page.split('`').find(is_example).expect("an example");
-        let output = case.sh(&format!("HOME=$PWD {example}")).expect_success();
+        let output = case.sh_ok(&format!("HOME=$PWD {example}"));
         assert!(output.text().contains("web"), "{output}");
     }
 }

@@ -31,7 +31,7 @@ fn case_with_backups() -> Case {
     let case = Case::cluster();
     let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
     fs::copy(keys, case.join("encryption.yaml")).unwrap();
-    case.sh(PACK).expect_success();
+    case.sh_ok(PACK);
     case
 }
 
@@ -155,8 +155,7 @@ fn every_command_reads_a_backup_and_none_changes_it() {
     let checksum = bad.len() - 8;
     bad[checksum] ^= 1;
     fs::write(case.join("bad.gz"), bad).unwrap();
-    case.sh("sha256sum rke1.zip openshift/* >sums")
-        .expect_success();
+    case.sh_ok("sha256sum rke1.zip openshift/* >sums");
     let run = |backup: &str, lines: &str| case.sh(&format!("rm -rf out; b={backup}; {lines}"));
     let assert_refused = |backup: &str, lines: &str, words: &str| {
         let output = run(backup, lines).expect_failure();
@@ -180,8 +179,7 @@ fn every_command_reads_a_backup_and_none_changes_it() {
             }
         }
     }
-    case.sh("sha256sum -c sums; test $(ls -A openshift | wc -l) = 2")
-        .expect_success();
+    case.sh_ok("sha256sum -c sums; test $(ls -A openshift | wc -l) = 2");
 }
 
 // Proves K74.
@@ -209,7 +207,7 @@ fn each_format_yields_the_same_bytes_and_leaves_no_file() {
         done
         # rmdir fails if a file is left.
         rmdir tmp/below tmp";
-    case.sh(script).expect_success();
+    case.sh_ok(script);
 }
 
 // Proves K128.
@@ -245,13 +243,14 @@ fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
 #[test]
 fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
     let case = case_with_backups();
-    case.sh("mkdir -p d/member/{snap,wal}
+    case.sh_ok(
+        "mkdir -p d/member/{snap,wal}
         cp db d/member/snap
         touch d/member/wal/0000000000000000-0000000000000000.wal
         tar -czf directory.tgz d
         python3 -m zipfile -c two.zip db backup
-        tar -czf none.tgz etc")
-        .expect_success();
+        tar -czf none.tgz etc",
+    );
     for (archive, words, member) in [
         (
             "directory.tgz",
@@ -264,18 +263,16 @@ fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
         let output = case.boltfs(&["ls", archive]).expect_failure();
         assert!(output.stderr.contains(words), "{output}");
         let (_, command) = output.stderr.rsplit_once(": ").unwrap();
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "{command}cmp {member} unpacked/{member}; rm -r unpacked"
-        ))
-        .expect_success();
+        ));
     }
     // etcd would not unpack its database, and a database may start with anything after damage.
     let inside = case.sh("rm -r d/member/wal
          cp db.gz d/member/snap/db
          boltfs ls d");
     assert!(inside.expect_failure().stderr.contains("a gzip file"));
-    case.sh("head -c 512 db.gz | dd of=db conv=notrunc status=none; boltfs ls db")
-        .expect_success();
+    case.sh_ok("head -c 512 db.gz | dd of=db conv=notrunc status=none; boltfs ls db");
 }
 
 // Proves K128.
@@ -294,12 +291,11 @@ fn a_truncated_archive_gets_a_command_only_if_that_unpacks_something() {
         let advice = output.stderr.split_once("salvage: ");
         assert_eq!(advice.is_some(), is_readable, "{output}");
         if let Some((_, command)) = advice {
-            case.sh(&format!(
+            case.sh_ok(&format!(
                 "({command}) || true
                 cmp -n 8192 db $(find unpacked -name db -o -name etcd)
                 rm -r unpacked"
-            ))
-            .expect_success();
+            ));
         }
     }
 }
@@ -307,11 +303,12 @@ fn a_truncated_archive_gets_a_command_only_if_that_unpacks_something() {
 #[test]
 fn the_member_that_is_read_is_named_if_another_may_hold_a_database() {
     let case = case_with_backups();
-    case.sh("cp db.gz other
+    case.sh_ok(
+        "cp db.gz other
         python3 -m zipfile -c mix.zip db other
         tar -cf old.tar db
-        tar -czf mix.tgz old.tar db")
-        .expect_success();
+        tar -czf mix.tgz old.tar db",
+    );
     for (archive, other) in [("mix.zip", "other"), ("mix.tgz", "old.tar")] {
         let report = case.boltfs(&["ls", archive]).expect_success().stderr;
         assert_eq!(report.matches("reading db in").count(), 1, "{report}");
@@ -382,12 +379,11 @@ fn the_archive_of_an_openshift_backup_supplies_the_keys() {
         format!("boltfs cat openshift .etcd{SECRET}"),
         format!("boltfs etcd get db {SECRET} --encryption-config openshift/static*"),
     ] {
-        assert_eq!(case.sh(&line).expect_success().text(), expected, "{line}");
+        assert_eq!(case.sh_ok(&line).text(), expected, "{line}");
     }
     let get = "boltfs etcd get openshift cm/app -n shop";
     // A cluster without encryption has no key file.
-    case.sh(&format!("tar -czf openshift/static* etc; {get}"))
-        .expect_success();
+    case.sh_ok(&format!("tar -czf openshift/static* etc; {get}"));
     let cut = case.sh(&format!("truncate -s -4 openshift/static*; {get}"));
     assert!(cut.expect_failure().stderr.contains("truncated"));
     let two = case.sh(&format!("cp db openshift/snapshot_2025.db; {get}"));

@@ -246,7 +246,7 @@ fn a_request_for_kubectl_prints_the_command_that_answers_it() {
         let output = case.sh(&format!("boltfs etcd {line}"));
         assert_eq!((output.code(), &*output.text()), (Some(2), ""), "{output}");
         let command = output.stderr.lines().last().expect("a command");
-        let words = case.sh(&format!("printf '%s|' {command}")).expect_success();
+        let words = case.sh_ok(&format!("printf '%s|' {command}"));
         words.text().replace("boltfs|etcd|shell|db|", "")
     };
     for (line, expected) in [

@@ -367,18 +367,13 @@ fn edits_that_keep_etcd_from_starting_are_refused() {
     }
     let output = case.sh("boltfs commit mnt").expect_failure();
     assert!(output.stderr.contains("etcd does not start"), "{output}");
-    case.sh("rm mnt/members/*.bak; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("rm mnt/members/*.bak; boltfs umount mnt");
     // A bucket can be replaced with an equal one.
-    case.sh("boltfs db -- sh -ec 'cd $BOLTFS_MOUNT; mv meta m; cp -r m meta; rm -r m'")
-        .expect_success();
-    let output = case
-        .sh("boltfs mv --force db members alarm")
-        .expect_success();
+    case.sh_ok("boltfs db -- sh -ec 'cd $BOLTFS_MOUNT; mv meta m; cp -r m meta; rm -r m'");
+    let output = case.sh_ok("boltfs mv --force db members alarm");
     let report =
         "etcd can no longer start from this database: alarm/members: its key must be an alarm";
     assert!(output.stderr.contains(report), "{output}");
     // An edit that repairs the database needs no --force.
-    case.sh("boltfs mv db alarm/members members")
-        .expect_success();
+    case.sh_ok("boltfs mv db alarm/members members");
 }

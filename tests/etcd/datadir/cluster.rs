@@ -13,7 +13,7 @@ use super::nospace::{QUOTA, fill_to_quota, large_value};
 use super::{key_names, put_keys};
 use crate::common::Etcd;
 use crate::common::case::Case;
-use crate::common::process::{free_port, wait_until};
+use crate::common::process::{free_url, wait_until};
 use crate::support::assert_contains;
 use crate::support::gateway::{Gateway, text};
 use crate::support::keys::{served_keys, served_revision, served_state};
@@ -31,7 +31,7 @@ impl Cluster {
     pub fn new(flags: &[&'static str]) -> Cluster {
         Cluster {
             case: Case::with(|_| {}),
-            peers: [(); 3].map(|()| format!("http://127.0.0.1:{}", free_port())),
+            peers: [(); 3].map(|()| free_url()),
             flags: [flags, &["--strict-reconfig-check=false"]].concat(),
         }
     }
@@ -70,7 +70,7 @@ impl Cluster {
     #[track_caller]
     pub fn sh(&self, lines: &str) -> String {
         let lines = format!("exec 2>&1; {lines}");
-        self.case.sh(&lines).expect_success().text()
+        self.case.sh_ok(&lines).text()
     }
 }
 
@@ -200,7 +200,7 @@ fn a_database_received_from_the_leader_is_the_database() {
     run_under_load(&Gateway::new(&first), 6200, || {});
     let expected = key_names(&first);
     // m2 is killed when it is about to rename the received file.
-    let client = format!("http://127.0.0.1:{}", free_port());
+    let client = free_url();
     cluster.sh(&format!(
         r"timeout 100 strace -f -o /dev/null -P $PWD/m2/member/snap/db \
              -e inject=?rename,?renameat,renameat2:signal=KILL \

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{killed_etcd, put_keys};
 use crate::common::Etcd;
-use crate::common::process::free_port;
+use crate::common::process::free_url;
 use crate::support::assert_contains;
 use crate::support::keys::served_revision;
 
@@ -58,7 +58,7 @@ fn ids_are_new_and_revisions_rise_in_every_generation() {
 #[test]
 fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
     let dirs = killed_etcd(&[]);
-    let urls = [(); 2].map(|()| format!("http://127.0.0.1:{}", free_port()));
+    let urls = [(); 2].map(|()| free_url());
     let cluster = format!("a={},b={}", urls[0], urls[1]);
     let restore = |name: &str, more: &str| {
         let options = format!("--name {name} --initial-cluster {cluster} {more}");

@@ -23,7 +23,7 @@ pub(super) fn manifest(kind: &str, name: &str, rest: &str) -> String {
 #[track_caller]
 pub(super) fn put_manifest(case: &Case, text: &str) -> String {
     fs::write(case.join("f"), text).unwrap();
-    case.sh("boltfs etcd put db f").expect_success().stderr
+    case.sh_ok("boltfs etcd put db f").stderr
 }
 
 /// Runs `lines`, which must fail with `words` and leave the database unchanged.
@@ -75,8 +75,7 @@ fn every_command_makes_the_same_decision() {
         ] {
             fs::write(case.join("f"), text).unwrap();
             assert_refused(&case, &format!("key={key} force=; {command}"), words);
-            case.sh(&format!("key={key} force=--force; {command}"))
-                .expect_success();
+            case.sh_ok(&format!("key={key} force=--force; {command}"));
             assert_eq!(
                 get_object(&case, key)["metadata"]["name"],
                 "new",
@@ -85,8 +84,7 @@ fn every_command_makes_the_same_decision() {
         }
         let key = "/registry/jobs/shop/new";
         fs::write(case.join("f"), manifest("batch/v1 Job", "new", job)).unwrap();
-        case.sh(&format!("key={key} force=; {command}"))
-            .expect_success();
+        case.sh_ok(&format!("key={key} force=; {command}"));
         let job = get_object(&case, key);
         let uid = job["metadata"]["uid"].as_str().unwrap();
         let selector = json!({"matchLabels": {"controller-uid": uid}});
@@ -106,13 +104,13 @@ fn assert_misplaced(text: &str, wrong_key: &str, correct_key: &str) {
     let write = format!("boltfs put db {wrong_key} f");
     assert_refused(&case, &write, &format!(" {correct_key}"));
 
-    case.sh(&format!("{write} --force")).expect_success();
+    case.sh_ok(&format!("{write} --force"));
     let report = case.boltfs(&["check", "db"]).expect_failure().text();
     assert!(report.contains(&format!("{wrong_key}: ")), "{report}");
     assert!(report.contains(&format!(" {correct_key}")), "{report}");
 
     let repair = format!("boltfs mv db {wrong_key} {correct_key}; boltfs check db");
-    case.sh(&repair).expect_success();
+    case.sh_ok(&repair);
 }
 
 // Proves K38, K107.
@@ -271,12 +269,11 @@ fn a_new_cluster_ip_must_be_in_a_service_cidr_if_there_are_any() {
         let words = format!("{outside} is in no ServiceCIDR");
         assert_refused(&case, "boltfs etcd put db f", &words);
     }
-    case.sh("boltfs etcd put db f --force").expect_success();
+    case.sh_ok("boltfs etcd put db f --force");
     // The Service keeps its address, and can still be edited.
     put_manifest(&case, &service("a", "selector: {a: b}"));
     put_manifest(&case, &(service("b", dual) + &range("'fd00::/112'")));
-    case.sh("boltfs rm -r db /registry/servicecidrs")
-        .expect_success();
+    case.sh_ok("boltfs rm -r db /registry/servicecidrs");
     put_manifest(&case, &service("c", "clusterIP: 10.2.0.9"));
 }
 
@@ -335,7 +332,7 @@ fn a_manifest_keeps_the_binding_and_finalizers_and_an_edit_may_remove_them() {
     let annotations = json!({"pv.kubernetes.io/a": "b"});
     assert_eq!(stored["metadata"]["annotations"], annotations);
     let edit = format!("boltfs cat db {key} | sed /claimRef/,+1d | boltfs put db {key}");
-    case.sh(&edit).expect_success();
+    case.sh_ok(&edit);
     assert_eq!(get_object(&case, key)["spec"]["claimRef"], Value::Null);
 
     // The stored object waits for its finalizer, which its manifest does not remove.
@@ -355,7 +352,8 @@ fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects()
     let dir = crate::common::TempDir::new("stored-objects");
     fs::copy(unpack("k136.snap.db", &dir), case.db()).unwrap();
     // The compaction leaves no record from which the objects could be copied byte for byte.
-    case.sh(r"cp db before
+    case.sh_ok(
+        r"cp db before
         boltfs rm -r db /registry/{services,pods,persistentvolumeclaims,deployments,minions}
         boltfs etcd compact db
 
@@ -371,8 +369,8 @@ fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects()
 
         # The same objects of another cluster have other UIDs and addresses.
         sed -i -e 's/^  uid: /&other-/' -e 's/10\.0\.0\./10.9.0./' all
-        boltfs etcd put db all")
-        .expect_success();
+        boltfs etcd put db all",
+    );
     let service = get_object(&case, "/registry/services/specs/default/kubernetes");
     assert_eq!(service["spec"]["clusterIP"], "10.0.0.1");
 }
@@ -437,8 +435,7 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
 #[test]
 fn the_key_prefix_of_the_cluster_is_detected() {
     let case = Case::cluster();
-    case.sh("boltfs rm -r db /registry/secrets; boltfs mv db /registry .etcd/prod/one")
-        .expect_success();
+    case.sh_ok("boltfs rm -r db /registry/secrets; boltfs mv db /registry .etcd/prod/one");
     let text = manifest("v1 Namespace", "new", "---\n") + &manifest("v1 ConfigMap", "new/a", "");
     put_manifest(&case, &text);
     let namespace = get_object(&case, "/prod/one/namespaces/new");
@@ -449,7 +446,7 @@ fn the_key_prefix_of_the_cluster_is_detected() {
         let write = format!("boltfs put db .etcd{key} f");
         assert_refused(&case, &write, "/prod/one/configmaps/new/b");
     }
-    case.sh("boltfs check db").expect_success();
+    case.sh_ok("boltfs check db");
 }
 
 // Proves K158.

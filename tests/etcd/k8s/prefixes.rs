@@ -12,13 +12,12 @@ fn case_with_prefix(prefix: &str) -> Case {
     let case = Case::cluster();
     let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
     fs::copy(keys, case.join("keys")).unwrap();
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "boltfs rm -r db /registry/secrets
          cp db usual
          boltfs mv db /registry .etcd{prefix}
          boltfs etcd compact db"
-    ))
-    .expect_success();
+    ));
     case
 }
 
@@ -35,18 +34,17 @@ fn objects_are_selected_below_any_prefix() {
             "cm,databases,svc,ns -o keys",
             "deploy web -n shop",
         ] {
-            let get = |line: &str| case.sh(&format!("boltfs etcd get {line}")).expect_success();
+            let get = |line: &str| case.sh_ok(&format!("boltfs etcd get {line}"));
             let usual = get(&format!("usual {arguments}")).text();
             let other = get(&format!("db {}", arguments.replace("/registry", prefix))).text();
             let other = other.replace(&format!("{prefix}/"), "/registry/");
             assert_eq!(other, usual, "{prefix} {arguments}");
         }
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "boltfs etcd get db cm -o table | grep '^shop  *app '
              boltfs etcd log db --namespace shop | grep {prefix}/configmaps/shop/app
              boltfs etcd du db --json | grep '\"{prefix}/configmaps\"'"
-        ))
-        .expect_success();
+        ));
         let referral = case.sh("boltfs etcd describe db cm/app");
         assert_failed(&referral, 2, "kubectl describe cm/app -n shop");
     }
@@ -57,7 +55,7 @@ fn objects_are_selected_below_any_prefix() {
 fn a_namespace_comes_back_with_its_content_below_any_prefix() {
     for prefix in PREFIXES {
         let case = case_with_prefix(prefix);
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "boltfs etcd get db >before
              boltfs rm -r db {prefix}/{{namespaces,configmaps,deployments}}/shop
              cp db by-key
@@ -65,8 +63,7 @@ fn a_namespace_comes_back_with_its_content_below_any_prefix() {
              boltfs etcd get db | diff before -
              boltfs etcd undelete by-key {prefix}/namespaces/shop
              boltfs etcd get by-key | diff before -"
-        ))
-        .expect_success();
+        ));
     }
 }
 
@@ -75,13 +72,12 @@ fn a_namespace_comes_back_with_its_content_below_any_prefix() {
 fn a_new_secret_is_encrypted_below_any_prefix() {
     for prefix in PREFIXES {
         let case = case_with_prefix(prefix);
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "echo '{{apiVersion: v1, kind: Secret, metadata: {{name: s}}, data: {{a: YQ==}}}}' >f
              boltfs etcd put db f --namespace shop --encryption-config keys
              boltfs etcd get db -o raw {prefix}/secrets/shop/s >stored
              grep -qa ^k8s:enc: stored"
-        ))
-        .expect_success();
+        ));
     }
 }
 
@@ -96,7 +92,7 @@ fn a_second_cluster_is_neither_mixed_in_silently_nor_created_by_a_typo() {
     both.expect_success();
     let mixed = case.sh("boltfs etcd get db -n shop").stderr;
     assert!(mixed.contains("several clusters: /t/a/, /t/b/"), "{mixed}");
-    let one = case.sh("boltfs etcd get db -n shop /t/b").expect_success();
+    let one = case.sh_ok("boltfs etcd get db -n shop /t/b");
     assert!(!one.stderr.contains("several clusters"), "{one}");
     let typo = case.sh("boltfs etcd put db cm --etcd-prefix /t/c");
     assert_failed(&typo, 1, "no cluster below /t/c/");

@@ -61,7 +61,7 @@ fn a_truncated_object_is_found() {
     let refused = case.sh(restore).expect_failure();
     assert!(refused.stderr.contains(CONFIG), "{refused}");
     assert!(!case.join("new").exists());
-    case.sh(&format!("{restore} --force")).expect_success();
+    case.sh_ok(&format!("{restore} --force"));
 }
 
 // Proves K84.

@@ -62,13 +62,14 @@ fn two_live_objects_cannot_share_a_uid() {
     fs::write(case.join("f"), twins.join("---\n")).unwrap();
     assert_refused(&case, PUT, "/registry/minions/a has the same");
     // A renamed object is the only one with its UID.
-    case.sh("boltfs export --etcd db out
+    case.sh_ok(
+        "boltfs export --etcd db out
         cd out/registry/configmaps/shop
         sed 's/^  name: app/  name: new/' app >new
         rm app
         cd -
-        boltfs apply out")
-        .expect_success();
+        boltfs apply out",
+    );
 }
 
 // Proves V41, K161.
@@ -139,7 +140,7 @@ fn an_object_above_the_request_limit_of_etcd_needs_force() {
     fs::write(case.join("f"), sized(REQUEST_LIMIT)).unwrap();
     assert_refused(&case, PUT, "request limit of 1.5 MiB");
     assert_refused(&case, "boltfs etcd encode f", "request limit of 1.5 MiB");
-    case.sh(&format!("{PUT} --force")).expect_success();
+    case.sh_ok(&format!("{PUT} --force"));
     // This cluster may have a higher limit.
     put_manifest(&case, &sized(REQUEST_LIMIT + 1));
 }
@@ -230,8 +231,7 @@ fn a_changed_selector_or_volume_is_refused_unless_the_object_is_recreated() {
 fn string_data_becomes_data() {
     let case = Case::cluster();
     // The other Secrets are encrypted, so a plaintext one would be refused.
-    case.sh("boltfs rm -r db /registry/secrets")
-        .expect_success();
+    case.sh_ok("boltfs rm -r db /registry/secrets");
     put_manifest(
         &case,
         &manifest("v1 Secret", "shop/new", "stringData: {a: b}"),

@@ -214,7 +214,7 @@ fn the_exit_status_is_that_of_the_command_or_125() {
         125,
         "Set TMPDIR",
     );
-    case.sh("test ! -e ran; rmdir tmp").expect_success();
+    case.sh_ok("test ! -e ran; rmdir tmp");
     // etcd waits for this lock.
     assert_eq!(shell("db -- flock --nonblock -E 9 db true").code(), Some(9));
 }
@@ -278,8 +278,7 @@ fn a_cluster_is_found_under_any_prefix_and_several_need_a_choice() {
 #[test]
 fn a_cluster_below_a_usual_prefix_is_not_served_as_an_empty_one() {
     let case = Case::cluster();
-    case.sh("boltfs rm -r db /registry/secrets; boltfs mv db /registry .etcd/kubernetes.io/one")
-        .expect_success();
+    case.sh_ok("boltfs rm -r db /registry/secrets; boltfs mv db /registry .etcd/kubernetes.io/one");
     let shell = Shell::start(&case.db(), &[]);
     assert_eq!(shell.names("/api/v1/namespaces/shop/configmaps"), ["app"]);
     let above = case.sh("boltfs etcd shell db --etcd-prefix /kubernetes.io -- true");
@@ -307,7 +306,7 @@ fn without_the_key_file_the_error_has_the_command_that_lists_the_names() {
     for path in ["/api/v1/secrets", "/api/v1/namespaces/shop/secrets"] {
         let message = shell.error(path, 500);
         let (_, command) = message.split_once("only the names: ").unwrap();
-        let keys = case.sh(command).expect_success().text();
+        let keys = case.sh_ok(command).text();
         assert_eq!(keys, "/registry/secrets/shop/db-password\n");
     }
 }

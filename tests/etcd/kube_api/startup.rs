@@ -50,13 +50,12 @@ harmless
 
 fn case_with_startup_files() -> Case {
     let case = Case::cluster();
-    case.sh(
+    case.sh_ok(
         "mkdir -p bin rke2 .config/fish .local/share/fish/generated_completions
         ln -s $(which env grep sed mkdir uname) bin
         echo 'current-context: live' >live
         printf '#!/bin/sh\necho sudo >>~/used' >bin/sudo",
-    )
-    .expect_success();
+    );
     for (file, content) in [
         ("bin/helm", CLIENT),
         ("rke2/kubectl", CLIENT),
@@ -78,8 +77,7 @@ fn case_with_startup_files() -> Case {
     ] {
         fs::write(case.join(file), content).unwrap();
     }
-    case.sh("chmod +x bin/helm bin/sudo rke2/kubectl")
-        .expect_success();
+    case.sh_ok("chmod +x bin/helm bin/sudo rke2/kubectl");
     case
 }
 
@@ -165,7 +163,7 @@ function f3; set -lx KUBECONFIG ~/live; tool $argv; end
 #[test]
 fn definitions_that_name_a_cluster_or_hold_a_client_in_a_variable_are_removed() {
     let case = case_with_startup_files();
-    case.sh("cp bin/helm bin/tool").expect_success();
+    case.sh_ok("cp bin/helm bin/tool");
     for (file, functions) in [
         ("env", ""),
         (".bashrc", POSIX_FUNCTIONS),
@@ -195,11 +193,10 @@ fn definitions_that_name_a_cluster_or_hold_a_client_in_a_variable_are_removed() 
 #[test]
 fn a_wrapper_with_its_own_kubeconfig_is_overruled() {
     let case = case_with_startup_files();
-    case.sh(
+    case.sh_ok(
         r#"printf '#!/bin/sh\nexec ~/rke2/kubectl --kubeconfig ~/live "$@"' >bin/kubectl
         chmod +x bin/kubectl; echo 'kubectl a' >lines"#,
-    )
-    .expect_success();
+    );
     assert_eq!(run_shell(&case, "-- bash -i <lines").used, "a boltfs\n");
 }
 

@@ -10,7 +10,7 @@ use boltfs::etcd::mvcc::index::Index;
 use crate::commands::status_and_get::run_etcd_command;
 use crate::common::etcd::restore;
 use crate::common::mount::BOLTFS;
-use crate::common::process::{free_port, run};
+use crate::common::process::{free_url, run};
 use crate::common::{Etcd, Rng, TempDir};
 use crate::support::keys::{
     indexed_keys, open, save_snapshot, send_random_changes, served_keys_at, served_revision,
@@ -134,7 +134,7 @@ fn compacting_a_snapshot_clears_the_nospace_alarm() {
     );
 
     let data = dir.join("new");
-    let peer = format!("http://127.0.0.1:{}", free_port());
+    let peer = free_url();
     restore(&file, &data, "one", &peer);
     let etcd = Etcd::start_existing_with(&data, "one", &peer, &[QUOTA]);
     assert_eq!(served_state(&etcd), (keys, revision));

@@ -231,8 +231,7 @@ fn other_members_prove_a_repair_and_supply_its_last_writes() {
     assert_eq!(plan["repair_is_exact"], false);
 
     // A member that has lost its WAL proves nothing.
-    case.sh("cp -a --sparse=always m1 no-wal; rm no-wal/member/wal/*")
-        .expect_success();
+    case.sh_ok("cp -a --sparse=always m1 no-wal; rm no-wal/member/wal/*");
     let flags = "--force-new-cluster --include-uncommitted";
     exits(
         case,
@@ -240,7 +239,7 @@ fn other_members_prove_a_repair_and_supply_its_last_writes() {
         &format!("repair m0 {flags} --from no-wal --dry-run"),
     );
     // Nor does one whose WAL may have lost its end.
-    case.sh("cp -a --sparse=always m2 torn").expect_success();
+    case.sh_ok("cp -a --sparse=always m2 torn");
     MemberFiles(case.join("torn")).append_torn_record();
     assert!(exits(case, 0, "check torn").contains("is torn"));
     exits(case, 1, &format!("repair m0 {flags} --from torn --dry-run"));

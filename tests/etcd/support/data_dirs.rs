@@ -11,7 +11,7 @@ use super::gateway::{Gateway, text};
 use crate::common::Etcd;
 use crate::common::case::Case;
 use crate::common::etcd::{QUICK_ELECTION, restore};
-use crate::common::process::{free_port, run, wait_until};
+use crate::common::process::{free_url, run, wait_until};
 
 /// Flags with which etcd rarely commits to its database, so that most writes are only in the WAL.
 pub const RARE_COMMITS: &[&str] = &[
@@ -46,7 +46,7 @@ impl DataDirs {
     pub fn new() -> DataDirs {
         DataDirs {
             case: Case::with(|_| {}),
-            peer: format!("http://127.0.0.1:{}", free_port()),
+            peer: free_url(),
             flags: Vec::new(),
         }
     }
@@ -113,7 +113,7 @@ impl DataDirs {
     #[track_caller]
     pub fn sh(&self, lines: &str) -> String {
         let lines = format!("exec 2>&1; {lines}");
-        self.case.sh(&lines).expect_success().text()
+        self.case.sh_ok(&lines).text()
     }
 
     /// Runs a command that must exit with 1. Returns its standard output and error.

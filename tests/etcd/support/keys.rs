@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::gateway::{Gateway, text};
 use crate::common::etcd::restore;
-use crate::common::process::free_port;
+use crate::common::process::free_url;
 use crate::common::{Etcd, Rng, TempDir};
 
 /// A key as clients see it.
@@ -140,7 +140,7 @@ pub fn commit_to<'a>(disk: &'a DbFile, snapshot: &'a Snapshot, edits: Edits<'a>)
 /// Starts an etcd that is restored from `file`.
 #[track_caller]
 pub fn start_restored(dir: &TempDir, name: &str, file: &Path) -> Etcd {
-    let peer = format!("http://127.0.0.1:{}", free_port());
+    let peer = free_url();
     let data = dir.join(name);
     restore(file, &data, "one", &peer);
     Etcd::start_existing(&data, "one", &peer)

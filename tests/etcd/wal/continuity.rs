@@ -13,7 +13,7 @@ use super::recovery::{
     crash_back_to, database_path, read_bucket, recover, save_backup, try_request,
 };
 use crate::common::mount::boltfs;
-use crate::common::process::{free_port, wait_until};
+use crate::common::process::{free_url, wait_until};
 use crate::common::rng::seeded;
 use crate::common::{Etcd, TempDir, etcd};
 use crate::support::gateway::{Gateway, text};
@@ -60,7 +60,7 @@ fn the_wal_of_another_generation_is_refused() {
         .into_iter()
         .chain(numbered_keys("c", 20))
         .collect();
-    let elsewhere = format!("http://127.0.0.1:{}", free_port());
+    let elsewhere = free_url();
     let generations = [
         ("mixed", &peer, mixed),
         ("heartbeats", &peer, heartbeats(30)),
@@ -134,7 +134,7 @@ fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
     let first = Etcd::start_new_with(&dir.join("one"), "one", &patient);
     put_keys(&first, numbered_keys("a", 1));
     let backup = save_backup(&dir, &first, "backup.db", &[]);
-    let peer = format!("http://127.0.0.1:{}", free_port());
+    let peer = free_url();
     first.ask(&["member", "add", "two", "--peer-urls", &peer]);
     let cluster = format!("--initial-cluster=one={},two={peer}", first.peer());
     let options = [["--initial-cluster-state=existing", &cluster], patient].concat();

@@ -15,7 +15,7 @@ use super::recovery::{
     crash_back_to, database_path, read_bucket, read_status, recover, save_backup, try_request,
 };
 use crate::common::mount::boltfs;
-use crate::common::process::{free_port, wait_until};
+use crate::common::process::{free_url, wait_until};
 use crate::common::{Etcd, TempDir};
 use crate::support::gateway::{Gateway, text};
 use crate::support::keys::open;
@@ -132,7 +132,7 @@ fn membership_changes_are_validated() {
     let gateway = Gateway::new(&etcd);
     etcd.ask(&["put", "k", "v"]);
     let backup = save_backup(&dir, &etcd, "backup.db", &[]);
-    let urls = [(); 3].map(|()| format!("http://127.0.0.1:{}", free_port()));
+    let urls = [(); 3].map(|()| free_url());
     let add = |url: &str| {
         let request = json!({"peerURLs": [url], "isLearner": true});
         gateway.call("cluster/member/add", &request).unwrap()
@@ -171,7 +171,7 @@ fn the_members_from_before_a_restore_are_not_counted() {
     etcd.ask(&["put", "k", "v"]);
     let backup = save_backup(&dir, &etcd, "backup.db", &[]);
     let data = dir.join("second");
-    let peer = format!("http://127.0.0.1:{}", free_port());
+    let peer = free_url();
     crate::common::etcd::restore(&backup, &data, "one", &peer);
     let etcd = Etcd::start_existing_with(&data, "one", &peer, &["--snapshot-count=3"]);
     for _ in 0..8 {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::common::etcd::DEFAULT_ELECTION;
 use crate::common::mount::boltfs;
-use crate::common::process::{Output, free_port};
+use crate::common::process::{Output, free_url};
 use crate::common::{Etcd, Rng, TempDir};
 use crate::support::add_second_member;
 use crate::support::cluster_state::ClusterState;
@@ -88,7 +88,7 @@ fn several_members_start_from_one_snapshot() {
     save_snapshot(&etcd, &file);
     let keys = served_keys(&etcd);
     drop(etcd);
-    let members = ["a", "b"].map(|name| (name, format!("http://127.0.0.1:{}", free_port())));
+    let members = ["a", "b"].map(|name| (name, free_url()));
     let cluster = members
         .each_ref()
         .map(|(name, url)| format!("{name}={url}"))

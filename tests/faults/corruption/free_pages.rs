@@ -40,7 +40,7 @@ fn replaced_pages_are_added_to_the_freelist() {
              echo x > mnt/bucket-000000/key-00000001
              boltfs umount mnt"
         );
-        let output = case.sh(&line).expect_success();
+        let output = case.sh_ok(&line);
         assert!(!output.stderr.contains("unreachable"), "{output}");
         let check = case.boltfs(&["check", "db"]);
         assert!(!check.text().contains("nor listed"), "{check}");
@@ -50,7 +50,7 @@ fn replaced_pages_are_added_to_the_freelist() {
     let line = "boltfs db mnt
         rm -r mnt/bucket-000000 2> /dev/null || rmdir mnt/bucket-000000
         boltfs umount mnt";
-    let output = case.sh(line).expect_success();
+    let output = case.sh_ok(line);
     assert!(
         output
             .stderr
@@ -78,8 +78,7 @@ fn a_commit_rebuilds_a_wrong_freelist() {
         let before = Oracle::shared().probe_by_original(&case.db());
         let is_sound = before.is_ok_and(|probe| probe.before.is_empty() && probe.write.is_ok());
         assert!(!is_sound, "{name}: the fixture is sound");
-        case.sh("boltfs db -- sh -c 'mkdir $BOLTFS_MOUNT/new'")
-            .expect_success();
+        case.sh_ok("boltfs db -- sh -c 'mkdir $BOLTFS_MOUNT/new'");
         Oracle::shared().assert_sound(&case.db());
         Oracle::shared().assert_sound_for_original(&case.db());
         let check = case.boltfs(&["check", "db"]).expect_success();
@@ -91,11 +90,10 @@ fn a_commit_rebuilds_a_wrong_freelist() {
 #[test]
 fn a_commit_from_the_older_state_stores_a_freelist() {
     let case = Case::new();
-    case.sh("boltfs put db b/later < /dev/null; boltfs rm db b/k")
-        .expect_success();
+    case.sh_ok("boltfs put db b/later < /dev/null; boltfs rm db b/k");
     let older = r"slot=$(boltfs check db | sed -n 's/.*(meta \([01]\)).*/\1/p')
         boltfs --meta $((1 - slot)) db -- sh -c 'mkdir $BOLTFS_MOUNT/new'";
-    case.sh(older).expect_success();
+    case.sh_ok(older);
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     Oracle::shared().assert_sound(&case.db());
     Oracle::shared().assert_sound_for_original(&case.db());

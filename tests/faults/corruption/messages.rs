@@ -26,8 +26,7 @@ fn a_small_database_is_checked_before_the_mount() {
     // Neither reads nor commits repeat the warning.
     for _ in 0..3 {
         let _ = read_files(&case.join("mnt"));
-        case.sh("echo $RANDOM > mnt/good/new; echo commit > mnt/.boltfs/control")
-            .expect_success();
+        case.sh_ok("echo $RANDOM > mnt/good/new; echo commit > mnt/.boltfs/control");
     }
     let committed = daemon_stderr(&case).replace(&first, "");
     let mut lines = committed.lines();
@@ -103,10 +102,11 @@ fn a_large_database_is_checked_in_the_background() {
     );
     // The warning is not repeated when the page is read, or at a commit.
     assert_failed(&case.sh("ls mnt/bucket-000000"), 2, "Input/output error");
-    case.sh("echo x > mnt/bucket-000000/key-00000000
+    case.sh_ok(
+        "echo x > mnt/bucket-000000/key-00000000
          mkdir mnt/new
-         boltfs umount mnt")
-        .expect_success();
+         boltfs umount mnt",
+    );
     case.await_end();
     assert_eq!(
         daemon_stderr(&case).matches("is damaged").count(),
@@ -116,8 +116,7 @@ fn a_large_database_is_checked_in_the_background() {
     );
     // An unmount does not wait for the background check.
     for _ in 0..5 {
-        case.sh("boltfs db mnt; boltfs umount mnt; boltfs db -- true")
-            .expect_success();
+        case.sh_ok("boltfs db mnt; boltfs umount mnt; boltfs db -- true");
     }
 }
 
@@ -263,11 +262,12 @@ fn assert_copy_fails_and_keeps_edits(case: &Case, bad: u64) {
 #[test]
 fn an_unreadable_journal_is_neither_recovered_nor_discarded() {
     let case = case_with_zeroed_page();
-    case.sh("boltfs db mnt
+    case.sh_ok(
+        "boltfs db mnt
          for n in $(seq 200); do
              echo value $n > mnt/good/n$n
-         done")
-        .expect_success();
+         done",
+    );
     case.kill();
     let journal = fs::read(case.join("db.boltfs-journal")).unwrap();
     assert!(journal.len() > 4096);

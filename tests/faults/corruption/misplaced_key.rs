@@ -12,10 +12,9 @@ fn case_with_stale_page() -> Case {
 fn a_misplaced_key_can_only_be_read() {
     for first in ["true", "ls mnt/bad > /dev/null"] {
         let case = case_with_stale_page();
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "boltfs db mnt; {first}; test -n \"$(cat mnt/bad/aaaa)\""
-        ))
-        .expect_success();
+        ));
         for line in [
             "rm mnt/bad/aaaa",
             "mv mnt/bad/aaaa mnt/good/",
@@ -39,11 +38,10 @@ fn a_misplaced_key_can_only_be_read() {
 #[test]
 fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
     let case = case_with_stale_page();
-    case.sh("boltfs db mnt").expect_success();
+    case.sh_ok("boltfs db mnt");
     // `rmdir` is refused until the readable keys are removed.
     assert_failed(&case.sh("rmdir mnt/bad"), 1, "not empty");
-    case.sh("mkdir mnt/new; cp -r mnt/bad/* mnt/new/")
-        .expect_success();
+    case.sh_ok("mkdir mnt/new; cp -r mnt/bad/* mnt/new/");
     assert_failed(
         &case.sh("rm -r mnt/bad"),
         1,
@@ -69,11 +67,12 @@ fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
 #[test]
 fn the_removal_of_such_a_bucket_is_recovered() {
     let case = case_with_stale_page();
-    case.sh("boltfs db mnt
+    case.sh_ok(
+        "boltfs db mnt
          rm -r mnt/bad 2> /dev/null || rmdir mnt/bad
          mkdir mnt/bad
-         echo x > mnt/bad/x")
-        .expect_success();
+         echo x > mnt/bad/x",
+    );
     let pid = case.daemon();
     crate::common::case::signal("KILL", &pid.to_string());
     let found = case.sh("fusermount3 -u mnt 2> /dev/null || true

@@ -93,15 +93,14 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     }
     // No commit overwrites the page, in this mount or in a later one.
     for n in 0..3 {
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "boltfs status mnt > /dev/null || boltfs db mnt
              echo {n} > mnt/good/new
              echo {n} > mnt/bad/key-009
              echo commit > mnt/.boltfs/control
              echo {n} > mnt/good/other
              boltfs umount mnt"
-        ))
-        .expect_success();
+        ));
         case.await_end();
         let now = fs::read(case.db()).unwrap();
         assert!(now[LEAF * PAGE_SIZE..][..PAGE_SIZE] == lost[..], "{n}");
@@ -112,10 +111,11 @@ fn a_page_that_hides_all_its_keys_is_kept() {
         1,
         "Input/output error",
     );
-    case.sh("rmdir mnt/bad
+    case.sh_ok(
+        "rmdir mnt/bad
          boltfs umount mnt
-         not sh -c 'boltfs check db | grep -q ^error'")
-        .expect_success();
+         not sh -c 'boltfs check db | grep -q ^error'",
+    );
 }
 
 // Proves D13.

@@ -150,12 +150,12 @@ fn the_message_names_a_complete_older_state() {
         case.db().display()
     );
     assert!(output.stderr.contains(&advice), "{output}");
-    let output = case
-        .sh("boltfs umount mnt
+    let output = case.sh_ok(
+        "boltfs umount mnt
              boltfs --meta 0 db mnt
              echo x > mnt/b/x
-             boltfs umount mnt")
-        .expect_success();
+             boltfs umount mnt",
+    );
     assert!(
         output.stderr.contains("and gives up transaction 3"),
         "{output}"
@@ -193,8 +193,9 @@ fn the_message_names_a_complete_older_state_in_slot_1() {
         let advice = format!("{command} {} MOUNTPOINT", case.db().display());
         assert_failed(&output, 1, &advice);
     }
-    case.sh("boltfs --meta 1 db mnt
+    case.sh_ok(
+        "boltfs --meta 1 db mnt
          [ $(cat mnt/b/large | wc -c) = 1 ]
-         boltfs umount mnt")
-        .expect_success();
+         boltfs umount mnt",
+    );
 }

@@ -31,8 +31,7 @@ fn a_journal_of_format_1_is_recovered_and_upgraded() {
     ];
     assert_eq!(seen.expect_success().text(), expected.concat());
     assert_format("2");
-    case.sh("printf ' and again' >> mnt/b/appended; printf 2 > mnt/b/second")
-        .expect_success();
+    case.sh_ok("printf ' and again' >> mnt/b/appended; printf 2 > mnt/b/second");
     case.kill();
 
     case.boltfs(&["--recover", "db", "mnt"]).expect_success();
@@ -58,17 +57,17 @@ fn edits_are_not_replayed_over_a_restored_and_changed_value() {
         "printf mine > mnt/b/new; mv mnt/b/new mnt/b/k",
     ] {
         let case = Case::new();
-        case.sh("cp db copy; printf AAAA | $boltfs put db b/k")
-            .expect_success();
+        case.sh_ok("cp db copy; printf AAAA | $boltfs put db b/k");
         case.boltfs(&["db", "mnt"]).expect_success();
-        case.sh(edit).expect_success();
+        case.sh_ok(edit);
         case.kill();
-        case.sh("cp db killed
+        case.sh_ok(
+            "cp db killed
              cp copy db
              mv db.boltfs-journal journal
              printf BBBB | $boltfs put db b/k
-             mv journal db.boltfs-journal")
-            .expect_success();
+             mv journal db.boltfs-journal",
+        );
         let metas = |name| fs::read(case.join(name)).unwrap()[..8192].to_vec();
         assert_eq!(metas("db"), metas("killed"), "the test needs the same meta");
 
@@ -77,7 +76,7 @@ fn edits_are_not_replayed_over_a_restored_and_changed_value() {
         assert_eq!(case.value("b", "k").as_deref(), Some("BBBB"), "{edit}");
 
         // The journal still fits the state on which the edits were made.
-        case.sh("cp killed db").expect_success();
+        case.sh_ok("cp killed db");
         case.boltfs(&["--recover", "db", "mnt"]).expect_success();
         case.boltfs(&["umount", "mnt"]).expect_success();
         assert_ne!(case.value("b", "k").as_deref(), Some("AAAA"), "{edit}");

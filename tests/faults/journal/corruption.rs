@@ -17,11 +17,12 @@ const IN_FIRST_PAYLOAD: usize = HEADER_LEN + RECORD_HEADER_LEN + 1;
 /// Kills a mount after creating the keys `n1` to `n10`. Returns the case and its journal.
 fn case_with_journal() -> (Case, Vec<u8>) {
     let case = Case::with(create_database);
-    case.sh("boltfs db mnt
+    case.sh_ok(
+        "boltfs db mnt
          for n in $(seq 10); do
              echo value $n > mnt/b/n$n
-         done")
-        .expect_success();
+         done",
+    );
     case.kill();
     let journal = fs::read(case.join("db.boltfs-journal")).unwrap();
     (case, journal)
@@ -97,12 +98,12 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
 
     for kept in ["damaged", "damaged-2"] {
         write_journal(&case, &journal);
-        let output = case
-            .sh("boltfs --recover db mnt
+        let output = case.sh_ok(
+            "boltfs --recover db mnt
                  cat mnt/.boltfs/pending
                  boltfs umount mnt
-                 stat -c %a db.boltfs-journal.*")
-            .expect_success();
+                 stat -c %a db.boltfs-journal.*",
+        );
         assert!(output.text().starts_with("600\n"), "{output}");
         let kept = format!("db.boltfs-journal.{kept}");
         let path = case.join(&kept);
@@ -127,9 +128,7 @@ fn edits_before_the_damage_are_recovered() {
         let mut journal = journal.clone();
         journal[at] ^= 1;
         write_journal(&case, &journal);
-        let output = case
-            .sh("boltfs --recover db mnt; boltfs umount mnt")
-            .expect_success();
+        let output = case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
         let expected = format!(
             "is damaged at byte {}; in the {} bytes from there on 10 edits can still be seen",
             record.start,
@@ -180,9 +179,7 @@ fn an_incomplete_end_is_not_damage() {
             text.contains(" bytes at the end are not complete"),
             "{text}"
         );
-        let output = case
-            .sh("boltfs --recover db mnt; boltfs umount mnt; ls")
-            .expect_success();
+        let output = case.sh_ok("boltfs --recover db mnt; boltfs umount mnt; ls");
         assert!(output.stderr.contains("were not complete"), "{output}");
         assert_eq!(output.text(), "db\nmnt\n");
         assert_eq!(case.value("b", "n9").as_deref(), Some("value 9\n"));
@@ -195,23 +192,24 @@ fn an_incomplete_end_is_not_damage() {
 #[test]
 fn a_commit_after_the_damage_is_found() {
     let case = Case::with(create_database);
-    case.sh("boltfs db mnt
+    case.sh_ok(
+        "boltfs db mnt
          echo first > mnt/b/n1
          echo second > mnt/b/n2
          ln db.boltfs-journal noted
          boltfs umount mnt
-         mv noted db.boltfs-journal")
-        .expect_success();
+         mv noted db.boltfs-journal",
+    );
     let committed = fs::read(case.db()).unwrap();
     let mut journal = fs::read(case.join("db.boltfs-journal")).unwrap();
     journal[IN_FIRST_PAYLOAD] ^= 0x20;
     write_journal(&case, &journal);
-    let output = case
-        .sh("boltfs db mnt
+    let output = case.sh_ok(
+        "boltfs db mnt
              cat mnt/.boltfs/pending
              boltfs umount mnt
-             ls")
-        .expect_success();
+             ls",
+    );
     assert_eq!(output.text(), "db\ndb.boltfs-journal.damaged\nmnt\n");
     assert!(
         output.stderr.contains("its journal was damaged at byte 48"),
@@ -226,12 +224,12 @@ fn a_damaged_journal_can_be_discarded() {
     let (case, mut journal) = case_with_journal();
     journal[IN_FIRST_PAYLOAD] ^= 0x20;
     write_journal(&case, &journal);
-    let output = case
-        .sh("boltfs --discard db mnt
+    let output = case.sh_ok(
+        "boltfs --discard db mnt
              cat mnt/.boltfs/pending
              boltfs umount mnt
-             ls")
-        .expect_success();
+             ls",
+    );
     assert_eq!(output.text(), "db\nmnt\n");
     let expected = "db.boltfs-journal, which was damaged at byte 48; in the ";
     assert!(output.stderr.contains(expected), "{output}");
@@ -266,8 +264,8 @@ fn without_disk_space_for_a_copy_nothing_changes_as_root() {
     // Make the journal longer than a page, so that its copy does not fit.
     journal.resize(20_000, 0);
     write_journal(&case, &journal);
-    let output = case
-        .sh("mkdir full
+    let output = case.sh_ok(
+        "mkdir full
              $as_root mount -t tmpfs -o size=256k,mode=777 tmpfs full
              cp db full
              mv db.boltfs-journal full
@@ -275,8 +273,8 @@ fn without_disk_space_for_a_copy_nothing_changes_as_root() {
              not boltfs --recover full/db mnt
              ls -A full
              cp full/db.boltfs-journal .
-             $as_root umount -l full")
-        .expect_success();
+             $as_root umount -l full",
+    );
     assert_eq!(output.text(), "db\ndb.boltfs-journal\nfiller\n");
     let expected = "is damaged, and no copy of it can be kept next to it: No space left on device";
     assert!(output.stderr.contains(expected), "{output}");

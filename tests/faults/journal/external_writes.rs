@@ -26,9 +26,8 @@ fn lost_content_stops_the_commit_as_root() {
     for (damage, cause) in DAMAGES {
         let case = Case::with(create_database);
         let before = fs::read(case.db()).unwrap();
-        let output = case
-            .sh(&format!(
-                r"boltfs db mnt
+        let output = case.sh_ok(&format!(
+            r"boltfs db mnt
                   echo short > mnt/b/k
                   head -c 10000 /dev/zero | tr '\0' x > mnt/b/long
                   {damage}
@@ -39,8 +38,7 @@ fn lost_content_stops_the_commit_as_root() {
                   not cat mnt/.boltfs/pending 2> /dev/null
                   not bash -c 'echo commit > mnt/.boltfs/control'
                   cat mnt/.boltfs/control"
-            ))
-            .expect_success();
+        ));
         let text = output.text();
         let lines: Vec<_> = text.lines().collect();
         let [read_error, short, refusal] = lines[..] else {
@@ -60,8 +58,7 @@ fn lost_content_stops_the_commit_as_root() {
             assert!(refusal.contains(part), "{damage}: {refusal}");
         }
         assert!(fs::read(case.db()).unwrap() == before, "{damage}");
-        case.sh("head -c 20000 /dev/zero | tr '\\0' y > mnt/b/long; boltfs umount mnt")
-            .expect_success();
+        case.sh_ok("head -c 20000 /dev/zero | tr '\\0' y > mnt/b/long; boltfs umount mnt");
         assert_eq!(case.value("b", "k").as_deref(), Some("short"));
         assert_eq!(
             case.value("b", "long"),
@@ -82,7 +79,7 @@ fn a_journal_damaged_at_the_end_is_kept() {
     for (damage, _) in DAMAGES {
         let case = Case::with(create_database);
         let before = fs::read(case.db()).unwrap();
-        case.sh(&format!(
+        case.sh_ok(&format!(
             r"boltfs db mnt
               echo first > mnt/b/first
               head -c 10000 /dev/zero | tr '\0' x > mnt/b/k
@@ -91,8 +88,7 @@ fn a_journal_damaged_at_the_end_is_kept() {
                   echo $n > mnt/b/$n
               done
               {damage}"
-        ))
-        .expect_success();
+        ));
         let ended = case.boltfs(&["umount", "mnt"]);
         let journal = format!("{}.boltfs-journal", case.db().display());
         assert_failed(
@@ -116,7 +112,8 @@ fn a_journal_damaged_at_the_end_is_kept() {
         }
         assert!(fs::read(case.db()).unwrap() == before, "{damage}");
         // The rescued file also has the edits that follow the damage.
-        case.sh("mkdir rescued
+        case.sh_ok(
+            "mkdir rescued
              boltfs -r db.rescued-* rescued
              cat rescued/b/first > all
              for n in $(seq 100); do
@@ -125,17 +122,18 @@ fn a_journal_damaged_at_the_end_is_kept() {
              { echo first; seq 100; } | cmp - all
              cat rescued/b/k > k
              ls rescued/b > names
-             boltfs umount rescued")
-            .expect_success();
+             boltfs umount rescued",
+        );
         assert_eq!(fs::read(case.join("k")).unwrap(), b"value", "{damage}");
         let names = fs::read_to_string(case.join("names")).unwrap();
         let has_long = names.lines().any(|name| name == "long");
         assert_eq!(has_long, lost == "b/k", "{damage}: {names}");
 
-        case.sh("boltfs --recover db mnt
+        case.sh_ok(
+            "boltfs --recover db mnt
              cat mnt/.boltfs/pending > was
-             boltfs umount mnt")
-            .expect_success();
+             boltfs umount mnt",
+        );
         assert_eq!(
             case.value("b", "first").as_deref(),
             Some("first\n"),
@@ -150,22 +148,21 @@ fn a_journal_damaged_at_the_end_is_kept() {
 fn edits_after_lost_content_are_not_safe() {
     let (damage, _) = DAMAGES[1];
     let case = Case::with(create_database);
-    case.sh(&format!(
+    case.sh_ok(&format!(
         r"boltfs db mnt
           head -c 10000 /dev/zero | tr '\0' x > mnt/b/long
           {damage}
           head -c 20000 /dev/zero | tr '\0' y > mnt/b/long
           echo behind > mnt/b/k
           touch db"
-    ))
-    .expect_success();
+    ));
     let ended = case.boltfs(&["umount", "mnt"]);
     assert_failed(&ended, 1, "NOT COMMITTED: another program wrote to ");
     let replace = format!("in place of {}", case.db().display());
     for part in ["plus your edits. ", &replace, "journal is also kept"] {
         assert_failed(&ended, 1, part);
     }
-    case.sh("mv db.rescued-* db").expect_success();
+    case.sh_ok("mv db.rescued-* db");
     assert_eq!(case.value("b", "k").as_deref(), Some("behind"));
     assert_eq!(case.value("b", "long"), Some("y".repeat(20_000)));
 }
@@ -222,16 +219,14 @@ fn each_lost_key_is_named_once_as_root() {
 fn lost_content_can_be_discarded() {
     for (damage, _) in DAMAGES {
         let case = Case::with(create_database);
-        let output = case
-            .sh(&format!(
-                r"boltfs db mnt
+        let output = case.sh_ok(&format!(
+            r"boltfs db mnt
                   head -c 10000 /dev/zero | tr '\0' x > mnt/b/k
                   {damage}
                   echo discard > mnt/.boltfs/control
                   cat mnt/.boltfs/control mnt/b/k
                   boltfs umount mnt"
-            ))
-            .expect_success();
+        ));
         assert_eq!(output.text(), "discarded all changes\nvalue", "{damage}");
         assert_eq!(case.value("b", "k").as_deref(), Some("value"), "{damage}");
     }

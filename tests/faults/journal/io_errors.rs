@@ -23,12 +23,13 @@ const READ_AND_WRITE_CALLS: &str =
 /// Mounts `disk/db`, makes an edit that fsync acknowledges, and lets `calls` fail on that disk.
 /// Returns the output of the unmount.
 fn unmount_on_failing_disk(case: &Case, calls: &str) -> Output {
-    case.sh("mkdir disk spare
+    case.sh_ok(
+        "mkdir disk spare
          mv db disk/db
          TMPDIR=$PWD/spare boltfs disk/db mnt
          echo synced > mnt/b/k
-         sync mnt/b/k")
-        .expect_success();
+         sync mnt/b/k",
+    );
     let disk = case.join("disk").display().to_string();
     let how = format!("error=EIO -P {disk} -P {disk}/db -P {disk}/db.boltfs-journal");
     let _strace = inject(case, calls, &how);
@@ -47,10 +48,11 @@ fn edits_in_a_journal_that_cannot_be_read_are_not_called_lost_as_root() {
     assert_failed(&output, 1, "Once it works, mount again with --recover.");
     assert!(!output.stderr.contains("lost"), "{output}");
     // The disk works again.
-    case.sh("boltfs --recover disk/db mnt
+    case.sh_ok(
+        "boltfs --recover disk/db mnt
          boltfs umount mnt
-         mv disk/db db")
-        .expect_success();
+         mv disk/db db",
+    );
     assert_eq!(case.value("b", "k").as_deref(), Some("synced"));
 }
 
@@ -64,7 +66,7 @@ fn edits_are_rescued_to_another_disk_if_their_own_fails_as_root() {
     let rescued = format!("Your edits are safe: {}/db", case.join("spare").display());
     assert_failed(&output, 1, &rescued);
     assert_failed(&output, 1, "put that file in place of ");
-    case.sh("mv spare/db.rescued-* db").expect_success();
+    case.sh_ok("mv spare/db.rescued-* db");
     assert_eq!(case.value("b", "k").as_deref(), Some("synced"));
 }
 
@@ -73,17 +75,17 @@ fn edits_are_rescued_to_another_disk_if_their_own_fails_as_root() {
 fn a_journal_that_could_not_be_locked_is_recreated_as_root() {
     needs_root!();
     let case = Case::with(create_database);
-    case.sh("boltfs db mnt").expect_success();
+    case.sh_ok("boltfs db mnt");
     let strace = inject(&case, "flock", "error=ENOLCK:when=1");
-    case.sh("echo one > mnt/b/one
+    case.sh_ok(
+        "echo one > mnt/b/one
          echo two > mnt/b/two
          sync mnt/b/two
-         grep -q INJECTED trace")
-        .expect_success();
+         grep -q INJECTED trace",
+    );
     drop(strace);
     case.kill();
-    case.sh("boltfs --recover db mnt; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert_eq!(case.value("b", "one").as_deref(), Some("one\n"));
     assert_eq!(case.value("b", "two").as_deref(), Some("two\n"));
 }
@@ -94,8 +96,7 @@ fn a_journal_that_could_not_be_locked_is_recreated_as_root() {
 fn edits_after_two_failed_syncs_are_in_the_journal_as_root() {
     needs_root!();
     let case = Case::with(create_database);
-    case.sh("boltfs db mnt; echo one > mnt/b/one")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo one > mnt/b/one");
     let fsync_fault = "-e trace=fdatasync,fsync -e inject=fsync:error=EIO:when=2";
     let strace = inject(
         &case,
@@ -108,8 +109,7 @@ fn edits_after_two_failed_syncs_are_in_the_journal_as_root() {
     assert_eq!(output.expect_success().text(), "2\n");
     case.kill();
     drop(strace);
-    case.sh("boltfs --recover db mnt; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert_eq!(case.value("b", "one").as_deref(), Some("one\n"));
     assert_eq!(case.value("b", "two").as_deref(), Some("two\n"));
 }

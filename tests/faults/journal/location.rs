@@ -79,11 +79,10 @@ fn the_journal_of_another_name_is_found() {
     }
     for other in namings {
         let case = Case::with(create_database);
-        case.sh("mkdir there; boltfs db mnt; echo edit > mnt/b/new")
-            .expect_success();
+        case.sh_ok("mkdir there; boltfs db mnt; echo edit > mnt/b/new");
         case.kill();
         let name = other.rsplit(' ').next().unwrap();
-        case.sh(other).expect_success();
+        case.sh_ok(other);
         let output = case.boltfs(&[name, "mnt"]);
         assert!(
             output.stderr.contains("db.boltfs-journal holds "),
@@ -92,15 +91,14 @@ fn the_journal_of_another_name_is_found() {
         // A renamed database cannot be distinguished from a copy, so there is only a warning.
         assert_eq!(output.is_success(), other.starts_with("mv"), "{output}");
         let _ = case.boltfs(&["umount", "mnt"]);
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "boltfs --recover {name} mnt
              echo more > mnt/b/more
              boltfs umount mnt
              cat {name} > copy
              rm -f db {name}
              mv copy db"
-        ))
-        .expect_success();
+        ));
         assert_eq!(case.value("b", "new").as_deref(), Some("edit\n"), "{other}");
         assert_eq!(
             case.value("b", "more").as_deref(),
@@ -119,31 +117,34 @@ fn the_journal_of_another_name_is_found() {
 fn the_edits_of_a_killed_mount_can_be_put_into_a_copy() {
     let case = Case::with(create_database);
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs db mnt
+    case.sh_ok(
+        "boltfs db mnt
          echo edit > mnt/b/new
          rm mnt/b/k
-         mkdir elsewhere")
-        .expect_success();
+         mkdir elsewhere",
+    );
     case.kill();
     let refused = case.boltfs(&["--output", "elsewhere/x.db", "db", "mnt"]);
     assert_failed(&refused, 1, "db.boltfs-journal holds ");
     let journal = fs::read(case.join("db.boltfs-journal")).unwrap();
-    case.sh("boltfs --recover --output elsewhere/x.db db mnt
+    case.sh_ok(
+        "boltfs --recover --output elsewhere/x.db db mnt
          cat mnt/b/new
          echo more > mnt/b/more
-         boltfs umount mnt")
-        .expect_success();
+         boltfs umount mnt",
+    );
     assert!(
         fs::read(case.db()).unwrap() == before,
         "the database was modified"
     );
     let after = fs::read(case.join("db.boltfs-journal")).unwrap();
     assert!(after == journal, "the journal was modified");
-    case.sh("mv elsewhere/x.db copy
+    case.sh_ok(
+        "mv elsewhere/x.db copy
          ls -A elsewhere
          rm db*
-         mv copy db")
-        .expect_success();
+         mv copy db",
+    );
     assert_eq!(case.value("b", "new").as_deref(), Some("edit\n"));
     assert_eq!(case.value("b", "more").as_deref(), Some("more\n"));
     assert_eq!(case.value("b", "k"), None);

@@ -9,7 +9,7 @@ use crate::common::{Options, Oracle};
 /// Returns a case whose mount was killed after these edits.
 fn killed_after(edits: &str) -> Case {
     let case = Case::with(crate::create_database);
-    case.sh(&format!("boltfs db mnt; {edits}")).expect_success();
+    case.sh_ok(&format!("boltfs db mnt; {edits}"));
     case.kill();
     case
 }
@@ -33,16 +33,14 @@ fn the_edits_that_fit_are_recovered_and_the_journal_is_kept() {
     let refused = case.sh(&format!("{APPLICATION}; boltfs --recover db mnt"));
     assert_failed(&refused, 1, "--recover-partial");
 
-    let output = case
-        .sh("boltfs --recover-partial db mnt; cut -f 1,2 mnt/.boltfs/pending")
-        .expect_success();
+    let output = case.sh_ok("boltfs --recover-partial db mnt; cut -f 1,2 mnt/.boltfs/pending");
     assert_eq!(output.text(), "deleted\tb/key001\nadded\tb/n\n");
     assert_eq!(output.stderr.matches("not recovered").count(), 1);
     assert!(output.stderr.contains(" to b/k "), "{output}");
     assert!(fs::read(case.join("db.boltfs-journal.kept")).unwrap() == journal);
 
     // The recovered edits have a journal of their own, which later edits continue.
-    case.sh("printf er >> mnt/b/n").expect_success();
+    case.sh_ok("printf er >> mnt/b/n");
     case.kill();
     let output = case.sh("boltfs --recover db -- true
          boltfs journal db.boltfs-journal.kept --save saved
@@ -82,10 +80,11 @@ fn a_journal_that_fits_is_recovered_whole_and_not_kept() {
 #[test]
 fn a_recovery_after_a_change_explains_its_choices() {
     let case = Case::with(crate::create_database);
-    case.sh("printf 1 | boltfs put -p db config/old
+    case.sh_ok(
+        "printf 1 | boltfs put -p db config/old
          boltfs db mnt
-         rm -r mnt/config")
-        .expect_success();
+         rm -r mnt/config",
+    );
     case.kill();
     let refused = case.sh("mv db.boltfs-journal away
          cp db before
@@ -98,17 +97,15 @@ fn a_recovery_after_a_change_explains_its_choices() {
         "{refused}"
     );
 
-    let output = case
-        .sh("boltfs --recover-partial db -- true; boltfs ls db config")
-        .expect_success();
+    let output = case.sh_ok("boltfs --recover-partial db -- true; boltfs ls db config");
     assert_eq!(output.text(), "config/new\n");
     assert!(output.stderr.contains("is still recovered"), "{output}");
 
-    let output = case
-        .sh("printf 3 | boltfs put before b/other
+    let output = case.sh_ok(
+        "printf 3 | boltfs put before b/other
              cp away before.boltfs-journal
-             boltfs --recover-partial before -- true")
-        .expect_success();
+             boltfs --recover-partial before -- true",
+    );
     assert!(output.stderr.contains("the edits still fit"), "{output}");
 }
 
@@ -121,13 +118,13 @@ fn a_long_list_of_skipped_edits_is_complete_in_a_file() {
              echo $n > mnt/c/new$n
          done",
     );
-    let output = case
-        .sh("mv db.boltfs-journal away
+    let output = case.sh_ok(
+        "mv db.boltfs-journal away
              printf x | boltfs put -p db c/k
              mv away db.boltfs-journal
              boltfs --recover-partial db -- true
-             cat db.boltfs-journal.kept.txt")
-        .expect_success();
+             cat db.boltfs-journal.kept.txt",
+    );
     let list = output.text();
     assert_eq!(list.lines().count(), 61);
     assert!(list.starts_with("the move of b to c ("), "{list}");
@@ -145,14 +142,12 @@ fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
     let case = Case::with(|db| {
         fs::copy(released, db).unwrap();
     });
-    let output = case
-        .sh(&format!(
-            "printf theirs | boltfs put db b/kept
+    let output = case.sh_ok(&format!(
+        "printf theirs | boltfs put db b/kept
              cp '{released}.boltfs-journal' db.boltfs-journal
              boltfs --recover-partial db -- true
              boltfs ls -R db | sort | xargs"
-        ))
-        .expect_success();
+    ));
     let expected = "b/ b/appended b/from b/json b/kept b/removed b/sub/ b/sub/new\n";
     assert_eq!(output.text(), expected);
     assert_eq!(case.value("b", "kept").as_deref(), Some("theirs"));
@@ -164,19 +159,19 @@ fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
 #[test]
 fn recovering_edits_for_a_copy_into_the_original_warns() {
     let case = Case::with(crate::create_database);
-    case.sh("boltfs --output out db mnt; printf mine > mnt/b/k")
-        .expect_success();
+    case.sh_ok("boltfs --output out db mnt; printf mine > mnt/b/k");
     case.kill();
     let for_copy = format!("boltfs --output {} --recover ", case.join("out").display());
     for line in ["boltfs check db", "boltfs --recover db mnt"] {
-        let stderr = case.sh(line).expect_success().stderr;
+        let stderr = case.sh_ok(line).stderr;
         assert!(stderr.contains(&for_copy), "{stderr}");
         assert!(stderr.contains("was renamed to"), "{stderr}");
     }
-    case.sh("cp out.boltfs-journal saved
+    case.sh_ok(
+        "cp out.boltfs-journal saved
          boltfs umount --discard mnt
-         mv saved out.boltfs-journal")
-        .expect_success();
+         mv saved out.boltfs-journal",
+    );
     let output = case.sh("boltfs --output out --recover db -- true; boltfs cat out b/k");
     assert_eq!(output.expect_success().text(), "mine");
     assert_ne!(case.value("b", "k").as_deref(), Some("mine"));
@@ -196,12 +191,12 @@ fn saved_files_have_their_last_path_and_content() {
          printf up > e/%2E%2E
          printf '!' >> b/k",
     );
-    let output = case
-        .sh(r"boltfs journal db.boltfs-journal --save saved
+    let output = case.sh_ok(
+        r"boltfs journal db.boltfs-journal --save saved
              stat -c %a saved
              cd saved
-             grep -ra '' . | tr '\0' 0 | sort")
-        .expect_success();
+             grep -ra '' . | tr '\0' 0 | sort",
+    );
     let expected = "700\n./.boltfs/partial/b/k:00000!\n./e/%2E%2E:up\n./e/a:123\n";
     assert_eq!(output.text(), expected);
     let again = case.sh("boltfs journal db.boltfs-journal --save saved");
@@ -228,17 +223,15 @@ fn commands_find_the_journal_of_another_name() {
                 .create(db, &tree, Options::default())
                 .unwrap();
         });
-        case.sh("boltfs rm db b/x; boltfs db mnt; printf precious > mnt/b/k")
-            .expect_success();
+        case.sh_ok("boltfs rm db b/x; boltfs db mnt; printf precious > mnt/b/k");
         case.kill();
-        case.sh(&format!("{naming} db other; cp other before"))
-            .expect_success();
+        case.sh_ok(&format!("{naming} db other; cp other before"));
         for command in commands {
             let output = case.sh(&format!("boltfs {command}"));
             assert_failed(&output, 1, "db.boltfs-journal");
-            case.sh("cmp other before").expect_success();
+            case.sh_ok("cmp other before");
         }
-        let output = case.sh("boltfs check other").expect_success();
+        let output = case.sh_ok("boltfs check other");
         assert!(output.stderr.contains("--recover"), "{output}");
         let output = case.sh("boltfs --recover other -- true; boltfs cat other b/k");
         assert_eq!(output.expect_success().text(), "precious");

@@ -141,7 +141,7 @@ fn a_save_is_compared_with_the_last_commit() {
         });
         let key = then.rsplit('/').next().expect("a path ends in a key");
         let pending = case
-            .sh(&format!(
+            .sh_ok(&format!(
                 r#"boltfs db mnt
                    {first}
                    echo commit > mnt/.boltfs/control
@@ -150,7 +150,6 @@ fn a_save_is_compared_with_the_last_commit() {
                    cat mnt/.boltfs/pending
                    cp db before"#
             ))
-            .expect_success()
             .text();
         assert!(!pending.is_empty(), "{first}; {then}");
         let journal = fs::read(case.join("db.boltfs-journal")).unwrap();

@@ -110,14 +110,15 @@ fn keys_by_level(dir: &Path, depth: usize) -> Vec<BTreeSet<String>> {
 #[test]
 fn no_name_leads_out_of_the_mount() {
     let case = case();
-    case.sh("
+    case.sh_ok(
+        "
         echo mine > passwd
         mkdir etc
         echo mine > etc/passwd
         mkdir out
         boltfs db mnt
-    ")
-        .expect_success();
+    ",
+    );
     let found = keys_by_level(&case.join("mnt"), 2);
     let hex = |key: &[u8]| key.iter().map(|b| format!("{b:02x}")).collect::<String>();
     assert_eq!(found[0], KEYS.map(hex).into());
@@ -168,7 +169,7 @@ const CLEAR: &str = "0x1b5b324a";
 #[test]
 fn pending_changes_do_not_control_the_terminal() {
     let case = case();
-    case.sh(&format!(
+    case.sh_ok(&format!(
         r#"
         boltfs db mnt
         cd mnt/{CLEAR}
@@ -179,8 +180,7 @@ fn pending_changes_do_not_control_the_terminal() {
         mv '../%1B]0;title%07' ../moved
         rmdir ../0xc29b324a 2> /dev/null || true
         "#
-    ))
-    .expect_success();
+    ));
     for line in [
         "cat mnt/.boltfs/pending",
         "boltfs status mnt",
@@ -190,7 +190,7 @@ fn pending_changes_do_not_control_the_terminal() {
         "ls -lR mnt",
         "boltfs db 2>&1 || true; boltfs --recover db mnt 2>&1 || true; ls mnt",
     ] {
-        assert_harmless(&case.sh(line).expect_success(), "0x1b");
+        assert_harmless(&case.sh_ok(line), "0x1b");
     }
     // The prompt about an existing journal summarizes its edits.
     let daemon = case.daemon().to_string();
@@ -200,9 +200,7 @@ fn pending_changes_do_not_control_the_terminal() {
         .sh("boltfs umount mnt || true; boltfs db mnt")
         .expect_failure();
     assert_harmless(&asked, "rename %1B]0;title%07 to moved");
-    let mut report = case
-        .sh("boltfs --recover db mnt; boltfs umount mnt")
-        .expect_success();
+    let mut report = case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert_harmless(&report, "1 key added");
     assert_harmless(&report, "json: was JSON and is not any more");
     // The control file echoes an unknown command.
@@ -256,12 +254,13 @@ fn reports_of_damage_do_not_control_the_terminal() {
 #[test]
 fn names_of_processes_do_not_control_the_terminal() {
     let case = case();
-    case.sh(r"
+    case.sh_ok(
+        r"
         cp $(which sleep) $'s\e[2J\302\2332J'
         cp db $'d\e[2J\302\2332J'
         mkdir $'m\e[2J'
-    ")
-        .expect_success();
+    ",
+    );
     let shown = "s^[[2J<U+009B>2J (pid ";
     let holder = case.start("flock --no-fork db ./s$'\\e'[2J$'\\302\\233'2J 600");
     case.await_locked();
@@ -272,8 +271,8 @@ fn names_of_processes_do_not_control_the_terminal() {
     );
     assert_harmless(&case.boltfs(&["db", "mnt"]), shown);
     drop(holder);
-    let output = case
-        .sh(r#"
+    let output = case.sh_ok(
+        r#"
             db=$'d\e[2J\302\2332J'
             mnt=$'m\e[2J'
             boltfs "$db" "$mnt"
@@ -291,8 +290,8 @@ fn names_of_processes_do_not_control_the_terminal() {
             wait $sleeper || true
             boltfs umount "$mnt"
             boltfs check "$db"
-        "#)
-        .expect_success();
+        "#,
+    );
     assert_harmless(&output, r"/d\x1B[2J\xC2\x9B'$'2J' is mounted on ");
     assert_harmless(&output, r"/m\x1B[2J' is in use: s^[[2J<U+009B>2J (pid ");
     let bytes = std::ffi::OsStr::from_bytes(b"no\x1b[2J");

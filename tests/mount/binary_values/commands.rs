@@ -44,7 +44,7 @@ fn every_way_to_edit_stores_protobuf() {
     for way in ways {
         let case = Case::of_program("vault");
         let lines = format!("k=config/latest_config\n{way}");
-        case.sh(&lines).expect_success();
+        case.sh_ok(&lines);
         assert_eq!(config_value(&case, "latest_config").unwrap(), NEW, "{way}");
     }
 }
@@ -60,7 +60,7 @@ fn rewriting_and_copying_all_values_changes_no_byte() {
     ] {
         let case = Case::of_program(program);
         let before = case.content();
-        case.sh(&format!(
+        case.sh_ok(&format!(
             r"boltfs --values json --strict db mnt
               grep -rq '{word}' mnt/{bucket}
               # The size of each file is the length of its content.
@@ -72,8 +72,7 @@ fn rewriting_and_copying_all_values_changes_no_byte() {
                   cp t $file
               done
               boltfs umount mnt"
-        ))
-        .expect_success();
+        ));
         let after = case.content();
         let original = before.bucket(&[bucket.into()]).unwrap();
         for name in [bucket, "copy"] {
@@ -105,7 +104,7 @@ fn a_copied_or_moved_file_stays_binary() {
             let case = Case::of_program("vault");
             let lines =
                 format!("k=config/latest_config new=config/new; {start}; {way}; cd ..; {end}");
-            case.sh(&lines).expect_success();
+            case.sh_ok(&lines);
             assert_eq!(config_value(&case, "new").unwrap(), expected, "{lines}");
         }
     }
@@ -115,7 +114,8 @@ fn a_copied_or_moved_file_stays_binary() {
 #[test]
 fn a_copy_keeps_its_own_encoding_and_plain_json_stays_plain() {
     let case = Case::of_program("vault");
-    case.sh(r#"
+    case.sh_ok(
+        r#"
         printf '\201\241k\001' | boltfs put db config/packed
         printf '{"a":1}' | boltfs put db config/plain
         boltfs --values json db mnt
@@ -125,8 +125,8 @@ fn a_copy_keeps_its_own_encoding_and_plain_json_stays_plain() {
         printf '{"b":2}' >new
         cd ../..
         boltfs umount mnt
-    "#)
-        .expect_success();
+    "#,
+    );
     assert_eq!(config_value(&case, "packed").unwrap(), OLD);
     assert_eq!(config_value(&case, "copy").unwrap(), b"{\"a\":1}");
     assert_eq!(config_value(&case, "new").unwrap(), b"{\"b\":2}");
@@ -153,7 +153,7 @@ fn json_that_cannot_be_encoded_is_not_committed() {
     for (edit, message) in edits {
         let case = Case::of_program("vault");
         let before = fs::read(case.db()).unwrap();
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "k=config/latest_config
              boltfs --values json db mnt
              (cd mnt; {edit})
@@ -164,8 +164,7 @@ fn json_that_cannot_be_encoded_is_not_committed() {
              (cd files; {edit})
              not boltfs apply files 2>msgs
              grep -F '{message}' msgs"
-        ))
-        .expect_success();
+        ));
         assert!(fs::read(case.db()).unwrap() == before, "{edit}");
     }
 }
@@ -174,10 +173,11 @@ fn json_that_cannot_be_encoded_is_not_committed() {
 #[test]
 fn put_stores_json_that_cannot_be_encoded_only_with_force() {
     let case = Case::of_program("vault");
-    case.sh("printf '{\"1\":[[]]}' >json
+    case.sh_ok(
+        "printf '{\"1\":[[]]}' >json
          not boltfs put --values json db config/latest_config json
-         boltfs put --values json --force db config/latest_config json")
-        .expect_success();
+         boltfs put --values json --force db config/latest_config json",
+    );
     assert_eq!(
         config_value(&case, "latest_config").unwrap(),
         b"{\"1\":[[]]}"
@@ -203,7 +203,7 @@ fn a_number_that_is_rounded_inside_a_binary_value_is_damage() {
 fn recovery_needs_the_same_values_option() {
     for recover in ["--recover", "--recover-partial"] {
         let case = Case::of_program("vault");
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "boltfs --values json db mnt
              sed -i s/one/vault-1/ mnt/config/latest_config
              kill -9 $(jq .pid mnt/.boltfs/info)
@@ -215,8 +215,7 @@ fn recovery_needs_the_same_values_option() {
              grep 'Add --values json' msgs
              boltfs {recover} --values json db mnt
              boltfs umount mnt"
-        ))
-        .expect_success();
+        ));
         assert_eq!(config_value(&case, "latest_config").unwrap(), NEW);
     }
 }
@@ -239,7 +238,8 @@ fn only_an_export_with_the_option_has_the_new_format() {
 #[test]
 fn the_keys_of_etcd_are_shown_and_edited_too() {
     let case = Case::cluster();
-    case.sh(r#"
+    case.sh_ok(
+        r#"
         printf '\010\001\022\003one' | boltfs put db .etcd/app/a
         boltfs --values json db mnt
         cd mnt/.etcd
@@ -251,8 +251,8 @@ fn the_keys_of_etcd_are_shown_and_edited_too() {
         boltfs cat db .etcd/app/a .etcd/app/b |
             cmp - <(printf '\b\1\22\5three\b\1\22\3one')
         not boltfs put --values json db .etcd/app/a <(printf '{"2":1}')
-    "#)
-        .expect_success();
+    "#,
+    );
 }
 
 // Proves V23.

@@ -55,8 +55,7 @@ fn the_prompt_on_a_terminal_can_keep_the_edits() {
     assert!(output.text().contains("nothing was committed"), "{output}");
     assert_eq!(output.code(), Some(125), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
-    case.sh("boltfs --recover db mnt; cat mnt/b/new; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs --recover db mnt; cat mnt/b/new; boltfs umount mnt");
     assert_eq!(case.value("b", "new").as_deref(), Some("new"));
     assert_eq!(case.value("b", "k"), None);
 }
@@ -69,8 +68,7 @@ fn a_closed_terminal_keeps_the_edits() {
         "env --default-signal=HUP boltfs db mnt -- sh -c 'echo new > mnt/b/k; exec sleep 600'",
     );
     case.await_mounted();
-    case.sh("until grep -q new mnt/b/k; do sleep 0.05; done")
-        .expect_success();
+    case.sh_ok("until grep -q new mnt/b/k; do sleep 0.05; done");
     // The kernel sends SIGHUP to the process group when its terminal closes.
     running.signal_group("HUP");
     let (status, stderr) = running.end();
@@ -80,8 +78,7 @@ fn a_closed_terminal_keeps_the_edits() {
     assert!(stderr.contains(&kept), "{stderr}");
     assert!(case.mount_entry().is_none() && !case.is_locked());
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
-    case.sh("boltfs --recover db mnt; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 
     // Without edits, no journal is kept.

@@ -8,8 +8,7 @@ use crate::common::process::Output;
 /// Creates a case whose killed mount has left the key `b/kept` in the journal.
 fn case_with_journal() -> Case {
     let case = Case::rich();
-    case.sh("boltfs db mnt; echo kept > mnt/b/kept")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo kept > mnt/b/kept");
     case.kill();
     case
 }
@@ -48,8 +47,7 @@ fn a_failed_command_keeps_the_recovered_edits() {
     }
     // A mount without `--recover` is still refused.
     assert_failed(&case.boltfs(&["db", "mnt"]), 1, "Mount with --recover");
-    case.sh("boltfs --recover db mnt -- sh -c 'rm mnt/b/text'")
-        .expect_success();
+    case.sh_ok("boltfs --recover db mnt -- sh -c 'rm mnt/b/text'");
     assert_eq!(case.value("b", "kept").as_deref(), Some("kept\n"));
     assert_eq!(case.value("b", "text"), None);
     assert!(!case.join("db.boltfs-journal").exists());
@@ -124,7 +122,7 @@ fn commands_report_an_existing_journal() {
         output,
         &["warning: recovered 2 operations", "1 change is pending"],
     );
-    case.sh("boltfs db mnt; rm mnt/b/text").expect_success();
+    case.sh_ok("boltfs db mnt; rm mnt/b/text");
     case.kill();
     let output = case.sh("boltfs --recover db mnt; boltfs umount mnt");
     assert_warns(output, &["recovered 1 operation ", "1 change is pending"]);

@@ -5,12 +5,10 @@ use crate::common::case::{Case, assert_failed};
 #[test]
 fn a_shell_runs_in_the_mount_and_commits_on_exit() {
     let case = Case::rich();
-    let output = case
-        .sh(
-            "printf 'cat b/text; rm b/line; exit' | SHELL=/bin/sh boltfs db --shell
+    let output = case.sh_ok(
+        "printf 'cat b/text; rm b/line; exit' | SHELL=/bin/sh boltfs db --shell
          printf 'rm b/text; exit 3' | SHELL=/bin/sh boltfs db --shell || [ $? = 3 ]",
-        )
-        .expect_success();
+    );
     assert_eq!(output.text(), "some text");
     assert!(
         output.stderr.contains("this shell is in the database"),

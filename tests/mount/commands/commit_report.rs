@@ -82,8 +82,7 @@ fn emptying_a_database_can_be_undone() {
         .split_once("before anything else is committed: ")
         .expect(&stderr);
     let command = undo.lines().next().unwrap();
-    case.sh(&format!("{command}; boltfs cat db b/text | grep -q text"))
-        .expect_success();
+    case.sh_ok(&format!("{command}; boltfs cat db b/text | grep -q text"));
 }
 
 #[test]

@@ -36,7 +36,8 @@ fn diff_is_empty_without_pending_changes() {
 fn each_kind_of_change_is_shown() {
     let case = Case::rich();
     case.boltfs(&["db", "mnt"]).expect_success();
-    case.sh(r#"
+    case.sh_ok(
+        r#"
         cd mnt
         sed -i s/two/2/ b/line
         sed -i 's/"x"/"y"/' b/json
@@ -50,8 +51,8 @@ fn each_kind_of_change_is_shown() {
         rmdir d
         setfattr -n user.bbolt.sequence -v 7 c
         mkdir n/sub
-    "#)
-        .expect_success();
+    "#,
+    );
     let expected = "Values a/b/binary and b/b/binary differ: 3 bytes; 1 byte
 -00000000: 0001 ff                                  ...
 +00000000: 00                                       .
@@ -95,8 +96,7 @@ Note on b/n/two words: ends in a newline
 ";
     assert_eq!(pending_diff(&case), expected);
     // After a commit, later edits are compared with the committed state.
-    case.sh("echo commit > mnt/.boltfs/control; sed -i s/2/zwei/ mnt/b/line")
-        .expect_success();
+    case.sh_ok("echo commit > mnt/.boltfs/control; sed -i s/2/zwei/ mnt/b/line");
     assert_eq!(
         pending_diff(&case),
         "--- a/b/line\n+++ b/b/line\n@@ -1,3 +1,3 @@\n one\n-2\n+zwei\n three\n"
@@ -111,7 +111,8 @@ Note on b/n/two words: ends in a newline
 fn patch_applies_the_diff() {
     let case = Case::rich();
     case.boltfs(&["db", "mnt"]).expect_success();
-    case.sh(r#"
+    case.sh_ok(
+        r#"
         cp -r mnt/.boltfs/base before
         cd mnt
         seq 1 1000 > b/numbers
@@ -125,17 +126,18 @@ fn patch_applies_the_diff() {
         echo more >> b/line
         printf 'no end' > c/new
         echo b > 'c/two words'
-    "#)
-        .expect_success();
-    case.sh("
+    "#,
+    );
+    case.sh_ok(
+        "
         boltfs diff mnt > patch || [ $? = 1 ]
         cd before
         patch -p1 < ../patch
         diff -r b ../mnt/b
         diff -r c ../mnt/c
         not [ -e b/text ]
-    ")
-        .expect_success();
+    ",
+    );
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
 }
@@ -144,13 +146,14 @@ fn patch_applies_the_diff() {
 #[test]
 fn large_binary_values_are_shown_by_hash() {
     let case = Case::rich();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs db mnt
         head -c 5000000 /dev/zero > mnt/b/long
         (yes no || true) | head -c 4194304 > mnt/b/lines
         sha256sum < mnt/b/long > sum
-    ")
-        .expect_success();
+    ",
+    );
     let text = pending_diff(&case);
     let sum = &fs::read_to_string(case.join("sum")).unwrap()[..64];
     let expected = format!("Key b/b/long is new: 5000000 bytes, sha256 {sum}\n");
@@ -168,18 +171,18 @@ fn large_binary_values_are_shown_by_hash() {
 #[test]
 fn control_characters_are_escaped() {
     let case = Case::rich();
-    case.sh(r"
+    case.sh_ok(
+        r"
         boltfs db mnt
         printf '\e[2J\e]0;title\a' > mnt/b/binary
         printf '\e[31mred\e[m\r\n' > mnt/b/line
         printf 'x\302\2332J' > mnt/b/text
         mkdir mnt/$'\e'[2J 2> refused || true
-    ")
-        .expect_success();
+    ",
+    );
     // On a terminal, the diff has colours.
-    let output = case
-        .sh("TERM=xterm script -qec 'boltfs diff mnt; boltfs status mnt' /dev/null")
-        .expect_success();
+    let output =
+        case.sh_ok("TERM=xterm script -qec 'boltfs diff mnt; boltfs status mnt' /dev/null");
     let text = output.text();
     let mut rest = text.clone();
     for colour in ["\x1b[1m", "\x1b[31m", "\x1b[32m", "\x1b[36m", "\x1b[m"] {
@@ -199,12 +202,12 @@ fn control_characters_are_escaped() {
 #[test]
 fn a_closed_or_stalled_pipe_blocks_nothing() {
     let case = Case::rich();
-    case.sh("boltfs db mnt; for i in 1 2 3 4 5 6; do seq 600000 > mnt/b/$i; done")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; for i in 1 2 3 4 5 6; do seq 600000 > mnt/b/$i; done");
     let head = case.sh("boltfs diff mnt | head -3 || [ ${PIPESTATUS[0]} = 1 ]");
     assert_eq!(head.expect_success().stderr, "");
     // A reader that holds the pipe open without reading blocks neither edits nor the unmount.
-    case.sh("
+    case.sh_ok(
+        "
         mkfifo pipe
         boltfs diff mnt > pipe &
         diff=$!
@@ -217,8 +220,8 @@ fn a_closed_or_stalled_pipe_blocks_nothing() {
         boltfs umount mnt
         kill $diff
         wait || true
-    ")
-        .expect_success();
+    ",
+    );
     assert_eq!(case.value("b", "1"), None);
     assert_eq!(case.value("b", "x").as_deref(), Some("x\n"));
     let full = case.sh("

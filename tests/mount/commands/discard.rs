@@ -11,7 +11,8 @@ fn a_discard_leaves_the_database_unchanged_and_no_journal() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
     let time = fs::metadata(case.db()).unwrap().modified().unwrap();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs db mnt
         cd mnt
         rm -r b c
@@ -20,8 +21,8 @@ fn a_discard_leaves_the_database_unchanged_and_no_journal() {
         seq 100000 > n/k
         sync n/k
         [ -s ../db.boltfs-journal ]
-    ")
-        .expect_success();
+    ",
+    );
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
     assert!(case.mount_entry().is_none() && !case.is_locked());
@@ -41,14 +42,15 @@ fn a_discard_leaves_the_database_unchanged_and_no_journal() {
 #[test]
 fn a_discard_keeps_earlier_commits() {
     let case = Case::rich();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs db mnt
         echo one > mnt/b/new
         echo commit > mnt/.boltfs/control
         echo two > mnt/b/new
         rm mnt/b/text
-    ")
-        .expect_success();
+    ",
+    );
     let committed = fs::read(case.db()).unwrap();
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
@@ -104,13 +106,14 @@ fn a_discard_through_the_control_file_keeps_the_mount() {
 #[test]
 fn unmounting_a_busy_mount_is_refused_without_effect() {
     let case = Case::rich();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs db mnt
         echo staged > mnt/b/text
         cp $(which sleep) mnt/b/prog
         chmod +x mnt/b/prog
-    ")
-        .expect_success();
+    ",
+    );
     let pending = || fs::read_to_string(case.join("mnt/.boltfs/pending")).unwrap();
     let before = pending();
     let users = [
@@ -133,8 +136,7 @@ fn unmounting_a_busy_mount_is_refused_without_effect() {
             assert_failed(&output, 1, usage);
             assert!(case.mount_entry().is_some() && case.is_locked());
             assert_eq!(pending(), before);
-            case.sh(r#"echo staged > mnt/b/text; [ "$(cat mnt/b/text)" = staged ]"#)
-                .expect_success();
+            case.sh_ok(r#"echo staged > mnt/b/text; [ "$(cat mnt/b/text)" = staged ]"#);
         }
     }
     case.boltfs(&["umount", "mnt"]).expect_success();
@@ -187,8 +189,7 @@ fn the_first_of_two_unmounts_decides() {
     let mut both_reported = 0;
     let mut discards = 0;
     for _ in 0..50 {
-        case.sh("boltfs db mnt; echo x > mnt/b/text")
-            .expect_success();
+        case.sh_ok("boltfs db mnt; echo x > mnt/b/text");
         let output = case.sh("
             set +e
             (boltfs umount mnt; echo $? >&2) 2> one &
@@ -226,12 +227,13 @@ fn the_first_of_two_unmounts_decides() {
         let value = case.value("b", "text");
         let expected = if discarded { "some text" } else { "x" };
         assert_eq!(value.as_deref(), Some(expected), "{text}");
-        case.sh("
+        case.sh_ok(
+            "
             boltfs db mnt
             printf 'some text' > mnt/b/text
             boltfs umount mnt
-        ")
-            .expect_success();
+        ",
+        );
     }
     println!("50 rounds: both got a report {both_reported} times, {discards} discards");
     assert!(both_reported > 0);
@@ -242,8 +244,7 @@ fn the_first_of_two_unmounts_decides() {
 #[test]
 fn failed_unmounts_do_not_block_others() {
     let case = Case::rich();
-    case.sh("boltfs db mnt; echo x > mnt/b/text")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo x > mnt/b/text");
     let user = case.start("env -C mnt/b sleep 600");
     user.await_program("sleep");
     let output = case.sh("

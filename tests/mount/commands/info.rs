@@ -11,7 +11,7 @@ fn info_is_complete() {
     let stats = crate::common::Oracle::shared().stats(&case.db()).unwrap();
     case.boltfs(&["db", "mnt"]).expect_success();
     let info = || -> Value {
-        let text = case.sh("cat mnt/.boltfs/info").expect_success().text();
+        let text = case.sh_ok("cat mnt/.boltfs/info").text();
         assert!(text.ends_with("}\n"), "{text}");
         serde_json::from_str(&text).unwrap()
     };
@@ -34,16 +34,14 @@ fn info_is_complete() {
     });
     assert_eq!(first, expected);
 
-    case.sh("echo x > mnt/b/new; rm mnt/b/text")
-        .expect_success();
+    case.sh_ok("echo x > mnt/b/new; rm mnt/b/text");
     let staged = info();
     assert_eq!(staged["pending"], 2);
     assert_eq!(
         staged["journal"],
         json!(format!("{}.boltfs-journal", case.db().display()))
     );
-    case.sh("echo commit > mnt/.boltfs/control")
-        .expect_success();
+    case.sh_ok("echo commit > mnt/.boltfs/control");
     let committed = info();
     assert_eq!(
         [
@@ -71,14 +69,15 @@ fn info_is_complete() {
 fn info_names_a_database_whose_path_is_not_text() {
     let case = Case::rich();
     let text = case
-        .sh(r"
+        .sh_ok(
+            r"
             mv db $'d\xff'
             boltfs $'d\xff' mnt
             echo x > mnt/b/new
             cat mnt/.boltfs/info
             boltfs umount mnt
-        ")
-        .expect_success()
+        ",
+        )
         .text();
     let info: Value = serde_json::from_str(&text).unwrap();
     let journal = info["journal"].as_str().expect("the journal exists");

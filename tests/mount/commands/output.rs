@@ -17,10 +17,9 @@ const COMMANDS: [&str; 9] = [
 fn case() -> Case {
     let case = Case::rich();
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "cp {sample} sample; boltfs db mnt; echo new > mnt/b/k"
-    ))
-    .expect_success();
+    ));
     case
 }
 

@@ -14,12 +14,13 @@ fn du_in_a_mount_agrees() {
     // Without `--raw`, JSON would be indented and so longer.
     case.boltfs(&["-r", "--raw", "db", "mnt"]).expect_success();
     let du = case
-        .sh("
+        .sh_ok(
+            "
             cd mnt
             du -s --apparent-size -B1 -- *
             du -s --apparent-size -B1 .
-        ")
-        .expect_success()
+        ",
+        )
         .text();
     let mut lines = 0;
     for line in du.lines() {

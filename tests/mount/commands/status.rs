@@ -14,7 +14,7 @@ fn status_warns_of_edits_without_a_journal() {
     let case = Case::new();
     // Only root can write to the directory, and another user owns the database.
     let user = as_ordinary_user();
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "mkdir dir
          mv db dir/db
          chown 65534 dir/db mnt
@@ -25,8 +25,7 @@ fn status_warns_of_edits_without_a_journal() {
          {user} sh -c 'echo x > mnt/b/k'
          {user} boltfs status mnt > msgs
          {user} boltfs umount --discard mnt"
-    ))
-    .expect_success();
+    ));
     let printed = fs::read_to_string(case.join("msgs")).unwrap();
     let expected = "No journal could be written";
     assert!(printed.contains(expected), "{printed}");
@@ -35,7 +34,8 @@ fn status_warns_of_edits_without_a_journal() {
 /// The variant for an ordinary user, who removes the write permission of the directory.
 fn assert_warning_in_a_read_only_directory() {
     let case = Case::new();
-    case.sh("
+    case.sh_ok(
+        "
         mkdir dir
         mv db dir/db
         chmod 500 dir
@@ -44,8 +44,8 @@ fn assert_warning_in_a_read_only_directory() {
         boltfs status mnt > msgs
         boltfs umount --discard mnt
         chmod 700 dir
-    ")
-        .expect_success();
+    ",
+    );
     let printed = fs::read_to_string(case.join("msgs")).unwrap();
     assert!(printed.contains("No journal could be written"), "{printed}");
 }
@@ -61,7 +61,7 @@ fn status_of_a_users_mount_is_available_only_as_root() {
     } else {
         "sudo -n env PATH=$PATH"
     };
-    case.sh(&format!(
+    case.sh_ok(&format!(
         r"cp $(which boltfs) .
           PATH=$PWD:$PATH
           chmod 755 .
@@ -77,8 +77,7 @@ fn status_of_a_users_mount_is_available_only_as_root() {
           $as_root setpriv --reuid=1 --regid=1 --clear-groups $(which boltfs) status $PWD/mnt \
               > other 2>&1 || echo $? >> other
           {user} boltfs umount mnt"
-    ))
-    .expect_success();
+    ));
     let read = |name| fs::read_to_string(case.join(name)).unwrap();
     assert!(
         read("listed").contains("Permission denied"),
@@ -102,7 +101,7 @@ fn status_of_a_users_mount_is_available_only_as_root() {
 #[test]
 fn status_reports_a_dead_mount() {
     let case = Case::new();
-    case.sh("boltfs db mnt").expect_success();
+    case.sh_ok("boltfs db mnt");
     signal("KILL", &case.daemon().to_string());
     case.await_unlocked();
     let output = case.boltfs(&["status"]);
@@ -128,7 +127,7 @@ fn invisible_characters_are_escaped() {
         "cat mnt/.boltfs/pending",
         "boltfs journal db.boltfs-journal",
     ] {
-        let output = case.sh(tool).expect_success();
+        let output = case.sh_ok(tool);
         let text = output.text();
         assert!(text.contains("gnp<U+202E>cod<U+200B>"), "{output}");
         assert!(!text.contains(['\u{202e}', '\u{200b}']), "{output}");
@@ -140,7 +139,8 @@ fn invisible_characters_are_escaped() {
 #[test]
 fn status_json_equals_the_info_file() {
     let case = Case::rich();
-    case.sh(r#"
+    case.sh_ok(
+        r#"
         boltfs db mnt
         rm mnt/b/text
         boltfs status --json mnt | jq '.[0] | del(.changes)' | cmp - <(jq . mnt/.boltfs/info)
@@ -148,8 +148,8 @@ fn status_json_equals_the_info_file() {
         # 1: the mount of another test has just died.
         { boltfs status --json || [ $? = 1 ]; } > all
         jq -e --arg mnt $PWD/mnt 'any(.mountpoint == $mnt)' all
-    "#)
-        .expect_success();
+    "#,
+    );
     let daemon = case.daemon().to_string();
     signal("STOP", &daemon);
     let output = case.boltfs(&["status", "--json", "mnt"]);

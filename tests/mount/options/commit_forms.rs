@@ -67,7 +67,8 @@ struct Sample {
 impl Sample {
     fn new() -> Sample {
         let case = Case::cluster();
-        case.sh(r#"
+        case.sh_ok(
+            r#"
             boltfs db mnt
             mkdir mnt/app mnt/ids
             printf old >mnt/app/text
@@ -76,8 +77,8 @@ impl Sample {
             setfattr -n user.bbolt.sequence -v 3 mnt/ids
             boltfs umount mnt
             cp db start
-        "#)
-            .expect_success();
+        "#,
+        );
         Sample { case }
     }
 
@@ -88,7 +89,7 @@ impl Sample {
         fs::write(self.case.join("form"), script).unwrap();
         self.unmount();
         let restore = "rm -rf db db.boltfs-journal files; cp start db";
-        self.case.sh(restore).expect_success();
+        self.case.sh_ok(restore);
     }
 
     fn unmount(&self) {

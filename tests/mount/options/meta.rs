@@ -82,16 +82,14 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
     let case = case_with_two_states();
     let before = fs::read(case.db()).unwrap();
     for option in ["--meta 0 -r", "-o ro,meta=0", "-r -o meta=0 --meta=0"] {
-        let output = case
-            .sh(&format!(
-                "boltfs {option} db mnt
+        let output = case.sh_ok(&format!(
+            "boltfs {option} db mnt
                  cat mnt/b/text
                  ls mnt mnt/b
                  boltfs status mnt
                  cat mnt/.boltfs/info >&2
                  boltfs umount mnt"
-            ))
-            .expect_success();
+        ));
         let text = output.text();
         let listing = "mnt:\nb\nc\nd\n\nmnt/b:\nbinary\nempty\njson\nline\ntext\n";
         assert!(text.starts_with(&format!("some text{listing}")), "{output}");
@@ -99,14 +97,14 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
         assert!(output.stderr.contains("\"newer\": 3,"), "{output}");
     }
     // Selecting the current state causes no warning.
-    let output = case
-        .sh("
+    let output = case.sh_ok(
+        "
             boltfs --meta 1 db mnt
             cat mnt/b/text
             boltfs status mnt
             boltfs umount mnt
-        ")
-        .expect_success();
+        ",
+    );
     assert!(output.text().starts_with("newer"), "{output}");
     assert!(!output.text().contains("older"), "{output}");
     let command = case.boltfs(&[
@@ -145,8 +143,7 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
     let before = fs::read(case.db()).unwrap();
     case.boltfs(&["--meta", "0", "db", "mnt"]).expect_success();
     let pending = case
-        .sh(&format!("{EDITS}; cut -f1,2 mnt/.boltfs/pending"))
-        .expect_success()
+        .sh_ok(&format!("{EDITS}; cut -f1,2 mnt/.boltfs/pending"))
         .text();
     assert_eq!(pending, "deleted\tb/binary\nchanged\tb/line\nadded\tnew/\n");
     // The older state's meta page is kept, so the new txid has the parity of the other one.
@@ -171,27 +168,24 @@ fn the_older_state_works_with_dry_run_output_and_backup() {
     let newer = case.content();
     let before = fs::read(case.db()).unwrap();
     let dry = case
-        .sh(&format!(
+        .sh_ok(&format!(
             "boltfs --dry-run --meta 0 db mnt; {EDITS}; boltfs umount mnt"
         ))
-        .expect_success()
         .stderr;
     assert!(dry.contains("transaction 5 "), "{dry}");
     assert!(fs::read(case.db()).unwrap() == before);
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "boltfs --output out --meta 0 db mnt; {EDITS}; boltfs umount mnt"
-    ))
-    .expect_success();
+    ));
     assert!(fs::read(case.db()).unwrap() == before);
     Oracle::shared().assert_sound(&case.join("out"));
     edited_content().assert_same(
         &Oracle::shared().dump(&case.join("out")).unwrap(),
         "the copy",
     );
-    case.sh(&format!(
+    case.sh_ok(&format!(
         "boltfs --backup bak --meta 0 db mnt; {EDITS}; boltfs umount mnt"
-    ))
-    .expect_success();
+    ));
     edited_content().assert_same(&case.content(), "with a backup");
     newer.assert_same(
         &Oracle::shared().dump(&case.join("bak")).unwrap(),
@@ -213,7 +207,7 @@ fn later_commits_build_on_the_first_one() {
     ");
     let text = committed.expect_success().text();
     assert!(text.contains("and gives up transaction 3"), "{text}");
-    case.sh("cp db copy").expect_success();
+    case.sh_ok("cp db copy");
     let info: Value = serde_json::from_str(&case.sh("cat mnt/.boltfs/info").text()).unwrap();
     assert_eq!(
         [&info["newer"], &info["txid"], &info["committed"]],
@@ -221,12 +215,11 @@ fn later_commits_build_on_the_first_one() {
     );
     assert!(
         !case
-            .sh("boltfs status mnt")
-            .expect_success()
+            .sh_ok("boltfs status mnt")
             .text()
             .contains("older state")
     );
-    case.sh("echo 2 > mnt/b/two; rm mnt/b/one").expect_success();
+    case.sh_ok("echo 2 > mnt/b/two; rm mnt/b/one");
     let report = case.boltfs(&["umount", "mnt"]).expect_success().stderr;
     assert!(report.contains("committed transaction 6 "), "{report}");
     assert!(!report.contains("gives up"), "{report}");
@@ -253,8 +246,7 @@ fn later_commits_build_on_the_first_one() {
 fn a_killed_mount_is_recovered_with_the_same_meta_page() {
     let case = case_with_two_states();
     let edit_and_kill = |options: &str, edits: &str| {
-        case.sh(&format!("boltfs {options} db mnt; {edits}"))
-            .expect_success();
+        case.sh_ok(&format!("boltfs {options} db mnt; {edits}"));
         case.kill();
     };
     let before = fs::read(case.db()).unwrap();
@@ -278,8 +270,7 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
         ],
     );
     assert!(fs::read(case.db()).unwrap() == before);
-    case.sh("boltfs --meta 0 --recover db mnt; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs --meta 0 --recover db mnt; boltfs umount mnt");
     edited_content().assert_same(&case.content(), "recovered");
     assert_old_pages_kept(&case, &before, 1);
 
@@ -293,12 +284,13 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
             "mount without --meta and with --recover",
         ],
     );
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --meta 0 --discard db mnt
         boltfs umount mnt
         not [ -e db.boltfs-journal ]
-    ")
-        .expect_success();
+    ",
+    );
     assert!(fs::read(case.db()).unwrap() == before);
 
     // After a commit, the journal starts from the committed state.
@@ -310,27 +302,29 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
         "--meta 0",
         &["start from transaction 5, its current state; this is"],
     );
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --recover db mnt
         [ -e mnt/b/x ]
         not [ -e mnt/b/text ]
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
     assert_eq!(case.value("b", "x").as_deref(), Some("x\n"));
 }
 
 #[test]
 fn a_failed_commit_advises_recovery_with_the_same_meta_page() {
     let case = case_with_two_states();
-    case.sh(r"
+    case.sh_ok(
+        r"
         boltfs --meta 0 db mnt
         echo x > mnt/b/x
         # Let the clock tick, so that the next write changes the file's timestamps.
         sleep 0.02
         printf '\1' | dd of=db bs=1 seek=9000 conv=notrunc status=none
-    ")
-        .expect_success();
+    ",
+    );
     let output = case.boltfs(&["umount", "mnt"]);
     assert_failed(&output, 1, "NOT COMMITTED: ");
     assert_failed(
@@ -347,14 +341,15 @@ fn the_older_state_is_suggested_if_the_newer_one_is_corrupted() {
     let mounted = case.boltfs(&["-r", "db", "mnt"]).expect_success();
     let printed = format!("has no such error: boltfs --meta 1 -r {db} MOUNTPOINT. ");
     assert!(mounted.stderr.contains(&printed), "{mounted}");
-    case.sh("
+    case.sh_ok(
+        "
         boltfs umount mnt
         boltfs --meta 1 db mnt
         echo x > mnt/good/x
         boltfs umount mnt
         boltfs check db
-    ")
-        .expect_success();
+    ",
+    );
     Oracle::shared().assert_sound(&case.db());
 }
 
@@ -370,8 +365,7 @@ fn the_older_state_is_suggested_if_the_newer_root_is_invalid() {
     let advice = format!("browse it with: boltfs --meta 0 -r {db} MOUNTPOINT");
     assert_failed(&case.boltfs(&["db", "mnt"]), 1, &advice);
     assert_failed(&case.boltfs(&["--meta", "1", "db", "mnt"]), 1, &advice);
-    case.sh("boltfs --meta 0 db mnt; echo x > mnt/b/x; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs --meta 0 db mnt; echo x > mnt/b/x; boltfs umount mnt");
     assert_eq!(case.value("b", "x").as_deref(), Some("x\n"));
     // The newer meta page is zeroed.
     bytes[4096..8192].fill(0);
@@ -387,12 +381,13 @@ fn the_older_state_is_suggested_if_the_newer_root_is_invalid() {
 fn the_hash_of_a_snapshot_is_renewed() {
     let case = Case::of_fixture("etcd-snapshot.db");
     let before = fs::read(case.db()).unwrap();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --meta 1 db mnt
         echo x > mnt/cluster/x
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
     let output = case.boltfs(&["check", "db"]);
     assert!(output.text().contains("a SHA-256 that matches"), "{output}");
     let len = fs::metadata(case.db()).unwrap().len();

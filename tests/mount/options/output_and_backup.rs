@@ -26,16 +26,14 @@ fn a_backup_has_the_state_before_the_first_commit() {
     for (number, options) in ["--backup ", "-o backup="].into_iter().enumerate() {
         let bak = case.join(&format!("bak{number}"));
         let option = format!("{options}bak{number}");
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "chmod 640 db; boltfs {option} db mnt; echo one > mnt/b/new"
-        ))
-        .expect_success();
+        ));
         assert!(!bak.exists(), "nothing is committed yet");
         let before_commit = fs::read(case.db()).unwrap();
-        case.sh("echo commit > mnt/.boltfs/control")
-            .expect_success();
+        case.sh_ok("echo commit > mnt/.boltfs/control");
         assert!(fs::read(&bak).unwrap() == before_commit);
-        case.sh("echo two > mnt/b/new").expect_success();
+        case.sh_ok("echo two > mnt/b/new");
         let output = case.boltfs(&["umount", "mnt"]).expect_success();
         // Only the commit that made the backup reports it.
         assert!(!output.stderr.contains("is kept in"), "{output}");
@@ -48,8 +46,7 @@ fn a_backup_has_the_state_before_the_first_commit() {
         assert_eq!(metadata.mode() & 0o7777, 0o640);
         assert_eq!((metadata.uid(), metadata.gid()), (db.uid(), db.gid()));
         assert_eq!(case.value("b", "new").as_deref(), Some("two\n"));
-        case.sh("boltfs db mnt; rm mnt/b/new; boltfs umount mnt")
-            .expect_success();
+        case.sh_ok("boltfs db mnt; rm mnt/b/new; boltfs umount mnt");
     }
     assert!(fs::read(case.join("bak0")).unwrap() == before);
 }
@@ -72,11 +69,12 @@ fn only_a_commit_makes_a_backup() {
     assert_eq!(quiet.expect_success().text(), "1\n");
     assert!(!case.join("none").exists());
     // The mount of a command makes a backup too.
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --backup cmd db -- sh -c 'echo z > $BOLTFS_MOUNT/b/z'
         boltfs --backup failed db -- false || true
-    ")
-        .expect_success();
+    ",
+    );
     assert!(case.join("cmd").exists() && !case.join("failed").exists());
 }
 
@@ -84,13 +82,14 @@ fn only_a_commit_makes_a_backup() {
 #[test]
 fn an_existing_file_is_never_replaced() {
     let case = Case::rich();
-    case.sh("
+    case.sh_ok(
+        "
         echo mine > there
         ln -s nowhere link
         mkdir dir ro
         ln -s dir linked
-    ")
-        .expect_success();
+    ",
+    );
     for option in ["--backup", "--output"] {
         for file in [
             "there",
@@ -109,9 +108,8 @@ fn an_existing_file_is_never_replaced() {
         }
         // The file appears while the database is mounted.
         let mounted = fs::read(case.db()).unwrap();
-        let output = case
-            .sh(&format!(
-                "boltfs {option} new db mnt
+        let output = case.sh_ok(&format!(
+            "boltfs {option} new db mnt
                  echo x > mnt/b/text
                  ln -s there new
                  not sh -c 'echo commit > mnt/.boltfs/control'
@@ -121,8 +119,7 @@ fn an_existing_file_is_never_replaced() {
                  boltfs umount mnt
                  [ -f new ]
                  rm new"
-            ))
-            .expect_success();
+        ));
         let text = output.text();
         assert!(text.starts_with("NOT COMMITTED: "), "{output}");
         assert!(text.contains("still pending, and kept in "), "{output}");
@@ -130,12 +127,13 @@ fn an_existing_file_is_never_replaced() {
         let is_unchanged = fs::read(case.db()).unwrap() == mounted;
         assert_eq!(is_unchanged, option == "--output", "{option}");
         if option == "--backup" {
-            case.sh("
+            case.sh_ok(
+                "
                 boltfs db mnt
                 printf 'some text' > mnt/b/text
                 boltfs umount mnt
-            ")
-                .expect_success();
+            ",
+            );
         }
     }
     assert_eq!(fs::read_to_string(case.join("there")).unwrap(), "mine\n");
@@ -149,29 +147,30 @@ fn output_leaves_the_database_unchanged() {
     let before = fs::read(case.db()).unwrap();
     let time = fs::metadata(case.db()).unwrap().modified().unwrap();
     let out = case.join("out");
-    case.sh("
+    case.sh_ok(
+        "
         chmod 440 db
         boltfs --output out db mnt
         rm mnt/b/text
         echo 1 > mnt/b/new
         mv mnt/c/deep mnt/moved
-    ")
-        .expect_success();
+    ",
+    );
     assert!(!out.exists());
     assert!(case.join("out.boltfs-journal").exists() && !case.join("db.boltfs-journal").exists());
     // Other processes can read the database meanwhile.
-    case.sh("
+    case.sh_ok(
+        "
         mkdir two
         boltfs -r db two
         cat two/b/text
         boltfs umount two
-    ")
-        .expect_success();
-    case.sh("echo commit > mnt/.boltfs/control; grep -q '/out, a copy of ' mnt/.boltfs/control")
-        .expect_success();
+    ",
+    );
+    case.sh_ok("echo commit > mnt/.boltfs/control; grep -q '/out, a copy of ' mnt/.boltfs/control");
     // The output is locked like a mounted database.
     assert!(fs::File::open(&out).unwrap().try_lock_shared().is_err());
-    case.sh("echo 2 > mnt/b/new; rmdir mnt/d").expect_success();
+    case.sh_ok("echo 2 > mnt/b/new; rmdir mnt/d");
     case.boltfs(&["umount", "mnt"]).expect_success();
     assert!(fs::read(case.db()).unwrap() == before);
     assert_eq!(fs::metadata(case.db()).unwrap().modified().unwrap(), time);
@@ -186,16 +185,16 @@ fn output_leaves_the_database_unchanged() {
     assert_eq!(names, "db\nmnt\nout\ntwo\n", "stray files");
 
     // After a discard, there is no output.
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --output none db mnt
         rm mnt/b/text
         boltfs umount --discard mnt
         boltfs --output none db -- sh -c 'rm $BOLTFS_MOUNT/b/text; exit 3' || [ $? = 3 ]
-    ")
-        .expect_success();
+    ",
+    );
     assert!(!case.join("none").exists());
-    case.sh("boltfs --output cmd db -- sh -c 'rm $BOLTFS_MOUNT/b/text'")
-        .expect_success();
+    case.sh_ok("boltfs --output cmd db -- sh -c 'rm $BOLTFS_MOUNT/b/text'");
     assert_eq!(value(&case.join("cmd"), "text"), None);
     assert!(fs::read(case.db()).unwrap() == before);
 }
@@ -205,8 +204,8 @@ fn output_leaves_the_database_unchanged() {
 #[test]
 fn an_output_is_made_without_changes() {
     let case = Case::rich();
-    let output = case
-        .sh("
+    let output = case.sh_ok(
+        "
             boltfs --output one db -- true
             cmp one db
             boltfs --output two db mnt
@@ -220,16 +219,14 @@ fn an_output_is_made_without_changes() {
             not [ -e none ]
             boltfs --dry-run db -- true
             ls -A
-        ")
-        .expect_success();
+        ",
+    );
     assert_eq!(output.text(), "db\nmnt\none\nthree\ntwo\n", "{output}");
     // With `--meta`, the output has the selected state.
-    case.sh("boltfs db mnt; rm mnt/b/text; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; rm mnt/b/text; boltfs umount mnt");
     let values = [0, 1].map(|meta| {
         let out = format!("old{meta}");
-        case.sh(&format!("boltfs --meta {meta} --output {out} db -- true"))
-            .expect_success();
+        case.sh_ok(&format!("boltfs --meta {meta} --output {out} db -- true"));
         value(&case.join(&out), "text")
     });
     assert!(
@@ -243,18 +240,18 @@ fn an_output_is_made_without_changes() {
 fn backup_and_output_work_together() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs --backup bak --output out db -- sh -c 'rm $BOLTFS_MOUNT/b/text'")
-        .expect_success();
+    case.sh_ok("boltfs --backup bak --output out db -- sh -c 'rm $BOLTFS_MOUNT/b/text'");
     assert!(
         fs::read(case.db()).unwrap() == before && fs::read(case.join("bak")).unwrap() == before
     );
     assert_eq!(value(&case.join("out"), "text"), None);
-    case.sh("
+    case.sh_ok(
+        "
         rm out bak
         boltfs -o backup=bak --output out db -- sh -c 'rm $BOLTFS_MOUNT/b/text'
         [ -s bak -a -s out ]
-    ")
-        .expect_success();
+    ",
+    );
 }
 
 // Proves T15.
@@ -262,14 +259,15 @@ fn backup_and_output_work_together() {
 fn a_dry_run_writes_nothing() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
-    case.sh("
+    case.sh_ok(
+        "
         chmod 440 db
         boltfs --dry-run db mnt
         rm mnt/b/text
         echo x > mnt/b/4913
         mkdir mnt/new
-    ")
-        .expect_success();
+    ",
+    );
     assert!(!case.join("db.boltfs-journal").exists());
     let counts = "1 key added, 1 deleted; 1 bucket added";
     let control = case.sh("echo commit > mnt/.boltfs/control; cat mnt/.boltfs/control");
@@ -288,13 +286,14 @@ fn a_dry_run_writes_nothing() {
     let output = case.boltfs(&["umount", "mnt"]).expect_success();
     assert_eq!(output.stderr, format!("boltfs: {report}"));
     // `--dry-run` can be added to any command line.
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --dry-run --output out --backup bak db -- sh -c 'rm $BOLTFS_MOUNT/b/text'
         boltfs --dry-run db -- sh -c 'rm -r $BOLTFS_MOUNT/b; exit 4' || [ $? = 4 ]
         boltfs --dry-run -o backup=bak db -- true
         not ls out bak 2> /dev/null
-    ")
-        .expect_success();
+    ",
+    );
     assert!(fs::read(case.db()).unwrap() == before);
     // The real commit reports the same numbers.
     let output = case.sh("
@@ -321,14 +320,13 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
     ] {
         let case = Case::rich();
         let option = option.replace("/full", &case.join("full").display().to_string());
-        case.sh(&format!(
+        case.sh_ok(&format!(
             "mkdir full
              $as_root mount -t tmpfs -o size=1m,mode=777 tmpfs full
              boltfs {option} db mnt
              echo new > mnt/b/text
              head -c 2M /dev/zero > full/filler || true"
-        ))
-        .expect_success();
+        ));
         let before = fs::read(case.db()).unwrap();
         let output = case.sh("
             not sh -c 'echo commit > mnt/.boltfs/control'
@@ -366,7 +364,8 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
 #[test]
 fn a_commit_on_a_full_disk_can_be_retried_as_root() {
     let case = Case::rich();
-    case.sh("
+    case.sh_ok(
+        "
         mkdir full
         $as_root mount -t tmpfs -o size=2m,mode=777 tmpfs full
         cp db full/db
@@ -374,13 +373,13 @@ fn a_commit_on_a_full_disk_can_be_retried_as_root() {
         head -c 600K /dev/urandom > mnt/b/large
         echo new > mnt/b/text
         head -c 3M /dev/zero > full/filler || true
-    ")
-        .expect_success();
+    ",
+    );
     let db = case.join("full/db");
     let before = dump(&case.db());
     // Compare the content, because unreachable pages may have been written.
     let assert_unchanged = || {
-        case.sh("cp full/db now").expect_success();
+        case.sh_ok("cp full/db now");
         before.assert_same(&dump(&case.join("now")), "the database");
     };
     assert_unchanged();

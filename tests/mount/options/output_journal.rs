@@ -8,12 +8,12 @@ use crate::common::case::{Case, assert_failed, signal};
 #[test]
 fn a_killed_mount_with_output_is_recovered() {
     let case = Case::rich();
-    case.sh("boltfs --output out db mnt; echo 1 > mnt/b/new")
-        .expect_success();
+    case.sh_ok("boltfs --output out db mnt; echo 1 > mnt/b/new");
     signal("KILL", &case.daemon().to_string());
     case.await_unlocked();
     // A mount with another output does not see the edits.
-    case.sh("
+    case.sh_ok(
+        "
         not boltfs umount mnt
         boltfs --output other --recover db mnt
         not ls mnt/b/new
@@ -21,8 +21,8 @@ fn a_killed_mount_with_output_is_recovered() {
         not boltfs --output out db mnt
         boltfs --output out --recover db mnt
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
     assert_eq!(value(&case.join("out"), "new").as_deref(), Some("1\n"));
     assert!(!case.join("out.boltfs-journal").exists());
 }
@@ -32,13 +32,14 @@ fn a_killed_mount_with_output_is_recovered() {
 #[test]
 fn an_output_file_has_one_mount() {
     let case = Case::rich();
-    case.sh("
+    case.sh_ok(
+        "
         mkdir two link
         ln -s . linked
         cp db other
         boltfs --output out db mnt
-    ")
-        .expect_success();
+    ",
+    );
     let out = case.join("out");
     let refused = "is already the output";
     for db in ["db", "other"] {
@@ -47,25 +48,28 @@ fn an_output_file_has_one_mount() {
         assert!(case.mount_entry_of("two").is_none());
     }
     // Another name in the same directory is free.
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --output out2 db two
         echo 2 > two/b/new
         boltfs umount two
-    ")
-        .expect_success();
+    ",
+    );
     // The output stays reserved while its journal is removed and recreated.
-    case.sh("
+    case.sh_ok(
+        "
         echo 1 > mnt/b/new
         echo discard > mnt/.boltfs/control
         echo 1 > mnt/b/new
-    ")
-        .expect_success();
+    ",
+    );
     assert_failed(&case.boltfs(&["--output", "out", "db", "two"]), 1, refused);
     case.boltfs(&["umount", "mnt"]).expect_success();
     assert_eq!(value(&out, "new").as_deref(), Some("1\n"));
     assert_eq!(value(&case.join("out2"), "new").as_deref(), Some("2\n"));
     // The output is released when the mount ends, by a commit, a discard or a kill.
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --output free db mnt
         boltfs umount mnt
         rm free
@@ -73,18 +77,19 @@ fn an_output_file_has_one_mount() {
         echo x > mnt/b/text
         boltfs umount --discard mnt
         boltfs --output free db mnt
-    ")
-        .expect_success();
+    ",
+    );
     signal("KILL", &case.daemon().to_string());
-    case.sh("
+    case.sh_ok(
+        "
         until (boltfs status mnt 2>&1 || true) | grep 'has died'; do
             sleep 0.05
         done
         boltfs umount mnt || true
         boltfs --output free db mnt
         boltfs umount mnt
-    ")
-        .expect_success();
+    ",
+    );
 }
 
 /// A directory occupies the name of the journal.
@@ -94,15 +99,13 @@ fn a_missing_journal_is_reported_with_output() {
     for option in ["", "--output out"] {
         let case = Case::rich();
         let name = if option.is_empty() { "db" } else { "out" };
-        let status = case
-            .sh(&format!(
-                "boltfs {option} db mnt
+        let status = case.sh_ok(&format!(
+            "boltfs {option} db mnt
                  mkdir {name}.boltfs-journal
                  echo x > mnt/b/text
                  boltfs status mnt
                  boltfs umount mnt"
-            ))
-            .expect_success();
+        ));
         assert!(status.text().contains("No journal "), "{status}");
     }
 }
@@ -113,7 +116,8 @@ fn a_missing_journal_is_reported_with_output() {
 #[test]
 fn journals_of_other_databases_are_left_alone() {
     let case = Case::rich();
-    case.sh("
+    case.sh_ok(
+        "
         mkdir two far
         cp db other
         boltfs other two
@@ -123,19 +127,20 @@ fn journals_of_other_databases_are_left_alone() {
         cp other fourth
         boltfs --output lives db two
         echo 1 > two/b/new
-    ")
-        .expect_success();
+    ",
+    );
     let live_daemon = case.daemon();
     let mount_kill_and_umount = |mount: &str| {
-        case.sh(mount).expect_success();
+        case.sh_ok(mount);
         let daemon = case.daemons().into_iter().find(|&pid| pid != live_daemon);
         signal("KILL", &daemon.unwrap().to_string());
-        case.sh("
+        case.sh_ok(
+            "
             until (boltfs status mnt 2>&1 || true) | grep 'has died'; do
                 sleep 0.05
             done
-        ")
-            .expect_success();
+        ",
+        );
         case.boltfs(&["umount", "mnt"])
     };
     // Leave journals of a later state, next to an output and next to their own database.
@@ -144,12 +149,13 @@ fn journals_of_other_databases_are_left_alone() {
     let output = mount_kill_and_umount("boltfs --output far/out db mnt; echo 2 > mnt/b/new");
     assert_failed(&output, 1, "FILE.boltfs-journal");
     assert!(case.join("far/out.boltfs-journal").exists());
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --recover --output far/out db mnt
         boltfs umount mnt
         boltfs umount two
-    ")
-        .expect_success();
+    ",
+    );
     assert_eq!(value(&case.join("far/out"), "new").as_deref(), Some("2\n"));
 }
 
@@ -157,35 +163,37 @@ fn journals_of_other_databases_are_left_alone() {
 #[test]
 fn an_existing_output_with_a_journal_is_refused() {
     let case = Case::rich();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --output out db mnt
         echo 1 > mnt/b/new
         echo x > out
         not boltfs umount mnt
         not boltfs --output out --recover db mnt
         not boltfs --output out --discard db mnt
-    ")
-        .expect_success();
+    ",
+    );
     // This mount creates the output, and then stages more edits.
-    case.sh("
+    case.sh_ok(
+        "
         rm out
         boltfs --output out --recover db mnt
         echo commit > mnt/.boltfs/control
         echo 2 > mnt/b/new
-    ")
-        .expect_success();
+    ",
+    );
     signal("KILL", &case.daemon().to_string());
-    case.sh("
+    case.sh_ok(
+        "
         until (boltfs status mnt 2>&1 || true) | grep 'has died'; do
             sleep 0.05
         done
         boltfs umount mnt || true
-    ")
-        .expect_success();
+    ",
+    );
     let refused = case.boltfs(&["--output", "out", "--recover", "db", "mnt"]);
     assert_failed(&refused, 1, ": boltfs --recover out MOUNTPOINT\n");
-    case.sh("boltfs --recover out mnt; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs --recover out mnt; boltfs umount mnt");
     assert_eq!(value(&case.join("out"), "new").as_deref(), Some("2\n"));
 }
 
@@ -193,14 +201,12 @@ fn an_existing_output_with_a_journal_is_refused() {
 #[test]
 fn the_journal_of_a_live_mount_is_not_reported_as_abandoned() {
     let case = Case::rich();
-    case.sh("boltfs --output out db mnt; echo 1 > mnt/b/new")
-        .expect_success();
+    case.sh_ok("boltfs --output out db mnt; echo 1 > mnt/b/new");
     let output_refusal = "out is the output of a mount";
     assert_failed(&case.boltfs(&["compact", "db", "out"]), 1, output_refusal);
     let repair = case.boltfs(&["repair", "db", "--output", "out"]);
     assert_failed(&repair, 1, output_refusal);
-    case.sh("boltfs commit mnt; echo 2 > mnt/b/new")
-        .expect_success();
+    case.sh_ok("boltfs commit mnt; echo 2 > mnt/b/new");
     let commit_refusal = "A mount commits to it now";
     assert_failed(&case.boltfs(&["compact", "db", "out"]), 1, commit_refusal);
     let second = case.sh("mkdir two; boltfs --output out db two");

@@ -7,12 +7,13 @@ use crate::common::case::Case;
 /// Creates a strict mount with an editor's leftover and a harmless edit.
 fn case_with_warning() -> Case {
     let case = Case::new();
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --strict db mnt
         echo x > mnt/b/4913
         printf fine > mnt/b/k
-    ")
-        .expect_success();
+    ",
+    );
     case
 }
 
@@ -24,13 +25,13 @@ fn umount_is_refused_and_the_mount_stays() {
     case.refuses(&["umount", "mnt"]);
     assert!(case.mount_entry().is_some());
     // The control file refuses too.
-    let output = case
-        .sh("not sh -c 'echo commit > mnt/.boltfs/control' 2> /dev/null; cat mnt/.boltfs/control")
-        .expect_success();
+    let output = case.sh_ok(
+        "not sh -c 'echo commit > mnt/.boltfs/control' 2> /dev/null; cat mnt/.boltfs/control",
+    );
     assert!(output.text().contains("--strict commits"), "{output}");
     assert!(fs::read(case.db()).unwrap() == before);
     // Follow the advice of the message.
-    case.sh("rm mnt/b/4913; boltfs umount mnt").expect_success();
+    case.sh_ok("rm mnt/b/4913; boltfs umount mnt");
     assert_eq!(case.value("b", "k").as_deref(), Some("fine"));
     assert_eq!(case.value("b", "4913"), None);
 }
@@ -51,18 +52,18 @@ fn a_discard_is_not_refused() {
 fn a_plain_unmount_keeps_the_edits_in_the_journal() {
     let case = case_with_warning();
     let before = fs::read(case.db()).unwrap();
-    case.sh("fusermount3 -u mnt").expect_success();
+    case.sh_ok("fusermount3 -u mnt");
     case.await_end();
     assert!(fs::read(case.db()).unwrap() == before);
-    case.sh("
+    case.sh_ok(
+        "
         boltfs --recover --strict db mnt
         not boltfs umount mnt
         fusermount3 -u mnt
-    ")
-        .expect_success();
+    ",
+    );
     case.await_end();
-    case.sh("boltfs --recover db mnt; boltfs umount mnt")
-        .expect_success();
+    case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert_eq!(case.value("b", "k").as_deref(), Some("fine"));
     assert_eq!(case.value("b", "4913").as_deref(), Some("x\n"));
 }
@@ -79,7 +80,7 @@ fn a_command_fails_if_its_edits_are_damage() {
     let output = run("--strict", "new~");
     assert_eq!(output.code(), Some(125), "{output}");
     assert!(fs::read(case.db()).unwrap() == before);
-    case.sh("rm db.boltfs-journal").expect_success();
+    case.sh_ok("rm db.boltfs-journal");
     run("-o strict", "new").expect_success();
     assert_eq!(case.value("b", "new").as_deref(), Some("v3"));
 }

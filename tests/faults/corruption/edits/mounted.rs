@@ -80,8 +80,7 @@ fn edits_next_to_corruption_in_a_mount() {
 fn a_commit_refused_for_corruption_gives_the_next_step() {
     let case = Case::of_fixture("cycle-branch-self.db");
     let before = fs::read(case.db()).unwrap();
-    case.sh("boltfs db mnt; echo x > mnt/good/x; echo x > mnt/bad/zz")
-        .expect_success();
+    case.sh_ok("boltfs db mnt; echo x > mnt/good/x; echo x > mnt/bad/zz");
     let output = case.boltfs(&["umount", "mnt"]);
     assert_failed(
         &output,
@@ -100,12 +99,12 @@ fn a_commit_refused_for_corruption_gives_the_next_step() {
         &read::open(&case.db()).unwrap(),
         None,
     );
-    let recovered = case
-        .sh("boltfs --recover db mnt
+    let recovered = case.sh_ok(
+        "boltfs --recover db mnt
              cat mnt/good/x mnt/bad/zz
              rm mnt/bad/zz
-             boltfs umount mnt")
-        .expect_success();
+             boltfs umount mnt",
+    );
     assert_eq!(recovered.text(), "x\nx\n");
     assert!(
         recovered.stderr.contains("committed transaction"),
@@ -117,7 +116,8 @@ fn a_commit_refused_for_corruption_gives_the_next_step() {
         "x\n"
     );
     // The same with an intermediate commit, and with a copy of the bucket.
-    case.sh("boltfs db mnt
+    case.sh_ok(
+        "boltfs db mnt
          echo y > mnt/bad/zz
          not sh -c 'echo commit > mnt/.boltfs/control'
          grep -q 'NOT COMMITTED: bucket bad: ' mnt/.boltfs/control
@@ -126,7 +126,7 @@ fn a_commit_refused_for_corruption_gives_the_next_step() {
          rm -r mnt/bad 2> /dev/null || rmdir mnt/bad
          echo commit > mnt/.boltfs/control
          boltfs umount mnt
-         boltfs check db")
-        .expect_success();
+         boltfs check db",
+    );
     assert_eq!(case.value("new", "zz").as_deref(), Some("y\n"));
 }
