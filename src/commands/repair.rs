@@ -68,7 +68,8 @@ pub struct RepairArgs {
     dry_run: bool,
 
     /// Repair even if the database, WAL entries or v2 keys are lost, a commit with a damaged meta
-    /// page is overwritten, a rollback loses many keys, or the original cannot be kept
+    /// page is overwritten, a rollback loses many keys or does not match etcd's WAL, or the
+    /// original cannot be kept
     #[arg(long)]
     force: bool,
 

@@ -117,10 +117,8 @@ pub(super) fn wal_files(
         return Err(Failure::new(what, advice));
     }
 
-    // A member that has just joined has no members in its database yet.
-    let is_foreign = || !Cluster::read(base).members.is_empty() && !state::is_member(base, id);
     let is_separate = options.dir.is_some() || wal.is_symlink();
-    if is_separate && !files.is_empty() && is_foreign() {
+    if is_separate && !files.is_empty() && is_foreign_member(base, id) {
         let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
         let is_own = |old: &PathBuf| {
             WalFiles::open(old).is_ok_and(|old| state::is_member(base, old.metadata().member))
@@ -146,6 +144,12 @@ fn replay_options(options: &WalOptions) -> ReplayOptions {
         include_uncommitted: options.include_uncommitted,
         ..ReplayOptions::default()
     }
+}
+
+/// Returns true if the member ID `id` is not of the cluster of `base`.
+pub(super) fn is_foreign_member(base: &Snapshot, id: u64) -> bool {
+    // A member that has just joined has no members in its database yet.
+    !Cluster::read(base).members.is_empty() && !state::is_member(base, id)
 }
 
 /// The WAL of a data directory, compared with one state of its database.

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use os_display::Quotable;
 
+use super::data_dir::is_foreign_member;
 use super::{Access, Opened, Options, WalMode, open, whole_directory};
 use crate::datadir::key_files::read_keys_for;
 use crate::datadir::target::DataDirTarget;
@@ -109,6 +110,9 @@ pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Tran
         if request.dry_run && request.output.is_none() {
             archive::warn_of_dry_run(&opened.file);
         }
+        if request.output.is_none() && !request.force {
+            refuse_rollback_past_wal(&opened)?;
+        }
         if let Some(output) = &request.output {
             refuse_copy_without_wal(request, output, &opened, &options)?;
             lost_commit::warn_of_copy(path, &opened.snapshot);
@@ -123,6 +127,32 @@ pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Tran
             snapshot: opened.snapshot,
         })
     })
+}
+
+/// Refuses to make the older state current if the WAL does not belong to that state. A commit or a
+/// restore writes a new WAL, which has another member ID and starts again at a low raft index.
+fn refuse_rollback_past_wal(opened: &Opened) -> Result<()> {
+    let Some(member) = &opened.member else {
+        return Ok(());
+    };
+    let state = &opened.snapshot;
+    if state.newer().is_none() {
+        return Ok(());
+    }
+    let is_ahead_of_wal = opened.wal.is_some_and(|wal| wal.applied > wal.last_entry);
+    if !is_ahead_of_wal && !is_foreign_member(state, member.id) {
+        return Ok(());
+    }
+    Err(Failure::new(
+        format!(
+            "the WAL in {} does not belong to transaction {}, so a rollback would damage the data \
+             directory",
+            member.directory.wal().maybe_quote(),
+            state.meta().txid
+        ),
+        "Nothing was written; --force rolls back anyway. To undo a commit or a restore by boltfs, \
+         put member.old-DATE back with the `mv` command that boltfs printed then.",
+    ))
 }
 
 /// Refuses to write the database file of a data directory to `output` if the WAL has more writes.

@@ -6,9 +6,10 @@ use std::net::TcpStream;
 
 use serde_json::Value;
 
-use super::{key_names, killed_etcd, put_keys, recipe};
+use super::{advised_command, key_names, killed_etcd, put_keys, recipe};
 use crate::common::Etcd;
 use crate::common::process::free_port;
+use crate::common::read::open;
 use crate::common::rng::seeded;
 use crate::support::assert_contains;
 use crate::support::data_dirs::DataDirs;
@@ -180,4 +181,34 @@ fn the_documented_command_restores_quorum_without_an_edit() {
     let etcd = dirs.start("d");
     etcd.ask(&["put", "/after", "1"]);
     assert_eq!(key_names(&etcd), ["/a/1", "/a/2", "/after"]);
+}
+
+/// A commit writes a new WAL, which does not belong to the database's older state.
+#[test]
+fn a_rollback_to_a_state_of_another_wal_needs_force() {
+    let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 2));
+    let commit = dirs.sh("echo v | boltfs put d /new; cp d/member/snap/db committed.db");
+    let older_meta = 1 - open(&dirs.case.join("committed.db")).unwrap().slot();
+
+    let refusal = dirs.refused(&format!("boltfs repair d --meta {older_meta}"));
+    dirs.refused(&format!(
+        "boltfs repair d/member/snap/db --meta {older_meta}"
+    ));
+    dirs.refused(&format!("boltfs repair d --ignore-wal --meta {older_meta}"));
+    dirs.sh("cmp d/member/snap/db committed.db");
+
+    dirs.copy("d", "forced");
+    dirs.sh(&format!("boltfs repair forced --meta {older_meta} --force"));
+
+    assert_contains(&refusal, "`mv` command");
+    dirs.sh(advised_command(&commit, "stop etcd and run: "));
+    assert_eq!(key_names(&dirs.start("d")), ["/old/1", "/old/2"]);
+}
+
+#[test]
+fn a_rollback_of_a_commit_by_etcd_needs_no_force() {
+    let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 2));
+    let older_meta = 1 - open(&dirs.case.join("d/member/snap/db")).unwrap().slot();
+    dirs.sh(&format!("boltfs repair d --meta {older_meta}"));
+    assert_eq!(key_names(&dirs.start("d")), ["/old/1", "/old/2"]);
 }
