@@ -107,8 +107,14 @@ impl Vfs {
     /// once, since programs retry.
     pub fn note(&self, at: Ino, e: &Error) {
         match e {
-            Error::Damaged(e) => self.note_damage(&self.read_staged(), at, e),
-            Error::LostEdit(e) => self.note_lost_edit(&self.read_staged(), at, e),
+            Error::Damaged(e) => {
+                let staged = self.read_staged();
+                self.note_damage(&staged, staged.numbers().original(at), e);
+            }
+            Error::LostEdit(e) => {
+                let staged = self.read_staged();
+                self.note_lost_edit(&staged, staged.numbers().original(at), e);
+            }
             Error::Lost => self.note_loss(),
             _ => {}
         }
@@ -118,7 +124,9 @@ impl Vfs {
     /// process has moved on and may never see the error.
     pub fn note_refused_mapping(&self, at: Ino, why: &Error) {
         let staged = self.read_staged();
-        let Some(path) = self.merged(&staged).path(at) else {
+        // After a discard, the kernel's number for a file differs from the node's.
+        let node = staged.numbers().original(at);
+        let Some(path) = self.merged(&staged).path(node) else {
             return;
         };
         let line = format!(

@@ -8,6 +8,7 @@ mod buckets;
 mod commit;
 mod control_dir;
 mod damage;
+mod discard;
 mod files;
 mod journal_content;
 mod journal_truncation;

@@ -66,12 +66,12 @@ impl Vfs {
         })
     }
 
-    /// Decodes the value that a commit would store for the file `ino`. Returns `None` if the file
-    /// was not written to.
-    fn decoded_edit(&self, ino: Ino) -> Result<Option<Arc<[u8]>>> {
+    /// Decodes the value that a commit would store for the file with the kernel's inode `number`.
+    /// Returns `None` if the file was not written to.
+    fn decoded_edit(&self, number: Ino) -> Result<Option<Arc<[u8]>>> {
         let snapshot = self.staged_snapshot();
         let staged = &snapshot.staged;
-        let ino = self.node_of(staged, ino)?;
+        let ino = self.node_of(staged, number)?;
         if staged.node(ino).is_none_or(|node| node.content.is_none()) {
             return Ok(None);
         }
@@ -82,7 +82,7 @@ impl Vfs {
         let rules = self.rules(&snapshot.last);
         let value = self.steady(|| overlay::value_to_store(self.merged(staged), ino, rules))?;
         let value = value.unwrap_or_default();
-        let key_line = self.key_line(ino)?;
+        let key_line = self.key_line(number)?;
         let text = [&Form::Decoded.shown(&value), trailer(&value, &key_line)].concat();
         let text: Arc<[u8]> = text.into();
         self.text_cache.put_edited((ino, version), &text);

@@ -1,0 +1,33 @@
+//! A discard gives each edited file a new inode number, which must work like the old one.
+
+use boltfs::vfs::Error;
+
+use crate::common::Fs;
+use crate::common::fs::{bucket, tree, value};
+
+/// Returns a file system in which `b/k` has a new inode number.
+fn with_renumbered_file() -> Fs {
+    let fs = Fs::new(&tree([("b", bucket([("k", value("stored\n"))]))]));
+    let old_number = fs.save("b/k", "discarded\n").unwrap();
+    fs.vfs.discard().unwrap();
+    assert_ne!(fs.at("b/k").unwrap(), old_number);
+    fs
+}
+
+#[test]
+fn the_next_edit_is_decoded() {
+    let fs = with_renumbered_file();
+    fs.save("b/k", "edited\n").unwrap();
+    assert_eq!(fs.text(".boltfs/decoded/b/k"), "edited\n");
+}
+
+#[test]
+fn a_refused_write_through_a_mapping_is_reported() {
+    let fs = with_renumbered_file();
+    let file = fs.at("b/k").unwrap();
+    fs.vfs.note_refused_mapping(file, &Error::ReadOnly);
+
+    let reports: Vec<_> = fs.vfs.take_refused_mappings().into_iter().collect();
+    assert_eq!(reports.len(), 1);
+    assert!(reports[0].starts_with("b/k: "), "{reports:?}");
+}
