@@ -233,9 +233,12 @@ fn try_rename(from: &Path, to: &Path, flags: RenameFlags) -> io::Result<bool> {
 /// Replaces `old` by the file `new`. Another program may put a file there at any moment, so the two
 /// paths are exchanged, and the file that comes out is verified to be `old`.
 fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
+    let old_id = file_id(&old.metadata()?);
     let is_exchanged = try_rename(new, destination, RenameFlags::EXCHANGE)?;
     let replaced = if is_exchanged { new } else { destination };
-    if file_id(&fs::metadata(replaced)?) == file_id(&old.metadata()?) {
+    // An error means that `destination` is unchanged, so it must wait until the exchange is undone.
+    let replaced_id = fs::metadata(replaced).map(|metadata| file_id(&metadata));
+    if replaced_id.as_ref().is_ok_and(|id| *id == old_id) {
         if !is_exchanged {
             fs::rename(new, destination)?;
         }
@@ -244,6 +247,7 @@ fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
     if is_exchanged {
         try_rename(new, destination, RenameFlags::EXCHANGE)?;
     }
+    replaced_id?;
     let what = "another file was put there meanwhile";
     Err(io::Error::new(io::ErrorKind::AlreadyExists, what))
 }
@@ -427,6 +431,19 @@ mod tests {
         fs::create_dir(&hidden).unwrap();
         let e = remove_stale(&destination).unwrap_err().to_string();
         assert!(e.contains("db.boltfs-new is in the way: "), "{e}");
+    }
+
+    #[test]
+    fn a_destination_that_cannot_be_identified_stays() {
+        let directory = tempfile::tempdir().unwrap();
+        let destination = directory.path().join("db");
+        let old = tempfile::tempfile().unwrap();
+        let new = NewFile::start(&destination).unwrap();
+        std::os::unix::fs::symlink("missing", &destination).unwrap();
+
+        let result = new.put(Replace::This(&old));
+        assert!(matches!(result, Err(PutError::NotNamed(_))));
+        assert!(destination.is_symlink());
     }
 
     #[test]
