@@ -60,6 +60,10 @@ pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<()> {
             match grace_period(file) {
                 Some(grace) if waited < limit.max(grace) => limit = limit.max(grace),
                 _ => {
+                    // The holder may have released the lock while it was being examined.
+                    if matches!(file.try_lock(), Ok(true)) {
+                        return Ok(());
+                    }
                     deleted::refuse(file.path())?;
                     return Err(in_use_failure(file, timeout).with_kind(FailureKind::InUse));
                 }
@@ -360,6 +364,10 @@ fn parse_lockers(table: &str, lock_id: &str) -> Vec<u32> {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
+    use tempfile::NamedTempFile;
+
     use super::*;
 
     const TABLE: &str = "\
@@ -369,6 +377,43 @@ mod tests {
 3: FLOCK  ADVISORY  READ  14 fd:01:78 0 EOF
 4: FLOCK  ADVISORY  READ  15 00:2a:77 0 EOF
 ";
+
+    /// A locked file whose holder releases the lock just before the second attempt to take it.
+    struct ReleasedLate {
+        holder: NamedTempFile,
+        file: File,
+        attempts: Cell<u32>,
+    }
+
+    impl Lockable for ReleasedLate {
+        fn path(&self) -> &Path {
+            self.holder.path()
+        }
+
+        fn file(&self) -> &File {
+            &self.file
+        }
+
+        fn try_lock(&self) -> io::Result<bool> {
+            self.attempts.set(self.attempts.get() + 1);
+            if self.attempts.get() == 2 {
+                self.holder.as_file().unlock()?;
+            }
+            Ok(self.file.try_lock().is_ok())
+        }
+    }
+
+    #[test]
+    fn a_lock_that_is_released_while_its_holder_is_examined_is_taken() {
+        let holder = NamedTempFile::new().unwrap();
+        holder.as_file().lock().unwrap();
+        let file = ReleasedLate {
+            file: holder.reopen().unwrap(),
+            holder,
+            attempts: Cell::new(0),
+        };
+        assert!(take(&file, Duration::ZERO).is_ok());
+    }
 
     #[test]
     fn only_holders_of_this_files_flock_are_named() {
