@@ -34,7 +34,7 @@ pub fn convert(schema: &Schema, object: &Node, api_version: &str) -> Option<Node
         // The encoder rejects a field that this version lacks.
         let ignored = &["apiVersion", "kind"];
         let encoded =
-            Encoder { schema }.encode_message(id, &converted, &FieldPath::Object, ignored);
+            Encoder::strict(schema).encode_message(id, &converted, &FieldPath::Object, ignored);
         return encoded.is_ok().then_some(converted);
     }
     // Without a conversion webhook, the versions of a custom resource differ only in apiVersion.

@@ -8,7 +8,7 @@ use super::format::{cbor, json};
 use super::node::{MapMember, Node, Value};
 use super::scalar;
 use super::schema::{FieldType, MessageId, Schema};
-use super::validation_error::{FieldPath, Reason, ValidationError};
+use super::validation_error::{FieldPath, ValidationError};
 use crate::view;
 
 /// Reads a stored value that is an object in JSON or CBOR; `None` for any other value.
@@ -42,13 +42,8 @@ pub fn encode(
         && let Some(metadata) = node.get("metadata")
     {
         let place = FieldPath::Field(&FieldPath::Object, "metadata");
-        let checked = Encoder { schema }.encode_message(id, metadata, &place, &[]);
         // The server prunes unknown metadata fields of a custom resource.
-        if let Err(error) = checked
-            && error.reason != Reason::UnknownField
-        {
-            return Err(error);
-        }
+        Encoder::pruning(schema).encode_message(id, metadata, &place, &[])?;
     }
     if previous.is_some_and(|previous| previous.starts_with(cbor::MAGIC)) {
         return cbor::write(&node);

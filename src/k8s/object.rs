@@ -226,7 +226,8 @@ pub fn encode(
         }
         return custom_resources::encode(schema, node, previous);
     };
-    let message = Encoder { schema }.encode_message(id, node, &object, &["apiVersion", "kind"])?;
+    let message =
+        Encoder::strict(schema).encode_message(id, node, &object, &["apiVersion", "kind"])?;
     let envelope = Envelope {
         api_version,
         kind,

@@ -25,11 +25,27 @@ type Result<T> = std::result::Result<T, ValidationError>;
 /// A schema-driven protobuf encoder.
 #[derive(Debug, Clone, Copy)]
 pub struct Encoder<'t> {
-    /// The schema.
-    pub schema: &'t Schema,
+    schema: &'t Schema,
+    skips_unknown_fields: bool,
 }
 
-impl Encoder<'_> {
+impl<'t> Encoder<'t> {
+    /// Returns an encoder that rejects unknown fields.
+    pub fn strict(schema: &'t Schema) -> Encoder<'t> {
+        Encoder {
+            schema,
+            skips_unknown_fields: false,
+        }
+    }
+
+    /// Returns an encoder that skips unknown fields, at any depth.
+    pub fn pruning(schema: &'t Schema) -> Encoder<'t> {
+        Encoder {
+            schema,
+            skips_unknown_fields: true,
+        }
+    }
+
     /// Encodes a message. `ignored` names members that do not belong to the message.
     ///
     /// # Errors
@@ -58,7 +74,7 @@ impl Encoder<'_> {
             let is_known = ignored.contains(&&*member.name)
                 || member.name == UNKNOWN
                 || self.has_member(message, &member.name);
-            if !is_known {
+            if !is_known && !self.skips_unknown_fields {
                 let below = FieldPath::Field(path, &member.name);
                 return Err(below.refuse(member.line, Reason::UnknownField));
             }

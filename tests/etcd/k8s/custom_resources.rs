@@ -99,3 +99,16 @@ fn unquoted_scalars_are_read_as_kubectl_reads_them() {
         "{refusal}"
     );
 }
+
+#[test]
+fn an_unknown_metadata_field_does_not_hide_a_wrong_type() {
+    for unknown_field in ["colour: red", "ownerReferences: [{colour: red}]"] {
+        let object =
+            format!("apiVersion: example.com/v1\nkind: Foo\nmetadata:\n  {unknown_field}\n");
+        assert!(save(object.as_bytes(), None).is_ok(), "{object}");
+
+        let wrong_type = format!("{object}  finalizers: 5\n");
+        let refusal = save(wrong_type.as_bytes(), None).unwrap_err().to_string();
+        assert!(refusal.contains("metadata.finalizers"), "{refusal}");
+    }
+}
