@@ -18,6 +18,7 @@ use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
 use crate::k8s::display::{ObjectForm, ShownValue};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
+use crate::view::size::size;
 use crate::view::{text, visible};
 
 /// Maximum input size, in bytes.
@@ -123,7 +124,7 @@ fn read_input(request: &DecodeArgs) -> Result<Vec<u8>> {
     let mut input = Vec::new();
     let read = match &request.file {
         Some(path) => {
-            File::open(path).and_then(|file| file.take(MAX_INPUT).read_to_end(&mut input))
+            File::open(path).and_then(|file| file.take(MAX_INPUT + 1).read_to_end(&mut input))
         }
         None if io::stdin().is_terminal() => {
             return Err(Failure::new(
@@ -131,7 +132,10 @@ fn read_input(request: &DecodeArgs) -> Result<Vec<u8>> {
                 "Type: etcdctl get KEY | boltfs etcd decode",
             ));
         }
-        None => io::stdin().lock().take(MAX_INPUT).read_to_end(&mut input),
+        None => io::stdin()
+            .lock()
+            .take(MAX_INPUT + 1)
+            .read_to_end(&mut input),
     };
     read.map_err(|e| {
         let from = request
@@ -142,6 +146,12 @@ fn read_input(request: &DecodeArgs) -> Result<Vec<u8>> {
             });
         Failure::new(format!("cannot read {from}: {e}"), "Check the path.")
     })?;
+    if input.len() as u64 > MAX_INPUT {
+        return Err(Failure::new(
+            format!("the input is larger than {}", size(MAX_INPUT)),
+            "Decode fewer keys at a time, or read a snapshot: boltfs etcd get SNAPSHOT",
+        ));
+    }
     Ok(input)
 }
 
