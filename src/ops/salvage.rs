@@ -110,6 +110,10 @@ impl SalvageRequest {
             Some(file) => Some(resolve_new(file, NewFileOption::Report, database, None)?),
             None => None,
         };
+        if report.as_ref() == Some(&target) {
+            let what = format!("{} is the output and the report", target.maybe_quote());
+            return Err(Failure::new(what, "Give two names."));
+        }
         Ok(NewFiles { target, report })
     }
 
@@ -146,10 +150,6 @@ impl SalvageRequest {
     fn salvage_file(&self) -> Result<SalvagedFile> {
         let path = database::find(&self.database)?;
         let NewFiles { target, report } = self.resolve(&path)?;
-        if report.as_ref() == Some(&target) {
-            let what = format!("{} is the output and the report", target.maybe_quote());
-            return Err(Failure::new(what, "Give two names."));
-        }
         let _claim = output_lock::claim(&target)?;
         warn_of_edits(&path);
         let progress = Progress::shown(&path);

@@ -185,6 +185,8 @@ fn check_repair_and_salvage_report_one_plan() {
     let plan = run_json(&dirs.case, 1, "check d")["data_directory"]["plan"].take();
     assert_ne!(plan["missing_revisions"], json!([]));
     dirs.sh("chmod 600 d/member/snap/db");
+    dirs.exits(2, "salvage d saved --report saved");
+    assert!(!dirs.case.join("saved").exists());
     dirs.exits(1, "salvage d saved --report report");
     assert_eq!(dirs.sh("stat -c %a saved report"), "600\n600\n");
     let report: Value = serde_json::from_str(&dirs.sh("cat report")).expect("JSON");
