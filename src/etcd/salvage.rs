@@ -25,7 +25,7 @@ pub fn missing_revisions(snapshot: &Snapshot) -> Vec<RangeInclusive<i64>> {
         let first = last.main.saturating_add(1);
         let is_next = main == first && sub == 0;
         let is_same = main == last.main;
-        if is_same && sub > last.sub + 1 {
+        if is_same && sub > last.sub.saturating_add(1) {
             missing.push(main..=main);
         } else if !is_next && !is_same {
             let last_missing = if sub == 0 { main - 1 } else { main };

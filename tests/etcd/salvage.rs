@@ -14,9 +14,10 @@ use boltfs::etcd::mvcc::record::Record;
 
 use crate::common::disk::MemDisk;
 use crate::common::etcd::etcdctl;
+use crate::common::fs::{database, tree, value};
 use crate::common::mount::boltfs;
 use crate::common::process::run_with_input;
-use crate::common::{Etcd, Mount, Rng, TempDir};
+use crate::common::{Etcd, Mount, Node, Rng, TempDir, Tree};
 use crate::support::keys::{
     indexed_keys, open, save_snapshot, send_random_changes, served_keys_at, served_revision,
     served_state, start_restored, unpack,
@@ -365,4 +366,19 @@ fn a_stale_top_page_loses_no_key_of_a_file_or_a_data_directory() {
         (Some(1), all.clone())
     );
     assert_eq!(salvaged_keys(&alone, &[]), (Some(1), all));
+}
+
+#[test]
+fn the_highest_sub_revision_does_not_overflow() {
+    let put_key = [&2i64.to_be_bytes()[..], b"_", &i64::MAX.to_be_bytes()].concat();
+    let tombstone_key = [&put_key[..], b"t"].concat();
+    // A KeyValue with only the key `k`.
+    let record = value(b"\x0a\x01k");
+    let records = Tree {
+        seq: 0,
+        nodes: [(put_key, record.clone()), (tombstone_key, record)].into(),
+    };
+    let bytes = database(&tree([("key", Node::Bucket(records))]), 4096);
+    let snapshot = Snapshot::open(Map::from(bytes), Default::default()).unwrap();
+    assert_eq!(etcd::salvage::missing_revisions(&snapshot), [2..=2]);
 }
