@@ -139,3 +139,18 @@ fn files_of_a_killed_command_are_removed_or_reported() {
     case.sh_ok("boltfs apply tmp/*/db");
     assert_eq!(case.value("b", "text").as_deref(), Some("kept"));
 }
+
+#[cfg(feature = "mount")]
+#[test]
+fn a_temporary_directory_without_locks_is_refused() {
+    let case = Case::rich();
+    // The attempt to mount comes first, and takes two locks.
+    let output = case.sh(&format!(
+        "{NO_MOUNT}
+         mkdir tmp
+         export TMPDIR=$PWD/tmp
+         no_mount strace -o trace -e inject=flock:error=ENOLCK:when=3+ boltfs db -- true"
+    ));
+    assert_failed(&output, 1, "TMPDIR=");
+    assert_eq!(count_leftovers(&case), 0);
+}

@@ -208,10 +208,12 @@ fn describe_edits(directory: &Path) -> Result<String> {
 
 /// Creates a directory in `temporary`. Returns its path and its lock.
 fn create_private_directory(temporary: &Path) -> nix::Result<(PathBuf, File)> {
+    /// After so many failures, the cause is the file system and not a race.
+    const LOCK_ATTEMPTS: usize = 20;
     let template = temporary.join(format!("{DIRECTORY_PREFIX}XXXXXX"));
     // Until the directory is locked, another boltfs may take it for stale, and lock and remove it.
-    // Each retry uses a new name.
-    loop {
+    // Each attempt uses a new name.
+    for _ in 0..LOCK_ATTEMPTS {
         let private = nix::unistd::mkdtemp(&template)?;
         if let Some(lock) = try_lock_directory(&private)
             && private.exists()
@@ -221,7 +223,9 @@ fn create_private_directory(temporary: &Path) -> nix::Result<(PathBuf, File)> {
             fcntl_setfd(&lock, FdFlags::empty()).map_err(|_| nix::errno::Errno::EBADF)?;
             return Ok((private, lock));
         }
+        let _ = fs::remove_dir(&private);
     }
+    Err(nix::errno::Errno::ENOLCK)
 }
 
 /// Locks a directory, if this user owns it and no other process holds its lock.
