@@ -58,6 +58,17 @@ fn a_failed_sync_of_a_copy_is_no_commit() {
 }
 
 #[test]
+fn a_failed_sync_of_a_repaired_copy_is_no_commit() {
+    let case = Case::of_fixture("freelist-zeroed.db");
+    let output = case.sh(
+        "strace -f -o trace -e inject=fdatasync:error=EIO:when=2 boltfs repair db --output out",
+    );
+    assert_failed(&output, 1, "Input/output error");
+    assert!(!output.stderr.contains("not known"), "{output}");
+    assert!(!case.join("out").exists());
+}
+
+#[test]
 fn messages_name_lost_content_before_a_wrong_freelist() {
     let case = Case::new();
     let mut bytes = fs::read(case.db()).unwrap();

@@ -252,7 +252,7 @@ impl Transaction {
         let source = &self.file;
         let write = || {
             let new = copy::start(source, self.target(), 0, &self.progress)?;
-            let done = write(&new.file)?;
+            let done = write(&new.file).map_err(copy::abandoned)?;
             new.finish(
                 source.file(),
                 &done.meta,
