@@ -166,7 +166,7 @@ fn the_man_page_has_its_sections_and_examples() {
         "{text}"
     );
     assert!(
-        !text.contains(['\u{2010}', '\u{2212}', '\u{2019}']) || !text.contains('`'),
+        !text.contains(['\u{2010}', '\u{2212}', '\u{2019}']),
         "{text}"
     );
 }
