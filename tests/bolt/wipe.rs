@@ -179,7 +179,7 @@ fn a_power_cut_leaves_all_content() {
     }
 }
 
-// Proves R34.
+// Proves R34, R38.
 #[test]
 fn a_kill_or_an_error_leaves_all_content() {
     let directory = TempDir::new("wipe-steps");

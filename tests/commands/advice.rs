@@ -49,7 +49,7 @@ fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
     assert!(!printed.contains("rename it to"), "{printed}");
 }
 
-// Proves U10.
+// Proves U53.
 #[test]
 fn sequence_shows_every_refusal_that_force_overrides() {
     let case = case_with_users();
@@ -72,7 +72,7 @@ fn sequence_shows_every_refusal_that_force_overrides() {
     );
 }
 
-// Proves U10.
+// Proves U53.
 #[test]
 fn the_help_names_every_refusal_that_force_overrides() {
     let case = Case::new();

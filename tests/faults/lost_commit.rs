@@ -60,7 +60,7 @@ fn assert_salvaged(case: &Case, file: &str) {
     case.sh_ok(&lines);
 }
 
-// Proves D20.
+// Proves D20, D49.
 #[test]
 fn every_writer_refuses_until_it_is_forced() {
     for writer in WRITERS {
@@ -85,7 +85,7 @@ fn a_damaged_older_meta_stops_no_writer() {
     }
 }
 
-// Proves D20.
+// Proves D20, D49.
 #[test]
 fn a_backup_or_an_output_keeps_the_commit() {
     for writer in ["put db notes/new /dev/null", "repair db"] {

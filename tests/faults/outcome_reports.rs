@@ -94,7 +94,7 @@ fn messages_name_lost_content_before_a_wrong_freelist() {
     }
 }
 
-// Proves R34.
+// Proves R34, R38.
 #[test]
 fn the_next_wipe_finishes_one_that_was_interrupted() {
     let case = Case::new();

@@ -9,7 +9,7 @@ use crate::syscall_errors::inject;
 /// The first `HashSet` of each thread calls `getrandom`, and panics if that fails.
 const FAULT: &str = "error=EIO";
 
-// Proves T22.
+// Proves T22, T114.
 #[test]
 fn a_panic_fails_one_request_and_commits_nothing() {
     // Panic on a FUSE thread, and on the thread of a control command.

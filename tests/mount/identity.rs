@@ -165,7 +165,7 @@ fn run_and_interrupt(case: &Case, args: &[&str], seconds: u64) -> Output {
 
 /// A command names the stopped daemon that it waits for, and interrupting the command has no
 /// effect.
-// Proves T32.
+// Proves T32, T115.
 #[test]
 fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
     let case = Case::new();

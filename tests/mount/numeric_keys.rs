@@ -82,7 +82,7 @@ fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
     );
 }
 
-// Proves U10.
+// Proves U52.
 #[test]
 fn a_sequence_that_repeats_ids_needs_force() {
     let case = application();

@@ -90,7 +90,7 @@ fn a_contradiction_is_found_between_distant_lines_and_with_the_database() {
     assert_refused(&case, "db", view, &["line 1 of in: ", "etcd's keys"]);
 }
 
-// Proves U13.
+// Proves U54.
 #[test]
 fn a_truncated_dump_is_refused() {
     let case = Case::new();

@@ -184,6 +184,7 @@ fn the_documented_command_restores_quorum_without_an_edit() {
 }
 
 /// A commit writes a new WAL, which does not belong to the database's older state.
+// Proves K277.
 #[test]
 fn a_rollback_to_a_state_of_another_wal_needs_force() {
     let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 2));
@@ -205,6 +206,7 @@ fn a_rollback_to_a_state_of_another_wal_needs_force() {
     assert_eq!(key_names(&dirs.start("d")), ["/old/1", "/old/2"]);
 }
 
+// Proves K277.
 #[test]
 fn a_rollback_of_a_commit_by_etcd_needs_no_force() {
     let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 2));

@@ -34,7 +34,7 @@ fn a_small_database_is_checked_before_the_mount() {
     case.boltfs(&["umount", "mnt"]).expect_success();
 }
 
-// Proves D7, D26, D27.
+// Proves D7, D26, D27, D50.
 #[test]
 fn a_sound_database_gets_no_warning() {
     let sound = Case::new();
@@ -121,7 +121,7 @@ fn a_large_database_is_checked_in_the_background() {
 }
 
 /// A read can reach corruption that no check has reported.
-// Proves D7, D26, D27.
+// Proves D7, D26, D27, D50.
 #[test]
 fn each_damaged_place_is_reported_once() {
     // Only the size decides whether the check is skipped, so a sparse file is sufficient.

@@ -59,7 +59,7 @@ fn branch_and_inline_offsets(snapshot: &Snapshot) -> (usize, usize) {
     )
 }
 
-// Proves D13.
+// Proves D13, D48.
 #[test]
 fn a_page_that_hides_all_its_keys_is_kept() {
     let case = Case::with(|db| fs::write(db, fixture()).unwrap());
@@ -118,7 +118,7 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     );
 }
 
-// Proves D13.
+// Proves D13, D48.
 #[test]
 fn a_page_that_hides_some_of_its_keys_is_kept() {
     let sound = sound_fixture();
