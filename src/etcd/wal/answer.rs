@@ -48,6 +48,7 @@ impl Answer {
 
     /// Returns `then` if this answer holds, and else `otherwise`.
     pub fn select(self, then: Answer, otherwise: Answer) -> Answer {
+        // The last term keeps the result certain if both alternatives are `Yes`.
         self.and(then)
             .or((!self).and(otherwise))
             .or(then.and(otherwise))

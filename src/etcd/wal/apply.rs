@@ -54,6 +54,7 @@ pub(super) struct Applier<'a> {
     /// The new MVCC records, in revision order.
     pub records: Vec<(RecordKey, KeyValue<'a>)>,
     pub revision: i64,
+    /// The compact revision; -1 before the first compaction, as in etcd.
     pub compacted: i64,
     attached: Attached<'a>,
     /// The number of requests that failed, as they do in etcd.
@@ -111,7 +112,7 @@ impl<'a> Applier<'a> {
             self.refused += 1;
             return Ok(());
         }
-        let is_done = match request {
+        let is_accepted = match request {
             Request::Nothing | Request::Auth(_) => true,
             Request::ClusterVersion(version)
             | Request::V2 {
@@ -152,7 +153,7 @@ impl<'a> Applier<'a> {
                 return Err(ReplayError::Unknown(index, reason));
             }
         };
-        self.refused += u64::from(!is_done);
+        self.refused += u64::from(!is_accepted);
         Ok(())
     }
 

@@ -25,6 +25,7 @@ use super::evaluate::{KnownOutcome, Lookup, evaluate};
 use super::key_state::KeyState;
 use super::read::{IndexRange, Wal};
 use super::request::{CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn};
+use super::timeline::EMPTY_REVISION;
 use crate::bolt::Snapshot;
 use crate::etcd::membership::members::added_member;
 use crate::etcd::membership::members::raft;
@@ -173,25 +174,25 @@ struct Walk<'a> {
     /// An entry seen so far revokes a lease.
     has_revocation: bool,
     /// The keys and ranges that the entries seen so far may have changed.
-    put: HashSet<&'a [u8]>,
-    deleted: HashSet<&'a [u8]>,
-    ranges: Vec<KeyRange<'a>>,
+    put_keys: HashSet<&'a [u8]>,
+    deleted_keys: HashSet<&'a [u8]>,
+    deleted_ranges: Vec<KeyRange<'a>>,
     /// The revision before the entries seen so far is at most this.
     revision: i64,
-    /// The most recently modified live keys, the newest last.
-    recent: Vec<(i64, &'a [u8])>,
+    /// The `mod_revision` and the name of the most recently modified live keys, the newest last.
+    recent_keys: Vec<(i64, &'a [u8])>,
 }
 
 impl<'a> Walk<'a> {
     fn new(base: &'a Snapshot, index: &'a Index, cluster: &Cluster, wal: &Wal<'a>) -> Walk<'a> {
-        let mut recent = BinaryHeap::new();
+        let mut recent_keys = BinaryHeap::new();
         for kv in index.iter(base) {
-            recent.push(Reverse((kv.mod_revision, kv.key)));
-            if recent.len() > RECENT_KEYS {
-                recent.pop();
+            recent_keys.push(Reverse((kv.mod_revision, kv.key)));
+            if recent_keys.len() > RECENT_KEYS {
+                recent_keys.pop();
             }
         }
-        let recent = recent.into_sorted_vec().into_iter().rev();
+        let recent_keys = recent_keys.into_sorted_vec().into_iter().rev();
         // etcd 3.4 disarms an alarm without advancing `consistent_index`.
         let is_disarmed = wal
             .after(cluster.consistent_index.unwrap_or(0))
@@ -206,23 +207,23 @@ impl<'a> Walk<'a> {
             auth: Auth::read(base),
             can_refuse_all: !cluster.alarms.is_empty() || is_before_3_5 && is_disarmed,
             has_revocation: false,
-            put: HashSet::new(),
-            deleted: HashSet::new(),
-            ranges: Vec::new(),
+            put_keys: HashSet::new(),
+            deleted_keys: HashSet::new(),
+            deleted_ranges: Vec::new(),
             revision: index.revision(),
-            recent: recent.map(|Reverse(key)| key).collect(),
+            recent_keys: recent_keys.map(|Reverse(key)| key).collect(),
         }
     }
 
     fn run(mut self, wal: &Wal<'a>, indexes: RangeInclusive<u64>) -> Result<Continuity, Mismatch> {
         let newest = self
-            .recent
+            .recent_keys
             .last()
             .and_then(|&(_, key)| self.live_record(key));
         // The WAL has a put that can have created the newest live key.
-        let mut has_newest = false;
+        let mut has_newest_put = false;
         // The last entry that tries to update a live key.
-        let mut update = None;
+        let mut last_update_index = None;
         for entry in indexes.rev().filter_map(|index| wal.entry(index)) {
             let EntryData::Request(data) = entry.content else {
                 continue;
@@ -231,26 +232,26 @@ impl<'a> Walk<'a> {
                 continue;
             };
             let mut puts = Vec::new();
-            let mut deletes = false;
+            let mut has_deletion = false;
             transaction.visit(&mut |operation| match operation {
                 Operation::Put(put) => puts.push(*put),
-                other => deletes |= matches!(other, Operation::Delete(_)),
+                other => has_deletion |= matches!(other, Operation::Delete(_)),
             });
-            has_newest |=
+            has_newest_put |=
                 newest.is_some_and(|kv| puts.iter().any(|put| may_have_produced(put, &kv)));
             // Beyond the limit the walk refutes nothing, and only looks for the newest key.
-            if self.ranges.len() > MAX_RANGES {
-                if has_newest {
+            if self.deleted_ranges.len() > MAX_RANGES {
+                if has_newest_put {
                     break;
                 }
                 continue;
             }
             let has_written = self.has_written(data, &transaction);
             if !self.can_refuse_all && !puts.is_empty() && self.is_update(&transaction) {
-                update = update.or(Some(entry.index));
+                last_update_index = last_update_index.or(Some(entry.index));
             }
             // The first rule. A Txn with a deletion may have written by that alone.
-            if has_written && !deletes && !self.has_left_a_value(&puts) {
+            if has_written && !has_deletion && !self.has_left_a_value(&puts) {
                 return Err(Mismatch::Write(entry.index));
             }
             self.note_changes(&transaction);
@@ -259,10 +260,10 @@ impl<'a> Walk<'a> {
                 return Err(Mismatch::Write(entry.index));
             }
         }
-        if has_newest {
+        if has_newest_put {
             return Ok(Continuity::SharesWrites);
         }
-        match update {
+        match last_update_index {
             // Clients retry a failed update. If the newest key is older than the WAL, no update of
             // a live key has ever succeeded.
             Some(entry) => Err(Mismatch::Write(entry)),
@@ -292,13 +293,14 @@ impl<'a> Walk<'a> {
     }
 
     fn is_touched(&self, key: &[u8]) -> bool {
-        self.put.contains(key)
-            || self.deleted.contains(key)
-            || self.ranges.iter().any(|range| range.contains(key))
+        self.put_keys.contains(key)
+            || self.deleted_keys.contains(key)
+            || self.deleted_ranges.iter().any(|range| range.contains(key))
     }
 
-    /// Returns true if an entry certainly created a revision. Had it written nothing, its
-    /// comparisons would have seen the live keys; so it wrote if it writes on those.
+    /// Returns true if an entry certainly created a revision. Suppose that it wrote nothing: then
+    /// it saw the untouched keys as the snapshot has them. If it writes in that state, the
+    /// supposition is false.
     fn has_written(&self, data: &[u8], transaction: &Txn<'a>) -> bool {
         let evaluation = evaluate(transaction, self, KnownOutcome::default());
         !self.can_refuse_all
@@ -331,12 +333,14 @@ impl<'a> Walk<'a> {
     fn note_changes(&mut self, transaction: &Txn<'a>) {
         transaction.visit(&mut |operation| match operation {
             Operation::Put(put) => {
-                self.put.insert(put.key);
+                self.put_keys.insert(put.key);
             }
             Operation::Delete(KeyRange { key, end: [] }) => {
-                self.deleted.insert(key);
+                self.deleted_keys.insert(key);
             }
-            Operation::Delete(range) if !self.ranges.contains(range) => self.ranges.push(*range),
+            Operation::Delete(range) if !self.deleted_ranges.contains(range) => {
+                self.deleted_ranges.push(*range)
+            }
             _ => {}
         });
     }
@@ -346,14 +350,14 @@ impl<'a> Walk<'a> {
     fn step_back(&mut self) -> bool {
         self.revision = self.revision.saturating_sub(1);
         while let Some((_, key)) = self
-            .recent
+            .recent_keys
             .pop_if(|(modified, _)| *modified > self.revision)
         {
-            if !self.put.contains(key) {
+            if !self.put_keys.contains(key) {
                 return false;
             }
         }
-        self.revision >= 1
+        self.revision >= EMPTY_REVISION
     }
 }
 

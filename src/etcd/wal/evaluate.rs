@@ -129,7 +129,7 @@ fn choose_actions<'a>(
         .fold(Answer::Yes, Answer::and);
     let succeeds =
         compared.unless_unknown(|| known.implies_success(txn).map_or(compared, Answer::certain));
-    // Another operation may have created the revision, so it shows nothing of a nested Txn.
+    // A nested Txn need not have written: another operation may have created the revision.
     let known = KnownOutcome {
         has_written: false,
         ..known
@@ -177,20 +177,20 @@ impl<'a> KnownOutcome<'a> {
 
 /// Answers whether `compare` holds for each key of its range, or for a missing key if it has none.
 fn evaluate_compare<'a>(compare: &Compare<'a>, lookup: &impl Lookup<'a>) -> Answer {
-    let mut each = Answer::Yes;
+    let mut holds_for_each = Answer::Yes;
     let mut has_keys = Answer::No;
     for state in lookup.states(compare.keys) {
         has_keys = has_keys.or(state.exists());
-        each = each.and(match state {
+        holds_for_each = holds_for_each.and(match state {
             KeyState::Absent => Answer::Yes,
             KeyState::Present(fields) => fields.satisfies(compare),
             KeyState::Unknown => Answer::UNKNOWN,
         });
-        if each == Answer::No {
+        if holds_for_each == Answer::No {
             break;
         }
     }
-    let holds = each.and(has_keys.or(Answer::certain(satisfies(None, compare))));
+    let holds = holds_for_each.and(has_keys.or(Answer::certain(satisfies(None, compare))));
     holds.unless_unknown(|| Answer::likely(lookup.is_likely(compare)))
 }
 

@@ -112,13 +112,13 @@ pub(super) fn read(file: &[u8], at: usize) -> Option<Result<WalRecord<'_>, Frame
         0
     };
     let len = head & LEN_MASK;
-    let used = usize::try_from(len + padding).unwrap_or(usize::MAX);
-    if rest.len() < used {
+    let padded_len = usize::try_from(len + padding).unwrap_or(usize::MAX);
+    if rest.len() < padded_len {
         return Some(Err(FrameError::Truncated));
     }
-    // `len` is at most `used`.
+    // `len` is at most `padded_len`.
     let message = rest.get(..len as usize).unwrap_or_default();
-    Some(parse(message, at + UNIT + used))
+    Some(parse(message, at + UNIT + padded_len))
 }
 
 /// Returns the offset after the record at `at`, which may lie past the end of the file. Returns

@@ -50,7 +50,7 @@ pub use self::evidence::{CompactedDatabase, Requests};
 use self::simulate::{InitialState, PossibleChange, StepOutcome};
 pub use self::uncertainty::Uncertainty;
 use self::uncertainty::UncertaintyBuilder;
-use super::timeline::Timeline;
+use super::timeline::{EMPTY_REVISION, Timeline};
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::root_edits;
@@ -198,8 +198,7 @@ impl<'a> RebuiltRevisions<'a> {
 fn solve_timeline(evidence: &HistoryFacts<'_>, start: InitialState) -> Option<Timeline> {
     let mut timeline = Timeline::new(evidence.steps.len(), evidence.revision);
     if start == InitialState::Empty {
-        // An empty etcd is at revision 1.
-        timeline.lower_max(0, 1);
+        timeline.lower_max(0, EMPTY_REVISION);
     } else if let Some(revision) = evidence.first_revision_in_wal() {
         // By the second premise, a request of the WAL has created this revision.
         timeline.lower_max(0, revision - 1);

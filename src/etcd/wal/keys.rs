@@ -63,16 +63,16 @@ impl<'a> LiveKeys<'a> {
         } else {
             end
         };
-        let (upper, last) = if is_unbounded {
+        let (upper_bound, end_position) = if is_unbounded {
             (Bound::Unbounded, self.index.len())
         } else {
             (Bound::Excluded(end), self.first_from(end))
         };
         let changed = self
             .changed
-            .range::<[u8], _>((Bound::Included(start), upper));
+            .range::<[u8], _>((Bound::Included(start), upper_bound));
         let mut changed = changed.map(|(&key, &state)| (key, state)).peekable();
-        let mut stored = (self.first_from(start)..last)
+        let mut stored = (self.first_from(start)..end_position)
             .filter_map(|position| self.read(position))
             .peekable();
         let merged = std::iter::from_fn(move || {

@@ -153,9 +153,9 @@ impl<'a> Wal<'a> {
         wal
     }
 
-    fn read_segment(&mut self, number: usize, written: usize, checksum: &mut Option<u32>) {
+    fn read_segment(&mut self, number: usize, written_len: usize, checksum: &mut Option<u32>) {
         let file = self.segments.get(number).map_or(&[][..], |file| file.bytes);
-        let mut search = RecordSearch::new(file, written);
+        let mut search = RecordSearch::new(file, written_len);
         if search.end == 0 {
             self.add_damage(number, 0..0, FrameError::Empty, ANY_NUMBER_OF_ENTRIES);
             *checksum = None;
@@ -176,10 +176,11 @@ impl<'a> Wal<'a> {
                 index: self.hard_state.commit,
                 term: self.term(self.hard_state.commit).unwrap_or(0),
             });
-            let highest = self.highest_index_before(number);
+            let highest_index = self.highest_index_before(number);
             let resume = search.resume_after(at, |record| {
                 let most_entries = ((record.next - at) / UNIT) as u64;
-                can_follow(record, committed, highest.saturating_add(most_entries))
+                let index_limit = highest_index.saturating_add(most_entries);
+                can_follow(record, committed, index_limit)
             });
             let end = resume.map_or(search.end, |next| next.at);
             let is_last = resume.is_none() && number + 1 == self.segments.len();
@@ -229,6 +230,7 @@ impl<'a> Wal<'a> {
         Ok(record.next)
     }
 
+    /// Records damage in segment `number`, which has destroyed at most `entries` raft entries.
     fn add_damage(&mut self, number: usize, bytes: Range<usize>, error: FrameError, entries: u64) {
         let file = self.segments.get(number).map_or("", |file| file.name);
         self.damage.push(WalDamage {

@@ -100,9 +100,9 @@ pub fn replay<'a>(
     base: &'a Snapshot,
     index: &'a Index,
     wal: &Wal<'a>,
-    until: ReplayLimit,
+    limit: ReplayLimit,
 ) -> Result<Replayed<'a>, ReplayError> {
-    replay_assuming(base, index, wal, until, Assumptions::default())
+    replay_assuming(base, index, wal, limit, Assumptions::default())
 }
 
 /// Like [`replay`], with assumptions about the behavior of the etcd that wrote the WAL.
@@ -113,7 +113,7 @@ pub fn replay_assuming<'a>(
     base: &'a Snapshot,
     index: &'a Index,
     wal: &Wal<'a>,
-    until: ReplayLimit,
+    limit: ReplayLimit,
     assumptions: Assumptions,
 ) -> Result<Replayed<'a>, ReplayError> {
     let cluster = Cluster::read(base);
@@ -137,8 +137,8 @@ pub fn replay_assuming<'a>(
         }
         state.collect_attached_keys(wal, applied);
         for entry in wal.after(applied) {
-            if until.entry.is_some_and(|last| entry.index > last)
-                || until.revision.is_some_and(|last| state.revision >= last)
+            if limit.entry.is_some_and(|last| entry.index > last)
+                || limit.revision.is_some_and(|last| state.revision >= last)
             {
                 break;
             }
@@ -157,7 +157,7 @@ pub fn replay_assuming<'a>(
     state.members.save(&stored, &mut state.buckets);
     set_consistent_index(&mut state, applied, last);
 
-    let is_at_revision = until.revision.is_some_and(|last| state.revision >= last);
+    let is_at_revision = limit.revision.is_some_and(|last| state.revision >= last);
     let uncommitted = if is_at_revision {
         0
     } else {
@@ -200,43 +200,43 @@ impl ClusterChanges {
 }
 
 /// Applies the changes of members, users and alarms in all runs of `wal`, from the consistent index
-/// of `base` up to the entry `last`. `base` has the keys and leases after that entry already.
-pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last: u64) -> ClusterChanges {
+/// of `base` up to the entry `last_index`. `base` already has the keys and leases of that time.
+pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last_index: u64) -> ClusterChanges {
     let Ok(index) = Index::latest_of(base, &mut |_| false) else {
         return ClusterChanges(Buckets::default());
     };
     let cluster = Cluster::read(base);
     let applied = cluster.consistent_index.unwrap_or(0);
     let mut state = Applier::new(base, &index, &cluster);
-    let mut end = EntryId {
+    let mut last_entry = EntryId {
         index: applied,
         term: cluster.term.unwrap_or(0),
     };
-    let mut left_out = Vec::new();
-    let is_unapplied = |entry: &RaftEntry<'_>| entry.index > applied && entry.index <= last;
+    let mut errors = Vec::new();
+    let is_unapplied = |entry: &RaftEntry<'_>| entry.index > applied && entry.index <= last_index;
     for entry in wal.all_entries().filter(is_unapplied) {
-        end = EntryId {
+        last_entry = EntryId {
             index: entry.index,
             term: entry.term,
         };
         if changes_cluster_state(&entry)
             && let Err(e) = state.apply(&entry)
         {
-            left_out.push(e);
+            errors.push(e);
         }
     }
-    match &left_out[..] {
+    match &errors[..] {
         [] => {}
         [only] => log::warn!("{only}. The entry was left out"),
         [first, rest @ ..] => {
             log::warn!("{first}. The entry and {} more were left out", rest.len())
         }
     }
-    raft::correct_membership(&mut state.members, wal, end.index, state.minor);
+    raft::correct_membership(&mut state.members, wal, last_entry.index, state.minor);
     state
         .members
         .save(&Membership::of_database(&cluster), &mut state.buckets);
-    set_consistent_index(&mut state, applied, end);
+    set_consistent_index(&mut state, applied, last_entry);
     ClusterChanges(state.buckets)
 }
 
@@ -267,10 +267,10 @@ fn set_consistent_index(state: &mut Applier<'_>, applied: u64, last: EntryId) {
     if last.index == applied {
         return;
     }
-    let number = |number: u64| Some(number.to_be_bytes().to_vec());
+    let encode = |number: u64| Some(number.to_be_bytes().to_vec());
     let buckets = &mut state.buckets;
-    buckets.set(META_BUCKET, CONSISTENT_INDEX, number(last.index));
+    buckets.set(META_BUCKET, CONSISTENT_INDEX, encode(last.index));
     if buckets.get(state.base, META_BUCKET, TERM).is_some() {
-        buckets.set(META_BUCKET, TERM, number(last.term));
+        buckets.set(META_BUCKET, TERM, encode(last.term));
     }
 }

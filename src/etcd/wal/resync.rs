@@ -67,20 +67,20 @@ impl<'a> RecordSearch<'a> {
         }
     }
 
-    /// Returns the first verified record after the damage at `damaged` that `is_plausible` accepts.
+    /// Returns the first verified record after the offset `damage_at` that `is_plausible` accepts.
     pub fn resume_after(
         &mut self,
-        damaged: usize,
+        damage_at: usize,
         is_plausible: impl Fn(&WalRecord<'a>) -> bool,
     ) -> Option<Resume> {
         // All later bytes are the value of that record, which can hold a piece of another WAL.
-        if frame::is_cut(self.file, damaged) {
+        if frame::is_cut(self.file, damage_at) {
             return None;
         }
-        let cost = self.cost_of_failed_read(damaged)?;
+        let cost = self.cost_of_failed_read(damage_at)?;
         self.budget = self.budget.checked_sub(cost)?;
 
-        let mut at = damaged;
+        let mut at = damage_at;
         while at < self.end {
             let Some(first) = frame::read_canonical(self.file, at) else {
                 at += UNIT;
@@ -97,22 +97,30 @@ impl<'a> RecordSearch<'a> {
                 }
             }
             // A value can hold a piece of another WAL, so the damaged record is not searched.
-            at = if at == damaged { first.next } else { at + UNIT };
+            at = if at == damage_at {
+                first.next
+            } else {
+                at + UNIT
+            };
         }
         None
     }
 
     /// Returns the number of bytes that the reader may have parsed and checksummed before it
-    /// rejected the record at `damaged`. Returns `None` if the file ends before the length.
+    /// rejected the record at `damage_at`. Returns `None` if the file ends before the length.
     ///
     /// Reading can resume inside these bytes. If they were not charged to the budget, a segment of
     /// many damaged records that each claim the rest of the file would take quadratic time.
-    fn cost_of_failed_read(&self, damaged: usize) -> Option<usize> {
-        let rest = self.file.get(damaged..)?;
+    fn cost_of_failed_read(&self, damage_at: usize) -> Option<usize> {
+        let rest = self.file.get(damage_at..)?;
         // The low half of the length field suffices for a segment below 4 GiB.
-        let claimed = u32::from_le_bytes(*rest.first_chunk()?) as usize;
+        let claimed_len = u32::from_le_bytes(*rest.first_chunk()?) as usize;
         // The reader rejects a record that is longer than the file without parsing it.
-        Some(if claimed <= rest.len() { claimed } else { 0 })
+        Some(if claimed_len <= rest.len() {
+            claimed_len
+        } else {
+            0
+        })
     }
 
     /// Returns an upper bound for the number of raft entries in the bytes `from..to`.

@@ -212,7 +212,7 @@ fn a_new_cluster_has_a_readable_wal() {
     let (name, _) = cluster.snapshot();
     assert_eq!(name, "0000000000000001-0000000000000003.snap");
 
-    let refused = |members: &[(&str, &str)], own| {
+    let error_for = |members: &[(&str, &str)], own| {
         let members = members
             .iter()
             .map(|(name, url)| (name.to_string(), vec![url.to_string()]));
@@ -220,8 +220,8 @@ fn a_new_cluster_has_a_readable_wal() {
             .unwrap_err()
             .to_string()
     };
-    assert_eq!(refused(&[("a", "u")], "b"), "b is not among the members");
-    let same = refused(&[("a", "u"), ("b", "u")], "b");
+    assert_eq!(error_for(&[("a", "u")], "b"), "b is not among the members");
+    let same = error_for(&[("a", "u"), ("b", "u")], "b");
     assert_eq!(same, "a and b have the same peer URLs");
 }
 

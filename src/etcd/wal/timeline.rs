@@ -7,6 +7,9 @@ use std::mem;
 
 use super::answer::Answer;
 
+/// The revision of an etcd that has never had a key.
+pub const EMPTY_REVISION: i64 = 1;
+
 /// A number that is known to lie in `min..=max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Interval {
@@ -84,9 +87,12 @@ impl Timeline {
             0 => Answer::No,
             _ => Answer::UNKNOWN,
         });
+        let any_revision = Interval {
+            min: EMPTY_REVISION,
+            max,
+        };
         Timeline {
-            // An empty etcd is at revision 1.
-            revisions: vec![Interval { min: 1, max }; limits.len() + 1],
+            revisions: vec![any_revision; limits.len() + 1],
             wrote: wrote.collect(),
             limits,
             is_consistent: true,

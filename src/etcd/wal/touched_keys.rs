@@ -18,7 +18,7 @@ pub(super) struct TouchedKeys<'a> {
     /// to, which needs permission for their other keys.
     pub leases: HashSet<i64>,
     /// The keys that were seen with one of these leases.
-    leased: HashSet<Vec<u8>>,
+    leased_keys: HashSet<Vec<u8>>,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -124,9 +124,9 @@ impl<'a> TouchedKeys<'a> {
         }
         // A later record of the key can detach it from the lease, so that record is needed too.
         if self.leases.contains(&kv.lease) {
-            self.leased.insert(kv.key.to_vec());
+            self.leased_keys.insert(kv.key.to_vec());
         }
-        self.leased.contains(kv.key)
+        self.leased_keys.contains(kv.key)
     }
 }
 

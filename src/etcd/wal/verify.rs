@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 pub(in crate::etcd) use self::applied::AppliedState;
 use self::last_writes::LaterChanges;
-use self::records::Records;
+use self::records::{Records, WriteRequest};
 use self::values::ChangedValue;
 use super::entry::{EntryData, RaftEntry};
 use super::read::Wal;
@@ -32,7 +32,7 @@ pub(in crate::etcd) struct Verifier<'a> {
     touched: TouchedKeys<'a>,
     records: Records<'a>,
     /// The revision of the last put of a key that the WAL does not name.
-    last_foreign: Option<i64>,
+    last_foreign_revision: Option<i64>,
 }
 
 impl<'a> Verifier<'a> {
@@ -41,7 +41,7 @@ impl<'a> Verifier<'a> {
         Verifier {
             touched: TouchedKeys::collect(wal, 0),
             records: Records::default(),
-            last_foreign: None,
+            last_foreign_revision: None,
         }
     }
 
@@ -50,7 +50,7 @@ impl<'a> Verifier<'a> {
         if self.touched.select(&record.kv) {
             self.records.add(record);
         } else if !record.key.is_tombstone {
-            self.last_foreign = Some(record.key.revision.main);
+            self.last_foreign_revision = Some(record.key.revision.main);
         }
     }
 
@@ -61,7 +61,7 @@ impl<'a> Verifier<'a> {
         wal: &Wal<'a>,
         applied: Option<&AppliedState>,
     ) -> Vec<ChangedValue> {
-        values::find_changed(wal, &self.records, self.last_foreign, applied)
+        values::find_changed(wal, &self.records, self.last_foreign_revision, applied)
     }
 
     /// Iterates over the stored values of a key that the WAL names.
@@ -89,8 +89,7 @@ impl<'a> Verifier<'a> {
         // The revisions that etcd can have had after the current entry.
         let mut revisions = BTreeSet::from([applied.revision]);
         for entry in requests {
-            let index = entry.index;
-            let request = entry.request;
+            let WalRequest { index, request, .. } = entry;
             may_refuse_all |= changes_admission(&request);
             let may_be_refused = may_refuse_all || !applied.auth.permits_request(entry.data);
             if let Some(lease) = later.add_lease(&request)
@@ -99,11 +98,11 @@ impl<'a> Verifier<'a> {
             {
                 return Some(index);
             }
-            let (txn, revoked) = match request {
-                Request::Put(put) => (Txn::of_put(put), None),
-                Request::Delete(range) => (Txn::of_deletion(range), None),
-                Request::Transaction(txn) => (txn, None),
-                Request::Revoke(lease) => (Txn::default(), Some(lease)),
+            let write = match request {
+                Request::Put(put) => WriteRequest::Txn(Txn::of_put(put)),
+                Request::Delete(range) => WriteRequest::Txn(Txn::of_deletion(range)),
+                Request::Transaction(txn) => WriteRequest::Txn(txn),
+                Request::Revoke(lease) => WriteRequest::Revoke(lease),
                 Request::Grant { id, .. } => {
                     leases.remove(&id);
                     continue;
@@ -112,30 +111,27 @@ impl<'a> Verifier<'a> {
                 _ => continue,
             };
 
-            // After the request for the last compaction, no entry has created a compacted revision.
-            let is_after_compaction = compaction.is_some_and(|compaction| index > compaction);
-            let lowest = if is_after_compaction {
-                applied.compacted
-            } else {
-                applied.compacted.saturating_add(1)
-            };
+            let min_revision = min_verifiable_revision(applied.compacted, compaction, index);
             let records = &self.records;
-            let can_follow = revisions.first().is_some_and(|&first| first >= lowest);
+            let can_follow = revisions.first().is_some_and(|&at| at >= min_revision);
             if can_follow && revisions.len() < MAX_REVISIONS {
-                let idle = revisions.iter().copied().filter(|&at| {
-                    may_be_refused || records.can_be_idle(&txn, revoked, at, &leases)
-                });
-                let created = revisions.iter().copied().filter(|&at| {
-                    at > applied.compacted && records.can_have_created(&txn, revoked, at)
-                });
-                revisions = idle.chain(created.map(|at| at - 1)).collect();
+                let mut revisions_before = BTreeSet::new();
+                for &at in &revisions {
+                    if may_be_refused || records.can_be_idle(&write, at, &leases) {
+                        revisions_before.insert(at);
+                    }
+                }
+                for &at in &revisions {
+                    if at > applied.compacted && records.can_have_created(&write, at) {
+                        revisions_before.insert(at - 1);
+                    }
+                }
+                revisions = revisions_before;
             }
-            if revisions.is_empty()
-                || !may_be_refused && later.is_contradicted(records, &txn, revoked)
-            {
+            if revisions.is_empty() || !may_be_refused && later.is_contradicted(records, &write) {
                 return Some(index);
             }
-            later.add(&txn, revoked);
+            later.add(&write);
         }
         None
     }
@@ -155,7 +151,7 @@ fn request_of(entry: RaftEntry<'_>) -> Option<WalRequest<'_>> {
     let EntryData::Request(data) = entry.content else {
         return None;
     };
-    let request = Request::read(data).unwrap_or(Request::Other(0));
+    let request = Request::read_or_unknown(data);
     Some(WalRequest {
         index: entry.index,
         data,
@@ -178,6 +174,17 @@ fn find_compaction<'a>(
     requests
         .find(|entry| entry.request == Request::Compact(revision))
         .map(|entry| entry.index)
+}
+
+/// Returns the lowest revision from which the walk can step back over the entry `index`. The entry
+/// `compaction_index`, if the WAL has it, requested the compaction at the revision `compacted`.
+fn min_verifiable_revision(compacted: i64, compaction_index: Option<u64>, index: u64) -> i64 {
+    // After the request for the last compaction, no entry has created a compacted revision.
+    if compaction_index.is_some_and(|compaction| index > compaction) {
+        compacted
+    } else {
+        compacted.saturating_add(1)
+    }
 }
 
 fn changes_admission(request: &Request<'_>) -> bool {

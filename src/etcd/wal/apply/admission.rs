@@ -70,12 +70,13 @@ impl<'a> Applier<'a> {
             let patch = self.assumptions.patch.unwrap_or(patch);
             self.refusal(data, request, patch, reads)
         };
-        let first = refusal_by(Patch::First);
-        let latest = refusal_by(Patch::Latest);
-        let cause = match (first, latest) {
+        let first_refusal = refusal_by(Patch::First);
+        let latest_refusal = refusal_by(Patch::Latest);
+        let cause = match (first_refusal, latest_refusal) {
             (None, None) if !self.reads_unavailable_revision(request) => return true,
             // The patch releases disagree, and it matters.
             (Some(cause), None) | (None, Some(cause)) if self.would_apply(request) => Some(cause),
+            // This member writes nothing, but a member that drops the reads may.
             _ => self
                 .is_applied_without_reads(data, request)
                 .then_some(Cause::RefusedRead),

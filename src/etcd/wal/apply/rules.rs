@@ -47,12 +47,12 @@ pub struct ReleaseRules {
 }
 
 impl ReleaseRules {
-    /// Returns true if the release has a fix that was backported to the minor versions from
-    /// `backported` on, and that is in every release from `always` on.
-    fn has_fix(self, backported: u32, always: u32) -> bool {
+    /// Returns true if the release has a fix. The latest patch releases have it from the minor
+    /// version `backported_since` on, and the x.y.0 releases from `included_since` on.
+    fn has_fix(self, backported_since: u32, included_since: u32) -> bool {
         match self.patch {
-            Patch::First => self.minor.is_some_and(|minor| minor >= always),
-            Patch::Latest => self.minor.is_none_or(|minor| minor >= backported),
+            Patch::First => self.minor.is_some_and(|minor| minor >= included_since),
+            Patch::Latest => self.minor.is_none_or(|minor| minor >= backported_since),
         }
     }
 

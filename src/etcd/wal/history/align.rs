@@ -8,6 +8,10 @@
 //! revision needs an attempt of its own. Matching each revision with the earliest candidate that
 //! is left therefore never passes the true attempt, and neither does matching from the end with
 //! the latest. So the true attempt lies between the two matches, and both bounds hold.
+//!
+//! A revision from before the WAL has no true attempt, so the forward pass skips every revision
+//! that may be so old. The backward pass may match one with a wrong attempt. Its lower bound
+//! holds all the same, because such a revision exists at every position.
 
 use super::evidence::{HistoryFacts, KeyEvidence, KnownPut, PutAttempt};
 use super::simulate::InitialState;
@@ -19,47 +23,50 @@ use crate::etcd::wal::timeline::Timeline;
 pub fn run(evidence: &HistoryFacts<'_>, start: InitialState, timeline: &mut Timeline) {
     let use_premises = start == InitialState::Unknown;
     for key in evidence.keys.values() {
-        let before_wal = timeline.at(0).max;
+        let max_old_revision = timeline.at(0).max;
         let is_usable =
-            |put: &&KnownPut<'_>| put.is_stored || use_premises && put.revision > before_wal;
-        let known: Vec<_> = key.known_puts.iter().filter(is_usable).collect();
-        bound_from_above(key, &known, before_wal, timeline);
-        bound_from_below(key, &known, timeline);
+            |put: &&KnownPut<'_>| put.is_stored || use_premises && put.revision > max_old_revision;
+        let known_puts: Vec<_> = key.known_puts.iter().filter(is_usable).collect();
+        bound_from_above(key, &known_puts, max_old_revision, timeline);
+        bound_from_below(key, &known_puts, timeline);
     }
 }
 
-/// Lowers the upper bounds: no revision exists before its first candidate. `before_wal` is the
-/// highest revision that may be older than the WAL.
+/// Lowers the upper bounds: no revision exists before its first candidate. `max_old_revision` is
+/// the highest revision that may be older than the WAL.
 fn bound_from_above(
     key: &KeyEvidence<'_>,
-    known: &[&KnownPut<'_>],
-    before_wal: i64,
+    known_puts: &[&KnownPut<'_>],
+    max_old_revision: i64,
     timeline: &mut Timeline,
 ) {
     let mut attempts = &key.attempts[..];
-    let mut previous = 0;
-    for put in known.iter().filter(|put| put.revision > before_wal) {
-        // An update of a revision before the previous one cannot have created this one.
-        let is_stale = |attempt: &PutAttempt<'_>| (1..previous).contains(&attempt.guard);
+    let mut previous_revision = 0;
+    for put in known_puts
+        .iter()
+        .filter(|put| put.revision > max_old_revision)
+    {
+        // The key had reached `previous_revision`, so a Txn that expects an older one has failed.
+        let is_stale = |attempt: &PutAttempt<'_>| (1..previous_revision).contains(&attempt.guard);
         let first = attempts
             .iter()
-            .take_while(|attempt| attempt.step < put.before)
+            .take_while(|attempt| attempt.step < put.before_step)
             .take_while(|attempt| timeline.at(attempt.step).min < put.revision)
             .position(|attempt| is_candidate(attempt, put, timeline) && !is_stale(attempt));
         if let Some(first) = first {
             timeline.lower_max(attempts[first].step, put.revision - 1);
             // The next revision of the key needs a later request.
             attempts = &attempts[first + 1..];
-            previous = put.revision;
+            previous_revision = put.revision;
         }
     }
 }
 
 /// Raises the lower bounds: each revision exists after its last candidate.
-fn bound_from_below(key: &KeyEvidence<'_>, known: &[&KnownPut<'_>], timeline: &mut Timeline) {
+fn bound_from_below(key: &KeyEvidence<'_>, known_puts: &[&KnownPut<'_>], timeline: &mut Timeline) {
     let mut attempts = &key.attempts[..];
-    for put in known.iter().rev() {
-        let end = attempts.partition_point(|attempt| attempt.step < put.before);
+    for put in known_puts.iter().rev() {
+        let end = attempts.partition_point(|attempt| attempt.step < put.before_step);
         let last = (0..end)
             .rev()
             .take_while(|&at| timeline.at(attempts[at].step + 1).max >= put.revision)

@@ -22,6 +22,9 @@ const RISING_GUARDS: usize = 3;
 /// The most series in one WAL that name only revisions from before the WAL.
 const STALE_SERIES: usize = 3;
 
+/// The [`PutAttempt::guard`] of a put that does not require the key to exist at a revision.
+const NO_GUARD: i64 = 0;
+
 /// A request ID is less than this far above the lease ID that etcd has generated for the request.
 const MAX_ID_DISTANCE: i64 = 1 << 16;
 
@@ -125,7 +128,7 @@ pub struct PutAttempt<'a> {
     pub step: usize,
     /// `None` with `ignore_value`.
     pub value: Option<&'a [u8]>,
-    /// The mod revision that the key must have had; 0 if there is no such condition.
+    /// The mod revision that the key must have had, or [`NO_GUARD`].
     pub guard: i64,
 }
 
@@ -134,7 +137,7 @@ pub struct KnownPut<'a> {
     pub revision: i64,
     pub value: Option<&'a [u8]>,
     /// The put happened before this step; `usize::MAX` if no such step is known.
-    pub before: usize,
+    pub before_step: usize,
     /// The database shows the revision. Otherwise only a Txn names it (the first premise).
     pub is_stored: bool,
 }
@@ -151,7 +154,7 @@ pub struct KeyEvidence<'a> {
     /// The highest mod revision that a Txn has named so far.
     highest_guard: i64,
     /// The number of times that `highest_guard` has risen.
-    rises: usize,
+    guard_rises: usize,
 }
 
 impl KeyEvidence<'_> {
@@ -166,10 +169,10 @@ impl KeyEvidence<'_> {
             put.is_stored |= next.is_stored;
             // After a restore, a client can name a revision of the lost history before etcd
             // creates it anew. So a Txn does not date a stored revision.
-            put.before = if put.is_stored {
+            put.before_step = if put.is_stored {
                 usize::MAX
             } else {
-                put.before.min(next.before)
+                put.before_step.min(next.before_step)
             };
             true
         });
@@ -246,18 +249,18 @@ impl<'a> HistoryFacts<'a> {
                 _ => {}
             }
         }
-        // `alarms` are now those that may be active, `raised` those that certainly are.
+        // `alarms` are now those that may be active, `certain_alarms` those that certainly are.
         if self.starts_empty {
             alarms.clear();
         }
-        let mut raised = HashSet::new();
+        let mut certain_alarms = HashSet::new();
         let mut may_be_denied = uses_auth && !self.starts_empty;
         let mut alarm_period = 0;
         for &data in encoded {
             let needs_space = match Request::read(data) {
                 Ok(Request::Alarm { on, member, kind }) => {
                     alarm_period += 1;
-                    for set in [&mut alarms, &mut raised] {
+                    for set in [&mut alarms, &mut certain_alarms] {
                         if on {
                             set.insert((member, kind));
                         } else {
@@ -276,7 +279,7 @@ impl<'a> HistoryFacts<'a> {
                 },
                 Err(_) => continue,
             };
-            let has_alarm = if !raised.is_empty() && !may_be_denied {
+            let has_alarm = if !certain_alarms.is_empty() && !may_be_denied {
                 Answer::Yes
             } else if alarms.is_empty() {
                 Answer::No
@@ -298,11 +301,11 @@ impl<'a> HistoryFacts<'a> {
     fn add_request(&mut self, request: Request<'a>) -> Option<StepKind> {
         match request {
             Request::Put(put) => {
-                self.add_attempts(&[Operation::Put(put)], 0);
+                self.add_attempts(&[Operation::Put(put)], NO_GUARD);
                 Some(StepKind::NeedsSpace)
             }
             Request::Delete(range) => {
-                self.add_attempts(&[Operation::Delete(range)], 0);
+                self.add_attempts(&[Operation::Delete(range)], NO_GUARD);
                 Some(StepKind::Other)
             }
             Request::Transaction(txn) => {
@@ -325,8 +328,11 @@ impl<'a> HistoryFacts<'a> {
 
     fn add_txn(&mut self, txn: &Txn<'a>) {
         let guard = revision_guard(txn);
-        self.add_attempts(&txn.success, guard.map_or(0, |(_, revision)| revision));
-        self.add_attempts(&txn.failure, 0);
+        self.add_attempts(
+            &txn.success,
+            guard.map_or(NO_GUARD, |(_, revision)| revision),
+        );
+        self.add_attempts(&txn.failure, NO_GUARD);
         let Some((key, revision)) = guard else {
             return;
         };
@@ -339,13 +345,13 @@ impl<'a> HistoryFacts<'a> {
         key.known_puts.push(KnownPut {
             revision,
             value: None,
-            before: self.steps.len(),
+            before_step: self.steps.len(),
             is_stored: false,
         });
         if revision > key.highest_guard {
             key.highest_guard = revision;
-            key.rises += 1;
-            if key.rises >= RISING_GUARDS {
+            key.guard_rises += 1;
+            if key.guard_rises >= RISING_GUARDS {
                 self.series_ends.push(revision);
             }
         }
@@ -367,8 +373,8 @@ impl<'a> HistoryFacts<'a> {
                     self.keys.entry(range.key).or_default();
                 }
                 Operation::Transaction(nested) => {
-                    self.add_attempts(&nested.success, 0);
-                    self.add_attempts(&nested.failure, 0);
+                    self.add_attempts(&nested.success, NO_GUARD);
+                    self.add_attempts(&nested.failure, NO_GUARD);
                 }
                 Operation::Read(_) => {}
             }
@@ -389,7 +395,7 @@ impl<'a> HistoryFacts<'a> {
                 .extend(puts.map(|(revision, value)| KnownPut {
                     revision,
                     value,
-                    before: usize::MAX,
+                    before_step: usize::MAX,
                     is_stored: true,
                 }));
         }

@@ -77,7 +77,7 @@ struct Plan<'a> {
     /// etcd did not refuse the request.
     is_accepted: Answer,
     /// The request writes only if its key does not exist.
-    creates: bool,
+    requires_absent_key: bool,
 }
 
 impl Plan<'_> {
@@ -87,7 +87,7 @@ impl Plan<'_> {
             deleted_ranges: Vec::new(),
             revokes_old_lease: false,
             is_accepted,
-            creates: false,
+            requires_absent_key: false,
         }
     }
 
@@ -106,7 +106,7 @@ struct Simulation<'a, 'e> {
     /// Leases to which no key was attached before the WAL begins.
     new_leases: HashSet<i64>,
     /// Mod revisions that a key no longer has: an earlier Txn replaced them, or found them gone.
-    replaced: HashSet<(&'a [u8], i64)>,
+    replaced_revisions: HashSet<(&'a [u8], i64)>,
 }
 
 /// Executes all steps and narrows `timeline`. Calls `visit` for each step that may have written.
@@ -122,7 +122,7 @@ pub fn run<'a>(
         .filter(|(_, step)| step.needs_space)
         .filter(|&(number, _)| timeline.wrote(number) == Answer::Yes);
     // Every alarm refuses a put, so one that has written shows that its period had no alarm.
-    let without_alarm: HashSet<_> = puts.map(|(_, step)| step.alarm_period).collect();
+    let periods_without_alarm: HashSet<_> = puts.map(|(_, step)| step.alarm_period).collect();
     let old_leases = evidence.old_leases.iter();
     let mut simulation = Simulation {
         evidence,
@@ -130,11 +130,11 @@ pub fn run<'a>(
         keys: KeyStates::new(start == InitialState::Unknown),
         leases: old_leases.map(|&id| (id, Answer::Yes)).collect(),
         new_leases: HashSet::new(),
-        replaced: HashSet::new(),
+        replaced_revisions: HashSet::new(),
     };
     for (number, step) in steps {
         let has_no_alarm =
-            step.has_alarm == Answer::No || without_alarm.contains(&step.alarm_period);
+            step.has_alarm == Answer::No || periods_without_alarm.contains(&step.alarm_period);
         let is_accepted = if step.has_alarm == Answer::Yes && step.needs_space {
             Answer::No
         } else if has_no_alarm && !step.may_be_denied {
@@ -194,16 +194,16 @@ impl<'a> Simulation<'a, '_> {
         let evaluation = evaluate(txn, self, known);
         plan.is_accepted = plan.is_accepted.and(evaluation.is_accepted);
         if let Some((key, revision)) = revision_guard(txn) {
-            plan.creates = revision == 0;
+            plan.requires_absent_key = revision == 0;
             let is_open = !evaluation.succeeds.is_certain();
             // A key never returns to an earlier mod revision, so the compare has failed.
-            if is_open && self.replaced.contains(&(key, revision)) {
+            if is_open && self.replaced_revisions.contains(&(key, revision)) {
                 return;
             }
             // If the compare held, the Txn has replaced that revision. If not, it was gone already.
             let is_past = (1..=self.timeline.at(step).min).contains(&revision);
             if is_open && is_past && plan.is_accepted == Answer::Yes {
-                self.replaced.insert((key, revision));
+                self.replaced_revisions.insert((key, revision));
             }
         }
         for chosen in evaluation.actions {
@@ -282,7 +282,7 @@ impl<'a> Simulation<'a, '_> {
             let mut before = self.keys.get(effect.key);
             let is_executed = effect.is_chosen && plan.is_accepted == Answer::Yes;
             // The compare with mod revision 0 has held.
-            if plan.creates && is_executed {
+            if plan.requires_absent_key && is_executed {
                 before = KeyState::Absent;
             }
             let (after, mut change) = match effect.put {
@@ -322,7 +322,7 @@ impl<'a> Simulation<'a, '_> {
         if self.timeline.wrote(step) == Answer::Yes {
             plan.is_accepted = Answer::Yes;
         }
-        // If a request changes a key twice, neither change is followed.
+        // If a request changes a key twice, neither change counts as certain.
         if plan.effects.len() > 1 {
             let mut counts: HashMap<&[u8], usize> = HashMap::new();
             for effect in &plan.effects {
@@ -337,14 +337,14 @@ impl<'a> Simulation<'a, '_> {
         // The database shows the latest revision at which each key can have changed. That bounds
         // the revision of a certain change, and rules out a possible one that would be later.
         plan.effects.retain(|effect| {
-            let latest = self.evidence.latest_write(effect.key, revision.max);
+            let latest_revision = self.evidence.latest_write(effect.key, revision.max);
             let exists = self.keys.get(effect.key).exists() == Answer::Yes;
             if is_accepted && effect.is_chosen && (effect.put.is_some() || exists) {
                 self.timeline.set_wrote(step, Answer::Yes);
-                self.timeline.lower_max(step + 1, latest);
+                self.timeline.lower_max(step + 1, latest_revision);
                 return true;
             }
-            latest >= revision.min
+            latest_revision >= revision.min
         });
         if plan.has_unnamed_effects() {
             return;

@@ -97,8 +97,9 @@ impl Uncertainty {
 #[derive(Default)]
 pub(super) struct UncertaintyBuilder<'a> {
     /// The revisions whose request is proved, in order.
-    exact: Vec<i64>,
-    /// For each key that a step has changed, the revision since which its state is unknown.
+    exact_revisions: Vec<i64>,
+    /// For each key that a step has changed, the revision since which its state is unknown;
+    /// `None` while the state is known.
     unknown_since: HashMap<&'a [u8], Option<i64>>,
     /// The periods of unknown state that a proved change has ended.
     keys: Vec<(&'a [u8], Range<i64>)>,
@@ -113,7 +114,7 @@ impl<'a> UncertaintyBuilder<'a> {
     pub fn add(&mut self, outcome: &StepOutcome<'a>, is_exact: bool) {
         let revision = outcome.revision;
         if is_exact {
-            self.exact.push(revision.min);
+            self.exact_revisions.push(revision.min);
         }
         for change in &outcome.changes {
             // A key that existed before its first change has a value that is older than the WAL.
@@ -140,7 +141,7 @@ impl<'a> UncertaintyBuilder<'a> {
         let mut revisions = Vec::new();
         let mut next = first;
         // The database itself shows the compact revision.
-        for exact in self.exact.into_iter().chain([evidence.compacted]) {
+        for exact in self.exact_revisions.into_iter().chain([evidence.compacted]) {
             if next < exact {
                 revisions.push(next..=exact - 1);
             }

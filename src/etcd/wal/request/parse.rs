@@ -52,6 +52,12 @@ impl<'a> Request<'a> {
         Ok(Request::Nothing)
     }
 
+    /// Like [`read`](Self::read), but treats unparsable data as a request from a later version of
+    /// etcd. Its field number is 0, which no real request has.
+    pub(in crate::etcd) fn read_or_unknown(data: &'a [u8]) -> Request<'a> {
+        Request::read(data).unwrap_or(Request::Other(0))
+    }
+
     /// Returns true if the data of a raft entry is a request to the v2 store, with any method.
     pub fn is_v2(data: &[u8]) -> bool {
         parse_v2(data).is_some() || parse_v2(ProtoMessage(data).bytes(raft_request::V2)).is_some()
@@ -186,20 +192,20 @@ fn parse_delete_range(data: &[u8]) -> Result<KeyRange<'_>, WireError> {
     Ok(range)
 }
 
-fn parse_txn(data: &[u8], depth: usize) -> Result<Txn<'_>, RequestError> {
-    let depth = depth.checked_sub(1).ok_or(RequestError::TooDeep)?;
+fn parse_txn(data: &[u8], levels_left: usize) -> Result<Txn<'_>, RequestError> {
+    let levels_left = levels_left.checked_sub(1).ok_or(RequestError::TooDeep)?;
     let mut transaction = Txn::default();
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
             txn_request::COMPARE => transaction.comparisons.push(parse_compare(field.bytes()?)?),
             txn_request::SUCCESS => {
-                if let Some(operation) = parse_operation(field.bytes()?, depth)? {
+                if let Some(operation) = parse_operation(field.bytes()?, levels_left)? {
                     transaction.success.push(operation);
                 }
             }
             txn_request::FAILURE => {
-                if let Some(operation) = parse_operation(field.bytes()?, depth)? {
+                if let Some(operation) = parse_operation(field.bytes()?, levels_left)? {
                     transaction.failure.push(operation);
                 }
             }
@@ -210,7 +216,7 @@ fn parse_txn(data: &[u8], depth: usize) -> Result<Txn<'_>, RequestError> {
 }
 
 /// Parses a `RequestOp`. Its fields are a `oneof`, so the last one counts.
-fn parse_operation(data: &[u8], depth: usize) -> Result<Option<Operation<'_>>, RequestError> {
+fn parse_operation(data: &[u8], levels_left: usize) -> Result<Option<Operation<'_>>, RequestError> {
     let mut last = None;
     for field in Fields::new(data) {
         let field = field?;
@@ -218,7 +224,7 @@ fn parse_operation(data: &[u8], depth: usize) -> Result<Option<Operation<'_>>, R
             request_op::RANGE => Operation::Read(parse_range_revision(field.bytes()?)?),
             request_op::PUT => Operation::Put(parse_put(field.bytes()?)?),
             request_op::DELETE_RANGE => Operation::Delete(parse_delete_range(field.bytes()?)?),
-            request_op::TXN => Operation::Transaction(parse_txn(field.bytes()?, depth)?),
+            request_op::TXN => Operation::Transaction(parse_txn(field.bytes()?, levels_left)?),
             _ => continue,
         };
         last = Some(operation);

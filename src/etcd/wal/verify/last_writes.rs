@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use super::records::Records;
+use super::records::{Records, WriteRequest};
 use crate::etcd::wal::apply::leases::is_valid_grant;
 use crate::etcd::wal::evaluate::Action;
 use crate::etcd::wal::request::{KeyRange, Operation, Request, Txn};
@@ -29,9 +29,12 @@ pub struct LaterChanges<'a> {
 }
 
 impl<'a> LaterChanges<'a> {
-    /// Notes the keys of `txn`, or the revocation of the lease `revoked`.
-    pub fn add(&mut self, txn: &Txn<'a>, revoked: Option<i64>) {
-        self.has_revocation |= revoked.is_some();
+    /// Notes the keys that `request` may have changed.
+    pub fn add(&mut self, request: &WriteRequest<'a>) {
+        let WriteRequest::Txn(txn) = request else {
+            self.has_revocation = true;
+            return;
+        };
         txn.visit(&mut |operation| match operation {
             Operation::Put(put) => {
                 self.keys.insert(put.key);
@@ -63,19 +66,17 @@ impl<'a> LaterChanges<'a> {
             || self.ranges.iter().any(|range| range.contains(key))
     }
 
-    /// Returns true if the final state of `records` rules out that etcd has executed `txn`, or has
-    /// revoked the lease `revoked`.
-    pub fn is_contradicted(
-        &self,
-        records: &Records<'a>,
-        txn: &Txn<'a>,
-        revoked: Option<i64>,
-    ) -> bool {
-        if let Some(lease) = revoked {
-            return records
-                .attached_keys(lease, FINAL)
-                .any(|key| !self.may_have_changed(key));
+    /// Returns true if the final state of `records` rules out that etcd has executed `request`.
+    pub fn is_contradicted(&self, records: &Records<'a>, request: &WriteRequest<'a>) -> bool {
+        match request {
+            WriteRequest::Txn(txn) => self.is_txn_contradicted(records, txn),
+            WriteRequest::Revoke(lease) => records
+                .attached_keys(*lease, FINAL)
+                .any(|key| !self.may_have_changed(key)),
         }
+    }
+
+    fn is_txn_contradicted(&self, records: &Records<'a>, txn: &Txn<'a>) -> bool {
         let key = match txn.success[..] {
             [Operation::Put(put)] => put.key,
             [Operation::Delete(range)] => range.key,

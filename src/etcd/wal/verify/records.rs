@@ -11,7 +11,15 @@ use crate::etcd::wal::request::{KeyRange, Txn};
 
 /// The number of times, on average, that searches by range or lease may visit each record. Many
 /// deletions of one prefix would otherwise take quadratic time.
-const VISITS: usize = 64;
+const VISITS_PER_RECORD: usize = 64;
+
+/// A request that can create a revision.
+pub enum WriteRequest<'a> {
+    /// A Txn, or a put or a deletion in that form.
+    Txn(Txn<'a>),
+    /// The revocation of the lease with this ID.
+    Revoke(i64),
+}
 
 /// Records, indexed by key and by lease.
 #[derive(Default)]
@@ -50,10 +58,10 @@ impl<'a> Records<'a> {
             .filter_map(|&at| Some(self.records.get(at)?.kv.value))
     }
 
-    /// Counts one visit. Returns false once the limit of [`VISITS`] is exceeded.
+    /// Counts one visit. Returns false once the limit of [`VISITS_PER_RECORD`] is exceeded.
     fn try_visit(&self) -> bool {
         self.visits.set(self.visits.get() + 1);
-        self.visits.get() / VISITS <= self.records.len()
+        self.visits.get() / VISITS_PER_RECORD <= self.records.len()
     }
 
     /// Iterates over the keys in `range` that exist at `revision`.
@@ -110,24 +118,25 @@ impl<'a> Records<'a> {
     /// exist.
     pub fn can_be_idle(
         &self,
-        txn: &Txn<'a>,
-        revoked: Option<i64>,
+        request: &WriteRequest<'a>,
         revision: i64,
         leases: &HashSet<i64>,
     ) -> bool {
-        if let Some(lease) = revoked {
-            return self.attached_keys(lease, revision).next().is_none();
+        match request {
+            WriteRequest::Revoke(lease) => self.attached_keys(*lease, revision).next().is_none(),
+            WriteRequest::Txn(txn) => {
+                let state = StateAt {
+                    records: self,
+                    revision,
+                    leases: Some(leases),
+                };
+                evaluate(txn, &state, KnownOutcome::default()).writes(&state) != Answer::Yes
+            }
         }
-        let state = StateAt {
-            records: self,
-            revision,
-            leases: Some(leases),
-        };
-        evaluate(txn, &state, KnownOutcome::default()).writes(&state) != Answer::Yes
     }
 
     /// Returns true if the request can have created the records of `revision`.
-    pub fn can_have_created(&self, txn: &Txn<'a>, revoked: Option<i64>, revision: i64) -> bool {
+    pub fn can_have_created(&self, request: &WriteRequest<'a>, revision: i64) -> bool {
         let first = self
             .records
             .partition_point(|record| record.key.revision.main < revision);
@@ -140,9 +149,10 @@ impl<'a> Records<'a> {
         if records.peek().is_none() {
             return false;
         }
-        if revoked.is_some() {
+        let WriteRequest::Txn(txn) = request else {
+            // A revocation only deletes keys.
             return records.all(|record| record.key.is_tombstone);
-        }
+        };
         let evaluation = self.evaluate(txn, revision - 1);
         evaluation.is_accepted != Answer::No
             && records.all(|record| {

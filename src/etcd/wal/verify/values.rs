@@ -26,7 +26,7 @@ use crate::etcd::wal::request::{CompareOperator, CompareTarget, Operation, Reque
 const WITNESSES: usize = 3;
 /// The number of times, on average, that the search may compare each put. Many records of one key
 /// without a match would otherwise take quadratic time.
-const VISITS: usize = 64;
+const VISITS_PER_PUT: usize = 64;
 
 /// A record whose value is not the one that etcd wrote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,16 +86,17 @@ impl Match<'_> {
     }
 }
 
-/// Returns the changed values of `records`, in revision order. `last_foreign` is the revision of
+/// Returns the changed values of `records`, in revision order. `last_foreign_revision` belongs to
 /// the last put whose key the WAL does not name. `applied` is `None` if records may be missing.
 pub fn find_changed<'a>(
     wal: &Wal<'a>,
     records: &Records<'a>,
-    last_foreign: Option<i64>,
+    last_foreign_revision: Option<i64>,
     applied: Option<&AppliedState>,
 ) -> Vec<ChangedValue> {
     let attempts = Attempts::read(wal);
-    let (mut matches, has_matched_all) = attempts.match_backwards(records.all(), last_foreign);
+    let (mut matches, has_matched_all) =
+        attempts.match_backwards(records.all(), last_foreign_revision);
     if matches.iter().all(Match::is_equal) {
         return Vec::new();
     }
@@ -111,7 +112,7 @@ pub fn find_changed<'a>(
     let last_witness = witnesses.get(WITNESSES - 1);
 
     // The three rules of the module's comment, in their order.
-    let is_of_wal = |matched: &&Match<'a>| {
+    let is_written_by_wal = |matched: &&Match<'a>| {
         attempts.starts_empty && has_matched_all
             || last_witness
                 .is_some_and(|last| last.record.key.revision.main < matched.written_from())
@@ -121,7 +122,7 @@ pub fn find_changed<'a>(
     let changed = matches
         .iter()
         .filter(|matched| !matched.is_equal())
-        .filter(is_of_wal)
+        .filter(is_written_by_wal)
         .map(|matched| ChangedValue {
             record: matched.record.key,
             entry: matched.attempt.index,
@@ -142,7 +143,7 @@ impl<'a> Attempts<'a> {
                 continue;
             };
             let index = entry.index;
-            match Request::read(data).unwrap_or(Request::Other(0)) {
+            match Request::read_or_unknown(data) {
                 Request::Alarm { .. } => attempts.alarms.push(index),
                 Request::Auth(change) => attempts.switches_auth |= change.is_switch(),
                 // An unknown request may have written any value.
@@ -182,13 +183,13 @@ impl<'a> Attempts<'a> {
                         can_witness,
                         is_unconditional: is_plain && put.lease == 0 && !put.ignore_lease,
                     });
-                *self.visits_left.get_mut() += VISITS;
+                *self.visits_left.get_mut() += VISITS_PER_PUT;
             }
             _ => {}
         });
     }
 
-    /// Spends one visit. Returns false if none is left (see [`VISITS`]).
+    /// Spends one visit. Returns false if none is left (see [`VISITS_PER_PUT`]).
     fn try_visit(&self) -> bool {
         let left = self.visits_left.get();
         self.visits_left.set(left.saturating_sub(1));
@@ -201,57 +202,62 @@ impl<'a> Attempts<'a> {
             .map_or(&[], Vec::as_slice)
     }
 
-    /// Matches `records`, newest first, up to one that no put resembles. Also returns
-    /// true if there is no such record.
+    /// Matches `records` with puts, newest first, and stops at a record that no put can have
+    /// created. Returns the matches, and whether every record was reached.
     fn match_backwards(
         &self,
         records: &[Record<'a>],
-        last_foreign: Option<i64>,
+        last_foreign_revision: Option<i64>,
     ) -> (Vec<Match<'a>>, bool) {
         let mut matches = Vec::new();
         // The entry and the revision of the last match. One entry creates one revision.
-        let mut entry = u64::MAX;
-        let mut revision = i64::MAX;
+        let mut matched_index = u64::MAX;
+        let mut matched_revision = i64::MAX;
         for &record in records
             .iter()
             .rev()
             .filter(|stored| !stored.key.is_tombstone)
         {
             let main = record.key.revision.main;
-            if last_foreign.is_some_and(|foreign| main <= foreign) {
+            if last_foreign_revision.is_some_and(|foreign| main <= foreign) {
                 return (matches, false);
             }
-            let is_left = |index: u64| index < entry || index == entry && main == revision;
+            let is_available = |index: u64| {
+                index < matched_index || index == matched_index && main == matched_revision
+            };
             let attempts = leading(self.with_same_length(&record), |attempt| {
-                is_left(attempt.index)
+                is_available(attempt.index)
             });
-            let equal = attempts
+            let equal_attempt = attempts
                 .iter()
                 .rev()
                 .take_while(|_| self.try_visit())
                 .find(|attempt| attempt.value == record.kv.value);
-            let kept = self
-                .ignoring_value
-                .get(record.kv.key)
-                .and_then(|indexes| leading(indexes, |&index| is_left(index)).last().copied());
-            let attempt = equal.or(attempts.last());
-            let is_cut_short = equal.is_none() && self.visits_left.get() == 0;
-            if is_cut_short || attempt.is_none() && kept.is_none() {
+            // The raft index of the last put with `ignore_value`, which copies the previous value.
+            let copying_index = self.ignoring_value.get(record.kv.key).and_then(|indexes| {
+                leading(indexes, |&index| is_available(index))
+                    .last()
+                    .copied()
+            });
+            let attempt = equal_attempt.or(attempts.last());
+            let is_cut_short = equal_attempt.is_none() && self.visits_left.get() == 0;
+            if is_cut_short || attempt.is_none() && copying_index.is_none() {
                 return (matches, false);
             }
-            if let Some(index) = attempt.map(|attempt| attempt.index).max(kept) {
-                entry = index;
-                revision = main;
+            // The later of the two puts leaves the most entries for the older records.
+            if let Some(index) = attempt.map(|attempt| attempt.index).max(copying_index) {
+                matched_index = index;
+                matched_revision = main;
             }
             if let Some(&attempt) = attempt {
                 matches.push(Match {
                     record,
                     attempt,
-                    may_be_copy: kept.is_some(),
+                    may_be_copy: copying_index.is_some(),
                 });
             }
         }
-        (matches, last_foreign.is_none())
+        (matches, last_foreign_revision.is_none())
     }
 
     /// Returns true if the put of `matched` was applied, and cannot have failed.
