@@ -25,6 +25,8 @@
 //! | `leaf`, `root`, `tree` | one leaf, one root bucket, and the B+tree of bucket `key` |
 //! | [`inspect`] | whether a B+tree is undamaged and has the writes of the WAL |
 //! | `scan`, `records` | the records of all pages, used or free |
+//! | `recreated` | whether etcd has replaced a lost database with a new one |
+//! | `state` | the choice of the root, the buckets other than `key`, and the new content |
 //! | `graft`, `base` | substitutes for lost branch pages, and for lost records |
 //! | `steps`, `anchors` | the WAL's requests, and the revisions that records pin them to |
 //! | `joined_key`, `joined_keys` | the possible states of each key |

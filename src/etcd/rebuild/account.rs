@@ -13,6 +13,7 @@ use super::records::{PageRecord, RecordOrigin, Removal};
 use super::report::{KeyDoubt, RebuildReport, Unproved};
 use super::steps::StartState;
 use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
+use crate::etcd::wal::timeline::EMPTY_REVISION;
 
 /// With more live keys, a gap of the B+tree is taken for a lost branch page, not for lost leaves.
 const MAX_KEYS_OF_LEAVES: usize = 32;
@@ -26,22 +27,21 @@ pub struct Account<'r, 'p, 'a> {
     pub compacted: i64,
     pub page_size: usize,
     /// Bucket `lease` is from another time than the keys, so a key can lack its lease there.
-    pub has_other_leases: bool,
+    pub may_lack_leases: bool,
 }
 
 impl<'a> Account<'_, '_, 'a> {
     /// Returns the records of the live keys, in revision order, and accounts for each key.
     pub fn live_records(&self, leases: &Leases<'_>, report: &mut RebuildReport) -> Vec<Record<'a>> {
         let mut live = Vec::new();
-        let mut estimated = 0;
-        let mut unverified = 0;
+        let mut estimated_keys = 0;
+        let mut unverified_values = 0;
         // An empty key is the placeholder of a revision bump.
         for (&name, key) in self.joined.keys.iter().filter(|(name, _)| !name.is_empty()) {
             let (kv, mut doubt) = self.final_state(name, key);
-            // The end of a lease deletes its keys, whatever else is unknown of them.
+            // The end of a lease deletes its keys, so their deletion is not in doubt.
             let has_expired = |last: &PageRecord<'_>| !leases.may_exist(last.record.kv.lease);
-            let is_gone = kv.is_none() && key.last_record.is_some_and(has_expired);
-            if is_gone {
+            if kv.is_none() && key.last_record.is_some_and(has_expired) {
                 doubt = None;
             }
             if doubt.is_none() && key.is_contradicted {
@@ -59,26 +59,26 @@ impl<'a> Account<'_, '_, 'a> {
             };
             if key.is_from_wal {
                 report.from_wal += 1;
-                estimated += u64::from(!key.known.is_exact());
+                estimated_keys += u64::from(!key.known.is_exact());
             } else {
                 report.from_pages += 1;
             }
             if kv.value.len() >= self.page_size && !self.is_verified(name, key, kv) {
-                unverified += 1;
+                unverified_values += 1;
             }
             live.push(kv);
         }
 
         self.summarize_free_pages(report);
-        if unverified > 0 {
-            report
-                .unproved
-                .push(Unproved::LongValues { values: unverified });
+        if unverified_values > 0 {
+            report.unproved.push(Unproved::LongValues {
+                values: unverified_values,
+            });
         }
-        if estimated > 0 {
-            report
-                .unproved
-                .push(Unproved::EstimatedRevisions { keys: estimated });
+        if estimated_keys > 0 {
+            report.unproved.push(Unproved::EstimatedRevisions {
+                keys: estimated_keys,
+            });
         }
         in_revision_order(live)
     }
@@ -106,12 +106,12 @@ impl<'a> Account<'_, '_, 'a> {
         for gap in report.doubtful.iter().filter_map(gap_of) {
             *counts.entry(gap).or_default() += 1;
         }
-        let before = report.doubtful.len();
+        let doubts_before = report.doubtful.len();
         report.doubtful.retain(|doubt| {
             let count = gap_of(doubt).and_then(|gap| counts.get(&gap));
             count.is_none_or(|&count| count <= MAX_KEYS_OF_LEAVES)
         });
-        let keys = (before - report.doubtful.len()) as u64;
+        let keys = (doubts_before - report.doubtful.len()) as u64;
         if keys > 0 {
             report.unproved.push(Unproved::UnlinkedKeys { keys });
         }
@@ -121,7 +121,7 @@ impl<'a> Account<'_, '_, 'a> {
     fn outlives_lease(&self, key: &JoinedKey<'_, 'a>) -> bool {
         let is_recent = |last: &PageRecord<'_>| last.is_in_tree || last.revision() > self.compacted;
         key.known.has_content()
-            || self.has_other_leases && (key.is_from_wal || key.last_record.is_some_and(is_recent))
+            || self.may_lack_leases && (key.is_from_wal || key.last_record.is_some_and(is_recent))
     }
 
     /// Returns the final state of a key, and the reason to doubt it. A key that is unknown only
@@ -136,20 +136,20 @@ impl<'a> Account<'_, '_, 'a> {
         if key.is_from_wal {
             return (kv, (!is_proved).then_some(KeyDoubt::Outcome));
         }
-        let outcome = key.has_open_change().then_some(KeyDoubt::Outcome);
+        let outcome_doubt = key.has_open_change().then_some(KeyDoubt::Outcome);
         let last = key.last_record.filter(|last| !last.record.key.is_tombstone);
         let Some(last) = last else {
-            return (kv, outcome);
+            return (kv, outcome_doubt);
         };
 
         if last.removal == Removal::ByLeaf {
             let doubt = last.is_in_tree.then_some(KeyDoubt::LeftOut);
-            return (None, outcome.or(doubt));
+            return (None, outcome_doubt.or(doubt));
         }
         if last.removal == Removal::ByBranch && !last.is_in_tree {
             // The leaf that lacks the record could be an older version of itself.
             let doubt = (!key.is_touched()).then_some(KeyDoubt::LeftOut);
-            return (None, outcome.or(doubt));
+            return (None, outcome_doubt.or(doubt));
         }
         if last.is_suspect {
             return (kv, Some(KeyDoubt::Value));
@@ -164,7 +164,7 @@ impl<'a> Account<'_, '_, 'a> {
         } else {
             Some(KeyDoubt::FreePage)
         };
-        (kv, outcome.or(doubt))
+        (kv, outcome_doubt.or(doubt))
     }
 
     /// Reports the revisions that neither the B+tree nor the WAL accounts for.
@@ -173,7 +173,10 @@ impl<'a> Account<'_, '_, 'a> {
         let unknown = Ranges::new(self.joined.unknown.clone());
         // With no anchor the WAL may begin anywhere after the last record.
         let end = if self.is_unanchored() {
-            pages.records.last().map_or(1, PageRecord::revision)
+            pages
+                .records
+                .last()
+                .map_or(EMPTY_REVISION, PageRecord::revision)
         } else {
             self.joined.revision
         };
@@ -195,16 +198,16 @@ impl<'a> Account<'_, '_, 'a> {
         self.inputs.start == StartState::Unknown && self.anchors.anchors.is_empty()
     }
 
-    /// Reports a graft, and an `older` snapshot that the WAL does not reach back to, if revisions
-    /// between the two may be lost.
-    pub fn report_inputs(&self, older: Option<&BaseState<'_>>, report: &mut RebuildReport) {
+    /// Reports a graft. Also reports `older_base`, a snapshot that the WAL does not reach back to,
+    /// if revisions between the snapshot and the WAL may be lost.
+    pub fn report_inputs(&self, older_base: Option<&BaseState<'_>>, report: &mut RebuildReport) {
         if self.inputs.pages.is_grafted {
             report
                 .unproved
                 .retain(|doubt| *doubt != Unproved::FreePagesOnly);
             report.unproved.push(Unproved::EarlierBranch);
         }
-        if let Some(&BaseState { revision, .. }) = older
+        if let Some(&BaseState { revision, .. }) = older_base
             && (self.is_unanchored() || !report.missing.is_empty())
         {
             report
@@ -250,6 +253,7 @@ impl<'a> Account<'_, '_, 'a> {
     }
 }
 
+/// Makes records of `live`. The keys of one revision get new sub revisions, from 0 on.
 fn in_revision_order(mut live: Vec<KeyValue<'_>>) -> Vec<Record<'_>> {
     live.sort_by_key(|kv| kv.mod_revision);
     let records = live

@@ -40,9 +40,9 @@ impl<'a> Anchors<'a> {
         start: StartState,
     ) -> Anchors<'a> {
         let mut by_step = HashMap::new();
-        let before = start.revision().unwrap_or(0);
+        let start_revision = start.revision().unwrap_or(0);
         let is_candidate = |candidate: &Record<'a>| {
-            !candidate.key.is_tombstone && candidate.key.revision.main > before
+            !candidate.key.is_tombstone && candidate.key.revision.main > start_revision
         };
         for record in records.filter(is_candidate) {
             // A put with `ignore_value` could have copied the value to a later revision.
@@ -64,11 +64,14 @@ impl<'a> Anchors<'a> {
         let anchors = longest_rising(anchors, |anchor| anchor.revision);
         // A step adds at most one revision, so the number of steps that wrote nothing never falls.
         // It can stay the same: the step number makes such keys rise strictly.
-        let idle = |anchor: &Anchor<'_>| {
-            let position = steps.steps.get(anchor.step).map_or(0, |step| step.position);
-            (position.saturating_sub(anchor.revision), anchor.step)
+        let idle_steps_before = |anchor: &Anchor<'_>| {
+            let max_revisions = steps
+                .steps
+                .get(anchor.step)
+                .map_or(0, |step| step.max_revisions_before);
+            (max_revisions.saturating_sub(anchor.revision), anchor.step)
         };
-        let mut anchors = longest_rising(anchors, idle);
+        let mut anchors = longest_rising(anchors, idle_steps_before);
         let are_too_few = start == StartState::Unknown && anchors.len() <= DISTRUSTED;
         if start == StartState::Unknown && !are_too_few {
             anchors.drain(..DISTRUSTED);
@@ -79,8 +82,8 @@ impl<'a> Anchors<'a> {
         }
     }
 
-    /// Returns the last step that can have created `record`, if a readable request must have, and
-    /// none has its value.
+    /// Detects a damaged value: `record` lies between two anchors with only readable steps between
+    /// them, yet no request puts its value. Returns the last step that can have created it.
     pub fn find_contradicting_step(&self, record: Record<'a>, steps: &Steps<'a>) -> Option<usize> {
         let Record { key, kv } = record;
         let next = self
@@ -95,26 +98,27 @@ impl<'a> Anchors<'a> {
             && steps.puts_of(kv.key, Some(kv.value)).is_empty()
             && steps.puts_of(kv.key, None).is_empty();
         // No step between the anchors is unreadable, so each later revision takes one of its own.
-        let later = usize::try_from(after.revision - key.revision.main).unwrap_or(0);
-        is_ruled_out.then(|| after.step.saturating_sub(later))
+        let later_revisions = usize::try_from(after.revision - key.revision.main).unwrap_or(0);
+        is_ruled_out.then(|| after.step.saturating_sub(later_revisions))
     }
 }
 
 /// Returns the longest subsequence of `items` whose keys rise strictly.
 fn longest_rising<T: Copy, K: Ord>(items: Vec<T>, key: impl Fn(&T) -> K) -> Vec<T> {
     // Patience sorting: of the subsequences of length `n + 1` so far, `ends[n]` is the last item
-    // with the lowest key. So the keys of `ends` rise. `before` has the predecessor of each item.
+    // with the lowest key. So the keys of `ends` rise. `predecessors[i]` is the item before
+    // item `i` in its subsequence.
     let mut ends: Vec<usize> = Vec::new();
-    let mut before: Vec<Option<usize>> = Vec::new();
+    let mut predecessors: Vec<Option<usize>> = Vec::new();
     for (at, item) in items.iter().enumerate() {
         let length = ends.partition_point(|&end| key(&items[end]) < key(item));
-        before.push(length.checked_sub(1).map(|shorter| ends[shorter]));
+        predecessors.push(length.checked_sub(1).map(|shorter| ends[shorter]));
         match ends.get_mut(length) {
             Some(end) => *end = at,
             None => ends.push(at),
         }
     }
-    let mut chain: Vec<_> = std::iter::successors(ends.last().copied(), |&at| before[at])
+    let mut chain: Vec<_> = std::iter::successors(ends.last().copied(), |&at| predecessors[at])
         .map(|at| items[at])
         .collect();
     chain.reverse();

@@ -15,7 +15,7 @@ use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::read::Wal;
 
-/// A snapshot is of another history unless this many records agree for each one that differs.
+/// A snapshot and the pages share one history if this many records agree for each that differs.
 const MATCHES_PER_CONFLICT: usize = 10;
 
 /// An undamaged, earlier state of the cluster.
@@ -41,10 +41,10 @@ impl<'a> BaseState<'a> {
             records.push(Record::read(&element).ok()?);
         }
         let cluster = Cluster::read(state);
-        let last = records.last().map_or(0, |last| last.key.revision.main);
+        let last_revision = records.last().map_or(0, |last| last.key.revision.main);
         Some(BaseState {
             buckets: SmallBuckets::read(state)?,
-            revision: cluster.compaction.revision().max(last),
+            revision: cluster.compaction.revision().max(last_revision),
             compacted: cluster.compaction.compact_revision().unwrap_or(0),
             applied: cluster.consistent_index.unwrap_or(0),
             records,
@@ -62,9 +62,9 @@ impl<'a> BaseState<'a> {
     pub fn is_related_to(&self, pages: &PageRecords<'_>) -> bool {
         let mut matches: usize = 0;
         let mut conflicts: usize = 0;
-        for own in &self.records {
-            match pages.get(own.key.revision) {
-                Some(other) if other.record.kv.key == own.kv.key => matches += 1,
+        for in_snapshot in &self.records {
+            match pages.get(in_snapshot.key.revision) {
+                Some(on_page) if on_page.record.kv.key == in_snapshot.kv.key => matches += 1,
                 Some(_) => conflicts += 1,
                 None => {}
             }
@@ -73,14 +73,21 @@ impl<'a> BaseState<'a> {
     }
 
     /// Replaces the records of `pages` up to the snapshot's revision. No compaction went beyond
-    /// `compacted`. `steps` are those after the snapshot, if the WAL reaches back to it.
-    pub fn add_to(&self, pages: &mut PageRecords<'a>, compacted: i64, steps: Option<&Steps<'_>>) {
+    /// `compacted`. If `wal` reaches back to the snapshot, `steps` must begin right after it.
+    pub fn add_to(
+        &self,
+        pages: &mut PageRecords<'a>,
+        compacted: i64,
+        wal: &Wal<'_>,
+        steps: &Steps<'_>,
+    ) {
         // If every later deletion has left a tombstone or a request, the snapshot takes the place
-        // of the old part of the B+tree. A request follows the revision that it compacts.
+        // of the old part of the B+tree. A compaction request comes after all the deletions that it
+        // erases, so the WAL has those if it has no gap before that request.
         let replaces_tree = compacted <= self.revision
-            || steps.is_some_and(|steps| steps.compacted_before_gap >= compacted);
-        let add = |&record: &Record<'a>| {
-            let mut added = PageRecord {
+            || self.is_reached_by(wal) && steps.compacted_before_gap >= compacted;
+        let to_page_record = |&record: &Record<'a>| {
+            let mut stored = PageRecord {
                 record,
                 is_in_tree: replaces_tree,
                 is_suspect: false,
@@ -88,28 +95,31 @@ impl<'a> BaseState<'a> {
                 removal: Removal::None,
             };
             if replaces_tree {
-                return added;
+                return stored;
             }
             if let Some(copy) = pages.get(record.key.revision) {
-                added.is_in_tree = copy.is_in_tree;
-                added.removal = copy.removal;
-                added.origin = RecordOrigin::Both;
+                stored.is_in_tree = copy.is_in_tree;
+                stored.removal = copy.removal;
+                stored.origin = RecordOrigin::Both;
             } else if pages.is_removed(record.key) {
-                added.removal = Removal::ByLeaf;
+                stored.removal = Removal::ByLeaf;
             }
-            added
+            stored
         };
-        let mut records: Vec<_> = self.records.iter().map(add).collect();
+        let mut records: Vec<_> = self.records.iter().map(to_page_record).collect();
         // No record of the snapshot is after its revision, so the result is in revision order.
-        let later = pages.records.iter();
-        records.extend(later.filter(|stored| stored.revision() > self.revision));
+        let page_records = pages.records.iter();
+        records.extend(page_records.filter(|stored| stored.revision() > self.revision));
         pages.records = records;
 
-        let own = RevisionRange::new(FIRST_REVISION, self.revision);
-        pages.covered = pages.covered.with(own);
+        let snapshot_revisions = RevisionRange::new(FIRST_REVISION, self.revision);
+        pages.covered = pages.covered.with(snapshot_revisions);
         if replaces_tree {
             let erased = RevisionRange::new(self.revision.saturating_add(1), compacted);
-            pages.gaps = pages.gaps.without(&Ranges::new(vec![own])).with(erased);
+            pages.gaps = pages
+                .gaps
+                .without(&Ranges::new(vec![snapshot_revisions]))
+                .with(erased);
             pages.compacted = self.compacted;
         }
     }

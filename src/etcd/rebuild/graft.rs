@@ -29,7 +29,8 @@ pub const MAX_LEVELS: usize = 8;
 /// The number of leaves that outweigh one lost child. An outdated page has many lost children.
 const LOST_CHILD_WEIGHT: i64 = 16;
 
-/// The revisions between two branch pages that are too few to fill a third one.
+/// The greatest distance in revisions at which two branch pages count as neighbors. So few
+/// revisions cannot fill a page between them.
 const MAX_SEAM: i64 = 32;
 
 /// The pages that are reachable from one page.
@@ -37,10 +38,10 @@ const MAX_SEAM: i64 = 32;
 struct Subtree {
     first: RecordKey,
     /// The highest key of its branch pages.
-    reach: RecordKey,
+    last_branch_key: RecordKey,
     leaves: i64,
     /// The number of lost children, apart from the last one.
-    lost: i64,
+    lost_children: i64,
     /// The last child is lost. Each commit replaces that child, so this says nothing of the rest.
     has_lost_end: bool,
 }
@@ -49,15 +50,15 @@ impl Subtree {
     fn leaf(first: RecordKey) -> Subtree {
         Subtree {
             first,
-            reach: first,
+            last_branch_key: first,
             leaves: 1,
-            lost: 0,
+            lost_children: 0,
             has_lost_end: false,
         }
     }
 
     fn score(&self) -> i64 {
-        let penalty = self.lost.saturating_mul(LOST_CHILD_WEIGHT);
+        let penalty = self.lost_children.saturating_mul(LOST_CHILD_WEIGHT);
         self.leaves.saturating_sub(penalty)
     }
 }
@@ -69,7 +70,7 @@ pub struct Grafts<'f, 'a> {
     /// The unused branch pages by their first key, the best last.
     by_first: BTreeMap<RecordKey, Vec<u64>>,
     /// The last revision before the WAL. The loss of a later page is no reason for a graft.
-    before_wal: i64,
+    revision_before_wal: i64,
     /// The highest revision up to which a compaction can have removed records.
     compacted: i64,
     parts: Vec<Part<'a>>,
@@ -82,7 +83,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
         file: &'f RawFile<'a>,
         branches: &Branches,
         leaves: impl Iterator<Item = (u64, RecordKey)>,
-        before_wal: i64,
+        revision_before_wal: i64,
         compacted: i64,
     ) -> Self {
         let mut subtrees: HashMap<_, _> = leaves
@@ -108,7 +109,9 @@ impl<'f, 'a> Grafts<'f, 'a> {
                 rated.push((pgid, subtree));
             }
         }
-        rated.sort_unstable_by_key(|&(pgid, subtree)| (subtree.score(), subtree.reach, pgid));
+        rated.sort_unstable_by_key(|&(pgid, subtree)| {
+            (subtree.score(), subtree.last_branch_key, pgid)
+        });
         let mut by_first: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (pgid, subtree) in rated {
             by_first.entry(subtree.first).or_default().push(pgid);
@@ -117,7 +120,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
             file,
             subtrees,
             by_first,
-            before_wal,
+            revision_before_wal,
             compacted,
             parts: Vec::new(),
             is_grafted: false,
@@ -127,17 +130,17 @@ impl<'f, 'a> Grafts<'f, 'a> {
     /// Returns the parts of bucket `key` of `root`, in key order. Returns `None` if no page is
     /// replaced.
     pub fn parts(mut self, root: Option<&EtcdRoot<'a>>) -> Option<Vec<Part<'a>>> {
-        let named = root
+        let stored_top = root
             .and_then(|root| BucketRef::read(&root.records, 0).ok())
             .map(|bucket| bucket.root);
-        let mut seen = HashSet::new();
-        let better = self.better_top(named);
-        let top = better.or(named)?;
-        match (self.first_sibling(top), better) {
-            (Some(first), _) => self.graft_siblings(first, &mut seen),
-            (None, Some(_)) => self.graft_siblings(top, &mut seen),
+        let mut used_leaves = HashSet::new();
+        let substitute = self.better_top(stored_top);
+        let top = substitute.or(stored_top)?;
+        match (self.first_sibling(top), substitute) {
+            (Some(first), _) => self.graft_siblings(first, &mut used_leaves),
+            (None, Some(_)) => self.graft_siblings(top, &mut used_leaves),
             // The top page is right, and only lower pages can be lost.
-            (None, None) => self.walk(top, None, 0, &mut seen),
+            (None, None) => self.walk(top, None, 0, &mut used_leaves),
         }
         self.is_grafted.then_some(self.parts)
     }
@@ -146,15 +149,16 @@ impl<'f, 'a> Grafts<'f, 'a> {
     /// is a lower page, and no version of the top page is left.
     fn first_sibling(&self, top: u64) -> Option<u64> {
         let first = *self.by_first.values().next()?.last()?;
-        (self.subtrees.get(&first)?.reach < self.subtrees.get(&top)?.first).then_some(first)
+        (self.subtrees.get(&first)?.last_branch_key < self.subtrees.get(&top)?.first)
+            .then_some(first)
     }
 
     /// Walks `first`, and then the branch pages that follow it.
-    fn graft_siblings(&mut self, first: u64, seen: &mut HashSet<u64>) {
+    fn graft_siblings(&mut self, first: u64, used_leaves: &mut HashSet<u64>) {
         let mut pgid = first;
         while let Some(next) = self.sibling_after(pgid) {
             let to = self.file.page(next).and_then(|page| page.key(0).ok());
-            self.graft(pgid, to, 0, seen);
+            self.graft(pgid, to, 0, used_leaves);
             if let [.., last, rest] = &mut self.parts[..]
                 && is_seam(last, rest.to)
             {
@@ -163,37 +167,47 @@ impl<'f, 'a> Grafts<'f, 'a> {
             }
             pgid = next;
         }
-        self.graft(pgid, None, 0, seen);
+        self.graft(pgid, None, 0, used_leaves);
     }
 
     /// Returns the best branch page among those that begin first after `pgid` ends.
     fn sibling_after(&self, pgid: u64) -> Option<u64> {
-        let after = Bound::Excluded(self.subtrees.get(&pgid)?.reach);
+        let after = Bound::Excluded(self.subtrees.get(&pgid)?.last_branch_key);
         self.by_first
             .range((after, Bound::Unbounded))
             .find_map(|(_, pgids)| pgids.last().copied())
     }
 
-    /// Returns the page that should replace the top page `named`. A top page that has not reached
-    /// the disk can hold a well-formed leaf or lower branch page of an earlier commit.
-    fn better_top(&self, named: Option<u64>) -> Option<u64> {
-        let best = self
+    /// Returns the page that should replace `stored_top`, to which the root bucket points. If that
+    /// page has not reached the disk, it can hold a leaf or lower branch page of an earlier commit.
+    fn better_top(&self, stored_top: Option<u64>) -> Option<u64> {
+        let candidates = self
             .by_first
             .values()
             .filter_map(|pgids| pgids.last())
             .filter_map(|pgid| Some((*pgid, self.subtrees.get(pgid)?)));
-        let (pgid, best) = best.max_by_key(|&(pgid, tree)| (tree.score(), tree.reach, pgid))?;
-        let Some(own) = named.and_then(|named| self.subtrees.get(&named)) else {
+        let (pgid, best) =
+            candidates.max_by_key(|&(pgid, tree)| (tree.score(), tree.last_branch_key, pgid))?;
+        let Some(stored_tree) = stored_top.and_then(|top| self.subtrees.get(&top)) else {
             return Some(pgid);
         };
-        // The substitute must reach as far as the named page, or at least to the start of the WAL.
-        let is_recent = best.reach.revision.main >= own.reach.revision.main.min(self.before_wal);
-        let has_more = own.lost > 0 || best.first < own.first;
-        (is_recent && has_more && best.score() > own.score()).then_some(pgid)
+        // The substitute must reach as far as the stored page, or at least to the start of the WAL.
+        let stored_revision = stored_tree.last_branch_key.revision.main;
+        let required_revision = stored_revision.min(self.revision_before_wal);
+        let is_recent = best.last_branch_key.revision.main >= required_revision;
+        let has_more = stored_tree.lost_children > 0 || best.first < stored_tree.first;
+        (is_recent && has_more && best.score() > stored_tree.score()).then_some(pgid)
     }
 
-    /// Appends the parts below `pgid`, which hold the keys up to `to`.
-    fn walk(&mut self, pgid: u64, to: Option<&'a [u8]>, level: usize, seen: &mut HashSet<u64>) {
+    /// Appends the parts below `pgid`, which hold the keys up to `to`. `level` counts the grafts
+    /// of lower pages that have led here; it is 0 for a top page and its siblings.
+    fn walk(
+        &mut self,
+        pgid: u64,
+        to: Option<&'a [u8]>,
+        level: usize,
+        used_leaves: &mut HashSet<u64>,
+    ) {
         let mut parts = Vec::new();
         self.file.walk(pgid, &mut |part| {
             parts.push(part);
@@ -201,7 +215,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
         });
         for mut part in parts {
             // Pages that are shared would be read many times.
-            if part.leaf.is_some() && !seen.insert(part.pgid) {
+            if part.leaf.is_some() && !used_leaves.insert(part.pgid) {
                 part.leaf = None;
             }
             let to = part.to.or(to);
@@ -210,7 +224,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
             } else if level < MAX_LEVELS
                 && let Some(earlier) = self.take_best_page(part.from, to)
             {
-                self.graft(earlier, to, level + 1, seen);
+                self.graft(earlier, to, level + 1, used_leaves);
             } else {
                 self.parts.push(Part { to, ..part });
             }
@@ -218,9 +232,15 @@ impl<'f, 'a> Grafts<'f, 'a> {
     }
 
     /// Like [`walk`](Self::walk), for an earlier version of a page, which lacks the later keys.
-    fn graft(&mut self, pgid: u64, to: Option<&'a [u8]>, level: usize, seen: &mut HashSet<u64>) {
+    fn graft(
+        &mut self,
+        pgid: u64,
+        to: Option<&'a [u8]>,
+        level: usize,
+        used_leaves: &mut HashSet<u64>,
+    ) {
         self.is_grafted = true;
-        self.walk(pgid, to, level, seen);
+        self.walk(pgid, to, level, used_leaves);
         self.parts.push(Part {
             pgid,
             leaf: None,
@@ -236,13 +256,13 @@ impl<'f, 'a> Grafts<'f, 'a> {
         // Only a compaction rewrites a page of old revisions. The earlier version has puts whose
         // tombstones the compaction has removed from the pages that follow.
         let is_old = to.is_some_and(|to| to.revision.main <= self.compacted);
-        if is_old || !self.is_grafted && from.revision.main > self.before_wal {
+        if is_old || !self.is_grafted && from.revision.main > self.revision_before_wal {
             return None;
         }
         let candidates = self.by_first.get_mut(&from)?;
         let fits = |pgid: &u64| {
             let subtree = self.subtrees.get(pgid);
-            subtree.is_some_and(|subtree| to.is_none_or(|to| subtree.reach < to))
+            subtree.is_some_and(|subtree| to.is_none_or(|to| subtree.last_branch_key < to))
         };
         let best = candidates.iter().rposition(fits)?;
         Some(candidates.remove(best))
@@ -256,14 +276,17 @@ fn rate_branch(children: &[(RecordKey, u64)], subtrees: &HashMap<u64, Subtree>) 
         ..Subtree::leaf(children.first()?.0)
     };
     for &(key, child) in children {
-        sum.lost = sum.lost.saturating_add(sum.has_lost_end.into());
+        // The lost end of the previous child is not the end of this page, so it counts now.
+        if sum.has_lost_end {
+            sum.lost_children = sum.lost_children.saturating_add(1);
+        }
         // A child with another first key is a page of another commit, and counts as lost.
         let child = subtrees.get(&child).filter(|child| child.first == key);
         sum.has_lost_end = child.is_none_or(|child| child.has_lost_end);
-        sum.reach = child.map_or(key, |child| child.reach);
+        sum.last_branch_key = child.map_or(key, |child| child.last_branch_key);
         if let Some(child) = child {
             sum.leaves = sum.leaves.saturating_add(child.leaves);
-            sum.lost = sum.lost.saturating_add(child.lost);
+            sum.lost_children = sum.lost_children.saturating_add(child.lost_children);
         }
     }
     Some(sum)

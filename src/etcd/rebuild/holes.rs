@@ -30,27 +30,30 @@ pub enum Suspects {
     AreKept,
 }
 
-/// Returns the holes in the `unseen` periods up to the revision `end`, in order. No compaction went
+/// Returns the holes in the `unseen` periods up to `last_revision`, in order. No compaction went
 /// beyond `compacted`.
 pub fn find(
     pages: &PageRecords<'_>,
     unseen: &[Unseen],
     compacted: i64,
-    end: i64,
+    last_revision: i64,
     suspects: Suspects,
 ) -> Vec<RevisionHole> {
     if unseen.is_empty() {
         return Vec::new();
     }
     let uncovered = pages.gaps.without(&pages.covered);
-    let Ranges(old) = Ranges::between(0, compacted).without(&uncovered);
+    let Ranges(old_revisions) = Ranges::between(0, compacted).without(&uncovered);
     let mut accounted = whole_revisions(pages, compacted, suspects);
-    accounted.extend(old);
+    accounted.extend(old_revisions);
     let accounted = Ranges::new(accounted);
 
     let mut holes = Vec::new();
     for period in unseen {
-        let revisions = Ranges::between(period.revisions.min, period.revisions.max.min(end));
+        let revisions = Ranges::between(
+            period.revisions.min,
+            period.revisions.max.min(last_revision),
+        );
         let Ranges(lost) = revisions.without(&accounted);
         holes.extend(lost.into_iter().map(|range| RevisionHole {
             first: range.first,
@@ -82,17 +85,17 @@ fn whole_revisions(
         };
         let Revision { main, sub } = revision(last);
         // Sub revisions count from 0 without gaps.
-        let has_all_so_far = usize::try_from(sub) == Ok(group.len() - 1);
+        let has_no_sub_gap = usize::try_from(sub) == Ok(group.len() - 1);
         // The records of a revision can continue in a leaf that is lost. Without a sign of that, a
         // revision is taken to end before the next one, and a lone put to be a whole revision.
         let next = groups.peek().and_then(|next| next.first());
         let is_likely_end = next.is_some_and(|next| revision(next).main - 1 == main)
             || sub == 0 && !last.record.key.is_tombstone;
-        let has_end =
-            pages.closed.contains(main) || is_likely_end && !pages.is_continued(revision(last));
+        let has_end = pages.ended_revisions.contains(main)
+            || is_likely_end && !pages.is_continued(revision(last));
         let is_intact =
             suspects == Suspects::AreKept || group.iter().all(|stored| !stored.is_suspect);
-        if has_all_so_far && has_end && is_intact {
+        if has_no_sub_gap && has_end && is_intact {
             whole.push(RevisionRange::only(main));
         }
     }

@@ -57,7 +57,7 @@ pub(super) fn inspect_root<'a>(
         return Some(Defect::Recreated);
     }
     let mut verifier = Verifier::new(wal);
-    let mut zeroed = Zeroed::default();
+    let mut zeroed = ZeroedValues::default();
     let tree = tree::walk(file, root, &mut |leaf| {
         tick();
         for stored in leaf.records {
@@ -119,9 +119,9 @@ fn changed_before_gap<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wal<'a>
     steps.steps.get(step).map(|step| step.index)
 }
 
-/// Returns true if other pages have records that the well-formed `tree` must have: of revisions
-/// between the last compaction and its first record, or of applied entries after its last record.
-/// The top page of bucket `key` then holds a page of an earlier commit.
+/// Returns true if the top page of bucket `key` is from an earlier commit, although `tree` is
+/// well-formed. Other pages then have a record that the tree must have: one between the last
+/// compaction and the tree's first record, or one that an applied entry wrote after its last.
 fn has_stale_top<'a>(
     file: &RawFile<'a>,
     root: &EtcdRoot<'a>,
@@ -139,7 +139,7 @@ fn has_stale_top<'a>(
     if first_gap.is_none() && (last_puts.is_empty() || last_puts.iter().any(is_stored)) {
         return false;
     }
-    let pages = PageSurvey::read(file, &|| {}).records(file, None, i64::MAX);
+    let pages = PageSurvey::read(file, &|| {}).records_without_tree(file);
     let steps = Steps::read(wal, u64::MAX);
     let is_applied = |put: &AttemptedPut<'_>| {
         let step = steps.steps.get(put.step);
@@ -167,10 +167,10 @@ fn has_stale_top<'a>(
 
 /// Returns the last few puts of any branch, up to the entry `applied`.
 fn last_puts<'a>(wal: &Wal<'a>, applied: u64) -> Vec<Put<'a>> {
-    const ENTRIES: u64 = 1000;
-    const PUTS: usize = 8;
+    const MAX_ENTRIES: u64 = 1000;
+    const ENOUGH_PUTS: usize = 8;
     let mut puts = Vec::new();
-    for index in (applied.saturating_sub(ENTRIES)..=applied).rev() {
+    for index in (applied.saturating_sub(MAX_ENTRIES)..=applied).rev() {
         let Some(EntryData::Request(data)) = wal.entry(index).map(|entry| entry.content) else {
             continue;
         };
@@ -181,7 +181,7 @@ fn last_puts<'a>(wal: &Wal<'a>, applied: u64) -> Vec<Put<'a>> {
                 }
             });
         }
-        if puts.len() >= PUTS {
+        if puts.len() >= ENOUGH_PUTS {
             break;
         }
     }
@@ -190,13 +190,13 @@ fn last_puts<'a>(wal: &Wal<'a>, applied: u64) -> Vec<Put<'a>> {
 
 /// The values that may have a zeroed overflow page.
 #[derive(Default)]
-struct Zeroed<'a> {
+struct ZeroedValues<'a> {
     values: Vec<LeafRecord<'a>>,
     /// The application pads its values with zeros, so that some runs start at a page by chance.
     has_padding: bool,
 }
 
-impl<'a> Zeroed<'a> {
+impl<'a> ZeroedValues<'a> {
     fn add(&mut self, stored: &LeafRecord<'a>, page_size: usize) {
         if matches!(stored.trust, ValueTrust::ZeroPage(_)) {
             self.values.push(*stored);
@@ -212,7 +212,7 @@ fn find_zeroed_value<'a>(
     wal: &Wal<'a>,
     applied: u64,
     verifier: &Verifier<'a>,
-    zeroed: &Zeroed<'a>,
+    zeroed: &ZeroedValues<'a>,
 ) -> Option<&'a [u8]> {
     let is_aligned =
         |stored: &LeafRecord<'a>| !zeroed.has_padding && stored.has_aligned_zeros(file.page_size());
@@ -236,7 +236,7 @@ fn find_zeroed_value<'a>(
             .ok()
             .and_then(|at| copies.get(at));
         // A value that another record has belongs to a different revision.
-        let is_unexplained = |value| verifier.values(kv.key).all(|own| own != value);
+        let is_unexplained = |value| verifier.values(kv.key).all(|in_tree| in_tree != value);
         let mut puts = steps.values(kv.key);
         is_aligned(stored)
             || puts.any(|put| stored.is_zeroed_copy_of(put) && is_unexplained(put))

@@ -59,13 +59,13 @@ fn first_timeline(inputs: &Inputs<'_, '_>) -> Timeline {
     let steps = &inputs.steps.steps;
     let limits = steps.iter().map(|step| step.max_revisions).collect();
     let mut timeline = Timeline::open(limits, UNBOUNDED);
-    let last = last_revision(inputs.pages);
+    let page_revision = last_revision(inputs.pages);
     if let Some(revision) = inputs.start.revision().map(|start| start.min(UNBOUNDED)) {
         timeline.raise_min(0, revision);
         timeline.lower_max(0, revision);
     } else if inputs.anchors.is_empty() {
         // A guess, with which no result is exact: the WAL begins after the last record.
-        timeline.raise_min(0, last);
+        timeline.raise_min(0, page_revision);
     }
     // The revision of an anchor does not exist before its step, and exists after it.
     for anchor in inputs.anchors {
@@ -75,8 +75,8 @@ fn first_timeline(inputs: &Inputs<'_, '_>) -> Timeline {
     timeline.propagate();
     // If the WAL is complete, its end has reached every record. If it cannot have, the caller
     // reports the later records instead of a contradiction.
-    if inputs.has_wal_end && last <= timeline.end().max {
-        timeline.raise_min(steps.len(), last);
+    if inputs.has_wal_end && page_revision <= timeline.end().max {
+        timeline.raise_min(steps.len(), page_revision);
         timeline.propagate();
     }
     timeline

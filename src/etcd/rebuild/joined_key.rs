@@ -101,7 +101,7 @@ pub struct JoinedKey<'p, 'a> {
     /// The key's last record so far.
     pub last_record: Option<&'p PageRecord<'a>>,
     /// The key's records that are not known to be in the past yet.
-    later: &'p [&'p PageRecord<'a>],
+    later_records: &'p [&'p PageRecord<'a>],
     /// The [`WalPoint::unseen_periods`] that `known` accounts for.
     unseen_periods: u32,
     /// Unseen requests have run since the last request that probably changed the key.
@@ -113,16 +113,17 @@ pub struct JoinedKey<'p, 'a> {
     /// The highest revision of a request whose record of the key the B+tree may have lost, or 0.
     change_in_gap: i64,
     /// A guess of the lowest `mod_revision` that the key can have.
-    lowest: i64,
-    /// A guess of the counters of a key that only a compare shows to exist.
-    unrecorded: Option<KeyValue<'a>>,
+    min_mod_revision: i64,
+    /// A guess of `create_revision` and `version`, if `guess` is `None` although a compare
+    /// suggests that the key exists.
+    unrecorded_guess: Option<KeyValue<'a>>,
 }
 
 impl<'p, 'a> JoinedKey<'p, 'a> {
     /// Creates the state before all of the key's `records`, which are in revision order.
     pub fn before(records: &'p [&'p PageRecord<'a>]) -> JoinedKey<'p, 'a> {
         JoinedKey {
-            later: records,
+            later_records: records,
             ..JoinedKey::default()
         }
     }
@@ -134,13 +135,14 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
 
     /// Returns true if the key is absent, or if a request has probably deleted it.
     pub fn is_deleted(&self) -> bool {
-        let is_open = self.known == KeyState::Unknown && self.is_from_wal && !self.is_interrupted;
-        self.guess.is_none() && (self.known == KeyState::Absent || is_open)
+        let is_guessed_from_wal =
+            self.known == KeyState::Unknown && self.is_from_wal && !self.is_interrupted;
+        self.guess.is_none() && (self.known == KeyState::Absent || is_guessed_from_wal)
     }
 
     /// Returns the revision of the first record that is not known to be in the past.
     pub fn next_revision(&self) -> Option<i64> {
-        self.later.first().map(|next| next.revision())
+        self.later_records.first().map(|next| next.revision())
     }
 
     /// Raises the bounds of an unknown key's changes as if all `missed` deletions had included it.
@@ -155,7 +157,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     }
 
     fn has_record(&self) -> bool {
-        self.recorded_state().is_some() || !self.later.is_empty()
+        self.recorded_state().is_some() || !self.later_records.is_empty()
     }
 
     /// Returns true if a request may have changed the key, and the B+tree cannot show that.
@@ -171,16 +173,17 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             self.unseen_periods = now.unseen_periods;
             self.is_interrupted = true;
         }
-        while let Some((&next, rest)) = self.later.split_first()
+        while let Some((&next, rest)) = self.later_records.split_first()
             && next.revision() <= now.revision.min
         {
-            self.later = rest;
+            self.later_records = rest;
             self.last_record = Some(next);
             self.absorb_record(next, now);
         }
         // The pages may only narrow the known states. If they show another, a premise is false.
         let proved = self.proved_state(now);
         if let Some(state) = proved.filter(|&state| self.known.admits(state)) {
+            // The state counts as the WAL's only if its content was known without this proof.
             self.is_from_wal &= self.known.has_content();
             self.known = KeyState::of(state);
             self.guess = state;
@@ -197,20 +200,20 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         let revision = next.revision();
         let kv = next.record.kv;
         let is_put = !next.record.key.is_tombstone;
-        let is_same = |own: KeyValue<'_>| (own.value, own.lease) == (kv.value, kv.lease);
+        let is_same = |guess: KeyValue<'_>| (guess.value, guess.lease) == (kv.value, kv.lease);
         if revision > self.last_change {
             // No request that was applied to the key has created the record. An unseen request may
             // have, or the end of a lease, if the state of the key was unknown.
             let needs_request = is_put || self.known.exists() == Answer::Yes;
-            let is_of_wal = revision > now.last_unseen && revision <= now.wal_end;
-            self.is_contradicted |= needs_request && is_of_wal;
+            let is_in_readable_wal = revision > now.last_unseen && revision <= now.wal_end;
+            self.is_contradicted |= needs_request && is_in_readable_wal;
             self.known = KeyState::Unknown;
             self.change_in_gap = 0;
             self.guess_from_record();
-        } else if is_put && revision >= self.lowest && self.guess.is_some_and(is_same) {
+        } else if is_put && revision >= self.min_mod_revision && self.guess.is_some_and(is_same) {
             // The record is probably that of the guessed put, and has its true counters.
             self.guess = Some(kv);
-            self.lowest = revision;
+            self.min_mod_revision = revision;
         }
     }
 
@@ -263,7 +266,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
 
     /// Returns true if the next record is certainly in the future.
     fn has_no_record_near(&self, now: &WalPoint) -> bool {
-        let next = self.later.first();
+        let next = self.later_records.first();
         next.is_none_or(|next| next.revision() > now.revision.max)
     }
 
@@ -279,7 +282,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     fn guess_from_record(&mut self) {
         self.guess = self.recorded_state();
         self.is_from_wal = false;
-        self.lowest = self.last_record.map_or(0, PageRecord::revision);
+        self.min_mod_revision = self.last_record.map_or(0, PageRecord::revision);
     }
 
     /// Applies a change. The key has caught up with the point before the request.
@@ -307,13 +310,15 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         self.earlier_change = self.last_change;
         self.last_change = revision.max;
         if change.is_executed.guess() {
-            let before = self.guess.or(self.unrecorded.take());
+            let before = self.guess.or(self.unrecorded_guess.take());
             self.guess = put.map(|put| record_of_put(&put, before, change.estimate));
             self.is_from_wal = true;
             self.is_interrupted = false;
-            self.lowest = match put {
+            // A put raises the key's revision by at least 1, within the bounds of the request.
+            // A deleted key can only return at a later revision.
+            self.min_mod_revision = match put {
                 Some(_) => self
-                    .lowest
+                    .min_mod_revision
                     .saturating_add(1)
                     .max(revision.min)
                     .min(revision.max),
@@ -333,8 +338,8 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
                 self.guess = None;
             }
             CompareTarget::Modified(revision) => {
-                self.lowest = self.lowest.max(revision);
-                self.unrecorded = (revision > 0 && self.guess.is_none()).then(|| KeyValue {
+                self.min_mod_revision = self.min_mod_revision.max(revision);
+                self.unrecorded_guess = (revision > 0 && self.guess.is_none()).then(|| KeyValue {
                     create_revision: revision,
                     version: 1,
                     ..KeyValue::default()
@@ -353,22 +358,22 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     /// read, so a possible number is the right one.
     pub fn is_likely(&self, compare: &Compare<'_>, now: &WalPoint) -> bool {
         let holds = satisfies(self.guess, compare);
-        let is_open = !self.is_from_wal || self.is_interrupted;
+        let may_be_outdated = !self.is_from_wal || self.is_interrupted;
         match (compare.operator, compare.with) {
-            (CompareOperator::Greater, CompareTarget::Version(0)) => holds || is_open,
+            (CompareOperator::Greater, CompareTarget::Version(0)) => holds || may_be_outdated,
             (CompareOperator::Equal, target) if means_absent(target) => {
-                holds || is_open && !self.last_record.is_some_and(|last| last.is_in_tree)
+                holds || may_be_outdated && !self.last_record.is_some_and(|last| last.is_in_tree)
             }
             (CompareOperator::Equal, CompareTarget::Modified(revision)) => {
-                let lowest = self
-                    .lowest
+                let lowest_revision = self
+                    .min_mod_revision
                     .max(self.last_record.map_or(0, PageRecord::revision));
-                let highest = if is_open {
+                let highest_revision = if may_be_outdated {
                     now.revision.max
                 } else {
                     self.last_change
                 };
-                (lowest..=highest).contains(&revision)
+                (lowest_revision..=highest_revision).contains(&revision)
             }
             (CompareOperator::Equal, CompareTarget::Version(version)) => {
                 version >= self.guess.map_or(0, |kv| kv.version)

@@ -26,9 +26,10 @@ pub struct JoinedKeys<'p, 'a> {
     parked: KeyMap<'p, 'a>,
     /// The parked keys whose state is unknown.
     undecided: BTreeSet<&'a [u8]>,
-    /// The revision of the next record of each parked key that has one.
+    /// The revision of the next record of each parked key that has one. Unparking a single key
+    /// leaves its entry here.
     next_records: BinaryHeap<Reverse<(i64, &'a [u8])>>,
-    missed: MissedDeletions,
+    missed_deletions: MissedDeletions,
     /// The point at which the last key was parked.
     parked_at: Option<WalPoint>,
 }
@@ -83,7 +84,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
                     self.get_or_insert(name).catch_up(now);
                 }
             } else {
-                self.missed.add(change);
+                self.missed_deletions.add(change);
             }
         }
         let keys = self.active.range_mut(range.key..);
@@ -150,7 +151,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
             return;
         };
         if self.undecided.remove(name) {
-            key.add_missed_deletions(self.missed);
+            key.add_missed_deletions(self.missed_deletions);
         }
         self.active.insert(name, key);
     }

@@ -115,9 +115,10 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, records: &mut Vec<LeafRecord<
     is_clean
 }
 
-/// Drops the records of a leaf from a stale overflow page on, if that page is from a leaf of later
-/// revisions with the same layout. A true leaf skips no revision after `compacted`. Returns true if
-/// nothing is dropped.
+/// Drops the records of a leaf from a stale overflow page on, and returns true if there is none.
+///
+/// An overflow page of another leaf with the same layout parses without an error. It shows as a
+/// jump to later revisions, because an intact leaf skips no revision after `compacted`.
 pub fn drop_foreign(records: &mut Vec<LeafRecord<'_>>, compacted: i64) -> bool {
     let is_jump = |(one, next): (&LeafRecord<'_>, &LeafRecord<'_>)| {
         let last = one.record.key.revision.main.max(compacted);
@@ -125,7 +126,9 @@ pub fn drop_foreign(records: &mut Vec<LeafRecord<'_>>, compacted: i64) -> bool {
     };
     let jump = records.iter().zip(records.iter().skip(1)).position(is_jump);
     // The record before the jump ends in the stale page.
-    records.truncate(jump.unwrap_or(records.len()));
+    if let Some(before_jump) = jump {
+        records.truncate(before_jump);
+    }
     jump.is_none()
 }
 
@@ -142,25 +145,25 @@ fn rate_trust(
         return ValueTrust::FirstPage;
     }
     // The value is a slice of the page's bytes, so the addresses give its offset.
-    let at = value
+    let value_offset = value
         .as_ptr()
         .addr()
         .saturating_sub(page.bytes().as_ptr().addr());
-    let zeroed = (at.next_multiple_of(page_size)..at + value.len())
+    let zero_page_offset = (value_offset.next_multiple_of(page_size)..value_offset + value.len())
         .step_by(page_size)
         .find(|&start| {
             page.bytes()
                 .get(start..start + page_size)
                 .is_some_and(is_zeros)
         });
-    if let Some(start) = zeroed {
-        return ValueTrust::ZeroPage(start.saturating_sub(at));
+    if let Some(start) = zero_page_offset {
+        return ValueTrust::ZeroPage(start.saturating_sub(value_offset));
     }
     // The earlier content of a stale last page is longer or shorter than the true one. `read`
     // finds a longer one in the padding. A shorter one leaves zeros at the end of the last record.
     if is_last && page.bytes().get(end - ZERO_TAIL..end).is_some_and(is_zeros) {
         let last_page = (end - 1) / page_size * page_size;
-        return ValueTrust::ZeroPage(last_page.saturating_sub(at));
+        return ValueTrust::ZeroPage(last_page.saturating_sub(value_offset));
     }
     ValueTrust::Overflow
 }

@@ -34,10 +34,10 @@ pub struct Leases<'b> {
     entries: &'b mut Entries,
     /// The bucket was lost, and the WAL does not begin with the cluster.
     is_lost: bool,
-    /// The leases that were added without proof, because a live key needs them.
-    required: u64,
-    /// The leases whose last grant or revocation is not proved to be the last that etcd executed.
-    uncertain: HashSet<i64>,
+    /// The number of leases that were added without proof, because a live key needs them.
+    guessed_leases: u64,
+    /// The leases with a request that etcd may have refused, or that a lost entry may have undone.
+    uncertain_ids: HashSet<i64>,
 }
 
 impl<'b> Leases<'b> {
@@ -57,12 +57,12 @@ impl<'b> Leases<'b> {
         let mut leases = Leases {
             entries: buckets.by_name.entry(LEASE_BUCKET.to_vec()).or_default(),
             is_lost,
-            required: 0,
-            uncertain: HashSet::new(),
+            guessed_leases: 0,
+            uncertain_ids: HashSet::new(),
         };
         let mut is_outdated = HashMap::new();
-        let past = requests.iter().filter(|request| request.index <= applied);
-        for request in past.filter(|request| request.is_executed.guess()) {
+        let applied_requests = requests.iter().filter(|request| request.index <= applied);
+        for request in applied_requests.filter(|request| request.is_executed.guess()) {
             let exists = leases.contains(request.id);
             match request.change {
                 LeaseChange::Grant { .. } => is_outdated.insert(request.id, !exists),
@@ -70,7 +70,7 @@ impl<'b> Leases<'b> {
                 LeaseChange::Checkpoint { .. } => continue,
             };
         }
-        let last_hole = steps
+        let last_unreadable_index = steps
             .unreadable
             .last()
             .and_then(|&at| steps.steps.get(at))
@@ -78,9 +78,10 @@ impl<'b> Leases<'b> {
         for request in requests {
             if request.index > applied || is_outdated.get(&request.id) == Some(&true) {
                 // The bucket may be right: an unreadable entry may have undone the request.
-                let may_be_undone = request.index < last_hole && request.index <= applied;
+                let may_be_undone =
+                    request.index < last_unreadable_index && request.index <= applied;
                 if request.is_executed != Answer::Yes || may_be_undone {
-                    leases.uncertain.insert(request.id);
+                    leases.uncertain_ids.insert(request.id);
                 }
                 leases.apply(request);
             }
@@ -123,7 +124,7 @@ impl<'b> Leases<'b> {
         if id != 0 && !self.contains(id) {
             self.entries
                 .insert(id.to_be_bytes().to_vec(), encode_lease(id, LOST_TTL));
-            self.required += 1;
+            self.guessed_leases += 1;
         }
     }
 
@@ -133,14 +134,14 @@ impl<'b> Leases<'b> {
             return vec![Unproved::LostLeases];
         }
         let mut doubts = Vec::new();
-        if self.required > 0 {
+        if self.guessed_leases > 0 {
             doubts.push(Unproved::GuessedLeases {
-                leases: self.required,
+                leases: self.guessed_leases,
             });
         }
-        if !self.uncertain.is_empty() {
+        if !self.uncertain_ids.is_empty() {
             doubts.push(Unproved::UncertainLeases {
-                leases: self.uncertain.len() as u64,
+                leases: self.uncertain_ids.len() as u64,
             });
         }
         doubts

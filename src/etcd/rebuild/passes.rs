@@ -25,7 +25,7 @@ use super::steps::{StartState, Steps};
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::timeline::Interval;
+use crate::etcd::wal::timeline::{EMPTY_REVISION, Interval};
 use crate::etcd::wal::verify::Verifier;
 
 /// The options of [`Rebuilder::join`].
@@ -73,12 +73,20 @@ pub struct Rebuilt<'a> {
 #[derive(Clone, Copy)]
 struct Pass<'b, 'a> {
     /// The raft index of the last entry to execute.
-    last: u64,
-    /// The last revision to take from pages.
-    until: i64,
-    /// Replace the lost branch pages of the revisions up to this one.
-    graft_until: Option<i64>,
+    last_index: u64,
+    /// The last revision to take from pages; `None` for no limit.
+    last_revision: Option<i64>,
+    lost_branches: LostBranches,
     base: Option<&'b BaseState<'a>>,
+}
+
+/// The treatment of the lost branch pages of bucket `key`.
+#[derive(Clone, Copy)]
+enum LostBranches {
+    /// Their revisions remain gaps.
+    LeaveAsGaps,
+    /// Earlier versions replace the pages that cover the time before the WAL.
+    Graft { revision_before_wal: i64 },
 }
 
 /// The result of one pass.
@@ -88,18 +96,18 @@ struct Outcome<'a> {
     /// The highest revision that a compaction can have reached.
     compacted: i64,
     /// The last revision before the WAL.
-    before_wal: i64,
+    revision_before_wal: i64,
     /// The highest revision that is known to have existed.
-    highest: i64,
+    highest_revision: i64,
 }
 
 impl<'a> Rebuilder<'a> {
     /// Joins the records of all pages with the entries of `wal`.
     pub fn join(&self, wal: &Wal<'a>, options: JoinOptions<'a>) -> Rebuilt<'a> {
         let mut pass = Pass {
-            last: options.last,
-            until: i64::MAX,
-            graft_until: None,
+            last_index: options.last,
+            last_revision: None,
+            lost_branches: LostBranches::LeaveAsGaps,
             base: None,
         };
         let mut outcome = self.run_pass(wal, options, pass);
@@ -111,9 +119,13 @@ impl<'a> Rebuilder<'a> {
         let needs_graft = lacks_tree(report) && !wal.begins_with_cluster();
         let base = options.base.and_then(BaseState::read);
         let base = base.filter(|base| self.can_start_from(base, wal, options.last));
-        pass.graft_until = needs_graft.then_some(outcome.before_wal);
+        if needs_graft {
+            pass.lost_branches = LostBranches::Graft {
+                revision_before_wal: outcome.revision_before_wal,
+            };
+        }
         pass.base = base.as_ref();
-        if pass.graft_until.is_some() || pass.base.is_some() {
+        if needs_graft || pass.base.is_some() {
             outcome = self.run_pass(wal, options, pass);
         }
 
@@ -128,30 +140,34 @@ impl<'a> Rebuilder<'a> {
         else {
             return outcome.rebuilt;
         };
-        pass.last = hole.after_entry;
-        pass.until = hole.first - 1;
-        let before = self.run_pass(wal, options, pass).rebuilt;
+        pass.last_index = hole.after_entry;
+        pass.last_revision = Some(hole.first - 1);
+        let before_hole = self.run_pass(wal, options, pass).rebuilt;
         // A state from long ago is of less use than a mixture that lacks a few writes.
-        if before.content.records.len() * 2 < outcome.rebuilt.content.records.len() {
+        let lacks_most_keys =
+            before_hole.content.records.len() * 2 < outcome.rebuilt.content.records.len();
+        if lacks_most_keys {
             return outcome.rebuilt;
         }
-        with_cut(before, &outcome)
+        with_cut(before_hole, &outcome)
     }
 
-    /// Returns true if `base` is of this history, and the directory has later writes.
-    fn can_start_from(&self, base: &BaseState<'a>, wal: &Wal<'a>, last: u64) -> bool {
-        let has_later_entries = wal.last_entry().is_some() && last > base.applied;
-        let pages = || self.survey.records(&self.file, None, i64::MAX);
-        (has_later_entries || self.last_revision() > base.revision) && base.is_related_to(&pages())
+    /// Returns true if `base` and the pages share one history, and the WAL or the pages have
+    /// writes after `base`.
+    fn can_start_from(&self, base: &BaseState<'a>, wal: &Wal<'a>, last_index: u64) -> bool {
+        let has_later_entries = wal.last_entry().is_some() && last_index > base.applied;
+        if !has_later_entries && self.last_revision() <= base.revision {
+            return false;
+        }
+        base.is_related_to(&self.survey.records_without_tree(&self.file))
     }
 
     /// Runs one pass.
     fn run_pass(&self, wal: &Wal<'a>, options: JoinOptions<'a>, pass: Pass<'_, 'a>) -> Outcome<'a> {
-        let continued = pass.base.filter(|base| base.is_reached_by(wal));
-        let (start, steps) = steps_after(continued, wal, pass.last);
+        let (start, steps) = read_steps(wal, pass);
         let root = self.survey.roots.first();
         let compacted = self.max_compacted(&steps, pass.base);
-        let mut pages = self.pages_of(pass, compacted, continued.map(|_| &steps));
+        let mut pages = self.read_records(wal, pass, &steps, compacted);
         let records = pages.records.iter().map(|stored| stored.record);
         let anchors = Anchors::find(&steps, records, start);
         drop_corrupted(&mut pages, wal, &steps, &anchors);
@@ -168,7 +184,7 @@ impl<'a> Rebuilder<'a> {
             steps: &steps,
             anchors: &anchors.anchors,
             start,
-            has_wal_end: self.has_wal_end(wal, pass.last),
+            has_wal_end: self.has_wal_end(wal, pass.last_index),
             may_have_alarm: steps.changes_alarms || !cluster.alarms.is_empty(),
             may_have_auth: steps.switches_auth || cluster.auth,
             leases: buckets.lease_ids(),
@@ -181,7 +197,7 @@ impl<'a> Rebuilder<'a> {
             joined: &joined,
             compacted,
             page_size: self.file.page_size(),
-            has_other_leases: self.applied() > pass.last || joined.has_later_records,
+            may_lack_leases: self.applied() > pass.last_index || joined.has_later_records,
         };
         let records = live_records(&account, &mut buckets, &mut report);
         if steps.changes_auth && root.is_some_and(EtcdRoot::has_auth_pages) {
@@ -189,7 +205,7 @@ impl<'a> Rebuilder<'a> {
         }
         let holes = self.find_holes(&account, wal, pass);
         account.report_missing(&holes, &mut report);
-        let older_base = if continued.is_none() { pass.base } else { None };
+        let older_base = pass.base.filter(|base| !base.is_reached_by(wal));
         account.report_inputs(older_base, &mut report);
         account.report_general_doubts(&mut report);
         report.lacks_database =
@@ -201,13 +217,13 @@ impl<'a> Rebuilder<'a> {
         Outcome {
             holes,
             compacted,
-            before_wal: joined.timeline.at(0).max,
-            highest: joined.revision.max(pages.highest()),
+            revision_before_wal: joined.timeline.at(0).max,
+            highest_revision: joined.revision.max(pages.last_branch_revision()),
             rebuilt: Rebuilt {
                 content,
                 report,
                 revision: joined.revision,
-                last_entry: pass.last,
+                last_entry: pass.last_index,
                 wal_revision: joined.wal_revision,
                 has_base: pass.base.is_some(),
             },
@@ -221,34 +237,42 @@ impl<'a> Rebuilder<'a> {
         steps.compacted.max(of_root).max(of_base)
     }
 
-    /// Returns true if no page is newer than the entry `last`, as far as the files show.
-    fn has_wal_end(&self, wal: &Wal<'a>, last: u64) -> bool {
+    /// Returns true if no page is newer than the entry `last_index`, as far as the files show.
+    fn has_wal_end(&self, wal: &Wal<'a>, last_index: u64) -> bool {
         wal.unread_up_to().is_none()
-            && self.applied() <= last
-            && wal.last_entry().is_some_and(|end| end.index <= last)
+            && self.applied() <= last_index
+            && wal.last_entry().is_some_and(|end| end.index <= last_index)
     }
 
-    /// Returns the records of a pass. `steps` are those that continue its base.
-    fn pages_of(
+    /// Reads the records of a pass from the pages and from its base. No compaction went beyond
+    /// the revision `compacted`.
+    fn read_records(
         &self,
+        wal: &Wal<'a>,
         pass: Pass<'_, 'a>,
+        steps: &Steps<'a>,
         compacted: i64,
-        steps: Option<&Steps<'a>>,
     ) -> PageRecords<'a> {
         let survey = &self.survey;
         let root = survey.roots.first();
-        let mut pages = pass
-            .graft_until
-            .and_then(|until| survey.grafted_records(&self.file, root, compacted, until))
-            .unwrap_or_else(|| survey.records(&self.file, root, compacted));
+        let grafted_pages = match pass.lost_branches {
+            LostBranches::LeaveAsGaps => None,
+            LostBranches::Graft {
+                revision_before_wal,
+            } => survey.grafted_records(&self.file, root, compacted, revision_before_wal),
+        };
+        let mut pages =
+            grafted_pages.unwrap_or_else(|| survey.records(&self.file, root, compacted));
         if let Some(base) = pass.base {
-            base.add_to(&mut pages, compacted, steps);
+            base.add_to(&mut pages, compacted, wal, steps);
         }
-        pages
-            .records
-            .retain(|record| record.revision() <= pass.until);
-        if let Some(after) = pass.until.checked_add(1) {
-            pages.gaps = pages.gaps.with(RevisionRange::starting_at(after));
+        if let Some(last_revision) = pass.last_revision {
+            pages
+                .records
+                .retain(|record| record.revision() <= last_revision);
+            // The dropped records become a gap, so that their absence proves nothing.
+            let dropped_revisions = RevisionRange::starting_at(last_revision + 1);
+            pages.gaps = pages.gaps.with(dropped_revisions);
         }
         pages
     }
@@ -261,19 +285,21 @@ impl<'a> Rebuilder<'a> {
         pass: Pass<'_, 'a>,
     ) -> Vec<RevisionHole> {
         let joined = account.joined;
+        let has_wal = wal.last_entry().is_some();
         // Without a WAL, only a root shows from which revision on no record was compacted.
-        let (after, suspects) = if wal.last_entry().is_some() {
-            (joined.wal_revision, Suspects::AreLost)
-        } else if self.survey.roots.is_empty() {
+        if !has_wal && self.survey.roots.is_empty() {
             return Vec::new();
+        }
+        let (last_explained_revision, suspects) = if has_wal {
+            (joined.wal_revision, Suspects::AreLost)
         } else {
-            (account.compacted.max(1), Suspects::AreKept)
+            (account.compacted.max(EMPTY_REVISION), Suspects::AreKept)
         };
         let mut unseen = joined.unseen.clone();
-        if after < joined.revision {
+        if last_explained_revision < joined.revision {
             unseen.push(Unseen {
-                revisions: Interval::at_least(after.saturating_add(1)),
-                after_entry: pass.last,
+                revisions: Interval::at_least(last_explained_revision.saturating_add(1)),
+                after_entry: pass.last_index,
             });
         }
         // All revisions of a base are accounted for, whether or not it has their records.
@@ -315,56 +341,70 @@ fn live_records<'a>(
     records
 }
 
-/// Reads the steps after `base`, or else all, up to the entry `last`.
-fn steps_after<'a>(
-    base: Option<&BaseState<'_>>,
-    wal: &Wal<'a>,
-    last: u64,
-) -> (StartState, Steps<'a>) {
-    match base {
-        Some(base) => (
+/// Reads the steps of a pass, and returns them with the state before them. They begin after the
+/// base if the WAL reaches back to it, and otherwise at the start of the WAL.
+fn read_steps<'a>(wal: &Wal<'a>, pass: Pass<'_, '_>) -> (StartState, Steps<'a>) {
+    match pass.base {
+        Some(base) if base.is_reached_by(wal) => (
             StartState::After(base.revision),
-            Steps::after(wal, base.applied, last),
+            Steps::after(wal, base.applied, pass.last_index),
         ),
-        None => (StartState::of(wal), Steps::read(wal, last)),
+        _ => (StartState::of(wal), Steps::read(wal, pass.last_index)),
     }
 }
 
-/// Adds to `before`, the state before the first hole of `full`, the writes that it leaves out.
-fn with_cut<'a>(mut before: Rebuilt<'a>, full: &Outcome<'a>) -> Rebuilt<'a> {
-    let by_key = |records: &[Record<'a>]| -> HashMap<_, _> {
+/// Reports in `before_hole` the writes that it leaves out. `full_pass` has not stopped at the hole.
+fn with_cut<'a>(mut before_hole: Rebuilt<'a>, full_pass: &Outcome<'a>) -> Rebuilt<'a> {
+    let revision = before_hole.revision;
+    let later_holes = full_pass
+        .holes
+        .iter()
+        .filter(|hole| hole.last > revision)
+        .map(|hole| RevisionRange::new(hole.first.max(revision + 1), hole.last));
+    let later_revisions = full_pass.highest_revision.saturating_sub(revision);
+    before_hole.report.cut = Some(Cut {
+        // The hole itself is at least one write.
+        lost_writes: later_revisions.max(1) as u64,
+        holes: Ranges::new(later_holes.collect()).0,
+        fragments: changes_between(&before_hole, &full_pass.rebuilt),
+    });
+    before_hole
+        .report
+        .unproved
+        .push(Unproved::Hole { revision });
+    before_hole
+}
+
+/// Returns the keys that were put or deleted between two states, in key order.
+fn changes_between<'a>(old_state: &Rebuilt<'a>, new_state: &Rebuilt<'a>) -> Vec<Fragment> {
+    let index_by_key = |records: &[Record<'a>]| -> HashMap<_, _> {
         records
             .iter()
             .map(|record| (record.kv.key, record.kv))
             .collect()
     };
-    let kept = by_key(&before.content.records);
-    let later = by_key(&full.rebuilt.content.records);
-    let written = later.values().filter(|kv| {
-        let own = kept.get(kv.key);
-        kv.mod_revision > before.revision && own.is_none_or(|own| own != *kv)
-    });
-    let written = written.map(|kv| (kv.key, Some(kv.mod_revision)));
-    let deleted = kept.keys().filter(|key| !later.contains_key(*key));
-    let mut changes: Vec<_> = written.chain(deleted.map(|&key| (key, None))).collect();
-    changes.sort_unstable();
-    let fragments = changes.into_iter().map(|(key, revision)| Fragment {
-        key: key.to_vec(),
-        revision,
-    });
-    let holes = full
-        .holes
-        .iter()
-        .filter(|hole| hole.last > before.revision)
-        .map(|hole| RevisionRange::new(hole.first.max(before.revision + 1), hole.last));
-    before.report.cut = Some(Cut {
-        lost_writes: full.highest.saturating_sub(before.revision).max(1) as u64,
-        holes: Ranges::new(holes.collect()).0,
-        fragments: fragments.collect(),
-    });
-    let revision = before.revision;
-    before.report.unproved.push(Unproved::Hole { revision });
-    before
+    let old_keys = index_by_key(&old_state.content.records);
+    let new_keys = index_by_key(&new_state.content.records);
+
+    let mut changes = Vec::new();
+    for kv in new_keys.values() {
+        if kv.mod_revision > old_state.revision && old_keys.get(kv.key) != Some(kv) {
+            changes.push(Fragment {
+                key: kv.key.to_vec(),
+                revision: Some(kv.mod_revision),
+            });
+        }
+    }
+    for &key in old_keys.keys() {
+        if !new_keys.contains_key(key) {
+            changes.push(Fragment {
+                key: key.to_vec(),
+                revision: None,
+            });
+        }
+    }
+    changes.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+    changes
 }
 
 /// Removes the records whose bytes the WAL shows to be damaged, and makes gaps of their revisions.
@@ -378,21 +418,17 @@ fn drop_corrupted<'a>(
     for stored in &pages.records {
         verifier.add(stored.record);
     }
-    let changed = verifier.changed_values(wal, None);
-    let mut gaps = std::mem::take(&mut pages.gaps.0);
-    pages.records.retain(|stored| {
-        let is_changed = changed
-            .binary_search_by_key(&stored.record.key, |value| value.record)
+    let changed_values = verifier.changed_values(wal, None);
+    let is_corrupted = |record: Record<'a>| {
+        let has_changed_value = changed_values
+            .binary_search_by_key(&record.key, |value| value.record)
             .is_ok();
-        let is_corrupted = is_changed
-            || anchors
-                .find_contradicting_step(stored.record, steps)
-                .is_some();
-        let revision = stored.revision();
-        if is_corrupted {
-            gaps.push(RevisionRange::only(revision));
-        }
-        !is_corrupted
-    });
+        has_changed_value || anchors.find_contradicting_step(record, steps).is_some()
+    };
+    let corrupted_records = pages
+        .records
+        .extract_if(.., |stored| is_corrupted(stored.record));
+    let mut gaps = std::mem::take(&mut pages.gaps.0);
+    gaps.extend(corrupted_records.map(|stored| RevisionRange::only(stored.revision())));
     pages.gaps = Ranges::new(gaps);
 }

@@ -14,11 +14,11 @@ pub enum RecordOrigin {
 /// The evidence that a compaction has removed a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Removal {
-    /// There is none.
+    /// Nothing suggests a removal.
     None,
     /// A branch page places the revision in a leaf that lacks it. The leaf could be stale.
     ByBranch,
-    /// A leaf has records on both sides of it.
+    /// A leaf has an earlier and a later record, and lacks this one.
     ByLeaf,
 }
 
@@ -54,38 +54,52 @@ pub struct PageRecords<'a> {
     pub compacted: i64,
     /// The B+tree has earlier versions of lost branch pages.
     pub is_grafted: bool,
-    /// The revisions whose last record a leaf shows to be the last.
-    pub closed: Ranges,
-    /// The first and the last key of each leaf, sorted. Each last key is the highest so far.
-    pub leaves: Vec<(RecordKey, RecordKey)>,
-    /// The keys of all branch pages, sorted. Each is that of a record.
-    pub named: Vec<RecordKey>,
+    /// The revisions whose end lies in a readable leaf. They do not continue in a lost leaf.
+    pub ended_revisions: Ranges,
+    /// The bounds of all leaves, sorted by their first key.
+    pub leaves: Vec<LeafBounds>,
+    /// The keys of all branch pages, sorted. Each is the key of a record that has existed.
+    pub branch_keys: Vec<RecordKey>,
+}
+
+/// An element of [`PageRecords::leaves`].
+pub struct LeafBounds {
+    /// The first key of this leaf.
+    pub first: RecordKey,
+    /// The highest last key of this leaf and of all leaves before it in the list. Old and new
+    /// leaves overlap; with this running maximum, one lookup tells whether any leaf spans a key.
+    pub max_last: RecordKey,
 }
 
 impl<'a> PageRecords<'a> {
     /// Returns the record of `revision`.
     pub fn get(&self, revision: Revision) -> Option<&PageRecord<'a>> {
         let revision_of = |stored: &PageRecord<'_>| stored.record.key.revision;
-        let found = self.records.binary_search_by_key(&revision, revision_of);
-        self.records.get(found.ok()?)
+        let position = self.records.binary_search_by_key(&revision, revision_of);
+        self.records.get(position.ok()?)
     }
 
-    /// Returns true if a leaf or the B+tree shows that a record that no page has was removed.
+    /// Explains why no page has the record `key`. Returns true if a compaction has removed it, and
+    /// false if it may have been on a lost page.
     pub fn is_removed(&self, key: RecordKey) -> bool {
-        let after = self.leaves.partition_point(|&(first, _)| first <= key);
+        let after = self.leaves.partition_point(|leaf| leaf.first <= key);
         let leaf = after.checked_sub(1).and_then(|at| self.leaves.get(at));
-        leaf.is_some_and(|&(_, last)| key <= last) || !self.gaps.contains(key.revision.main)
+        let is_spanned_by_leaf = leaf.is_some_and(|leaf| key <= leaf.max_last);
+        is_spanned_by_leaf || !self.gaps.contains(key.revision.main)
     }
 
-    /// Returns true if a branch page names a later record of the same main revision.
+    /// Returns true if a branch page has a key with the same main revision as `revision`, and a
+    /// higher sub revision.
     pub fn is_continued(&self, revision: Revision) -> bool {
-        let next = self.named.partition_point(|key| key.revision <= revision);
-        let next = self.named.get(next);
+        let position = self
+            .branch_keys
+            .partition_point(|key| key.revision <= revision);
+        let next = self.branch_keys.get(position);
         next.is_some_and(|next| next.revision.main == revision.main)
     }
 
-    /// Returns the highest revision that a branch page names, or 0.
-    pub fn highest(&self) -> i64 {
-        self.named.last().map_or(0, |key| key.revision.main)
+    /// Returns the highest revision in the keys of the branch pages, or 0.
+    pub fn last_branch_revision(&self) -> i64 {
+        self.branch_keys.last().map_or(0, |key| key.revision.main)
     }
 }

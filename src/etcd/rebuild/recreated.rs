@@ -14,6 +14,7 @@ use crate::etcd::release::Version;
 use crate::etcd::wal::entry::{EntryData, RaftEntry};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Operation, Request};
+use crate::etcd::wal::timeline::EMPTY_REVISION;
 
 /// The puts in all branches of a request: key and value. `None` keeps the current value.
 type Puts<'a> = HashSet<(&'a [u8], Option<&'a [u8]>)>;
@@ -31,9 +32,9 @@ pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wa
     let applied = wal
         .all_entries()
         .take_while(|entry| entry.index <= root.applied);
-    let mut origin = Origin {
+    let mut matcher = RequestMatcher {
         writes: applied.filter_map(puts_of),
-        revision: 1,
+        revision: EMPTY_REVISION,
         puts: Puts::new(),
     };
     // The walk stops at the first leaf with a put that no request explains.
@@ -43,15 +44,15 @@ pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wa
             let mut puts = (0..leaf.count())
                 .filter_map(|at| Record::read(&leaf.leaf(at).ok()?).ok())
                 .filter(|record| !record.key.is_tombstone);
-            is_explained = puts.all(|record| origin.advance_to(&record));
+            is_explained = puts.all(|record| matcher.advance_to(&record));
         }
         is_explained
     });
-    is_explained && origin.revision > 1
+    is_explained && matcher.revision > EMPTY_REVISION
 }
 
 /// Matches records with the earliest requests that can have written them.
-struct Origin<'a, I> {
+struct RequestMatcher<'a, I> {
     /// The requests after the last matched one that can create a revision.
     writes: I,
     /// The revision of the last matched record.
@@ -60,7 +61,7 @@ struct Origin<'a, I> {
     puts: Puts<'a>,
 }
 
-impl<'a, I: Iterator<Item = Puts<'a>>> Origin<'a, I> {
+impl<'a, I: Iterator<Item = Puts<'a>>> RequestMatcher<'a, I> {
     /// Advances to the request that has written `record`. Returns false if there is none. Each
     /// revision takes a request of its own; a request that has failed creates none.
     fn advance_to(&mut self, record: &Record<'_>) -> bool {
@@ -73,6 +74,7 @@ impl<'a, I: Iterator<Item = Puts<'a>>> Origin<'a, I> {
                 return false;
             };
             self.puts = puts;
+            // Once the record's revision is reached, the requests that are skipped count as failed.
             self.revision = record.key.revision.main.min(self.revision + 1);
         }
         true

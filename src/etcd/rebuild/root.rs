@@ -16,7 +16,8 @@ use crate::etcd::proto::{auth_role, auth_user};
 use crate::etcd::wal::apply::auth::Auth;
 use crate::etcd::wal::request::ProtoMessage;
 
-/// The root bucket of etcd has a dozen entries, in one to four leaves.
+/// The root bucket of etcd has a dozen entries, in one to four leaves. The limit also serves for
+/// the buckets `meta` and `members`, which are as small.
 const MAX_ROOT_LEAVES: usize = 8;
 
 /// The keys and values of a bucket.
@@ -112,9 +113,9 @@ impl<'a> EtcdRoot<'a> {
         if !is_whole {
             return None;
         }
-        let named = |name| buckets.iter().find(|b| b.key == name && b.is_bucket());
-        let records = *named(KEY_BUCKET)?;
-        let meta = read_bucket(file, named(META_BUCKET)?, MAX_ROOT_LEAVES)?;
+        let find_bucket = |name| buckets.iter().find(|b| b.key == name && b.is_bucket());
+        let records = *find_bucket(KEY_BUCKET)?;
+        let meta = read_bucket(file, find_bucket(META_BUCKET)?, MAX_ROOT_LEAVES)?;
         let cluster = Cluster::from_entries(|bucket| {
             let elements: &[_] = if bucket == META_BUCKET { &meta } else { &[] };
             elements.iter().map(|element| (element.key, element.value))
@@ -167,11 +168,11 @@ impl<'a> EtcdRoot<'a> {
         let buckets = self.buckets.iter().filter(|bucket| bucket.is_bucket());
         for bucket in buckets.filter(|bucket| bucket.key != KEY_BUCKET) {
             let name = bucket.key.to_vec();
-            if let Some(left) = budget
+            if let Some(bytes_left) = budget
                 && let Some(elements) = read_bucket(file, bucket, usize::MAX)
             {
                 let size = elements.iter().map(|e| e.key.len() + e.value.len()).sum();
-                budget = left.checked_sub(size);
+                budget = bytes_left.checked_sub(size);
                 if budget.is_some() {
                     let entries = elements.iter().map(|e| (e.key.to_vec(), e.value.to_vec()));
                     result.intact.by_name.insert(name, entries.collect());
@@ -189,15 +190,19 @@ fn append_elements<'a>(part: &Part<'a>, elements: &mut Vec<Element<'a>>) -> bool
     let Some(leaf) = part.leaf.filter(|leaf| leaf.verify_order().is_ok()) else {
         return false;
     };
-    let before = elements.len();
     let mut size = 0;
-    let readable = (0..leaf.count()).map_while(|index| leaf.leaf(index).ok());
-    // Elements that overlap would take more memory than their page.
-    elements.extend(readable.take_while(|element| {
+    for index in 0..leaf.count() {
+        let Ok(element) = leaf.leaf(index) else {
+            return false;
+        };
+        // Elements that overlap would take more memory than their page.
         size += element.key.len() + element.value.len();
-        size <= leaf.bytes().len()
-    }));
-    elements.len() - before == leaf.count()
+        if size > leaf.bytes().len() {
+            return false;
+        }
+        elements.push(element);
+    }
+    true
 }
 
 /// Reads a bucket of at most `max_leaves` leaves. Returns `None` if it is damaged, or if its root

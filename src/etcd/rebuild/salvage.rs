@@ -53,9 +53,14 @@ enum Verdict {
     LeaveOut,
 }
 
-/// Salvages `map`. With `likely`, probable records are restored too. Returns `None` unless `map` is
-/// an etcd database whose bucket `key` is damaged. `tick` is called for each page.
-pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<SalvagedRecords<'a>> {
+/// Salvages `map`. Returns `None` unless `map` is an etcd database whose bucket `key` is damaged.
+/// With `restore_probable`, records that were probably live are restored too. `tick` is called
+/// for each page.
+pub fn salvage<'a>(
+    map: &'a Map,
+    restore_probable: bool,
+    tick: &dyn Fn(),
+) -> Option<SalvagedRecords<'a>> {
     let rebuilder = survey_etcd(map, tick)?;
     let Rebuilder { file, survey, .. } = &rebuilder;
     let root = survey.roots.first();
@@ -83,7 +88,7 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
     let mut restored_revisions = Vec::new();
     let mut suspect = Vec::new();
     for (candidate, verdict) in judged() {
-        if verdict == Verdict::Restore || verdict == Verdict::Probable && likely {
+        if verdict == Verdict::Restore || verdict == Verdict::Probable && restore_probable {
             content.records.push(candidate.record);
             if !candidate.is_in_tree {
                 restored_revisions.push(candidate.revision());
@@ -96,7 +101,7 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
         }
     }
 
-    let count = |RevisionRange { first, last }| {
+    let count_restored = |RevisionRange { first, last }| {
         restored_revisions.partition_point(|&at| at <= last)
             - restored_revisions.partition_point(|&at| at < first)
     };
@@ -104,7 +109,7 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
     let Ranges(gaps) = &pages.gaps;
     let gaps = gaps.iter().map(|&revisions| RevisionGap {
         revisions,
-        restored: count(revisions),
+        restored: count_restored(revisions),
     });
     let gaps =
         gaps.filter(|gap| gap.revisions.last < i64::MAX || gap.restored > 0 || !tree.has_end);
@@ -131,14 +136,14 @@ fn survey_etcd<'a>(map: &'a Map, tick: &dyn Fn()) -> Option<Rebuilder<'a>> {
     let meta_root = Snapshot::open(map.clone(), options)
         .ok()
         .map(|state| state.meta().root);
-    let current = meta_root.and_then(|pgid| EtcdRoot::read(&file, pgid));
+    let current_root = meta_root.and_then(|pgid| EtcdRoot::read(&file, pgid));
     let is_foreign = meta_root
         .and_then(|pgid| file.page(pgid))
         .is_some_and(|page| {
             let is_record = page
                 .key(0)
                 .is_ok_and(|key| RecordKey::from_bytes(key).is_ok());
-            current.is_none() && !EtcdRoot::is_candidate(&page) && !is_record
+            current_root.is_none() && !EtcdRoot::is_candidate(&page) && !is_record
         });
     let mut rebuilder = Rebuilder::new(map, &Wal::default(), tick);
     let survey = &mut rebuilder.survey;
@@ -146,28 +151,31 @@ fn survey_etcd<'a>(map: &'a Map, tick: &dyn Fn()) -> Option<Rebuilder<'a>> {
         return None;
     }
     // A restore or an edit leaves roots with the same or a higher raft index on free pages.
-    let newest = survey.roots.first().map_or(0, |root| root.compacted);
-    if let Some(current) = current.filter(|current| current.compacted >= newest) {
-        survey.roots.insert(0, current);
+    let newest_compaction = survey.roots.first().map_or(0, |root| root.compacted);
+    if let Some(root) = current_root
+        && root.compacted >= newest_compaction
+    {
+        survey.roots.insert(0, root);
     }
     Some(rebuilder)
 }
 
-/// Returns a verdict for each record.
+/// Returns a verdict for each record, in their order. A record is *old* if its revision is at
+/// most `compacted`.
 fn judge_records(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
-    let old = pages
+    let old_records = pages
         .records
         .iter()
         .filter(|candidate| candidate.revision() <= compacted);
-    let last_old: HashMap<_, _> = old
+    let last_old_by_key: HashMap<_, _> = old_records
         .clone()
         .map(|candidate| (candidate.record.kv.key, candidate.record.key))
         .collect();
-    let in_tree: HashSet<_> = old
+    let old_keys_in_tree: HashSet<_> = old_records
         .filter(|candidate| candidate.is_in_tree)
         .map(|candidate| candidate.record.kv.key)
         .collect();
-    let verdict = |candidate: &PageRecord<'_>| {
+    let judge = |candidate: &PageRecord<'_>| {
         let revision = candidate.revision();
         let key = candidate.record.kv.key;
         let is_lost = candidate.removal == Removal::None && pages.gaps.contains(revision);
@@ -175,17 +183,17 @@ fn judge_records(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
             || is_lost && revision > compacted
         {
             Verdict::Restore
-        } else if !is_lost || last_old.get(key) != Some(&candidate.record.key) {
+        } else if !is_lost || last_old_by_key.get(key) != Some(&candidate.record.key) {
             // A compaction keeps only the last old record of each key.
             Verdict::LeaveOut
         } else if !candidate.record.key.is_tombstone {
             Verdict::Probable
-        } else if in_tree.contains(key) {
+        } else if old_keys_in_tree.contains(key) {
             // An unfinished compaction has left the put that this tombstone ends.
             Verdict::Restore
         } else {
             Verdict::LeaveOut
         }
     };
-    pages.records.iter().map(verdict).collect()
+    pages.records.iter().map(judge).collect()
 }

@@ -10,12 +10,13 @@ use std::collections::{HashMap, HashSet};
 use super::graft::{Branches, Grafts, MAX_LEVELS};
 use super::leaf::{self, LeafRecord, ValueTrust};
 use super::ranges::{Ranges, RevisionRange};
-use super::records::{PageRecord, PageRecords, RecordOrigin, Removal};
+use super::records::{LeafBounds, PageRecord, PageRecords, RecordOrigin, Removal};
 use super::root::EtcdRoot;
 use super::tree::{self, FIRST_REVISION, Leaf, Tree};
 use crate::bolt::page::Page;
 use crate::bolt::raw::{RawFile, children};
 use crate::etcd::mvcc::record::{Record, RecordKey};
+use crate::etcd::wal::timeline::EMPTY_REVISION;
 
 /// The number of outdated leaves that can lie before the first leaf of a damaged B+tree. With more,
 /// its top page is more likely a stale lower page.
@@ -41,14 +42,14 @@ struct RecordCopy<'a> {
 
 /// The leaves of one B+tree.
 #[derive(Default)]
-struct Walked<'a> {
+struct WalkedTree<'a> {
     tree: Tree,
     copies: Vec<RecordCopy<'a>>,
     spans: HashMap<u64, Span>,
     compacted: i64,
 }
 
-impl<'a> Walked<'a> {
+impl<'a> WalkedTree<'a> {
     fn add(&mut self, leaf: &Leaf<'_, 'a>) {
         for &stored in leaf.records {
             self.copies.push(RecordCopy {
@@ -106,7 +107,7 @@ impl<'a> PageSurvey<'a> {
             .count()
             .checked_sub(1)
             .and_then(|last| page.leaf(last).ok());
-        // A record that has its revision twice is not the result of a flipped bit.
+        // A put stores its revision in its key and in its value. A flipped bit makes them differ.
         if let Some(Ok(Record { key, kv })) = last.as_ref().map(Record::read)
             && (key.is_tombstone || key.revision.main == kv.mod_revision)
         {
@@ -136,7 +137,7 @@ impl<'a> PageSurvey<'a> {
         root: Option<&EtcdRoot<'a>>,
         max_compacted: i64,
     ) -> PageRecords<'a> {
-        let mut walked = Walked::default();
+        let mut walked = WalkedTree::default();
         if let Some(root) = root {
             walked.tree = tree::walk(file, root, &mut |leaf| walked.add(&leaf));
             walked.compacted = root.compacted;
@@ -144,24 +145,35 @@ impl<'a> PageSurvey<'a> {
         self.with_free_pages(file, walked, max_compacted)
     }
 
-    /// Like [`records`](Self::records), with the lost branch pages of the revisions up to `until`
+    /// Reads all records as if every page were free, and any revision could be compacted.
+    pub fn records_without_tree(&self, file: &RawFile<'a>) -> PageRecords<'a> {
+        self.records(file, None, i64::MAX)
+    }
+
+    /// Like [`records`](Self::records), with the lost branch pages up to `revision_before_wal`
     /// replaced. Returns `None` if no page can be replaced.
     pub fn grafted_records(
         &self,
         file: &RawFile<'a>,
         root: Option<&EtcdRoot<'a>>,
         max_compacted: i64,
-        until: i64,
+        revision_before_wal: i64,
     ) -> Option<PageRecords<'a>> {
         let first_key = |&pgid: &u64| {
             let first = RecordKey::from_bytes(file.page(pgid)?.key(0).ok()?);
             Some((pgid, first.ok()?))
         };
         let leaves = self.leaves.iter().filter_map(first_key);
-        let grafts = Grafts::new(file, &self.branches(file), leaves, until, max_compacted);
-        let mut walked = Walked {
+        let grafts = Grafts::new(
+            file,
+            &self.branches(file),
+            leaves,
+            revision_before_wal,
+            max_compacted,
+        );
+        let mut walked = WalkedTree {
             compacted: max_compacted,
-            ..Walked::default()
+            ..WalkedTree::default()
         };
         let mut in_leaf = Vec::new();
         for part in grafts.parts(root)? {
@@ -183,7 +195,7 @@ impl<'a> PageSurvey<'a> {
     fn with_free_pages(
         &self,
         file: &RawFile<'a>,
-        mut walked: Walked<'a>,
+        mut walked: WalkedTree<'a>,
         max_compacted: i64,
     ) -> PageRecords<'a> {
         let mut copies = std::mem::take(&mut walked.copies);
@@ -213,12 +225,12 @@ impl<'a> PageSurvey<'a> {
         }
         let branches = self.branches(file);
         Self::extend_spans(&branches, spans);
-        let (mut records, holders) = best_copies(copies);
-        mark_removed(&mut records, &holders, spans, max_compacted);
+        let (mut records, copy_counts) = best_copies(copies);
+        mark_removed(&mut records, &copy_counts, spans, max_compacted);
 
         let mut pages = with_coverage(records, &walked, start);
-        pages.named = branches.values().flatten().map(|&(key, _)| key).collect();
-        pages.named.sort_unstable();
+        pages.branch_keys = branches.values().flatten().map(|&(key, _)| key).collect();
+        pages.branch_keys.sort_unstable();
         pages
     }
 
@@ -232,7 +244,8 @@ impl<'a> PageSurvey<'a> {
         self.branches.iter().filter_map(parse).collect()
     }
 
-    /// Extends each leaf to the next key of a branch page whose key for it is the leaf's first.
+    /// Sets [`Span::next`] to the key that follows the leaf in a branch page. A branch page counts
+    /// only if its key for the leaf is the leaf's first key.
     fn extend_spans(branches: &Branches, spans: &mut HashMap<u64, Span>) {
         let pairs = branches
             .values()
@@ -285,26 +298,26 @@ struct TreeStart {
 /// Adds the gaps of the B+tree and the coverage of all leaves to `records`.
 fn with_coverage<'a>(
     mut records: Vec<PageRecord<'a>>,
-    walked: &Walked<'a>,
+    walked: &WalkedTree<'a>,
     start: Option<TreeStart>,
 ) -> PageRecords<'a> {
-    let Walked { tree, spans, .. } = walked;
-    let last = tree.last.map_or(1, |last| last.revision.main);
-    let end = if tree.has_end {
-        last.max(walked.compacted)
+    let WalkedTree { tree, spans, .. } = walked;
+    let last_revision = tree.last.map_or(EMPTY_REVISION, |last| last.revision.main);
+    let tree_revision = if tree.has_end {
+        last_revision.max(walked.compacted)
     } else {
-        last
+        last_revision
     };
     // Even an undamaged last leaf can be stale, so every later revision counts as a gap.
     let mut gaps = tree.gaps.clone();
-    gaps.push(RevisionRange::starting_at(end.saturating_add(1)));
+    gaps.push(RevisionRange::starting_at(tree_revision.saturating_add(1)));
     let mut covered: Vec<_> = spans.values().map(Span::revisions).collect();
 
     // Records before the first one of the B+tree count as removed only if the top page is the true
     // one. Otherwise their revisions are a gap.
     if let Some(start) = start {
-        let before = RevisionRange::new(FIRST_REVISION, start.key.revision.main - 1);
-        let earlier = records.partition_point(|stored| stored.record.key < start.key);
+        let revisions_before = RevisionRange::new(FIRST_REVISION, start.key.revision.main - 1);
+        let records_before = records.partition_point(|stored| stored.record.key < start.key);
         let is_current = records.last().map(|last| last.record.key) == tree.last && tree.has_end;
         let leaves_before: HashSet<_> = spans
             .values()
@@ -312,57 +325,73 @@ fn with_coverage<'a>(
             .filter(|&first| first < start.key)
             .collect();
         // A stale top page looks like a whole B+tree of fewer records.
-        let is_top = earlier < start.records
+        let is_true_top = records_before < start.records
             && (is_current || leaves_before.len() <= MAX_LEAVES_BEFORE)
             && tree
                 .gaps
                 .iter()
                 .all(|gap| gap.first >= start.key.revision.main);
-        if is_top {
-            let earlier = records.iter_mut().take(earlier);
-            for record in earlier.filter(|record| record.removal == Removal::None) {
-                record.removal = Removal::ByBranch;
+        if is_true_top {
+            for record in records.iter_mut().take(records_before) {
+                if record.removal == Removal::None {
+                    record.removal = Removal::ByBranch;
+                }
             }
-            covered.push(before);
+            covered.push(revisions_before);
         }
-        if !is_top || earlier > 0 && !is_current {
-            gaps.push(before);
+        if !is_true_top || records_before > 0 && !is_current {
+            gaps.push(revisions_before);
         }
     } else if !records.is_empty() {
         gaps.push(RevisionRange::starting_at(FIRST_REVISION));
     }
 
-    // A leaf shows the end of each revision that it has, unless the next leaf may continue it.
-    let closed = spans.values().map(|span| {
-        let after = span.next.unwrap_or(span.last);
-        RevisionRange::new(span.first.revision.main, after.revision.main - 1)
-    });
-    let closed = closed.chain(tree.has_end.then_some(RevisionRange::only(last)));
     PageRecords {
         records,
         gaps: Ranges::new(gaps),
         covered: Ranges::new(covered),
         compacted: walked.compacted,
-        closed: Ranges::new(closed.collect()),
+        ended_revisions: ended_revisions(walked, last_revision),
         leaves: leaf_bounds(spans),
         ..PageRecords::default()
     }
 }
 
-/// Returns the first and the last key of each leaf, sorted. Each last key is raised to the highest
-/// so far, so that a lookup needs only the last leaf that starts at or before a key.
-fn leaf_bounds(spans: &HashMap<u64, Span>) -> Vec<(RecordKey, RecordKey)> {
-    let mut leaves: Vec<_> = spans.values().map(|span| (span.first, span.last)).collect();
-    leaves.sort_unstable();
-    let mut highest = None;
-    for (_, last) in &mut leaves {
-        *last = highest.map_or(*last, |highest| (*last).max(highest));
-        highest = Some(*last);
+/// Returns the revisions whose end lies in a readable leaf. `last_revision` is that of the last
+/// record of the B+tree.
+fn ended_revisions(walked: &WalkedTree<'_>, last_revision: i64) -> Ranges {
+    let mut ranges = Vec::new();
+    for span in walked.spans.values() {
+        // This revision can have records in the next leaf. All earlier ones end in this leaf.
+        let open_revision = span.next.unwrap_or(span.last).revision.main;
+        ranges.push(RevisionRange::new(
+            span.first.revision.main,
+            open_revision - 1,
+        ));
+    }
+    if walked.tree.has_end {
+        ranges.push(RevisionRange::only(last_revision));
+    }
+    Ranges::new(ranges)
+}
+
+/// Returns the bounds of the leaves, sorted by their first key.
+fn leaf_bounds(spans: &HashMap<u64, Span>) -> Vec<LeafBounds> {
+    let mut spans: Vec<_> = spans.values().collect();
+    spans.sort_unstable_by_key(|span| (span.first, span.last));
+    let mut leaves: Vec<LeafBounds> = Vec::with_capacity(spans.len());
+    for &Span { first, last, .. } in spans {
+        let max_last = match leaves.last() {
+            Some(previous) => previous.max_last.max(last),
+            None => last,
+        };
+        leaves.push(LeafBounds { first, max_last });
     }
     leaves
 }
 
-/// Chooses the best copy of each record. Returns the number of its copies, too.
+/// Chooses the best copy of each record. The second list has the number of copies of each record,
+/// at the same position.
 fn best_copies(mut copies: Vec<RecordCopy<'_>>) -> (Vec<PageRecord<'_>>, Vec<i64>) {
     copies.sort_unstable_by_key(|copy| {
         let rank = (copy.stored.trust, copy.is_in_tree);
@@ -397,13 +426,14 @@ struct Spanning {
     extensions: i64,
 }
 
-/// Marks the records that more leaves span than hold. `holders` has the number of copies of each.
+/// Marks a record as removed if more leaves span its key than have a copy of it. `copy_counts[i]`
+/// is the number of copies of `records[i]`.
 ///
 /// A leaf that spans a record and lacks it was written after the record's removal. One sweep over
 /// the changes at the ends of the leaves counts the spanning leaves of all records.
 fn mark_removed(
     records: &mut [PageRecord<'_>],
-    holders: &[i64],
+    copy_counts: &[i64],
     spans: &HashMap<u64, Span>,
     max_compacted: i64,
 ) {
@@ -422,10 +452,10 @@ fn mark_removed(
         }
     }
     let mut spanning = Spanning::default();
-    for ((record, &holders), change) in records.iter_mut().zip(holders).zip(changes) {
+    for ((record, &copies), change) in records.iter_mut().zip(copy_counts).zip(changes) {
         spanning.leaves += change.leaves;
         spanning.extensions += change.extensions;
-        if spanning.leaves > holders {
+        if spanning.leaves > copies {
             record.removal = Removal::ByLeaf;
         } else if spanning.extensions > 0 && record.revision() <= max_compacted {
             record.removal = Removal::ByBranch;

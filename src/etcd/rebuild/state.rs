@@ -2,7 +2,7 @@
 //! buckets other than `key`.
 //!
 //! After [`Rebuilder::new`], the roots are sorted from the newest to the oldest, and the first is
-//! taken for etcd's last commit. Roots that are not of the WAL's history are gone; if one was
+//! taken for etcd's last commit. Roots from before a restore are dropped; if one was
 //! dropped without proof, [`Rebuilder::doubt`] says so.
 //!
 //! The small buckets have no revisions, so they cannot be joined like keys. They are taken from one
@@ -113,7 +113,7 @@ pub struct Rebuilder<'a> {
     pub(super) file: RawFile<'a>,
     pub(super) survey: PageSurvey<'a>,
     /// The `consistent_index` of a root that was passed over without proof.
-    passed_over: Option<u64>,
+    skipped_root_index: Option<u64>,
     /// The pages are those of a database that etcd has created in place of the lost one.
     pub is_recreated: bool,
 }
@@ -128,7 +128,7 @@ impl<'a> Rebuilder<'a> {
     pub fn new(map: &'a Map, wal: &Wal<'_>, tick: &dyn Fn()) -> Rebuilder<'a> {
         let file = RawFile::new(map);
         let mut survey = PageSurvey::read(&file, tick);
-        // The root of a database that etcd has just created shows nothing of the lost one.
+        // A root without applied entries belongs to a new database, not to the lost one.
         survey.roots.retain(|root| root.applied > 0);
         let is_recreated = survey
             .roots
@@ -138,28 +138,32 @@ impl<'a> Rebuilder<'a> {
             survey = PageSurvey::default();
         }
         // A restore starts the raft index anew, and leaves the earlier roots on free pages.
-        let end = wal.last_entry().map_or(0, |entry| entry.index);
-        let later = survey.roots.partition_point(|root| root.applied > end);
-        let mut passed_over = None;
-        if wal.is_restored() && wal.unread_up_to().is_none() && later < survey.roots.len() {
-            let doubtful = survey
+        let last_index = wal.last_entry().map_or(0, |entry| entry.index);
+        let roots_after_wal = survey
+            .roots
+            .partition_point(|root| root.applied > last_index);
+        let mut skipped_root_index = None;
+        if wal.is_restored() && wal.unread_up_to().is_none() && roots_after_wal < survey.roots.len()
+        {
+            let doubtful_root = survey
                 .roots
-                .drain(..later)
+                .drain(..roots_after_wal)
                 .find(|root| !root.lacks_member(&file, wal.metadata.member));
-            passed_over = doubtful.map(|root| root.applied);
+            skipped_root_index = doubtful_root.map(|root| root.applied);
         }
         survey.roots.truncate(MAX_ROOTS);
         Rebuilder {
             file,
             survey,
-            passed_over,
+            skipped_root_index,
             is_recreated,
         }
     }
 
     /// Returns the reason why the chosen root may not be the newest.
     pub fn doubt(&self) -> Option<Unproved> {
-        self.passed_over.map(|index| Unproved::LaterRoot { index })
+        self.skipped_root_index
+            .map(|index| Unproved::LaterRoot { index })
     }
 
     /// Returns the highest `consistent_index` that a page shows, or 0.
@@ -294,12 +298,13 @@ impl<'a> Rebuilder<'a> {
         };
         // A backup without authentication is no substitute if anything shows that it was in use.
         if report.has_lost_auth
-            && let Some(mut old) = backup.and_then(SmallBuckets::read)
-            && (old.cluster().auth || !was_enabled && !has_user)
+            && let Some(mut backup_buckets) = backup.and_then(SmallBuckets::read)
+            && (backup_buckets.cluster().auth || !was_enabled && !has_user)
         {
-            old.by_name
+            backup_buckets
+                .by_name
                 .retain(|name, _| AUTH_BUCKETS.contains(&&name[..]));
-            buckets.by_name.extend(old.by_name);
+            buckets.by_name.extend(backup_buckets.by_name);
             report.has_lost_auth = false;
             report.unproved.push(Unproved::AuthFromSnapshot);
         }

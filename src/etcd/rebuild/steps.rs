@@ -1,8 +1,10 @@
-//! The entries of a WAL that can change keys, leases or alarms.
+//! The entries of a WAL that can change keys, leases, alarms or authentication.
 //!
 //! **Invariant.** The steps are in raft order, and every entry between them that can create a
 //! revision belongs to one: missing entries and unknown requests become unreadable steps. So the
 //! sum of [`WalStep::max_revisions`] bounds the rise of the revision between any two steps.
+//! Entries that are missing after the last readable one get no step. Entries that are missing or
+//! superseded before the first readable one get a step only with [`Steps::after`].
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,6 +12,7 @@ use crate::etcd::wal::apply::permissions::Caller;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Operation, Put, Request};
+use crate::etcd::wal::timeline::EMPTY_REVISION;
 
 /// The state before the first step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +35,7 @@ impl StartState {
 
     pub fn revision(self) -> Option<i64> {
         match self {
-            StartState::Empty => Some(1),
+            StartState::Empty => Some(EMPTY_REVISION),
             StartState::After(revision) => Some(revision),
             StartState::Unknown => None,
         }
@@ -50,7 +53,7 @@ pub struct WalStep<'a> {
     /// The most revisions that the step can create.
     pub max_revisions: u32,
     /// The most revisions that all earlier steps can create.
-    pub position: i64,
+    pub max_revisions_before: i64,
 }
 
 /// A put in any branch of a request.
@@ -71,7 +74,7 @@ impl<'a> AttemptedPut<'a> {
 #[derive(Default)]
 pub struct Steps<'a> {
     pub steps: Vec<WalStep<'a>>,
-    /// The revision of the last compaction that was requested.
+    /// The highest revision of a compaction request, or 0.
     pub compacted: i64,
     /// Like `compacted`, for the requests before the first unreadable step.
     pub compacted_before_gap: i64,
@@ -85,41 +88,44 @@ pub struct Steps<'a> {
     pub unreadable: Vec<usize>,
     /// The puts of each key, sorted by value.
     puts: HashMap<&'a [u8], Vec<AttemptedPut<'a>>>,
-    granted: HashSet<i64>,
+    granted_leases: HashSet<i64>,
     /// The raft index of the last entry that was read.
-    previous: Option<u64>,
+    previous_index: Option<u64>,
 }
 
 impl<'a> Steps<'a> {
-    /// Reads the entries of all runs, up to the index `last`.
-    pub fn read(wal: &Wal<'a>, last: u64) -> Steps<'a> {
-        Steps::default().with_entries(wal, last)
+    /// Reads the entries of all runs, up to `last_index`.
+    pub fn read(wal: &Wal<'a>, last_index: u64) -> Steps<'a> {
+        Steps::default().with_entries(wal, last_index)
     }
 
-    /// Reads the entries after the index `applied`, up to the index `last`.
-    pub fn after(wal: &Wal<'a>, applied: u64, last: u64) -> Steps<'a> {
+    /// Reads the entries after the index `applied`, up to `last_index`.
+    pub fn after(wal: &Wal<'a>, applied: u64, last_index: u64) -> Steps<'a> {
         let empty = Steps {
-            previous: Some(applied),
+            previous_index: Some(applied),
             ..Steps::default()
         };
-        empty.with_entries(wal, last)
+        empty.with_entries(wal, last_index)
     }
 
-    fn with_entries(mut self, wal: &Wal<'a>, last: u64) -> Steps<'a> {
-        let skipped = wal.last_superseded().max(self.previous.unwrap_or(0));
-        let entries = wal.all_entries().skip_while(|entry| entry.index <= skipped);
-        for entry in entries.take_while(|entry| entry.index <= last) {
-            if let Some(previous) = self.previous
-                && entry.index - previous > 1
+    fn with_entries(mut self, wal: &Wal<'a>, last_index: u64) -> Steps<'a> {
+        let last_skipped_index = wal.last_superseded().max(self.previous_index.unwrap_or(0));
+        let entries = wal
+            .all_entries()
+            .skip_while(|entry| entry.index <= last_skipped_index);
+        for entry in entries.take_while(|entry| entry.index <= last_index) {
+            if let Some(previous_index) = self.previous_index
+                && entry.index - previous_index > 1
             {
                 // Each missing entry can have created one revision.
-                let missing = u32::try_from(entry.index - previous - 1).unwrap_or(u32::MAX);
-                self.push_step(entry.index - 1, None, missing);
+                let missing_entries =
+                    u32::try_from(entry.index - previous_index - 1).unwrap_or(u32::MAX);
+                self.push_step(entry.index - 1, None, missing_entries);
             }
             if let EntryData::Request(encoded) = entry.content {
                 self.add_request(entry.index, encoded);
             }
-            self.previous = Some(entry.index);
+            self.previous_index = Some(entry.index);
         }
         for puts in self.puts.values_mut() {
             puts.sort_unstable_by_key(AttemptedPut::value);
@@ -129,7 +135,7 @@ impl<'a> Steps<'a> {
 
     fn add_request(&mut self, index: u64, encoded: &'a [u8]) {
         let mut can_write = false;
-        match Request::read(encoded).unwrap_or(Request::Other(0)) {
+        match Request::read_or_unknown(encoded) {
             // An unknown request can have changed anything, like an unreadable one.
             Request::Other(_) => return self.push_step(index, None, 1),
             Request::Compact(revision) => {
@@ -141,7 +147,7 @@ impl<'a> Steps<'a> {
             }
             Request::Revoke(_) => can_write = true,
             Request::Grant { id, .. } => {
-                self.granted.insert(id);
+                self.granted_leases.insert(id);
             }
             Request::Checkpoint(_) => {}
             Request::Alarm { .. } => self.changes_alarms = true,
@@ -165,20 +171,24 @@ impl<'a> Steps<'a> {
                 });
             }
         }
-        self.push_step(index, Some(encoded), can_write.into());
+        let max_revisions = u32::from(can_write);
+        self.push_step(index, Some(encoded), max_revisions);
     }
 
     fn push_step(&mut self, index: u64, encoded: Option<&'a [u8]>, max_revisions: u32) {
-        let after = |last: &WalStep<'_>| last.position.saturating_add(last.max_revisions.into());
+        let max_revisions_before = self.steps.last().map_or(0, |last| {
+            last.max_revisions_before
+                .saturating_add(last.max_revisions.into())
+        });
         if encoded.is_none() {
             self.unreadable.push(self.steps.len());
         }
         self.steps.push(WalStep {
             index,
-            after_entry: self.previous.unwrap_or(0),
+            after_entry: self.previous_index.unwrap_or(0),
             encoded,
             max_revisions,
-            position: self.steps.last().map_or(0, after),
+            max_revisions_before,
         });
     }
 
@@ -192,7 +202,7 @@ impl<'a> Steps<'a> {
 
     /// Returns true if a step, readable or not, may grant the lease `id`.
     pub fn may_grant(&self, id: i64) -> bool {
-        !self.unreadable.is_empty() || self.granted.contains(&id)
+        !self.unreadable.is_empty() || self.granted_leases.contains(&id)
     }
 
     /// Returns the puts of `key` with this value. `None` selects those that keep the value.

@@ -1,30 +1,32 @@
 //! Walks bucket `key` of one transaction, and finds the revisions that its B+tree has lost.
 //!
-//! **Invariant.** The records of a walk rise strictly: a leaf with a record out of place counts as
-//! lost. Each lost or damaged leaf leaves a gap. So does each jump in the revisions after the last
-//! compaction; up to the compaction, a revision can have no records.
+//! **Invariant.** The keys of the records of a walk rise strictly. A leaf is read only up to its
+//! first damaged or unordered record. It counts as lost if it overlaps the records before it, or
+//! the key range of the next leaf. Each lost or damaged leaf leaves a gap. So does each jump in
+//! the revisions after the last compaction; up to the compaction, a revision can have no records.
 
 use super::leaf::{self, LeafRecord};
 use super::ranges::RevisionRange;
 use super::root::EtcdRoot;
 use crate::bolt::raw::{Part, RawFile};
 use crate::etcd::mvcc::record::RecordKey;
+use crate::etcd::wal::timeline::EMPTY_REVISION;
 
-/// The first revision that can have a record. An empty etcd is at revision 1.
-pub const FIRST_REVISION: i64 = 2;
+/// The first revision that can have a record.
+pub const FIRST_REVISION: i64 = EMPTY_REVISION + 1;
 
 /// The result of a walk.
 #[derive(Debug, Clone, Default)]
 pub struct Tree {
     /// The pages that are missing, damaged or stale.
     pub damaged_pages: Vec<u64>,
-    /// The revisions whose records may be missing.
+    /// The revisions whose records may be missing. The ranges can overlap.
     pub gaps: Vec<RevisionRange>,
     /// The first record.
     pub first: Option<RecordKey>,
     /// The last record.
     pub last: Option<RecordKey>,
-    /// The last leaf is readable.
+    /// The last leaf is undamaged.
     pub has_end: bool,
 }
 
@@ -36,7 +38,8 @@ pub struct Leaf<'l, 'a> {
     pub next: Option<RecordKey>,
 }
 
-/// Calls `visit` for each readable leaf of bucket `key`, in revision order.
+/// Calls `visit` for each leaf of bucket `key`, in revision order. A lost page counts as a leaf
+/// without records.
 pub fn walk<'a>(
     file: &RawFile<'a>,
     root: &EtcdRoot<'a>,
@@ -60,9 +63,9 @@ impl Tree {
         compacted: i64,
         records: &'l mut Vec<LeafRecord<'a>>,
     ) -> Leaf<'l, 'a> {
-        let bound = |key: Option<&[u8]>| key.and_then(|key| RecordKey::from_bytes(key).ok());
-        let from = bound(part.from);
-        let to = bound(part.to);
+        let parse_key = |key: Option<&[u8]>| key.and_then(|key| RecordKey::from_bytes(key).ok());
+        let from = parse_key(part.from);
+        let to = parse_key(part.to);
         records.clear();
         let mut is_whole = part
             .leaf
@@ -80,8 +83,8 @@ impl Tree {
         }
         if !is_whole {
             // The gap reaches from the last record that is known, up to the next part.
-            let known = records.last().map(|stored| stored.record.key);
-            let first = known
+            let last_read_key = records.last().map(|stored| stored.record.key);
+            let first = last_read_key
                 .or(from)
                 .or(self.last)
                 .map_or(FIRST_REVISION, |key| key.revision.main);
@@ -110,13 +113,14 @@ impl Tree {
         } else {
             0
         };
-        let first = last
+        let expected_main = last
             .main
             .max(compacted)
-            .saturating_add(1)
-            .max(FIRST_REVISION);
-        if first < current.main {
-            self.gaps.push(RevisionRange::new(first, current.main - 1));
+            .max(EMPTY_REVISION)
+            .saturating_add(1);
+        if expected_main < current.main {
+            self.gaps
+                .push(RevisionRange::new(expected_main, current.main - 1));
         }
         if current.main > compacted && current.sub > expected_sub {
             self.gaps.push(RevisionRange::only(current.main));
@@ -128,7 +132,7 @@ impl Tree {
     /// Returns the revision of the transaction, if the tree is undamaged.
     pub fn revision(&self, root: &EtcdRoot<'_>) -> i64 {
         self.last
-            .map_or(1, |last| last.revision.main)
+            .map_or(EMPTY_REVISION, |last| last.revision.main)
             .max(root.compacted)
     }
 }

@@ -5,8 +5,9 @@ use std::collections::HashSet;
 use crate::etcd::rebuild::anchors::Anchor;
 use crate::etcd::rebuild::records::{PageRecord, PageRecords};
 use crate::etcd::rebuild::steps::{StartState, Steps};
+use crate::etcd::wal::timeline::EMPTY_REVISION;
 
-/// An upper bound for every revision, which leaves room to count on.
+/// An upper bound for every revision. It is far below `i64::MAX`, so that sums do not overflow.
 pub const UNBOUNDED: i64 = i64::MAX / 4;
 
 /// The records of the pages, the steps of the WAL, and the state around them.
@@ -32,7 +33,7 @@ pub fn last_revision(pages: &PageRecords<'_>) -> i64 {
     pages
         .records
         .last()
-        .map_or(1, PageRecord::revision)
+        .map_or(EMPTY_REVISION, PageRecord::revision)
         .max(pages.compacted)
         .min(UNBOUNDED)
 }

@@ -17,7 +17,7 @@ use crate::etcd::wal::key_state::{KeyState, satisfies};
 use crate::etcd::wal::request::{
     Compare, CompareOperator, CompareTarget, KeyRange, Put, Request, Txn,
 };
-use crate::etcd::wal::timeline::{Interval, Timeline};
+use crate::etcd::wal::timeline::{EMPTY_REVISION, Interval, Timeline};
 
 /// Requests that the WAL lacks.
 #[derive(Debug, Clone, Copy)]
@@ -33,7 +33,7 @@ pub struct Joined<'p, 'a> {
     pub keys: KeyMap<'p, 'a>,
     /// The likeliest revision after the last step.
     pub wal_revision: i64,
-    /// The same, or the revision of the last record if that is higher.
+    /// `wal_revision`, or the revision of the last record if that is higher.
     pub revision: i64,
     /// The unreadable steps.
     pub unseen: Vec<Unseen>,
@@ -57,7 +57,7 @@ pub struct Round<'i, 'p, 'a> {
     keys: JoinedKeys<'p, 'a>,
     /// The keys that a record or a put attaches to each lease.
     attached: HashMap<i64, Vec<&'a [u8]>>,
-    /// The existence of the leases of which anything is known since the last unseen requests.
+    /// For each lease, the answer to whether it exists. Unreadable entries clear the map.
     leases: HashMap<i64, Answer>,
     lease_requests: Vec<LeaseRequest>,
     /// The alarms that the WAL has raised.
@@ -104,15 +104,15 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         // Unless the WAL begins with the cluster, unseen requests have run before it.
         if inputs.start != StartState::Empty {
             round.note_unseen(Interval {
-                min: 1,
+                min: EMPTY_REVISION,
                 max: start.max,
             });
             // A lease that the root has, and that no step can have granted, existed all along.
-            let old = inputs
+            let old_leases = inputs
                 .leases
                 .iter()
                 .filter(|&&id| !inputs.steps.may_grant(id));
-            round.leases.extend(old.map(|&id| (id, Answer::Yes)));
+            round.leases.extend(old_leases.map(|&id| (id, Answer::Yes)));
         }
         round
     }
@@ -132,7 +132,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         }
         self.timeline.propagate();
         let end = self.timeline.end();
-        let last = last_revision(self.inputs.pages);
+        let page_revision = last_revision(self.inputs.pages);
         self.move_to(end);
         // All records are in the past now.
         self.now.revision = Interval::exactly(i64::MAX);
@@ -141,11 +141,11 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             keys: self.keys.finish(&self.now),
             wal_revision: self.now.estimate,
             unseen: self.unseen,
-            revision: self.now.estimate.max(last),
+            revision: self.now.estimate.max(page_revision),
             timeline: self.timeline,
             unknown: self.unknown,
             lease_requests: self.lease_requests,
-            has_later_records: last > end.max,
+            has_later_records: page_revision > end.max,
         }
     }
 
@@ -359,8 +359,9 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         self.keys.change(range, &change, &self.now);
     }
 
-    /// Returns true if no key exists that neither a record nor a request so far names: no request
-    /// is unseen, or the B+tree has the current revision and every record of the unseen ones.
+    /// Returns true if `keys` includes every key that exists now. Only an unseen request can have
+    /// created another key. The B+tree rules that out if it has not compacted the current revision,
+    /// and has no gap among the revisions of the unseen requests.
     fn has_all_keys(&self) -> bool {
         let now = &self.now;
         now.unseen_periods == 0 || now.compacted <= now.revision.min && now.last_unknown == 0
@@ -393,8 +394,8 @@ impl<'a> Lookup<'a> for Round<'_, '_, 'a> {
 
     fn can_read(&self, revision: i64) -> Answer {
         // The answer is never No: members differ in whether a refused read stops the writes.
-        let lowest = self.now.compacted.max(self.inputs.steps.compacted);
-        if (lowest..=self.now.revision.min).contains(&revision) {
+        let compact_revision = self.now.compacted.max(self.inputs.steps.compacted);
+        if (compact_revision..=self.now.revision.min).contains(&revision) {
             Answer::Yes
         } else {
             Answer::likely(revision <= self.now.revision.max)
