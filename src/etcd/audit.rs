@@ -10,7 +10,7 @@
 //! | `pages` | the newest record of each key, on any page of the database files |
 //! | `requests` | the puts and deletions that the WAL requests |
 //! | `evidence` | the comparison of a state with these, and with other databases |
-//! | [`history`] | whether a database and a WAL are of one history |
+//! | [`history`] | whether a database and a WAL share one history |
 
 mod evidence;
 pub mod history;

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 
 use super::history::lacks_users;
 use super::pages::{AuditedPages, Newest};
-use super::requests::{WalWrites, certain_puts};
+use super::requests::{NO_LEASE, WalWrites, certain_puts};
 use super::{Audit, Lack, LiveKeys, Loss, Witness};
 use crate::bolt::{Map, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
@@ -58,7 +58,7 @@ pub struct AuditEvidence<'a> {
     compacted: i64,
 }
 
-/// An [`OtherState`] with its live keys. It has none if it is of another cluster.
+/// An [`OtherState`] with its live keys. They are left empty if it belongs to another cluster.
 struct Other<'a> {
     state: OtherState<'a>,
     live: LiveKeys<'a>,
@@ -74,7 +74,7 @@ impl<'a> Other<'a> {
         Other { state, live }
     }
 
-    /// Returns what this state shows of the time up to `revision`.
+    /// Returns this state without the keys that were written after `revision`.
     fn up_to(&self, revision: i64) -> Other<'a> {
         if self.live.revision <= revision {
             return Other {
@@ -102,10 +102,10 @@ impl<'a> Other<'a> {
 
 /// A live key of a witness.
 #[derive(Clone, Copy)]
-struct Seen<'a> {
+struct WitnessedKey<'a> {
     kv: KeyValue<'a>,
     /// The last revision at which the key is known to have had this record.
-    until: i64,
+    live_until: i64,
     witness: Witness,
     /// The WAL has every request since then.
     is_continued: bool,
@@ -211,15 +211,15 @@ impl<'a> AuditEvidence<'a> {
         comparison.compare_pages();
         // The last writes of a state that is ahead of the WAL are unknown.
         let reaches_state = self.wal.range().is_some_and(|run| applied <= run.last);
-        let last = match self.horizon {
+        let last_index = match self.horizon {
             Some(horizon) => Some(horizon.entry),
             None => reaches_state.then(|| applied.max(self.wal.hard_state.commit)),
         };
         // Under an alarm, any put may have been refused.
-        if let Some(last) = last
+        if let Some(last_index) = last_index
             && cluster.alarms.is_empty()
         {
-            comparison.compare_wal(certain_puts(&self.wal, last, &Auth::read(database)));
+            comparison.compare_wal(certain_puts(&self.wal, last_index, &Auth::read(database)));
         }
         for (at, other) in self.others.iter().enumerate() {
             comparison.compare_other(Witness::Other(at), &other.state, &other.live);
@@ -231,9 +231,11 @@ impl<'a> AuditEvidence<'a> {
     /// last entry is `applied`. etcd also starts a WAL at entry 1 beside an existing database.
     fn has_all_requests(&self, live: &LiveKeys<'_>, applied: u64) -> bool {
         let is_whole = |run: IndexRange| run.first == 1 && applied <= run.last;
+        // An empty etcd is at revision 1, and each write adds at most 1.
+        let max_revision = self.requests.writes.saturating_add(1);
         self.wal.begins_with_cluster()
             && self.wal.range().is_some_and(is_whole)
-            && live.revision <= self.requests.writes.saturating_add(1)
+            && live.revision <= max_revision
     }
 }
 
@@ -257,70 +259,76 @@ impl Comparison<'_, '_> {
     /// Compares the newest record of each key on any page with the state.
     fn compare_pages(&mut self) {
         let pages = &self.evidence.pages;
-        let mut in_tree: u64 = 0;
-        let mut dropped = 0;
+        let mut tree_keys: u64 = 0;
+        let mut lost_tree_keys = 0;
         for (&key, newest) in &pages.newest {
             let revision = newest.record.key.revision.main;
             // The B+tree shows that the record was still live at the tree's revision. A free page
             // shows only that the record was written.
-            let (witness, until) = if newest.is_in_tree {
+            let (witness, live_until) = if newest.is_in_tree {
                 (Witness::Tree, pages.tree_revision)
             } else {
                 (Witness::Pages, revision)
             };
-            let own = self.live.keys.get(key);
+            let audited_kv = self.live.keys.get(key);
             if newest.record.key.is_tombstone {
-                if own.is_some_and(|own| own.mod_revision < revision) {
+                if audited_kv.is_some_and(|audited_kv| audited_kv.mod_revision < revision) {
                     self.record_loss(key, Lack::Deletion, witness);
                 }
                 continue;
             }
-            if !self.is_outvoted(newest, own) {
-                self.compare_key(Seen {
+            if !self.is_outvoted(newest, audited_kv) {
+                self.compare_key(WitnessedKey {
                     kv: newest.record.kv,
-                    until,
+                    live_until,
                     witness,
                     is_continued: false,
                 });
             }
             if newest.is_in_tree {
-                in_tree += 1;
-                dropped += u64::from(own.is_none() && self.audit.losses.contains_key(key));
+                tree_keys += 1;
+                lost_tree_keys +=
+                    u64::from(audited_kv.is_none() && self.audit.losses.contains_key(key));
             }
         }
-        self.audit.drops_most_of_tree = dropped > in_tree / 2;
+        self.audit.drops_most_of_tree = lost_tree_keys > tree_keys / 2;
     }
 
-    /// Returns true if better evidence agrees with `own`, the state's record of a key, and shows
-    /// that the page is damaged or stale: another copy of the record, or a true state.
-    fn is_outvoted(&self, newest: &Newest<'_>, own: Option<&KeyValue<'_>>) -> bool {
+    /// Returns true if the page with `newest` is damaged or stale. That is assumed if another copy
+    /// of the record, or a true state, agrees with `audited_kv`, the audited state of the key.
+    fn is_outvoted(&self, newest: &Newest<'_>, audited_kv: Option<&KeyValue<'_>>) -> bool {
         let kv = newest.record.kv;
         let revisions = kv.mod_revision..=self.live.revision;
         let mut others = self.evidence.others.iter();
-        let is_copy = |own: &KeyValue<'_>| {
-            own.mod_revision == kv.mod_revision && newest.other_values.contains(&own.value)
+        let is_copy = |audited_kv: &KeyValue<'_>| {
+            audited_kv.mod_revision == kv.mod_revision
+                && newest.other_values.contains(&audited_kv.value)
         };
-        own.is_some_and(is_copy)
+        audited_kv.is_some_and(is_copy)
             || others.any(|Other { state, live }| {
-                state.is_true && revisions.contains(&live.revision) && live.keys.get(kv.key) == own
+                state.is_true
+                    && revisions.contains(&live.revision)
+                    && live.keys.get(kv.key) == audited_kv
             })
     }
 
     /// Compares the last puts that cannot have failed with the state.
-    fn compare_wal(&mut self, certain: HashMap<&[u8], &[u8]>) {
-        let end = self
+    fn compare_wal(&mut self, puts: HashMap<&[u8], &[u8]>) {
+        let wal_revision = self
             .evidence
             .horizon
             .map_or(i64::MAX, |horizon| horizon.wal_revision);
-        for (key, value) in certain {
+        for (key, value) in puts {
             let on_page = self.evidence.pages.newest.get(key);
             // A write after the end of the WAL has replaced the put.
-            if on_page.is_some_and(|newest| newest.record.key.revision.main > end) {
+            if on_page.is_some_and(|newest| newest.record.key.revision.main > wal_revision) {
                 continue;
             }
             match self.live.keys.get(key) {
-                Some(own) if own.value != value => self.record_loss(key, Lack::Value, Witness::Wal),
-                None if !self.evidence.requests.may_delete(key, 0) => {
+                Some(audited_kv) if audited_kv.value != value => {
+                    self.record_loss(key, Lack::Value, Witness::Wal)
+                }
+                None if !self.evidence.requests.may_delete(key, NO_LEASE) => {
                     self.record_loss(key, Lack::Key, Witness::Wal);
                 }
                 _ => {}
@@ -336,9 +344,9 @@ impl Comparison<'_, '_> {
         other_keys: &LiveKeys<'_>,
     ) {
         for &kv in other_keys.keys.values() {
-            self.compare_key(Seen {
+            self.compare_key(WitnessedKey {
                 kv,
-                until: other_keys.revision,
+                live_until: other_keys.revision,
                 witness,
                 is_continued: other.is_continued,
             });
@@ -347,49 +355,51 @@ impl Comparison<'_, '_> {
             return;
         }
         // A key that is live now and was created by then was live then, too.
-        for own in self.live.keys.values() {
-            if own.create_revision <= other_keys.revision && !other_keys.keys.contains_key(own.key)
+        for audited_kv in self.live.keys.values() {
+            if audited_kv.create_revision <= other_keys.revision
+                && !other_keys.keys.contains_key(audited_kv.key)
             {
-                self.record_loss(own.key, Lack::Deletion, witness);
+                self.record_loss(audited_kv.key, Lack::Deletion, witness);
             }
         }
     }
 
     /// Compares one live key of a witness with the state.
-    fn compare_key(&mut self, seen: Seen<'_>) {
-        let Seen { kv, witness, .. } = seen;
-        let Some(own) = self.live.keys.get(kv.key) else {
-            return self.check_absent_key(seen);
+    fn compare_key(&mut self, witnessed: WitnessedKey<'_>) {
+        let WitnessedKey { kv, witness, .. } = witnessed;
+        let Some(audited_kv) = self.live.keys.get(kv.key) else {
+            return self.check_absent_key(witnessed);
         };
         let is_intact = |kv: &KeyValue<'_>| self.evidence.requests.has_put(kv.key, kv.value);
-        if own.mod_revision > kv.mod_revision {
+        if audited_kv.mod_revision > kv.mod_revision {
             // Unless the key was deleted in between, each put has raised its version.
-            let is_same_key = own.create_revision <= kv.mod_revision;
-            let follows = own.create_revision == kv.create_revision && own.version > kv.version;
+            let is_same_key = audited_kv.create_revision <= kv.mod_revision;
+            let follows =
+                audited_kv.create_revision == kv.create_revision && audited_kv.version > kv.version;
             self.audit.renumbered += u64::from(is_same_key && !follows);
-        } else if own.value == kv.value {
-            self.audit.renumbered += u64::from(*own != kv);
-        } else if own.mod_revision < kv.mod_revision || !is_intact(own) {
+        } else if audited_kv.value == kv.value {
+            self.audit.renumbered += u64::from(*audited_kv != kv);
+        } else if audited_kv.mod_revision < kv.mod_revision || !is_intact(audited_kv) {
             // If two values have the same revision, the state's is right only if the WAL has it.
             self.record_loss(kv.key, Lack::Value, witness);
         }
     }
 
     /// Decides whether a live key of a witness, which the state lacks, was deleted or lost.
-    fn check_absent_key(&mut self, seen: Seen<'_>) {
+    fn check_absent_key(&mut self, witnessed: WitnessedKey<'_>) {
         let evidence = self.evidence;
-        let kv = seen.kv;
-        let on_page = evidence
+        let kv = witnessed.kv;
+        let page_tombstone = evidence
             .pages
             .newest
             .get(kv.key)
             .map(|newest| newest.record.key)
             .filter(|key| key.is_tombstone)
             .map(|key| key.revision.main);
-        let in_other = evidence.tombstones.get(kv.key).copied();
-        let is_since = |at: i64| kv.mod_revision < at && at <= self.live.revision;
-        let is_deleted = on_page.is_some_and(is_since)
-            || in_other.is_some_and(is_since)
+        let other_tombstone = evidence.tombstones.get(kv.key).copied();
+        let is_after_record = |at: i64| kv.mod_revision < at && at <= self.live.revision;
+        let is_deleted = page_tombstone.is_some_and(is_after_record)
+            || other_tombstone.is_some_and(is_after_record)
             || kv.mod_revision < self.live.revision
                 && evidence.requests.may_delete(kv.key, kv.lease);
         if is_deleted {
@@ -397,10 +407,10 @@ impl Comparison<'_, '_> {
         }
         // No trace of a deletion was found. It can still have happened if a later compaction has
         // erased the tombstone, and the WAL does not reach back to the request.
-        let may_be_erased = seen.until < evidence.compacted.min(self.live.revision);
-        if !may_be_erased || self.has_all_requests || seen.is_continued {
-            self.record_loss(kv.key, Lack::Key, seen.witness);
-        } else if matches!(seen.witness, Witness::Other(_)) {
+        let may_be_erased = witnessed.live_until < evidence.compacted.min(self.live.revision);
+        if !may_be_erased || self.has_all_requests || witnessed.is_continued {
+            self.record_loss(kv.key, Lack::Key, witnessed.witness);
+        } else if matches!(witnessed.witness, Witness::Other(_)) {
             self.audit.maybe_deleted.insert(kv.key.to_vec());
         }
     }

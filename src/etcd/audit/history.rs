@@ -17,7 +17,7 @@ use crate::etcd::wal::request::{Put, Request};
 
 /// The number of revisions at the end of a database that are compared with the WAL.
 const NEWEST_REVISIONS: i64 = 64;
-/// The number of different puts whose repetition is not taken for chance.
+/// The number of the database's newest puts that the WAL must repeat. Fewer could match by chance.
 const REPEATED_PUTS: usize = 3;
 
 /// The proof that a database does not belong to a WAL.
@@ -68,8 +68,9 @@ pub(super) fn lacks_users(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> b
     false
 }
 
-/// Returns true if `database` has applied no write of `wal`, although that begins with the cluster
-/// or with its restore, and its newest values are those that later entries put.
+/// Returns true if `database` already has writes that its `consistent_index` counts as unapplied.
+/// This is detected only if `wal` begins with the cluster or with its restore, all its writes come
+/// after the entry `applied`, and they include the newest values of `database`.
 fn has_later_writes(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
     let mut writes = wal.all_entries().filter_map(Write::of).peekable();
     let has_start = wal.begins_with_cluster() || wal.is_restored();
@@ -79,31 +80,31 @@ fn has_later_writes(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
     let puts = newest_records(database)
         .into_iter()
         .filter(|record| !record.key.is_tombstone && !record.kv.key.is_empty());
-    let mut newest = HashSet::new();
+    let mut unmatched_puts = HashSet::new();
     for record in puts.rev() {
-        if newest.len() < REPEATED_PUTS {
-            newest.insert((record.kv.key, record.kv.value));
+        if unmatched_puts.len() < REPEATED_PUTS {
+            unmatched_puts.insert((record.kv.key, record.kv.value));
         }
     }
-    if newest.len() < REPEATED_PUTS {
+    if unmatched_puts.len() < REPEATED_PUTS {
         return false;
     }
     for put in writes.flat_map(|write| write.puts) {
-        newest.remove(&(put.key, put.value));
+        unmatched_puts.remove(&(put.key, put.value));
     }
-    newest.is_empty()
+    unmatched_puts.is_empty()
 }
 
 /// Returns true if the newest record of `database` can be that of one of the last writes up to the
 /// entry `applied`. This reads few pages, and the pages that a power cut leaves stale are usually
 /// among them. A healthy database can fail the test, after requests without effect.
 pub fn ends_like_wal(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
-    const ENTRIES: u64 = 1000;
-    const WRITES: usize = 8;
+    const MAX_ENTRIES: u64 = 1000;
+    const MAX_WRITES: usize = 8;
     let Some(&Record { key, kv }) = newest_records(database).last() else {
         return false;
     };
-    let mut writes = (applied.saturating_sub(ENTRIES)..=applied)
+    let mut writes = (applied.saturating_sub(MAX_ENTRIES)..=applied)
         .rev()
         .filter_map(|index| wal.entry(index))
         .filter_map(|entry| Some((entry, Write::of(entry)?)))
@@ -114,7 +115,7 @@ pub fn ends_like_wal(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
     }
     let may_have_produced =
         |put: &Put<'_>| put.key == kv.key && (put.ignore_value || put.value == kv.value);
-    for (entry, write) in writes.take(WRITES) {
+    for (entry, write) in writes.take(MAX_WRITES) {
         if key.is_tombstone && write.can_delete() || write.puts.iter().any(may_have_produced) {
             return true;
         }

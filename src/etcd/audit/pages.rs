@@ -30,17 +30,17 @@ pub struct AuditedPages<'a> {
     /// The highest compact revision in any version of bucket `meta`.
     pub compacted: i64,
     /// The revision after which records are ignored.
-    until: i64,
+    max_revision: i64,
 }
 
 /// The most values that are kept of the copies of one record.
 const MAX_VALUES: usize = 8;
 
 impl<'a> AuditedPages<'a> {
-    /// Reads every page of `database` and of the `received` databases, up to the revision `until`.
-    pub fn read(database: &'a Map, received: &[&'a Map], until: i64) -> AuditedPages<'a> {
+    /// Reads every page of `database` and of the `received` databases, up to `max_revision`.
+    pub fn read(database: &'a Map, received: &[&'a Map], max_revision: i64) -> AuditedPages<'a> {
         let mut pages = AuditedPages {
-            until,
+            max_revision,
             ..AuditedPages::default()
         };
         for map in received.iter().chain([&database]) {
@@ -58,7 +58,7 @@ impl<'a> AuditedPages<'a> {
         };
         if let Ok(tree) = Snapshot::open(database.clone(), options) {
             pages.mark_tree(&tree);
-            pages.tree_revision = pages.tree_revision.min(until);
+            pages.tree_revision = pages.tree_revision.min(max_revision);
         }
         pages
     }
@@ -72,15 +72,15 @@ impl<'a> AuditedPages<'a> {
             .map(|newest| newest.record)
             .map(|record| record.key.revision.main)
             .collect();
-        let shared = live
+        let keys_at_shared_revisions = live
             .values()
             .filter(|kv| revisions.contains(&kv.mod_revision));
         let is_on_page = |kv: &&KeyValue<'_>| {
             let newest = self.newest.get(kv.key);
             newest.is_some_and(|newest| newest.has_value(kv.value))
         };
-        let matches = shared.clone().filter(is_on_page).count();
-        matches * 2 < shared.count()
+        let matches = keys_at_shared_revisions.clone().filter(is_on_page).count();
+        matches * 2 < keys_at_shared_revisions.count()
     }
 
     fn add_element(&mut self, file: &RawFile<'a>, element: &Element<'a>) {
@@ -111,7 +111,7 @@ impl<'a> AuditedPages<'a> {
 
     /// Keeps `record` if it is the newest of its key, or its value if it is a copy of the newest.
     fn add(&mut self, record: Record<'a>) {
-        if record.key.revision.main > self.until {
+        if record.key.revision.main > self.max_revision {
             return;
         }
         self.revision = self.revision.max(record.key.revision.main);
@@ -124,20 +124,20 @@ impl<'a> AuditedPages<'a> {
             other_values: Vec::new(),
             is_in_tree: false,
         };
-        let known = match self.newest.entry(record.kv.key) {
+        let newest = match self.newest.entry(record.kv.key) {
             Entry::Vacant(place) => {
                 place.insert(new);
                 return;
             }
             Entry::Occupied(place) => place.into_mut(),
         };
-        if known.record.key < record.key {
-            *known = new;
+        if newest.record.key < record.key {
+            *newest = new;
             return;
         }
-        let is_copy = known.record.key == record.key && known.other_values.len() < MAX_VALUES;
-        if is_copy && !known.has_value(record.kv.value) {
-            known.other_values.push(record.kv.value);
+        let is_copy = newest.record.key == record.key && newest.other_values.len() < MAX_VALUES;
+        if is_copy && !newest.has_value(record.kv.value) {
+            newest.other_values.push(record.kv.value);
         }
     }
 
@@ -171,7 +171,7 @@ fn elements<'a>(leaf: &Page<'a>) -> impl Iterator<Item = Element<'a>> {
     (0..leaf.count()).map_while(|index| leaf.leaf(index).ok())
 }
 
-/// Parses an MVCC record. A put has its revision twice, so a flipped bit there shows.
+/// Parses an MVCC record. Rejects a put whose key and value disagree about its revision.
 fn intact_record<'a>(element: &Element<'a>) -> Option<Record<'a>> {
     let record = Record::read(element).ok()?;
     let is_put = !record.key.is_tombstone && !record.kv.key.is_empty();

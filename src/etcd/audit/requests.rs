@@ -10,6 +10,9 @@ use crate::etcd::wal::entry::{EntryData, RaftEntry};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{KeyRange, Operation, Put, Request};
 
+/// The lease ID of a key without a lease.
+pub const NO_LEASE: i64 = 0;
+
 /// A request that can create a revision.
 pub struct Write<'a> {
     /// The raft index.
@@ -19,7 +22,7 @@ pub struct Write<'a> {
     /// The deletions of all branches.
     deletions: Vec<KeyRange<'a>>,
     /// The lease that is revoked.
-    revoked: Option<i64>,
+    revoked_lease: Option<i64>,
 }
 
 impl<'a> Write<'a> {
@@ -31,7 +34,7 @@ impl<'a> Write<'a> {
 
     /// Returns true if the request can delete a key.
     pub fn can_delete(&self) -> bool {
-        !self.deletions.is_empty() || self.revoked.is_some()
+        !self.deletions.is_empty() || self.revoked_lease.is_some()
     }
 
     fn of_request(index: u64, request: &Request<'a>) -> Option<Write<'a>> {
@@ -39,12 +42,12 @@ impl<'a> Write<'a> {
             index,
             puts: Vec::new(),
             deletions: Vec::new(),
-            revoked: None,
+            revoked_lease: None,
         };
         match request {
             Request::Put(put) => write.puts.push(*put),
             Request::Delete(range) => write.deletions.push(*range),
-            Request::Revoke(lease) => write.revoked = Some(*lease),
+            Request::Revoke(lease) => write.revoked_lease = Some(*lease),
             Request::Transaction(txn) => txn.visit(&mut |operation| match operation {
                 Operation::Put(put) => write.puts.push(*put),
                 Operation::Delete(range) => write.deletions.push(*range),
@@ -53,7 +56,7 @@ impl<'a> Write<'a> {
             _ => return None,
         }
         let is_read = write.puts.is_empty() && write.deletions.is_empty();
-        (!is_read || write.revoked.is_some()).then_some(write)
+        (!is_read || write.revoked_lease.is_some()).then_some(write)
     }
 }
 
@@ -72,18 +75,27 @@ pub struct WalWrites<'a> {
     pub writes: i64,
     /// The highest revision of a compaction request.
     pub compacted: i64,
+    /// The key and the value of each put.
     puts: HashSet<(&'a [u8], &'a [u8])>,
-    deleted: HashSet<&'a [u8]>,
-    /// The deleted ranges, sorted by start. Each has the highest end so far; `None` is unbounded.
-    ranges: Vec<(&'a [u8], Option<&'a [u8]>)>,
-    revoked: HashSet<i64>,
+    deleted_keys: HashSet<&'a [u8]>,
+    /// Sorted by start. Each end is raised to the highest end of the ranges before it.
+    ranges: Vec<DeletedKeys<'a>>,
+    revoked_leases: HashSet<i64>,
+}
+
+/// A range of keys that a request may have deleted.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct DeletedKeys<'a> {
+    start: &'a [u8],
+    /// Exclusive; `None` is unbounded.
+    end: Option<&'a [u8]>,
 }
 
 impl<'a> WalWrites<'a> {
     /// Reads all runs of `wal`.
     pub fn read(wal: &Wal<'a>) -> WalWrites<'a> {
         let mut requests = WalWrites::default();
-        let mut leased = Vec::new();
+        let mut leased_keys = Vec::new();
         for entry in wal.all_entries() {
             let Some((_, request)) = request_of(entry) else {
                 continue;
@@ -95,38 +107,47 @@ impl<'a> WalWrites<'a> {
                 continue;
             };
             requests.writes += 1;
-            if let Some(lease) = write.revoked {
-                requests.revoked.insert(lease);
+            if let Some(lease) = write.revoked_lease {
+                requests.revoked_leases.insert(lease);
             }
             for put in write.puts {
                 requests.puts.insert((put.key, put.value));
-                if put.lease != 0 {
-                    leased.push((put.key, put.lease));
+                if put.lease != NO_LEASE {
+                    leased_keys.push((put.key, put.lease));
                 }
             }
             for KeyRange { key, end } in write.deletions {
                 match end {
                     [] => {
-                        requests.deleted.insert(key);
+                        requests.deleted_keys.insert(key);
                     }
-                    [0] => requests.ranges.push((key, None)),
-                    end => requests.ranges.push((key, Some(end))),
+                    [0] => requests.ranges.push(DeletedKeys {
+                        start: key,
+                        end: None,
+                    }),
+                    end => requests.ranges.push(DeletedKeys {
+                        start: key,
+                        end: Some(end),
+                    }),
                 }
             }
         }
 
         // The end of a lease can delete each key that was ever attached to it.
-        leased.retain(|(_, lease)| requests.revoked.contains(lease));
+        leased_keys.retain(|(_, lease)| requests.revoked_leases.contains(lease));
         requests
-            .deleted
-            .extend(leased.into_iter().map(|(key, _)| key));
+            .deleted_keys
+            .extend(leased_keys.into_iter().map(|(key, _)| key));
         requests.ranges.sort_unstable();
         // Raise each end to the highest one so far. A lookup then needs only the last range that
         // starts at or before the key.
-        let mut highest = Some(&[][..]);
-        for (_, end) in &mut requests.ranges {
-            highest = highest.zip(*end).map(|(one, other)| one.max(other));
-            *end = highest;
+        let mut max_end = Some(&[][..]);
+        for range in &mut requests.ranges {
+            max_end = match (max_end, range.end) {
+                (Some(max_end), Some(end)) => Some(max_end.max(end)),
+                (None, _) | (_, None) => None,
+            };
+            range.end = max_end;
         }
         requests
     }
@@ -138,43 +159,47 @@ impl<'a> WalWrites<'a> {
 
     /// Returns true if a request can have deleted `key`, which was attached to `lease`.
     pub fn may_delete(&self, key: &[u8], lease: i64) -> bool {
-        let after = self.ranges.partition_point(|(start, _)| *start <= key);
+        let after = self.ranges.partition_point(|range| range.start <= key);
         let range = after.checked_sub(1).and_then(|last| self.ranges.get(last));
-        self.deleted.contains(key)
-            || lease != 0 && self.revoked.contains(&lease)
-            || range.is_some_and(|(_, end)| end.is_none_or(|end| key < end))
+        self.deleted_keys.contains(key)
+            || lease != NO_LEASE && self.revoked_leases.contains(&lease)
+            || range.is_some_and(|range| range.end.is_none_or(|end| key < end))
     }
 }
 
-/// Returns each key and value whose put is the last up to the entry `last`, and cannot have failed.
-/// `auth` has the users after that entry, and no alarm is active then.
-pub fn certain_puts<'a>(wal: &Wal<'a>, last: u64, auth: &Auth) -> HashMap<&'a [u8], &'a [u8]> {
-    let mut certain = HashMap::new();
+/// Returns the value of the last put of each key up to the entry `last_index`, if that put cannot
+/// have failed. `auth` has the users after that entry, and no alarm may be active then.
+pub fn certain_puts<'a>(
+    wal: &Wal<'a>,
+    last_index: u64,
+    auth: &Auth,
+) -> HashMap<&'a [u8], &'a [u8]> {
+    let mut values = HashMap::new();
     let superseded = wal.last_superseded();
     for entry in wal
         .after(superseded)
-        .take_while(|entry| entry.index <= last)
+        .take_while(|entry| entry.index <= last_index)
     {
         match request_of(entry) {
             Some((data, Request::Put(put))) if cannot_fail(&put) && auth.permits_request(data) => {
-                certain.insert(put.key, put.value);
+                values.insert(put.key, put.value);
             }
             // Before a change of alarms or permissions, etcd may have refused any request.
             Some((_, Request::Alarm { .. } | Request::Auth(_) | Request::Other(_))) => {
-                certain = HashMap::new();
+                values = HashMap::new();
             }
             Some((_, request)) => {
                 let write = Write::of_request(entry.index, &request);
                 for put in write.iter().flat_map(|write| &write.puts) {
-                    certain.remove(put.key);
+                    values.remove(put.key);
                 }
             }
             None => {}
         }
     }
-    certain
+    values
 }
 
 fn cannot_fail(put: &Put<'_>) -> bool {
-    put.lease == 0 && !put.ignore_value && !put.ignore_lease
+    put.lease == NO_LEASE && !put.ignore_value && !put.ignore_lease
 }
