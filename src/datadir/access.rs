@@ -44,19 +44,22 @@ impl EtcdUser {
     /// The owner of the parent directory then counts, if that is a system account. A parent that
     /// belongs to a login user is usually the volume of a container in which etcd runs as root.
     pub fn of(member: &Path) -> Option<EtcdUser> {
-        let owner = |path: &Path| {
+        let non_root_owner = |path: &Path| {
             let metadata = fs::metadata(path).ok()?;
             let uid = metadata.uid();
             let gid = metadata.gid();
             (uid != 0).then_some(EtcdUser { uid, gid })
         };
         let root = member.parent();
-        let debian = root.filter(|root| root.ends_with(DEBIAN_NAME));
-        let mut parent_owners = root
+        let debian_parent = root
+            .filter(|root| root.ends_with(DEBIAN_NAME))
+            .and_then(Path::parent);
+        let mut parent_owners = [root, debian_parent]
             .into_iter()
-            .chain(debian.and_then(Path::parent))
-            .filter_map(owner);
-        owner(member).or_else(|| parent_owners.find(|user| !LOGIN_UIDS.contains(&user.uid)))
+            .flatten()
+            .filter_map(non_root_owner);
+        non_root_owner(member)
+            .or_else(|| parent_owners.find(|user| !LOGIN_UIDS.contains(&user.uid)))
     }
 
     /// Returns true unless the owner and mode of `path` keep this user from using it as etcd does.
@@ -65,7 +68,7 @@ impl EtcdUser {
             return true;
         };
         let needed = needed_bits(path, &metadata);
-        let allows = |class: u32| (metadata.mode() >> class) & needed == needed;
+        let allows = |shift: u32| (metadata.mode() >> shift) & needed == needed;
         if metadata.uid() == self.uid {
             return allows(OWNER_SHIFT);
         }
@@ -152,8 +155,8 @@ impl Inaccessible {
 
     /// Gives one path to etcd's user.
     ///
-    /// etcd's user can create links in the directory, and root runs the repair. So no file is
-    /// changed that a symbolic link leads to, or that has another name.
+    /// etcd's user can create links in the directory, and root runs the repair. So a path with a
+    /// symbolic link is refused, and so is a file with hard links.
     fn repair_path(&self, path: &Path) -> io::Result<()> {
         let file = open_without_links(path)?;
         let metadata = file.metadata()?;

@@ -24,7 +24,7 @@ pub struct Discarded {
     /// The truncated segment.
     segment: PathBuf,
     /// The raft commit index in the copy.
-    committed: u64,
+    commit_index: u64,
     /// etcd has taken other writes since, so the entries cannot be put back.
     is_overwritten: bool,
 }
@@ -35,7 +35,7 @@ impl Discarded {
         format!(
             "etcd has truncated the WAL at damage, and discarded committed entries up to raft \
              index {}. They are in {}",
-            self.committed,
+            self.commit_index,
             self.segment.with_extension(BROKEN).maybe_quote()
         )
     }
@@ -65,48 +65,54 @@ impl Discarded {
 
 impl DataDir {
     /// Describes the committed entries that only the `.broken` copy of the last segment of `wal`
-    /// has, if any. `applied` is the `consistent_index` of the database.
-    pub fn discarded_entries(&self, wal: &Wal<'_>, applied: u64) -> Option<Discarded> {
+    /// has, if any. `applied_index` is the `consistent_index` of the database.
+    pub fn discarded_entries(&self, wal: &Wal<'_>, applied_index: u64) -> Option<Discarded> {
         let segment = self.last_segment(wal)?;
         let path = segment.with_extension(BROKEN);
         let bytes = map_file(&path)?;
-        let broken = read_segment(&bytes);
+        let broken_copy = read_segment(&bytes);
 
         // etcd has kept the entries before the first damage in the middle of the segment.
-        let damage = broken.damage.iter().find(|damage| !damage.is_last)?;
+        let damage = broken_copy.damage.iter().find(|damage| !damage.is_last)?;
         let kept_len = usize::try_from(damage.at).ok()?;
-        let kept = read_segment(bytes.get(..kept_len)?);
-        let last_kept = kept.last_entry().map_or(0, |entry| entry.index);
+        let kept_part = read_segment(bytes.get(..kept_len)?);
+        let last_kept_index = kept_part.last_entry().map_or(0, |entry| entry.index);
 
-        let commit = broken.hard_state.commit;
-        let last = broken.entry(commit).or(broken.last_entry())?;
+        let commit_index = broken_copy.hard_state.commit;
+        let last_committed_entry = broken_copy
+            .entry(commit_index)
+            .or(broken_copy.last_entry())?;
         // The leader sends a follower the same entries again, or a snapshot.
-        let is_resent = match wal.entry(last.index) {
-            Some(entry) => entry == last,
-            None => wal.snapshot >= last.index,
+        let is_resent = match wal.entry(last_committed_entry.index) {
+            Some(entry) => entry == last_committed_entry,
+            None => wal.snapshot >= last_committed_entry.index,
         };
-        if commit <= last_kept || is_resent {
+        if commit_index <= last_kept_index || is_resent {
             return None;
         }
         // etcd does not apply new entries until the WAL has reached the `consistent_index`.
-        let reaches_database = wal.last_entry().is_some_and(|last| last.index >= applied);
-        let mut later = wal.all_entries().filter(|entry| entry.index > last_kept);
+        let reaches_database = wal
+            .last_entry()
+            .is_some_and(|entry| entry.index >= applied_index);
+        let mut later_entries = wal
+            .all_entries()
+            .filter(|entry| entry.index > last_kept_index);
         Some(Discarded {
-            is_overwritten: reaches_database && later.any(is_client_write),
-            committed: commit,
+            is_overwritten: reaches_database && later_entries.any(is_client_write),
+            commit_index,
             segment,
         })
     }
 
     /// Returns true if the `.broken` copy was put back, and the database may have applied entries
-    /// of the truncated segment. `applied` then says nothing about the damaged entries.
-    pub(super) fn has_run_truncated(&self, wal: &Wal<'_>, applied: u64) -> bool {
+    /// of the truncated segment. `applied_index` then says nothing about the damaged entries.
+    pub(super) fn has_run_truncated(&self, wal: &Wal<'_>, applied_index: u64) -> bool {
         let path = self.last_segment(wal);
         let Some(bytes) = path.and_then(|path| map_file(&path.with_extension(TRUNCATED))) else {
             return false;
         };
-        let entry = read_segment(&bytes).entry(applied);
-        entry.is_some() && entry != wal.entry(applied)
+        let entry = read_segment(&bytes).entry(applied_index);
+        entry.is_some() && entry != wal.entry(applied_index)
     }
 
     fn last_segment(&self, wal: &Wal<'_>) -> Option<PathBuf> {

@@ -46,17 +46,17 @@ impl CommitTarget for DataDirTarget {
     ) -> Result<(Committed, DbFile), CommitError> {
         let vfs = store.vfs();
         if self.needs_bump() {
-            let failed = |e| Error::io("raise the revision", io::Error::other(format!("{e}")));
-            vfs.recover_bump(BUMP).map_err(failed)?;
+            let bump_error = |e| Error::io("raise the revision", io::Error::other(format!("{e}")));
+            vfs.recover_bump(BUMP).map_err(bump_error)?;
         }
         let source = written.file_or(store.base());
         let min_len = vfs.snapshot().file_len();
-        let new = NewMember::start(&self.layout, source, min_len, &store.progress)?;
-        let database = new.database().clone();
+        let new_member = NewMember::start(&self.layout, source, min_len, &store.progress)?;
+        let database = new_member.database().clone();
 
-        let mut replaced = None;
+        let mut replacement = None;
         let prior = written.prior.as_ref();
-        let done = store.write_verified(&database, prior, |disk, options| {
+        let committed = store.write_verified(&database, prior, |disk, options| {
             committing.commit(disk, |disk, base, changes| {
                 let MergedMembers {
                     edits,
@@ -65,21 +65,25 @@ impl CommitTarget for DataDirTarget {
                 } = self.new_cluster.merge(base, changes.edits)?;
                 let moved = changes.moved;
                 let changes = Changes { edits, moved };
-                let mut done = writer::commit(disk, base, prior, changes, &options)
+                let mut committed = writer::commit(disk, base, prior, changes, &options)
                     .map_err(copy::abandoned)?;
-                uncounted.correct(&mut done.stats);
-                let kept = new.finish(&cluster, &done.meta, Some(store.file_at_path(written)))?;
-                replaced = Some(Replacement { kept, cluster });
-                Ok::<_, CommitError>(done)
+                uncounted.correct(&mut committed.stats);
+                let kept = new_member.finish(
+                    &cluster,
+                    &committed.meta,
+                    Some(store.file_at_path(written)),
+                )?;
+                replacement = Some(Replacement { kept, cluster });
+                Ok::<_, CommitError>(committed)
             })
         })?;
 
-        if let Some(replacement) = replaced {
+        if let Some(replacement) = replacement {
             self.record_replacement(replacement);
         }
         let alarm = state_of(&database)
             .ok()
-            .and_then(|now| notices::alarms(&now));
+            .and_then(|state| notices::alarms(&state));
         *self.alarm.lock() = alarm;
 
         let file = database
@@ -87,7 +91,7 @@ impl CommitTarget for DataDirTarget {
             .try_clone()
             .map_err(|e| Error::io("open the new database", e))?;
         let path = self.facts.directory.database();
-        Ok((done, DbFile::from_file(file, &path)))
+        Ok((committed, DbFile::from_file(file, &path)))
     }
 
     fn notes(&self) -> Vec<String> {
@@ -97,6 +101,7 @@ impl CommitTarget for DataDirTarget {
     fn undo(&self) -> Option<String> {
         let kept = self.committed.lock().clone()?.kept;
         // For a cluster of one member, the undo command is the last of these notes.
-        notices::after_replacement(&self.layout, &kept, 1).pop()
+        let member_count = 1;
+        notices::after_replacement(&self.layout, &kept, member_count).pop()
     }
 }

@@ -49,7 +49,7 @@ pub struct Diagnosis {
     pub database: Option<OpenDatabase>,
     /// The same database, if its only defect is that it does not reflect an applied entry.
     pub contradicted: Option<OpenDatabase>,
-    /// The database is provably not the one to which the WAL was applied.
+    /// The WAL provably belongs to a different database.
     pub is_foreign: bool,
     /// There is a fault other than a lost quorum, or a WAL directory that may be elsewhere.
     pub has_damaged_data: bool,
@@ -86,18 +86,19 @@ impl DirectoryFiles {
         else {
             return false;
         };
-        let in_use = state.meta().bytes_in_use().unwrap_or(u64::MAX);
-        let size = in_use.saturating_add(self.wal.as_ref().map_or(0, WalFiles::written));
-        let Some(applied) = Cluster::read(&state).consistent_index else {
+        let database_size = state.meta().bytes_in_use().unwrap_or(u64::MAX);
+        let total_size =
+            database_size.saturating_add(self.wal.as_ref().map_or(0, WalFiles::written));
+        let Some(applied_index) = Cluster::read(&state).consistent_index else {
             return false;
         };
-        let wal = wal.continuing(applied);
-        let next = applied.saturating_add(1);
-        let is_continued = wal.range().is_none_or(|run| run.first <= next);
-        size > SMALL_SIZE
+        let wal = wal.continuing(applied_index);
+        let next_index = applied_index.saturating_add(1);
+        let is_continued = wal.range().is_none_or(|run| run.first <= next_index);
+        total_size > SMALL_SIZE
             && is_continued
             && wal.behind_gap().next().is_none()
-            && ends_like_wal(&state, applied, &wal)
+            && ends_like_wal(&state, applied_index, &wal)
     }
 
     /// Returns the raft snapshot that etcd starts from.
@@ -112,12 +113,13 @@ impl DirectoryFiles {
         wal: &Wal<'_>,
     ) -> Result<OpenDatabase, Fault> {
         let opened = Snapshot::open(self.map.clone(), OpenOptions::default());
-        let is_new = |state: &Snapshot| last_revision(state).is_ok_and(|last| last <= 1);
-        let own_applied = opened.as_ref().map_or(0, applied_of);
+        let has_no_writes =
+            |state: &Snapshot| last_revision(state).is_ok_and(|revision| revision <= 1);
+        let applied_index = opened.as_ref().map_or(0, applied_of);
         // etcd opens `db` before it looks for a database from the leader.
         let can_open = opened.is_ok() || self.map.is_empty();
         let is_pending = |received: &&ReceivedDatabase| {
-            can_open && received.index == snapshot.index && own_applied < snapshot.index
+            can_open && received.index == snapshot.index && applied_index < snapshot.index
         };
         if let Some(received) = self.received.iter().find(is_pending) {
             return Ok(received.database.clone());
@@ -125,7 +127,9 @@ impl DirectoryFiles {
 
         match (&self.database, opened) {
             // A failed start leaves a new, empty database in place of a missing one.
-            (Some(_), Ok(state)) if own_applied == 0 && wal.is_restored() && is_new(&state) => {
+            (Some(_), Ok(state))
+                if applied_index == 0 && wal.is_restored() && has_no_writes(&state) =>
+            {
                 Err(Fault::empty_database(snapshot, wal))
             }
             (Some(file), Ok(state)) => Ok(OpenDatabase {
@@ -142,11 +146,16 @@ impl DirectoryFiles {
     pub fn diagnose(&self, wal: &Wal<'_>, progress: &Progress) -> Diagnosis {
         let snapshot = self.starting_snapshot(wal);
         let database = self.starting_database(snapshot, wal);
-        let applied = database.as_ref().map_or(0, |db| applied_of(&db.snapshot));
-        let wal = &wal.continuing(applied);
+        let applied_index = database.as_ref().map_or(0, |db| applied_of(&db.snapshot));
+        let wal = &wal.continuing(applied_index);
         let mut diagnosis = Diagnosis {
-            faults: wal_faults(wal, snapshot, self.directory.last_own_snapshot(), applied),
-            discarded: self.directory.discarded_entries(wal, applied),
+            faults: wal_faults(
+                wal,
+                snapshot,
+                self.directory.last_own_snapshot(),
+                applied_index,
+            ),
+            discarded: self.directory.discarded_entries(wal, applied_index),
             ..Diagnosis::default()
         };
         if let Some(discarded) = &diagnosis.discarded {
@@ -167,16 +176,16 @@ impl DirectoryFiles {
             diagnosis.faults.insert(0, fault);
         }
         let is_readable = diagnosis.database.is_some() || diagnosis.is_foreign;
-        if is_readable && applied < snapshot.index {
+        if is_readable && applied_index < snapshot.index {
             diagnosis.has_damaged_data = true;
-            let behind = Fault::behind_snapshot(applied, snapshot, wal);
+            let behind = Fault::behind_snapshot(applied_index, snapshot, wal);
             diagnosis.faults.push(behind);
         }
 
         if let Some(database) = &diagnosis.database {
-            let committed = wal.hard_state.commit.max(applied);
+            let commit_index = wal.hard_state.commit.max(applied_index);
             diagnosis.members =
-                raft::membership(&Cluster::read(&database.snapshot), wal, committed);
+                raft::membership(&Cluster::read(&database.snapshot), wal, commit_index);
             if let Some(fault) = Fault::lost_quorum(&diagnosis.members) {
                 diagnosis.faults.push(fault);
             }

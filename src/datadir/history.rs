@@ -39,14 +39,14 @@ pub struct HistoryRange {
     pub first: i64,
     /// The database's compact revision.
     pub compacted: i64,
-    /// The gaps between the two.
+    /// The revisions and keys in this range that could not be rebuilt exactly.
     pub uncertainty: Uncertainty,
 }
 
 impl HistoryRange {
-    /// Returns the error for a revision that cannot be shown; `None` if `asked` is certain.
-    pub fn refusal(&self, asked: i64) -> Option<Failure> {
-        let (first, last) = self.uncertainty.around(asked)?.into_inner();
+    /// Returns the error for a revision that cannot be shown; `None` if `revision` is certain.
+    pub fn refusal(&self, revision: i64) -> Option<Failure> {
+        let (first, last) = self.uncertainty.around(revision)?.into_inner();
         let neighbours = if first > self.first {
             format!("{} or {}", first - 1, last + 1)
         } else {
@@ -54,8 +54,8 @@ impl HistoryRange {
         };
         Some(Failure::new(
             format!(
-                "revision {asked} is compacted, and revisions {first} to {last} cannot be rebuilt \
-                 exactly from the WAL"
+                "revision {revision} is compacted, and revisions {first} to {last} cannot be \
+                 rebuilt exactly from the WAL"
             ),
             format!(
                 "Use revision {neighbours}, or see the values that clients sent: boltfs etcd log \
@@ -101,7 +101,7 @@ impl HistoryRange {
         ))
     }
 
-    /// Returns a warning if keys that cannot even be named may be missing at `revision`.
+    /// Returns a warning if `revision` may lack keys whose names are unknown.
     pub fn unnamed_keys_warning(&self, revision: i64) -> Option<String> {
         let has_ranges = self.uncertainty.incomplete_ranges(revision).count() > 0;
         let cause = match (has_ranges, self.uncertainty.may_lack_leased_keys(revision)) {
@@ -142,7 +142,7 @@ pub fn old_members(database: &Path) -> Vec<PathBuf> {
 pub struct Unapplied {
     files: WalFiles,
     /// The `consistent_index` of the database.
-    applied: u64,
+    applied_index: u64,
     /// The revision of the database.
     revision: i64,
     /// False if the replay has failed altogether.
@@ -150,11 +150,11 @@ pub struct Unapplied {
 }
 
 impl Unapplied {
-    /// Maps the WAL of `shown`, the state of the database at `path`. `is_replayed` is false if the
+    /// Maps the WAL of `state`, which was read from `path`. `is_replayed` is false if the
     /// replay has failed altogether. Returns `None` if there is no readable WAL of this member.
     pub fn open(
         path: &Path,
-        shown: &Snapshot,
+        state: &Snapshot,
         is_replayed: bool,
         options: &WalOptions,
     ) -> Option<Unapplied> {
@@ -163,14 +163,17 @@ impl Unapplied {
         }
         let directory = DataDir::of_database(path)?;
         let files = WalFiles::open(directory.with_wal_dir(options.dir.as_deref()).wal()).ok()?;
-        let cluster = Cluster::read(shown);
+        let cluster = Cluster::read(state);
         // The ID is 0 if the start of each segment is damaged.
-        let id = files.metadata().member;
-        let is_own = is_replayed || id == 0 || cluster.members.is_empty() || is_member(shown, id);
-        is_own.then(|| Unapplied {
+        let member_id = files.metadata().member;
+        let is_same_member = is_replayed
+            || member_id == 0
+            || cluster.members.is_empty()
+            || is_member(state, member_id);
+        is_same_member.then(|| Unapplied {
             files,
-            applied: cluster.consistent_index.unwrap_or(0),
-            revision: last_revision(shown).unwrap_or(0),
+            applied_index: cluster.consistent_index.unwrap_or(0),
+            revision: last_revision(state).unwrap_or(0),
             is_replayed,
         })
     }
@@ -185,13 +188,13 @@ impl Unapplied {
     /// # Errors
     /// The WAL cannot be read.
     pub fn writes(&self) -> Result<Vec<RequestedWrite<'_>>> {
-        let wal = self.files.read()?.continuing(self.applied);
+        let wal = self.files.read()?.continuing(self.applied_index);
         if self.is_replayed {
             // The rest of the selected run is only waiting for its raft commit.
             return Ok(requested_writes(wal.behind_gap()));
         }
         Ok(requested_writes(
-            wal.after(self.applied).chain(wal.behind_gap()),
+            wal.after(self.applied_index).chain(wal.behind_gap()),
         ))
     }
 }
@@ -272,15 +275,15 @@ impl WalHistory {
 
 impl keyspace::HistorySource for WalHistory {
     fn state(&self, revision: i64) -> std::result::Result<Option<Snapshot>, OpenError> {
-        let shown = CompactionState::read(&self.replayed.snapshot).compact_revision();
-        if shown.is_none_or(|shown| revision >= shown) {
+        let compact_revision = CompactionState::read(&self.replayed.snapshot).compact_revision();
+        if compact_revision.is_none_or(|compact_revision| revision >= compact_revision) {
             return Ok(None);
         }
-        let refused = |failure: Failure| OpenError::Refused {
+        let to_open_error = |failure: Failure| OpenError::Refused {
             why: failure.to_string(),
             damage: None,
         };
-        let Some((state, range)) = self.read().map_err(refused)? else {
+        let Some((state, range)) = self.read().map_err(to_open_error)? else {
             return Ok(None);
         };
         if revision < range.first {
@@ -290,7 +293,7 @@ impl keyspace::HistorySource for WalHistory {
             }));
         }
         if let Some(failure) = range.refusal(revision) {
-            return Err(refused(failure));
+            return Err(to_open_error(failure));
         }
         let warnings = [
             range.unknown_keys_warning(revision, |_| true),
@@ -332,10 +335,10 @@ impl keyspace::HistorySource for WalHistory {
         let Ok(Some((state, _))) = self.read() else {
             return HashSet::new();
         };
-        let own = records(&state).flatten().filter_map(|record| {
+        let matching_keys = records(&state).flatten().filter_map(|record| {
             let (&key, &value) = ciphertexts.get_key_value(record.kv.key)?;
             (value == record.kv.value).then_some(key)
         });
-        own.collect()
+        matching_keys.collect()
     }
 }

@@ -8,12 +8,12 @@ use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::wal::read::Wal;
 
 impl DirectoryFiles {
-    /// Returns the members of `state`. If these lack the member of `wal` or its name, returns the
-    /// members according to any file of the directory or the `inputs` that has them.
+    /// Returns the members of `state`. If the member that wrote `wal` is missing there or has no
+    /// name, looks for the members in the other files of the directory and in the `inputs`.
     pub(super) fn members(&self, state: &Snapshot, wal: &Wal<'_>, inputs: &[Input]) -> Vec<Member> {
-        let state = Cluster::read(state);
-        if identifies(&state.members, wal.metadata.member) {
-            return state.members;
+        let cluster = Cluster::read(state);
+        if identifies(&cluster.members, wal.metadata.member) {
+            return cluster.members;
         }
         let received = self
             .received
@@ -28,6 +28,6 @@ impl DirectoryFiles {
             databases: &databases,
             pages: &self.map,
         };
-        traces.members(&state, wal).unwrap_or(state.members)
+        traces.members(&cluster, wal).unwrap_or(cluster.members)
     }
 }

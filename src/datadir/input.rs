@@ -63,13 +63,13 @@ pub struct RaftLog {
     /// The member ID and the cluster ID; 0 if they are lost.
     pub metadata: Metadata,
     /// The first entry of each term in the last run.
-    terms: Vec<Position>,
+    term_starts: Vec<Position>,
     /// The index of the last entry.
-    last: u64,
+    last_index: u64,
     /// The last entry that can change the state.
     last_request: Position,
     /// The raft commit index.
-    committed: u64,
+    commit_index: u64,
     /// The WAL has every entry that the member has acknowledged to a leader.
     has_end: bool,
 }
@@ -80,32 +80,35 @@ impl RaftLog {
         let mut log = RaftLog {
             metadata: wal.metadata,
             // The commit index of a member that has received a snapshot covers no earlier entry.
-            committed: wal.superseded_after(0).unwrap_or(wal.hard_state.commit),
+            commit_index: wal.superseded_after(0).unwrap_or(wal.hard_state.commit),
             // A torn end may be an interrupted write, or acknowledged entries that the disk has
             // lost.
             has_end: !wal.has_torn_end() && !doubts.iter().any(concerns_end_of_wal),
             ..RaftLog::default()
         };
-        for entry in wal.continuing(u64::MAX).after(0) {
+        let last_run = wal.continuing(u64::MAX);
+        for entry in last_run.after(0) {
             let index = entry.index;
             let term = entry.term;
-            if log.terms.last().is_none_or(|last| last.term != term) {
-                log.terms.push(Position { index, term });
+            if log.term_starts.last().is_none_or(|last| last.term != term) {
+                log.term_starts.push(Position { index, term });
             }
             let is_empty = matches!(entry.content, EntryData::Request(data)
                 if Request::read(data) == Ok(Request::Nothing));
             if !is_empty {
                 log.last_request = Position { index, term };
             }
-            log.last = index;
+            log.last_index = index;
         }
         log
     }
 
     fn term_at(&self, index: u64) -> Option<u64> {
-        let after = self.terms.partition_point(|start| start.index <= index);
-        let start = self.terms.get(after.checked_sub(1)?)?;
-        (index <= self.last).then_some(start.term)
+        let started_terms = self
+            .term_starts
+            .partition_point(|start| start.index <= index);
+        let start = self.term_starts[..started_terms].last()?;
+        (index <= self.last_index).then_some(start.term)
     }
 
     /// Returns the highest index up to which this log and `other` have the same entries, or 0. By
@@ -113,27 +116,27 @@ impl RaftLog {
     fn last_shared_index(&self, other: &RaftLog) -> u64 {
         // The common prefix ends where a term or one of the logs ends.
         let term_ends = self
-            .terms
+            .term_starts
             .iter()
-            .chain(&other.terms)
+            .chain(&other.term_starts)
             .map(|start| start.index.saturating_sub(1));
         let is_shared = |&index: &u64| {
             self.term_at(index)
                 .is_some_and(|t| other.term_at(index) == Some(t))
         };
         term_ends
-            .chain([self.last, other.last])
+            .chain([self.last_index, other.last_index])
             .filter(is_shared)
             .max()
             .unwrap_or(0)
     }
 
-    /// Returns the highest index of this log that the `others` show to be committed: by their own
-    /// commit index, or because a quorum of the `voters` has the entry.
+    /// Returns the highest index of this log that is provably committed. An entry is committed if
+    /// the commit index of one of the `others` covers it, or if a quorum of the `voters` has it.
     pub fn committed_by(&self, others: &[&RaftLog], voters: &[u64]) -> u64 {
-        let recorded = others
+        let by_commit_index = others
             .iter()
-            .map(|other| self.last_shared_index(other).min(other.committed));
+            .map(|other| self.last_shared_index(other).min(other.commit_index));
         let mut shared_indexes = Vec::new();
         for &voter in voters {
             let log = others
@@ -145,20 +148,22 @@ impl RaftLog {
         }
         // In descending order, a quorum has reached the index in the middle.
         shared_indexes.sort_unstable_by(|one, other| other.cmp(one));
-        let by_quorum = shared_indexes.get(voters.len() / 2).copied();
-        recorded.chain(by_quorum).max().unwrap_or(0)
+        let by_quorum = shared_indexes.get(quorum(voters) - 1).copied();
+        by_commit_index.chain(by_quorum).max().unwrap_or(0)
     }
 
     /// Returns true if a state that has applied `source` up to `index` has every request of this
     /// log that raft can have committed. An entry after `index` with an earlier term was never
     /// committed.
     fn is_covered_by(&self, source: &RaftLog, index: u64) -> bool {
-        let last = self.last_request;
-        let is_stale = source.term_at(index).is_some_and(|term| last.term < term);
-        let is_applied = last.index <= index
+        let request = self.last_request;
+        let is_stale = source
+            .term_at(index)
+            .is_some_and(|term| request.term < term);
+        let is_applied = request.index <= index
             && source
-                .term_at(last.index)
-                .is_none_or(|term| last.term <= term);
+                .term_at(request.index)
+                .is_none_or(|term| request.term <= term);
         is_applied || is_stale
     }
 }
@@ -174,20 +179,25 @@ fn concerns_end_of_wal(doubt: &Unproved) -> bool {
     )
 }
 
-/// Returns true if a quorum of `voters` can have the entry `committed`. Otherwise one of the `logs`
-/// is an older copy, and proves nothing about later writes.
-pub fn are_current(logs: &[&RaftLog], committed: u64, voters: &[u64]) -> bool {
-    let committed = logs
+/// Returns true if a quorum of `voters` can have the entry `commit_index`. Otherwise one of the
+/// `logs` is an older copy, and proves nothing about later writes.
+pub fn are_current(logs: &[&RaftLog], commit_index: u64, voters: &[u64]) -> bool {
+    let highest_commit_index = logs
         .iter()
-        .map(|log| log.committed)
-        .fold(committed, u64::max);
+        .map(|log| log.commit_index)
+        .fold(commit_index, u64::max);
     let lacks_entry = |voter: &&u64| {
         logs.iter()
             .filter(|log| log.metadata.member == **voter)
-            .any(|log| log.has_end && log.last.max(log.committed) < committed)
+            .any(|log| log.has_end && log.last_index.max(log.commit_index) < highest_commit_index)
     };
-    let may_have_entry = voters.len() - voters.iter().filter(lacks_entry).count();
-    may_have_entry > voters.len() / 2
+    let possible_holders = voters.len() - voters.iter().filter(lacks_entry).count();
+    possible_holders >= quorum(voters)
+}
+
+/// Returns the size of the smallest majority of `voters`.
+fn quorum(voters: &[u64]) -> usize {
+    voters.len() / 2 + 1
 }
 
 /// Returns true if the `logs` prove that no member of `voters` has an acknowledged write beyond the
@@ -197,8 +207,8 @@ pub fn has_every_write(logs: &[&RaftLog], source: &RaftLog, index: u64, voters: 
         logs.iter()
             .any(|log| log.metadata.member == **voter && log.has_end)
     };
-    let unseen = voters.iter().filter(|voter| !is_compared(voter)).count();
-    unseen <= voters.len() / 2
+    let uncompared_voters = voters.iter().filter(|voter| !is_compared(voter)).count();
+    uncompared_voters < quorum(voters)
         && logs.len() > 1
         && logs.iter().all(|log| log.is_covered_by(source, index))
 }
@@ -217,11 +227,11 @@ pub fn voters(state: &Snapshot) -> Vec<u64> {
 mod tests {
     use super::*;
 
-    fn log(member: u64, last: u64) -> RaftLog {
+    fn log(member: u64, last_index: u64) -> RaftLog {
         RaftLog {
             metadata: Metadata { member, cluster: 1 },
-            last,
-            committed: last,
+            last_index,
+            commit_index: last_index,
             has_end: true,
             ..RaftLog::default()
         }

@@ -18,8 +18,8 @@ pub const VARIABLE: &str = "BOLTFS_ENCRYPTION_CONFIG";
 /// The most bytes that are read of a file; far more than any real one has.
 const MAX_LEN: u64 = 16 << 20;
 
-/// Reads the keys in `files`, or else in the files that the [environment](VARIABLE) names. A backup
-/// folder of OpenShift among `files` adds its keys, if it has any, to either.
+/// Reads the keys in `files`, or else in the files that the [environment](VARIABLE) names. An
+/// OpenShift backup folder among `files` only adds keys: it does not override the environment.
 ///
 /// # Errors
 /// A file cannot be read, or has no keys.
@@ -75,14 +75,14 @@ pub fn read_keys_for(database: &Path, files: &[PathBuf]) -> Result<Arc<Encryptio
 
 /// Reads a key file, or the key files in an archive of OpenShift, which may have none.
 fn read_key_file(path: &Path) -> Result<EncryptionKeys> {
-    let unreadable = |e: io::Error| {
+    let read_failure = |e: io::Error| {
         Failure::new(
             format!("cannot read the key file {}: {e}", path.maybe_quote()),
             "Give the cluster's key file, and run boltfs as root if necessary: \
              --encryption-config FILE",
         )
     };
-    let file = File::open(path).map_err(unreadable)?;
+    let file = File::open(path).map_err(read_failure)?;
     let parse = |bytes: &[u8]| EncryptionKeys::read(bytes).map_err(|e| no_keys_failure(path, &e));
     if let Some(format) = ArchiveFormat::of(&file) {
         let mut keys = EncryptionKeys::default();
@@ -94,7 +94,7 @@ fn read_key_file(path: &Path) -> Result<EncryptionKeys> {
     let mut bytes = Vec::new();
     file.take(MAX_LEN)
         .read_to_end(&mut bytes)
-        .map_err(unreadable)?;
+        .map_err(read_failure)?;
     parse(&bytes)
 }
 

@@ -111,11 +111,17 @@ impl DataDir {
 /// Protects the WAL of the original when a copy of a data directory is edited: `cp -a` copies the
 /// link `member/wal`, not its target. A `member` that was created after the last write to its WAL
 /// is a copy, or was moved to another disk.
-fn verify_not_shared(directory: &DataDir, wal: &Path, written: Option<SystemTime>) -> Result<()> {
+fn verify_not_shared(
+    directory: &DataDir,
+    wal: &Path,
+    wal_modified: Option<SystemTime>,
+) -> Result<()> {
     let member = directory.member();
-    let created = fs::metadata(member).and_then(|metadata| metadata.created());
-    let looks_like_copy =
-        matches!((created, written), (Ok(created), Some(written)) if created > written);
+    let member_created = fs::metadata(member).and_then(|metadata| metadata.created());
+    let looks_like_copy = match (member_created, wal_modified) {
+        (Ok(created), Some(modified)) => created > modified,
+        _ => false,
+    };
     if !looks_like_copy {
         return Ok(());
     }
@@ -140,7 +146,7 @@ fn verify_not_shared(directory: &DataDir, wal: &Path, written: Option<SystemTime
 
 /// Returns the WAL directory without symbolic links. Its last component need not exist.
 fn resolve_wal_dir(wal: &Path, member: &Path) -> Result<PathBuf> {
-    let unusable = |error: std::io::Error| {
+    let to_failure = |error: std::io::Error| {
         Failure::new(
             format!("the WAL directory {}: {error}", wal.maybe_quote()),
             "Mount its disk or create it, and try again.",
@@ -148,12 +154,12 @@ fn resolve_wal_dir(wal: &Path, member: &Path) -> Result<PathBuf> {
     };
     match wal.canonicalize() {
         Ok(resolved) if resolved.is_dir() => Ok(resolved),
-        Ok(_) => Err(unusable(std::io::ErrorKind::NotADirectory.into())),
-        Err(e) if wal.is_symlink() => Err(unusable(e)),
+        Ok(_) => Err(to_failure(std::io::ErrorKind::NotADirectory.into())),
+        Err(e) if wal.is_symlink() => Err(to_failure(e)),
         Err(_) if wal.starts_with(member) => Ok(wal.to_owned()),
         Err(e) => match (wal.parent().map(Path::canonicalize), wal.file_name()) {
             (Some(Ok(parent)), Some(name)) => Ok(parent.join(name)),
-            _ => Err(unusable(e)),
+            _ => Err(to_failure(e)),
         },
     }
 }

@@ -11,14 +11,14 @@
 //!    `member` exists at all times, and the old one has its final name as soon as it is replaced.
 //! 3. A WAL outside of `member` takes a second exchange. From before the first exchange until the
 //!    second, the old WAL directory holds a durable [`GUARD`], with which etcd does not start.
-//! 4. A process that has the old database open would pair it with the new WAL. [`waiters`] turns
-//!    such a process away, before the exchange and again after it.
+//! 4. A process that has the old database open would pair it with the new WAL. [`waiters`] makes
+//!    the file that it holds invalid, before the exchange and again after it.
 //!
 //! Before the first exchange, a failure removes the new directories. After it they are needed, and
 //! a failure to sync or to put the WAL in place is reported as [`CommitError::Unknown`]. A failure
 //! of the second attempt in step 4 is only a warning, so the invariant does not cover a process
-//! that opens the old database between the first attempt and the exchange and cannot be turned
-//! away.
+//! that opens the old database between the first attempt and the exchange, if that file cannot be
+//! invalidated.
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Write};
@@ -118,16 +118,16 @@ impl NewMember {
             return Err(cannot_make(&place, e));
         }
         let old_copy = match old {
-            Some(old) => waiters::turn_away(old, &database, meta)?,
+            Some(old) => waiters::replace_if_open(old, &database, meta)?,
             None => None,
         };
 
         // The guard keeps etcd from starting with the new `member` and the old WAL.
-        let guarded = match &mut wal {
+        let guard_result = match &mut wal {
             Some(wal) => wal.guard_old_wal(),
             None => Ok(()),
         };
-        let kept = guarded.and_then(|()| member.put()).map_err(|e| {
+        let kept_member = guard_result.and_then(|()| member.put()).map_err(|e| {
             // The old `member` is still in place, and needs its WAL.
             if let Some(wal) = &wal {
                 let _ = fs::remove_file(wal.place.join(GUARD));
@@ -136,32 +136,37 @@ impl NewMember {
         })?;
 
         // The new `member` is in place from here on.
-        let unknown = |e| CommitError::Unknown {
-            why: Error::io(describe_last_step(&place, kept.as_deref()), e),
+        let unknown_outcome = |e| CommitError::Unknown {
+            why: Error::io(describe_last_step(&place, kept_member.as_deref()), e),
             shows: Some(meta.txid),
             txid: meta.txid,
         };
-        if let Some(kept) = &kept {
+        if let Some(kept_member) = &kept_member {
             // The journal belongs to the new `member`, which has a hard link to it.
-            let _ = fs::remove_file(journal::path_of(&kept.join("snap/db")));
+            let _ = fs::remove_file(journal::path_of(&kept_member.join("snap/db")));
         }
         // The new database needs this WAL now, whatever fails.
         if let Some(wal) = &mut wal {
             wal.keep_on_drop = true;
         }
-        // A process may have opened the old database since the first `turn_away`.
-        if let (Some(old), Some(kept)) = (old_copy.as_ref().or(old), &kept)
+        // A process may have opened the old database since the first `replace_if_open`.
+        if let (Some(old), Some(kept_member)) = (old_copy.as_ref().or(old), &kept_member)
             && let Err(CommitError::NotCommitted(e)) =
-                waiters::turn_away(old, &kept.join("snap/db"), meta)
+                waiters::replace_if_open(old, &kept_member.join("snap/db"), meta)
         {
             log::warn!("{e}");
         }
-        sync_parent(&place).map_err(unknown)?;
-        let wal = match wal {
-            Some(wal) => wal.put_wal(kept.as_deref()).map_err(unknown)?,
+        sync_parent(&place).map_err(unknown_outcome)?;
+        let kept_wal = match wal {
+            Some(wal) => wal
+                .put_wal(kept_member.as_deref())
+                .map_err(unknown_outcome)?,
             None => None,
         };
-        Ok(Kept { member: kept, wal })
+        Ok(Kept {
+            member: kept_member,
+            wal: kept_wal,
+        })
     }
 
     /// Writes all files durably, with the owners and modes of those that they replace.
@@ -191,13 +196,17 @@ impl NewMember {
         }
 
         let (name, content) = cluster.snapshot();
-        let file = write_new_file(&snap.join(name), &content, 0o666, 0)?;
+        let mut file = create_file(&snap.join(name), 0o666)?;
+        file.write_all(&content)?;
         inherit_owner_and_mode(
             &file,
             find_file_with_extension(&old_snap, "snap").as_deref(),
             owner,
         )?;
-        let file = write_new_file(&new_wal.join(FIRST_SEGMENT), &cluster.wal(), 0o600, SEGMENT)?;
+        let content = cluster.wal();
+        let mut file = create_file(&new_wal.join(FIRST_SEGMENT), 0o600)?;
+        preallocate(&file, SEGMENT)?;
+        file.write_all(&content)?;
         inherit_owner_and_mode(
             &file,
             find_file_with_extension(&old_wal, "wal").as_deref(),
@@ -308,10 +317,10 @@ impl StagedDirectory {
         sync_parent(&self.path)?;
         let guard = self.place.join(GUARD);
         // An interrupted run may have left one. It is replaced without a gap.
-        let next = guard.with_extension("tmp");
-        let _ = fs::remove_file(&next);
-        symlink(&self.path, &next)?;
-        fs::rename(&next, &guard)?;
+        let new_guard = guard.with_extension("tmp");
+        let _ = fs::remove_file(&new_guard);
+        symlink(&self.path, &new_guard)?;
+        fs::rename(&new_guard, &guard)?;
         sync_parent(&guard)
     }
 
@@ -384,27 +393,29 @@ fn inherit_owner_and_mode(file: &File, model: Option<&Path>, owner: &Owner) -> i
     }
     if let Some(model) = metadata {
         // etcd must be able to write, whatever protected the damaged file.
-        let needed = if current.is_dir() { 0o700 } else { 0o600 };
+        let needed_bits = if current.is_dir() { 0o700 } else { 0o600 };
         file.set_permissions(Permissions::from_mode(
-            (model.mode() & KEPT_MODE_BITS) | needed,
+            (model.mode() & KEPT_MODE_BITS) | needed_bits,
         ))?;
     }
     file.sync_all()
 }
 
-/// Writes a new file, `len` bytes long or as long as its content.
-fn write_new_file(path: &Path, content: &[u8], mode: u32, len: u64) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    let mut file = options.write(true).create_new(true).mode(mode).open(path)?;
-    if len > 0 {
-        match fallocate(&file, FallocateFlags::empty(), 0, len) {
-            Err(Errno::NOSPC) => return Err(Errno::NOSPC.into()),
-            Err(_) => file.set_len(len)?,
-            Ok(()) => {}
-        }
+fn create_file(path: &Path, mode: u32) -> io::Result<File> {
+    OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(mode)
+        .open(path)
+}
+
+/// Extends `file` to `len` bytes, and reserves the disk space if the file system can.
+fn preallocate(file: &File, len: u64) -> io::Result<()> {
+    match fallocate(file, FallocateFlags::empty(), 0, len) {
+        Ok(()) => Ok(()),
+        Err(Errno::NOSPC) => Err(Errno::NOSPC.into()),
+        Err(_) => file.set_len(len),
     }
-    file.write_all(content)?;
-    Ok(file)
 }
 
 /// Returns `member.old-2026-12-31T23-59-59`, with a number if that name is taken.

@@ -54,7 +54,7 @@ pub fn refuse_to_drop_v2_keys(member: &Path, count: u64) -> Failure {
 
 /// Names the member and the cluster that a new `member` belongs to.
 pub fn identity(cluster: &NewCluster) -> String {
-    let Some(own) = cluster.own() else {
+    let Some(member) = cluster.own() else {
         return String::new();
     };
     let kind = match cluster.members().len() {
@@ -63,9 +63,9 @@ pub fn identity(cluster: &NewCluster) -> String {
     };
     let text = format!(
         "{} ({}), {kind}: member ID {:x}, cluster ID {:x}",
-        own.name,
-        own.peer_urls.join(","),
-        own.id,
+        member.name,
+        member.peer_urls.join(","),
+        member.id,
         cluster.id()
     );
     line(&text).into_owned()
@@ -94,8 +94,8 @@ pub fn skipped_entries(count: u64) -> Option<String> {
     })
 }
 
-/// Returns the notes on a replaced `member`. The old cluster had `members` members.
-pub fn after_replacement(layout: &Layout, kept: &Kept, members: usize) -> Vec<String> {
+/// Returns the notes on a replaced `member`. The old cluster had `member_count` members.
+pub fn after_replacement(layout: &Layout, kept: &Kept, member_count: usize) -> Vec<String> {
     let mut notes = Vec::new();
     if let Some(wal) = &layout.separate_wal {
         let start = match layout.wal_link {
@@ -105,7 +105,7 @@ pub fn after_replacement(layout: &Layout, kept: &Kept, members: usize) -> Vec<St
         notes.push(format!("the new WAL is in {}: {start}", wal.maybe_quote()));
     }
     notes.extend(kept_state(layout, kept));
-    if members > 1 {
+    if member_count > 1 {
         notes.push(
             "the other members of the old cluster are rejected (\"cluster ID mismatch\"): stop \
              each, move its data directory away, and let it join (etcdctl member add)"
@@ -166,11 +166,12 @@ pub fn way_back(layout: &Layout, kept: &Kept) -> Option<String> {
 pub fn deleted_values_remain(directory: &DataDir) -> String {
     let wal = directory.wal();
     let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
-    let received = directory.received_databases().into_iter();
-    let others = [backups_of(directory.member()), backups_of(&wal)].concat();
-    let others: String = others
-        .into_iter()
-        .chain(received.map(|(_, path)| path))
+    let received_databases = directory.received_databases();
+    let mut other_paths = backups_of(directory.member());
+    other_paths.extend(backups_of(&wal));
+    other_paths.extend(received_databases.into_iter().map(|(_, path)| path));
+    let others: String = other_paths
+        .iter()
         .map(|path| format!(", and in {}", path.maybe_quote()))
         .collect();
     let root = directory.root().maybe_quote();

@@ -36,27 +36,28 @@ impl Outlook {
     /// Examines `directory`, from whose `database` and `wal` etcd starts.
     pub fn of(directory: &DataDir, database: &Snapshot, wal: &Wal<'_>) -> Outlook {
         let cluster = Cluster::read(database);
-        let applied = cluster.consistent_index.unwrap_or(0);
-        let members = raft::membership(&cluster, wal, wal.hard_state.commit.max(applied));
-        let own = wal.metadata.member;
+        let applied_index = cluster.consistent_index.unwrap_or(0);
+        let commit_index = wal.hard_state.commit.max(applied_index);
+        let members = raft::membership(&cluster, wal, commit_index);
+        let member_id = wal.metadata.member;
         let version = Version::of_directory(Some(database), wal);
         let start = directory.starting_snapshot(Some(database), wal);
         Outlook {
             oldest_release: version,
             blockers: upgrade::blockers(&cluster, wal, start.index, version),
             inaccessible: Inaccessible::find(directory),
-            alarms: alarms_after_replay(cluster.alarms, wal, applied),
-            peers: Peers::of(members.iter(), own),
-            is_removed: members.has_removed(own),
+            alarms: alarms_after_replay(cluster.alarms, wal, applied_index),
+            peers: Peers::of(members.iter(), member_id),
+            is_removed: members.has_removed(member_id),
             has_torn_end: wal.has_torn_end(),
         }
     }
 }
 
-/// Applies the WAL's alarm requests after the entry `applied` to `alarms`. etcd may have been
+/// Applies the WAL's alarm requests after the entry `applied_index` to `alarms`. etcd may have been
 /// killed before its database stored that an alarm was raised or disarmed.
-fn alarms_after_replay(mut alarms: Vec<Alarm>, wal: &Wal<'_>, applied: u64) -> Vec<Alarm> {
-    for entry in wal.after(applied) {
+fn alarms_after_replay(mut alarms: Vec<Alarm>, wal: &Wal<'_>, applied_index: u64) -> Vec<Alarm> {
+    for entry in wal.after(applied_index) {
         if let EntryData::Request(data) = entry.content
             && let Ok(Request::Alarm { on, member, kind }) = Request::read(data)
         {

@@ -23,7 +23,7 @@ use crate::etcd::rebuild::report::{KeyDoubt, RebuildReport, Unproved};
 use crate::etcd::startup::Fault;
 use crate::etcd::wal::continuity::Mismatch;
 
-/// The origin of a recovered state. Except for the last two, the WAL is replayed on top.
+/// The origin of a recovered state. Except for `Pages` and `Input`, the WAL is replayed on top.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StateSource {
     /// The database that etcd starts with.
@@ -34,7 +34,8 @@ pub enum StateSource {
     WalAlone,
     /// The state of an input.
     Backup(PathBuf),
-    /// The newest B+tree in the database, if only the way to its root is lost.
+    /// The newest B+tree in the database, if the tree is intact but the reference to its root is
+    /// lost.
     NewestTree,
     /// The database, although it does not reflect the entries that it counts as applied.
     ContradictedDatabase,
@@ -49,7 +50,7 @@ pub enum StateSource {
 pub enum NotReplayed {
     /// The WAL ends before the damaged database does.
     WalEndsEarly,
-    /// The WAL is of another history.
+    /// The WAL and the input belong to different histories.
     Mismatch {
         /// The proof.
         mismatch: Mismatch,

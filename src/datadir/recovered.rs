@@ -59,7 +59,8 @@ pub fn save(
             Some(checksum) => checksum,
             None => checksum_of(&state_of(file)?)?,
         };
-        let new = copy::start(file, target, 0, progress)?;
+        let min_len = 0;
+        let new = copy::start(file, target, min_len, progress)?;
         let written = state_of(&new.file)?;
         read_back(&written, checksum, progress)?;
         new.finish(

@@ -11,15 +11,18 @@
 //! [`Plan::is_exact`] requires both to be empty. The audit compares keys and executes no request,
 //! so it does not repeat a mistake of the replay or the rebuild.
 //!
-//! Two doubts can be withdrawn, and one proof decides both: that the WALs of the members show that
-//! the state has every acknowledged write. With that proof, a lost end of the WAL is no longer a
-//! doubt. An input's doubt about other members is always removed, because its own plan has compared
-//! no other WAL; without the proof, it is added again if other members may be ahead. The files of
-//! the directory are only read.
+//! The WALs of the members can prove that the state has every acknowledged write. With that proof,
+//! the plan has no doubt about a lost end of the WAL, nor about other members. Without it, the plan
+//! has the second doubt if other members may be ahead. An input's own doubt about other members is
+//! always dropped first, because its plan has compared no other WAL.
+//!
+//! The files of the directory are only read.
 
 mod candidate;
 mod options;
 mod sources;
+
+use std::path::PathBuf;
 
 use self::candidate::Candidate;
 pub use self::options::RecoveryOptions;
@@ -53,7 +56,8 @@ pub fn recover(
     let peers = peer_logs(options.inputs, &wal);
     let mut sources = Sources::new(files, &wal, &evidence, options, progress);
     if let Some(input) = options.inputs.iter().find(|input| input.member.is_some()) {
-        sources.committed = RaftLog::of(&wal, &[]).committed_by(&peers, &voters(&input.state));
+        let log = RaftLog::of(&wal, &[]);
+        sources.peer_commit_index = log.committed_by(&peers, &voters(&input.state));
     }
     let mut best = sources.best_candidate(diagnosis)?;
     let own_log = RaftLog::of(&wal, &best.report.unproved);
@@ -70,9 +74,9 @@ pub fn recover(
     let member_id = infer_member_id(&wal, &voters, &peers);
     let other_members = Peers::of(&members, member_id).possibly_ahead();
     let logs: Vec<_> = peers.iter().copied().chain([&own_log]).collect();
-    let applied = files.peek().as_ref().map_or(0, applied_of);
+    let db_index = files.peek().as_ref().map_or(0, applied_of);
     let doubts = &mut best.report.unproved;
-    if are_current(&logs, applied, &voters) && has_every_write(&logs, source_log, index, &voters) {
+    if are_current(&logs, db_index, &voters) && has_every_write(&logs, source_log, index, &voters) {
         doubts.retain(|doubt| !matches!(doubt, Unproved::LostWalEnd { .. }));
     } else if other_members > 0 {
         let members = other_members as u64;
@@ -96,11 +100,7 @@ pub fn recover(
         audit: best.audit,
         served,
         highest_revision: served_revision.max(evidence.revision()),
-        inputs: options
-            .inputs
-            .iter()
-            .map(|input| input.path.clone())
-            .collect(),
+        inputs: input_paths(options.inputs),
         not_replayed: sources.not_replayed,
         refusals: Vec::new(),
     };
@@ -113,6 +113,10 @@ pub fn recover(
     })
 }
 
+fn input_paths(inputs: &[Input]) -> Vec<PathBuf> {
+    inputs.iter().map(|input| input.path.clone()).collect()
+}
+
 /// Replaces `best` by each better state of the `inputs`. Returns the last such input.
 fn prefer_inputs<'a>(
     best: &mut Candidate,
@@ -121,10 +125,10 @@ fn prefer_inputs<'a>(
 ) -> Option<&'a Input> {
     let mut chosen = None;
     for input in inputs {
-        if let Some(ahead) = sources.candidate_without_replay(input)
-            && ahead.should_replace(best, input)
+        if let Some(candidate) = sources.candidate_without_replay(input)
+            && candidate.should_replace(best, input)
         {
-            *best = ahead;
+            *best = candidate;
             chosen = Some(input);
         }
     }
@@ -150,8 +154,8 @@ fn gather_evidence<'a>(
 
 /// Describes `input` for the audit.
 fn to_other_state<'a>(input: &'a Input, wal: &Wal<'_>) -> OtherState<'a> {
-    let applied = Cluster::read(&input.state).consistent_index.unwrap_or(0);
-    let wal = wal.continuing(applied);
+    let applied_index = Cluster::read(&input.state).consistent_index.unwrap_or(0);
+    let wal = wal.continuing(applied_index);
     let index = Index::latest(&input.state).ok();
     let continuity = index.map(|index| continuity::check(&input.state, &index, &wal));
     OtherState {
@@ -159,19 +163,19 @@ fn to_other_state<'a>(input: &'a Input, wal: &Wal<'_>) -> OtherState<'a> {
         is_true: input.is_true_state(),
         has_other_members: !input.has_member(wal.metadata.member),
         is_continued: continuity == Some(Ok(Continuity::SharesWrites))
-            && !wal.has_lost_after(applied),
+            && !wal.has_lost_after(applied_index),
     }
 }
 
-/// Returns the logs of the inputs that are other members of the cluster of `wal`.
+/// Returns the logs of the inputs that are other members of the cluster of `wal`. If `wal` has lost
+/// its cluster ID, any cluster matches.
 fn peer_logs<'a>(inputs: &'a [Input], wal: &Wal<'_>) -> Vec<&'a RaftLog> {
-    let own = wal.metadata;
     inputs
         .iter()
         .filter_map(|input| input.member.as_ref())
         .map(|member| &member.log)
-        .filter(|log| log.metadata.member != own.member)
-        .filter(|log| own.cluster == 0 || log.metadata.cluster == own.cluster)
+        .filter(|log| log.metadata.member != wal.metadata.member)
+        .filter(|log| wal.metadata.cluster == 0 || log.metadata.cluster == wal.metadata.cluster)
         .collect()
 }
 
@@ -223,6 +227,6 @@ fn collect_refusals(plan: &Plan, files: &DirectoryFiles, diagnosis: &Diagnosis) 
 
 /// Returns true if the directory's member has a name, or if exactly one member has one.
 fn has_member_name(plan: &Plan) -> bool {
-    let mut named = plan.members.iter().filter(|member| !member.name.is_empty());
-    named.clone().count() == 1 || named.any(|member| member.id == plan.member_id)
+    let mut named_members = plan.members.iter().filter(|member| !member.name.is_empty());
+    named_members.clone().count() == 1 || named_members.any(|member| member.id == plan.member_id)
 }

@@ -32,18 +32,19 @@ pub struct ReplayOptions {
 /// reached a quorum; [`Replayed::uncommitted`] counts the requests among them.
 pub fn committed_limit(base: &Snapshot, wal: &Wal<'_>, options: ReplayOptions) -> ReplayLimit {
     let cluster = Cluster::read(base);
-    let applied = cluster.consistent_index.unwrap_or(0);
-    let committed = committed_index(wal, options).max(applied);
+    let applied_index = cluster.consistent_index.unwrap_or(0);
+    let commit_index = committed_index(wal, options).max(applied_index);
     // A member records the commit index with the first entry after a membership change took effect.
     // So the quorum at the commit index is the one under which all later entries were appended.
-    let is_only_voter = || membership(&cluster, wal, committed).is_only_voter(wal.metadata.member);
-    let limit = match wal.superseded_after(applied) {
+    let is_only_voter =
+        || membership(&cluster, wal, commit_index).is_only_voter(wal.metadata.member);
+    let last_entry = match wal.superseded_after(applied_index) {
         Some(last_valid) => Some(last_valid),
         None if options.include_uncommitted || is_only_voter() => None,
-        None => Some(committed),
+        None => Some(commit_index),
     };
     ReplayLimit {
-        entry: limit,
+        entry: last_entry,
         revision: options.revision,
     }
 }
@@ -79,10 +80,10 @@ pub fn replay_over_snapshot<'a>(
     options: ReplayOptions,
 ) -> Result<Replayed<'a>> {
     let shown = path.maybe_quote();
-    let from = index.revision();
-    if let Some(asked) = options.revision.filter(|&asked| asked < from) {
+    let base_revision = index.revision();
+    if let Some(asked) = options.revision.filter(|&asked| asked < base_revision) {
         return Err(Failure::new(
-            format!("{shown} is at revision {from} already, after {asked}"),
+            format!("{shown} is at revision {base_revision} already, after {asked}"),
             "Give an older snapshot, or a later revision.",
         ));
     }
@@ -95,37 +96,37 @@ pub fn replay_over_snapshot<'a>(
         )
     })?;
 
-    let verified = find_assumptions(base, index, wal, options)
+    let assumptions = find_assumptions(base, index, wal, options)
         .map_err(|reached| not_continued(path, reached, options))?;
-    let until = committed_limit(base, wal, options);
-    let mut replayed = replay_assuming(base, index, wal, until, verified.unwrap_or_default())
+    let limit = committed_limit(base, wal, options);
+    let mut replayed = replay_assuming(base, index, wal, limit, assumptions.unwrap_or_default())
         .map_err(|e| not_replayed(path, &e))?;
-    let to = replayed.revision;
-    if let Some(asked) = options.revision.filter(|&asked| to < asked) {
+    let end_revision = replayed.revision;
+    if let Some(asked) = options.revision.filter(|&asked| end_revision < asked) {
         return Err(Failure::new(
-            format!("the WAL ends at revision {to}, before {asked}"),
+            format!("the WAL ends at revision {end_revision}, before {asked}"),
             "Leave out --revision to go to its end.",
         ));
     }
 
-    if verified.is_some() {
-        let checked = options.applied_beside_wal.unwrap_or(0);
+    if assumptions.is_some() {
+        let verified_index = options.applied_beside_wal.unwrap_or(0);
         replayed
             .ambiguities
-            .retain(|ambiguity| ambiguity.entry > checked);
-    } else if continuity == Continuity::SharesMembers && from > 1 {
+            .retain(|ambiguity| ambiguity.entry > verified_index);
+    } else if continuity == Continuity::SharesMembers && base_revision > 1 {
         log::warn!(
             "boltfs cannot prove that the WAL continues {shown}. The member IDs agree, but a \
              restore by etcdutl reuses them, and the WAL has no write from before the snapshot"
         );
     }
     warn_of_ambiguities(&replayed.ambiguities);
-    let last = replayed.applied;
+    let last_index = replayed.applied;
     let committed = committed_index(wal, options);
-    if options.revision.is_none() && last < committed {
+    if options.revision.is_none() && last_index < committed {
         log::warn!(
-            "the cluster had committed entry {committed}, but this WAL ends at entry {last}: later \
-             writes are missing. Another member's WAL may have them"
+            "the cluster had committed entry {committed}, but this WAL ends at entry \
+             {last_index}: later writes are missing. Another member's WAL may have them"
         );
     }
     Ok(replayed)
@@ -148,27 +149,27 @@ pub(super) fn find_assumptions<'a>(
         return Ok(None);
     };
     let last_valid = committed_limit(base, wal, options).entry;
-    let until = ReplayLimit {
+    let limit = ReplayLimit {
         entry: Some(last_valid.map_or(entry, |last_valid| last_valid.min(entry))),
         revision: None,
     };
-    let mut reached = None;
+    let mut reached_revision = None;
     for drops_reads in [false, true] {
         for patch in [None, Some(Patch::Latest), Some(Patch::First)] {
             let assumptions = Assumptions { patch, drops_reads };
-            match replay_assuming(base, index, wal, until, assumptions) {
+            match replay_assuming(base, index, wal, limit, assumptions) {
                 Ok(replayed) if replayed.applied != entry => return Ok(None),
                 Ok(replayed) if replayed.revision == expected_revision => {
                     return Ok(Some(assumptions));
                 }
-                Ok(replayed) => reached = reached.or(Some(replayed.revision)),
+                Ok(replayed) => reached_revision = reached_revision.or(Some(replayed.revision)),
                 Err(ReplayError::Ambiguous(_)) => {}
                 // The replay itself reports the error, unless it stops earlier.
                 Err(_) => return Ok(None),
             }
         }
     }
-    Err(reached.unwrap_or_default())
+    Err(reached_revision.unwrap_or_default())
 }
 
 fn not_continued(path: &Path, reached: i64, options: ReplayOptions) -> Failure {

@@ -21,7 +21,8 @@ struct SnapshotId {
 }
 
 impl DataDir {
-    /// Lists the files whose name ends in a hexadecimal raft index and `suffix`, newest first.
+    /// Lists the files whose name ends in a hexadecimal raft index and `suffix`, each with that
+    /// index, newest first.
     fn indexed_files(&self, suffix: &str) -> Vec<(u64, PathBuf)> {
         let Ok(entries) = fs::read_dir(self.snap()) else {
             return Vec::new();
@@ -36,19 +37,20 @@ impl DataDir {
         files
     }
 
-    /// Lists the databases received from the leader (`INDEX.snap.db`), newest first.
+    /// Lists the databases received from the leader (`INDEX.snap.db`), each with its raft index,
+    /// newest first.
     pub fn received_databases(&self) -> Vec<(u64, PathBuf)> {
         self.indexed_files(".snap.db")
     }
 
-    /// Returns the received database that etcd renames to `db` at its start: the database of the
-    /// newest committed snapshot in `wal`, if `db` ends before that snapshot, at
-    /// `consistent_index`.
+    /// Returns the received database that etcd renames to `db` at its start, if any. It must be
+    /// ahead of `db`, which has `consistent_index`, and not ahead of the newest committed snapshot
+    /// in `wal`.
     pub fn pending_snap_db(&self, wal: &Wal<'_>, consistent_index: u64) -> Option<PathBuf> {
-        let newest = wal.snapshot.min(wal.hard_state.commit);
+        let snapshot_index = wal.snapshot.min(wal.hard_state.commit);
         self.received_databases()
             .into_iter()
-            .find(|&(index, _)| consistent_index < index && index <= newest)
+            .find(|&(index, _)| consistent_index < index && index <= snapshot_index)
             .map(|(_, path)| path)
     }
 
@@ -88,10 +90,10 @@ impl DataDir {
         wal: &Wal<'_>,
     ) -> StartingSnapshot {
         let version = Version::of_directory(database, wal);
-        let recorded = wal.committed_snapshot();
+        let recorded_index = wal.committed_snapshot();
         if version.is_some_and(|version| version >= Version::V3_7) {
             return StartingSnapshot {
-                index: recorded,
+                index: recorded_index,
                 source: SnapshotSource::WalRecord,
             };
         }
@@ -99,10 +101,10 @@ impl DataDir {
         let file = self
             .raft_snapshots()
             .find(|id| wal.has_snapshot(id.index, id.term) && id.index <= wal.hard_state.commit);
-        let is_lost = database.and_then(applied_index).unwrap_or(0) == 0;
-        if version.is_none() && is_lost && file.is_none() {
+        let is_database_lost = database.and_then(applied_index).unwrap_or(0) == 0;
+        if version.is_none() && is_database_lost && file.is_none() {
             return StartingSnapshot {
-                index: recorded,
+                index: recorded_index,
                 source: SnapshotSource::Unknown,
             };
         }

@@ -80,7 +80,8 @@ fn interrupted_replacement(wal: &Path, new: &Path, base: &Snapshot) -> Failure {
     let guard = wal.join(GUARD);
     let old = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
     // The guard links to the new WAL. If the database has its member, `member` was exchanged.
-    let is_exchanged = WalFiles::open(new).is_ok_and(|new| is_member(base, new.metadata().member));
+    let is_exchanged =
+        WalFiles::open(new).is_ok_and(|files| is_member(base, files.metadata().member));
     let shown = old.maybe_quote();
     let new = new.maybe_quote();
     let next = if is_exchanged && old != fs::read_link(&guard).unwrap_or_default() {
@@ -128,7 +129,8 @@ pub fn summarize(files: &WalFiles, wal: &Wal<'_>, base: &Snapshot) -> Option<Wal
 }
 
 /// Replays the entries that `base` lacks, notes the result in `summary`, and hands it to `store`.
-/// The result has the members that raft has. Returns `None` if `base` needs no change.
+/// The result also has raft's membership, which can differ from the database's. Returns `None` if
+/// `base` needs no change.
 ///
 /// # Errors
 /// The entries cannot be replayed exactly; or the error of `store`.
@@ -184,7 +186,7 @@ pub fn bump_record(base: &Snapshot, by: i64) -> std::result::Result<Appended, Ap
 }
 
 /// Warns of the damage in `wal`, and of its effect on a database with the `consistent_index`
-/// `applied`. A running etcd is in the middle of a record now and then, so its last one is ignored.
+/// `applied`. Damage at the very end is ignored while etcd runs: it may be writing that record.
 pub fn warn_of_damage(files: &WalFiles, wal: &Wal<'_>, applied: u64) {
     let mut damage = wal
         .damage

@@ -41,7 +41,7 @@ pub struct DataDirTarget {
     pub(super) layout: Layout,
     pub(super) new_cluster: ForceNewCluster,
     /// Number of members of the old cluster.
-    members: usize,
+    old_member_count: usize,
     /// The result of the commits so far, if any.
     pub(super) committed: Mutex<Option<Replacement>>,
     /// The note on an alarm that the last commit has left active.
@@ -89,13 +89,13 @@ impl DataDirTarget {
             ));
         };
         let layout = Layout::of(&facts.directory)?;
-        let members = Cluster::read(base).members.len();
-        notices::warn_of_split(member, members);
+        let old_member_count = Cluster::read(base).members.len();
+        notices::warn_of_split(member, old_member_count);
         Ok(DataDirTarget {
             facts,
             layout,
             new_cluster,
-            members,
+            old_member_count,
             committed: Mutex::new(None),
             alarm: Mutex::new(None),
         })
@@ -104,13 +104,13 @@ impl DataDirTarget {
     /// Returns true if clients may have seen later revisions than this directory has: another
     /// member may have been ahead, or the WAL is ignored or damaged.
     pub(super) fn needs_bump(&self) -> bool {
-        self.members > 1 || self.facts.lacks_writes
+        self.old_member_count > 1 || self.facts.lacks_writes
     }
 
     /// Returns the reason why the `staged` edits would lose data or not be stored, if any.
     pub(super) fn refusal_of_losses(&self, vfs: &Vfs, staged: &StagedSnapshot) -> Option<Failure> {
         let mut is_edited = vfs.pending_revision_bump().is_some();
-        let mut dropped = Vec::new();
+        let mut dropped_edits = Vec::new();
         // An error here means corruption, which the commit reports itself.
         let _ = vfs.pending_at(staged, Selection::All, &mut |change| {
             let pending = &change.pending;
@@ -119,7 +119,7 @@ impl DataDirTarget {
                 .new_cluster
                 .keeps_edit(&pending.path, pending.kind == ChangeKind::Deleted)
             {
-                dropped.push(format!(
+                dropped_edits.push(format!(
                     "{} ({})",
                     pending.shown_path(),
                     pending.kind.name()
@@ -130,14 +130,14 @@ impl DataDirTarget {
             let member = self.facts.directory.member();
             return Some(notices::refuse_to_drop_v2_keys(member, self.facts.v2_keys));
         }
-        if dropped.is_empty() {
+        if dropped_edits.is_empty() {
             return None;
         }
         Some(Failure::new(
             format!(
                 "a commit makes {} the only member of a new cluster, so it would not store:\n  {}",
                 self.new_cluster.own_name(),
-                dropped.join("\n  ")
+                dropped_edits.join("\n  ")
             ),
             "\nTake these edits back, and change members with `etcdctl member` once etcd runs. \
              To continue with another member, edit that member's data directory.\nTo commit \
@@ -171,7 +171,7 @@ impl DataDirTarget {
         notes.extend(notices::after_replacement(
             &self.layout,
             &kept,
-            self.members,
+            self.old_member_count,
         ));
         notes
     }

@@ -16,16 +16,21 @@ use crate::host::terminal::progress::Progress;
 use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::store::copy::{self, Placement};
 
-/// Replaces the locked database `old`, at `path`, by an identical copy if another process has it
-/// open. Returns the copy, locked. `meta` is the new database's meta page.
+/// If another process has the locked database `old` open, replaces the file at `path` by an
+/// identical copy, and invalidates the original. Returns the copy, locked. `new_meta` is the new
+/// database's meta page.
 ///
 /// # Errors
 /// The copy cannot be made. The message names the process.
-pub fn turn_away(old: &DbFile, path: &Path, meta: &Meta) -> Result<Option<DbFile>, CommitError> {
+pub fn replace_if_open(
+    old: &DbFile,
+    path: &Path,
+    new_meta: &Meta,
+) -> Result<Option<DbFile>, CommitError> {
     if !openers::is_open_elsewhere(old.file(), path) {
         return Ok(None);
     }
-    let refused = |why: &dyn std::fmt::Display| {
+    let to_error = |why: &dyn std::fmt::Display| {
         let doing = format!(
             "keep {} from starting on the old {} (stop that process, and try again)",
             openers::names(path),
@@ -34,29 +39,32 @@ pub fn turn_away(old: &DbFile, path: &Path, meta: &Meta) -> Result<Option<DbFile
         CommitError::NotCommitted(Error::io(doing, io::Error::other(why.to_string())))
     };
     if new_file::count_other_links(old.file()) > 0 {
-        return Err(refused(&"the file has hard links"));
+        return Err(to_error(&"the file has hard links"));
     }
-    let file = old.file().try_clone().map_err(|e| refused(&e))?;
+    let file = old.file().try_clone().map_err(|e| to_error(&e))?;
     let old = DbFile::from_file(file, path);
-    let metas = old.map().ok().and_then(|map| Metas::find(&map).ok());
+    // `finish` invalidates both meta pages of the old file, and locates the second one by this page
+    // size. The old and the new database can have different page sizes.
+    let old_metas = old.map().ok().and_then(|map| Metas::find(&map).ok());
     let meta = Meta {
-        page_size: metas.map_or(meta.page_size, |metas| metas.page_size),
-        ..*meta
+        page_size: old_metas.map_or(new_meta.page_size, |metas| metas.page_size),
+        ..*new_meta
     };
     let no_progress = Progress::default();
     let replace = || -> Result<_, CommitError> {
-        let new = copy::start(&old, path, 0, &no_progress)?;
-        let identical = new.finish(
+        let min_len = 0;
+        let new = copy::start(&old, path, min_len, &no_progress)?;
+        let locked_copy = new.finish(
             old.file(),
             &meta,
             SnapshotHash::None,
             Placement::OverSource,
             &no_progress,
         )?;
-        Ok(Some(identical))
+        Ok(Some(locked_copy))
     };
     replace().map_err(|e| match e {
-        CommitError::NotCommitted(why) | CommitError::Unknown { why, .. } => refused(&why),
-        e => refused(&e),
+        CommitError::NotCommitted(why) | CommitError::Unknown { why, .. } => to_error(&why),
+        e => to_error(&e),
     })
 }

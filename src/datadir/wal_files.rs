@@ -41,7 +41,7 @@ struct SegmentFile {
     name: String,
     map: Map,
     /// The offset at which the last hole of the preallocated file begins.
-    written: usize,
+    written_len: usize,
 }
 
 impl WalFiles {
@@ -85,7 +85,7 @@ impl WalFiles {
                 files.push(SegmentFile {
                     name,
                     map: Map::of(&file)?,
-                    written: written_len(&file)?,
+                    written_len: written_len(&file)?,
                 });
             }
         }
@@ -108,7 +108,7 @@ impl WalFiles {
 
     /// Returns the number of bytes that were written to the segments.
     pub fn written(&self) -> u64 {
-        self.files.iter().map(|file| file.written as u64).sum()
+        self.files.iter().map(|file| file.written_len as u64).sum()
     }
 
     /// Reads all records, at the first call.
@@ -122,10 +122,11 @@ impl WalFiles {
         });
         // The cache cannot borrow from `self`, so the segments are attached anew at each call.
         let parsed = self.parsed.get_or_init(|| {
-            let written: Vec<_> = self.files.iter().map(|file| file.written).collect();
-            Wal::read_sparse(segments.clone().collect(), &written).with_segments(Vec::new())
+            let written_lens: Vec<_> = self.files.iter().map(|file| file.written_len).collect();
+            Wal::read_sparse(segments.clone().collect(), &written_lens).with_segments(Vec::new())
         });
         let wal = parsed.with_segments(segments.collect());
+        // Without a `consistent_index`, the last run is selected.
         let mut wal = wal.continuing(self.applied.unwrap_or(u64::MAX));
         wal.snap_file = self.snap_file.as_deref();
         self.verify()?;

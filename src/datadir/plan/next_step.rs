@@ -155,12 +155,16 @@ impl Plan {
         }
     }
 
-    /// Returns the `boltfs repair` command with the flags that override the `accepted` refusals.
-    pub fn command(&self, invocation: &Invocation<'_>, accepted: fn(&Refusal) -> bool) -> String {
+    /// Returns the `boltfs repair` command with the flags that override the accepted refusals.
+    pub fn command(
+        &self,
+        invocation: &Invocation<'_>,
+        is_accepted: fn(&Refusal) -> bool,
+    ) -> String {
         let mut flags: Vec<_> = self
             .refusals
             .iter()
-            .filter(|refusal| accepted(refusal))
+            .filter(|refusal| is_accepted(refusal))
             .filter_map(Refusal::flag)
             .collect();
         flags.sort_unstable();
@@ -203,21 +207,24 @@ impl Plan {
     /// Returns the commands that replace a repair if the member's name is lost. The user fills in
     /// NAME, and URL if no member has a name.
     pub fn restore_with_name_command(&self, directory: &Path, wal: &WalOptions) -> String {
-        // `salvage` exits with 1 for an inexact state, so the restore runs whatever it does, and
-        // must not find an older file of that name.
-        let saved = (1..)
+        // `salvage` exits with 1 for an inexact state, so the restore is run regardless of that
+        // status. The file name must be unused, or a failed salvage would restore an older file.
+        let salvaged_file = (1..)
             .map(|number| PathBuf::from(format!("saved-{number}.db")))
             .find(|name| name.symlink_metadata().is_err())
             .unwrap_or_default();
         let salvage = self
             .wal_options_with_uncommitted(wal)
             .command("salvage", directory);
-        let restore = self.restore_command(&saved, &Invocation::new(directory, wal));
+        let restore = self.restore_command(&salvaged_file, &Invocation::new(directory, wal));
         let url = if self.other_members == 0 {
             " --peer-url URL"
         } else {
             ""
         };
-        format!("{salvage} {}; {restore} --name NAME{url}", saved.display())
+        format!(
+            "{salvage} {}; {restore} --name NAME{url}",
+            salvaged_file.display()
+        )
     }
 }

@@ -19,15 +19,15 @@ const SHOWN_ITEMS: usize = 3;
 /// The length in bytes from which a key is cut.
 const SHOWN_KEY_LEN: usize = 80;
 
-/// Keeps the first `max_lines` lines. The last one then counts the others, and says that `rest` has
-/// them.
-pub fn fit(mut lines: Vec<String>, max_lines: usize, rest: &str) -> Vec<String> {
+/// Keeps the first `max_lines` lines. The last one then counts the omitted lines, and refers to
+/// `full_report` for them.
+pub fn fit(mut lines: Vec<String>, max_lines: usize, full_report: &str) -> Vec<String> {
     let omitted = lines.len().saturating_sub(max_lines);
     lines.truncate(max_lines);
     if let Some(last) = lines.last_mut()
         && omitted > 0
     {
-        last.push_str(&format!(" ({omitted} more in {rest})"));
+        last.push_str(&format!(" ({omitted} more in {full_report})"));
     }
     lines
 }
@@ -173,9 +173,9 @@ impl Plan {
         lists.into_iter().flatten().collect()
     }
 
-    /// Returns the gravest findings in at most `max_lines` lines. `rest` names the place that has
-    /// all of them.
-    pub fn findings(&self, max_lines: usize, rest: &str) -> Vec<String> {
+    /// Returns the gravest findings in at most `max_lines` lines. `full_report` names the place
+    /// that has all of them.
+    pub fn findings(&self, max_lines: usize, full_report: &str) -> Vec<String> {
         let report = &self.report;
         let mut lines = self.loss_lists();
         lines.extend(self.notes_on_inputs().into_iter().take(1));
@@ -202,9 +202,13 @@ impl Plan {
         let not_proved = |doubt: &String| format!("not proved: {doubt}");
         lines.extend(major.iter().map(not_proved));
         // Minor doubts get a line only if there is no other finding.
-        let max_lines = max_lines.min(lines.len().clamp(1, MAX_FINDINGS));
+        let wanted_lines = if lines.is_empty() {
+            1
+        } else {
+            lines.len().min(MAX_FINDINGS)
+        };
         lines.extend(minor.iter().map(not_proved));
-        fit(lines, max_lines, rest)
+        fit(lines, max_lines.min(wanted_lines), full_report)
     }
 }
 

@@ -44,20 +44,22 @@ impl Candidate {
 
     /// Compares the numbers of contradictions in the audits: `Less` if this candidate has fewer.
     pub fn cmp_contradictions(&self, other: &Candidate) -> Ordering {
-        let own = self.audit.contradictions();
-        own.cmp(&other.audit.contradictions())
+        self.audit
+            .contradictions()
+            .cmp(&other.audit.contradictions())
     }
 
-    /// Returns true if this state of an input is better than `own`. The state must lose nothing
-    /// that any input has. A restore by etcdutl reuses member IDs, so the directory must also know
-    /// one of the values of a snapshot, or have none.
-    pub fn should_replace(&self, own: &Candidate, input: &Input) -> bool {
-        let is_related = input.member.is_some() || self.audit.confirmed > 0 || own.keys == 0;
+    /// Returns true if this candidate, the state of `input`, is better than `best`. It must lose
+    /// nothing that any input has.
+    pub fn should_replace(&self, best: &Candidate, input: &Input) -> bool {
+        // A restore by etcdutl reuses member IDs, so they do not tie a snapshot to this cluster.
+        // The directory must confirm one of the snapshot's values, unless `best` has no keys.
+        let is_related = input.member.is_some() || self.audit.confirmed > 0 || best.keys == 0;
         // An inexact state from pages has no history, so even an inexact input is preferred.
-        let is_more_certain =
-            !own.report.is_exact() && (self.report.is_exact() || own.source == StateSource::Pages);
-        let is_better = !own.audit.is_clean() || is_more_certain;
+        let is_more_certain = !best.report.is_exact()
+            && (self.report.is_exact() || best.source == StateSource::Pages);
+        let is_better = !best.audit.is_clean() || is_more_certain;
         let is_clean = self.audit.contradictions() == 0 && self.audit.renumbered == 0;
-        is_related && is_clean && is_better && self.revision >= own.revision
+        is_related && is_clean && is_better && self.revision >= best.revision
     }
 }

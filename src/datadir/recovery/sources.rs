@@ -4,7 +4,7 @@
 //! 2. a database that the leader has sent (`.snap.db`), with the WAL;
 //! 3. the WAL alone, if it begins with the cluster;
 //! 4. an input, with the WAL;
-//! 5. the newest B+tree in the file, if only the way to its root is lost, with the WAL;
+//! 5. the newest B+tree in the file, if only the reference to its root is lost, with the WAL;
 //! 6. the records of all pages, joined with the WAL and with an input;
 //! 7. a database that contradicts the WAL, with the entries after its `consistent_index`.
 //!
@@ -66,8 +66,8 @@ pub struct Sources<'a> {
     applied: u64,
     /// The WAL begins at entry 1, but the database is older: etcd has started a new WAL beside it.
     is_new_wal: bool,
-    /// The highest raft index that other members show to be committed.
-    pub committed: u64,
+    /// The highest raft index that is committed according to the WALs of other members.
+    pub peer_commit_index: u64,
     /// The inputs over which the WAL was not replayed.
     pub not_replayed: Vec<(PathBuf, NotReplayed)>,
 }
@@ -81,8 +81,8 @@ impl<'a> Sources<'a> {
         options: RecoveryOptions<'a>,
         progress: &'a Progress,
     ) -> Sources<'a> {
-        let own = Snapshot::open(files.map.clone(), OpenOptions::default()).ok();
-        let applied = own.as_ref().map_or(0, applied_of);
+        let database = Snapshot::open(files.map.clone(), OpenOptions::default()).ok();
+        let applied = database.as_ref().map_or(0, applied_of);
         let tick = progress.each(Phase::Searching, Rebuilder::pages(&files.map));
         Sources {
             rebuilder: Rebuilder::new(&files.map, &wal.continuing(applied), &tick),
@@ -93,7 +93,7 @@ impl<'a> Sources<'a> {
             progress,
             applied,
             is_new_wal: false,
-            committed: 0,
+            peer_commit_index: 0,
             not_replayed: Vec::new(),
         }
     }
@@ -188,7 +188,7 @@ impl<'a> Sources<'a> {
     /// Builds the candidate of one source. Returns `None` if the source gives none.
     fn build_candidate(&mut self, attempt: &Attempt<'_>) -> Result<Option<Candidate>> {
         // An older source needs the WAL up to where the database was.
-        let last = self.wal.last_entry().map_or(0, |entry| entry.index);
+        let wal_last_index = self.wal.last_entry().map_or(0, |entry| entry.index);
         match *attempt {
             Attempt::Database(OpenDatabase { file, snapshot }) => {
                 self.replay(file, snapshot, StateSource::Database)
@@ -199,7 +199,7 @@ impl<'a> Sources<'a> {
             }) => {
                 let index = applied_of(state);
                 let wal = self.wal.continuing(index);
-                if last.max(index) < self.applied
+                if wal_last_index.max(index) < self.applied
                     || inspect(state.map(), state.meta().root, &wal, &|| {}).is_some()
                 {
                     return Ok(None);
@@ -208,13 +208,15 @@ impl<'a> Sources<'a> {
             }
             Attempt::WalAlone => {
                 let is_whole = self.wal.begins_with_cluster() && self.wal.unread_up_to().is_none();
-                if last < self.applied || !is_whole {
+                if wal_last_index < self.applied || !is_whole {
                     return Ok(None);
                 }
                 let empty = self.write_database(&RebuiltContent::default())?;
                 self.replay(&empty.file, &empty.snapshot, StateSource::WalAlone)
             }
-            Attempt::Backup(input) if last < self.applied && self.is_of_cluster(input) => {
+            Attempt::Backup(input)
+                if wal_last_index < self.applied && self.is_of_cluster(input) =>
+            {
                 let reason = NotReplayed::WalEndsEarly;
                 self.not_replayed.push((input.path.clone(), reason));
                 Ok(None)
@@ -255,7 +257,7 @@ impl<'a> Sources<'a> {
         best
     }
 
-    /// Returns the state of `input` without the WAL, unless it is of another cluster.
+    /// Returns the state of `input` without the WAL, unless it belongs to another cluster.
     pub fn candidate_without_replay(&self, input: &Input) -> Option<Candidate> {
         if !self.is_of_cluster(input) {
             return None;
@@ -320,49 +322,49 @@ impl<'a> Sources<'a> {
         base: &Snapshot,
         source: StateSource,
     ) -> Result<Option<Candidate>> {
-        let applied = applied_of(base);
-        let wal = self.wal.continuing(applied);
+        let base_applied = applied_of(base);
+        let wal = self.wal.continuing(base_applied);
         // The first entry of a restored cluster was not applied to an empty database.
-        if (applied == 0 && wal.is_restored()) || wal.behind_gap().next().is_some() {
+        if (base_applied == 0 && wal.is_restored()) || wal.behind_gap().next().is_some() {
             return Ok(None);
         }
         let Ok(index) = replay::index(base, &wal) else {
             return Ok(None);
         };
 
-        let own = Snapshot::open(self.files.map.clone(), OpenOptions::default()).ok();
+        let database = Snapshot::open(self.files.map.clone(), OpenOptions::default()).ok();
         let mut options = ReplayOptions {
             include_uncommitted: self.options.include_uncommitted,
             applied_beside_wal: Some(self.applied),
-            revision_beside_wal: own.and_then(|own| last_revision(&own).ok()),
+            revision_beside_wal: database.and_then(|database| last_revision(&database).ok()),
             revision: None,
         };
         // A damaged database may have a wrong revision, so a mismatch with it is no error.
-        let confirmed = if applied < self.applied {
+        let confirmed_assumptions = if base_applied < self.applied {
             find_assumptions(base, &index, &wal, options).unwrap_or(None)
         } else {
             None
         };
         options.applied_beside_wal = Some(self.known_committed(&source));
         let limit = committed_limit(base, &wal, options);
-        let assumptions = confirmed.unwrap_or_default();
+        let assumptions = confirmed_assumptions.unwrap_or_default();
         let Ok(replayed) = replay::replay_assuming(base, &index, &wal, limit, assumptions) else {
             return Ok(None);
         };
 
-        // A WAL that begins at entry 1 and has every entry of the pages has not lost its end. The
-        // audit then shows that their later revisions are of another history.
-        let is_whole =
+        // A WAL that runs from entry 1 to the last entry that the pages have applied has not lost
+        // its end. Any later revisions on the pages belong to another history, as the audit shows.
+        let has_whole_wal =
             source == StateSource::WalAlone && self.rebuilder.applied() <= replayed.applied;
         let is_behind = replayed.revision < self.rebuilder.last_revision();
-        if is_behind && replayed.uncommitted == 0 && !is_whole {
+        if is_behind && replayed.uncommitted == 0 && !has_whole_wal {
             return Ok(None);
         }
 
         let mut report = RebuildReport::default();
         for &ambiguity in &replayed.ambiguities {
             // The revision of the database confirms only the entries that it has applied.
-            if confirmed.is_none() || ambiguity.entry > self.applied {
+            if confirmed_assumptions.is_none() || ambiguity.entry > self.applied {
                 report.unproved.push(Unproved::Ambiguous(ambiguity));
             }
         }
@@ -373,7 +375,7 @@ impl<'a> Sources<'a> {
         Ok(live.map(|live| Candidate::new(source, &file, &snapshot, &live, report, self.evidence)))
     }
 
-    /// Returns the highest index that something other than the WAL shows to be committed.
+    /// Returns the highest committed index according to the database, its pages and other members.
     fn known_committed(&self, source: &StateSource) -> u64 {
         let on_pages = match source {
             StateSource::WalAlone | StateSource::NewestTree | StateSource::Pages => {
@@ -381,7 +383,7 @@ impl<'a> Sources<'a> {
             }
             _ => 0,
         };
-        self.applied.max(self.committed).max(on_pages)
+        self.applied.max(self.peer_commit_index).max(on_pages)
     }
 
     /// Returns the reasons why there may have been writes after the entry `last`. `requests` is the
@@ -397,10 +399,11 @@ impl<'a> Sources<'a> {
         doubts
     }
 
-    /// Returns true if the WAL may have had more entries, given a state that ends at entry `last`.
-    fn has_lost_end(&self, last: u64) -> bool {
+    /// Returns true if the WAL may have had more entries, given a state that ends at entry
+    /// `state_index`.
+    fn has_lost_end(&self, state_index: u64) -> bool {
         let wal = &self.wal;
-        let end = wal
+        let wal_end = wal
             .last_entry()
             .map_or(0, |entry| entry.index)
             .max(wal.snapshot);
@@ -410,17 +413,18 @@ impl<'a> Sources<'a> {
             return true;
         }
         // The member had reached the index of each raft snapshot that it has taken.
-        if last.max(end) < self.files.directory.last_own_snapshot() {
+        if state_index.max(wal_end) < self.files.directory.last_own_snapshot() {
             return true;
         }
-        if let Some(unread) = wal.unread_up_to()
+        if let Some(last_unread_index) = wal.unread_up_to()
             && !wal.has_torn_end()
         {
             // Unreadable entries follow the state, or the state is ahead of all that the WAL shows.
-            return unread > last || end.max(wal.hard_state.commit) < last;
+            return last_unread_index > state_index
+                || wal_end.max(wal.hard_state.commit) < state_index;
         }
-        // The WAL is empty, or ends before the state or before its own commit index.
-        end < last.max(1) || end < wal.hard_state.commit
+        let is_empty = wal_end == 0;
+        is_empty || wal_end < state_index || wal_end < wal.hard_state.commit
     }
 
     /// Returns the inputs whose states the cluster provably had, the newest first.
@@ -431,7 +435,7 @@ impl<'a> Sources<'a> {
         inputs
     }
 
-    /// Returns false if the members of `input` lack the directory's own.
+    /// Returns false if the directory's member is not among the members of `input`.
     fn is_of_cluster(&self, input: &Input) -> bool {
         input.has_member(self.wal.metadata.member)
     }

@@ -11,8 +11,8 @@ use crate::etcd::membership::members::raft;
 use crate::etcd::meta::CompactionState;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
-use crate::etcd::rebuild::JoinOptions;
 use crate::etcd::rebuild::report::Unproved;
+use crate::etcd::rebuild::{JoinOptions, RebuiltContent};
 use crate::etcd::wal::continuity::{self, Continuity, Mismatch};
 use crate::etcd::wal::replay;
 use crate::host::failure::Result;
@@ -26,13 +26,13 @@ impl<'a> Sources<'a> {
     /// Joins the records of all pages with the WAL.
     pub(super) fn join_pages(&self) -> Result<Candidate> {
         let wal = &self.wal;
-        let applied = self.rebuilder.applied();
-        let end = wal.last_entry().map_or(0, |entry| entry.index);
-        let last = self.last_entry_to_apply(end);
+        let applied_index = self.rebuilder.applied();
+        let wal_end = wal.last_entry().map_or(0, |entry| entry.index);
+        let last_index = self.last_entry_to_apply(wal_end);
         let backups = self.options.inputs.iter().map(|input| &input.state);
         let base = self.base_input();
         let options = JoinOptions {
-            last,
+            last: last_index,
             auth: backups.max_by_key(|state| last_revision(state).unwrap_or(0)),
             base: base.map(|(input, _)| &input.state),
             keep_later: self.options.keep_later,
@@ -58,14 +58,17 @@ impl<'a> Sources<'a> {
                 report.unproved.push(Unproved::OnlyMemberIdsMatch);
             }
         }
-        let at_end = self.doubts_about_end(last.max(applied), end - last);
-        report.unproved.extend(at_end);
+        let state_index = last_index.max(applied_index);
+        let skipped_entries = wal_end - last_index;
+        let end_doubts = self.doubts_about_end(state_index, skipped_entries);
+        report.unproved.extend(end_doubts);
         if !report.is_exact() {
-            report.unproved.extend(self.wal_gaps_after(applied));
+            report.unproved.extend(self.wal_gaps_after(applied_index));
         }
 
+        // The revision is set below, once the database is written.
         let mut live = LiveKeys::new(content.records.iter().map(|record| record.kv), 0);
-        let newest = content
+        let newest_revision = content
             .records
             .last()
             .map_or(0, |record| record.key.revision.main);
@@ -73,15 +76,10 @@ impl<'a> Sources<'a> {
         if self.options.place.is_none() {
             content.records.clear();
         }
-        let OpenDatabase {
-            file,
-            snapshot: state,
-        } = self.write_database(&content)?;
-        let changes = replay::replay_cluster_state(&state, wal, last);
-        let snapshot = commit_to(&file, &state, changes.edits(&state))
-            .and_then(|_| state_of(&file))
-            .map_err(|e| copy::failed(file.path(), &e))?;
-        live.revision = CompactionState::read(&snapshot).revision().max(newest);
+        let OpenDatabase { file, snapshot } =
+            self.write_with_cluster_state(&content, last_index)?;
+        let compact_revision = CompactionState::read(&snapshot).revision();
+        live.revision = compact_revision.max(newest_revision);
         let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
         Ok(Candidate::new(
             StateSource::Pages,
@@ -93,16 +91,34 @@ impl<'a> Sources<'a> {
         ))
     }
 
-    /// Returns the index of the last entry that the join applies, for a WAL that ends at `end`.
-    fn last_entry_to_apply(&self, end: u64) -> u64 {
+    /// Writes `content` to an unnamed file, and replays the WAL's changes to the cluster state up
+    /// to the entry `last_index`.
+    fn write_with_cluster_state(
+        &self,
+        content: &RebuiltContent<'_>,
+        last_index: u64,
+    ) -> Result<OpenDatabase> {
+        let OpenDatabase {
+            file,
+            snapshot: state,
+        } = self.write_database(content)?;
+        let changes = replay::replay_cluster_state(&state, &self.wal, last_index);
+        let snapshot = commit_to(&file, &state, changes.edits(&state))
+            .and_then(|_| state_of(&file))
+            .map_err(|e| copy::failed(file.path(), &e))?;
+        Ok(OpenDatabase { file, snapshot })
+    }
+
+    /// Returns the index of the last entry that the join applies, for a WAL that ends at `wal_end`.
+    fn last_entry_to_apply(&self, wal_end: u64) -> u64 {
         let wal = &self.wal;
-        let members = raft::from_wal(wal, end, None);
+        let members = raft::from_wal(wal, wal_end, None);
         let is_alone = members.is_none_or(|members| members.is_only_voter(wal.metadata.member));
         if is_alone || self.options.include_uncommitted {
-            return end;
+            return wal_end;
         }
         let committed = self.known_committed(&StateSource::Pages);
-        wal.hard_state.commit.max(committed).min(end)
+        wal.hard_state.commit.max(committed).min(wal_end)
     }
 
     /// Returns a doubt for each of the first gaps in the WAL that end after the entry `applied`.
