@@ -139,7 +139,10 @@ pub fn salvage(
         Ok(FromWal::LeftOut(note)) => note,
         Err(failure) => failure.what().to_owned(),
     };
-    salvaged.lost.is_whole &= options.wal.ignore;
+    // Writes that the user has chosen to ignore do not count as a loss.
+    if !options.wal.ignore {
+        salvaged.lost.is_whole = false;
+    }
     salvaged.lost.older.push(format!("etcd: {missing}"));
     Ok(salvaged)
 }
@@ -148,17 +151,17 @@ pub fn salvage(
 enum FromWal {
     /// There is no WAL, or the copy had all of its entries.
     Nothing,
-    /// The copy has them, in the transaction of this meta; with a note that counts them.
+    /// The WAL's writes were committed to the copy with this meta page. The note counts them.
     Included(Meta, Option<String>),
-    /// The copy lacks them; with a note that counts them.
+    /// The copy lacks the WAL's writes. The note counts them.
     LeftOut(String),
 }
 
 /// Commits to `copy` the writes that only the WAL of the database at `path` has. With
 /// [`WalMode::Leave`] they are only counted.
 fn add_wal(path: &Path, copy: &DbFile, mode: WalMode, options: &WalOptions) -> Result<FromWal> {
-    let failed = |e| copy::failed(copy.path(), &e);
-    let base = state_of(copy).map_err(failed)?;
+    let to_failure = |e| copy::failed(copy.path(), &e);
+    let base = state_of(copy).map_err(to_failure)?;
     warn_if_untested(&base);
     let Some(directory) = find_data_dir(path, &base, Access::Copy, WalMode::Replay, options)?
     else {
@@ -173,10 +176,10 @@ fn add_wal(path: &Path, copy: &DbFile, mode: WalMode, options: &WalOptions) -> R
             FromWal::LeftOut(format!("the copy lacks the {writes} that only the WAL has"))
         }));
     }
-    let done = wal.replay(copy, &base, Access::Copy, options, |replayed| {
-        commit_to(copy, &base, replayed.edits()).map_err(failed)
+    let new_meta = wal.replay(copy, &base, Access::Copy, options, |replayed| {
+        commit_to(copy, &base, replayed.edits()).map_err(to_failure)
     })?;
     files.verify()?;
     let note = wal.summary.as_ref().and_then(note_on_included_writes);
-    Ok(done.map_or(FromWal::Nothing, |meta| FromWal::Included(meta, note)))
+    Ok(new_meta.map_or(FromWal::Nothing, |meta| FromWal::Included(meta, note)))
 }

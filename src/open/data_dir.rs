@@ -91,11 +91,11 @@ pub(super) fn find_data_dir(
     let next = "If etcd runs with --wal-dir, give boltfs the same option";
     if access == Access::Edit {
         let shown = directory.root().maybe_quote();
-        let lost = format!(
+        let if_lost = format!(
             "If the WAL is lost, create a new one first: boltfs etcd restore {shown} {shown} \
              --force"
         );
-        return Err(Failure::new(what, format!("{next}. {lost}")));
+        return Err(Failure::new(what, format!("{next}. {if_lost}")));
     }
     log::warn!("{what}. {next}");
     Ok(None)
@@ -120,18 +120,19 @@ pub(super) fn wal_files(
     let is_separate = options.dir.is_some() || wal.is_symlink();
     if is_separate && !files.is_empty() && is_foreign_member(base, id) {
         let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
-        let is_own = |old: &PathBuf| {
-            WalFiles::open(old).is_ok_and(|old| state::is_member(base, old.metadata().member))
+        let belongs_to_base = |backup: &PathBuf| {
+            WalFiles::open(backup)
+                .is_ok_and(|files| state::is_member(base, files.metadata().member))
         };
-        let own = backups_of(&wal).into_iter().rfind(is_own);
+        let own_wal = backups_of(&wal).into_iter().rfind(belongs_to_base);
         let wal = wal.maybe_quote();
         return Err(Failure::new(
             format!("{wal} is the WAL of member {id:x}, which the database in {member} lacks"),
-            own.map_or(advice.to_owned(), |own| {
-                let own = own.maybe_quote();
+            own_wal.map_or(advice.to_owned(), |own_wal| {
+                let own_wal = own_wal.maybe_quote();
                 format!(
-                    "Its own WAL is {own}. Put that back before etcd starts: mv -T {wal} \
-                     {wal}.undone && mv -T {own} {wal}"
+                    "Its own WAL is {own_wal}. Put that back before etcd starts: mv -T {wal} \
+                     {wal}.undone && mv -T {own_wal} {wal}"
                 )
             }),
         ));
@@ -146,7 +147,7 @@ fn replay_options(options: &WalOptions) -> ReplayOptions {
     }
 }
 
-/// Returns true if the member ID `id` is not of the cluster of `base`.
+/// Returns true if the member ID `id` does not belong to the cluster of `base`.
 pub(super) fn is_foreign_member(base: &Snapshot, id: u64) -> bool {
     // A member that has just joined has no members in its database yet.
     !Cluster::read(base).members.is_empty() && !state::is_member(base, id)
@@ -205,9 +206,9 @@ impl<'a> WalRead<'a> {
                 store,
             )?;
         }
-        let applied = self.summary.map_or(0, |summary| summary.applied);
-        state::warn_of_damage(self.files, &self.wal, applied);
-        if let Some(discarded) = self.directory.discarded_entries(&self.wal, applied) {
+        let applied_index = self.summary.map_or(0, |summary| summary.applied);
+        state::warn_of_damage(self.files, &self.wal, applied_index);
+        if let Some(discarded) = self.directory.discarded_entries(&self.wal, applied_index) {
             let what = discarded.describe();
             let check = self.directory.arguments();
             log::warn!("{what}. They are not replayed. For the next step: boltfs check {check}");

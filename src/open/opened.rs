@@ -45,7 +45,7 @@ pub struct Opened {
     pub history: Option<Arc<WalHistory>>,
     /// The plan for the data directory, if that is damaged.
     pub plan: Option<Plan>,
-    /// The state is that of the files, although the plan has another source.
+    /// The state was read from the damaged files, although a repair would use another source.
     pub lacks_recovered_keys: bool,
     /// The reason not to commit to a copy of this state. A dry run only warns of it.
     pub refusal: Option<Failure>,
@@ -210,22 +210,22 @@ impl Opened {
     ) -> Result<()> {
         let file = &self.file;
         let base = &self.snapshot;
-        let mut read = WalRead::new(&directory, &files, base)?;
+        let mut wal_read = WalRead::new(&directory, &files, base)?;
         let mut replayed = None;
         let mut lacks_writes = false;
         if mode == WalMode::Replay {
-            let layered = |replayed: &Replayed<'_>| state::layered(file, base, replayed);
-            replayed = read.replay(file, base, access, options, layered)?;
-        } else if let Some(writes) = read.describe_unapplied_writes(file, base, options) {
+            let store_in_layer = |replayed: &Replayed<'_>| state::layered(file, base, replayed);
+            replayed = wal_read.replay(file, base, access, options, store_in_layer)?;
+        } else if let Some(writes) = wal_read.describe_unapplied_writes(file, base, options) {
             warn_of_unapplied(&directory, &writes);
             lacks_writes = true;
         }
 
-        let summary = read.summary;
-        let id = read.member_id();
-        let v2_keys = read.v2_keys;
+        let summary = wal_read.summary;
+        let id = wal_read.member_id();
+        let v2_keys = wal_read.v2_keys;
         lacks_writes |= self.is_inexact() || summary.is_some_and(|wal| wal.is_cut);
-        drop(read);
+        drop(wal_read);
         files.verify()?;
 
         if let Some(replayed) = replayed {

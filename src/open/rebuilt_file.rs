@@ -22,6 +22,13 @@ use crate::store::database::{self, OpenMode};
 use crate::store::proof::{VerifyingDisk, accept_all};
 use crate::view::{plural, visible};
 
+/// The page size of the new file if that of the damaged one is unknown, in bytes.
+const DEFAULT_PAGE_SIZE: u32 = 4096;
+/// The ID of a database's first commit. An empty database has the transactions 0 and 1.
+const MIN_TXID: u64 = 2;
+/// The last revision of a gap that has no known end.
+const OPEN_END: i64 = i64::MAX;
+
 /// Returns the path of the data directory whose WAL belongs to the database `file`. Returns `None`
 /// if there is no WAL, or if `options` ask for the file alone.
 pub fn directory_with_wal(file: &Path, options: &Options) -> Option<PathBuf> {
@@ -31,15 +38,17 @@ pub fn directory_with_wal(file: &Path, options: &Options) -> Option<PathBuf> {
     let file = file.canonicalize().ok()?;
     let directory = DataDir::of_database(&file)?.with_wal_dir(options.wal.dir.as_deref());
     // A kept `member.old-…` is a data directory by itself.
-    let is_own = |path: &&Path| DataDir::find(path).is_some_and(|dir| dir.database() == file);
+    let has_this_database =
+        |path: &&Path| DataDir::find(path).is_some_and(|dir| dir.database() == file);
     let member = file.parent()?.parent()?;
     let paths = [directory.root(), member];
-    let path = paths.into_iter().find(is_own)?;
+    let path = paths.into_iter().find(has_this_database)?;
     directory.has_wal().then(|| path.to_owned())
 }
 
-/// Salvages the `state` of the database at `path` into an unnamed file for `place`: with the
-/// rebuild if it is an etcd database that has lost records and has no WAL, and else page by page.
+/// Salvages the `state` of the database at `path` into an unnamed file for `place`. An etcd
+/// database that has lost records and has no WAL is rebuilt from its records. Any other database is
+/// salvaged page by page.
 ///
 /// # Errors
 /// As [`salvaged::salvage`].
@@ -80,8 +89,12 @@ fn rebuild_records(
     let write = || -> std::result::Result<_, CommitError> {
         let new = copy::start_empty(place)?;
         let shape = Shape {
-            page_size: start.as_ref().map_or(4096, |start| start.page_size),
-            txid: start.as_ref().map_or(0, |start| start.txid).max(2),
+            page_size: start
+                .as_ref()
+                .map_or(DEFAULT_PAGE_SIZE, |start| start.page_size),
+            txid: start
+                .as_ref()
+                .map_or(MIN_TXID, |start| start.txid.max(MIN_TXID)),
             fill: 90,
         };
         let tick = progress.each(Phase::Salvaging, records.content.records.len() as u64);
@@ -109,7 +122,7 @@ fn collect_losses(
     written: &Snapshot,
     likely: bool,
 ) -> SalvageLosses {
-    let key_of = |main| Revision::first_of(main).to_bytes().to_vec();
+    let revision_key = |main| Revision::first_of(main).to_bytes().to_vec();
     let page = records.damaged_pages.first().copied();
     let why = match page {
         Some(page) => format!(
@@ -121,8 +134,11 @@ fn collect_losses(
     };
     let missing = records.gaps.iter().map(|gap| Missing {
         bucket: vec![KEY_BUCKET.to_vec()],
-        from: Some(key_of(gap.revisions.first)),
-        to: gap.revisions.last.checked_add(1).map(key_of),
+        from: Some(revision_key(gap.revisions.first)),
+        to: match gap.revisions.last {
+            OPEN_END => None,
+            last => Some(revision_key(last + 1)),
+        },
         page: page.unwrap_or(0),
         keys: None,
         why: why.clone(),
@@ -180,7 +196,7 @@ fn describe_effect_on_keys(
     if records
         .gaps
         .iter()
-        .any(|gap| gap.revisions.last == i64::MAX)
+        .any(|gap| gap.revisions.last == OPEN_END)
     {
         lines.push(
             "the latest revisions may be missing: keys that were changed there have their previous \
