@@ -36,7 +36,7 @@ pub use content_reader::{ContentReader, Piece, ReadError};
 pub use movable::{Mover, NewName};
 pub use name::{SUFFIX, database_of, path_of};
 pub use reader::{Reader, without_header};
-pub use record::{DirKey, MARKED, MAX_BUMP, Op, Origin, ROOT, is_begun, mark};
+pub use record::{DirKey, MARKED, MAX_BUMP, Op, Origin, ROOT, is_begun, mark, marked_len};
 pub use search::JournalSearch;
 pub use writer::{ExpectedJournal, Journal, Need, Syncing};
 

@@ -24,7 +24,7 @@ struct Source {
     /// The number of reads past the end of the map since the file was mapped.
     unmapped_reads: u32,
     /// Offsets of the pieces that the last attempt could not read.
-    lost: BTreeSet<u64>,
+    lost_offsets: BTreeSet<u64>,
 }
 
 /// A contiguous part of a file's content, stored in the journal.
@@ -48,17 +48,17 @@ pub enum ReadError {
 }
 
 impl ReadError {
-    /// Creates [`ReadError::Lost`] from the I/O error, or from `None` for a checksum mismatch.
-    fn lost(e: Option<io::Error>) -> ReadError {
-        ReadError::Lost(match e {
-            Some(e) if e.kind() == io::ErrorKind::UnexpectedEof => {
-                io::Error::new(e.kind(), "the journal was truncated by another program")
-            }
-            Some(e) => e,
-            None => {
-                io::Error::other("the journal was changed by another program, or its disk fails")
-            }
-        })
+    fn from_io(e: io::Error) -> ReadError {
+        if e.kind() == io::ErrorKind::UnexpectedEof {
+            let why = "the journal was truncated by another program";
+            return ReadError::Lost(io::Error::new(e.kind(), why));
+        }
+        ReadError::Lost(e)
+    }
+
+    fn checksum_mismatch() -> ReadError {
+        let why = "the journal was changed by another program, or its disk fails";
+        ReadError::Lost(io::Error::other(why))
     }
 }
 
@@ -80,7 +80,7 @@ impl ContentReader {
             disk: Some(disk),
             map: None,
             unmapped_reads: 0,
-            lost: BTreeSet::new(),
+            lost_offsets: BTreeSet::new(),
         }))
     }
 
@@ -112,7 +112,7 @@ impl ContentReader {
         match &read {
             Ok(()) => self.0.lock().mark_readable(piece),
             Err(ReadError::Lost(_)) => {
-                self.0.lock().lost.insert(piece.at);
+                self.0.lock().lost_offsets.insert(piece.at);
             }
             Err(ReadError::NoMemory) => {}
         }
@@ -122,12 +122,15 @@ impl ContentReader {
     /// Returns true if the last attempt to read one of these pieces failed.
     pub fn has_lost(&self, pieces: &[Piece]) -> bool {
         let source = self.0.lock();
-        !source.lost.is_empty() && pieces.iter().any(|piece| source.lost.contains(&piece.at))
+        !source.lost_offsets.is_empty()
+            && pieces
+                .iter()
+                .any(|piece| source.lost_offsets.contains(&piece.at))
     }
 
     fn try_read(&self, piece: Piece, start: u32, out: &mut Vec<u8>) -> Result<(), ReadError> {
         let len = piece.end.saturating_sub(start) as usize;
-        let before = out.len();
+        let old_len = out.len();
         out.try_reserve(len)?;
         let range = piece.range(len);
         // I/O can block, so it runs without the lock.
@@ -136,32 +139,31 @@ impl ContentReader {
         if let Some(bytes) = mapped {
             // Copy before verifying: other processes can still write to the file.
             out.extend_from_slice(bytes);
-            if crc32fast::hash(&out[before..]) == piece.crc {
+            if crc32fast::hash(&out[old_len..]) == piece.crc {
                 return Ok(());
             }
             // The map never recovers bytes that it has lost, but the disk may still have them.
-            out.truncate(before);
+            out.truncate(old_len);
         }
-        out.resize(before + len, 0);
-        // `None` stands for a checksum mismatch.
-        let cause = match disk {
-            Some(disk) => match disk.read_exact_at(&mut out[before..], piece.at) {
-                Ok(()) if crc32fast::hash(&out[before..]) == piece.crc => return Ok(()),
-                Ok(()) => None,
-                Err(e) => Some(e),
+        out.resize(old_len + len, 0);
+        let error = match disk {
+            Some(disk) => match disk.read_exact_at(&mut out[old_len..], piece.at) {
+                Ok(()) if crc32fast::hash(&out[old_len..]) == piece.crc => return Ok(()),
+                Ok(()) => ReadError::checksum_mismatch(),
+                Err(e) => ReadError::from_io(e),
             },
-            None if mapped.is_some() => None,
-            None => Some(io::ErrorKind::NotConnected.into()),
+            None if mapped.is_some() => ReadError::checksum_mismatch(),
+            None => ReadError::Lost(io::ErrorKind::NotConnected.into()),
         };
-        out.truncate(before);
-        Err(ReadError::lost(cause))
+        out.truncate(old_len);
+        Err(error)
     }
 }
 
 impl Source {
     fn mark_readable(&mut self, piece: Piece) {
-        if !self.lost.is_empty() {
-            self.lost.remove(&piece.at);
+        if !self.lost_offsets.is_empty() {
+            self.lost_offsets.remove(&piece.at);
         }
     }
 

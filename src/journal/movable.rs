@@ -18,7 +18,7 @@ const PAGE: u64 = 4096;
 pub(super) struct Movable {
     disk: RwLock<Arc<dyn Disk>>,
     /// True after a failed sync. A later sync could succeed although data was lost.
-    failed: AtomicBool,
+    has_sync_failed: AtomicBool,
     /// The end of the preallocated space, in bytes.
     reserved_end: AtomicU64,
 }
@@ -27,7 +27,7 @@ impl Movable {
     pub fn new(disk: Box<dyn Disk>) -> Movable {
         Movable {
             disk: RwLock::new(Arc::from(disk)),
-            failed: AtomicBool::default(),
+            has_sync_failed: AtomicBool::default(),
             reserved_end: AtomicU64::new(0),
         }
     }
@@ -67,14 +67,14 @@ impl Disk for Movable {
     }
 
     fn sync(&self) -> io::Result<()> {
-        if self.failed.load(Ordering::Acquire) {
+        if self.has_sync_failed.load(Ordering::Acquire) {
             return Err(io::Error::other("an earlier fsync of the journal failed"));
         }
         let disk = self.disk();
         disk.sync().inspect_err(|_| {
             // The disk may have been replaced meanwhile.
             if Arc::ptr_eq(&disk, &self.disk()) {
-                self.failed.store(true, Ordering::Release);
+                self.has_sync_failed.store(true, Ordering::Release);
             }
         })
     }
@@ -139,7 +139,7 @@ impl Mover {
         let mut disk = self.disk.disk.write();
         *disk = Arc::from(new);
         self.disk
-            .failed
+            .has_sync_failed
             .store(name == NewName::NotDurable, Ordering::Release);
         self.disk.reserved_end.store(0, Ordering::Release);
     }

@@ -25,9 +25,9 @@ pub fn database_of(path: &Path) -> Option<PathBuf> {
     let database = path.with_file_name(OsStr::from_bytes(name));
     if side_file::is_shortened(name) {
         let entries = path.parent()?.read_dir().into_iter().flatten().flatten();
-        let mut beside = entries.map(|entry| entry.path());
-        if let Some(long) = beside.find(|file| path_of(file) == path) {
-            return Some(long);
+        let mut siblings = entries.map(|entry| entry.path());
+        if let Some(unshortened) = siblings.find(|file| path_of(file) == path) {
+            return Some(unshortened);
         }
     }
     (path_of(&database) == path).then_some(database)

@@ -179,7 +179,12 @@ pub fn mark(value: &[u8]) -> u64 {
     crc.update(first);
     crc.update(&rest[rest.len().saturating_sub(END)..]);
     // A value is shorter than 2 GiB.
-    (value.len() as u64) << 32 | u64::from(crc.finalize())
+    (value.len() as u64) << u32::BITS | u64::from(crc.finalize())
+}
+
+/// Returns the length of the value that has this [`mark`].
+pub fn marked_len(mark: u64) -> usize {
+    (mark >> u32::BITS) as usize
 }
 
 /// The committed state that a journal starts from.

@@ -23,7 +23,7 @@ pub struct JournalSearch<'a> {
     start: usize,
     at: usize,
     /// The longest payload considered after a damaged record, in bytes.
-    longest: usize,
+    max_payload_len: usize,
     /// True once a record was found. Otherwise a second pass looks for longer records.
     has_found_record: bool,
     /// True if `at` is the end of the previous record.
@@ -44,7 +44,7 @@ impl<'a> JournalSearch<'a> {
             bytes,
             start: at,
             at,
-            longest: USUAL_PAYLOAD,
+            max_payload_len: USUAL_PAYLOAD,
             has_found_record: false,
             at_boundary: true,
             rest: PayloadReader::default(),
@@ -77,7 +77,7 @@ impl<'a> JournalSearch<'a> {
     /// Returns the record at `at`, or the next one if only its payload is damaged.
     fn record_here(&mut self) -> Option<(PayloadReader<'a>, usize)> {
         let (_, payload) = read_frame(self.bytes, self.at)?;
-        if payload.len() > self.longest && !self.at_boundary {
+        if payload.len() > self.max_payload_len && !self.at_boundary {
             return None;
         }
         let here = self.verify_record(self.at);
@@ -114,14 +114,14 @@ impl<'a> Iterator for JournalSearch<'a> {
                 self.has_found_record = true;
                 return Some(op);
             }
-            let is_second_pass = self.longest == usize::MAX;
+            let is_second_pass = self.max_payload_len == usize::MAX;
             if self.has_found_record || self.gave_up() || is_second_pass {
                 return None;
             }
             // The first pass found nothing: search again, for records of any length.
             self.at = self.start;
             self.at_boundary = true;
-            self.longest = usize::MAX;
+            self.max_payload_len = usize::MAX;
         }
     }
 }

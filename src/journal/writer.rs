@@ -138,20 +138,20 @@ impl Journal {
     /// # Errors
     /// As for [`append`](Self::append); or the reserve cannot be kept.
     pub fn append_with(&mut self, ops: &[Op<'_>], need: Need) -> io::Result<()> {
-        let spare = match need {
+        let spare_bytes = match need {
             Need::Takes => RESERVE,
             Need::Frees => COMMIT_RESERVE,
         };
-        self.append_leaving(ops, Some(spare))
+        self.append_leaving(ops, Some(spare_bytes))
     }
 
-    /// Appends `ops` if `spare` bytes can be reserved after them.
-    fn append_leaving(&mut self, ops: &[Op<'_>], spare: Option<u64>) -> io::Result<()> {
+    /// Appends `ops` if `spare_bytes` can be reserved after them.
+    fn append_leaving(&mut self, ops: &[Op<'_>], spare_bytes: Option<u64>) -> io::Result<()> {
         let mut record = std::mem::take(&mut self.buffer);
         let data = encode_record(ops, &mut record);
         let end = self.len + (record.len() + data.len()) as u64;
         let result = self
-            .reserve_space(end, spare)
+            .reserve_space(end, spare_bytes)
             .and_then(|()| self.write(&mut record, data));
         record.shrink_to(MAX_INLINE * 2);
         self.buffer = record;
@@ -159,19 +159,20 @@ impl Journal {
     }
 
     /// Preallocates the space up to `end`, and the whole [`RESERVE`] after it. If that fails,
-    /// `spare` bytes after `end` suffice; with `None`, nothing has to be preallocated.
-    fn reserve_space(&self, end: u64, spare: Option<u64>) -> io::Result<()> {
+    /// `spare_bytes` after `end` suffice; with `None`, nothing has to be preallocated.
+    fn reserve_space(&self, end: u64, spare_bytes: Option<u64>) -> io::Result<()> {
         if self.disk.make_room(self.len, end + RESERVE).is_ok() {
             return Ok(());
         }
-        match spare {
-            Some(spare) => self.disk.make_room(self.len, end + spare),
+        match spare_bytes {
+            Some(spare_bytes) => self.disk.make_room(self.len, end + spare_bytes),
             None => Ok(()),
         }
     }
 
-    /// Appends the record of a commit: `commit`, and the `marks` of its new pages. On a full disk
-    /// only as many marks are written as fit into the reserve, evenly spread.
+    /// Appends the record of a commit: `commit`, and the `marks` of its new pages, as pairs of file
+    /// offset and mark. On a full disk only as many marks are written as fit into the reserve,
+    /// evenly spread.
     ///
     /// # Errors
     /// As for [`append`](Self::append).
@@ -181,16 +182,18 @@ impl Journal {
         /// The number of marks that take at most half of the commit's reserve. The other half is
         /// for a second attempt.
         const MAX_RESERVED_MARKS: usize = COMMIT_RESERVE as usize / 2 / MAX_MARK_LEN;
-        let record = |step| {
+        let with_every_nth_mark = |step| {
             let mut ops = vec![commit.clone()];
             for &(offset, mark) in marks.iter().step_by(step) {
                 ops.push(Op::Bytes { offset, mark });
             }
             ops
         };
-        match self.append_with(&record(1), Need::Frees) {
+        match self.append_with(&with_every_nth_mark(1), Need::Frees) {
             Err(e) if matches!(e.kind(), StorageFull | QuotaExceeded) => {
-                self.append(&record(marks.len().div_ceil(MAX_RESERVED_MARKS).max(1)))
+                // `step_by` needs a step of at least 1, even if there are no marks.
+                let step = marks.len().div_ceil(MAX_RESERVED_MARKS).max(1);
+                self.append(&with_every_nth_mark(step))
             }
             appended => appended,
         }
@@ -268,9 +271,9 @@ fn write_record(disk: &dyn Disk, at: u64, record: &mut Vec<u8>, data: &[u8]) -> 
     let mut crc = crc32fast::Hasher::new();
     crc.update(&record[RECORD..]);
     crc.update(data);
-    let payload = u32::try_from(record.len() - RECORD + data.len())
+    let payload_len = u32::try_from(record.len() - RECORD + data.len())
         .map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
-    record[..4].copy_from_slice(&payload.to_le_bytes());
+    record[..4].copy_from_slice(&payload_len.to_le_bytes());
     record[4..8].copy_from_slice(&crc.finalize().to_le_bytes());
     if data.len() <= MAX_INLINE {
         record.extend_from_slice(data);
@@ -279,7 +282,7 @@ fn write_record(disk: &dyn Disk, at: u64, record: &mut Vec<u8>, data: &[u8]) -> 
         disk.write_all_at(data, at + record.len() as u64)?;
     }
     disk.write_all_at(record, at)?;
-    Ok(RECORD as u64 + u64::from(payload))
+    Ok(RECORD as u64 + u64::from(payload_len))
 }
 
 /// Creates an anonymous file in memory.

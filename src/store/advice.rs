@@ -49,8 +49,10 @@ fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError)
         };
         Snapshot::open(map.clone(), options).is_ok()
     };
-    let mut others = [0, 1].into_iter().filter(|&slot| meta != Some(slot));
-    let other = others.find(can_open);
+    let usable_slot = [0, 1]
+        .into_iter()
+        .filter(|&slot| meta != Some(slot))
+        .find(can_open);
     match e {
         OpenError::Empty | OpenError::NeverInitialised => format!(
             "There is nothing in it. {ANOTHER} To start with a new one, remove the file and use \
@@ -71,7 +73,7 @@ fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError)
                 .to_owned()
         }
         OpenError::Truncated { other_fits, .. } => {
-            let other = match other {
+            let other = match usable_slot {
                 Some(slot) if other_fits => format!(
                     ". The other state of the file, of meta page {slot}, is complete: {}",
                     read_only_mount_command(path, Some(slot))
@@ -91,7 +93,7 @@ fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError)
         | OpenError::PageSizeConflict(..)
         | OpenError::HighWaterMark(_)
         | OpenError::Root { .. }
-        | OpenError::NoSuchMeta(_) => match other {
+        | OpenError::NoSuchMeta(_) => match usable_slot {
             Some(slot) => format!(
                 "The other meta page leads to a tree. Check it with: boltfs check --meta {slot} \
                  {shown}, and browse it with: {}",

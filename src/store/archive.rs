@@ -29,6 +29,7 @@ pub use unpack::unpack;
 
 /// The most bytes that an archive may unpack to, in GiB: twice etcd's largest recommended quota.
 const LIMIT_GIB: u64 = 16;
+const MIB: u64 = 1 << 20;
 
 /// The outer format of an archive. A gzip or Zstandard stream holds one file, or a tar archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +75,7 @@ pub fn has_archive_name(name: &Path) -> bool {
 enum Problem {
     /// The archive is truncated or corrupted, or cannot be read.
     Unreadable(io::Error),
-    /// As `Unreadable`, but after the start of a database, which other tools can unpack too.
+    /// As `Unreadable`, but the start of a database was read. Other tools can unpack that part.
     PartlyReadable(io::Error),
     /// A member of a zip archive is encrypted, or compressed with another method than deflate.
     Unsupported(String),
@@ -146,8 +147,8 @@ impl Problem {
             Problem::NoSpace { needed, free } => (
                 format!(
                     "the database in {shown} needs {} MiB, and {temporary} has {} MiB free",
-                    needed.div_ceil(1 << 20),
-                    free >> 20
+                    needed.div_ceil(MIB),
+                    free / MIB
                 ),
                 elsewhere,
             ),

@@ -117,7 +117,8 @@ pub fn report_losses(store: &Store, lost: &SalvageLosses) {
         .map(|stray| format!(".boltfs/lost+found/{stray}"));
     let older = lost.older.iter().cloned();
     let lines = missing.chain(older).chain(strays).map(|line| (None, line));
-    store.vfs().note_check(lines, 0);
+    let unlisted_count = 0;
+    store.vfs().note_check(lines, unlisted_count);
     if !lost.is_complete() {
         log::warn!(
             "{} is damaged, and this mount shows the salvaged data: {}. Full list: {}",
@@ -148,11 +149,11 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
         .findings
         .iter()
         .filter(|finding| finding.severity() == Severity::Error);
-    let more = error_count.saturating_sub(errors.clone().count() as u64);
+    let unlisted_count = error_count.saturating_sub(errors.clone().count() as u64);
     let lines = errors
         .clone()
         .map(|error| (error.pgid, format!("{}: {}", error.place, error.text)));
-    let is_first_call = vfs.note_check(lines, more);
+    let is_first_call = vfs.note_check(lines, unlisted_count);
     if !is_first_call {
         return;
     }
@@ -271,12 +272,12 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
 /// time. Once cancelled, the thread parks forever; the process can exit without joining it.
 struct Throttle<'a> {
     cancelled: &'a AtomicBool,
-    since: Instant,
+    working_since: Instant,
 }
 
 impl Throttle<'_> {
     /// How long to sleep after work, as a multiple of the time it took.
-    const REST: u32 = 3;
+    const REST_FACTOR: u32 = 3;
     const MAX_REST: Duration = Duration::from_secs(1);
     const LOWEST_PRIORITY: i32 = 19;
 
@@ -287,16 +288,16 @@ impl Throttle<'_> {
         }
         Throttle {
             cancelled,
-            since: Instant::now(),
+            working_since: Instant::now(),
         }
     }
 
     fn pause(&mut self) {
-        let worked = self.since.elapsed();
-        thread::sleep(worked.saturating_mul(Self::REST).min(Self::MAX_REST));
+        let worked = self.working_since.elapsed();
+        thread::sleep(worked.saturating_mul(Self::REST_FACTOR).min(Self::MAX_REST));
         while self.cancelled.load(Ordering::Relaxed) {
             thread::park();
         }
-        self.since = Instant::now();
+        self.working_since = Instant::now();
     }
 }

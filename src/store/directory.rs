@@ -12,9 +12,9 @@ use crate::keyspace::path_kind::PathKind;
 use crate::keyspace::wal::WalOptions;
 use crate::programs;
 
-/// Returns the failure for `directory`, in which no database was found. `otherwise` is
+/// Returns the failure for `directory`, in which no database was found. `default_advice` is
 /// the advice for a directory that boltfs knows nothing about.
-pub fn refusal(directory: &Path, otherwise: &str) -> Failure {
+pub fn refusal(directory: &Path, default_advice: &str) -> Failure {
     // `member` may be a link to another disk.
     let not_in_use =
         deleted::refuse(directory).and_then(|()| deleted::refuse(&directory.join("member")));
@@ -22,9 +22,9 @@ pub fn refusal(directory: &Path, otherwise: &str) -> Failure {
         return failure;
     }
     let shown = directory.maybe_quote();
-    let likely = ["snap/db", "db"].map(|below| directory.join(below));
-    let likely = likely.iter().find(|path| path.is_file());
-    match (programs::classify(directory), likely) {
+    let candidates = ["snap/db", "db"].map(|relative| directory.join(relative));
+    let likely_database = candidates.iter().find(|path| path.is_file());
+    match (programs::classify(directory), likely_database) {
         (PathKind::Denied, _) => no_permission(directory, "read"),
         (PathKind::DataDir, _) => without_database(directory, &WalOptions::default()),
         (_, Some(path)) => Failure::new(
@@ -35,7 +35,7 @@ pub fn refusal(directory: &Path, otherwise: &str) -> Failure {
         (PathKind::Directory | PathKind::NoDirectory, None) => {
             match file_type::of_directory(directory) {
                 Some((what, next)) => Failure::new(format!("{shown} is {what}"), next),
-                None => Failure::new(format!("{shown} is a directory"), otherwise),
+                None => Failure::new(format!("{shown} is a directory"), default_advice),
             }
         }
     }

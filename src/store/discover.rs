@@ -15,7 +15,7 @@ const PAGE_SIZES: [u64; 3] = [4096, 16384, 65536];
 /// Number of pages after the meta pages whose headers are read.
 const PROBED_PAGES: u64 = 4;
 /// Number of those pages that must have a valid header with their own page ID.
-const MIN_OWN_HEADERS: u32 = 2;
+const MIN_VALID_HEADERS: u32 = 2;
 
 /// A result of the search.
 #[derive(Debug)]
@@ -36,16 +36,17 @@ pub enum Discovered {
 /// (`NAME.old-DATE`) are left out.
 pub fn databases(paths: &[PathBuf]) -> Vec<Discovered> {
     let mut discovered = Vec::new();
-    let mut seen = HashSet::new();
+    let mut seen_dirs = HashSet::new();
     for path in paths {
         if !path.is_dir() {
             let classified = classify(path).ok().flatten();
             discovered.push(classified.unwrap_or_else(|| Discovered::Database(path.clone())));
             continue;
         }
+        // With the trailing slash, a symbolic link that the user has named is followed.
         let mut to_visit = vec![path.join("")];
         while let Some(path) = to_visit.pop() {
-            match visit(&path, &mut seen, &mut to_visit) {
+            match visit(&path, &mut seen_dirs, &mut to_visit) {
                 Ok(Some(result)) => discovered.push(result),
                 Ok(None) => {}
                 // A running application removes files at any time.
@@ -57,10 +58,11 @@ pub fn databases(paths: &[PathBuf]) -> Vec<Discovered> {
     discovered
 }
 
-/// Classifies the file at `path`, or adds the entries of the directory to `to_visit`.
+/// Classifies the file at `path`, or adds the entries of the directory to `to_visit`. `seen_dirs`
+/// has the device and inode number of each visited directory.
 fn visit(
     path: &Path,
-    seen: &mut HashSet<(u64, u64)>,
+    seen_dirs: &mut HashSet<(u64, u64)>,
     to_visit: &mut Vec<PathBuf>,
 ) -> io::Result<Option<Discovered>> {
     let metadata = path.symlink_metadata()?;
@@ -68,7 +70,7 @@ fn visit(
         return classify(path);
     }
     // A bind mount can lead to a directory a second time.
-    if !metadata.is_dir() || !seen.insert((metadata.dev(), metadata.ino())) {
+    if !metadata.is_dir() || !seen_dirs.insert((metadata.dev(), metadata.ino())) {
         return Ok(None);
     }
     if programs::database_in(path).is_some() {
@@ -107,21 +109,25 @@ fn classify(path: &Path) -> io::Result<Option<Discovered>> {
     if Meta::read(&read_head(0)?).is_ok() {
         return Ok(Some(Discovered::Database(path.to_owned())));
     }
-    for size in PAGE_SIZES
+    for page_size in PAGE_SIZES
         .into_iter()
-        .filter(|&size| len.is_multiple_of(size))
+        .filter(|&page_size| len.is_multiple_of(page_size))
     {
-        if Meta::read(&read_head(size)?).is_ok_and(|meta| u64::from(meta.page_size) == size) {
+        if Meta::read(&read_head(page_size)?)
+            .is_ok_and(|meta| u64::from(meta.page_size) == page_size)
+        {
             return Ok(Some(Discovered::Database(path.to_owned())));
         }
-        let mut own_headers = 0;
+        let mut valid_headers = 0;
         for pgid in 2..2 + PROBED_PAGES {
-            let is_own = Header::read(&read_head(pgid * size)?).is_some_and(|header| {
+            let is_valid = Header::read(&read_head(pgid * page_size)?).is_some_and(|header| {
                 header.id == pgid && [BRANCH, LEAF, FREELIST].contains(&header.flags)
             });
-            own_headers += u32::from(is_own);
+            if is_valid {
+                valid_headers += 1;
+            }
         }
-        if own_headers >= MIN_OWN_HEADERS {
+        if valid_headers >= MIN_VALID_HEADERS {
             return Ok(Some(Discovered::WithoutMetaPages(path.to_owned())));
         }
     }

@@ -13,13 +13,13 @@ pub struct FileType {
     /// With an article: "a gzip file".
     pub name: &'static str,
     /// The advice; `{}` stands for the file.
-    next: &'static str,
+    advice: &'static str,
 }
 
 impl FileType {
     /// Returns the advice for the file `path` of this type.
     pub fn advice_for(&self, path: &Path) -> String {
-        self.next.replace("{}", &path.maybe_quote().to_string())
+        self.advice.replace("{}", &path.maybe_quote().to_string())
     }
 }
 
@@ -33,16 +33,17 @@ enum Position {
 
 const LEVELDB: FileType = FileType {
     name: "a file of LevelDB or RocksDB",
-    next: "boltfs does not read that. The whole directory is the database: open it with \
-           leveldbutil or `ldb`.",
+    advice: "boltfs does not read that. The whole directory is the database: open it with \
+             leveldbutil or `ldb`.",
 };
 const BADGER: FileType = FileType {
     name: "a file of Badger",
-    next: "boltfs does not read that. The whole directory is the database: open it with `badger`.",
+    advice: "boltfs does not read that. The whole directory is the database: open it with \
+             `badger`.",
 };
 const LMDB: FileType = FileType {
     name: "an LMDB database",
-    next: "boltfs does not read that. Print it with: mdb_dump -a -n {}",
+    advice: "boltfs does not read that. Print it with: mdb_dump -a -n {}",
 };
 
 /// The advice for the formats that boltfs unpacks everywhere but in a data directory.
@@ -56,7 +57,7 @@ const MAGIC_NUMBERS: &[(Position, &[u8], FileType)] = &[
         b"\x1f\x8b",
         FileType {
             name: "a gzip file",
-            next: IN_DATA_DIR,
+            advice: IN_DATA_DIR,
         },
     ),
     (
@@ -64,7 +65,7 @@ const MAGIC_NUMBERS: &[(Position, &[u8], FileType)] = &[
         b"PK\x03\x04",
         FileType {
             name: "a zip file",
-            next: IN_DATA_DIR,
+            advice: IN_DATA_DIR,
         },
     ),
     (
@@ -72,7 +73,7 @@ const MAGIC_NUMBERS: &[(Position, &[u8], FileType)] = &[
         b"\x28\xb5\x2f\xfd",
         FileType {
             name: "a Zstandard file",
-            next: IN_DATA_DIR,
+            advice: IN_DATA_DIR,
         },
     ),
     (
@@ -80,7 +81,7 @@ const MAGIC_NUMBERS: &[(Position, &[u8], FileType)] = &[
         b"\xfd7zXZ\0",
         FileType {
             name: "an xz file",
-            next: "Unpack it first: xz -dc {} > copy.db",
+            advice: "Unpack it first: xz -dc {} > copy.db",
         },
     ),
     (
@@ -88,7 +89,7 @@ const MAGIC_NUMBERS: &[(Position, &[u8], FileType)] = &[
         b"BZh",
         FileType {
             name: "a bzip2 file",
-            next: "Unpack it first: bzip2 -dc {} > copy.db",
+            advice: "Unpack it first: bzip2 -dc {} > copy.db",
         },
     ),
     (
@@ -96,7 +97,7 @@ const MAGIC_NUMBERS: &[(Position, &[u8], FileType)] = &[
         b"ustar",
         FileType {
             name: "a tar archive",
-            next: "Unpack it first: tar -xf {}",
+            advice: "Unpack it first: tar -xf {}",
         },
     ),
     (
@@ -104,7 +105,7 @@ const MAGIC_NUMBERS: &[(Position, &[u8], FileType)] = &[
         b"SQLite format 3\0",
         FileType {
             name: "an SQLite database",
-            next: "boltfs does not read that. Print it with: sqlite3 {} .dump",
+            advice: "boltfs does not read that. Print it with: sqlite3 {} .dump",
         },
     ),
     // MDB_MAGIC, after the header of the first page.

@@ -116,17 +116,17 @@ impl Store {
         commit_target: Option<Box<dyn CommitTarget>>,
     ) -> Result<Store> {
         let OpenDatabase { file, snapshot } = database;
-        let unreadable = |e: io::Error| {
+        let read_failure = |e: io::Error| {
             let what = format!("{}: {e}", file.path().maybe_quote());
             Failure::new(what, "Check the file's disk.")
         };
-        let metadata = file.file().metadata().map_err(unreadable)?;
-        let mode = permissions::mode(file.file()).map_err(unreadable)?;
+        let metadata = file.file().metadata().map_err(read_failure)?;
+        let mode = permissions::mode(file.file()).map_err(read_failure)?;
         let info = mount_info(&view, &destination, file.path(), point);
         let mut options = file_system_options(view, &destination, &metadata, mode);
         options.about = info;
-        let written_to = destination.output().and_then(Path::parent);
-        options.space = Some(free_space(written_to.unwrap_or(file.path()).to_owned()));
+        let output_dir = destination.output().and_then(Path::parent);
+        options.space = Some(free_space(output_dir.unwrap_or(file.path()).to_owned()));
 
         let claim = match destination.output() {
             Some(file) => output_lock::claim(file)?,
@@ -226,12 +226,12 @@ impl Store {
                 "To browse it, mount it with -r; to edit it, work on a copy, or add --output FILE.",
             ));
         }
-        let others = new_file::count_other_links(self.base.file());
-        if others > 0 {
+        let other_links = new_file::count_other_links(self.base.file());
+        if other_links > 0 {
             log::warn!(
                 "{shown} is an etcd snapshot, which a commit replaces by a new file: its current \
                  content stays under {} (hard links)",
-                plural::count(others, "other name")
+                plural::count(other_links, "other name")
             );
         }
         if let Err(e) = new_file::remove_stale(database) {

@@ -102,17 +102,17 @@ struct State {
     /// A verified state whose meta page is not written yet.
     next: Option<ProtectedState>,
     /// Bytes that were written.
-    written: u64,
+    written_bytes: u64,
     /// The lowest offset at which pages other than the meta pages were written.
-    first_page: Option<u64>,
+    first_data_offset: Option<u64>,
     /// The reason why a write was refused.
-    refused: Option<String>,
+    refusal_reason: Option<String>,
 }
 
 impl State {
     /// Records why a write is refused, and returns the error for the writer.
     fn refuse(&mut self, why: String) -> io::Error {
-        self.refused = Some(why.clone());
+        self.refusal_reason = Some(why.clone());
         io::Error::other(why)
     }
 
@@ -132,7 +132,7 @@ impl State {
         let page_size = match self.protected.last() {
             Some(protected) => protected.meta.page_size,
             // In a new file, a value follows the header of its page, which is already written.
-            None if self.first_page.is_some_and(|first| first < offset) => return None,
+            None if self.first_data_offset.is_some_and(|first| first < offset) => return None,
             None => meta.page_size,
         };
         let page = offset / u64::from(page_size.max(1));
@@ -212,7 +212,7 @@ impl<'a> VerifyingDisk<'a> {
     /// # Errors
     /// `written` is an error.
     pub fn explain_refusal<T>(&self, written: Result<T, CommitError>) -> Result<T, CommitError> {
-        match (written, self.state.lock().refused.take()) {
+        match (written, self.state.lock().refusal_reason.take()) {
             (Err(e), Some(why)) if !e.is_committed() => Err(unproved(why).into()),
             (written, _) => written,
         }
@@ -225,24 +225,25 @@ impl<'a> VerifyingDisk<'a> {
     /// # Errors
     /// The new state is damaged or cannot be read.
     pub fn new_bytes(&self, meta: &Meta) -> Result<Vec<(u64, u64)>, Error> {
-        let failed = |e| Error::io(RELY, e);
+        let io_error = |e| Error::io(RELY, e);
         let mut state = self.state.lock();
-        self.verify_next(&mut state, meta, (meta.txid % 2) as u8)
-            .map_err(failed)?;
+        // Transactions alternate between the two meta pages.
+        let slot = (meta.txid % 2) as u8;
+        self.verify_next(&mut state, meta, slot).map_err(io_error)?;
         let next = state.next.as_ref().or(state.protected.last());
         let (Some(mounted), Some(next)) = (self.mounted, next) else {
             return Ok(Vec::new());
         };
-        let mut new = next.pages.clone();
-        for (first, pages) in mounted.report.reachable.runs() {
-            new.remove_run(first, pages);
+        let mut new_pages = next.pages.clone();
+        for (first, count) in mounted.report.reachable.runs() {
+            new_pages.remove_run(first, count);
         }
-        let map = self.disk.map().map_err(failed)?;
-        let size = u64::from(meta.page_size);
+        let map = self.disk.map().map_err(io_error)?;
+        let page_size = u64::from(meta.page_size);
         let mut marks = Vec::new();
-        for (first, pages) in new.runs() {
-            let start = first * size;
-            let end = (first + pages) * size;
+        for (first, count) in new_pages.runs() {
+            let start = first * page_size;
+            let end = (first + count) * page_size;
             let bytes = map.get(start as usize..end as usize).unwrap_or_default();
             let pieces = (start..).step_by(MARKED).zip(bytes.chunks(MARKED));
             marks.extend(pieces.map(|(offset, piece)| (offset, journal::mark(piece))));
@@ -252,22 +253,22 @@ impl<'a> VerifyingDisk<'a> {
 
     /// Verifies the state of `meta`, which is to be written to `slot`, and makes it `state.next`.
     fn verify_next(&self, state: &mut State, meta: &Meta, slot: u8) -> io::Result<()> {
-        if let Some(now) = state.protected.last() {
+        if let Some(current) = state.protected.last() {
             let tree = |meta: &Meta| (meta.root, meta.freelist, meta.hwm);
             // This meta page does not become the current one, or leads to the current tree.
-            if meta.txid <= now.meta.txid || tree(meta) == tree(&now.meta) {
+            if meta.txid <= current.meta.txid || tree(meta) == tree(&current.meta) {
                 return Ok(());
             }
         }
         if state.next.as_ref().is_some_and(|next| next.meta == *meta) {
             return Ok(());
         }
-        let now = Snapshot::as_if(self.disk.map()?, *meta, slot);
-        let verified = now.and_then(|now| match self.mounted {
-            Some(mounted) => mounted.verify_changes(&now, state.written),
+        let new_state = Snapshot::as_if(self.disk.map()?, *meta, slot);
+        let verified = new_state.and_then(|new_state| match self.mounted {
+            Some(mounted) => mounted.verify_changes(&new_state, state.written_bytes),
             None => Ok(ProtectedState::new(
                 meta,
-                &prove(&now, self.extra_check, self.progress)?,
+                &prove(&new_state, self.extra_check, self.progress)?,
             )),
         });
         match verified {
@@ -279,17 +280,17 @@ impl<'a> VerifyingDisk<'a> {
 }
 
 impl Mounted<'_> {
-    /// Verifies the pages in which `now` differs from this state, after `written` bytes of writes.
+    /// Verifies the pages in which `now` differs from this state, after writing `written_bytes`.
     ///
     /// # Errors
     /// A changed page is damaged.
-    fn verify_changes(self, now: &Snapshot, written: u64) -> Result<ProtectedState, Error> {
+    fn verify_changes(self, now: &Snapshot, written_bytes: u64) -> Result<ProtectedState, Error> {
         let Mounted { base, report } = self;
         let meta = *now.meta();
         // Nothing can be verified over a damaged base. The writer ensures that it adds no damage.
         let is_sound = report.free.is_some() && report.findings.count(Severity::Error) == 0;
         let pages = if is_sound {
-            let new_pages = written / u64::from(meta.page_size);
+            let new_pages = written_bytes / u64::from(meta.page_size);
             check_changed_since(now, base, report, new_pages).map_err(unproved)?
         } else {
             PageSet::new()
@@ -316,14 +317,14 @@ impl Disk for VerifyingDisk<'_> {
                 state.protected.push(verified);
             }
         } else {
-            state.first_page = Some(state.first_page.unwrap_or(offset).min(offset));
+            state.first_data_offset = Some(state.first_data_offset.unwrap_or(offset).min(offset));
             // This write may change a page that the check has read.
             state.next = None;
         }
         if let Some(used) = state.protected_page_in(offset..end) {
             return Err(state.refuse(format!("page {used} is still in use")));
         }
-        state.written += buf.len() as u64;
+        state.written_bytes += buf.len() as u64;
         drop(state);
         self.disk.write_all_at(buf, offset)
     }
@@ -345,9 +346,11 @@ impl Disk for VerifyingDisk<'_> {
         self.disk.sync()?;
         let protected = &mut self.state.lock().protected;
         // The current state is durable now. Of the older ones, only a mounted one is still read.
-        let first_obsolete = usize::from(self.mounted.is_some());
+        let first_obsolete = if self.mounted.is_some() { 1 } else { 0 };
         let current = protected.len().saturating_sub(1);
-        protected.drain(first_obsolete..current.max(first_obsolete));
+        if first_obsolete < current {
+            protected.drain(first_obsolete..current);
+        }
         Ok(())
     }
 
@@ -376,7 +379,7 @@ mod tests {
         let progress = Progress::default();
         let disk = VerifyingDisk::mounted(&file, &base, &report, None, &progress);
         let size = u64::from(base.meta().page_size);
-        let refused = |written: io::Result<()>| {
+        let refusal_text = |written: io::Result<()>| {
             let written = written.map_err(|e| Error::io("write", e).into());
             let refusal = disk.explain_refusal(written).unwrap_err();
             assert!(matches!(refusal, CommitError::NotCommitted(_)));
@@ -384,7 +387,7 @@ mod tests {
         };
 
         let used = base.meta().root;
-        let why = refused(disk.write_all_at(&[0; 64], used * size));
+        let why = refusal_text(disk.write_all_at(&[0; 64], used * size));
         assert!(
             why.contains(&format!("page {used} is still in use")),
             "{why}"
@@ -399,7 +402,7 @@ mod tests {
         };
         disk.set_len((next.hwm + 1) * size).unwrap();
         let slot = 1 - base.slot();
-        let why = refused(disk.write_all_at(&next.to_page(slot), u64::from(slot) * size));
+        let why = refusal_text(disk.write_all_at(&next.to_page(slot), u64::from(slot) * size));
         assert_eq!(why.matches(RELY).count(), 1, "{why}");
 
         let now = Snapshot::open(file.map().unwrap(), OpenOptions::default()).unwrap();

@@ -107,6 +107,10 @@ fn find_leftover(
 
 /// Recovers or drops the edits of a journal. If the edits are pending again, returns the journal to
 /// continue, at `own_path`.
+///
+/// A journal that starts from another state is refused, unless the user has decided to discard it
+/// or to recover a part, or this mount leaves it alone. A journal that is no longer needed is
+/// removed.
 fn recover_or_drop(
     store: &Store,
     leftover: &LeftoverJournal,

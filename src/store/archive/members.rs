@@ -43,7 +43,7 @@ pub struct Archive<'f> {
     /// The walk has found a tar archive in the stream.
     pub is_tar: bool,
     /// The sum of the sizes that the members so far declare.
-    declared: u64,
+    declared_bytes: u64,
 }
 
 impl<'f> Archive<'f> {
@@ -52,7 +52,7 @@ impl<'f> Archive<'f> {
             file,
             format,
             is_tar: false,
-            declared: 0,
+            declared_bytes: 0,
         }
     }
 
@@ -65,7 +65,11 @@ impl<'f> Archive<'f> {
         let source = BufReader::with_capacity(BUFFER_LEN, file);
         match self.format {
             ArchiveFormat::Zip => self.walk_zip(visit),
-            ArchiveFormat::Gzip => self.walk_stream(Gzip::new(source), 0, visit),
+            ArchiveFormat::Gzip => {
+                // A gzip header does not state the size.
+                let min_len = 0;
+                self.walk_stream(Gzip::new(source), min_len, visit)
+            }
             ArchiveFormat::Zstd => {
                 let mut stream = Zstd::new(source);
                 let min_len = stream.start_frame()?.unwrap_or(0);
@@ -77,8 +81,11 @@ impl<'f> Archive<'f> {
     /// Counts a member of `len` bytes against the limit, before it is read.
     fn count_toward_limit(&mut self, len: u64) -> Result<(), Problem> {
         // The header is added so that empty members count too.
-        self.declared = self.declared.saturating_add(len).saturating_add(TAR_HEADER);
-        if self.declared > LIMIT {
+        self.declared_bytes = self
+            .declared_bytes
+            .saturating_add(len)
+            .saturating_add(TAR_HEADER);
+        if self.declared_bytes > LIMIT {
             return Err(Problem::TooLarge);
         }
         Ok(())
@@ -106,17 +113,17 @@ impl<'f> Archive<'f> {
     }
 
     fn walk_tar(&mut self, stream: impl Read, visit: &mut Visitor<'_>) -> Result<(), Problem> {
-        let left = &Cell::new(MAX_TAR_HEADERS);
-        let mut archive = tar::Archive::new(Budgeted { stream, left });
+        let bytes_left = &Cell::new(MAX_TAR_HEADERS);
+        let mut archive = tar::Archive::new(Budgeted { stream, bytes_left });
         for entry in archive.entries()? {
             let mut entry = entry?;
             let len = entry.size();
             let kind = entry.header().entry_type();
-            let headers_len = MAX_TAR_HEADERS - left.get();
+            let headers_len = MAX_TAR_HEADERS - bytes_left.get();
             self.count_toward_limit(len.saturating_add(headers_len))?;
 
             // The budget is for headers only: `take` limits the content.
-            left.set(u64::MAX);
+            bytes_left.set(u64::MAX);
             let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
             let mut content = entry.by_ref().take(len);
             if kind.is_file() || kind.is_gnu_sparse() {
@@ -130,7 +137,7 @@ impl<'f> Archive<'f> {
             if content.limit() > 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }
-            left.set(MAX_TAR_HEADERS);
+            bytes_left.set(MAX_TAR_HEADERS);
         }
         // The checksum of the stream follows the end of the archive.
         read_to_sink(&mut archive.into_inner())
@@ -185,18 +192,18 @@ fn read_to_sink(content: &mut impl Read) -> Result<(), Problem> {
 /// A stream that fails after a number of bytes, which its owner can change while it is read.
 struct Budgeted<'a, R> {
     stream: R,
-    left: &'a Cell<u64>,
+    bytes_left: &'a Cell<u64>,
 }
 
 impl<R: Read> Read for Budgeted<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let len = self.stream.read(buffer)?;
-        let left = self
-            .left
+        let bytes_left = self
+            .bytes_left
             .get()
             .checked_sub(len as u64)
             .ok_or_else(|| io::Error::other("it has too much data outside of files"))?;
-        self.left.set(left);
+        self.bytes_left.set(bytes_left);
         Ok(len)
     }
 }

@@ -56,7 +56,7 @@ pub struct Zstd<R> {
     source: R,
     frame: FrameDecoder,
     /// The number of bytes that the current frame has yielded; `None` between frames.
-    yielded: Option<u64>,
+    decoded_len: Option<u64>,
 }
 
 impl<R: BufRead> Zstd<R> {
@@ -64,7 +64,7 @@ impl<R: BufRead> Zstd<R> {
         Zstd {
             source,
             frame: FrameDecoder::new(),
-            yielded: None,
+            decoded_len: None,
         }
     }
 
@@ -74,7 +74,7 @@ impl<R: BufRead> Zstd<R> {
         while !self.source.fill_buf()?.is_empty() {
             match self.frame.reset(&mut self.source) {
                 Ok(()) => {
-                    self.yielded = Some(0);
+                    self.decoded_len = Some(0);
                     return Ok(Some(self.frame.content_size()));
                 }
                 Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
@@ -93,14 +93,14 @@ impl<R: BufRead> Zstd<R> {
     }
 
     /// Compares a finished frame with its size and checksum. The decoder leaves that to its caller.
-    fn verify_frame(&self, yielded: u64) -> io::Result<()> {
-        let stored = self.frame.get_checksum_from_data();
-        if stored.is_some() && stored != self.frame.get_calculated_checksum() {
+    fn verify_frame(&self, decoded_len: u64) -> io::Result<()> {
+        let stored_checksum = self.frame.get_checksum_from_data();
+        if stored_checksum.is_some() && stored_checksum != self.frame.get_calculated_checksum() {
             return Err(io::Error::other("the checksum does not match"));
         }
         // A size of 0 means that the header omits it.
-        let declared = self.frame.content_size();
-        if declared != 0 && declared != yielded {
+        let declared_len = self.frame.content_size();
+        if declared_len != 0 && declared_len != decoded_len {
             return Err(io::Error::other("the size does not match"));
         }
         Ok(())
@@ -110,7 +110,7 @@ impl<R: BufRead> Zstd<R> {
 impl<R: BufRead> Read for Zstd<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            let Some(yielded) = self.yielded else {
+            let Some(decoded_len) = self.decoded_len else {
                 if self.start_frame()?.is_none() {
                     return Ok(0);
                 }
@@ -118,12 +118,12 @@ impl<R: BufRead> Read for Zstd<R> {
             };
             if self.frame.can_collect() > 0 {
                 let len = self.frame.read(buffer)?;
-                self.yielded = Some(yielded + len as u64);
+                self.decoded_len = Some(decoded_len + len as u64);
                 return Ok(len);
             }
             if self.frame.is_finished() {
-                self.verify_frame(yielded)?;
-                self.yielded = None;
+                self.verify_frame(decoded_len)?;
+                self.decoded_len = None;
             } else {
                 self.frame
                     .decode_blocks(&mut self.source, BlockDecodingStrategy::UptoBlocks(1))

@@ -35,7 +35,7 @@ pub fn unpack(archive: &File, format: ArchiveFormat, path: &Path) -> Result<File
     let cached = LAST_UNPACKED
         .lock()
         .take()
-        .filter(|(cached, _)| Some(*cached) == stamp);
+        .filter(|(cached_stamp, _)| Some(*cached_stamp) == stamp);
     let mut walker = Archive::new(archive, format);
     let database = match cached {
         Some((_, file)) => file,
@@ -50,43 +50,58 @@ pub fn unpack(archive: &File, format: ArchiveFormat, path: &Path) -> Result<File
     Ok(database)
 }
 
-fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem> {
-    let mut extracted: Option<(String, File)> = None;
-    let mut has_database = false;
-    let mut nested = None;
-    let walked = archive.walk(&mut |member| {
+/// The findings in the members of an archive that were visited so far.
+#[derive(Default)]
+struct DatabaseSearch {
+    /// The name and the unpacked file of the database.
+    extracted: Option<(String, File)>,
+    /// A member begins like a database, even if the rest of it is unreadable.
+    has_database: bool,
+    /// The name of the first member that is an archive itself.
+    nested_archive: Option<String>,
+}
+
+impl DatabaseSearch {
+    fn visit(&mut self, member: ArchiveFile<'_>) -> Result<(), Problem> {
         if is_wal_segment(&member.name) {
             return Err(Problem::DataDirectory);
         }
+
         let mut head = Vec::new();
         // A read error waits until the bytes before it have shown whether this is a database.
-        let read = member.content.take(CHUNK).read_to_end(&mut head);
-        let in_use = database_size(&head);
-        has_database |= in_use.is_some();
-        read?;
-        let Some(in_use) = in_use else {
+        let read_result = member.content.take(CHUNK).read_to_end(&mut head);
+        let bytes_in_use = database_size(&head);
+        self.has_database |= bytes_in_use.is_some();
+        read_result?;
+
+        let Some(bytes_in_use) = bytes_in_use else {
             if ArchiveFormat::from_magic(&head).is_some()
                 || has_archive_name(Path::new(&member.name))
             {
-                nested.get_or_insert(member.name);
+                self.nested_archive.get_or_insert(member.name);
             }
             return Ok(());
         };
-        if let Some((first, _)) = extracted.take() {
-            return Err(Problem::Several([first, member.name]));
+        if let Some((first_name, _)) = self.extracted.take() {
+            return Err(Problem::Several([first_name, member.name]));
         }
         let name = member.name.clone();
-        let file = extract_member(head, member, in_use)?;
-        extracted = Some((name, file));
+        let file = extract_member(head, member, bytes_in_use)?;
+        self.extracted = Some((name, file));
         Ok(())
-    });
+    }
+}
+
+fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem> {
+    let mut search = DatabaseSearch::default();
+    let walked = archive.walk(&mut |member| search.visit(member));
     walked.map_err(|problem| match problem {
-        Problem::Unreadable(e) if has_database => Problem::PartlyReadable(e),
+        Problem::Unreadable(e) if search.has_database => Problem::PartlyReadable(e),
         other => other,
     })?;
 
-    let (name, file) = extracted.ok_or(Problem::NoDatabase)?;
-    if let Some(nested) = nested {
+    let (name, file) = search.extracted.ok_or(Problem::NoDatabase)?;
+    if let Some(nested) = search.nested_archive {
         log::warn!(
             "reading {} in {}. Archives inside it, such as {}, are not searched for a database",
             visible::line(&name),
@@ -127,9 +142,9 @@ fn database_size(head: &[u8]) -> Option<u64> {
 fn extract_member(
     mut chunk: Vec<u8>,
     member: ArchiveFile<'_>,
-    in_use: u64,
+    bytes_in_use: u64,
 ) -> Result<File, Problem> {
-    let needed = member.min_len.max(in_use);
+    let needed = member.min_len.max(bytes_in_use);
     if needed > LIMIT {
         return Err(Problem::TooLarge);
     }

@@ -74,7 +74,7 @@ pub fn damaged_newer_meta(base: &Snapshot) -> Option<u8> {
 
 /// Returns true if the damaged meta `record` belongs to the transaction before `txid`.
 fn is_previous_meta(record: &[u8; META_LEN], txid: u64) -> bool {
-    let Some(previous) = txid.checked_sub(1) else {
+    let Some(previous_txid) = txid.checked_sub(1) else {
         return false;
     };
     let checksum = u64_at(record, CHECKSUM_OFFSET);
@@ -84,8 +84,9 @@ fn is_previous_meta(record: &[u8; META_LEN], txid: u64) -> bool {
         repaired[TXID_OFFSET..CHECKSUM_OFFSET].copy_from_slice(&txid.to_le_bytes());
         Some(fnv1a(&repaired[..CHECKSUM_OFFSET])) == checksum
     };
-    let claims_previous = u64_at(record, TXID_OFFSET) == Some(previous) && checksum != Some(0);
-    checksum_fits(previous) || (claims_previous && !checksum_fits(txid.wrapping_add(1)))
+    // Otherwise the stored ID is trusted, unless the checksum is zeroed or fits the next ID.
+    let claims_previous = u64_at(record, TXID_OFFSET) == Some(previous_txid) && checksum != Some(0);
+    checksum_fits(previous_txid) || (claims_previous && !checksum_fits(txid.wrapping_add(1)))
 }
 
 /// Warns if a copy of `base` may lack the last commit of the database at `path`.

@@ -45,7 +45,7 @@ pub struct NoteCollector {
     sequences: BTreeMap<Vec<Vec<u8>>, u64>,
 }
 
-/// The first lines of a list of changes, and the number of all.
+/// The first lines of a list of changes, and the total number of changes.
 #[derive(Default)]
 struct CappedList {
     lines: Vec<String>,
@@ -61,7 +61,7 @@ impl CappedList {
     }
 }
 
-/// The changes that have one note.
+/// The changes that share the same note.
 struct NoteKind {
     first_path: String,
     count: u64,
@@ -74,7 +74,7 @@ pub struct CommitNotes {
     /// The application would misread an edit.
     pub has_damage: bool,
     /// The counts since the previous commit of this mount, which the writer does not know.
-    pub counted: Option<Stats>,
+    pub stats_since_last_commit: Option<Stats>,
 }
 
 impl NoteCollector {
@@ -116,13 +116,13 @@ impl NoteCollector {
 
     fn add_sequences(&mut self, pending: &Pending<'_>) {
         for warning in &pending.warnings {
-            let (bucket, needed) = match (warning, &*pending.path) {
+            let (bucket, needed_sequence) = match (warning, &*pending.path) {
                 (Warning::AboveSequence { id, .. }, [bucket @ .., _]) => (bucket, *id),
                 (Warning::SequenceLost(id) | Warning::SequenceMissing(id), bucket) => (bucket, *id),
                 _ => continue,
             };
-            let highest = self.sequences.entry(bucket.to_vec()).or_default();
-            *highest = (*highest).max(needed);
+            let sequence = self.sequences.entry(bucket.to_vec()).or_default();
+            *sequence = (*sequence).max(needed_sequence);
         }
     }
 
@@ -164,7 +164,7 @@ impl NoteCollector {
         CommitNotes {
             notes,
             has_damage: self.damage_count() > 0,
-            counted: None,
+            stats_since_last_commit: None,
         }
     }
 
@@ -271,7 +271,7 @@ pub fn inspection_failed(why: &str) -> CommitNotes {
     CommitNotes {
         notes: vec![note],
         has_damage: false,
-        counted: None,
+        stats_since_last_commit: None,
     }
 }
 

@@ -13,7 +13,7 @@ impl Store {
     pub(super) fn notes_on_transaction(
         &self,
         written: &CommitState,
-        done: &Committed,
+        committed: &Committed,
     ) -> Vec<String> {
         let mut notes = Vec::new();
         let base = self.vfs.snapshot();
@@ -28,14 +28,14 @@ impl Store {
             ));
         }
         // The freelist of an older state is never used, so errors in it do not matter.
-        if done.freelist_abandoned && base.newer().is_none() {
+        if committed.freelist_abandoned && base.newer().is_none() {
             notes.push(
                 "the stored freelist was wrong and was dropped; bbolt rebuilds it when it opens \
                  the database"
                     .to_owned(),
             );
         }
-        if let Some(note) = notes::unlisted_pages(done.pages_unlisted) {
+        if let Some(note) = notes::unlisted_pages(committed.pages_unlisted) {
             notes.push(note);
         }
         if self.writes_new_file() && self.trailer() == SnapshotHash::Wrong {
@@ -48,13 +48,17 @@ impl Store {
     }
 
     /// Returns a note if the commit has left the database empty, or unusable for its application.
-    pub(super) fn note_on_result(&self, written: &CommitState, done: &Committed) -> Option<String> {
+    pub(super) fn note_on_result(
+        &self,
+        written: &CommitState,
+        committed: &Committed,
+    ) -> Option<String> {
         let map = written.file_or(&self.base).map().ok()?;
         let now = Snapshot::open(map, OpenOptions::default()).ok()?;
         let before = self.vfs.snapshot();
         let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
         if self.destination.writes_database() && is_empty(&now) && !is_empty(before) {
-            let how = self.rollback_advice(done.slot);
+            let how = self.rollback_advice(committed.slot);
             return Some(format!("the database is now empty. To undo that, {how}"));
         }
         notes::startup_error(before, &now)
@@ -64,12 +68,12 @@ impl Store {
     /// changes since the last one.
     pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
         let mut collector = NoteCollector::with_damage(&self.known_damage.lock());
-        let counted = self
+        let survey_result = self
             .vfs
             .survey_at(staged, &mut |change| collector.add(&change.pending));
         let mut commit_notes = collector.finish(&self.vfs.options().about, self.live_mount_point());
-        match counted {
-            Ok(counted) => commit_notes.counted = counted,
+        match survey_result {
+            Ok(stats) => commit_notes.stats_since_last_commit = stats,
             Err(e) => commit_notes
                 .notes
                 .extend(notes::inspection_failed(&e.to_string()).notes),

@@ -13,26 +13,27 @@ use crate::store::open_store::Store;
 pub struct ProgressDisk<'a, F> {
     disk: &'a dyn Disk,
     /// Estimated number of bytes to write.
-    total: u64,
+    total_bytes: u64,
     counter: Mutex<Counter<F>>,
 }
 
 struct Counter<F> {
     /// Bytes written so far.
-    written: u64,
+    written_bytes: u64,
     on_write: F,
 }
 
 impl<'a, F: FnMut(u64, u64) -> io::Result<()>> ProgressDisk<'a, F> {
-    /// Wraps `disk`. After each write, `on_write` receives the bytes written so far and `total`.
-    pub fn new(disk: &'a dyn Disk, total: u64, on_write: F) -> ProgressDisk<'a, F> {
+    /// Wraps `disk`. After each write, `on_write` receives the bytes written so far and
+    /// `total_bytes`.
+    pub fn new(disk: &'a dyn Disk, total_bytes: u64, on_write: F) -> ProgressDisk<'a, F> {
         let counter = Mutex::new(Counter {
-            written: 0,
+            written_bytes: 0,
             on_write,
         });
         ProgressDisk {
             disk,
-            total,
+            total_bytes,
             counter,
         }
     }
@@ -49,9 +50,12 @@ impl<F: FnMut(u64, u64) -> io::Result<()> + Send> Disk for ProgressDisk<'_, F> {
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.disk.write_all_at(buf, offset)?;
-        let Counter { written, on_write } = &mut *self.counter.lock();
-        *written = written.saturating_add(buf.len() as u64);
-        on_write(*written, self.total)
+        let Counter {
+            written_bytes,
+            on_write,
+        } = &mut *self.counter.lock();
+        *written_bytes = written_bytes.saturating_add(buf.len() as u64);
+        on_write(*written_bytes, self.total_bytes)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -73,10 +77,10 @@ impl Store {
         &'a self,
         disk: &'a DbFile,
     ) -> ProgressDisk<'a, impl FnMut(u64, u64) -> io::Result<()> + Send> {
-        let total = self.vfs.bytes_to_write();
+        let total_bytes = self.vfs.bytes_to_write();
         let mut show_progress = self.progress.of(Phase::Writing);
-        ProgressDisk::new(disk, total, move |done, total| {
-            show_progress(done, total);
+        ProgressDisk::new(disk, total_bytes, move |written_bytes, total_bytes| {
+            show_progress(written_bytes, total_bytes);
             Ok(())
         })
     }

@@ -34,15 +34,15 @@ impl Store {
         ];
         for directory in directories {
             let path = directory.join(&name);
-            let lost = FileSet::default();
-            let edits = EditsInCopy::Rescue(&lost);
+            let lost_files = FileSet::default();
+            let edits = EditsInCopy::Rescue(&lost_files);
             match self.write_copy(&written, &path, Placement::NewName, edits) {
-                Ok((done, _)) => {
-                    let lost_keys = self.vfs.paths(&lost.all());
+                Ok((committed, _)) => {
+                    let lost_keys = self.vfs.paths(&lost_files.all());
                     // If this file replaces the database, the next mount finds the journal next to
                     // it, and must see that the edits are already committed.
                     if lost_keys.is_empty()
-                        && let Err(e) = self.vfs.record_commit(&done.meta, &[])
+                        && let Err(e) = self.vfs.record_commit(&committed.meta, &[])
                     {
                         log::warn!("cannot note in the journal that its edits are rescued: {e}");
                     }

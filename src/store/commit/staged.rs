@@ -109,7 +109,7 @@ impl Store {
             let CommitNotes {
                 notes,
                 has_damage,
-                counted,
+                stats_since_last_commit,
             } = match surveyor {
                 Ok(surveyor) => surveyor
                     .join()
@@ -122,7 +122,7 @@ impl Store {
             if has_damage {
                 outcome.undo = self.how_to_undo();
             }
-            if let Some(since_last_commit) = counted {
+            if let Some(since_last_commit) = stats_since_last_commit {
                 // The writer counts all changes since the mount.
                 outcome.stats = Stats {
                     pages_written: outcome.stats.pages_written,
@@ -154,17 +154,17 @@ impl Store {
             ));
         }
 
-        let done = self.write_to_destination(&mut written, committing);
+        let result = self.write_to_destination(&mut written, committing);
         // A commit that failed may have written, too.
         if let Ok(metadata) = written.file_or(&self.base).file().metadata() {
             written.stamp = FileStamp::of(&metadata);
         }
-        let done = done.map_err(|e| self.handle_failure(&e, &mut written, committing))?;
+        let committed = result.map_err(|e| self.handle_failure(&e, &mut written, committing))?;
 
-        notes.extend(self.notes_on_transaction(&written, &done));
+        notes.extend(self.notes_on_transaction(&written, &committed));
         let dry = self.destination == Destination::DryRun;
         if !dry {
-            if let Some(note) = self.note_on_result(&written, &done) {
+            if let Some(note) = self.note_on_result(&written, &committed) {
                 notes.push(note);
             }
             if let Some(commit_target) = &self.commit_target {
@@ -173,7 +173,7 @@ impl Store {
         }
 
         let keys = self.vfs.key_stats();
-        let mut stats = done.stats;
+        let mut stats = committed.stats;
         if let Some(keys) = keys {
             stats.keys_added = stats.keys_added.saturating_sub(keys.elements_added);
             stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
@@ -187,7 +187,7 @@ impl Store {
         }
 
         let outcome = CommitOutcome {
-            txid: done.meta.txid,
+            txid: committed.meta.txid,
             stats,
             keys,
             notes,
@@ -195,7 +195,7 @@ impl Store {
             dry,
         };
         if !dry {
-            written.prior = Some(done);
+            written.prior = Some(committed);
         }
         Ok(outcome)
     }
@@ -231,9 +231,9 @@ impl Store {
             return self.write_in_place(written, committing);
         }
         if let Some(commit_target) = &self.commit_target {
-            let (done, file) = commit_target.write(self, written, committing)?;
+            let (committed, file) = commit_target.write(self, written, committing)?;
             written.file = Some(file);
-            return Ok(done);
+            return Ok(committed);
         }
         let placement = if self.destination.writes_database() || written.file.is_some() {
             Placement::OverSource
@@ -241,9 +241,9 @@ impl Store {
             Placement::NewName
         };
         let edits = EditsInCopy::Commit(committing);
-        let (done, file) = self.write_copy(written, self.target(), placement, edits)?;
+        let (committed, file) = self.write_copy(written, self.target(), placement, edits)?;
         written.file = Some(file);
-        Ok(done)
+        Ok(committed)
     }
 
     fn write_in_place(
@@ -274,10 +274,10 @@ impl Store {
 
     /// Runs all steps of a commit without modifying the file.
     fn dry_run(&self, written: &CommitState) -> Result<Committed, CommitError> {
-        let dry = DryRunDisk::new(&self.base)
+        let dry_disk = DryRunDisk::new(&self.base)
             .map_err(|e| CommitError::NotCommitted(Error::io("read the database", e)))?;
         let options = CommitOptions::proven_by(self.check());
-        self.vfs.copy(&dry, None, |disk, base, changes| {
+        self.vfs.copy(&dry_disk, None, |disk, base, changes| {
             writer::commit(disk, base, written.prior.as_ref(), changes, &options)
         })
     }
@@ -294,19 +294,19 @@ impl Store {
         let mounted_len = self.vfs.snapshot().file_len();
         let new = copy::start(source, path, mounted_len, &self.progress)?;
         let copy = new.file.clone();
-        let finish = |done: Committed| {
+        let finish = |committed: Committed| {
             let trailer = self.trailer();
             new.finish(
                 source.file(),
-                &done.meta,
+                &committed.meta,
                 trailer,
                 placement,
                 &self.progress,
             )?;
-            Ok(done)
+            Ok(committed)
         };
         let prior = written.prior.as_ref();
-        let done = self.write_verified(&copy, prior, |disk, options| match edits {
+        let committed = self.write_verified(&copy, prior, |disk, options| match edits {
             EditsInCopy::Commit(committing) => committing.commit(disk, |disk, base, changes| {
                 writer::commit(disk, base, prior, changes, &options)
                     .map_err(copy::abandoned)
@@ -324,7 +324,7 @@ impl Store {
                 })
             }
         })?;
-        Ok((done, copy))
+        Ok((committed, copy))
     }
 
     /// Returns true if `--output` was given and no commit has created the file.
@@ -400,17 +400,17 @@ impl Store {
     /// recover them, because the meta pages are the same.
     fn verify_undisturbed(&self, written: &CommitState) -> Result<()> {
         let file = written.file_or(&self.base);
-        let placed = self.file_at_path(written);
-        let inaccessible = |e: io::Error| {
+        let file_at_path = self.file_at_path(written);
+        let access_failure = |e: io::Error| {
             let what = format!("{} is no longer accessible: {e}", file.path().maybe_quote());
             Failure::new(what, "Its disk fails. Nothing was written.")
         };
         let must_stay = self.destination.writes_database() || written.file.is_some();
-        if must_stay && !placed.is_in_place().map_err(inaccessible)? {
+        if must_stay && !file_at_path.is_in_place().map_err(access_failure)? {
             return Err(replaced_failure(file.path()));
         }
         let expected = written.stamp;
-        let actual = FileStamp::of(&file.file().metadata().map_err(inaccessible)?);
+        let actual = FileStamp::of(&file.file().metadata().map_err(access_failure)?);
         // The file may have grown again since the memory map ran into its end.
         let truncated_to = match written.file {
             None => self.vfs.snapshot().map().cut(),

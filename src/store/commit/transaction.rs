@@ -211,7 +211,7 @@ impl Transaction {
 
         let trailer = snapshot_hash::of(&self.base, &self.progress);
         let replaces_file = self.output.is_none() && trailer != SnapshotHash::None;
-        let write = |disk: &dyn Disk| {
+        let write_verified = |disk: &dyn Disk| {
             let disk =
                 VerifyingDisk::over(disk, &self.base, &self.report, extra_check, &self.progress);
             disk.explain_refusal(write(&disk))
@@ -220,11 +220,11 @@ impl Transaction {
             notes.push(note);
         }
         let committed = if self.output.is_some() {
-            self.write_copy(trailer, Placement::NewName, write)?
+            self.write_copy(trailer, Placement::NewName, write_verified)?
         } else if replaces_file {
-            self.write_copy(trailer, Placement::OverSource, write)?
+            self.write_copy(trailer, Placement::OverSource, write_verified)?
         } else {
-            write(&self.file).map_err(|e| commit_failure(self.target(), &e))?
+            write_verified(&self.file).map_err(|e| commit_failure(self.target(), &e))?
         };
         if trailer == SnapshotHash::Wrong {
             notes.push(format!(
@@ -250,19 +250,20 @@ impl Transaction {
             None => None,
         };
         let source = &self.file;
-        let write = || {
-            let new = copy::start(source, self.target(), 0, &self.progress)?;
-            let done = write(&new.file).map_err(copy::abandoned)?;
+        let copy_and_commit = || {
+            let min_len = 0;
+            let new = copy::start(source, self.target(), min_len, &self.progress)?;
+            let committed = write(&new.file).map_err(copy::abandoned)?;
             new.finish(
                 source.file(),
-                &done.meta,
+                &committed.meta,
                 trailer,
                 placement,
                 &self.progress,
             )?;
-            Ok(done)
+            Ok(committed)
         };
-        write().map_err(|e| commit_failure(self.target(), &e))
+        copy_and_commit().map_err(|e| commit_failure(self.target(), &e))
     }
 }
 

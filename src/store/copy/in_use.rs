@@ -92,14 +92,14 @@ pub fn take(
         SnapshotHash::None
     };
 
-    let stopped = match lock {
+    let frozen_holders = match lock {
         Lock::Taken => None,
         Lock::Busy { to_freeze } => freeze_holders(&to_freeze)?,
     };
     let copied = live::copy(&file, page_size, place, patience, &progress);
     drop(progress);
     // Dropping `frozen` resumes the processes: the remaining steps use only the copy.
-    let stopped = stopped.map(|(names, frozen)| (names, frozen.elapsed()));
+    let pause = frozen_holders.map(|(names, frozen)| (names, frozen.elapsed()));
     let copied = copied.map_err(|e| copy_failed(path, place, e))?;
 
     if !file.is_in_place().unwrap_or(false) {
@@ -110,7 +110,7 @@ pub fn take(
     let how = if is_idle {
         "nobody was writing to it".to_owned()
     } else {
-        describe_consistency(&copied, stopped)
+        describe_consistency(&copied, pause)
     };
     Ok(VerifiedCopy {
         source: file,
@@ -120,10 +120,10 @@ pub fn take(
     })
 }
 
-/// Says why the copy of a database in use is consistent. `stopped` has the names of the processes
+/// Says why the copy of a database in use is consistent. `pause` has the names of the processes
 /// that were frozen, and for how long.
-fn describe_consistency(copied: &LiveCopy, stopped: Option<(String, Duration)>) -> String {
-    if let Some((names, time)) = stopped {
+fn describe_consistency(copied: &LiveCopy, pause: Option<(String, Duration)>) -> String {
+    if let Some((names, time)) = pause {
         let seconds = time.as_secs_f64();
         format!("{names} was stopped for {seconds:.2} s while it was copied, and has resumed")
     } else if copied.is_clone {
@@ -185,10 +185,10 @@ fn freeze_holders(holders: &[u32]) -> Result<Option<(String, Frozen)>> {
     if holders.is_empty() {
         return Ok(None);
     }
-    let named = holders
+    let labels = holders
         .iter()
         .map(|&pid| format!("{} (pid {pid})", procfs::name(pid)));
-    let names = named.collect::<Vec<_>>().join(", ");
+    let names = labels.collect::<Vec<_>>().join(", ");
     match Frozen::new(&holders) {
         Ok(frozen) => Ok(Some((names, frozen))),
         Err(_) if !holders.iter().any(|&pid| procfs::is_alive(pid)) => Ok(None),

@@ -178,10 +178,10 @@ fn try_copy(
 ) -> Result<Option<Meta>, Error> {
     let read_error = |e| Error::io("read the database", e);
     let write_error = |e| Error::io("write the copy", e);
-    let before = read_metas(file, page_size).map_err(read_error)?;
-    let Some((slot, meta)) = current_meta(&before, page_size) else {
+    let metas_before = read_metas(file, page_size).map_err(read_error)?;
+    let Some((slot, meta)) = current_meta(&metas_before, page_size) else {
         // Both reads may have been torn by concurrent writes.
-        return if read_metas(file, page_size).map_err(read_error)? == before {
+        return if read_metas(file, page_size).map_err(read_error)? == metas_before {
             Err(OpenError::Checksum.into())
         } else {
             Ok(None)
@@ -192,12 +192,14 @@ fn try_copy(
         .ok_or(OpenError::HighWaterMark(meta.hwm))?;
 
     copy.set_len(0).map_err(write_error)?;
-    let readable = file.size().map_err(read_error)?.min(len);
+    let readable_len = file.size().map_err(read_error)?.min(len);
     let mut chunk = vec![0; CHUNK_LEN];
     let mut offset = 0;
     let mut show_progress = progress.of(Phase::Copying);
     // Holes are skipped: every page in use was written earlier, so none is in a hole.
-    while let Some(data) = blocks::next_data(file.file(), offset, readable).map_err(read_error)? {
+    while let Some(data) =
+        blocks::next_data(file.file(), offset, readable_len).map_err(read_error)?
+    {
         let start = data.start;
         let chunk_len = usize::try_from(data.end - start)
             .unwrap_or(CHUNK_LEN)
@@ -206,7 +208,7 @@ fn try_copy(
             .file()
             .read_at(&mut chunk[..chunk_len], start)
             .map_err(read_error)?;
-        if read_metas(file, page_size).map_err(read_error)? != before {
+        if read_metas(file, page_size).map_err(read_error)? != metas_before {
             return Ok(None);
         }
         if read_len == 0 {
@@ -218,8 +220,8 @@ fn try_copy(
         show_progress(offset, len);
     }
 
-    copy.set_len(readable).map_err(write_error)?;
-    if read_metas(file, page_size).map_err(read_error)? != before {
+    copy.set_len(readable_len).map_err(write_error)?;
+    if read_metas(file, page_size).map_err(read_error)? != metas_before {
         return Ok(None);
     }
     point_metas_at(copy, slot, meta).map_err(write_error)?;

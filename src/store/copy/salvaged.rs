@@ -67,22 +67,26 @@ impl SalvageLosses {
             1 => Some(format!("1 {one}")),
             n => Some(format!("{n} {many}")),
         };
-        let refilled = self
+        let refilled_parts = self
             .missing
             .iter()
             .filter(|part| part.found.is_some())
             .count();
         let unfilled = self.missing.iter().filter(|part| part.found.is_none());
-        let mixed = unfilled.filter(|part| part.records > 0).count();
+        let outdated_parts = unfilled.filter(|part| part.records > 0).count();
         let strays = self.strays.iter().filter(|stray| stray.kind != Kind::Free);
         let parts = [
             count(
-                self.missing.len() - refilled - mixed,
+                self.missing.len() - refilled_parts - outdated_parts,
                 "part is missing",
                 "parts are missing",
             ),
-            count(mixed, "part has older content", "parts have older content"),
-            count(refilled, "gap was refilled", "gaps were refilled"),
+            count(
+                outdated_parts,
+                "part has older content",
+                "parts have older content",
+            ),
+            count(refilled_parts, "gap was refilled", "gaps were refilled"),
             count(
                 strays.count(),
                 "orphaned part is in lost+found",
@@ -90,7 +94,7 @@ impl SalvageLosses {
             ),
         ];
         let parts: Vec<_> = parts.into_iter().flatten().collect();
-        if mixed > 0 {
+        if outdated_parts > 0 {
             format!("a mixture of states: {}", parts.join(", "))
         } else if !parts.is_empty() {
             parts.join(", ")
@@ -126,8 +130,8 @@ pub fn salvage(
     let pages = map.len() as u64 / u64::from(start.page_size.max(1));
     let tick = progress.each(Phase::Searching, pages.saturating_mul(4));
     // Only a state that a meta page names can be examined for lost writes.
-    let named_state = start.slot.and_then(|slot| open_slot(&map, slot));
-    let examination = named_state
+    let meta_state = start.slot.and_then(|slot| open_slot(&map, slot));
+    let examination = meta_state
         .as_ref()
         .map(|state| lost_writes::examine(state, progress));
     let has_lost_root = matches!(start.doubt, Some(Doubt::Older(_) | Doubt::NoRoot));
@@ -138,11 +142,11 @@ pub fn salvage(
         progress,
     };
 
-    // etcd has rules of its own, and is never given older values by a guess.
-    let is_etcd = named_state.is_some_and(|state| programs::of(&state).is_some());
+    // The search below may fill gaps with older values. That guess is never made for etcd.
+    let is_etcd = meta_state.is_some_and(|state| programs::of(&state).is_some());
     let has_sound_tree = examination
         .as_ref()
-        .is_some_and(|tests| !tests.is_tree_damaged());
+        .is_some_and(|examination| !examination.is_tree_damaged());
     let written = if is_etcd || has_sound_tree {
         // Read errors here are not lost: the next pass meets them again.
         job.write(
@@ -152,14 +156,14 @@ pub fn salvage(
     } else {
         let search = map.steady(|| Search::new(&map, &start, &tick));
         // Plain keys in the root bucket remain a warning only if they are the application's own.
-        let has_own_root = examination
+        let has_root_keys = examination
             .as_ref()
-            .is_some_and(|tests| tests.has(check::Kind::RootKey));
-        if state.meta.is_none() && state.root.is_none() && !has_own_root {
+            .is_some_and(|examination| examination.has(check::Kind::RootKey));
+        if state.meta.is_none() && state.root.is_none() && !has_root_keys {
             search.replace_stale_root(&mut start);
         }
         let is_accounted = match &examination {
-            Some(tests) => start.slot.is_some() && tests.is_accounted(),
+            Some(examination) => start.slot.is_some() && examination.is_accounted(),
             None => search.accounts_for(start.root),
         };
         job.is_verified = examination.is_none() && state.root.is_some() && is_accounted;

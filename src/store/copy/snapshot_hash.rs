@@ -49,11 +49,11 @@ pub fn hash_of(content: &[u8], progress: &Progress) -> [u8; LEN] {
     const CHUNK_LEN: usize = 16 << 20;
     let mut show_progress = progress.of(Phase::Hashing);
     let mut hash = Sha256::new();
-    let mut done = 0;
+    let mut hashed_bytes = 0;
     for part in content.chunks(CHUNK_LEN) {
         hash.update(part);
-        done += part.len() as u64;
-        show_progress(done, content.len() as u64);
+        hashed_bytes += part.len() as u64;
+        show_progress(hashed_bytes, content.len() as u64);
     }
     hash.finalize().into()
 }

@@ -223,45 +223,46 @@ pub struct OtherJournals {
 /// Searches for journals of `database` under other names: in its directory, and at the path in its
 /// xattr.
 pub fn find_other_journals(database: &Path) -> OtherJournals {
-    let Ok(own) = fs::metadata(database) else {
+    let Ok(metadata) = fs::metadata(database) else {
         return OtherJournals::default();
     };
     let directory = database.parent().unwrap_or(Path::new("/"));
     let is_link = |path: &Path| {
         path.symlink_metadata()
-            .is_ok_and(|other| (other.dev(), other.ino()) == (own.dev(), own.ino()))
+            .is_ok_and(|other| (other.dev(), other.ino()) == (metadata.dev(), metadata.ino()))
     };
     let recorded = journal_xattr::read(database);
-    let elsewhere = match &recorded {
+    let recorded_path = match &recorded {
         RecordedJournal::At(path) => Some(path.clone()),
         RecordedJournal::Nothing | RecordedJournal::Unsupported => None,
     };
-    let mut links = 0;
+    let mut links_here = 0;
     let mut of_link = None;
     let mut orphan = None;
-    let here = fs::read_dir(directory).into_iter().flatten().flatten();
-    for path in here.map(|entry| entry.path()).chain(elsewhere) {
-        if own.nlink() > 1 && is_link(&path) {
-            links += 1;
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    for path in entries.map(|entry| entry.path()).chain(recorded_path) {
+        if metadata.nlink() > 1 && is_link(&path) {
+            links_here += 1;
         }
-        let Some(name) = database_of(&path).filter(|name| name != database) else {
+        let Some(journal_database) = database_of(&path).filter(|other| other != database) else {
             continue;
         };
         if !path.symlink_metadata().is_ok_and(|m| m.is_file()) {
             continue;
         }
-        if name.symlink_metadata().is_ok() {
-            if is_link(&name) {
+        if journal_database.symlink_metadata().is_ok() {
+            if is_link(&journal_database) {
                 of_link.get_or_insert(path);
             }
         } else if is_abandoned_journal_of(&path, database) {
             orphan.get_or_insert(path);
         }
     }
+    let has_unseen_links = metadata.nlink() > 1 && metadata.nlink() > links_here;
     OtherJournals {
         of_link,
         orphan,
-        has_links_elsewhere: recorded == RecordedJournal::Unsupported && own.nlink() > links.max(1),
+        has_links_elsewhere: recorded == RecordedJournal::Unsupported && has_unseen_links,
     }
 }
 

@@ -72,44 +72,25 @@ pub fn relation_of<'a>(
     };
 
     let origin = reader.origin();
-    let mut committed = None;
-    let mut scan_op = |op: &Op<'_>, edits: &mut u64| match *op {
-        // A value may contain another journal. Its commit records have a lower transaction ID, or
-        // are not in the database.
-        Op::Commit { txid, checksum } => {
-            let is_own = txid > origin.txid && has_state(mounted.metas(), txid, checksum);
-            if is_own && committed.is_none() {
-                committed = Some(txid);
-            }
-        }
-        // A restored and edited copy can have the same meta page, so the new pages must match too.
-        Op::Bytes { offset, mark } => {
-            if committed.is_some() && !has_marked_bytes(mounted.map(), offset, mark) {
-                committed = None;
-            }
-        }
-        Op::Directory { .. } | Op::Stored { .. } => {}
-        _ => *edits += 1,
+    let mut scan = Scan {
+        mounted,
+        origin_txid: origin.txid,
+        committed_txid: None,
     };
-    let mut edits = 0;
-    let mut edits_after_damage = 0;
-    for op in reader.by_ref() {
-        scan_op(&op, &mut edits);
-    }
-    let is_damaged = reader.is_damaged();
-    if is_damaged {
-        for op in reader.search_rest() {
-            scan_op(&op, &mut edits_after_damage);
-        }
-    }
-    let damage = is_damaged.then(|| JournalDamage {
-        at: reader.valid_len(),
-        bytes: reader.rest(),
-        edits: edits_after_damage,
-    });
+    let edits = scan.read_ops(reader.by_ref());
+    let damage = if reader.is_damaged() {
+        let edits_after_damage = scan.read_ops(reader.search_rest());
+        Some(JournalDamage {
+            at: reader.valid_len(),
+            bytes: reader.rest(),
+            edits: edits_after_damage,
+        })
+    } else {
+        None
+    };
 
     let meta = mounted.meta();
-    let relation = if let Some(txid) = committed {
+    let relation = if let Some(txid) = scan.committed_txid {
         JournalRelation::Committed(txid)
     } else if edits == 0 && damage.is_none() {
         JournalRelation::Empty
@@ -123,13 +104,54 @@ pub fn relation_of<'a>(
     (relation, damage)
 }
 
+/// A pass over a journal that looks for a commit of its edits in the mounted database.
+struct Scan<'a> {
+    mounted: &'a Snapshot,
+    /// The transaction that the journal starts from.
+    origin_txid: u64,
+    /// The transaction that has committed the edits, according to the operations read so far.
+    committed_txid: Option<u64>,
+}
+
+impl Scan<'_> {
+    /// Continues the pass with `ops`. Returns the number of edits among them.
+    fn read_ops<'j>(&mut self, ops: impl Iterator<Item = Op<'j>>) -> u64 {
+        let mut edits = 0;
+        for op in ops {
+            match op {
+                Op::Commit { txid, checksum } => self.check_commit(txid, checksum),
+                Op::Bytes { offset, mark } => self.check_new_bytes(offset, mark),
+                Op::Directory { .. } | Op::Stored { .. } => {}
+                _ => edits += 1,
+            }
+        }
+        edits
+    }
+
+    fn check_commit(&mut self, txid: u64, checksum: u64) {
+        // A value may contain another journal. Its commit records have a lower transaction ID, or
+        // are not in the database.
+        let is_own_commit =
+            txid > self.origin_txid && has_state(self.mounted.metas(), txid, checksum);
+        if is_own_commit && self.committed_txid.is_none() {
+            self.committed_txid = Some(txid);
+        }
+    }
+
+    fn check_new_bytes(&mut self, offset: u64, mark: u64) {
+        // A restored and edited copy can have the same meta page, so the new pages must match too.
+        if self.committed_txid.is_some() && !has_marked_bytes(self.mounted.map(), offset, mark) {
+            self.committed_txid = None;
+        }
+    }
+}
+
 /// Returns true if the bytes of `database` at `offset` have this [`journal::mark`].
 fn has_marked_bytes(database: &[u8], offset: u64, mark: u64) -> bool {
     let Ok(start) = usize::try_from(offset) else {
         return false;
     };
-    // The upper half of a mark is the length.
-    let len = (mark >> 32) as usize;
+    let len = journal::marked_len(mark);
     database
         .get(start..)
         .and_then(|rest| rest.get(..len))

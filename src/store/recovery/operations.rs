@@ -21,13 +21,16 @@ pub fn summary(journal: &[u8], names: NameStyle) -> String {
         return "no edit".to_owned();
     }
     let count = plural::count(lines.len() as u64, "edit");
-    let last = &lines[lines.len().saturating_sub(SHOWN)..];
-    let more = if last.len() < lines.len() {
+    let last_lines = &lines[lines.len().saturating_sub(SHOWN)..];
+    let ellipsis = if last_lines.len() < lines.len() {
         "…; "
     } else {
         ""
     };
-    format!("{count} of an earlier mount ({more}{})", last.join("; "))
+    format!(
+        "{count} of an earlier mount ({ellipsis}{})",
+        last_lines.join("; ")
+    )
 }
 
 /// Returns the path of the stored value that operation `number` (from 1) of a journal refers to.

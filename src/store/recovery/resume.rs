@@ -58,16 +58,16 @@ pub fn recover(
     let replayed = replay(store, path, &mut reader)?;
     warn_of_lost_end(leftover, &file, &reader, damage)?;
     report_recovered(store, path, &replayed)?;
-    let valid = reader.valid_len();
+    let valid_len = reader.valid_len();
     let disk: Box<dyn Disk> = if leftover.is_read_only {
-        copy_journal(own_path, &file, valid).map_err(|e| {
+        copy_journal(own_path, &file, valid_len).map_err(|e| {
             let what = format!("cannot copy {journal} to {}: {e}", own_path.maybe_quote());
             Failure::new(what, "Nothing was changed. Give a place with more room.")
         })?
     } else {
         Box::new(file)
     };
-    resume_journal(path, disk, valid, replayed)
+    resume_journal(path, disk, valid_len, replayed)
 }
 
 /// Like [`recover`], for a three-way merge with the database. The result gets a new journal at
@@ -83,20 +83,20 @@ pub fn recover_partial(
 ) -> Result<Resumed> {
     let vfs = store.vfs();
     let path = &leftover.path;
-    let whole = Reader::new(bytes).ok_or_else(|| refusals::foreign(path))?;
-    adopt_origin(store, path, whole.origin())?;
-    if matches!(base, JournalBase::Same) && vfs.can_replay(&whole) {
-        return recover(store, leftover, own_path, file, whole, damage);
+    let old_reader = Reader::new(bytes).ok_or_else(|| refusals::foreign(path))?;
+    adopt_origin(store, path, old_reader.origin())?;
+    if matches!(base, JournalBase::Same) && vfs.can_replay(&old_reader) {
+        return recover(store, leftover, own_path, file, old_reader, damage);
     }
 
-    let merged = vfs.merge_journal(&whole, base);
+    let merged = vfs.merge_journal(&old_reader, base);
     let kept_path = if leftover.is_read_only {
         path.clone()
     } else {
         keep_journal_copy(path, &file, KEPT)?
     };
     let kept = kept_path.maybe_quote();
-    let failed = |e: io::Error| {
+    let write_failure = |e: io::Error| {
         let what = format!("cannot write {}: {e}", own_path.maybe_quote());
         Failure::new(what, format!("All edits are in {kept}. Check the disk."))
     };
@@ -113,9 +113,9 @@ pub fn recover_partial(
     let disk = JournalFile::new(own_path.to_owned())
         .replace(&mut write)
         .and_then(|new| new.named.map(|()| new.disk))
-        .map_err(failed)?;
+        .map_err(write_failure)?;
 
-    let new_bytes = disk.map().map_err(failed)?;
+    let new_bytes = disk.map().map_err(write_failure)?;
     let mut reader = Reader::new(&new_bytes).ok_or_else(|| refusals::unreadable(own_path))?;
     let replayed = replay(store, own_path, &mut reader)?;
     let changes = count_pending(store, path)?;
@@ -229,16 +229,16 @@ fn count_pending(store: &Store, path: &Path) -> Result<u64> {
     })
 }
 
-/// Continues the journal at `path` after its first `valid` bytes.
+/// Continues the journal at `path` after its first `valid_len` bytes.
 fn resume_journal(
     path: &Path,
     disk: Box<dyn Disk>,
-    valid: u64,
+    valid_len: u64,
     replayed: ReplayedJournal,
 ) -> Result<Resumed> {
-    let journal = path.maybe_quote();
-    let journal = Journal::resume(disk, valid).map_err(|e| {
-        let what = format!("cannot continue {journal}: {e}");
+    let shown = path.maybe_quote();
+    let journal = Journal::resume(disk, valid_len).map_err(|e| {
+        let what = format!("cannot continue {shown}: {e}");
         Failure::new(what, "The edits are still in it. Check its disk.")
     })?;
     Ok(Resumed { journal, replayed })
@@ -252,7 +252,7 @@ fn warn_of_lost_end(
     damage: Option<&JournalDamage>,
 ) -> Result<()> {
     let journal = leftover.path.maybe_quote();
-    let incomplete = reader.rest();
+    let torn_len = reader.rest();
     match damage {
         Some(damage) if leftover.is_read_only => {
             log::warn!("{journal} is {damage}. Only the edits before the damage were recovered")
@@ -265,8 +265,8 @@ fn warn_of_lost_end(
                 kept.maybe_quote()
             );
         }
-        None if incomplete > 0 => log::warn!(
-            "the last {incomplete} bytes of {journal} were not complete, as when the machine stops \
+        None if torn_len > 0 => log::warn!(
+            "the last {torn_len} bytes of {journal} were not complete, as when the machine stops \
              while an operation is written"
         ),
         None => {}
