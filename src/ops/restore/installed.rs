@@ -31,16 +31,19 @@ pub struct Installed {
 }
 
 impl Installed {
-    /// Describes the member of `cluster` before it is written. `split` are the members of the old
-    /// cluster, if the new one lacks the others.
+    /// Describes the member of `cluster` before it is written. `split_members` are all members of
+    /// the old cluster if this member is split off from it, and otherwise empty.
     pub(super) fn new(
         cluster: &NewCluster,
-        split: &[Member],
+        split_members: &[Member],
         layout: Layout,
         notes: Vec<String>,
     ) -> Installed {
-        let own = cluster.own().map_or("", |own| &own.name);
-        let others = split.iter().filter(|m| !m.name.is_empty() && m.name != own);
+        let own_name = cluster.own().map_or("", |member| &member.name);
+        // A member that has never started has no name.
+        let others = split_members
+            .iter()
+            .filter(|m| !m.name.is_empty() && m.name != own_name);
         Installed {
             message: Message {
                 text: String::new(),
@@ -53,7 +56,9 @@ impl Installed {
         }
     }
 
-    pub(super) fn warn(&mut self, note: &str) {
+    /// Adds a note that must be read before etcd starts.
+    pub(super) fn warn(&mut self, note: String) {
         self.warnings.push(format!("warning: {note}"));
+        self.message.notes.push(note);
     }
 }

@@ -37,21 +37,27 @@ pub(super) enum LaterWrites {
 impl LaterWrites {
     /// Counts the writes of `directory` after the state `restored`, if it has any.
     fn find(directory: &DataDir, restored: &Snapshot) -> Option<LaterWrites> {
-        let revision = last_revision(restored).ok()?;
+        let restored_revision = last_revision(restored).ok()?;
         let database = open::peek(&directory.database());
-        let seen = database.as_ref().and_then(|db| last_revision(db).ok());
-        let continued = try_replay(directory, restored);
+        let db_revision = database.as_ref().and_then(|db| last_revision(db).ok());
+        let replay_over_restored = try_replay(directory, restored);
         // The WAL may have lost its end, so the replay must reach the database.
-        let later = match (continued, database.zip(seen)) {
-            (Some(replay), _) if seen.is_none_or(|seen| replay.revision >= seen) => {
+        let later = match (replay_over_restored, database.zip(db_revision)) {
+            (Some(replay), _)
+                if db_revision.is_none_or(|db_revision| replay.revision >= db_revision) =>
+            {
                 LaterWrites::InWal(replay.writes)
             }
-            (_, Some((database, seen))) => {
-                let in_wal = try_replay(directory, &database).map_or(0, |replay| replay.writes);
-                // A write takes at most one revision, so no more than these precede `revision`.
-                let earlier = u64::try_from(revision.saturating_sub(seen)).unwrap_or(0);
-                let in_wal = in_wal.saturating_sub(earlier);
-                LaterWrites::InDatabase(count_records_after(&database, revision) + in_wal)
+            (_, Some((database, db_revision))) => {
+                let wal_writes = try_replay(directory, &database).map_or(0, |replay| replay.writes);
+                // If the database is behind the restored state, the first writes of its WAL are
+                // restored too. One write is deducted for each revision in between.
+                let revisions_behind =
+                    u64::try_from(restored_revision.saturating_sub(db_revision)).unwrap_or(0);
+                let wal_writes = wal_writes.saturating_sub(revisions_behind);
+                LaterWrites::InDatabase(
+                    count_records_after(&database, restored_revision) + wal_writes,
+                )
             }
             (_, None) => {
                 let files = state::open_wal(directory, restored).ok()?;
@@ -116,10 +122,10 @@ fn count_records_after(database: &Snapshot, revision: i64) -> u64 {
 }
 
 fn count_requests_after(wal: &Wal<'_>, restored: &Snapshot) -> u64 {
-    let applied = Cluster::read(restored).consistent_index.unwrap_or(0);
+    let applied_index = Cluster::read(restored).consistent_index.unwrap_or(0);
     let writes = wal
         .all_entries()
-        .filter(|entry| entry.index > applied)
+        .filter(|entry| entry.index > applied_index)
         .filter(|entry| match entry.content {
             EntryData::Request(data) => matches!(
                 Request::read(data),
@@ -167,10 +173,10 @@ impl Restore {
         later: Option<LaterWrites>,
         kept: &Kept,
     ) -> Option<String> {
-        let (later, old) = later.zip(kept.member.as_ref())?;
-        let shown = old.maybe_quote();
-        let keep = self.how_to_keep(later, old);
-        Some(format!("only {shown} has {}. {keep}", later.describe()))
+        let (later, old_member) = later.zip(kept.member.as_ref())?;
+        let shown = old_member.maybe_quote();
+        let advice = self.how_to_keep(later, old_member);
+        Some(format!("only {shown} has {}. {advice}", later.describe()))
     }
 
     fn replaces_its_source(&self) -> bool {
@@ -179,7 +185,8 @@ impl Restore {
         source.is_some() && source == DataDir::find(&self.directory)
     }
 
-    /// `holder` is the data directory, or the replaced `member`, that has the writes.
+    /// Returns the advice on keeping the `later` writes. `holder` is the data directory, or the
+    /// replaced `member`, that has them.
     fn how_to_keep(&self, later: LaterWrites, holder: &Path) -> String {
         // Each member would replay a WAL of another length, and the members would diverge.
         if self.members.initial_cluster.len() > 1 {
@@ -212,7 +219,7 @@ impl Restore {
             holder.maybe_quote()
         );
         let members = &self.members;
-        let list = |values: &[String]| (!values.is_empty()).then(|| values.join(","));
+        let join_if_any = |values: &[String]| (!values.is_empty()).then(|| values.join(","));
         let bump = match self.bump {
             Bump::By(by) => Some(by.to_string()),
             Bump::Keep | Bump::Automatic => None,
@@ -222,8 +229,8 @@ impl Restore {
         }
         let values = [
             ("--name", members.name.clone()),
-            ("--peer-url", list(&members.peer_urls)),
-            ("--initial-cluster", list(&members.initial_cluster)),
+            ("--peer-url", join_if_any(&members.peer_urls)),
+            ("--initial-cluster", join_if_any(&members.initial_cluster)),
             ("--token", members.token.clone()),
             ("--bump-revision", bump),
         ];

@@ -39,7 +39,7 @@ pub struct Restored<'a> {
 }
 
 impl MemberOptions {
-    /// Builds the new cluster. Without options its only member is `own`, the member that wrote the
+    /// Builds the new cluster. Without options its only member is `wal_member_id`, which wrote the
     /// WAL, or else the only member of the source at `path`.
     ///
     /// # Errors
@@ -48,14 +48,14 @@ impl MemberOptions {
         &self,
         path: &Path,
         restored: &Restored<'_>,
-        own: Option<u64>,
+        wal_member_id: Option<u64>,
     ) -> Result<NewCluster> {
-        let known = &restored.source.members;
-        let own = known
+        let source_members = &restored.source.members;
+        let wal_member = source_members
             .iter()
-            .find(|m| Some(m.id) == own && !m.name.is_empty());
+            .find(|m| Some(m.id) == wal_member_id && !m.name.is_empty());
         let (name, members) = if self.initial_cluster.is_empty() {
-            let (name, urls) = self.only_member(path, known, own)?;
+            let (name, urls) = self.only_member(path, source_members, wal_member)?;
             (name.clone(), vec![(name, urls)])
         } else {
             let members = parse_members(&self.initial_cluster)?;
@@ -79,11 +79,12 @@ impl MemberOptions {
 
     /// Chooses the cluster token. Several members are restored one by one, so their token must
     /// follow from the restored state: members with different data then refuse each other.
-    fn token(&self, restored: &Restored<'_>, members: usize) -> String {
+    fn token(&self, restored: &Restored<'_>, member_count: usize) -> String {
         match (&self.token, restored.bump) {
+            // A bump other than the default one becomes part of the token, for the same reason.
             (Some(token), None | Some(BUMP)) => token.clone(),
             (Some(token), Some(bump)) => format!("{token}+{bump}"),
-            (None, _) if members == 1 => unique_token(),
+            (None, _) if member_count == 1 => unique_token(),
             (None, bump) => {
                 let ids: Vec<_> = restored.source.members.iter().map(|m| m.id).collect();
                 let revision = restored.revision;
@@ -93,29 +94,33 @@ impl MemberOptions {
         }
     }
 
-    /// Returns the name and peer URLs of the only member. Options take precedence over `known`.
+    /// Returns the name and peer URLs of the only member. Options override `source_members`.
     fn only_member(
         &self,
         path: &Path,
-        known: &[Member],
-        own: Option<&Member>,
+        source_members: &[Member],
+        wal_member: Option<&Member>,
     ) -> Result<(String, Vec<String>)> {
-        let started: Vec<_> = known.iter().filter(|m| !m.name.is_empty()).collect();
-        let chosen = match (&self.name, &started[..]) {
+        // A member that has never started has no name.
+        let started_members: Vec<_> = source_members
+            .iter()
+            .filter(|m| !m.name.is_empty())
+            .collect();
+        let chosen_member = match (&self.name, &started_members[..]) {
             (None, [one]) => Some(*one),
-            (None, _) => own,
-            (Some(name), all) => all.iter().copied().find(|member| member.name == *name),
+            (None, _) => wal_member,
+            (Some(name), members) => members.iter().copied().find(|member| member.name == *name),
         };
-        let name = self.name.clone().or(chosen.map(|m| m.name.clone()));
+        let name = self.name.clone().or(chosen_member.map(|m| m.name.clone()));
         let Some(name) = name else {
             return Err(missing_name_failure(
                 path,
-                started.iter().map(|member| &member.name[..]),
+                started_members.iter().map(|member| &member.name[..]),
             ));
         };
         let urls = match &self.peer_urls[..] {
-            [] => chosen.map_or(Vec::new(), |member| member.peer_urls.clone()),
-            given => given.to_vec(),
+            [] => chosen_member.map_or(Vec::new(), |member| member.peer_urls.clone()),
+            urls => urls.to_vec(),
         };
         if urls.is_empty() {
             return Err(Failure::new(
@@ -127,12 +132,16 @@ impl MemberOptions {
     }
 }
 
-/// Refuses a cluster with the ID of a member of the `source`, or with one of the IDs `replaced`.
+/// Refuses a cluster with the ID of one of the `source_members`, or with one of the `replaced_ids`.
 ///
 /// # Errors
 /// There is such a member.
-pub fn refuse_earlier_ids(cluster: &NewCluster, source: &[Member], replaced: &[u64]) -> Result<()> {
-    let was_used = |id| replaced.contains(&id) || source.iter().any(|old| old.id == id);
+pub fn refuse_earlier_ids(
+    cluster: &NewCluster,
+    source_members: &[Member],
+    replaced_ids: &[u64],
+) -> Result<()> {
+    let was_used = |id| replaced_ids.contains(&id) || source_members.iter().any(|old| old.id == id);
     match cluster.members().iter().find(|member| was_used(member.id)) {
         None => Ok(()),
         Some(member) => Err(Failure::new(
@@ -158,9 +167,9 @@ fn missing_name_failure<'a>(path: &Path, names: impl Iterator<Item = &'a str>) -
 }
 
 /// Parses `NAME=URL` pairs. A name may occur once for each of its URLs.
-fn parse_members(given: &[String]) -> Result<Vec<(String, Vec<String>)>> {
+fn parse_members(pairs: &[String]) -> Result<Vec<(String, Vec<String>)>> {
     let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for member in given {
+    for member in pairs {
         let Some((name, url)) = member.split_once('=').filter(|(name, _)| !name.is_empty()) else {
             return Err(Failure::new(
                 format!("{} is not a member", member.quote()),

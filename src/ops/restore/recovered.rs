@@ -67,28 +67,28 @@ impl Restore {
 
     /// Diagnoses the source, if that is in a data directory whose WAL is not ignored.
     fn diagnose_source(&self, target: &DataDir) -> Result<Option<Diagnosed>> {
-        let own = DataDir::of_database(&open::find(&self.source, &self.wal)?);
+        let source_dir = DataDir::of_database(&open::find(&self.source, &self.wal)?);
         if self.wal.ignore {
             return Ok(None);
         }
-        let Some(own) = own else {
+        let Some(source_dir) = source_dir else {
             return Ok(None);
         };
-        let is_own = own.member() == target.member();
+        let is_in_place = source_dir.member() == target.member();
         let mut options = open::Options {
             wait: self.wait,
             wal: self.wal.clone(),
             ..open::Options::default()
         };
-        options.wal.dir = self.wal_dir_of_source(&own, target);
-        let own = own.with_wal_dir(options.wal.dir.as_deref());
-        let place = copy::temporary();
-        let mode = if is_own && !self.dry_run {
+        options.wal.dir = self.wal_dir_of_source(&source_dir, target);
+        let source_dir = source_dir.with_wal_dir(options.wal.dir.as_deref());
+        let temporary_file = copy::temporary();
+        let mode = if is_in_place && !self.dry_run {
             OpenMode::Write
         } else {
             OpenMode::Read
         };
-        Diagnosed::of(own, mode, Some(&place), &options).map(Some)
+        Diagnosed::of(source_dir, mode, Some(&temporary_file), &options).map(Some)
     }
 
     /// Makes the data directory from `recovered`, the last state of `files`.
@@ -104,33 +104,33 @@ impl Restore {
         let plan = &recovered.plan;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         self.refuse_v2_keys(&files.directory, plan.v2_keys)?;
-        let is_own = target.member() == files.directory.member();
-        let other = if is_own {
+        let is_in_place = target.member() == files.directory.member();
+        let target_db = if is_in_place {
             None
         } else {
             self.lock_replaced(&target)?
         };
-        let locked = if is_own {
+        let replaced_db = if is_in_place {
             files.database.as_ref()
         } else {
-            other.as_ref()
+            target_db.as_ref()
         };
-        if !is_own && !self.dry_run {
+        if !is_in_place && !self.dry_run {
             replaced::create_like(target.root(), files.directory.member());
         }
         let source = RestoreSource {
             is_alone: plan.other_members == 0,
-            own: Some(plan.member_id),
+            member_id: Some(plan.member_id),
             opened: Opened::alone(recovered.file.clone(), recovered.snapshot.clone()),
-            len: len_without_hash(&recovered.snapshot),
+            len_without_hash: len_without_hash(&recovered.snapshot),
             notes: Vec::new(),
             checksum: Some(recovered.checksum),
-            served: replaced::served_by_source(&files.directory, plan),
+            served_revision: replaced::served_by_source(&files.directory, plan),
             members: Some(plan.members.clone()),
             purpose,
         };
         let progress = Progress::shown(&self.source);
-        self.install(&self.source, source, &target, locked, &progress)
+        self.install(&self.source, source, &target, replaced_db, &progress)
     }
 
     /// Restores the state of a damaged data directory, if the state is provably its last one.

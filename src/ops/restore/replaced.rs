@@ -1,5 +1,5 @@
-//! The data directory that a restore replaces: the revisions that clients may have seen of it, and
-//! the data that would be lost with it.
+//! The data directory that a restore replaces: the revisions that it may have served to clients,
+//! and the data that would be lost with it.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -16,13 +16,17 @@ use crate::etcd::meta::Cluster;
 use crate::host::failure::{Failure, Result};
 use crate::open;
 
+/// The number of revisions by which the WAL or other members may be ahead of a database.
+const REVISION_MARGIN: i64 = BUMP / 2;
+
 /// The facts about the data directory that is replaced. The whole directory may be unreadable.
 #[derive(Debug, Default)]
 pub struct ReplacedDirectory {
     /// The revision of its database.
     pub revision: Option<i64>,
-    /// The highest revision that clients may have seen of earlier generations of `member`.
-    pub served: i64,
+    /// The highest revision that other generations of `member`, or its lost database, may have
+    /// served. 0 if there are none.
+    pub served_revision: i64,
     /// etcd has run on the directory, as far as is known, and may have assigned later revisions.
     pub has_run: bool,
     /// The member IDs of its cluster, if it has run.
@@ -53,53 +57,72 @@ impl ReplacedDirectory {
         }
         ReplacedDirectory {
             revision,
-            served: served_before(directory, revision),
+            served_revision: estimate_served_revision(directory, revision),
             has_run,
             member_ids: if has_run { member_ids } else { Vec::new() },
             v2_keys: wal.map_or(0, |wal| directory.count_v2_keys(&wal)),
         }
     }
 
-    /// Returns how many revisions to skip after `restored`, so that no revision is reused. The
-    /// count is a multiple of [`BUMP`], so that members whose directories differ a little still
-    /// agree. Clients may have seen the revision `served` of the source.
-    pub fn bump_after(&self, restored: i64, served: i64) -> i64 {
-        // The WAL or other members can be ahead of the database.
-        let margin = if self.has_run { BUMP / 2 } else { 0 };
-        let seen = self
-            .revision
-            .unwrap_or(0)
-            .saturating_add(margin)
-            .max(self.served.max(served).saturating_add(BUMP / 2));
-        let missing = seen.saturating_sub(restored).max(1);
-        // Rounds up; `missing` is positive.
-        let bumps = (missing - 1) / BUMP + 1;
-        bumps.saturating_mul(BUMP)
+    /// Returns how many revisions to skip after `restored_revision`, so that no revision is reused.
+    /// The source's cluster may have served revisions up to `source_served_revision`.
+    ///
+    /// The count is a positive multiple of [`BUMP`], so that members whose directories differ a
+    /// little still agree.
+    pub fn bump_after(&self, restored_revision: i64, source_served_revision: i64) -> i64 {
+        // Each bound is a revision that a client may have seen. The new revision must reach all.
+        let database_margin = if self.has_run { REVISION_MARGIN } else { 0 };
+        let database_bound = self.revision.unwrap_or(0).saturating_add(database_margin);
+        let generations_bound = self.served_revision.saturating_add(REVISION_MARGIN);
+        let source_bound = source_served_revision.saturating_add(REVISION_MARGIN);
+        let required_revision = database_bound.max(generations_bound).max(source_bound);
+
+        let gap = required_revision.saturating_sub(restored_revision);
+        if gap <= BUMP {
+            return BUMP;
+        }
+        // Rounds up without an overflow.
+        let bump_count = (gap - 1) / BUMP + 1;
+        bump_count.saturating_mul(BUMP)
     }
 }
 
-/// Returns the highest revision that clients may have seen of `directory` before or beside its
-/// `member`, whose database shows `revision`.
-fn served_before(directory: &DataDir, revision: Option<i64>) -> i64 {
-    let served = directory
+/// Returns the highest revision that the other generations of `member` have served. If etcd has run
+/// on `directory` and `database_revision` is unknown, the result also allows for earlier bumps.
+fn estimate_served_revision(directory: &DataDir, database_revision: Option<i64>) -> i64 {
+    let generations_revision = directory
         .served_revision()
         .map_or(0, |served| served.revision);
-    if revision.is_some() || !directory.has_run() {
-        return served;
+    if database_revision.is_some() || !directory.has_run() {
+        return generations_revision;
+    }
+    let restore_count = count_restores(directory);
+    if restore_count == 0 {
+        return generations_revision;
     }
     // The database is lost, and each restore or repair that led to it may have raised its revision.
-    let files = WalFiles::open(directory.wal()).ok();
-    let is_restored = files.is_some_and(|files| files.read().is_ok_and(|wal| wal.is_restored()));
-    let restores = directory.other_generations().len().max(is_restored.into());
-    let raised = BUMP.saturating_mul(i64::try_from(restores).unwrap_or(i64::MAX));
-    // `served` may predate the last restore, if there was one, which adds one bump to it.
-    let last_bump = raised.min(BUMP);
-    raised.max(served.saturating_add(last_bump))
+    let sum_of_bumps = BUMP.saturating_mul(restore_count);
+    // The other generations may predate the last restore, which has added one bump.
+    let revision_after_last_restore = generations_revision.saturating_add(BUMP);
+    sum_of_bumps.max(revision_after_last_restore)
 }
 
-/// Returns the highest revision that clients may have seen of `directory`, which has `plan`.
+/// Estimates the number of restores and repairs that have led to the `member` of `directory`. Each
+/// leaves an old generation. If none is left, the WAL can still show that there was one restore.
+fn count_restores(directory: &DataDir) -> i64 {
+    let files = WalFiles::open(directory.wal()).ok();
+    let is_restored = files.is_some_and(|files| files.read().is_ok_and(|wal| wal.is_restored()));
+    let generations = directory.other_generations();
+    if generations.is_empty() && is_restored {
+        return 1;
+    }
+    i64::try_from(generations.len()).unwrap_or(i64::MAX)
+}
+
+/// Returns the highest revision that the source `directory` may have served. `plan` is the plan of
+/// its recovery.
 pub fn served_by_source(directory: &DataDir, plan: &Plan) -> i64 {
-    served_before(directory, directory.revision_on_disk()).max(plan.highest_revision)
+    estimate_served_revision(directory, directory.revision_on_disk()).max(plan.highest_revision)
 }
 
 /// Locates the data `directory`, which need not exist. `wal_dir` is its `--wal-dir`.
@@ -198,5 +221,26 @@ mod tests {
         // A restore that is repeated before etcd has started gives the same result.
         assert_eq!(bump(Some(2 * BUMP + 100), false), 2 * BUMP);
         assert!(bump(Some(i64::MAX), true) > 0);
+    }
+
+    #[test]
+    fn the_bump_passes_each_served_revision_by_the_margin() {
+        let restored_revision = 100;
+        let bump = |served_revision, source_served_revision| {
+            let replaced = ReplacedDirectory {
+                served_revision,
+                ..ReplacedDirectory::default()
+            };
+            replaced.bump_after(restored_revision, source_served_revision)
+        };
+        let limit_of_one_bump = restored_revision + BUMP - REVISION_MARGIN;
+        assert_eq!(bump(limit_of_one_bump, limit_of_one_bump), BUMP);
+        assert_eq!(bump(limit_of_one_bump + 1, 0), 2 * BUMP);
+        assert_eq!(bump(0, limit_of_one_bump + 1), 2 * BUMP);
+    }
+
+    #[test]
+    fn a_revision_that_is_already_the_highest_gets_one_bump() {
+        assert_eq!(ReplacedDirectory::default().bump_after(3 * BUMP, 0), BUMP);
     }
 }

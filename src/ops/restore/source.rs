@@ -32,16 +32,16 @@ use crate::view::{plural, visible};
 pub(super) struct RestoreSource {
     pub opened: Opened,
     /// Size of the database without the hash of a snapshot, if the file ends in one.
-    pub len: Option<u64>,
+    pub len_without_hash: Option<u64>,
     /// The member that wrote the replayed WAL.
-    pub own: Option<u64>,
+    pub member_id: Option<u64>,
     /// No other voting member has ever started, so no cluster is split.
     pub is_alone: bool,
     pub notes: Vec<String>,
     /// The checksum of the live keys, if they were audited.
     pub checksum: Option<u64>,
-    /// The highest revision that clients may have seen of the source's cluster.
-    pub served: i64,
+    /// The highest revision that the source's cluster may have served; 0 if it is not known.
+    pub served_revision: i64,
     /// The members, if the state may have lost them.
     pub members: Option<Vec<Member>>,
     pub purpose: Purpose,
@@ -53,7 +53,7 @@ impl RestoreSource {
         NewState {
             file: &self.opened.file,
             snapshot: &self.opened.snapshot,
-            len: self.len,
+            len_without_hash: self.len_without_hash,
             checksum: self.checksum,
             bump,
         }
@@ -68,29 +68,22 @@ impl Restore {
         target: &DataDir,
         progress: &Progress,
     ) -> Result<RestoreSource> {
-        let is_own = target.database() == path;
+        let is_in_place = target.database() == path;
         let old_wal = match &self.old_wal {
             Some(wal_path) => Some(locate_wal(wal_path, target)?),
             None => None,
         };
-        let own = DataDir::of_database(path);
-        let dir = own
+        let source_dir = DataDir::of_database(path);
+        let wal_dir = source_dir
             .as_ref()
-            .and_then(|own| self.wal_dir_of_source(own, target));
-        let own = own.map(|own| own.with_wal_dir(dir.as_deref()));
+            .and_then(|dir| self.wal_dir_of_source(dir, target));
+        let source_dir = source_dir.map(|dir| dir.with_wal_dir(wal_dir.as_deref()));
 
-        let mode = match (&own, &old_wal) {
-            (Some(own), Some(old_wal))
-                if !own.has_wal() || is_same_path(own.wal(), old_wal.wal()) =>
-            {
-                WalMode::Given
-            }
-            _ => WalMode::Replay,
-        };
+        let mode = wal_mode(source_dir.as_ref(), old_wal.as_ref());
         let options = open::Options {
             wait: self.wait,
             wal: WalOptions {
-                dir,
+                dir: wal_dir,
                 ..self.wal.clone()
             },
             // The old `member` is kept.
@@ -99,7 +92,7 @@ impl Restore {
             force: self.force,
             ..open::Options::default()
         };
-        let access = if is_own {
+        let access = if is_in_place {
             Access::Rewrite
         } else {
             Access::Copy
@@ -112,18 +105,22 @@ impl Restore {
         if let Some(member) = &opened.member {
             self.refuse_v2_keys(&member.directory, member.v2_keys)?;
         }
-        let skipped = opened
+        let skipped_note = opened
             .wal
             .and_then(|wal| notices::skipped_entries(wal.left_out));
         let mut source = RestoreSource {
-            len: len_without_hash(base),
+            len_without_hash: len_without_hash(base),
             checksum: None,
-            served: 0,
+            served_revision: 0,
             members: None,
             purpose: Purpose::Restore,
             is_alone: false,
-            own: opened.member.as_ref().map(|member| member.id),
-            notes: opened.note_on_copy().into_iter().chain(skipped).collect(),
+            member_id: opened.member.as_ref().map(|member| member.id),
+            notes: opened
+                .note_on_copy()
+                .into_iter()
+                .chain(skipped_note)
+                .collect(),
             opened,
         };
         if let Some(old_wal) = &old_wal {
@@ -132,11 +129,15 @@ impl Restore {
         Ok(source)
     }
 
-    /// Returns `--wal-dir` if that is the WAL of `own`, the data directory of the source. It still
-    /// is if a directory without a WAL of its own is restored to another path.
-    pub(super) fn wal_dir_of_source(&self, own: &DataDir, target: &DataDir) -> Option<PathBuf> {
+    /// Returns `--wal-dir` if it holds the WAL of `source_dir`. The option describes `target`, so
+    /// it applies to the source only in a restore in place, or if the source has no other WAL.
+    pub(super) fn wal_dir_of_source(
+        &self,
+        source_dir: &DataDir,
+        target: &DataDir,
+    ) -> Option<PathBuf> {
         let has_segments = || WalFiles::open(target.wal()).is_ok_and(|files| !files.is_empty());
-        let shares_wal = own.member() == target.member() || !own.has_wal();
+        let shares_wal = source_dir.member() == target.member() || !source_dir.has_wal();
         let dir = self.wal.dir.as_ref()?;
         (shares_wal && has_segments()).then(|| dir.clone())
     }
@@ -151,17 +152,20 @@ impl Restore {
         if self.revision.is_none() {
             state::refuse_gap(old_wal, &wal)?;
         }
-        let beside =
+        let database_beside_wal =
             open::peek(&old_wal.database()).filter(|db| state::is_member(db, wal.metadata.member));
         let options = ReplayOptions {
             revision: self.revision,
             include_uncommitted: self.wal.include_uncommitted,
-            revision_beside_wal: beside.as_ref().and_then(|db| last_revision(db).ok()),
-            applied_beside_wal: beside.and_then(|db| Cluster::read(&db).consistent_index),
+            revision_beside_wal: database_beside_wal
+                .as_ref()
+                .and_then(|db| last_revision(db).ok()),
+            applied_beside_wal: database_beside_wal
+                .and_then(|db| Cluster::read(&db).consistent_index),
         };
         let index = Index::latest(base).map_err(|e| damage_failure(path, &e))?;
         let replayed = replay_over_snapshot(path, base, &index, &wal, options)?;
-        let now = commit_to_layer(file, base, &replayed, |replayed, _| replayed.edits())
+        let new_state = commit_to_layer(file, base, &replayed, |replayed, _| replayed.edits())
             .map_err(|e| copy::failed(path, &e))?;
         files.verify()?;
         state::warn_of_damage(&files, &wal, replayed.applied_before);
@@ -173,12 +177,15 @@ impl Restore {
         let to = replayed.revision;
         let note = format!("the WAL added {writes}: revision {from} became {to}");
         source.notes.push(note);
-        source.own = Some(wal.metadata.member);
-        if source.len.is_some() {
-            source.len = now.snapshot.meta().bytes_in_use().max(source.len);
+        source.member_id = Some(wal.metadata.member);
+        // The replay may have added pages, which must not be cut off with the hash.
+        if let Some(old_len) = source.len_without_hash
+            && let Some(new_len) = new_state.snapshot.meta().bytes_in_use()
+        {
+            source.len_without_hash = Some(old_len.max(new_len));
         }
         drop(replayed);
-        source.opened.continue_with(now);
+        source.opened.continue_with(new_state);
         Ok(())
     }
 
@@ -203,6 +210,17 @@ impl Restore {
             count => Err(damage_failure(path, &plural::count(count, "error"))),
         }
     }
+}
+
+/// Chooses how the source is opened. If `old_wal`, from `--wal`, is the source's own WAL or stands
+/// in for a missing one, the restore replays it itself.
+fn wal_mode(source_dir: Option<&DataDir>, old_wal: Option<&DataDir>) -> WalMode {
+    if let (Some(source_dir), Some(old_wal)) = (source_dir, old_wal)
+        && (!source_dir.has_wal() || is_same_path(source_dir.wal(), old_wal.wal()))
+    {
+        return WalMode::Given;
+    }
+    WalMode::Replay
 }
 
 /// Finds the WAL that `--wal` names: a data directory's WAL, or a directory of segments.
@@ -253,8 +271,12 @@ pub(super) fn damage_failure(path: &Path, why: &dyn std::fmt::Display) -> Failur
 fn refuse_unusable_records(path: &Path, base: &Snapshot) -> Result<()> {
     let mut worst: Option<Finding> = None;
     check::check(base, &mut |finding| {
-        let least = worst.as_ref().map(|worst| worst.problem.severity());
-        let is_worse = finding.problem.severity() > least.unwrap_or(Consequence::ServedWrongly);
+        // etcd starts despite `ServedWrongly`, so only a graver finding counts.
+        let threshold = match &worst {
+            Some(worst) => worst.problem.severity(),
+            None => Consequence::ServedWrongly,
+        };
+        let is_worse = finding.problem.severity() > threshold;
         if is_worse && finding.bucket != b"members" {
             worst = Some(finding);
         }

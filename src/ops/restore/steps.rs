@@ -16,7 +16,7 @@ use crate::datadir::member::Kept;
 use crate::datadir::notices;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;
-use crate::etcd::meta::Cluster;
+use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::mvcc::append::last_revision;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Message;
@@ -31,21 +31,25 @@ impl Restore {
         open::require_database(&self.source, &self.wal)?;
         let path = database::find(&self.source)?;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
-        let is_own = target.database() == path;
-        let other = if is_own {
+        let is_in_place = target.database() == path;
+        let target_db = if is_in_place {
             None
         } else {
             self.lock_replaced(&target)?
         };
         let progress = Progress::shown(&path);
         let source = self.read_source(&path, &target, &progress)?;
-        let own = source
+        let source_db = source
             .opened
             .original
             .as_ref()
             .unwrap_or(&source.opened.file);
-        let locked = if is_own { Some(own.clone()) } else { other };
-        let installed = self.install(&path, source, &target, locked.as_ref(), &progress)?;
+        let replaced_db = if is_in_place {
+            Some(source_db.clone())
+        } else {
+            target_db
+        };
+        let installed = self.install(&path, source, &target, replaced_db.as_ref(), &progress)?;
         Ok(installed.message)
     }
 
@@ -59,13 +63,13 @@ impl Restore {
     }
 
     /// Makes `target` a data directory with the state `source`, which was read from `path`.
-    /// `locked` is the database that is replaced.
+    /// The caller holds the lock of `replaced_db`.
     pub(super) fn install(
         &self,
         path: &Path,
         mut source: RestoreSource,
         target: &DataDir,
-        locked: Option<&DbFile>,
+        replaced_db: Option<&DbFile>,
         progress: &Progress,
     ) -> Result<Installed> {
         let layout = Layout::of(target)?;
@@ -74,33 +78,32 @@ impl Restore {
 
         let state = &source.opened.snapshot;
         let revision = last_revision(state).map_err(|e| damage_failure(path, &e))?;
-        let mut old = Cluster::read(state);
-        old.members = source.members.take().unwrap_or(old.members);
+        let mut old_cluster = Cluster::read(state);
+        old_cluster.members = source.members.take().unwrap_or(old_cluster.members);
         let restored = Restored {
-            source: &old,
+            source: &old_cluster,
             revision,
-            bump: self.bump(&replaced, revision, source.served),
+            bump: self.bump(&replaced, revision, source.served_revision),
         };
-        let cluster = self.members.new_cluster(path, &restored, source.own)?;
+        let cluster = self
+            .members
+            .new_cluster(path, &restored, source.member_id)?;
         if !self.force {
             open::refuse_untested(path, state)?;
-            refuse_earlier_ids(&cluster, &old.members, &replaced.member_ids)?;
+            refuse_earlier_ids(&cluster, &old_cluster.members, &replaced.member_ids)?;
         }
-        // With --initial-cluster the operator rebuilds all members.
-        let is_split = cluster.members().len() == 1 && !source.is_alone;
-        let members = if is_split { &old.members[..] } else { &[] };
+        let split_members = split_members(&old_cluster, &cluster, &source);
         let is_restore = source.purpose == Purpose::Restore;
         if is_restore {
-            notices::warn_of_split(&self.source, members.len());
+            notices::warn_of_split(&self.source, split_members.len());
         }
         let mut notes = std::mem::take(&mut source.notes);
         notes.extend(notes_on_revision(&restored, &replaced, &cluster, self.bump));
         let alarm = notices::alarms(state);
-        let later = self.warn_of_later_writes(target, state);
-        let mut installed = Installed::new(&cluster, members, layout, notes);
+        let later_writes = self.warn_of_later_writes(target, state);
+        let mut installed = Installed::new(&cluster, split_members, layout, notes);
         if let Some(alarm) = alarm {
-            installed.warn(&alarm);
-            installed.message.notes.push(alarm);
+            installed.warn(alarm);
         }
         let shown = target.root().maybe_quote();
         let identity = notices::identity(&cluster);
@@ -112,14 +115,16 @@ impl Restore {
 
         let layout = &installed.layout;
         let _created = CreatedDirectory::for_member(&layout.member, source.opened.file.file())?;
-        let state = source.new_state(restored.bump);
-        let kept = write_member(&state, layout, locked, &cluster, progress).map_err(explain)?;
+        let new_state = source.new_state(restored.bump);
+        let kept =
+            write_member(&new_state, layout, replaced_db, &cluster, progress).map_err(explain)?;
         installed.message.text = format!("{shown} is the data directory of {identity}");
         let notes = &mut installed.message.notes;
         if is_restore {
-            notes.extend(notices::after_replacement(layout, &kept, members.len()));
+            let member_count = split_members.len();
+            notes.extend(notices::after_replacement(layout, &kept, member_count));
         }
-        notes.extend(self.note_on_later_writes(later, &kept));
+        notes.extend(self.note_on_later_writes(later_writes, &kept));
         repair_access(target, &mut installed);
         if is_restore {
             let step = next_step(&installed.layout, &kept);
@@ -158,13 +163,25 @@ impl Restore {
         Ok(())
     }
 
-    fn bump(&self, replaced: &ReplacedDirectory, revision: i64, served: i64) -> Option<i64> {
+    fn bump(
+        &self,
+        replaced: &ReplacedDirectory,
+        revision: i64,
+        served_revision: i64,
+    ) -> Option<i64> {
         match self.bump {
             Bump::Keep => None,
-            Bump::Automatic => Some(replaced.bump_after(revision, served)),
+            Bump::Automatic => Some(replaced.bump_after(revision, served_revision)),
             Bump::By(by) => Some(by),
         }
     }
+}
+
+/// Returns the members of the `old` cluster if the restore splits one member off it; else none.
+/// With several members in `--initial-cluster`, the operator rebuilds all of them.
+fn split_members<'a>(old: &'a Cluster, new: &NewCluster, source: &RestoreSource) -> &'a [Member] {
+    let is_split = new.members().len() == 1 && !source.is_alone;
+    if is_split { &old.members } else { &[] }
 }
 
 /// Corrects owners and modes in `target`. The new `member` is in place, so a failure is a warning.
@@ -172,11 +189,7 @@ fn repair_access(target: &DataDir, installed: &mut Installed) {
     match target.repair_access() {
         Ok(None) => {}
         Ok(Some(note)) => installed.message.notes.push(note),
-        Err(failure) => {
-            let note = failure.to_string();
-            installed.warn(&note);
-            installed.message.notes.push(note);
-        }
+        Err(failure) => installed.warn(failure.to_string()),
     }
 }
 
@@ -196,8 +209,8 @@ fn notes_on_revision(
         ));
     }
     match replaced.revision {
-        Some(seen) if seen > revision => notes.push(format!(
-            "the revision goes back from {seen} to {revision}: restart every client"
+        Some(old_revision) if old_revision > revision => notes.push(format!(
+            "the revision goes back from {old_revision} to {revision}: restart every client"
         )),
         None if replaced.has_run && is_automatic => notes.push(format!(
             "the revision of the replaced database cannot be read. If clients saw revisions above \

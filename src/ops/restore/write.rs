@@ -16,32 +16,33 @@ pub struct NewState<'a> {
     pub file: &'a DbFile,
     pub snapshot: &'a Snapshot,
     /// Size of the database without the hash of a snapshot, if the file ends in one.
-    pub len: Option<u64>,
+    pub len_without_hash: Option<u64>,
     /// The checksum of the live keys, if they were audited.
     pub checksum: Option<u64>,
     /// The number of revisions to skip.
     pub bump: Option<i64>,
 }
 
-/// Writes the new `member`, reads its database back, and exchanges it for the one whose database is
-/// `locked`.
+/// Writes the new `member`, reads its database back, and exchanges it for the old one. The caller
+/// holds the lock of `replaced_db`.
 pub fn write_member(
     state: &NewState<'_>,
     layout: &Layout,
-    locked: Option<&DbFile>,
+    replaced_db: Option<&DbFile>,
     cluster: &NewCluster,
     progress: &Progress,
 ) -> Result<Kept, CommitError> {
     // Everything is written under a hidden name. Until `finish`, the data directory is unchanged.
-    let new = NewMember::start(layout, state.file, 0, progress)?;
-    let disk = new.database();
-    if let Some(len) = state.len {
+    let min_len = 0;
+    let new_member = NewMember::start(layout, state.file, min_len, progress)?;
+    let disk = new_member.database();
+    if let Some(len) = state.len_without_hash {
         disk.set_len(len)
             .map_err(|e| Error::io("cut the hash off the copy", e))?;
     }
-    if let Some(by) = state.bump {
+    if let Some(bump) = state.bump {
         let base = state_of(disk)?;
-        let record = bump_record(&base, by)
+        let record = bump_record(&base, bump)
             .map_err(|e| Error::io("raise the revision", std::io::Error::other(e)))?;
         commit_to(disk, &base, record.edits())?;
     }
@@ -52,7 +53,7 @@ pub fn write_member(
         None => checksum_of(state.snapshot)?,
     };
     read_back(&state_of(disk)?, checksum, progress)?;
-    new.finish(cluster, &meta, locked)
+    new_member.finish(cluster, &meta, replaced_db)
 }
 
 /// Explains an error of [`write_member`].
