@@ -44,10 +44,10 @@ pub fn expand(word: &str, before: &[OsString], rest: &[OsString]) -> Option<Vec<
     let is_database = operands
         .first()
         .is_some_and(|file| guesses::is_database(Path::new(file)));
-    let surround = |first: &[&str], last: &[&str]| {
-        let mut line: Vec<_> = first.iter().map(OsString::from).collect();
+    let surround = |leading: &[&str], trailing: &[&str]| {
+        let mut line: Vec<_> = leading.iter().map(OsString::from).collect();
         line.extend(before.iter().chain(rest).cloned());
-        line.extend(last.iter().map(OsString::from));
+        line.extend(trailing.iter().map(OsString::from));
         Some(line)
     };
     match (word, &operands[..]) {

@@ -139,17 +139,17 @@ pub const HELPERS: [&str; 2] = ["mount.fuse.boltfs", "umount.fuse.boltfs"];
 
 /// Directories that only root can write to. A helper may link to a program there. If it linked to a
 /// program elsewhere, root would run what an ordinary user can replace.
-const ROOT_OWNED: [&str; 2] = ["/usr", "/opt"];
+const ROOT_OWNED_DIRS: [&str; 2] = ["/usr", "/opt"];
 
 /// Where the script installs this program if it is elsewhere.
-const INSTALLED: &str = "/usr/local/bin/boltfs";
+const INSTALL_PATH: &str = "/usr/local/bin/boltfs";
 
 /// Returns a shell script that installs the helpers of mount(8) and umount(8).
 fn helper_install_script(program: &Path) -> String {
     let mut script = "set -e\n".to_owned();
     let mut target = program;
-    if !ROOT_OWNED.iter().any(|root| program.starts_with(root)) {
-        target = Path::new(INSTALLED);
+    if !ROOT_OWNED_DIRS.iter().any(|root| program.starts_with(root)) {
+        target = Path::new(INSTALL_PATH);
         let from = program.maybe_quote();
         let to = target.maybe_quote();
         script.push_str(&format!("install -D -m 755 {from} {to}\n"));
@@ -223,7 +223,7 @@ mod tests {
         let links = "ln -sfn /usr/local/bin/boltfs /sbin/mount.fuse.boltfs\n\
                      ln -sfn /usr/local/bin/boltfs /sbin/umount.fuse.boltfs\n";
         let script_for = |program| helper_install_script(Path::new(program));
-        assert_eq!(script_for(INSTALLED), format!("set -e\n{links}"));
+        assert_eq!(script_for(INSTALL_PATH), format!("set -e\n{links}"));
         assert_eq!(
             script_for("/home/o'neill/.cargo/bin/boltfs"),
             format!(

@@ -239,9 +239,11 @@ pub fn is_database(path: &Path) -> bool {
     path.is_file() || path.join("member/snap/db").is_file()
 }
 
+/// Returns true if the file begins like the input of `boltfs load`.
 fn starts_with_object(path: &Path) -> bool {
+    const PROBE_LEN: u64 = 64;
     let mut start = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(64).read_to_end(&mut start));
+    let read = File::open(path).and_then(|file| file.take(PROBE_LEN).read_to_end(&mut start));
     read.is_ok() && verify_start(&start).is_ok()
 }
 

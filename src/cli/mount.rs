@@ -36,8 +36,8 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMou
     let fallback = command_fallback::request(&cli);
     let request = build_request(cli, options, mode).map_err(NotMounted::Failed)?;
     let failure = match request::run(&request) {
-        Ok(ended) if has_command && ended.report.failed => return Ok(FAILURE_WITH_COMMAND),
-        Ok(ended) => return Ok(ended.command.unwrap_or(ended.report.exit_status())),
+        Ok(outcome) if has_command && outcome.report.failed => return Ok(FAILURE_WITH_COMMAND),
+        Ok(outcome) => return Ok(outcome.command.unwrap_or(outcome.report.exit_status())),
         Err(failure) => failure,
     };
     if !has_command {
@@ -57,15 +57,16 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMou
 
 /// Parses the `-o` options, and refuses those that conflict with other options.
 fn parse_mount_options(cli: &Cli) -> Result<MountOptions, NotMounted> {
-    let usage = |kind, e: &dyn std::fmt::Display| NotMounted::Usage(Cli::command().error(kind, e));
+    let usage_error =
+        |kind, e: &dyn std::fmt::Display| NotMounted::Usage(Cli::command().error(kind, e));
     let mut options = MountOptions::default();
     for list in &cli.options {
         options
             .add(list)
-            .map_err(|e| usage(ErrorKind::InvalidValue, &e))?;
+            .map_err(|e| usage_error(ErrorKind::InvalidValue, &e))?;
     }
     match find_conflict(cli, &options) {
-        Some(e) => Err(usage(ErrorKind::ArgumentConflict, &e)),
+        Some(e) => Err(usage_error(ErrorKind::ArgumentConflict, &e)),
         None => Ok(options),
     }
 }

@@ -76,17 +76,17 @@ fn parse(helper: Helper, args: impl IntoIterator<Item = OsString>) -> Result<Req
         };
         let mut flags = flags.iter();
         while let Some(&flag) = flags.next() {
-            let mut value = || match flags.as_slice() {
+            let mut take_value = || match flags.as_slice() {
                 [] => args
                     .next()
                     .ok_or("a value is missing after the last option"),
                 rest => Ok(OsStr::from_bytes(rest).to_owned()),
             };
             match (flag, helper) {
-                (b'o', Helper::Mount) => request.options.push(value()?),
+                (b'o', Helper::Mount) => request.options.push(take_value()?),
                 // The type is always ours, so the value is only skipped.
                 (b't', _) => {
-                    value()?;
+                    take_value()?;
                 }
                 (b'N', _) => return Err("-N (another namespace) is not supported".to_owned()),
                 (b'n', _) | (b'r', Helper::Umount) => continue,
@@ -164,8 +164,8 @@ pub fn umount_request(
 }
 
 /// Translates an exit status of `boltfs` to one of mount(8).
-pub fn translate_status(boltfs: u8) -> u8 {
-    match boltfs {
+pub fn translate_status(boltfs_status: u8) -> u8 {
+    match boltfs_status {
         exit::SUCCESS => SUCCESS,
         exit::USAGE => USAGE,
         _ => FAILURE,

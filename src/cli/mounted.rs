@@ -48,7 +48,8 @@ fn run_helper(helper: Helper, args: Vec<OsString>) -> u8 {
         },
         Helper::Umount => match mount_helper::umount_request(args) {
             Ok((point, how)) => {
-                logging::start(0);
+                let verbosity = 0;
+                logging::start(verbosity);
                 let report = umount::umount(&point, how);
                 mount_helper::translate_status(report.map_or_else(report_failure, reported))
             }

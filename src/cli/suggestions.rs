@@ -151,9 +151,9 @@ fn describe_as_get(command: &Command, rest: &[OsString]) -> Option<Meaning> {
         return None;
     }
     let get = command.find_subcommand("get")?;
-    let database = *operand_indices(rest, get).first()?;
+    let database_index = *operand_indices(rest, get).first()?;
     let mut args = rest.to_owned();
-    args.insert(database + 1, verb.clone());
+    args.insert(database_index + 1, verb.clone());
     args.splice(..0, [command.get_name(), "get"].map(OsString::from));
     Some(Meaning::Run(args))
 }
@@ -271,16 +271,16 @@ fn interpret_unknown_word(
     if let Some(args) = aliases::expand(word, before, rest) {
         return Some(interpret(&args, boltfs));
     }
-    let others = [before, rest].concat();
-    let next = match guesses::suggestion(word, &others) {
+    let other_args = [before, rest].concat();
+    let advice = match guesses::suggestion(word, &other_args) {
         Some(suggestion) => suggestion,
         None => {
             let command = closest_command(word, boltfs)?;
-            suggest_line_or_help(command, &others)
+            suggest_line_or_help(command, &other_args)
         }
     };
     Some(Meaning::Mistake(format!(
-        "{word} is neither a file nor a command. {next}"
+        "{word} is neither a file nor a command. {advice}"
     )))
 }
 
@@ -299,10 +299,12 @@ fn detect_swapped_operands(
         && !exists(second)
         && Path::new(first).is_file()
     {
-        let mut others = args.to_owned();
-        others.remove(second_index);
-        let next = suggest_line_or_help(command, &others);
-        return Some(Meaning::Mistake(format!("the command comes first. {next}")));
+        let mut other_args = args.to_owned();
+        other_args.remove(second_index);
+        let advice = suggest_line_or_help(command, &other_args);
+        return Some(Meaning::Mistake(format!(
+            "the command comes first. {advice}"
+        )));
     }
     if !Path::new(first).is_dir() || !Path::new(second).is_file() {
         return None;
@@ -335,26 +337,33 @@ fn shell_join(args: &[OsString]) -> String {
     words.join(" ")
 }
 
-/// Returns the command of which `word` is a typo. A word that is further from a command is more
-/// likely another word: "compare" is not "compact".
+/// The kinds of typos, the likeliest first: "stauts" and "staus" mean status, not stats.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Typo {
+    SwappedLetters,
+    MissingLetter,
+    WrongOrExtraLetter,
+}
+
+/// Returns the command that `word` is a single typo away from. A larger difference suggests
+/// another word: "compare" is not "compact".
 fn closest_command<'a>(word: &str, boltfs: &'a Command) -> Option<&'a Command> {
-    let sorted = |word: &str| {
+    let sort_letters = |word: &str| {
         let mut letters = word.as_bytes().to_vec();
         letters.sort_unstable();
         letters
     };
-    // The likeliest typo has the lowest rank: "stauts" and "staus" are status, not stats.
-    let rank = |name: &str| match edit_distance(word.as_bytes(), name.as_bytes()) {
-        2 if sorted(name) == sorted(word) => Some(0),
-        1 if word.len() < name.len() => Some(1),
+    let classify = |name: &str| match edit_distance(word.as_bytes(), name.as_bytes()) {
+        2 if sort_letters(name) == sort_letters(word) => Some(Typo::SwappedLetters),
+        1 if word.len() < name.len() => Some(Typo::MissingLetter),
         // One wrong letter makes a short word another one: "ln" is not "ls".
-        1 if word.len() > 3 => Some(2),
+        1 if word.len() > 3 => Some(Typo::WrongOrExtraLetter),
         _ => None,
     };
     let (_, command) = boltfs
         .get_subcommands()
-        .filter_map(|command| rank(command.get_name()).map(|rank| (rank, command)))
-        .min_by_key(|&(rank, _)| rank)?;
+        .filter_map(|command| classify(command.get_name()).map(|typo| (typo, command)))
+        .min_by_key(|&(typo, _)| typo)?;
     Some(command)
 }
 

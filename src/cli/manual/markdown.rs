@@ -9,7 +9,7 @@ pub fn write(text: &str, out: &mut dyn Write) -> io::Result<()> {
     let mut roff = Roff::new();
     let mut blocks = Blocks {
         roff: &mut roff,
-        open: BlockKind::Nothing,
+        open_block: BlockKind::Nothing,
         words: String::new(),
     };
     for line in text.lines() {
@@ -33,7 +33,7 @@ enum BlockKind {
 /// Collects lines into blocks, and writes each block when it ends.
 struct Blocks<'a> {
     roff: &'a mut Roff,
-    open: BlockKind,
+    open_block: BlockKind,
     /// The text of the open paragraph or item.
     words: String,
 }
@@ -41,16 +41,16 @@ struct Blocks<'a> {
 impl Blocks<'_> {
     fn push_line(&mut self, line: &str) {
         let trimmed = line.trim();
-        let is_in_text = matches!(self.open, BlockKind::Item | BlockKind::Paragraph);
+        let is_in_text = matches!(self.open_block, BlockKind::Item | BlockKind::Paragraph);
         if let Some(code) = line.strip_prefix("    ")
             && !is_in_text
         {
-            if self.open != BlockKind::Code {
+            if self.open_block != BlockKind::Code {
                 self.close_block();
                 self.roff.control("PP", []);
                 self.roff.control("RS", ["4"]);
                 self.roff.control("EX", []);
-                self.open = BlockKind::Code;
+                self.open_block = BlockKind::Code;
             }
             self.roff.text([roman(code)]);
         } else if trimmed.is_empty() {
@@ -74,13 +74,13 @@ impl Blocks<'_> {
                 None => ("\\(bu", "2", item.to_owned()),
             };
             self.roff.control("IP", [label, width]);
-            self.open = BlockKind::Item;
+            self.open_block = BlockKind::Item;
             self.words = words;
         } else {
-            if !matches!(self.open, BlockKind::Paragraph | BlockKind::Item) {
+            if !is_in_text {
                 self.close_block();
                 self.roff.control("PP", []);
-                self.open = BlockKind::Paragraph;
+                self.open_block = BlockKind::Paragraph;
             }
             if !self.words.is_empty() {
                 self.words.push(' ');
@@ -91,7 +91,7 @@ impl Blocks<'_> {
 
     /// Writes a row of a table: the first cell as a term, the others as its description.
     fn push_row(&mut self, cells: &str) {
-        match self.open {
+        match self.open_block {
             // The separator below the header row.
             BlockKind::Table if cells.starts_with(" ---") => {}
             BlockKind::Table => {
@@ -101,16 +101,16 @@ impl Blocks<'_> {
                 self.roff
                     .text(parse_inlines(&meaning.trim().replace(" | ", "; ")));
             }
-            BlockKind::TableHead => self.open = BlockKind::Table,
+            BlockKind::TableHead => self.open_block = BlockKind::Table,
             _ => {
                 self.close_block();
-                self.open = BlockKind::TableHead;
+                self.open_block = BlockKind::TableHead;
             }
         }
     }
 
     fn close_block(&mut self) {
-        if self.open == BlockKind::Code {
+        if self.open_block == BlockKind::Code {
             self.roff.control("EE", []);
             self.roff.control("RE", []);
         }
@@ -118,7 +118,7 @@ impl Blocks<'_> {
             let words = std::mem::take(&mut self.words);
             self.roff.text(parse_inlines(&words));
         }
-        self.open = BlockKind::Nothing;
+        self.open_block = BlockKind::Nothing;
     }
 }
 
@@ -128,19 +128,19 @@ fn parse_inlines(text: &str) -> Vec<Inline> {
     let mut parts = Vec::new();
     let mut rest = text;
     while let Some(start) = rest.find(['`', '*', '[']) {
-        let (before, from) = rest.split_at(start);
-        let (mark, end) = match from.as_bytes() {
+        let (before, marked_text) = rest.split_at(start);
+        let (opening, closing) = match marked_text.as_bytes() {
             [b'`', ..] => ("`", "`"),
             [b'*', b'*', ..] => ("**", "**"),
             [b'*', ..] => ("*", "*"),
             _ => ("[", "]("),
         };
-        let inner = from.strip_prefix(mark).unwrap_or_default();
-        let Some((inner, after)) = inner.split_once(end) else {
+        let inner = marked_text.strip_prefix(opening).unwrap_or_default();
+        let Some((inner, after)) = inner.split_once(closing) else {
             break;
         };
         parts.push(roman(before));
-        match mark {
+        match opening {
             "[" => {
                 parts.extend(parse_inlines(inner));
                 rest = after.split_once(')').map_or("", |(_, after)| after);
