@@ -27,11 +27,13 @@ use crate::view::visible::line;
 /// Size of the output buffer in bytes: the capacity of a pipe.
 const OUTPUT_BUFFER: usize = 64 << 10;
 
+/// A batch is printed once its values would fill the output buffer.
+const BATCH_BYTES: u64 = OUTPUT_BUFFER as u64;
 /// Maximum number of keys that are read in one batch.
-const BATCH: usize = 256;
+const BATCH_KEYS: usize = 256;
 
 /// The directory of a mount that has the decoded values.
-const DECODED: &str = ".boltfs/decoded";
+const DECODED_DIR: &str = ".boltfs/decoded";
 
 /// Print the values of keys
 ///
@@ -73,19 +75,19 @@ impl CatArgs {
             decoded: self.decoded,
             is_terminal: io::stdout().is_terminal(),
             out: BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock()),
-            written: Ok(()),
+            write_result: Ok(()),
             has_failed: false,
-            has_several: self.paths.len() > 1,
+            has_several_keys: self.paths.len() > 1,
             has_heading: false,
         };
         for path in &self.paths {
             let mut path = path.clone();
             if self.decoded {
-                path = Path::new(DECODED).join(path).into();
+                path = Path::new(DECODED_DIR).join(path).into();
             }
             cat.print_matches(&path);
         }
-        printed(cat.written.and_then(|()| cat.out.flush()))?;
+        printed(cat.write_result.and_then(|()| cat.out.flush()))?;
         Ok(if cat.has_failed { FAILURE } else { SUCCESS })
     }
 }
@@ -98,11 +100,11 @@ struct Cat<'a> {
     is_terminal: bool,
     out: BufWriter<io::StdoutLock<'a>>,
     /// The first write error. Nothing more is printed after it.
-    written: io::Result<()>,
+    write_result: io::Result<()>,
     /// At least one path or value could not be printed.
     has_failed: bool,
     /// More than one key was asked for.
-    has_several: bool,
+    has_several_keys: bool,
     /// A heading was printed.
     has_heading: bool,
 }
@@ -112,21 +114,21 @@ impl Cat<'_> {
     /// continues.
     fn print_matches(&mut self, path: &OsStr) {
         let mut batch = Vec::new();
-        let mut bytes = 0;
-        let searched = find_each(self.store, path, &mut |entry| {
-            // A batch is printed only at the next match, so `has_several` is set before any output.
-            self.has_several |= !batch.is_empty();
-            if bytes >= OUTPUT_BUFFER as u64 || batch.len() == BATCH {
-                self.print_values(&batch, bytes);
+        let mut batch_bytes = 0;
+        let search_result = find_each(self.store, path, &mut |entry| {
+            // A batch is printed only at the next match, so this flag is set before any output.
+            self.has_several_keys |= !batch.is_empty();
+            if batch_bytes >= BATCH_BYTES || batch.len() == BATCH_KEYS {
+                self.print_values(&batch, batch_bytes);
                 batch.clear();
-                bytes = 0;
+                batch_bytes = 0;
             }
-            bytes += entry.attr.size;
+            batch_bytes += entry.attr.size;
             batch.push(entry);
-            self.written.is_ok()
+            self.write_result.is_ok()
         });
-        self.print_values(&batch, bytes);
-        self.report_failure(searched);
+        self.print_values(&batch, batch_bytes);
+        self.report_failure(search_result);
     }
 
     fn report_failure(&mut self, result: Result<()>) {
@@ -141,13 +143,13 @@ impl Cat<'_> {
     fn print_values(&mut self, entries: &[PathEntry], bytes: u64) {
         let Some(values) = self.read_batch(entries, bytes) else {
             for entry in entries {
-                let printed = self.print_value(entry);
-                self.report_failure(printed);
+                let result = self.print_value(entry);
+                self.report_failure(result);
             }
             return;
         };
-        if self.written.is_ok() {
-            self.written = self.out.write_all(&values);
+        if self.write_result.is_ok() {
+            self.write_result = self.out.write_all(&values);
         }
     }
 
@@ -170,8 +172,8 @@ impl Cat<'_> {
 
     /// Prints a message after the values that precede it.
     fn say(&mut self, message: &impl Display) {
-        if self.written.is_ok() {
-            self.written = self.out.flush();
+        if self.write_result.is_ok() {
+            self.write_result = self.out.flush();
         }
         say(message);
     }
@@ -179,7 +181,7 @@ impl Cat<'_> {
     fn print_value(&mut self, entry: &PathEntry) -> Result<()> {
         let store = self.store;
         let database = store.path().maybe_quote();
-        let unreadable = |e| vfs_failure(store, &entry.display_path(), &e);
+        let to_failure = |e| vfs_failure(store, &entry.display_path(), &e);
         if entry.is_bucket() {
             let path = entry.display_path();
             let path = path.maybe_quote();
@@ -205,7 +207,7 @@ impl Cat<'_> {
             }
             self.say(&failure);
         }
-        if self.is_terminal && !is_all_text(self.vfs, entry).map_err(unreadable)? {
+        if self.is_terminal && !is_all_text(self.vfs, entry).map_err(to_failure)? {
             return Err(Failure::new(
                 format!("{path} is binary"),
                 format!(
@@ -214,8 +216,8 @@ impl Cat<'_> {
                 ),
             ));
         }
-        if self.written.is_ok() {
-            self.written = self.write_value(entry).map_err(unreadable)?;
+        if self.write_result.is_ok() {
+            self.write_result = self.write_value(entry).map_err(to_failure)?;
         }
         Ok(())
     }
@@ -223,25 +225,25 @@ impl Cat<'_> {
     /// Prints one value. On a terminal, one of several gets a heading as from head(1), and ends
     /// with a newline. A pipe gets the bytes alone.
     fn write_value(&mut self, entry: &PathEntry) -> vfs::Result<io::Result<()>> {
-        if !(self.is_terminal && self.has_several) {
+        if !(self.is_terminal && self.has_several_keys) {
             return for_each_piece(self.vfs, entry, &mut |piece| self.out.write_all(piece));
         }
         let gap = if self.has_heading { "\n" } else { "" };
         self.has_heading = true;
-        let path = match entry.path.strip_prefix(DECODED) {
+        let path = match entry.path.strip_prefix(DECODED_DIR) {
             Some(below) if self.decoded => below.trim_start_matches('/'),
             _ => &entry.path,
         };
         if let Err(e) = writeln!(self.out, "{gap}==> {} <==", line(path)) {
             return Ok(Err(e));
         }
-        let mut last = b'\n';
-        let written = for_each_piece(self.vfs, entry, &mut |piece| {
-            last = piece.last().copied().unwrap_or(last);
+        let mut last_byte = b'\n';
+        let write_result = for_each_piece(self.vfs, entry, &mut |piece| {
+            last_byte = piece.last().copied().unwrap_or(last_byte);
             self.out.write_all(piece)
         })?;
-        let end: &[u8] = if last == b'\n' { b"" } else { b"\n" };
-        Ok(written.and_then(|()| self.out.write_all(end)))
+        let end: &[u8] = if last_byte == b'\n' { b"" } else { b"\n" };
+        Ok(write_result.and_then(|()| self.out.write_all(end)))
     }
 }
 

@@ -17,6 +17,11 @@ pub const TROUBLE: u8 = 2;
 /// With `-- COMMAND`: boltfs itself failed, before the command ran or during the commit.
 pub const FAILURE_WITH_COMMAND: u8 = 125;
 
+/// Returns [`FAILURE`] if `has_failed`, and otherwise [`SUCCESS`].
+pub fn failure_if(has_failed: bool) -> u8 {
+    if has_failed { FAILURE } else { SUCCESS }
+}
+
 /// Prints a failure and maps it to [`TROUBLE`], for commands whose statuses 0 and 1 are answers.
 pub fn or_trouble(answer: Result<u8>) -> u8 {
     answer.unwrap_or_else(|failure| {

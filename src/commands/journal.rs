@@ -66,14 +66,15 @@ impl JournalArgs {
             operations: OperationPrinter::new(NameStyle::default()),
         };
         let status = match &self.save {
-            Some(to) => self.save(&map, to)?,
+            Some(directory) => self.save(&map, directory)?,
             None => match printer.print_journal(&map) {
                 Ok(status) => status,
                 Err(e) => return printed(Err(e)).map(|()| SUCCESS),
             },
         };
         let shown = path.maybe_quote();
-        if map.has_lost_since(0) {
+        let losses_at_open = 0;
+        if map.has_lost_since(losses_at_open) {
             return Err(Failure::new(
                 format!("not all of {shown} can be read: it was truncated, or its disk is failing"),
                 "The output is incomplete.",
@@ -87,9 +88,9 @@ impl JournalArgs {
         })
     }
 
-    /// Saves the edited files in the new directory `to`. Returns the exit status; `None` if `bytes`
+    /// Saves the edited files in the new `directory`. Returns the exit status; `None` if `bytes`
     /// are not a journal.
-    fn save(&self, bytes: &[u8], to: &Path) -> Result<Option<u8>> {
+    fn save(&self, bytes: &[u8], directory: &Path) -> Result<Option<u8>> {
         let Some(mut reader) = Reader::new(bytes) else {
             return match journal::without_header(bytes) {
                 Some(_) => Err(refusals::headless(&self.journal)),
@@ -109,9 +110,13 @@ impl JournalArgs {
             ));
         }
         let keyring = keys.as_deref().map(|keys| keys as &dyn Keyring);
-        let SavedCounts { whole, partial } = content::save(reader.again(), keyring, to)?;
-        let count = |files| plural::count(files, "file");
-        say(&format!("saved {} in {}", count(whole), to.maybe_quote()));
+        let SavedCounts { whole, partial } = content::save(reader.again(), keyring, directory)?;
+        let count_files = |files| plural::count(files, "file");
+        say(&format!(
+            "saved {} in {}",
+            count_files(whole),
+            directory.maybe_quote()
+        ));
         if reader.origin().values_json {
             say(&"binary values are saved as JSON: store them with boltfs put --values json");
         }
@@ -119,8 +124,8 @@ impl JournalArgs {
             log::warn!(
                 "the journal has only the changed bytes of {}: they are saved in {}, with zeros in \
                  place of the others",
-                count(partial),
-                to.join(PARTIAL).maybe_quote()
+                count_files(partial),
+                directory.join(PARTIAL).maybe_quote()
             );
         }
         // The reader finds damage only when it reaches it.
@@ -164,31 +169,31 @@ impl Printer<'_> {
     /// Prints a whole journal. Returns the exit status; `None` if it is not a journal.
     fn print_journal(&mut self, bytes: &[u8]) -> io::Result<Option<u8>> {
         let Some(mut reader) = Reader::new(bytes) else {
-            let Some(found) = journal::without_header(bytes) else {
+            let Some(search) = journal::without_header(bytes) else {
                 return Ok(None);
             };
             writeln!(
                 self.out,
                 "DAMAGED at its start: the transaction that these edits are based on is unknown"
             )?;
-            self.print_after_damage(found)?;
+            self.print_after_damage(search)?;
             return Ok(Some(FAILURE));
         };
         let origin = reader.origin();
-        let shown = if origin.raw {
+        let value_form = if origin.raw {
             ", values as stored"
         } else if origin.values_json {
             ", with --values json"
         } else {
             ""
         };
-        let raised = match origin.bump {
+        let bump = match origin.bump {
             0 => String::new(),
             by => format!(", with --bump-revision {by} --mark-compacted"),
         };
         writeln!(
             self.out,
-            "edits of transaction {}{shown}{raised}:",
+            "edits of transaction {}{value_form}{bump}:",
             origin.txid
         )?;
         for op in reader.by_ref() {
@@ -210,15 +215,15 @@ impl Printer<'_> {
         Ok(Some(SUCCESS))
     }
 
-    fn print_after_damage(&mut self, mut found: JournalSearch<'_>) -> io::Result<()> {
+    fn print_after_damage(&mut self, mut search: JournalSearch<'_>) -> io::Result<()> {
         writeln!(
             self.out,
             "Edits found after the damage (some may be missing, and paths may be wrong):"
         )?;
-        for op in found.by_ref() {
+        for op in search.by_ref() {
             self.print_op("? ", &op)?;
         }
-        if found.gave_up() {
+        if search.gave_up() {
             writeln!(self.out, "? …")?;
         }
         Ok(())

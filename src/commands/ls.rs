@@ -85,11 +85,11 @@ impl LsArgs {
             .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
         let vfs = store.vfs();
         let mut list = List {
-            request: &self,
+            args: &self,
             vfs: &vfs,
             out: BufWriter::new(io::stdout().lock()),
             colours: wants_colours(),
-            written: Ok(()),
+            write_result: Ok(()),
         };
         let mut status = SUCCESS;
         let mut report = |failure: Failure| {
@@ -110,46 +110,48 @@ impl LsArgs {
             list.print_tree(&store, entry, &mut report);
         }
         let List {
-            written, mut out, ..
+            write_result,
+            mut out,
+            ..
         } = list;
-        printed(written.and_then(|()| out.flush()))?;
+        printed(write_result.and_then(|()| out.flush()))?;
         Ok(status)
     }
 }
 
 struct List<'a> {
-    request: &'a LsArgs,
+    args: &'a LsArgs,
     vfs: &'a Vfs,
     out: BufWriter<io::StdoutLock<'a>>,
     colours: bool,
     /// The first write error. Nothing more is printed after it.
-    written: io::Result<()>,
+    write_result: io::Result<()>,
 }
 
 impl List<'_> {
     /// Prints a key, or the contents of a bucket.
     fn print_tree(&mut self, store: &Store, entry: PathEntry, report: &mut dyn FnMut(Failure)) {
-        if !entry.is_bucket() || self.request.directory {
+        if !entry.is_bucket() || self.args.directory {
             self.print_entry(&entry);
             return;
         }
         let mut buckets = vec![entry];
         while let Some(bucket) = buckets.pop()
-            && self.written.is_ok()
+            && self.write_result.is_ok()
         {
-            let first = buckets.len();
-            let listed = for_each_child(self.vfs, &bucket, &mut |entry| {
+            let first_child = buckets.len();
+            let list_result = for_each_child(self.vfs, &bucket, &mut |entry| {
                 self.print_entry(&entry);
-                if entry.is_bucket() && self.request.recursive {
+                if entry.is_bucket() && self.args.recursive {
                     buckets.push(entry);
                 }
-                self.written.is_ok()
+                self.write_result.is_ok()
             });
             // `buckets` is a stack: visit the first nested bucket next.
-            if let Some(inside) = buckets.get_mut(first..) {
-                inside.reverse();
+            if let Some(children) = buckets.get_mut(first_child..) {
+                children.reverse();
             }
-            if let Err(e) = listed {
+            if let Err(e) = list_result {
                 report(vfs_failure(store, &bucket.display_path(), &e));
             }
         }
@@ -166,11 +168,11 @@ impl List<'_> {
         } else {
             line(&path)
         };
-        self.written = if self.request.json {
+        self.write_result = if self.args.json {
             let object = as_json(self.vfs, entry)
                 .unwrap_or_else(|e| json!({ "path": entry.path, "error": e.to_string() }));
             writeln!(self.out, "{object}")
-        } else if self.request.long {
+        } else if self.args.long {
             let length = self.length(entry);
             writeln!(self.out, "{length:>12}  {shown}")
         } else {
@@ -182,7 +184,7 @@ impl List<'_> {
     fn length(&self, entry: &PathEntry) -> String {
         if entry.is_bucket() {
             "-".to_owned()
-        } else if self.request.human_readable {
+        } else if self.args.human_readable {
             size(entry.attr.size)
         } else {
             entry.attr.size.to_string()

@@ -80,25 +80,25 @@ impl RedactArgs {
             key_files: self.encryption.key_files,
             options: self.wal.open_options(&self.lock),
         };
-        let done = request.run()?;
-        for (why, count) in &done.undecoded.values {
+        let outcome = request.run()?;
+        for (why, count) in &outcome.undecoded.values {
             let values = plural::subject(*count, "value");
             say(&format!(
                 "{values} {why}: nothing but the name is left there"
             ));
         }
-        done.undecoded.advice.iter().for_each(say);
+        outcome.undecoded.advice.iter().for_each(say);
         say(&format!(
             "{} is a copy of {} where {} replaced. Key names are unchanged: review them before \
              you send it",
-            done.output.maybe_quote(),
-            done.database.maybe_quote(),
-            plural::subject(done.replaced, "value"),
+            outcome.output.maybe_quote(),
+            outcome.database.maybe_quote(),
+            plural::subject(outcome.replaced, "value"),
         ));
         if !self.all {
-            say(&describe_unredacted(&done.remaining));
+            say(&describe_unredacted(&outcome.remaining));
         }
-        Ok(finish_copy(done.is_inexact))
+        Ok(finish_copy(outcome.is_inexact))
     }
 }
 

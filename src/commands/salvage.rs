@@ -23,7 +23,7 @@ const COMPLETE: u8 = 0;
 const INCOMPLETE: u8 = 1;
 
 /// Maximum number of printed lines of each kind. The `--report` file has all of them.
-const SHOWN: usize = 10;
+const MAX_SHOWN_LINES: usize = 10;
 
 /// Recover the readable data of a damaged database
 ///
@@ -114,12 +114,12 @@ fn describe_directory(salvaged: &SalvagedDirectory) -> String {
 
 /// Lists the losses, and describes the new file.
 fn describe_file(salvaged: &SalvagedFile) -> String {
-    let lost = &salvaged.lost;
+    let losses = &salvaged.lost;
     let mut lines = Vec::new();
-    add_capped(&mut lines, &lost.missing, ToString::to_string);
-    add_capped(&mut lines, &lost.older, String::clone);
-    let folder = show_path(std::slice::from_ref(&lost.lost_and_found));
-    add_capped(&mut lines, &lost.strays, |stray| {
+    add_capped(&mut lines, &losses.missing, ToString::to_string);
+    add_capped(&mut lines, &losses.older, String::clone);
+    let folder = show_path(std::slice::from_ref(&losses.lost_and_found));
+    add_capped(&mut lines, &losses.strays, |stray| {
         format!("{folder}/{stray}")
     });
     lines.extend(describe_candidates(&salvaged.start));
@@ -129,11 +129,11 @@ fn describe_file(salvaged: &SalvagedFile) -> String {
         size(salvaged.size),
         salvaged.database.maybe_quote(),
         salvaged.txid,
-        lost.verdict()
+        losses.verdict()
     ));
-    if !lost.damaged_buckets.is_empty() {
-        let buckets = &lost.damaged_buckets;
-        let total = lost.damaged_buckets.len();
+    if !losses.damaged_buckets.is_empty() {
+        let buckets = &losses.damaged_buckets;
+        let total = losses.damaged_buckets.len();
         lines.push(format!(
             "Buckets that may be stale or incomplete: {}. A stale page in another bucket \
              cannot be ruled out.",
@@ -143,7 +143,7 @@ fn describe_file(salvaged: &SalvagedFile) -> String {
     if let Some(report) = &salvaged.report {
         lines.push(format!("Full list as JSON: {}", report.maybe_quote()));
     }
-    if !lost.is_complete() {
+    if !losses.is_complete() {
         lines.push(lost_writes::COPY_DATA_DIRECTORY.to_owned());
     }
     lines.push(String::new());
@@ -152,7 +152,7 @@ fn describe_file(salvaged: &SalvagedFile) -> String {
 
 /// Lists the candidate root pages, for a file without a usable meta page.
 fn describe_candidates(start: &Start) -> Vec<String> {
-    let lost = match start.doubt {
+    let cause = match start.doubt {
         Some(Doubt::NoMeta) => "both meta pages are lost",
         _ => "the last root page is lost",
     };
@@ -170,18 +170,18 @@ fn describe_candidates(start: &Start) -> Vec<String> {
                 ""
             };
             format!(
-                "{lost}: --root {} gives {} keys and buckets, {holes}{taken}",
+                "{cause}: --root {} gives {} keys and buckets, {holes}{taken}",
                 candidate.page, candidate.elements
             )
         })
         .collect()
 }
 
-/// Adds a line for each of the first [`SHOWN`] items, and one that counts the rest.
+/// Adds a line for each of the first [`MAX_SHOWN_LINES`] items, and one that counts the rest.
 fn add_capped<T>(lines: &mut Vec<String>, items: &[T], line: impl Fn(&T) -> String) {
-    lines.extend(items.iter().take(SHOWN).map(line));
-    if items.len() > SHOWN {
-        let more = items.len() - SHOWN;
+    lines.extend(items.iter().take(MAX_SHOWN_LINES).map(line));
+    if items.len() > MAX_SHOWN_LINES {
+        let more = items.len() - MAX_SHOWN_LINES;
         lines.push(format!("… and {more} more: --report FILE has all"));
     }
 }

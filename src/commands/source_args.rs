@@ -90,12 +90,12 @@ impl SnapshotArgs {
 
 const FORCE_HELP: &str = "Commit even if boltfs would refuse (--help lists the cases)";
 
-/// Returns the long help of `--force`. `own` lists the cases that only one command has.
-pub fn force_long_help(own: &str) -> String {
+/// Returns the long help of `--force`. `extra_cases` lists the cases that only one command has.
+pub fn force_long_help(extra_cases: &str) -> String {
     format!(
         "Commit even if boltfs would refuse\n\n\
          This overrides all of these refusals at once:\n\
-         {own}\
+         {extra_cases}\
          - etcd or kube-apiserver could not read the result\n\
          - a Kubernetes object is at the wrong key, or needs a running kube-apiserver\n\
          - a newer commit whose meta page is damaged would be destroyed\n\

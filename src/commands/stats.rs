@@ -32,7 +32,7 @@ const COMPLETE: u8 = 0;
 const INCOMPLETE: u8 = 1;
 
 /// Maximum number of buckets in the table. JSON output has all of them.
-const SHOWN: usize = 40;
+const MAX_SHOWN_BUCKETS: usize = 40;
 
 /// Show space usage: buckets, pages, large values
 ///
@@ -78,21 +78,22 @@ impl StatsArgs {
             .open(&path, Access::Read, WalMode::Leave, &options)?;
         let snapshot = opened.snapshot;
         warn_of_edits(&path);
-        let (names, bucket) = match &self.bucket {
+        let (bucket_keys, bucket) = match &self.bucket {
             Some(bucket) => find_bucket(&path, &snapshot, bucket)?,
             None => (Vec::new(), snapshot.root()),
         };
         let progress = Progress::shown(&path);
         let mut advance = progress.of(Phase::Reading);
         let stats = stats(bucket, &mut |read| advance(read, snapshot.meta().hwm));
-        if snapshot.map().has_lost_since(0) && snapshot.map().cut().is_some() {
+        let losses_at_open = 0;
+        if snapshot.map().has_lost_since(losses_at_open) && snapshot.map().cut().is_some() {
             let what = format!("{} was truncated by another program", path.maybe_quote());
             return Err(Failure::new(what, "Stop that program, and try again."));
         }
         let report = StatsReport {
             path: &path,
             snapshot: &snapshot,
-            names,
+            bucket_keys,
             stats: &stats,
         };
         let text = if self.json {
@@ -118,26 +119,30 @@ fn find_bucket<'a>(
     let advice = format!("See its buckets: boltfs stats {}", database.maybe_quote());
     let failure =
         |what: &str| Failure::new(format!("{} {what}", database.maybe_quote()), advice.clone());
-    let damaged = |e| failure(&format!("is damaged on the way to {shown}: {e}"));
-    let mut names = Vec::new();
+    let damage_failure = |e| failure(&format!("is damaged on the way to {shown}: {e}"));
+    let mut bucket_keys = Vec::new();
     let mut current = snapshot.root();
     let bucket_path = bucket_path.as_os_str().as_encoded_bytes();
     for name in bucket_path
         .split(|&b| b == b'/')
         .filter(|name| !name.is_empty())
     {
-        let missing = || failure(&format!("has no bucket {shown}"));
-        let key = key_of(current, name, Parent::root_if(names.is_empty())).ok_or_else(missing)?;
-        let element = current.get(&key).map_err(damaged)?.ok_or_else(missing)?;
+        let missing_failure = || failure(&format!("has no bucket {shown}"));
+        let key = key_of(current, name, Parent::root_if(bucket_keys.is_empty()))
+            .ok_or_else(missing_failure)?;
+        let element = current
+            .get(&key)
+            .map_err(damage_failure)?
+            .ok_or_else(missing_failure)?;
         if !element.is_bucket() {
             return Err(failure(&format!(
                 "has a key {shown}, which is not a bucket"
             )));
         }
-        current = current.sub_bucket(&element).map_err(damaged)?;
-        names.push(key);
+        current = current.sub_bucket(&element).map_err(damage_failure)?;
+        bucket_keys.push(key);
     }
-    Ok((names, current))
+    Ok((bucket_keys, current))
 }
 
 /// Returns the key in `bucket` whose file name is `name`.
@@ -158,40 +163,40 @@ struct StatsReport<'a> {
     path: &'a Path,
     snapshot: &'a Snapshot,
     /// The keys from the root to the selected bucket.
-    names: Vec<Vec<u8>>,
+    bucket_keys: Vec<Vec<u8>>,
     stats: &'a Stats<'a>,
 }
 
 /// The pages of a file that hold no content.
-struct Unused {
+struct UnusedPages {
     /// Number of unreferenced pages.
     free: u64,
     /// Number of pages of the stored freelist.
-    list: u64,
+    freelist: u64,
 }
 
 impl StatsReport<'_> {
     fn is_whole_file(&self) -> bool {
-        self.names.is_empty()
+        self.bucket_keys.is_empty()
     }
 
-    /// Returns the keys from the root to `below`, which is relative to the selected bucket.
-    fn full_keys<'k>(&'k self, below: &[&'k [u8]]) -> Vec<&'k [u8]> {
-        self.names
+    /// Returns the keys from the root to `relative_path`, which starts at the selected bucket.
+    fn full_keys<'k>(&'k self, relative_path: &[&'k [u8]]) -> Vec<&'k [u8]> {
+        self.bucket_keys
             .iter()
             .map(|name| &name[..])
-            .chain(below.iter().copied())
+            .chain(relative_path.iter().copied())
             .collect()
     }
 
-    /// Returns the path of `below` in a mount.
-    fn mount_path(&self, below: &[&[u8]]) -> String {
-        name::path(self.full_keys(below).into_iter())
+    /// Converts `relative_path` to a path in a mount.
+    fn mount_path(&self, relative_path: &[&[u8]]) -> String {
+        name::path(self.full_keys(relative_path).into_iter())
     }
 
-    /// Returns the etcd key and revision of `below`, if that element is an MVCC record.
-    fn etcd_key(&self, below: &[&[u8]]) -> Option<(String, Revision)> {
-        let [KEY_BUCKET, record] = self.full_keys(below)[..] else {
+    /// Returns the etcd key and revision of `relative_path`, if that element is an MVCC record.
+    fn etcd_key(&self, relative_path: &[&[u8]]) -> Option<(String, Revision)> {
+        let [KEY_BUCKET, record] = self.full_keys(relative_path)[..] else {
             return None;
         };
         let records = bucket(self.snapshot, KEY_BUCKET).ok().flatten()?;
@@ -204,16 +209,16 @@ impl StatsReport<'_> {
         Some((key, record.key.revision))
     }
 
-    fn unused_pages(&self) -> Unused {
+    fn unused_pages(&self) -> UnusedPages {
+        const META_PAGES: u64 = 2;
         let meta = self.snapshot.meta();
-        let list = self
+        let freelist = self
             .snapshot
             .run(meta.freelist)
             .map_or(0, |(header, _)| u64::from(header.overflow) + 1);
-        let in_use = self.stats.reached.len().saturating_add(list);
-        // The first two pages are the meta pages.
-        let free = meta.hwm.saturating_sub(2).saturating_sub(in_use);
-        Unused { free, list }
+        let in_use = self.stats.reached.len().saturating_add(freelist);
+        let free = meta.hwm.saturating_sub(META_PAGES).saturating_sub(in_use);
+        UnusedPages { free, freelist }
     }
 
     /// Returns the length that the file would have after compaction, in bytes.
@@ -237,10 +242,10 @@ impl StatsReport<'_> {
 
     fn text(&self) -> String {
         let rows = self.rows();
-        let (shown, others) = rows.split_at(rows.len().min(SHOWN));
+        let (shown_rows, omitted_rows) = rows.split_at(rows.len().min(MAX_SHOWN_BUCKETS));
         let head = ["keys", "in keys", "in values", "pages", "overflow", "full"];
         let mut table = vec![(head.map(str::to_owned), "bucket".to_owned())];
-        for row in shown {
+        for row in shown_rows {
             let name = self.mount_path(&[row.name]);
             let pages = if row.is_inline {
                 "inline".to_owned()
@@ -263,8 +268,8 @@ impl StatsReport<'_> {
         };
         table.push((self.cells(total, total.pages().to_string()), total_label));
         let mut text = right_aligned(&table);
-        if !others.is_empty() {
-            let more = count(others.len() as u64, "smaller bucket");
+        if !omitted_rows.is_empty() {
+            let more = count(omitted_rows.len() as u64, "smaller bucket");
             text.push_str(&format!("{more} not shown: --json has all\n"));
         }
         if !self.stats.largest.is_empty() {
@@ -302,15 +307,15 @@ impl StatsReport<'_> {
     fn describe_file(&self) -> String {
         let path = self.path.maybe_quote();
         let len = self.snapshot.file_len();
-        let Unused { free, list } = self.unused_pages();
+        let UnusedPages { free, freelist } = self.unused_pages();
         let page_size = self.snapshot.page_size();
         let at_most = match self.stats.damaged {
             0 => "",
             _ => "at most ",
         };
         let mut text = format!(
-            "{path}: {} in {} pages of {page_size} bytes: {at_most}{free} free ({}), {list} for \
-             the freelist.",
+            "{path}: {} in {} pages of {page_size} bytes: {at_most}{free} free ({}), {freelist} \
+             for the freelist.",
             size(len),
             self.snapshot.meta().hwm,
             size(free.saturating_mul(page_size as u64)),
@@ -372,12 +377,12 @@ impl StatsReport<'_> {
             "damage": stats.damage.iter().map(ToString::to_string).collect::<Vec<_>>(),
         });
         if self.is_whole_file() {
-            let Unused { free, list } = self.unused_pages();
+            let UnusedPages { free, freelist } = self.unused_pages();
             value["file"] = json!({
                 "bytes": self.snapshot.file_len(),
                 "pages": self.snapshot.meta().hwm,
                 "free_pages": free,
-                "freelist_pages": list,
+                "freelist_pages": freelist,
                 "compacted_bytes": self.compacted_len(),
             });
         }

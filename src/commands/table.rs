@@ -5,11 +5,11 @@
 /// the headings of `--help`. Append `or_trouble` to a command whose exit statuses 0 and 1 are
 /// answers, so that a failure exits with 2.
 macro_rules! commands {
-    ($name:ident { $($(#[$how:meta])* $word:ident($arguments:ty) $($failed:ident)?,)* }) => {
+    ($name:ident { $($(#[$attr:meta])* $word:ident($arguments:ty) $($handler:ident)?,)* }) => {
         // A doc comment here would become the help.
         #[derive(Debug, clap::Subcommand)]
         pub enum $name {
-            $($(#[$how])* $word($arguments),)*
+            $($(#[$attr])* $word($arguments),)*
         }
 
         impl $name {
@@ -21,7 +21,7 @@ macro_rules! commands {
                 match self {
                     $($name::$word(arguments) => {
                         let status = arguments.run();
-                        $(let status = Ok($failed(status));)?
+                        $(let status = Ok($handler(status));)?
                         status
                     })*
                 }
@@ -29,10 +29,10 @@ macro_rules! commands {
         }
     };
     ($name:ident {
-        $($group:literal { $($(#[$how:meta])* $word:ident($arguments:ty) $($failed:ident)?,)* })*
+        $($group:literal { $($(#[$attr:meta])* $word:ident($arguments:ty) $($handler:ident)?,)* })*
     }) => {
         crate::commands::table::commands!($name {
-            $($($(#[$how])* $word($arguments) $($failed)?,)*)*
+            $($($(#[$attr])* $word($arguments) $($handler)?,)*)*
         });
 
         impl $name {

@@ -75,12 +75,14 @@ impl ValueArgs {
 
     /// Returns the two's complement of `number` if it fits, signed or unsigned.
     fn bits_of(&self, number: i128) -> Result<u64> {
-        let end = 1i128 << (8 * self.bytes);
-        if !(-end / 2..end).contains(&number) {
+        let bits = 8 * self.bytes;
+        let min_signed = -(1i128 << (bits - 1));
+        let max_unsigned = (1i128 << bits) - 1;
+        if !(min_signed..=max_unsigned).contains(&number) {
             let length = count(self.bytes.into(), "byte");
             return Err(Failure::new(
                 format!("{number} does not fit into {length}"),
-                format!("Give a number from {} to {}.", -end / 2, end - 1),
+                format!("Give a number from {min_signed} to {max_unsigned}."),
             ));
         }
         Ok(number as u64)

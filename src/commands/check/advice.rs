@@ -33,7 +33,9 @@ impl Situation<'_> {
         match cure {
             Cure::Keep => self.advise_keeping(&mut lines),
             Cure::RollBack(rollback) => self.advise_rollback(rollback, &mut lines),
-            Cure::Salvage(excessive) => self.advise_salvage(excessive.as_deref(), &mut lines),
+            Cure::Salvage(excessive_rollback) => {
+                self.advise_salvage(excessive_rollback.as_deref(), &mut lines)
+            }
         }
         lines
     }
@@ -130,9 +132,9 @@ impl Situation<'_> {
         ));
     }
 
-    fn advise_salvage(&self, excessive: Option<&Rollback>, lines: &mut Vec<String>) {
+    fn advise_salvage(&self, excessive_rollback: Option<&Rollback>, lines: &mut Vec<String>) {
         let keys = count(self.examination.report.counts.keys, "key");
-        lines.push(match excessive {
+        lines.push(match excessive_rollback {
             Some(rollback) => format!(
                 "{keys} can be read. A rollback to {} would leave only {}.",
                 lost_writes::describe_state(rollback),

@@ -21,10 +21,12 @@ use crate::open::{self, Options};
 use crate::store::copy::snapshot_hash;
 use crate::store::database::OpenMode;
 
-/// The number of keys of each kind in `advice` of the JSON output. Its `plan` has all.
+/// The number of keys of each kind that the JSON field `advice` lists. `plan` lists all keys.
 const SHOWN_KEYS: usize = 10;
 /// The number of faults that are listed.
 const SHOWN_FAULTS: usize = 3;
+/// The number of lines reserved for a warning that a lower module may have logged.
+const LOGGED_LINES: usize = 1;
 
 /// The verdict on a data directory.
 #[derive(Default)]
@@ -88,13 +90,14 @@ impl DirectoryVerdict {
             recover(files, &diagnosis, recovery, &progress).map(|recovered| recovered.plan)
         };
         let mut plan = plan_with(&options.wal)?;
-        // The description must be that of the state which the printed command writes.
-        let needed = plan.wal_options_with_uncommitted(&options.wal);
-        if needed != options.wal {
-            plan = plan_with(&needed)?;
+        // The advised command may add --include-uncommitted. Plan again with its options, so that
+        // the report describes what that command writes.
+        let repair_wal_options = plan.wal_options_with_uncommitted(&options.wal);
+        if repair_wal_options != options.wal {
+            plan = plan_with(&repair_wal_options)?;
         }
         Ok(DirectoryVerdict {
-            next_step: plan.next_step(&Invocation::new(path, &needed)),
+            next_step: plan.next_step(&Invocation::new(path, &repair_wal_options)),
             plan: Some(plan),
             database,
             faults: diagnosis.faults,
@@ -156,8 +159,8 @@ impl DirectoryVerdict {
             .iter()
             .map(|fault| format!("error: {}", fault.cause));
         lines.extend(fit(causes.collect(), SHOWN_FAULTS, "--json"));
-        // One line is left for a warning of a lower module.
-        let free_lines = MAX_LINES.saturating_sub(lines.len() + self.next_step.len() + 1);
+        let used_lines = lines.len() + self.next_step.len() + LOGGED_LINES;
+        let free_lines = MAX_LINES.saturating_sub(used_lines);
         lines.extend(plan.findings(free_lines, "--json"));
         lines.extend_from_slice(&self.next_step);
         lines.join("\n") + "\n"
@@ -165,13 +168,13 @@ impl DirectoryVerdict {
 
     /// Adds the verdict to `result`, the JSON of the database file or an empty object.
     pub fn add_to(&self, path: &Path, result: &mut Value) {
-        let findings = self.faults.iter().map(|fault| {
+        let fault_findings = self.faults.iter().map(|fault| {
             json!({"severity": "error", "layer": "data directory", "place": null, "bucket": null,
                 "page": null, "message": fault.cause})
         });
-        let listed = result["findings"].as_array().cloned().unwrap_or_default();
+        let file_findings = result["findings"].as_array().cloned().unwrap_or_default();
         let errors = result["errors"].as_u64().unwrap_or(0) + self.faults.len() as u64;
-        result["findings"] = findings.chain(listed).collect();
+        result["findings"] = fault_findings.chain(file_findings).collect();
         result["errors"] = json!(errors);
         result["database"] = json!(path.to_string_lossy());
         if let Some(plan) = &self.plan {

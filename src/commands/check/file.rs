@@ -28,7 +28,7 @@ pub(super) struct FileCheck {
     /// The next steps, one per line.
     pub advice: Vec<String>,
     /// The file is checked as a part of its data directory.
-    is_of_directory: bool,
+    is_in_data_directory: bool,
 }
 
 impl FileCheck {
@@ -44,7 +44,8 @@ impl FileCheck {
         let progress = Progress::shown(path);
         let examination = lost_writes::examine(&state, &progress);
         let cure = lost_writes::cure(&state, &examination, options.state.meta, &progress);
-        if state.map().has_lost_since(0) && state.map().cut().is_some() {
+        let losses_at_open = 0;
+        if state.map().has_lost_since(losses_at_open) && state.map().cut().is_some() {
             let shown = path.maybe_quote();
             return Err(Failure::new(
                 format!("{shown} was truncated by another program while it was checked"),
@@ -60,7 +61,7 @@ impl FileCheck {
         Ok(FileCheck {
             advice: situation.advice(&cure),
             etcd: EtcdReport::check(&state, keys).unwrap_or_default(),
-            is_of_directory: open::whole_directory(path, options).is_some(),
+            is_in_data_directory: open::whole_directory(path, options).is_some(),
             state,
             examination,
             cure,
@@ -77,7 +78,7 @@ impl FileCheck {
 
     /// Returns the findings, the verdict and the advice.
     pub fn text(&self, path: &Path) -> String {
-        if self.is_of_directory {
+        if self.is_in_data_directory {
             return self.text_for_directory(path);
         }
         let findings = &self.examination.report.findings;

@@ -47,7 +47,7 @@ pub(super) fn report_json(
 ) -> Value {
     let findings = &report.findings;
     let counts = &report.counts;
-    let listed = findings
+    let all_findings = findings
         .iter()
         .map(|f| bbolt_finding(f.severity(), &f.place, f.pgid, &f.text))
         .chain(etcd.findings.iter().map(etcd_finding));
@@ -57,7 +57,7 @@ pub(super) fn report_json(
         "meta": state.slot(),
         "errors": findings.count(Severity::Error) + etcd.errors,
         "warnings": findings.count(Severity::Warning) + etcd.warnings,
-        "findings": listed.collect::<Vec<_>>(),
+        "findings": all_findings.collect::<Vec<_>>(),
         "omitted": findings.dropped() + etcd.omitted(),
         "buckets": counts.buckets + counts.inline_buckets,
         "keys": counts.keys,

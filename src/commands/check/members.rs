@@ -47,9 +47,11 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
 
     // The states of the members borrow their databases from these cells.
     let databases: Vec<_> = files.iter().map(|_| OnceCell::new()).collect();
-    // Each member is judged with all its requests; `Tail` decides about the last ones.
+    // Examine each member with its uncommitted requests. The comparison decides later whether
+    // the repair applies them.
     let mut options = options.clone();
     options.wal.include_uncommitted = true;
+    // All lists have one element for each path. A member is identified by its index in them.
     let mut members = Vec::new();
     let mut verdicts = Vec::new();
     let mut plans = Vec::new();
@@ -58,7 +60,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
             .as_ref()
             .map_err(Failure::clone)
             .and_then(|files| examine(path, files, database, &options))
-            .unwrap_or_else(|failure| Examined {
+            .unwrap_or_else(|failure| ExaminedMember {
                 state: MemberState::new(None, None, Health::Lossy),
                 verdict: MemberVerdict::Unchecked(failure),
                 plan: None,
@@ -69,7 +71,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     }
     identity::verify(paths, &directories, &members)?;
 
-    let checked = files
+    let checked_files = files
         .iter()
         .zip(&verdicts)
         .map(|(files, verdict)| match verdict {
@@ -78,7 +80,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
         });
     let planner = RepairPlanner {
         paths,
-        files: checked.collect(),
+        files: checked_files.collect(),
         options: &options,
     };
     let report = compare_members(&planner, members, verdicts, &plans)?;
@@ -109,8 +111,8 @@ fn exit_status(report: &MembersReport<'_>) -> u8 {
     }
 }
 
-/// Compares the members, and plans the repair of the best one. `plans` are those of the damaged
-/// members by themselves.
+/// Compares the members, and plans the repair of the best one. `plans` has, for each damaged
+/// member, the repair that uses no other member.
 fn compare_members<'a>(
     planner: &RepairPlanner<'a>,
     mut members: Vec<MemberState<'_>>,
@@ -142,8 +144,8 @@ fn compare_members<'a>(
     })
 }
 
-/// One directory by itself.
-struct Examined<'a> {
+/// The result of examining one directory without the others.
+struct ExaminedMember<'a> {
     state: MemberState<'a>,
     verdict: MemberVerdict,
     /// The plan of its repair, if it is damaged.
@@ -156,15 +158,16 @@ fn examine<'a>(
     files: &'a DirectoryFiles,
     database: &'a OnceCell<Option<Snapshot>>,
     options: &open::Options,
-) -> Result<Examined<'a>> {
+) -> Result<ExaminedMember<'a>> {
     let diagnosis = directory::DirectoryVerdict::examine_files(path, files, options)?;
+    // If the WAL has gaps, select its last run of entries.
     let wal = files.read_wal()?.continuing(u64::MAX);
     let wal = files.wal.is_some().then_some(wal);
-    let state = OpenOptions {
+    let open_options = OpenOptions {
         meta: None,
         allow_truncated: true,
     };
-    let open_damaged = || Snapshot::open(files.map.clone(), state).ok();
+    let open_damaged = || Snapshot::open(files.map.clone(), open_options).ok();
     let database =
         database.get_or_init(|| diagnosis.database.or_else(open_damaged).filter(is_etcd));
     let causes: Vec<_> = diagnosis
@@ -183,7 +186,7 @@ fn examine<'a>(
     } else {
         (Health::Lossy, MemberVerdict::Damaged(causes))
     };
-    Ok(Examined {
+    Ok(ExaminedMember {
         state: MemberState::new(wal, database.as_ref(), health),
         verdict,
         plan: diagnosis.plan,

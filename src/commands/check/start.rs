@@ -39,9 +39,9 @@ impl StartOutlook {
     }
 
     /// Adds the errors that keep etcd from serving to `report`. Returns the prediction and the next
-    /// steps, with those for etcd's records.
+    /// steps, including the advice on etcd's records.
     pub fn conclude(&self, report: &mut EtcdReport) -> Vec<String> {
-        let on_records = report.advice(&self.path, &self.wal);
+        let record_advice = report.advice(&self.path, &self.wal);
         let has_bad_records = report.errors > 0;
         for text in self.errors() {
             report.errors += 1;
@@ -62,18 +62,18 @@ impl StartOutlook {
 
         let mut advice = Vec::new();
         if let Some(obstacle) = self.obstacle() {
-            if has_bad_records && let Some(on_records) = on_records {
-                advice.push(on_records);
+            if has_bad_records && let Some(record_advice) = record_advice {
+                advice.push(record_advice);
             }
             advice.extend([obstacle.prediction, obstacle.next_step]);
             return advice;
         }
         let shown = self.path.maybe_quote();
-        let mut starts = on_records.unwrap_or(format!("etcd will start from {shown}."));
+        let mut prediction = record_advice.unwrap_or(format!("etcd will start from {shown}."));
         if let Some(version) = self.outlook.oldest_release {
-            starts.push_str(&format!(" It needs release {version} or newer."));
+            prediction.push_str(&format!(" It needs release {version} or newer."));
         }
-        advice.push(starts);
+        advice.push(prediction);
         if let Some(quorum) = self.describe_quorum() {
             advice.push(quorum);
         }
@@ -182,7 +182,8 @@ impl StartOutlook {
         ))
     }
 
-    /// Describes one alarm. CORRUPT comes first: `boltfs etcd compact` does not cure it.
+    /// Lists the active alarms, and gives advice on one of them. Any other alarm takes precedence
+    /// over NOSPACE, because `boltfs etcd compact` clears only that one.
     fn describe_alarms(&self) -> Vec<String> {
         let alarms = &self.outlook.alarms;
         let Some(first) = alarms.first() else {

@@ -14,7 +14,7 @@ use crate::view::visible::line;
 
 /// The number of former members that a warning names.
 const SHOWN_MEMBERS: usize = 3;
-/// A raft snapshot ends the replay of all earlier requests.
+/// The advice that forces a raft snapshot. etcd does not replay requests from before a snapshot.
 const TAKE_SNAPSHOT: &str = "restart each member once with --snapshot-count=1";
 
 /// The warning about one obstacle to an upgrade.
@@ -27,16 +27,16 @@ pub struct UpgradeWarning<'a> {
 impl<'a> UpgradeWarning<'a> {
     /// Returns the warnings for `outlook`. `path` and `wal` are the arguments of `check`.
     pub fn all(outlook: &'a Outlook, path: &Path, wal: &WalOptions) -> Vec<UpgradeWarning<'a>> {
-        let has_keys = |blocker: &Blocker| matches!(blocker, Blocker::V2Content { keys: 1.. });
+        let has_v2_keys = |blocker: &Blocker| matches!(blocker, Blocker::V2Content { keys: 1.. });
         let mut restore = format!(
             "boltfs etcd restore {0} {0} {1}--keep-revisions",
             path.maybe_quote(),
             wal.typed()
         );
-        if outlook.blockers.iter().any(has_keys) {
+        if outlook.blockers.iter().any(has_v2_keys) {
             restore.push_str(" --force");
         }
-        let warning = |blocker| {
+        let to_warning = |blocker| {
             let keeps_cluster = match blocker {
                 &Blocker::Learners(_) => outlook.peers.needed_for_quorum() == 0,
                 _ => outlook.peers.others.is_empty(),
@@ -46,7 +46,7 @@ impl<'a> UpgradeWarning<'a> {
                 command: keeps_cluster.then(|| restore.clone()),
             }
         };
-        outlook.blockers.iter().map(warning).collect()
+        outlook.blockers.iter().map(to_warning).collect()
     }
 
     /// Returns the warning as one line, which ends in the cure.

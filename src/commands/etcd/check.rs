@@ -58,7 +58,7 @@ pub struct EtcdReport {
     /// Errors that affect kube-apiserver but not etcd.
     kubernetes_errors: u64,
     /// Errors about objects at the wrong key, with which kube-apiserver still starts.
-    misplaced: u64,
+    placement_errors: u64,
 }
 
 impl EtcdReport {
@@ -72,10 +72,12 @@ impl EtcdReport {
         // The index and the check each read every record, so they run in parallel.
         let index = thread::scope(|scope| {
             let build = || Index::latest(snapshot);
-            let building = thread::Builder::new().spawn_scoped(scope, build);
+            let index_thread = thread::Builder::new().spawn_scoped(scope, build);
             check(snapshot, &mut |finding| report.add(&finding));
-            match building {
-                Ok(building) => building.join().unwrap_or_else(|panic| resume_unwind(panic)),
+            match index_thread {
+                Ok(index_thread) => index_thread
+                    .join()
+                    .unwrap_or_else(|panic| resume_unwind(panic)),
                 Err(_) => build(),
             }
         });
@@ -83,7 +85,7 @@ impl EtcdReport {
             let index = index.with_keys(snapshot, keys);
             report.add_encrypted(snapshot, &index);
             find_misplaced(snapshot, &index, &mut |key, misplaced| {
-                report.misplaced += 1;
+                report.placement_errors += 1;
                 report.add_error(key, &misplaced);
             });
         }
@@ -141,20 +143,20 @@ impl EtcdReport {
     /// ready.
     fn add_encrypted(&mut self, snapshot: &Snapshot, index: &Index) {
         let keys = index.keys();
-        let mut unchecked = 0;
+        let mut unchecked_values = 0;
         for kv in index.iter(snapshot) {
             match keys.decrypt(kv.key, kv.value) {
                 Ok(_) => {}
-                Err(DecryptError::Plugin(_)) => unchecked += 1,
-                Err(DecryptError::NoKey { .. }) if keys.is_empty() => unchecked += 1,
+                Err(DecryptError::Plugin(_)) => unchecked_values += 1,
+                Err(DecryptError::NoKey { .. }) if keys.is_empty() => unchecked_values += 1,
                 Err(error) => {
                     self.kubernetes_errors += 1;
                     self.add_error(kv.key, &error);
                 }
             }
         }
-        if unchecked > 0 {
-            let values = plural::subject(unchecked, "value");
+        if unchecked_values > 0 {
+            let values = plural::subject(unchecked_values, "value");
             let text = format!(
                 "{values} encrypted and not checked: give the cluster's key file with \
                  --encryption-config FILE"
@@ -170,8 +172,9 @@ impl EtcdReport {
     /// Returns the next step for the user, if there are findings.
     pub fn advice(&self, path: &Path, wal: &WalOptions) -> Option<String> {
         let shown = path.maybe_quote();
-        match (self.errors - self.misplaced, self.warnings) {
-            (0, _) if self.misplaced > 0 => Some(format!(
+        let startup_errors = self.errors - self.placement_errors;
+        match (startup_errors, self.warnings) {
+            (0, _) if self.placement_errors > 0 => Some(format!(
                 "etcd starts from {shown}, but kube-apiserver cannot serve the objects listed \
                  above: move each with `{} KEY NEW_KEY`, or remove it with `{} KEY`.",
                 wal.command("mv", path),

@@ -75,22 +75,22 @@ pub(super) fn state_at_revision(
     opened: Opened,
     revision: Option<i64>,
 ) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
-    let compacted = CompactionState::read(&opened.snapshot).compact_revision();
-    let Some(asked) = revision else {
+    let compact_revision = CompactionState::read(&opened.snapshot).compact_revision();
+    let Some(revision) = revision else {
         return Ok((opened.snapshot, None));
     };
-    let is_compacted = compacted.is_some_and(|oldest| asked < oldest);
+    let is_compacted = compact_revision.is_some_and(|oldest| revision < oldest);
     if !is_compacted {
         return Ok((opened.snapshot, None));
     }
     let (snapshot, range) = with_history(opened)?;
-    let Some(range) = range.filter(|range| range.first <= asked) else {
+    let Some(range) = range.filter(|range| range.first <= revision) else {
         return Ok((snapshot, None));
     };
-    if let Some(failure) = range.refusal(asked) {
+    if let Some(failure) = range.refusal(revision) {
         return Err(failure);
     }
-    log::warn!("revision {asked} is compacted in the database: it was rebuilt from the WAL");
+    log::warn!("revision {revision} is compacted in the database: it was rebuilt from the WAL");
     Ok((snapshot, Some(range)))
 }
 

@@ -120,9 +120,9 @@ impl Pair {
     }
 }
 
-fn read_input(request: &DecodeArgs) -> Result<Vec<u8>> {
+fn read_input(args: &DecodeArgs) -> Result<Vec<u8>> {
     let mut input = Vec::new();
-    let read = match &request.file {
+    let read = match &args.file {
         Some(path) => {
             File::open(path).and_then(|file| file.take(MAX_INPUT + 1).read_to_end(&mut input))
         }
@@ -138,7 +138,7 @@ fn read_input(request: &DecodeArgs) -> Result<Vec<u8>> {
             .read_to_end(&mut input),
     };
     read.map_err(|e| {
-        let from = request
+        let from = args
             .file
             .as_ref()
             .map_or("standard input".to_owned(), |path| {
@@ -188,17 +188,17 @@ fn parse_json_pairs(input: &[u8]) -> Option<Vec<Pair>> {
     // A stored value may be JSON too: only a response has a header with a revision.
     answer.get("header")?.get("revision")?;
     let kvs = answer.get("kvs").and_then(Value::as_array);
-    let bytes = |kv: &Value, name| {
+    let decode_field = |kv: &Value, name| {
         let text = kv.get(name).and_then(Value::as_str).unwrap_or_default();
         STANDARD.decode(text).ok()
     };
-    let pair = |kv| {
+    let decode_pair = |kv| {
         Some(Pair {
-            key: bytes(kv, "key")?,
-            value: bytes(kv, "value")?,
+            key: decode_field(kv, "key")?,
+            value: decode_field(kv, "value")?,
         })
     };
-    Some(kvs.into_iter().flatten().filter_map(pair).collect())
+    Some(kvs.into_iter().flatten().filter_map(decode_pair).collect())
 }
 
 /// Decrypts a value, and formats it as a mount would.

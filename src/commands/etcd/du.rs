@@ -8,6 +8,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::database_args::{DatabaseArgs, open_with_wal};
+use crate::commands::exit::failure_if;
 use crate::etcd::mvcc::usage::{Amount, KeyUsage, Usage, usage};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
@@ -17,7 +18,7 @@ use crate::view::table::right_aligned;
 use crate::view::visible::{self, line};
 
 /// Maximum number of rows in a table. JSON output has all of them.
-const ROWS: usize = 25;
+const MAX_ROWS: usize = 25;
 /// Number of keys in each top list.
 const TOP_KEYS: usize = 10;
 
@@ -83,7 +84,9 @@ impl DuArgs {
             ));
         }
         print(&text)?;
-        Ok(u8::from(report.damaged > 0 || opened.is_inexact_recovery()))
+        Ok(failure_if(
+            report.damaged > 0 || opened.is_inexact_recovery(),
+        ))
     }
 }
 
@@ -148,8 +151,8 @@ fn format_directory(directory: &str) -> String {
 }
 
 fn format_table(mut rows: Vec<(Amount, String)>, total: Option<Amount>) -> String {
-    let others = rows.len().saturating_sub(ROWS) as u64;
-    rows.truncate(ROWS);
+    let omitted_rows = rows.len().saturating_sub(MAX_ROWS) as u64;
+    rows.truncate(MAX_ROWS);
     if let Some(total) = total {
         rows.push((total, "(all)".to_owned()));
     }
@@ -165,10 +168,10 @@ fn format_table(mut rows: Vec<(Amount, String)>, total: Option<Amount>) -> Strin
         lines.push((cells, name));
     }
     let mut text = right_aligned(&lines);
-    if others > 0 {
+    if omitted_rows > 0 {
         text.push_str(&format!(
             "{} not shown: --json has all\n",
-            count(others, "smaller one")
+            count(omitted_rows, "smaller one")
         ));
     }
     text
@@ -186,7 +189,7 @@ fn usage_json(report: &Usage) -> Value {
         let names = json!({"directory": group.directory, "namespace": group.namespace});
         with_amount(names, &group.amount)
     });
-    let keys = |list: &[KeyUsage]| {
+    let keys_json = |list: &[KeyUsage]| {
         let list = list.iter().map(|usage| {
             let key = String::from_utf8_lossy(&usage.key);
             with_amount(json!({"key": key, "version": usage.version}), &usage.amount)
@@ -196,8 +199,8 @@ fn usage_json(report: &Usage) -> Value {
     json!({
         "total": with_amount(json!({}), &report.total),
         "groups": groups.collect::<Vec<_>>(),
-        "largest": keys(&report.largest),
-        "most_written": keys(&report.most_written),
+        "largest": keys_json(&report.largest),
+        "most_written": keys_json(&report.most_written),
         "damaged": report.damaged,
     })
 }

@@ -62,20 +62,20 @@ impl EncodeArgs {
         }
         let keys = read_keys(&self.encryption.key_files)?;
         let content = read_manifest(&self.file)?;
-        let refused = |why: &dyn std::fmt::Display| {
+        let refuse = |why: &dyn std::fmt::Display| {
             let next = "Nothing was printed. Correct it; `boltfs etcd decode` shows the format.";
             Failure::new(
                 format!("kube-apiserver could not read {shown}: {why}"),
                 next,
             )
         };
-        let value = encode_for_storage(&content).map_err(|e| refused(&e))?;
-        let object = object::read(&value).ok_or_else(|| refused(&"it is not an object"))?;
+        let value = encode_for_storage(&content).map_err(|e| refuse(&e))?;
+        let object = object::read(&value).ok_or_else(|| refuse(&"it is not an object"))?;
         let is_explicit_key = self.key.is_some();
         let key = match self.key {
             Some(key) => key,
             None => key_of(&object)
-                .ok_or_else(|| refused(&"it needs apiVersion, kind and metadata.name"))?,
+                .ok_or_else(|| refuse(&"it needs apiVersion, kind and metadata.name"))?,
         };
         let value = apply_server_defaults(&key, value, &object);
         if !self.force
@@ -153,10 +153,10 @@ fn find_problem(key: &str, value: &[u8], is_explicit_key: bool) -> Option<String
     let identity = Identity::of(&object);
     let parts = KeyParts::of(key.as_bytes(), &identity);
     let [default_root, ..] = ROOTS;
-    let known = ROOTS.into_iter().find(|root| key.starts_with(root));
+    let known_root = ROOTS.into_iter().find(|root| key.starts_with(root));
     let root = parts
         .map(|parts| parts.root)
-        .or(known)
+        .or(known_root)
         .unwrap_or(default_root);
     let location = Location::built_in(&identity);
     match placement::check(key, root, &identity, location.as_ref()) {

@@ -15,6 +15,7 @@ use self::selection::KeySelection;
 use super::database_args::{DatabaseArgs, open_with_wal, state_at_revision};
 use super::not_found::{SearchedHistory, explain_empty_namespace, explain_missing_key};
 use crate::bolt::Snapshot;
+use crate::commands::exit::failure_if;
 use crate::datadir::history::HistoryRange;
 use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::manifests::{ManifestScope, Manifests};
@@ -48,7 +49,7 @@ impl GetArgs {
 
         let opened = open_with_wal(&self.file)?;
         let is_inexact = opened.is_inexact_recovery();
-        let (snapshot, rebuilt) = state_at_revision(opened, self.revision)?;
+        let (snapshot, rebuilt_range) = state_at_revision(opened, self.revision)?;
         let mut index = build_index(&snapshot, self.revision)?;
         if output != Output::Raw {
             let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
@@ -59,23 +60,23 @@ impl GetArgs {
         }
 
         let selection = KeySelection::resolve(&self, &snapshot, &index);
-        let is_unknown =
-            rebuilt.is_some_and(|range| warn_of_unknown(&self, &range, index.revision()));
+        let has_unknown_values =
+            rebuilt_range.is_some_and(|range| warn_of_unknown(&self, &range, index.revision()));
         if index.damaged() > 0 {
             say(&damage_warning(&self.file, index.damaged()));
         }
         report_unmatched(&self, &selection, &snapshot, &index);
 
         let is_text = matches!(output, Output::Yaml | Output::Json);
-        let is_namespace = self.namespace.is_some() && !selection.has_kinds;
+        let is_whole_namespace = self.namespace.is_some() && !selection.has_kinds;
         let is_printed = if selection.positions.is_empty() && output != Output::Raw {
             false
-        } else if self.apply || (is_namespace && is_text) {
+        } else if self.apply || (is_whole_namespace && is_text) {
             self.print_manifests(&selection, &snapshot, &index, output)?
         } else {
             let pairs = read_all(&snapshot, &index, &selection.positions);
             match &pairs[..] {
-                [kv] if selection.is_one && !output.is_listing() => {
+                [kv] if selection.is_single_key && !output.is_listing() => {
                     values::print_named(&index, kv, output)?;
                     true
                 }
@@ -83,8 +84,8 @@ impl GetArgs {
             }
         };
         let is_complete =
-            is_printed && selection.is_complete() && index.damaged() == 0 && !is_unknown;
-        Ok(u8::from(!is_complete || is_inexact))
+            is_printed && selection.is_complete() && index.damaged() == 0 && !has_unknown_values;
+        Ok(failure_if(!is_complete || is_inexact))
     }
 
     /// Prints `pairs` as they are stored. Returns false if the format can show none of
@@ -111,12 +112,12 @@ impl GetArgs {
         index: &Index,
         output: Output,
     ) -> Result<bool> {
-        let mut selected = selection.positions.clone();
-        selected.sort_unstable();
+        let mut sorted_positions = selection.positions.clone();
+        sorted_positions.sort_unstable();
         let scope = ManifestScope {
             roots: &selection.roots,
             namespace: self.namespace.as_deref(),
-            only: (!self.keys.is_empty()).then_some(&selected),
+            only: (!self.keys.is_empty()).then_some(&sorted_positions),
             all: self.all,
         };
         let objects = Manifests::find(snapshot, index, scope);
@@ -125,17 +126,17 @@ impl GetArgs {
         }
         let is_listing = output.is_listing();
         if is_listing {
-            let listed = read_all(snapshot, index, &objects.positions);
-            self.print(&listed, scope.roots, index, output)?;
+            let pairs = read_all(snapshot, index, &objects.positions);
+            self.print(&pairs, scope.roots, index, output)?;
         } else {
             manifests::print(&objects, snapshot, index, output.form())?;
         }
-        let is_whole = manifests::report_omissions(&objects);
+        let are_all_printable = manifests::report_omissions(&objects);
         if !is_listing {
             manifests::advise(&objects);
             manifests::warn_of_clusters(&objects, scope.roots, snapshot, index);
         }
-        Ok(is_whole && !objects.positions.is_empty())
+        Ok(are_all_printable && !objects.positions.is_empty())
     }
 }
 
@@ -155,10 +156,12 @@ fn read_all<'a>(
 fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot, index: &Index) {
     let namespace = get.namespace.as_deref();
     let is_empty = get.keys.is_empty() && selection.positions.is_empty();
-    let past = LazyCell::new(|| SearchedHistory::open(&get.file, snapshot));
+    let history = LazyCell::new(|| SearchedHistory::open(&get.file, snapshot));
     if is_empty {
         say(&match namespace {
-            Some(namespace) => explain_empty_namespace(&past, index, &selection.roots, namespace),
+            Some(namespace) => {
+                explain_empty_namespace(&history, index, &selection.roots, namespace)
+            }
             None => format!("there is no key at revision {}", index.revision()),
         });
     }
@@ -166,7 +169,7 @@ fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot
         let searched_namespace = if selection.has_kinds { namespace } else { None };
         say(&explain_missing_key(
             snapshot,
-            &past,
+            &history,
             index,
             key,
             get.prefix,
@@ -192,18 +195,18 @@ fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot
 
 /// Warns about selected keys whose value at `revision` is unknown. Returns true if there are any.
 fn warn_of_unknown(get: &GetArgs, range: &HistoryRange, revision: i64) -> bool {
-    let is_asked = |key: &[u8]| {
-        let mut asked = get.keys.iter().map(|asked| asked.as_bytes());
+    let is_selected = |key: &[u8]| {
+        let mut args = get.keys.iter().map(|arg| arg.as_bytes());
         // An argument without a leading slash may be a kind, which can match any key.
-        get.keys.is_empty() || asked.any(|asked| key.starts_with(asked) || !asked.starts_with(b"/"))
+        get.keys.is_empty() || args.any(|arg| key.starts_with(arg) || !arg.starts_with(b"/"))
     };
     if let Some(warning) = range.unnamed_keys_warning(revision) {
         log::warn!("{warning}");
     }
-    let Some(unknown) = range.unknown_keys_warning(revision, is_asked) else {
+    let Some(warning) = range.unknown_keys_warning(revision, is_selected) else {
         return false;
     };
-    log::warn!("{unknown}");
+    log::warn!("{warning}");
     true
 }
 

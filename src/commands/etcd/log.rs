@@ -14,6 +14,7 @@ use self::format::ListedChange;
 use self::selection::LogSelection;
 use super::database_args::{DatabaseArgs, open_as_recorded, with_history};
 use crate::commands::args::KeyFileArgs;
+use crate::commands::exit::failure_if;
 use crate::datadir::history::{Unapplied, old_member};
 use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::selector::join_kind_and_names;
@@ -123,16 +124,16 @@ impl LogArgs {
             selection: LogSelection::new(&self.keys, &names, namespace, &snapshot, index.as_ref()),
             keys: &keys,
             out: BufWriter::new(io::stdout().lock()),
-            listed: 0,
-            undated: 0,
+            listed_count: 0,
+            undated_count: 0,
         };
-        let requested = match &unapplied {
+        let unapplied_writes = match &unapplied {
             Some(unapplied) => unapplied.writes()?,
             None => Vec::new(),
         };
-        let next = unapplied.as_ref().map_or(0, Unapplied::next_revision);
-        let printed = listing.print_requested(&requested, next, &changes);
-        match printed.and_then(|()| listing.print(&changes)) {
+        let next_revision = unapplied.as_ref().map_or(0, Unapplied::next_revision);
+        let print_result = listing.print_unapplied(&unapplied_writes, next_revision, &changes);
+        match print_result.and_then(|()| listing.print(&changes)) {
             Ok(()) => listing.report(),
             Err(e) if e.kind() == io::ErrorKind::BrokenPipe => {}
             Err(e) => return Err(Failure::new(format!("cannot print: {e}"), "Try again.")),
@@ -143,19 +144,19 @@ impl LogArgs {
             let compacted = range.compacted;
             log::info!("revisions {first} to {compacted} are compacted, and rebuilt from the WAL");
         }
-        if !requested.is_empty() {
+        if !unapplied_writes.is_empty() {
             log::warn!(
                 "the WAL has {} that cannot be replayed, marked \"not applied\": a request may \
                  have failed, and changes before it may be missing. {check}",
-                plural::count(requested.len() as u64, "later write")
+                plural::count(unapplied_writes.len() as u64, "later write")
             );
         }
         if changes.damaged > 0 {
             let places = plural::count(changes.damaged, "place");
             log::warn!("{places} of etcd's records cannot be read: changes are missing. {check}");
         }
-        Ok(u8::from(
-            is_inexact || changes.damaged > 0 || !requested.is_empty(),
+        Ok(failure_if(
+            is_inexact || changes.damaged > 0 || !unapplied_writes.is_empty(),
         ))
     }
 }
@@ -166,15 +167,15 @@ struct Listing<'a, W> {
     selection: LogSelection<'a>,
     keys: &'a EncryptionKeys,
     out: W,
-    listed: usize,
+    listed_count: usize,
     /// The number of listed changes that may be older than `--since`.
-    undated: u64,
+    undated_count: u64,
 }
 
 impl<W: Write> Listing<'_, W> {
     /// Prints the selected writes that were not applied. `revision` is the lowest that one of them
     /// can have created.
-    fn print_requested(
+    fn print_unapplied(
         &mut self,
         writes: &[RequestedWrite<'_>],
         revision: i64,
@@ -200,7 +201,7 @@ impl<W: Write> Listing<'_, W> {
                     ..KeyValue::default()
                 },
                 author: changes.authorship_of_later(key, write.value),
-                entry: Some(write.index),
+                wal_index: Some(write.index),
                 range_end: write.keys.end,
             };
             self.print_one(&change, || None)?;
@@ -223,7 +224,8 @@ impl<W: Write> Listing<'_, W> {
                 && let Some(time) = author.time
                 && author.is_exact
             {
-                // A change of any key that is known to be old shows that all earlier ones are old.
+                // Changes come newest first. Once a change of any key, selected or not, is well
+                // before `since`, all remaining changes are too.
                 if is_long_before(time, since) {
                     break;
                 }
@@ -238,7 +240,7 @@ impl<W: Write> Listing<'_, W> {
                 record: record.key,
                 kv: record.kv,
                 author,
-                entry: None,
+                wal_index: None,
                 range_end: &[],
             };
             self.print_one(&change, || changes.replaced_value(position))?;
@@ -247,35 +249,37 @@ impl<W: Write> Listing<'_, W> {
     }
 
     fn is_full(&self) -> bool {
-        self.args.number.is_some_and(|most| self.listed >= most)
+        self.args
+            .number
+            .is_some_and(|limit| self.listed_count >= limit)
     }
 
-    /// Prints one change. `before` returns the value that it replaced, if that is known.
+    /// Prints one change. `previous_value` returns the value that it replaced, if that is known.
     fn print_one<'v>(
         &mut self,
         change: &ListedChange<'_>,
-        before: impl FnOnce() -> Option<&'v [u8]>,
+        previous_value: impl FnOnce() -> Option<&'v [u8]>,
     ) -> io::Result<()> {
-        self.listed += 1;
+        self.listed_count += 1;
         // A change without a timestamp may be older than `--since`, too.
         if let Some(since) = self.args.since
             && change.author.time.is_none_or(|time| time < since)
         {
-            self.undated += 1;
+            self.undated_count += 1;
         }
         if self.args.json {
             return writeln!(self.out, "{}", change.as_json(self.args.patch));
         }
         writeln!(self.out, "{}", change.as_line())?;
         if self.args.patch {
-            change.print_patch(&mut self.out, before(), self.keys)?;
+            change.print_patch(&mut self.out, previous_value(), self.keys)?;
         }
         Ok(())
     }
 
     /// Explains an empty listing, and warns of the changes that `--since` cannot date.
     fn report(&self) {
-        if self.listed == 0 && !self.is_full() {
+        if self.listed_count == 0 && !self.is_full() {
             let mut message = "no change in the history matches".to_owned();
             if let Some(old) = old_member(&self.args.file.database) {
                 message.push_str(&format!(
@@ -285,10 +289,10 @@ impl<W: Write> Listing<'_, W> {
             }
             say(&message);
         }
-        if self.undated > 0 {
+        if self.undated_count > 0 {
             log::warn!(
                 "--since cannot date {}: they have no timestamp of their own, and may be older",
-                plural::count(self.undated, "listed change")
+                plural::count(self.undated_count, "listed change")
             );
         }
     }

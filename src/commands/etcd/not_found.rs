@@ -25,9 +25,10 @@ pub(super) struct SearchedHistory {
 }
 
 impl SearchedHistory {
-    /// Reads the history of `file`. If that fails, the history is that of `shown` alone.
-    pub(super) fn open(file: &DatabaseArgs, shown: &Snapshot) -> SearchedHistory {
-        let (snapshot, rebuilt) = open_with_history(file).unwrap_or_else(|_| (shown.clone(), None));
+    /// Reads the history of `file`. If that fails, only `fallback` is searched.
+    pub(super) fn open(file: &DatabaseArgs, fallback: &Snapshot) -> SearchedHistory {
+        let (snapshot, rebuilt) =
+            open_with_history(file).unwrap_or_else(|_| (fallback.clone(), None));
         SearchedHistory {
             snapshot,
             rebuilt,
@@ -38,8 +39,8 @@ impl SearchedHistory {
     fn find_deletion(&self, matches_key: impl Fn(&[u8]) -> bool, index: &Index) -> Option<Deleted> {
         let is_known = |key: &[u8], revision| {
             self.rebuilt.as_ref().is_none_or(|range| {
-                let mut unknown = range.uncertainty.unknown_keys(revision);
-                range.refusal(revision).is_none() && !unknown.any(|unknown| unknown == key)
+                let mut unknown_keys = range.uncertainty.unknown_keys(revision);
+                range.refusal(revision).is_none() && !unknown_keys.any(|other| other == key)
             })
         };
         history::deleted(&self.snapshot, matches_key, index.revision(), is_known)
@@ -73,7 +74,8 @@ impl SearchedHistory {
         }
     }
 
-    /// Appends to `message` the place of the history that a commit or a restore has ended.
+    /// Appends to `message` the path of the old member, if there is one. It holds the history from
+    /// before the last commit or restore.
     fn append_old_member_hint(&self, message: String) -> String {
         match &self.old_member {
             Some(old) => format!(
@@ -97,7 +99,7 @@ pub(super) fn selected_prefix(key: &[u8], by_prefix: bool) -> Vec<u8> {
 /// Explains a missing key: when it or the keys below it were deleted, or which key may be meant.
 pub(super) fn explain_missing_key(
     snapshot: &Snapshot,
-    past: &SearchedHistory,
+    history: &SearchedHistory,
     index: &Index,
     key: &[u8],
     by_prefix: bool,
@@ -105,46 +107,46 @@ pub(super) fn explain_missing_key(
 ) -> String {
     let shown = visible::key(key);
     let revision = index.revision();
-    let asked = ResourceSelector::read(snapshot, index, key, namespace);
-    if !by_prefix && let Some(asked) = asked {
+    let selector = ResourceSelector::read(snapshot, index, key, namespace);
+    if !by_prefix && let Some(selector) = selector {
         let place = namespace.map(|name| format!(" in namespace {}", line(name)));
         let shown = format!("{shown}{}", place.unwrap_or_default());
         let is_one_object = key.contains(&b'/');
-        return match past.find_deletion(|other| asked.matches(other), index) {
+        return match history.find_deletion(|other| selector.matches(other), index) {
             Some(deleted) if is_one_object => {
-                past.describe(&deleted, &format!("{shown} was deleted"), "it")
+                history.describe(&deleted, &format!("{shown} was deleted"), "it")
             }
             Some(deleted) => {
                 let what = format!("all {shown} were deleted, the last");
-                past.describe(&deleted, &what, "they")
+                history.describe(&deleted, &what, "they")
             }
             None => {
                 let verb = if is_one_object { "is" } else { "are" };
-                past.append_old_member_hint(format!(
+                history.append_old_member_hint(format!(
                     "there {verb} no {shown} at revision {revision}"
                 ))
             }
         };
     }
-    if let Some(deleted) = past.find_deletion(|other| other == key, index) {
-        return past.describe(&deleted, &format!("{shown} was deleted"), "it");
+    if let Some(deleted) = history.find_deletion(|other| other == key, index) {
+        return history.describe(&deleted, &format!("{shown} was deleted"), "it");
     }
     let prefix = selected_prefix(key, by_prefix);
-    if let Some(deleted) = past.find_deletion(|other| other.starts_with(&prefix), index) {
+    if let Some(deleted) = history.find_deletion(|other| other.starts_with(&prefix), index) {
         let prefix = visible::key(&prefix);
         let what = format!("all keys that start with {prefix} were deleted, the last");
-        return past.describe(&deleted, &what, "they");
+        return history.describe(&deleted, &what, "they");
     }
     let with_slash = [b"/", key].concat();
     if !index.range(snapshot, &with_slash).is_empty() {
         return format!("there is no key {shown}; did you mean /{shown}?");
     }
-    past.append_old_member_hint(format!("there is no key {shown} at revision {revision}"))
+    history.append_old_member_hint(format!("there is no key {shown} at revision {revision}"))
 }
 
 /// Explains why a namespace has no objects.
 pub(super) fn explain_empty_namespace(
-    past: &SearchedHistory,
+    history: &SearchedHistory,
     index: &Index,
     roots: &Roots,
     namespace: &str,
@@ -156,8 +158,8 @@ pub(super) fn explain_empty_namespace(
         })
     };
     let name = line(namespace);
-    match past.find_deletion(is_namespace, index) {
-        Some(deleted) => past.describe(&deleted, &format!("namespace {name} was deleted"), "it"),
-        None => past.append_old_member_hint(format!("there is no object of namespace {name}")),
+    match history.find_deletion(is_namespace, index) {
+        Some(deleted) => history.describe(&deleted, &format!("namespace {name} was deleted"), "it"),
+        None => history.append_old_member_hint(format!("there is no object of namespace {name}")),
     }
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::commands::args::{LockArgs, WalArgs};
+use crate::commands::exit::failure_if;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
@@ -122,6 +123,6 @@ impl RestoreArgs {
         };
         let outcome = restore.run()?;
         say(&outcome.message);
-        Ok(u8::from(outcome.is_inexact))
+        Ok(failure_if(outcome.is_inexact))
     }
 }

@@ -84,7 +84,7 @@ impl ShellArgs {
         let (snapshot, rebuilt) = state_at_revision(opened, self.revision)?;
         let index = build_index(&snapshot, self.revision)?;
         let roots = find_roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
-        let unnamed = rebuilt
+        let unnamed_keys_warning = rebuilt
             .as_ref()
             .and_then(|range| range.unnamed_keys_warning(index.revision()));
         let mut get_command = self.file.command("etcd get");
@@ -101,25 +101,25 @@ impl ShellArgs {
             get_command,
         };
         // Responses repeat these warnings, but Helm and k9s do not show them.
-        for warning in unnamed.into_iter().chain(objects.warnings("")) {
+        for warning in unnamed_keys_warning.into_iter().chain(objects.warnings("")) {
             log::warn!("{warning}");
         }
         Ok(objects)
     }
 
     fn serve(&self, objects: Objects) -> Result<u8> {
-        let failed = |what: &'static str, next: &'static str| {
+        let to_failure = |what: &'static str, next: &'static str| {
             move |e: io::Error| Failure::new(format!("cannot {what}: {e}"), next)
         };
-        let no_socket = failed("listen on 127.0.0.1", "Bring the loopback interface up.");
-        let no_process = failed("start a process", "Check the limits: ulimit -a");
+        let socket_failure = to_failure("listen on 127.0.0.1", "Bring the loopback interface up.");
+        let process_failure = to_failure("start a process", "Check the limits: ulimit -a");
         signals::survive_limits();
         // From here on a signal goes to the command, so that the kubeconfig is always removed.
-        let interrupt = Interrupt::listen().map_err(no_process)?;
+        let interrupt = Interrupt::listen().map_err(process_failure)?;
 
-        let server = HttpServer::bind().map_err(no_socket)?;
-        let secret = Password::new().map_err(failed("read /dev/urandom", "Mount /dev."))?;
-        let text = kubeconfig::render(server.address().map_err(no_socket)?, &secret);
+        let server = HttpServer::bind().map_err(socket_failure)?;
+        let secret = Password::new().map_err(to_failure("read /dev/urandom", "Mount /dev."))?;
+        let text = kubeconfig::render(server.address().map_err(socket_failure)?, &secret);
         let directory =
             PrivateDirectory::create(&std::env::temp_dir()).map_err(kubeconfig_failure)?;
         directory
@@ -128,14 +128,14 @@ impl ShellArgs {
 
         let launch = Launch::prepare(&self.command, &directory).map_err(kubeconfig_failure)?;
         self.announce(&launch, objects.index.revision());
-        let (exited, exit) = oneshot::channel();
-        let ended = move |status| {
-            let _ = exited.send(status);
+        let (exit_sender, exit_receiver) = oneshot::channel();
+        let on_exit = move |status| {
+            let _ = exit_sender.send(status);
         };
-        let running = Running::start_with(&launch.command, &launch.environment(), ended)
-            .map_err(no_process)?;
-        interrupt.set_handler(move |signal| running.signal(signal));
-        let exit = server.serve_until(Api::new(objects), secret, exit);
+        let child = Running::start_with(&launch.command, &launch.environment(), on_exit)
+            .map_err(process_failure)?;
+        interrupt.set_handler(move |signal| child.signal(signal));
+        let exit = server.serve_until(Api::new(objects), secret, exit_receiver);
         Ok(exit.map_or(FAILURE_WITH_COMMAND, |exit| Exit::of(exit).status))
     }
 

@@ -19,7 +19,7 @@ use crate::view::plural;
 use crate::view::size::size;
 
 /// The default of etcd's `--quota-backend-bytes`.
-const QUOTA: u64 = 2 << 30;
+const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 /// Show an etcd database's revision, members and alarms
 #[derive(Debug, Args)]
@@ -76,7 +76,7 @@ struct EtcdStatus<'a> {
 fn status_json(status: &EtcdStatus<'_>) -> Value {
     let EtcdStatus { cluster, index, .. } = status;
     let hex = |id: &u64| format!("{id:x}");
-    let revision = |revision: Option<Revision>| revision.map(|r| r.main);
+    let main_revision = |revision: Option<Revision>| revision.map(|r| r.main);
     let members = cluster.members.iter().map(|member| {
         json!({
             "id": hex(&member.id),
@@ -95,8 +95,8 @@ fn status_json(status: &EtcdStatus<'_>) -> Value {
         "keys": index.len(),
         "records": index.records(),
         "damaged": index.damaged(),
-        "finishedCompactRevision": revision(cluster.compaction.finished),
-        "scheduledCompactRevision": revision(cluster.compaction.scheduled),
+        "finishedCompactRevision": main_revision(cluster.compaction.finished),
+        "scheduledCompactRevision": main_revision(cluster.compaction.scheduled),
         "consistentIndex": cluster.consistent_index,
         "term": cluster.term,
         "storageVersion": cluster.storage_version,
@@ -107,7 +107,7 @@ fn status_json(status: &EtcdStatus<'_>) -> Value {
         "auth": cluster.auth,
         "leases": cluster.leases,
         "bytes": status.file_len,
-        "defaultQuotaBytes": QUOTA,
+        "defaultQuotaBytes": DEFAULT_QUOTA_BYTES,
         "log": status.wal.map(wal_json),
         "v2Keys": status.v2_keys,
     })
@@ -131,7 +131,7 @@ fn status_text(status: &EtcdStatus<'_>) -> String {
     let sizes = format!(
         "{} (etcd's default --quota-backend-bytes is {})",
         size(status.file_len),
-        size(QUOTA)
+        size(DEFAULT_QUOTA_BYTES)
     );
     add_line(&mut text, "size", sizes);
     if let Some(count) = status.v2_keys
@@ -230,9 +230,9 @@ fn add_wal(text: &mut String, wal: &WalSummary) {
     let extent = format!("entries {first} to {last}, {files}, {bytes}");
     add_line(text, "WAL", extent);
 
-    let unapplied = last.saturating_sub(wal.applied);
-    if unapplied > 0 {
-        add_line(text, "only in the WAL", only_in_wal(unapplied, wal));
+    let unapplied_entries = last.saturating_sub(wal.applied);
+    if unapplied_entries > 0 {
+        add_line(text, "only in the WAL", only_in_wal(unapplied_entries, wal));
     }
     if wal.left_out > 0 {
         let uncommitted = format!(

@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::database_args::{DatabaseArgs, open_as_recorded};
 use crate::commands::args::KeyFileArgs;
-use crate::commands::exit::{SUCCESS, TROUBLE, reported};
+use crate::commands::exit::{SUCCESS, TROUBLE, failure_if, reported};
 use crate::commands::source_args::EditArgs;
 use crate::etcd::cluster::undelete::{
     IncidentSummary, KeyFinding, Subject, TargetOutcome, UndeletePlan,
@@ -27,7 +27,9 @@ use crate::view::visible::{self, line};
 /// Maximum number of incidents that the command in a note undoes.
 const MAX_NEIGHBOURS: usize = 20;
 /// Maximum number of printed commands that show old values.
-const MAX_SHOWN: usize = 5;
+const MAX_SHOWN_COMMANDS: usize = 5;
+/// The revision of the first write to a new cluster.
+const FIRST_WRITE_REVISION: i64 = 2;
 
 /// Bring back a deleted namespace, object or key
 ///
@@ -128,11 +130,11 @@ impl UndeleteArgs {
         for target in &plan.targets {
             report_target(target, &undelete);
         }
-        for (incident, &left) in &plan.partly_undone {
+        for (incident, &remaining_keys) in &plan.partly_undone {
             say(&format!(
                 "note: the same incident has deleted {}. To undo all of it: {} --incident \
                  {incident}",
-                plural::count(left, "more key"),
+                plural::count(remaining_keys, "more key"),
                 undelete.command()
             ));
         }
@@ -154,11 +156,11 @@ impl UndeleteArgs {
         let commands = plan
             .locations
             .iter()
-            .filter_map(|(key, at)| undelete.command_to_show(history, key, at));
-        for command in commands.take(MAX_SHOWN) {
+            .filter_map(|(key, location)| undelete.command_to_show(history, key, location));
+        for command in commands.take(MAX_SHOWN_COMMANDS) {
             say(&format!("to see an old value: {command}"));
         }
-        Ok(u8::from(!plan.is_complete()))
+        Ok(failure_if(!plan.is_complete()))
     }
 
     /// Prints the incidents. Returns the exit status: 1 if damage may hide some.
@@ -193,8 +195,7 @@ impl UndeleteArgs {
             };
             say(&format!("the history has no deletion to undo{scope}"));
         }
-        // Revision 2 is the first write of a cluster.
-        if listing.omitted == 0 && listing.oldest > 2 {
+        if listing.omitted == 0 && listing.oldest > FIRST_WRITE_REVISION {
             say(&format!(
                 "the history begins at revision {}. To undo an older deletion, name what was \
                  deleted. {}",
@@ -206,7 +207,7 @@ impl UndeleteArgs {
             let check = self.file.command("check");
             log::warn!("damage may hide deletions. See what is damaged: {check}");
         }
-        Ok(u8::from(is_damaged))
+        Ok(failure_if(is_damaged))
     }
 }
 

@@ -31,20 +31,20 @@ pub fn send_request(path: &Path, request: ControlRequest) -> Result<CommitReport
     if let ControlRequest::Commit(policy) = request {
         confirm::ask_if_damage(&mut client, &mount, policy)?;
     }
-    let waiting = SlowNotice::new();
+    let slow_notice = SlowNotice::new();
     if request != ControlRequest::Discard {
         let source = mount.source.clone();
-        waiting.wait_for(move || Some(timeout::slow_work_notice(&source)));
+        slow_notice.wait_for(move || Some(timeout::slow_work_notice(&source)));
     }
-    let listener = waiting.listener(&mount.source);
-    let mut each = |phase| {
+    let listener = slow_notice.listener(&mount.source);
+    let mut on_phase = |phase| {
         if let MountPhase::Progress { doing, percent } = phase {
             listener(doing, percent);
         }
     };
-    let done = client.execute(request, &mut each);
-    drop((listener, waiting));
-    done.map_err(|e| match e.kind() {
+    let result = client.execute(request, &mut on_phase);
+    drop((listener, slow_notice));
+    result.map_err(|e| match e.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => Failure::new(
             format!(
                 "the process that serves {point} ended without saying what became of the edits"

@@ -17,12 +17,15 @@ pub fn ask_if_damage(client: &mut Client, mount: &Mount, policy: CommitPolicy) -
     if !policy.needs_confirmation() || !prompt::is_possible() {
         return Ok(());
     }
-    let waiting = SlowNotice::new();
-    let asked = mount.clone();
-    waiting.wait_for(move || Some(unanswered(&asked, "Ctrl-C gives up: nothing is committed")));
+    let slow_notice = SlowNotice::new();
+    let owned_mount = mount.clone();
+    slow_notice.wait_for(move || {
+        let cancel_hint = "Ctrl-C gives up: nothing is committed";
+        Some(unanswered(&owned_mount, cancel_hint))
+    });
     // The next request reports a connection or a mount that has ended.
     let damage = client.damage_to_confirm().unwrap_or_default();
-    drop(waiting);
+    drop(slow_notice);
     if damage.is_none_or(|damage| prompt::confirm_damage(&damage)) {
         return Ok(());
     }

@@ -62,16 +62,16 @@ pub fn require_mount_point(path: &Path, mount: &Mount, command: &str) -> Result<
     let undo = match part.strip_prefix(&mount.point) {
         Ok(below) if below.as_os_str().is_empty() => return Ok(()),
         Ok(below) => {
-            let before = base.join(below);
+            let original = base.join(below);
             let part = part.maybe_quote();
             // Without its extended attributes, a bucket would lose its sequence.
-            let options = if before.is_dir() {
+            let options = if original.is_dir() {
                 "-r --preserve=xattr"
             } else {
                 "-r"
             };
-            let copy = if before.exists() {
-                format!("; cp {options} {} {part}", before.maybe_quote())
+            let copy = if original.exists() {
+                format!("; cp {options} {} {part}", original.maybe_quote())
             } else {
                 String::new()
             };
@@ -99,8 +99,8 @@ pub fn describe_error(e: &io::Error) -> String {
 fn not_mounted(path: &Path, command: &str, point: &Path, table: &[Mount]) -> Failure {
     let what = format!("nothing is mounted on {}", path.maybe_quote());
     // Users often pass the database instead of the mount point.
-    let meant = table.iter().rfind(|m| m.is_ours() && m.source == point);
-    if let Some(mount) = meant {
+    let mount_of_database = table.iter().rfind(|m| m.is_ours() && m.source == point);
+    if let Some(mount) = mount_of_database {
         let source = mount.source.maybe_quote();
         let point = mount.point.maybe_quote();
         return Failure::new(
@@ -118,15 +118,15 @@ fn not_mounted(path: &Path, command: &str, point: &Path, table: &[Mount]) -> Fai
             format!("To compare it with another database: boltfs diff {path} OTHER"),
         );
     }
-    let ours: Vec<_> = table
+    let mount_points: Vec<_> = table
         .iter()
         .filter(|mount| mount.is_ours())
         .map(|mount| mount.point.maybe_quote().to_string())
         .collect();
-    let next = if ours.is_empty() {
+    let next = if mount_points.is_empty() {
         "No database is mounted by boltfs at the moment.".to_owned()
     } else {
-        format!("Mounted by boltfs: {}", ours.join(", "))
+        format!("Mounted by boltfs: {}", mount_points.join(", "))
     };
     Failure::new(what, next)
 }
@@ -176,8 +176,9 @@ pub fn output_of(mount: &Mount) -> Option<PathBuf> {
 /// Returns the failure for a mount that another process has just unmounted; `None` if it is still
 /// mounted.
 pub fn failure_if_unmounted(mount: &Mount) -> Option<Failure> {
-    let gone = mountinfo::table().is_ok_and(|table| !table.iter().any(|m| m.is_same(mount)));
-    gone.then(|| {
+    let is_unmounted =
+        mountinfo::table().is_ok_and(|table| !table.iter().any(|m| m.is_same(mount)));
+    is_unmounted.then(|| {
         let what = format!(
             "nothing is mounted on {} any more: somebody else has just unmounted it",
             mount.point.maybe_quote()
@@ -204,10 +205,10 @@ pub enum ForeignMount {
 
 /// Returns the owner of `mount` if this user may not contact its daemon. Uses only the mount table.
 fn foreign_owner(mount: &Mount) -> Option<ForeignMount> {
-    let me = rustix::process::geteuid().as_raw();
+    let own_uid = rustix::process::geteuid().as_raw();
     let owner = mount.user_id()?;
-    let is_root = me == 0;
-    if owner == me || is_root {
+    let is_root = own_uid == 0;
+    if owner == own_uid || is_root {
         return None;
     }
     Some(ForeignMount::User(owner))
@@ -217,9 +218,9 @@ fn foreign_owner(mount: &Mount) -> Option<ForeignMount> {
 /// differs from the one that the daemon sees.
 fn is_denied_by_user_namespace(e: &io::Error) -> bool {
     // The initial user namespace maps all UIDs to themselves.
-    let mapped = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
+    let uid_map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     e.kind() == io::ErrorKind::PermissionDenied
-        && !mapped.split_whitespace().eq(["0", "0", "4294967295"])
+        && !uid_map.split_whitespace().eq(["0", "0", "4294967295"])
 }
 
 impl ForeignMount {
@@ -262,17 +263,17 @@ pub fn try_connect(
     timeout: Option<Duration>,
     fallback_advice: &dyn Fn() -> String,
 ) -> std::result::Result<Client, NoAnswer> {
-    let other = |what: String, next: String| NoAnswer::Other(Failure::new(what, next));
+    let other_failure = |what: String, next: String| NoAnswer::Other(Failure::new(what, next));
     let point = mount.point.maybe_quote();
     if let Some(owner) = foreign_owner(mount) {
         return Err(NoAnswer::Foreign(owner));
     }
-    let waiting = SlowNotice::new();
+    let slow_notice = SlowNotice::new();
     if timeout.is_none() {
         let mount = mount.clone();
-        waiting.wait_for(move || {
-            let given_up = "Ctrl-C gives up; nothing has been done yet";
-            Some(unanswered(&mount, given_up))
+        slow_notice.wait_for(move || {
+            let cancel_hint = "Ctrl-C gives up; nothing has been done yet";
+            Some(unanswered(&mount, cancel_hint))
         });
     }
     Client::connect(mount, timeout).map_err(|e| match e {
@@ -282,14 +283,14 @@ pub fn try_connect(
             Some(failure) => NoAnswer::Other(failure),
             None => {
                 let (what, next) = own_mount::covered(&mount.point, by.as_deref());
-                other(what, next)
+                other_failure(what, next)
             }
         },
         Unreachable::Nobody => NoAnswer::Other(failure_if_unmounted(mount).unwrap_or_else(|| {
             let what = format!("the process that serves {point} does not answer");
             Failure::new(what, fallback_advice())
         })),
-        Unreachable::Impostor => other(
+        Unreachable::Impostor => other_failure(
             format!(
                 "a process answers for {point} but does not know its secret, and is not trusted"
             ),
@@ -337,17 +338,17 @@ impl NoAnswer {
 pub fn no_answer_failure(mount: &Mount) -> Failure {
     let point = mount.point.maybe_quote();
     match procfs::serving(mount) {
-        Some(serving) if serving.stopped => Failure::new(
+        Some(daemon) if daemon.stopped => Failure::new(
             format!(
                 "the process that serves {point}, boltfs (pid {}), is stopped",
-                serving.pid
+                daemon.pid
             ),
-            format!("Resume it: kill -CONT {}.", serving.pid),
+            format!("Resume it: kill -CONT {}.", daemon.pid),
         ),
-        Some(serving) => Failure::new(
+        Some(daemon) => Failure::new(
             format!(
                 "the process that serves {point}, boltfs (pid {}), does not answer",
-                serving.pid
+                daemon.pid
             ),
             "Try again.",
         ),

@@ -33,13 +33,13 @@ const MIN_FREE_SPACE: u64 = 128 << 10;
 
 /// Returns the free bytes on the disk that the mount at `point` commits to.
 fn free_space(point: &Path) -> Option<u64> {
-    let s = rustix::fs::statvfs(point).ok()?;
+    let stats = rustix::fs::statvfs(point).ok()?;
     let blocks = if rustix::process::geteuid().is_root() {
-        s.f_bfree
+        stats.f_bfree
     } else {
-        s.f_bavail
+        stats.f_bavail
     };
-    Some(blocks.saturating_mul(s.f_frsize))
+    Some(blocks.saturating_mul(stats.f_frsize))
 }
 
 /// Returns the mount at `path`, or all boltfs mounts.
@@ -90,18 +90,21 @@ pub fn run_status(path: Option<&Path>, as_json: bool) -> Result<u8> {
         let _ = writeln!(out, "No database is mounted by boltfs.");
     }
     let mut status = SUCCESS;
+    // In a list of all mounts, a daemon that hangs must not hide the others.
+    let lists_all = path.is_none();
+    let timeout = lists_all.then_some(NOTICE_DELAY);
     for (number, mount) in mounts.iter().enumerate() {
         if number > 0 {
             let _ = writeln!(out);
         }
-        match request_status(mount, path.is_none().then_some(NOTICE_DELAY)) {
+        match request_status(mount, timeout) {
             Ok(answer) => {
                 let _ = print_status(&mut out, mount, &answer);
             }
-            Err(NoAnswer::Foreign(owner)) if path.is_none() => {
+            Err(NoAnswer::Foreign(owner)) if lists_all => {
                 let _ = print_foreign(&mut out, mount, owner);
             }
-            Err(e) if path.is_some() => return Err(e.into_failure(mount)),
+            Err(e) if !lists_all => return Err(e.into_failure(mount)),
             // Continue with the other mounts.
             Err(e) => {
                 let _ = writeln!(out, "{}", line(&e.into_failure(mount).to_string()));
@@ -124,8 +127,9 @@ fn request_status(
 /// Returns `.boltfs/info` with the additional key `changes`.
 fn request_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
     request(mount, Some(NOTICE_DELAY), |client| {
-        let Some(Value::Object(mut state)) = client.status(0)?.get_mut("info").map(Value::take)
-        else {
+        let max_changes = 0;
+        let mut status = client.status(max_changes)?;
+        let Some(Value::Object(mut state)) = status.get_mut("info").map(Value::take) else {
             return Err(io::ErrorKind::InvalidData.into());
         };
         // The mount is alive. It streams the changes, which may be millions.
@@ -176,9 +180,9 @@ fn print_status(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resul
     let database = mount.source.maybe_quote();
     writeln!(out, "{database} is mounted on {point}")?;
     print_mount(out, &status["info"])?;
-    let writes = status["info"]["mode"] != "read-only";
+    let is_writable = status["info"]["mode"] != "read-only";
     if let Some(free) = free_space(&mount.point)
-        && writes
+        && is_writable
         && free < MIN_FREE_SPACE
     {
         writeln!(
@@ -203,14 +207,14 @@ fn print_status(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resul
         let full_list = mount.point.join(".boltfs/damage");
         writeln!(out, "  full list: {}", full_list.maybe_quote())?;
     }
-    let lost = escaped_strings(&status["lost"]);
-    for key in &lost {
+    let lost_keys = escaped_strings(&status["lost"]);
+    for key in &lost_keys {
         writeln!(
             out,
             "  lost: what was written to {key} cannot be read back from the journal"
         )?;
     }
-    if !lost.is_empty() {
+    if !lost_keys.is_empty() {
         writeln!(
             out,
             "  commits are refused until that is written again or removed"
@@ -231,8 +235,8 @@ fn escaped_strings(array: &Value) -> Vec<Cow<'_, str>> {
 
 /// Prints how the database is mounted, and what was committed.
 fn print_mount(out: &mut dyn Write, info: &Value) -> io::Result<()> {
-    let text = |key: &str| info[key].as_str().map(line);
-    let mut parts = vec![text("mode").unwrap_or_default().into_owned()];
+    let text_field = |key: &str| info[key].as_str().map(line);
+    let mut parts = vec![text_field("mode").unwrap_or_default().into_owned()];
     if info["raw"] == true {
         parts.push("raw".to_owned());
     }
@@ -272,17 +276,17 @@ fn print_mount(out: &mut dyn Write, info: &Value) -> io::Result<()> {
             )?;
         }
     }
-    if let Some(output) = text("output") {
+    if let Some(output) = text_field("output") {
         writeln!(out, "  commits into {output}")?;
     }
     let journal = info["journal"].as_str().map(Path::new);
     let metadata = journal.and_then(|journal| journal.metadata().ok());
-    let length = metadata.map_or(0, |metadata| metadata.len());
-    if length >= LONG_JOURNAL {
+    let journal_len = metadata.map_or(0, |metadata| metadata.len());
+    if journal_len >= LONG_JOURNAL {
         writeln!(
             out,
             "  its journal has {}: a commit or a discard empties it",
-            size(length)
+            size(journal_len)
         )?;
     }
     if let Some(txid) = info["committed"].as_u64() {
@@ -314,8 +318,8 @@ fn summarize_etcd(info: &Value) -> Option<String> {
 fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
     let point = mount.point.maybe_quote();
     let info = &status["info"];
-    let pending = info["pending"].as_u64().unwrap_or(0);
-    if pending == 0 {
+    let pending_count = info["pending"].as_u64().unwrap_or(0);
+    if pending_count == 0 {
         return writeln!(out, "Nothing is pending.");
     }
     let changes: Vec<ShownChange> = status["changes"]
@@ -324,10 +328,10 @@ fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resu
         .flatten()
         .filter_map(shown_change::from_json)
         .collect();
-    let more = mount.point.join(PENDING).maybe_quote().to_string();
-    out.write_all(list::format_pending(&changes, pending, &more).as_bytes())?;
-    let writes = info["mode"] == "read-write" || info["mode"] == "output";
-    if info["journal"].is_null() && writes {
+    let full_list = mount.point.join(PENDING).maybe_quote().to_string();
+    out.write_all(list::format_pending(&changes, pending_count, &full_list).as_bytes())?;
+    let will_commit = info["mode"] == "read-write" || info["mode"] == "output";
+    if info["journal"].is_null() && will_commit {
         writeln!(
             out,
             "No journal could be written: these changes are lost if boltfs is killed."
@@ -360,11 +364,17 @@ fn format_mount_time(started: &str) -> Option<String> {
 
 /// Formats a duration in the largest unit of which it has at least two.
 fn format_duration(seconds: i64) -> String {
-    let (n, unit) = match seconds {
-        ..120 => (seconds.max(0), "second"),
-        120..7200 => (seconds / 60, "minute"),
-        7200..172_800 => (seconds / 3600, "hour"),
-        _ => (seconds / 86400, "day"),
+    const MINUTE: i64 = 60;
+    const HOUR: i64 = 60 * MINUTE;
+    const DAY: i64 = 24 * HOUR;
+    let (n, unit) = if seconds >= 2 * DAY {
+        (seconds / DAY, "day")
+    } else if seconds >= 2 * HOUR {
+        (seconds / HOUR, "hour")
+    } else if seconds >= 2 * MINUTE {
+        (seconds / MINUTE, "minute")
+    } else {
+        (seconds.max(0), "second")
     };
     count(n.cast_unsigned(), unit)
 }

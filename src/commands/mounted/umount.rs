@@ -71,12 +71,12 @@ pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
     if !how.discard && !how.force {
         confirm::ask_if_damage(&mut client, &mount, how.policy)?;
     }
-    let waiting = SlowNotice::new();
-    let unmounting = mount.clone();
-    waiting.wait_for(move || {
-        let given_up = "Ctrl-C gives up: then nothing is committed and nothing is discarded. If it \
-                        is being unmounted already, the edits wait in the journal";
-        Some(unanswered(&unmounting, given_up))
+    let notice = SlowNotice::new();
+    let owned_mount = mount.clone();
+    notice.wait_for(move || {
+        let hint = "Ctrl-C gives up: then nothing is committed and nothing is discarded. If it \
+                    is being unmounted already, the edits wait in the journal";
+        Some(unanswered(&owned_mount, hint))
     });
     let point = mount.point.display().to_string();
     let answer = match client.unmount(&point, how) {
@@ -89,10 +89,10 @@ pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
         }
         Ok(answer) => answer,
     };
-    waiting.wait_for(|| None);
+    notice.wait_for(|| None);
     match answer {
-        UnmountAnswer::Unmounted(theirs) => {
-            if theirs.is_some() && theirs != namespace() {
+        UnmountAnswer::Unmounted(daemon_namespace) => {
+            if daemon_namespace.is_some() && daemon_namespace != namespace() {
                 client.unmounted(unmount_copy(&mount)?);
             }
         }
@@ -103,7 +103,7 @@ pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
         UnmountAnswer::WithCommand(pid) => return Err(ends_with_command(&mount, pid)),
         UnmountAnswer::Refused(refusal) => return Err(explain_refusal(&mount, refusal)),
     }
-    let report = wait_for_report(&mut client, &mount, &waiting, how.discard)?;
+    let report = wait_for_report(&mut client, &mount, &notice, how.discard)?;
     client.wait_for_end();
     Ok(report)
 }
@@ -112,18 +112,18 @@ pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
 fn wait_for_report(
     client: &mut Client,
     mount: &Mount,
-    waiting: &SlowNotice,
+    notice: &SlowNotice,
     discard: bool,
 ) -> Result<CommitReport> {
     client
         .give_up_after(None)
         .map_err(|e| connection_lost(mount, &e))?;
-    let listener = waiting.listener(&mount.source);
+    let listener = notice.listener(&mount.source);
     let mut on_phase = |phase: MountPhase| {
         let mount = mount.clone();
         match phase {
             MountPhase::Progress { doing, percent } => listener(doing, percent),
-            MountPhase::InUse => waiting.wait_for(move || {
+            MountPhase::InUse => notice.wait_for(move || {
                 Some(format!(
                     "{} is unmounted here, but another mount namespace or a process still has it; \
                       edits from there will be refused in a few seconds",
@@ -131,9 +131,9 @@ fn wait_for_report(
                 ))
             }),
             // Nothing will be committed.
-            MountPhase::Committing { .. } if discard => waiting.wait_for(|| None),
+            MountPhase::Committing { .. } if discard => notice.wait_for(|| None),
             MountPhase::Committing { reads_all } => {
-                waiting
+                notice
                     .wait_for(move || Some(timeout::slow_commit_notice(&mount.source, reads_all)));
             }
         }
@@ -214,7 +214,7 @@ fn ends_with_command(mount: &Mount, pid: Option<u64>) -> Failure {
     )
 }
 
-fn busy_failure(mount: &Mount, seen: &[String]) -> Failure {
+fn busy_failure(mount: &Mount, reported_users: &[String]) -> Failure {
     let mounts = mountinfo::table().unwrap_or_default();
     let is_inside =
         |other: &&Mount| other.point != mount.point && other.point.starts_with(&mount.point);
@@ -236,19 +236,19 @@ fn busy_failure(mount: &Mount, seen: &[String]) -> Failure {
         format!(
             "{} is in use: {}",
             mount.point.maybe_quote(),
-            describe_users(mount, seen)
+            describe_users(mount, reported_users)
         ),
         "Leave the directory or stop that process, and try again. It is still mounted, and nothing \
          is lost.",
     )
 }
 
-/// Lists the processes that use the mount: those visible from here, or else those that the daemon
-/// has `seen`.
-fn describe_users(mount: &Mount, seen: &[String]) -> String {
+/// Lists the processes that use the mount: those visible from here, or else the daemon's
+/// `reported_users`.
+fn describe_users(mount: &Mount, reported_users: &[String]) -> String {
     let visible_here: Vec<_> = busy::users(mount).iter().map(ToString::to_string).collect();
     format_users(if visible_here.is_empty() {
-        seen
+        reported_users
     } else {
         &visible_here
     })
@@ -278,15 +278,15 @@ fn abort_connection(mount: &Mount) -> Failure {
     let point = mount.point.maybe_quote();
     let source = mount.source.maybe_quote();
     let what = format!("the process that serves {point} does not answer");
-    let mut unmounted = syscall::unmount(&mount.point, UnmountMode::Force);
+    let mut result = syscall::unmount(&mount.point, UnmountMode::Force);
     for _ in 0..ATTEMPTS {
-        if unmounted != Err(Refused::Busy) {
+        if result != Err(Refused::Busy) {
             break;
         }
         thread::sleep(RETRY_AFTER);
-        unmounted = syscall::unmount(&mount.point, UnmountMode::Force);
+        result = syscall::unmount(&mount.point, UnmountMode::Force);
     }
-    match unmounted {
+    match result {
         Ok(()) | Err(Refused::NotMounted) => Failure::new(
             format!("{what}, and was cut off"),
             format!(
@@ -304,11 +304,11 @@ fn abort_connection(mount: &Mount) -> Failure {
 /// Removes a stale mount, whose daemon has died. With `discard`, also removes its journal.
 fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
     let DeadMount { what, next } = connect::describe_dead_mount(mount);
-    let journal = discard.then(|| {
-        let default = journal::path_of(&mount.source);
+    let journal_to_discard = discard.then(|| {
+        let default_journal = journal::path_of(&mount.source);
         match connect::output_of(mount) {
-            Some(output) if !default.exists() => journal::path_of(&output),
-            _ => default,
+            Some(output) if !default_journal.exists() => journal::path_of(&output),
+            _ => default_journal,
         }
     });
     if syscall::unmount(&mount.point, UnmountMode::Lazy).is_err() {
@@ -320,7 +320,7 @@ fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
             ),
         ));
     }
-    match journal {
+    match journal_to_discard {
         None => Err(Failure::new(
             what,
             format!("The dead mount was removed. {next}"),
@@ -331,7 +331,7 @@ fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
 
 /// Removes the journal of a dead mount. `what` describes that mount.
 fn discard_journal(what: &str, source: &Path, journal: &Path) -> Result<CommitReport> {
-    let done = if discard(source, journal)? {
+    let outcome = if discard(source, journal)? {
         format!(
             "Its uncommitted edits are discarded: {} was removed",
             journal.maybe_quote()
@@ -340,7 +340,7 @@ fn discard_journal(what: &str, source: &Path, journal: &Path) -> Result<CommitRe
         "It left no edits".to_owned()
     };
     Ok(CommitReport::done(format!(
-        "{what}. The dead mount was removed. {done}"
+        "{what}. The dead mount was removed. {outcome}"
     )))
 }
 

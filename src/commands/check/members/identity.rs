@@ -30,10 +30,10 @@ pub(super) fn verify(
                 EACH_MEMBER_ONCE,
             ));
         }
-        if let (Some(one), Some(other)) = (one.cluster_id(), other.cluster_id())
-            && one != other
+        if let (Some(id), Some(other_id)) = (one.cluster_id(), other.cluster_id())
+            && id != other_id
         {
-            let what = format!("{both} have different cluster IDs, {one:x} and {other:x}");
+            let what = format!("{both} have different cluster IDs, {id:x} and {other_id:x}");
             return Err(Failure::new(what, ONE_CLUSTER));
         }
         if let Some(id) = one.id()
@@ -60,7 +60,7 @@ fn have_no_member_in_common(one: &MemberState<'_>, other: &MemberState<'_>) -> b
             .chain(state.cluster.removed.iter().copied())
             .collect::<Vec<_>>()
     };
-    let one = member_ids(one);
-    let other = member_ids(other);
-    !one.is_empty() && !other.is_empty() && !one.iter().any(|id| other.contains(id))
+    let ids = member_ids(one);
+    let other_ids = member_ids(other);
+    !ids.is_empty() && !other_ids.is_empty() && !ids.iter().any(|id| other_ids.contains(id))
 }

@@ -15,12 +15,12 @@ use crate::open::{self, Options};
 
 /// The command that creates a new cluster with the state of the chosen member.
 pub(super) struct RepairCommand {
-    /// The number of the directory that the command replaces. This is not the chosen member's
-    /// if that one has lost its member ID with its WAL.
+    /// The number of the directory that the command replaces. If the chosen member has lost its
+    /// WAL, and with it its member ID, this can be the directory of another member.
     pub directory: usize,
     /// The command line.
     pub command: String,
-    /// The outcome, and the loss that the command accepts or the input that it lacks, as sentences.
+    /// Sentences to print before the command: its outcome, and any data loss or missing input.
     pub caveat: Option<String>,
 }
 
@@ -34,17 +34,17 @@ pub(super) struct RepairPlanner<'a> {
 
 impl RepairPlanner<'_> {
     /// Returns the raft index that a repair of `member` reaches, less the writes that it may lose
-    /// before that index. `alone` is its plan without inputs.
-    pub fn recoverable_index(&self, member: usize, alone: &Plan) -> u64 {
-        if alone.is_true_state() {
-            return alone.index;
+    /// before that index. `plan_alone` is its plan without inputs.
+    pub fn recoverable_index(&self, member: usize, plan_alone: &Plan) -> u64 {
+        if plan_alone.is_true_state() {
+            return plan_alone.index;
         }
         // The WAL may reach back to the state of another member, which then fills the holes.
-        let with_others = match self.plan(member, &self.other_members(member), self.options) {
+        let index_with_others = match self.plan(member, &self.other_members(member), self.options) {
             Ok(Some(plan)) => intact_index(&plan),
             Ok(None) | Err(_) => 0,
         };
-        with_others.max(intact_index(alone))
+        index_with_others.max(intact_index(plan_alone))
     }
 
     /// Returns the repair for `choice`. `plans` are those of the damaged members, without inputs.
@@ -59,29 +59,29 @@ impl RepairPlanner<'_> {
     ) -> Result<RepairCommand> {
         let mut options = self.options.clone();
         options.wal.include_uncommitted = choice.tail.is_needed();
-        let mut agreeing = self.other_members(choice.member);
-        agreeing.retain(|&other| !comparison.have_conflict(choice.member, other));
+        let mut agreeing_members = self.other_members(choice.member);
+        agreeing_members.retain(|&other| !comparison.have_conflict(choice.member, other));
         let is_damaged = |&member: &usize| plans[member].is_some();
-        let planned = if is_damaged(&choice.member) || agreeing.iter().any(is_damaged) {
-            self.plan(choice.member, &agreeing, &options)?
+        let joint_plan = if is_damaged(&choice.member) || agreeing_members.iter().any(is_damaged) {
+            self.plan(choice.member, &agreeing_members, &options)?
         } else {
             None
         };
-        let Some(plan) = &planned else {
-            return self.repair_of_sound(choice.member, &agreeing, &options);
+        let Some(plan) = &joint_plan else {
+            return self.repair_of_sound(choice.member, &agreeing_members, &options);
         };
         if !plan.lacks_member_name() {
-            return Ok(self.repair_from_plan(choice.member, &agreeing, plan, &options));
+            return Ok(self.repair_from_plan(choice.member, &agreeing_members, plan, &options));
         }
         // Only the WAL records the member ID, so a member that has its WAL takes over the state.
-        for &host in &agreeing {
+        for &host in &agreeing_members {
             let mut from = vec![choice.member];
-            from.extend(agreeing.iter().filter(|&&other| other != host));
-            if let Some(hosted) = self.plan(host, &from, &options)?
-                && !hosted.lacks_member_name()
-                && intact_index(&hosted) >= intact_index(plan)
+            from.extend(agreeing_members.iter().filter(|&&other| other != host));
+            if let Some(host_plan) = self.plan(host, &from, &options)?
+                && !host_plan.lacks_member_name()
+                && intact_index(&host_plan) >= intact_index(plan)
             {
-                return Ok(self.repair_from_plan(host, &from, &hosted, &options));
+                return Ok(self.repair_from_plan(host, &from, &host_plan, &options));
             }
         }
         let path = &self.paths[choice.member];
@@ -98,7 +98,8 @@ impl RepairPlanner<'_> {
         })
     }
 
-    /// Returns the repair of a sound member without a plan, which would read all directories again.
+    /// Returns the repair of a sound member. Skips planning, which would read all directories
+    /// again.
     fn repair_of_sound(
         &self,
         member: usize,
@@ -137,13 +138,13 @@ impl RepairPlanner<'_> {
         refusals: &[Refusal],
         options: &Options,
     ) -> RepairCommand {
-        let shown = |number: usize| self.paths[number].maybe_quote();
-        let mut command = format!("boltfs repair {} --force-new-cluster", shown(member));
+        let quoted_path = |number: usize| self.paths[number].maybe_quote();
+        let mut command = format!("boltfs repair {} --force-new-cluster", quoted_path(member));
         if options.wal.include_uncommitted {
             command.push_str(" --include-uncommitted");
         }
         for &other in from {
-            command.push_str(&format!(" --from {}", shown(other)));
+            command.push_str(&format!(" --from {}", quoted_path(other)));
         }
         let needs_backup =
             |refusal: &Refusal| matches!(refusal, Refusal::LostUsers | Refusal::LostDatabase);
@@ -151,12 +152,12 @@ impl RepairPlanner<'_> {
             force: false,
             force_new_cluster: true,
         };
-        let is_forced =
+        let needs_force =
             |refusal: &Refusal| refusal.applies_despite(overrides) && !needs_backup(refusal);
         if refusals.iter().any(needs_backup) {
             command.push_str(" --from SNAPSHOT");
         }
-        if refusals.iter().any(is_forced) {
+        if refusals.iter().any(needs_force) {
             command.push_str(" --force");
         }
         RepairCommand {
@@ -217,17 +218,19 @@ fn intact_index(plan: &Plan) -> u64 {
     if report.lacks_database || report.has_lost_auth || plan.audit.lacks_users {
         return 0;
     }
-    let missing = report.missing.iter().map(|range| range.count());
-    let unread = report.unproved.iter().map(|doubt| match doubt {
+    let missing_counts = report.missing.iter().map(|range| range.count());
+    let gap_lengths = report.unproved.iter().map(|doubt| match doubt {
         Unproved::WalGap { first, last } => last.abs_diff(*first).saturating_add(1),
         _ => 0,
     });
-    // One lost write shows in several of these counts. Doubtful keys are mostly right.
+    // One lost write can appear in several counts, so take the largest, not the sum. Doubtful
+    // keys are not counted, because most of them are right.
     let counts = [
-        missing.fold(0, u64::saturating_add),
-        unread.fold(0, u64::saturating_add),
+        missing_counts.fold(0, u64::saturating_add),
+        gap_lengths.fold(0, u64::saturating_add),
         plan.dropped_keys().max(plan.audit.contradictions()),
     ];
-    let lost = counts.into_iter().max().unwrap_or(0);
-    plan.index.saturating_sub(lost.max(1))
+    let lost_writes = counts.into_iter().max().unwrap_or(0);
+    // The state is unproved, so assume at least one lost write.
+    plan.index.saturating_sub(lost_writes.max(1))
 }

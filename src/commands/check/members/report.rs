@@ -47,8 +47,8 @@ pub(super) struct MemberDirectory<'a> {
     pub path: &'a Path,
     pub id: Option<u64>,
     pub name: Option<String>,
-    /// The highest raft index that the directory alone shows to be committed.
-    pub committed: u64,
+    /// The highest committed raft index, according to this directory alone.
+    pub committed_index: u64,
     /// The revision of the database file, without the WAL.
     pub revision: Option<i64>,
     pub verdict: MemberVerdict,
@@ -63,15 +63,15 @@ impl<'a> MemberDirectory<'a> {
         verdict: MemberVerdict,
     ) -> Self {
         let state = &members[number];
-        let named = members
+        let named_member = members
             .iter()
             .flat_map(MemberState::members)
             .find(|member| Some(member.id) == state.id() && !member.name.is_empty());
         MemberDirectory {
             path,
             id: state.id(),
-            name: named.map(|member| member.name),
-            committed: state.committed(),
+            name: named_member.map(|member| member.name),
+            committed_index: state.committed(),
             revision: state
                 .database
                 .and_then(|database| last_revision(database).ok()),
@@ -121,7 +121,7 @@ impl MembersReport<'_> {
             && !self.comparison.is_outvoted(number)
     }
 
-    /// Returns two members that have diverged, and of which no majority shows one to be wrong.
+    /// Returns two members that have diverged, if neither is outvoted by a majority.
     fn undecided_pair(&self) -> Option<[usize; 2]> {
         self.comparison.diverged_pairs().find(|pair| {
             !pair
@@ -185,16 +185,16 @@ impl MembersReport<'_> {
             );
         }
         let is_level = |&n: &usize| n != choice.member && positions[n] == positions[choice.member];
-        let level: Vec<_> = (0..positions.len())
+        let level_paths: Vec<_> = (0..positions.len())
             .filter(is_level)
             .map(|n| self.quoted_path(n))
             .collect();
-        let level = if level.is_empty() {
+        let tie = if level_paths.is_empty() {
             String::new()
         } else {
-            format!(", level with {}", level.join(", "))
+            format!(", level with {}", level_paths.join(", "))
         };
-        format!("Continue with {shown}: it is furthest ahead by last term and index{level}.")
+        format!("Continue with {shown}: it is furthest ahead by last term and index{tie}.")
     }
 
     /// Lists the reasons why the choice may be wrong.
@@ -215,7 +215,7 @@ impl MembersReport<'_> {
                  all directories, and compare them first: boltfs diff {one} {other}"
             ));
         }
-        let unknown: Vec<_> = self
+        let paths_without_term: Vec<_> = self
             .comparison
             .positions
             .iter()
@@ -223,10 +223,10 @@ impl MembersReport<'_> {
             .filter(|(_, position)| position.is_some_and(|p| p.term.is_none()))
             .map(|(number, _)| self.quoted_path(number))
             .collect();
-        if !unknown.is_empty() {
+        if !paths_without_term.is_empty() {
             lines.push(format!(
                 "Ranked by the committed index, because the last term is unknown: {}.",
-                unknown.join(", ")
+                paths_without_term.join(", ")
             ));
         }
         // An acknowledged write is on a quorum, so any other quorum of WALs would include it.

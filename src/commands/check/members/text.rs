@@ -9,8 +9,9 @@ use crate::etcd::membership::compare::records::RecordDivergence;
 use crate::view::plural::count;
 use crate::view::visible;
 
-/// The number of lines in the table of three members. Further members get further lines.
-const USUAL_TABLE: usize = 4;
+/// The lines budgeted for the table: the headings and three members. With more members, the
+/// output can exceed [`MAX_LINES`].
+const TABLE_LINES: usize = 4;
 
 const HEADINGS: [&str; 8] = [
     "DIRECTORY",
@@ -41,7 +42,7 @@ pub(super) fn text(report: &MembersReport<'_>) -> String {
         }
     }
     let advice = report.advice();
-    let free_lines = MAX_LINES.saturating_sub(USUAL_TABLE + advice.len()).max(1);
+    let free_lines = MAX_LINES.saturating_sub(TABLE_LINES + advice.len()).max(1);
     let lines = [
         format_table(report),
         fit(findings, free_lines, "--json"),
@@ -64,7 +65,7 @@ fn format_table(report: &MembersReport<'_>) -> Vec<String> {
             format_cell(directory.name.as_deref().map(visible::line)),
             format_cell(position.and_then(|position| position.term)),
             format_cell(position.map(|position| position.index)),
-            format_cell(position.map(|_| directory.committed)),
+            format_cell(position.map(|_| directory.committed_index)),
             format_cell(directory.revision),
             directory.verdict.word().to_owned(),
         ]);
@@ -111,7 +112,7 @@ pub(super) fn records_line(report: &MembersReport<'_>, divergence: &RecordDiverg
         .keys
         .each_ref()
         .map(|key| key.as_deref().map(visible::key));
-    let first = match keys {
+    let detail = match keys {
         [Some(a), Some(b)] if a == b => format!("the records of {a} differ"),
         keys => {
             let [a, b] = keys.map(|key| key.unwrap_or("no record".to_owned()));
@@ -119,7 +120,7 @@ pub(super) fn records_line(report: &MembersReport<'_>, divergence: &RecordDiverg
         }
     };
     format!(
-        "{one} and {other} have diverged in {}, first at revision {}: {first}.",
+        "{one} and {other} have diverged in {}, first at revision {}: {detail}.",
         count(divergence.count, "MVCC record"),
         divergence.revision
     )

@@ -18,11 +18,11 @@ use crate::k8s::resources::{ROOTS, full_name};
 
 /// Returns the message with the command to run instead, if the request needs kubectl.
 pub(super) fn referral(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Option<Failure> {
-    let first = first_kubectl_word(get, snapshot, index).unwrap_or_default();
-    let is_describe = first == "describe";
+    let first_word = first_kubectl_word(get, snapshot, index).unwrap_or_default();
+    let is_describe = first_word == "describe";
     let feature = if is_describe {
         "describe".to_owned()
-    } else if first.split(',').any(|kind| kind == "all") {
+    } else if first_word.split(',').any(|kind| kind == "all") {
         "the category all".to_owned()
     } else if let Some(Format::Kubectl(format)) = &get.output {
         format!("-o {}", format.split('=').next()?)
@@ -156,7 +156,7 @@ fn object_arguments(
     }
     let namespace = get.namespace.as_ref().or(namespaces.first());
     let scope = match namespace {
-        // The user has to choose.
+        // The objects are in several namespaces: print a placeholder for the user to fill in.
         Some(_) if get.namespace.is_none() && namespaces.len() > 1 => vec!["-n", "NAMESPACE"],
         Some(namespace) => vec!["-n", namespace],
         None if names.is_empty() => vec!["-A"],

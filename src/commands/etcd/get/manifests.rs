@@ -42,24 +42,24 @@ pub(super) fn print(
 /// Reports the omitted objects, by kind and reason. Returns true if all of them were omitted on
 /// purpose, and none because boltfs cannot print it.
 pub(super) fn report_omissions(manifests: &Manifests) -> bool {
-    let mut recreated = Vec::new();
-    let mut finished = Vec::new();
-    let mut is_whole = true;
+    let mut recreated_kinds = Vec::new();
+    let mut finished_keys = Vec::new();
+    let mut are_all_printable = true;
     for ((why, kind), keys) in &manifests.left_out {
         let reason = match why {
             OmissionReason::Recreated => {
-                recreated.push(format!("{} ({})", line(kind), keys.len()));
+                recreated_kinds.push(format!("{} ({})", line(kind), keys.len()));
                 continue;
             }
             OmissionReason::Finished => {
-                finished.extend_from_slice(keys);
+                finished_keys.extend_from_slice(keys);
                 continue;
             }
             OmissionReason::Encrypted => "encrypted".to_owned(),
             OmissionReason::Unreadable => "boltfs cannot read this kind, or this value".to_owned(),
             OmissionReason::Inapplicable(why) => why.to_string(),
         };
-        is_whole = false;
+        are_all_printable = false;
         for key in keys.iter().take(MAX_LISTED) {
             say(&format!("left out: {}: {reason}", visible::key(key)));
         }
@@ -69,20 +69,20 @@ pub(super) fn report_omissions(manifests: &Manifests) -> bool {
             say(&format!("left out: {more} more of {kind}: {reason}"));
         }
     }
-    if !recreated.is_empty() {
+    if !recreated_kinds.is_empty() {
         say(&format!(
             "left out, because the cluster recreates them: {}. To print them too, add --all",
-            recreated.join(", ")
+            recreated_kinds.join(", ")
         ));
     }
-    if !finished.is_empty() {
+    if !finished_keys.is_empty() {
         say(&format!(
             "left out, because they have finished and would run again: {}. To print them too, add \
              --all",
-            format_keys(&finished)
+            format_keys(&finished_keys)
         ));
     }
-    is_whole
+    are_all_printable
 }
 
 /// Reports the steps that `kubectl apply` needs, and its surprising effects.
@@ -121,8 +121,8 @@ pub(super) fn warn_of_clusters(
     snapshot: &Snapshot,
     index: &Index,
 ) {
-    let cluster = |&position: &usize| roots.cluster_of(index.get(snapshot, position)?.key);
-    let clusters: BTreeSet<_> = manifests.positions.iter().filter_map(cluster).collect();
+    let cluster_at = |&position: &usize| roots.cluster_of(index.get(snapshot, position)?.key);
+    let clusters: BTreeSet<_> = manifests.positions.iter().filter_map(cluster_at).collect();
     if clusters.len() > 1 {
         let clusters: Vec<_> = clusters.into_iter().collect();
         log::warn!(

@@ -18,7 +18,7 @@ pub(super) struct KeySelection {
     /// Positions of the keys in the index.
     pub positions: Vec<usize>,
     /// True if the arguments name exactly one key.
-    pub is_one: bool,
+    pub is_single_key: bool,
     /// True if objects were selected by kind.
     pub has_kinds: bool,
     /// Arguments that match no live key.
@@ -37,7 +37,7 @@ impl KeySelection {
             Some(_) if get.keys.is_empty() => default_roots(snapshot, index),
             _ => all_roots(snapshot, index),
         };
-        let is_inside = |position: &usize| {
+        let is_in_scope = |position: &usize| {
             namespace.is_none_or(|namespace| {
                 let kv = index.get(snapshot, *position);
                 kv.is_some_and(|kv| roots.is_in_namespace(kv.key, namespace))
@@ -45,17 +45,17 @@ impl KeySelection {
         };
         let mut selection = KeySelection::default();
         if get.keys.is_empty() {
-            selection.positions = (0..index.len()).filter(is_inside).collect();
+            selection.positions = (0..index.len()).filter(is_in_scope).collect();
         }
         let arguments = join_kind_and_names(snapshot, index, &get.keys);
         for argument in &arguments {
             let key = argument.as_bytes();
-            let exact = if get.prefix {
+            let exact_position = if get.prefix {
                 None
             } else {
                 index.find(snapshot, key).ok()
             };
-            let range = match exact {
+            let range = match exact_position {
                 Some(position) => position..position + 1,
                 None => index.range(snapshot, &selected_prefix(key, get.prefix)),
             };
@@ -66,7 +66,7 @@ impl KeySelection {
             };
             let positions = match &selector {
                 Some(selector) => selector.positions(snapshot, index),
-                None => range.clone().filter(is_inside).collect(),
+                None => range.clone().filter(is_in_scope).collect(),
             };
             if positions.is_empty() {
                 if range.is_empty() {
@@ -76,8 +76,8 @@ impl KeySelection {
                 }
             }
             selection.has_kinds |= selector.is_some();
-            let names_objects = exact.is_some() || selector.is_some();
-            selection.is_one = arguments.len() == 1 && positions.len() == 1 && names_objects;
+            let names_objects = exact_position.is_some() || selector.is_some();
+            selection.is_single_key = arguments.len() == 1 && positions.len() == 1 && names_objects;
             selection.positions.extend(positions);
         }
         KeySelection { roots, ..selection }

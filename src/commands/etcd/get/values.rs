@@ -30,14 +30,14 @@ pub(super) fn print_table(
     let text = columns::format_tables(rows, roots, is_one_namespace, Timestamp::now());
     let mut out = io::stdout().lock();
     printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))?;
-    let others = pairs
+    let omitted_keys = pairs
         .iter()
         .filter(|kv| roots.split(kv.key).is_none())
         .count() as u64;
-    if others > 0 {
+    if omitted_keys > 0 {
         say(&format!(
             "{} left out of the table: not Kubernetes objects. To list all keys: -o keys",
-            plural::subject(others, "key")
+            plural::subject(omitted_keys, "key")
         ));
     }
     Ok(!text.is_empty())
@@ -111,7 +111,7 @@ fn print_one(out: &mut dyn Write, kv: &KeyValue<'_>, output: Output) -> Result<i
 /// Prints several values, each preceded by its key. JSON output omits the keys, so that `jq` can
 /// read it.
 fn print_all(out: &mut dyn Write, pairs: &[KeyValue<'_>], output: Output) -> io::Result<()> {
-    let mut left_out = 0;
+    let mut omitted_values = 0;
     for kv in pairs {
         let key = visible::key(kv.key);
         if output == Output::Keys {
@@ -127,7 +127,7 @@ fn print_all(out: &mut dyn Write, pairs: &[KeyValue<'_>], output: Output) -> io:
             }
         };
         if output == Output::Json && !is_json {
-            left_out += 1;
+            omitted_values += 1;
             continue;
         }
         if output == Output::Yaml {
@@ -142,8 +142,11 @@ fn print_all(out: &mut dyn Write, pairs: &[KeyValue<'_>], output: Output) -> io:
             writeln!(out)?;
         }
     }
-    if left_out > 0 {
-        log::warn!("{} left out: not JSON", plural::count(left_out, "value"));
+    if omitted_values > 0 {
+        log::warn!(
+            "{} left out: not JSON",
+            plural::count(omitted_values, "value")
+        );
     }
     Ok(())
 }

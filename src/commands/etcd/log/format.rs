@@ -24,7 +24,7 @@ pub struct ListedChange<'a> {
     pub kv: KeyValue<'a>,
     pub author: Authorship,
     /// The raft index, for a request that could not be replayed.
-    pub entry: Option<u64>,
+    pub wal_index: Option<u64>,
     /// The `range_end` of such a request, if it deletes a range; otherwise empty.
     pub range_end: &'a [u8],
 }
@@ -63,7 +63,7 @@ impl ListedChange<'_> {
         if let Some(manager) = &self.author.manager {
             text.push_str(&format!("  {}{doubt}", line(manager)));
         }
-        if let Some(index) = self.entry {
+        if let Some(index) = self.wal_index {
             text.push_str(&format!("  (WAL entry {index}, not applied)"));
         }
         text
@@ -84,7 +84,7 @@ impl ListedChange<'_> {
             "manager": author.manager,
             "managerIsCertain": author.manager.is_some() && author.is_exact,
         });
-        if let Some(index) = self.entry {
+        if let Some(index) = self.wal_index {
             object["unappliedEntry"] = index.into();
         }
         if !self.range_end.is_empty() {
@@ -104,7 +104,7 @@ impl ListedChange<'_> {
         before: Option<&[u8]>,
         keys: &EncryptionKeys,
     ) -> io::Result<()> {
-        let shown = |value: &[u8]| {
+        let render = |value: &[u8]| {
             let value = keys.decrypt(self.kv.key, value)?;
             let text = match apply_form::read(&value) {
                 Some(object) => write(&object, ObjectForm::Yaml),
@@ -112,11 +112,11 @@ impl ListedChange<'_> {
             };
             Ok(String::from_utf8_lossy(&text).into_owned())
         };
-        let new = match shown(self.kv.value) {
+        let new = match render(self.kv.value) {
             Ok(new) => new,
             Err(e) => return writeln!(out, "(the value is {})\n", describe(&e)),
         };
-        let old = match before.map(shown) {
+        let old = match before.map(render) {
             Some(Ok(old)) => old,
             Some(Err(e)) => {
                 writeln!(out, "(the previous value is {})", describe(&e))?;
