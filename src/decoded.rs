@@ -114,15 +114,15 @@ fn write_readings(out: &mut Out, value: &[u8], depth: usize) {
         out.line(format_args!("can be a UUID: {uuid}"));
     }
     // A short integer can parse as protobuf by chance.
-    let is_short = matches!(value.len(), 1..=4 | 8);
-    let is_likely = protobuf::is_likely(value);
-    if is_likely {
+    let has_integer_len = matches!(value.len(), 1..=4 | 8);
+    let is_likely_protobuf = protobuf::is_likely(value);
+    if is_likely_protobuf {
         protobuf::write_reading(out, value, depth, write_field);
     }
-    if is_short {
+    if has_integer_len {
         numbers::write_fixed_width(out, value);
     }
-    if !is_likely {
+    if !is_likely_protobuf {
         protobuf::write_reading(out, value, depth, write_field);
     }
     numbers::write_varint(out, value);
@@ -151,10 +151,10 @@ fn write_field(out: &mut Out, name: &str, value: &[u8], depth: usize) {
     }
     let mut shown = Vec::new();
     // A message can pass for text: the tag of a string in field 1 is a newline.
-    let is_line = !value.first().is_some_and(u8::is_ascii_control);
+    let starts_with_control = value.first().is_some_and(u8::is_ascii_control);
     if json::render(value, &mut shown).is_some() {
         out.block(name, |out| out.text(&shown));
-    } else if text::is_text(value) && (is_line || !protobuf::is_message(value)) {
+    } else if text::is_text(value) && !(starts_with_control && protobuf::is_message(value)) {
         let quoted = serde_json::Value::from(String::from_utf8_lossy(value));
         out.value(name, format_args!("{quoted}"));
     } else if let Some(time) = numbers::parse_go_time(value) {
@@ -178,17 +178,24 @@ fn write_field(out: &mut Out, name: &str, value: &[u8], depth: usize) {
 
 /// Writes a hex dump of the first bytes, in the style of `xxd`.
 fn write_hex_dump(out: &mut Out, value: &[u8]) {
-    const SHOWN: usize = 1024;
-    for (index, line) in value.chunks(16).take(SHOWN / 16).enumerate() {
+    const SHOWN_BYTES: usize = 1024;
+    const BYTES_PER_LINE: usize = 16;
+    let lines = value
+        .chunks(BYTES_PER_LINE)
+        .take(SHOWN_BYTES / BYTES_PER_LINE);
+    for (index, line) in lines.enumerate() {
         let digits: String = line.iter().map(|byte| format!("{byte:02x} ")).collect();
         let text = line.iter().map(|&byte| match byte {
             b' '..=b'~' => char::from(byte),
             _ => '.',
         });
         let text: String = text.collect();
-        out.line(format_args!("{:08x}: {digits:<48} {text}", index * 16));
+        out.line(format_args!(
+            "{:08x}: {digits:<48} {text}",
+            index * BYTES_PER_LINE
+        ));
     }
-    if value.len() > SHOWN {
+    if value.len() > SHOWN_BYTES {
         out.line(format_args!("…"));
     }
 }

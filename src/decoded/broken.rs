@@ -74,32 +74,32 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
     }
     let format = Format::detect(old)?;
     let changed = changed_range(old, new);
-    let part = format.field_at(old, changed.start);
     // The length prefix is unchanged, but the string is longer or shorter.
-    let part = part.filter(|part| {
-        let is_inside = part.bytes.start <= changed.start && changed.end <= part.bytes.end;
+    let resized_field = format.field_at(old, changed.start).filter(|field| {
+        let is_inside = field.bytes.start <= changed.start && changed.end <= field.bytes.end;
         is_inside && old.len() != new.len()
     });
-    let is_valid = match (&part, format) {
+    let is_valid = match (&resized_field, format) {
         // Shifted bytes can parse as other fields by chance.
         (Some(_), Format::Protobuf) => {
             format.can_parse(new) && differ_by_fields(old, new, &changed)
         }
-        // Additional values would need a different count before them.
+        // gob and MessagePack store a count or length before their items. That has not changed,
+        // so the edit cannot have added or removed whole items.
         (Some(_), _) => false,
         (None, _) => format.can_parse(new),
     };
     (!is_valid).then(|| Broken {
         format: format.name(),
-        lengths: part.as_ref().map(|part| {
-            let len = part.bytes.len();
+        lengths: resized_field.as_ref().map(|field| {
+            let len = field.bytes.len();
             Lengths {
                 prefix: len,
                 actual: (len + new.len()).saturating_sub(old.len()),
             }
         }),
-        place: match part {
-            Some(part) if !part.path.is_empty() => part.path,
+        place: match resized_field {
+            Some(field) if !field.path.is_empty() => field.path,
             _ => format!("byte {}", changed.start),
         },
     })
@@ -127,26 +127,27 @@ fn differ_by_fields(old: &[u8], new: &[u8], changed: &Range<usize>) -> bool {
     } else {
         (old, new)
     };
-    let len = longer.len() - shorter.len();
-    let is_one_piece = |start: &usize| longer.get(start + len..) == shorter.get(*start..);
+    let inserted_len = longer.len() - shorter.len();
+    let is_insertion_at =
+        |start: &usize| longer.get(start + inserted_len..) == shorter.get(*start..);
     let starts = (0..=changed.start)
         .rev()
         .take(MAX_STARTS)
-        .take_while(is_one_piece);
+        .take_while(is_insertion_at);
     starts
-        .filter_map(|start| longer.get(start..start + len))
+        .filter_map(|start| longer.get(start..start + inserted_len))
         .any(|piece| protobuf::is_message(piece) && !is_text(piece))
 }
 
 /// Returns the range of `old` that differs in `new`; it is empty for a pure insertion.
 fn changed_range(old: &[u8], new: &[u8]) -> Range<usize> {
     let prefix_len = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-    let rest = old.len().min(new.len()) - prefix_len;
+    let max_suffix_len = old.len().min(new.len()) - prefix_len;
     let suffix_len = old
         .iter()
         .rev()
         .zip(new.iter().rev())
-        .take(rest)
+        .take(max_suffix_len)
         .take_while(|(a, b)| a == b)
         .count();
     prefix_len..old.len() - suffix_len

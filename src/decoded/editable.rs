@@ -56,8 +56,8 @@ pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
 pub enum SaveOutcome {
     /// The content is JSON for these bytes.
     Encoded(Vec<u8>),
-    /// The content is JSON for these bytes, if it has the encoding that all stored values with the
-    /// same fields have.
+    /// The content is JSON for these bytes. The encoding was inferred: all stored values with the
+    /// same fields use it.
     EncodedAlike(Vec<u8>),
     /// The content is meant as a binary value, and cannot be encoded for this reason.
     Refused(String),
@@ -83,12 +83,12 @@ pub fn save(content: &[u8], previous: Option<&[u8]>, search: &Search<'_>) -> Sav
         }
         Err(_) => return SaveOutcome::Other,
     };
-    // An earlier commit may have removed the only text by which a message is recognized.
-    let message = || match previous.and_then(read::message) {
+    // Protobuf is detected by its strings, and an earlier commit may have removed them all.
+    let read_as_message = || match previous.and_then(read::message) {
         Some(message) if catalog::is_numbered(&node) => Some(message),
         _ => None,
     };
-    match pattern.or_else(message) {
+    match pattern.or_else(read_as_message) {
         Some(pattern) => save_over_pattern(&pattern, &node, search),
         None => save_without_pattern(content, &node, previous, search),
     }
@@ -112,20 +112,20 @@ fn save_without_pattern(
     previous: Option<&[u8]>,
     search: &Search<'_>,
 ) -> SaveOutcome {
-    let replaced = previous.and_then(|previous| parse(previous).ok());
+    let previous_json = previous.and_then(|previous| parse(previous).ok());
     let is_edit_of_json = |old: &Node| align::is_related(old, node);
-    if !catalog::may_be_binary(node) || replaced.as_ref().is_some_and(is_edit_of_json) {
+    if !catalog::may_be_binary(node) || previous_json.as_ref().is_some_and(is_edit_of_json) {
         return SaveOutcome::Other;
     }
-    let refused = || SaveOutcome::Refused(NO_PATTERN.to_owned());
-    let over = |pattern: &[u8], outcome| {
-        read::value(pattern).map_or_else(refused, |pattern| encode_over(&pattern, node, outcome))
+    let refuse = || SaveOutcome::Refused(NO_PATTERN.to_owned());
+    let encode_like = |pattern: &[u8], outcome| {
+        read::value(pattern).map_or_else(refuse, |pattern| encode_over(&pattern, node, outcome))
     };
     match search(PatternQuery(node)) {
-        Lookup::Copy(original) => over(&original, SaveOutcome::Encoded),
-        Lookup::Alike(similar) => over(&similar, SaveOutcome::EncodedAlike),
-        Lookup::Binary => refused(),
-        Lookup::Unknown if replaced.is_none() && has_mount_layout(content, node) => refused(),
+        Lookup::Copy(original) => encode_like(&original, SaveOutcome::Encoded),
+        Lookup::Alike(similar) => encode_like(&similar, SaveOutcome::EncodedAlike),
+        Lookup::Binary => refuse(),
+        Lookup::Unknown if previous_json.is_none() && has_mount_layout(content, node) => refuse(),
         Lookup::Unknown | Lookup::Plain => SaveOutcome::Other,
     }
 }

@@ -20,8 +20,8 @@ use super::out::{FieldWriter, MAX_DEPTH, Out};
 /// The deepest nesting that is parsed.
 const MAX_NESTING: usize = 64;
 
-/// The size of a 64-bit integer. Values up to this size can parse as gob by chance.
-const INTEGER_LEN: usize = 8;
+/// Values up to this length, such as 64-bit integers, can parse as gob by chance.
+const MAX_AMBIGUOUS_LEN: usize = 8;
 
 /// The IDs of the predefined types.
 const BOOL: i64 = 1;
@@ -44,18 +44,18 @@ const TEXT_MARSHALER_TYPE: u64 = 6;
 /// A type that the stream defines.
 enum Type {
     /// The type name, and the fields.
-    Struct(String, Vec<Named>),
+    Struct(String, Vec<NameAndType>),
     /// A slice or an array of this type.
     List(i64),
-    /// The types of keys and values.
-    Map(i64, i64),
+    /// A map.
+    Map { key_type: i64, value_type: i64 },
     /// A type with its own binary encoding, such as `time.Time`.
     Opaque,
 }
 
 /// A name and a type ID, which describe a type or a field of a struct.
 #[derive(Default)]
-struct Named {
+struct NameAndType {
     name: String,
     id: i64,
 }
@@ -78,7 +78,7 @@ struct Stream<'a> {
 
 /// Returns true if all of `value` is gob and defines a type.
 pub(super) fn is_structure(value: &[u8]) -> bool {
-    value.len() > INTEGER_LEN && type_info(value).is_some_and(|info| info.defines_types)
+    value.len() > MAX_AMBIGUOUS_LEN && type_info(value).is_some_and(|info| info.defines_types)
 }
 
 /// The type information of a gob value.
@@ -109,7 +109,7 @@ pub(super) fn write_reading(
         name => out.line(format_args!("can be gob, Go type {name}:")),
     }
     out.indented(|out| write_structure(out, value, depth, write_field));
-    value.len() > INTEGER_LEN
+    value.len() > MAX_AMBIGUOUS_LEN
 }
 
 /// Writes the content of the gob `value`.
@@ -147,7 +147,7 @@ fn read_unsigned(bytes: &mut &[u8]) -> Option<u64> {
         return Some(u64::from(first));
     }
     let len = usize::from(first.wrapping_neg());
-    if len > INTEGER_LEN {
+    if len > size_of::<u64>() {
         return None;
     }
     let (digits, rest) = rest.split_at_checked(len)?;
@@ -169,8 +169,8 @@ impl<'a> Stream<'a> {
 
     fn read_signed(&mut self) -> Option<i64> {
         let number = self.read_unsigned()?;
-        let inverted = -(number & 1).cast_signed();
-        Some((number >> 1).cast_signed() ^ inverted)
+        let complement_mask = -(number & 1).cast_signed();
+        Some((number >> 1).cast_signed() ^ complement_mask)
     }
 
     fn read_float(&mut self) -> Option<f64> {
@@ -217,34 +217,35 @@ impl<'a> Stream<'a> {
 
     /// Calls `each` with the number of each field of a struct. `each` consumes the field's value.
     fn for_each_field(&mut self, each: &mut dyn FnMut(&mut Self, u64) -> Option<()>) -> Option<()> {
-        let mut next = 0u64;
+        let mut next_field = 0u64;
         loop {
             match self.read_unsigned()? {
                 0 => return Some(()),
-                step => next = next.checked_add(step)?,
+                delta => next_field = next_field.checked_add(delta)?,
             }
-            each(self, next - 1)?;
+            each(self, next_field - 1)?;
         }
     }
 
     /// Consumes the definition of type `id`.
     fn define_type(&mut self, id: i64) -> Option<()> {
-        let mut defined = None;
+        let mut definition = None;
         self.for_each_field(&mut |stream, kind| {
-            defined = Some(stream.read_definition(kind)?);
+            definition = Some(stream.read_definition(kind)?);
             Some(())
         })?;
-        self.types.insert(id, Rc::new(defined?));
+        self.types.insert(id, Rc::new(definition?));
         Some(())
     }
 
-    /// Consumes an `arrayType`, `sliceType`, `structType`, `mapType` or `gobEncoderType`. Three
-    /// kinds of definitions share the last one.
+    /// Consumes an `arrayType`, `sliceType`, `structType`, `mapType` or `gobEncoderType`. Go
+    /// uses `gobEncoderType` for `GobEncoder`, `BinaryMarshaler` and `TextMarshaler`.
     fn read_definition(&mut self, kind: u64) -> Option<Type> {
         let mut name = String::new();
         let mut members = Vec::new();
-        // The element type of a list, or the key and value types of a map.
-        let mut types = [0, 0];
+        let mut key_type = 0;
+        let mut value_type = 0;
+        // The numbers are the positions of the fields in these Go structs.
         self.for_each_field(&mut |stream, field| {
             match (kind, field) {
                 (_, 0) => name = stream.read_named()?.name,
@@ -253,24 +254,32 @@ impl<'a> Stream<'a> {
                         members.push(stream.read_named()?);
                     }
                 }
-                (ARRAY_TYPE | SLICE_TYPE | MAP_TYPE, 1) => types[0] = stream.read_signed()?,
-                (ARRAY_TYPE | MAP_TYPE, 2) => types[1] = stream.read_signed()?,
+                (MAP_TYPE, 1) => key_type = stream.read_signed()?,
+                (ARRAY_TYPE | SLICE_TYPE, 1) | (MAP_TYPE, 2) => {
+                    value_type = stream.read_signed()?
+                }
+                (ARRAY_TYPE, 2) => {
+                    let _len = stream.read_signed()?;
+                }
                 _ => return None,
             }
             Some(())
         })?;
         Some(match kind {
-            ARRAY_TYPE | SLICE_TYPE => Type::List(types[0]),
+            ARRAY_TYPE | SLICE_TYPE => Type::List(value_type),
             STRUCT_TYPE => Type::Struct(name, members),
-            MAP_TYPE => Type::Map(types[0], types[1]),
+            MAP_TYPE => Type::Map {
+                key_type,
+                value_type,
+            },
             GOB_ENCODER_TYPE..=TEXT_MARSHALER_TYPE => Type::Opaque,
             _ => return None,
         })
     }
 
     /// Consumes a struct of a name and a type ID.
-    fn read_named(&mut self) -> Option<Named> {
-        let mut named = Named::default();
+    fn read_named(&mut self) -> Option<NameAndType> {
+        let mut named = NameAndType::default();
         self.for_each_field(&mut |stream, field| {
             match field {
                 0 => named.name = stream.read_text()?,
@@ -366,7 +375,7 @@ impl<'a> Stream<'a> {
             }
             Type::Struct(_, ref members) => out.block(name, |out| {
                 self.for_each_field(&mut |stream, field| {
-                    let Named { name, id } = members.get(usize::try_from(field).ok()?)?;
+                    let NameAndType { name, id } = members.get(usize::try_from(field).ok()?)?;
                     stream.write_value(out, name, *id, depth + 1, write_field)
                 })
             })?,
@@ -378,11 +387,14 @@ impl<'a> Stream<'a> {
                     })
                 })?,
             },
-            Type::Map(key, id) => match self.read_unsigned()? {
+            Type::Map {
+                key_type,
+                value_type,
+            } => match self.read_unsigned()? {
                 0 => out.value(name, format_args!("{{}}")),
                 len => out.block(name, |out| {
                     (0..len).try_for_each(|_| {
-                        self.write_map_entry(out, key, id, depth + 1, write_field)
+                        self.write_map_entry(out, key_type, value_type, depth + 1, write_field)
                     })
                 })?,
             },

@@ -55,8 +55,8 @@ fn read_unsigned(rest: &mut &[u8], len: usize) -> Option<u64> {
 
 fn read_signed(rest: &mut &[u8], len: usize) -> Option<i64> {
     // Shifting up and back down extends the sign.
-    let unused = 64 - 8 * len as u32;
-    Some((read_unsigned(rest, len)? << unused).cast_signed() >> unused)
+    let unused_bits = 64 - 8 * len as u32;
+    Some((read_unsigned(rest, len)? << unused_bits).cast_signed() >> unused_bits)
 }
 
 fn read_bytes<'a>(rest: &mut &'a [u8], len: u64) -> Option<Item<'a>> {
@@ -122,16 +122,16 @@ fn read_extension<'a>(rest: &mut &'a [u8], len: u64) -> Option<Item<'a>> {
 /// Consumes a whole value of any depth. Returns `None` if it is malformed.
 fn skip_value(rest: &mut &[u8]) -> Option<()> {
     // Each item takes at least one byte, so the loop ends with the input.
-    let mut left = 1usize;
-    while left > 0 {
-        left -= 1;
+    let mut items_left = 1usize;
+    while items_left > 0 {
+        items_left -= 1;
         let children = match read_item(rest)? {
             Item::Array(len) => len,
             Item::Map(len) => len.checked_mul(2)?,
             _ => 0,
         };
-        left = left.checked_add(children)?;
-        if left > rest.len() {
+        items_left = items_left.checked_add(children)?;
+        if items_left > rest.len() {
             return None;
         }
     }
@@ -151,6 +151,7 @@ pub(super) fn structure_offset(value: &[u8]) -> Option<usize> {
         }
         matches!(read_item(&mut rest), Some(Item::Bytes(key)) if !key.is_empty() && key.is_ascii())
     };
+    // The structure starts at once, or after a type byte.
     [0, 1].into_iter().find(|&at| {
         let mut rest = value.get(at..).unwrap_or_default();
         starts_with_map(rest) && skip_value(&mut rest).is_some() && rest.is_empty()

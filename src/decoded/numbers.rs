@@ -67,7 +67,9 @@ pub(super) fn write_fixed_width(out: &mut Out, value: &[u8]) {
     use ByteOrder::{BigEndian, LittleEndian};
     let guess = NumberLayout::guess(value);
     let mut orders = [(BigEndian, "big-endian"), (LittleEndian, "little-endian")];
-    orders.sort_by_key(|&(order, _)| guess.is_some_and(|guess| guess.order != order));
+    if guess.is_some_and(|guess| guess.order == LittleEndian) {
+        orders.reverse();
+    }
     let write_floats = |out: &mut Out| {
         for (order, name) in orders {
             if let Some(float) = order.read_float(value) {
@@ -108,10 +110,10 @@ pub(super) fn write_fixed_width(out: &mut Out, value: &[u8]) {
 /// Writes the signed reading of `value` if that is a small negative number.
 fn write_negative(out: &mut Out, value: &[u8], orders: [(ByteOrder, &str); 2]) {
     let bits = value.len() * 8;
-    let has_order = value.iter().ne(value.iter().rev());
+    let order_matters = value.iter().ne(value.iter().rev());
     for (order, name) in orders {
         match small_negative(value, order) {
-            Some(number) if has_order => {
+            Some(number) if order_matters => {
                 out.line(format_args!("can be an int{bits}, {name}: {number}"));
             }
             Some(number) => return out.line(format_args!("can be an int{bits}: {number}")),
@@ -127,15 +129,16 @@ fn small_negative(bytes: &[u8], order: ByteOrder) -> Option<i64> {
         return None;
     }
     // Shifting up and back down extends the sign.
-    let unused = 64 - 8 * bytes.len();
-    let number = (order.read(bytes) << unused).cast_signed() >> unused;
-    let is_small = number.unsigned_abs() >> (8 * bytes.len().div_ceil(2)) == 0;
+    let unused_bits = 64 - 8 * bytes.len();
+    let number = (order.read(bytes) << unused_bits).cast_signed() >> unused_bits;
+    let magnitude_bits = 8 * bytes.len().div_ceil(2);
+    let is_small = number.unsigned_abs() < (1 << magnitude_bits);
     (number < 0 && is_small).then_some(number)
 }
 
 /// Returns the likeliest reading of a binary key.
 pub(super) fn describe_key(key: &[u8]) -> Option<String> {
-    let number = |bytes| format_with_time(ByteOrder::BigEndian.read(bytes));
+    let format_number = |bytes| format_with_time(ByteOrder::BigEndian.read(bytes));
     if let Some(time) = parse_go_time(key) {
         return Some(format!("a time, as Go stores it: {time}"));
     }
@@ -146,8 +149,8 @@ pub(super) fn describe_key(key: &[u8]) -> Option<String> {
     if let (12 | 16, Some((first, second))) = (key.len(), key.split_at_checked(8)) {
         return Some(format!(
             "two numbers: {} and {}",
-            number(first),
-            number(second)
+            format_number(first),
+            format_number(second)
         ));
     }
     let layout = NumberLayout::guess(key)?;
@@ -161,9 +164,9 @@ pub(super) fn describe_key(key: &[u8]) -> Option<String> {
         ),
         _ => match small_negative(key, ByteOrder::BigEndian) {
             Some(negative) if key.len() >= MIN_SIGNED_LEN => {
-                format!("a number: {} ({negative})", number(key))
+                format!("a number: {} ({negative})", format_number(key))
             }
-            _ => format!("a number: {}", number(key)),
+            _ => format!("a number: {}", format_number(key)),
         },
     })
 }

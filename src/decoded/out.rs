@@ -51,13 +51,15 @@ struct Step {
 #[derive(Default)]
 pub(super) struct Out {
     text: String,
-    level: usize,
+    indent_level: usize,
     /// The number of nested list items that begin on the next line.
     dashes: usize,
     mode: Mode,
-    /// With [`Mode::Locate`]: the current path, and the best match so far, as memory addresses.
+    /// With [`Mode::Locate`]: the path to the current field.
     path: Vec<Step>,
-    located: Option<NestedField>,
+    /// With [`Mode::Locate`]: the innermost match so far. Its range holds memory addresses until
+    /// [`Out::locate_field`] converts them to offsets.
+    located_field: Option<NestedField>,
 }
 
 impl Out {
@@ -83,7 +85,7 @@ impl Out {
             ..Out::default()
         };
         read(&mut out);
-        out.located.map(|part| NestedField {
+        out.located_field.map(|part| NestedField {
             bytes: part.bytes.start.wrapping_sub(start)..part.bytes.end.wrapping_sub(start),
             ..part
         })
@@ -92,14 +94,14 @@ impl Out {
     /// Returns true if the decoder should descend into `value`, the field `name`, and records a
     /// match in [`Mode::Locate`]. Must be called before any part of the field is written.
     pub fn enter_field(&mut self, name: &str, value: &[u8]) -> bool {
-        let at = match self.mode {
+        let address = match self.mode {
             Mode::Text => return true,
             Mode::Validate => return false,
-            Mode::Locate(at) => at,
+            Mode::Locate(address) => address,
         };
         let start = value.as_ptr().addr();
         let bytes = start..start.wrapping_add(value.len());
-        let is_match = bytes.start <= at && at <= bytes.end;
+        let is_match = bytes.start <= address && address <= bytes.end;
         if is_match {
             let mut path = String::new();
             let steps = self.path.iter().map(|step| &*step.name);
@@ -109,7 +111,7 @@ impl Out {
                 }
                 path.push_str(step);
             }
-            self.located = Some(NestedField { path, bytes });
+            self.located_field = Some(NestedField { path, bytes });
         }
         is_match
     }
@@ -148,7 +150,7 @@ impl Out {
             return;
         }
         let dashes = std::mem::take(&mut self.dashes);
-        let indent = 2 * self.level.saturating_sub(dashes);
+        let indent = 2 * self.indent_level.saturating_sub(dashes);
         let _ = writeln!(self.text, "{:indent$}{}{line}", "", "- ".repeat(dashes));
         if self.is_full() {
             self.text.push_str("…\n");
@@ -195,9 +197,9 @@ impl Out {
 
     /// Runs `write` with one more level of indentation.
     pub fn indented<T>(&mut self, write: impl FnOnce(&mut Out) -> T) -> T {
-        self.level += 1;
+        self.indent_level += 1;
         let written = write(self);
-        self.level -= 1;
+        self.indent_level -= 1;
         written
     }
 
@@ -208,9 +210,9 @@ impl Out {
 
 /// Formats bytes in hex, truncated if there are many.
 pub(super) fn hex(bytes: &[u8]) -> String {
-    const SHOWN: usize = 64;
-    match bytes.get(..SHOWN) {
-        Some(first) if bytes.len() > SHOWN => {
+    const SHOWN_BYTES: usize = 64;
+    match bytes.get(..SHOWN_BYTES) {
+        Some(first) if bytes.len() > SHOWN_BYTES => {
             format!("0x{}… ({} bytes)", hex::encode(first), bytes.len())
         }
         _ => format!("0x{}", hex::encode(bytes)),

@@ -33,12 +33,16 @@ fn read_limited(decoder: impl Read) -> Option<Vec<u8>> {
 
 /// Decompresses RFC 1952: a 10-byte header, the optional parts that its flags name, then the data.
 fn decompress_gzip(value: &[u8]) -> Option<Vec<u8>> {
+    const FLAGS_OFFSET: usize = 3;
+    const HEADER_LEN: usize = 10;
+    const CHECKSUM_LEN: usize = 2;
+    // The flags.
     const CHECKSUM: u8 = 2;
     const EXTRA: u8 = 4;
     const NAME: u8 = 8;
     const COMMENT: u8 = 16;
-    let flags = *value.get(3)?;
-    let mut rest = value.get(10..)?;
+    let flags = *value.get(FLAGS_OFFSET)?;
+    let mut rest = value.get(HEADER_LEN..)?;
     if flags & EXTRA != 0 {
         let (len, after) = rest.split_first_chunk()?;
         rest = after.get(usize::from(u16::from_le_bytes(*len))..)?;
@@ -50,7 +54,7 @@ fn decompress_gzip(value: &[u8]) -> Option<Vec<u8>> {
         }
     }
     if flags & CHECKSUM != 0 {
-        rest = rest.get(2..)?;
+        rest = rest.get(CHECKSUM_LEN..)?;
     }
     decompress_to_vec_with_limit(rest, MAX_SIZE).ok()
 }
@@ -76,11 +80,12 @@ fn decompress_snappy(value: &[u8]) -> Option<Vec<u8>> {
 /// Returns the key term of a Vault ciphertext. The layout (Vault's `barrier_aes_gcm.go`) is: key
 /// term (u32, big-endian), version, 12-byte nonce, ciphertext, 16-byte tag.
 pub(super) fn vault_key(value: &[u8]) -> Option<u32> {
-    const SHORTEST: usize = 4 + 1 + 12 + 16;
+    const OVERHEAD_LEN: usize = 4 + 1 + 12 + 16;
     /// Keys are rotated a few times a year, so the term is small.
     const MAX_TERM: u32 = 10_000;
-    let (key, rest) = value.split_first_chunk()?;
-    let key = u32::from_be_bytes(*key);
-    let is_likely = matches!(rest.first(), Some(1 | 2)) && value.len() > SHORTEST;
-    (is_likely && (1..MAX_TERM).contains(&key)).then_some(key)
+    let (term, rest) = value.split_first_chunk()?;
+    let term = u32::from_be_bytes(*term);
+    let has_known_version = matches!(rest.first(), Some(1 | 2));
+    let is_likely = has_known_version && value.len() > OVERHEAD_LEN;
+    (is_likely && (1..MAX_TERM).contains(&term)).then_some(term)
 }

@@ -24,7 +24,7 @@ pub(super) fn is_likely(value: &[u8]) -> bool {
 /// Returns true for a message that contains a string, which other data rarely does by chance.
 pub(super) fn has_text(value: &[u8]) -> bool {
     /// Shorter strings occur by chance.
-    const SHORTEST: usize = 3;
+    const MIN_TEXT_LEN: usize = 3;
     // Plain text counts only if it starts with the tag of a string in field 1, a newline.
     if !is_message(value) || (is_text(value) && !value.starts_with(b"\n")) {
         return false;
@@ -34,7 +34,9 @@ pub(super) fn has_text(value: &[u8]) -> bool {
     while let Some((message, depth)) = todo.pop() {
         for field in Fields::new(message).flatten() {
             match field.payload {
-                Payload::Bytes(bytes) if bytes.len() >= SHORTEST && is_text(bytes) => return true,
+                Payload::Bytes(bytes) if bytes.len() >= MIN_TEXT_LEN && is_text(bytes) => {
+                    return true;
+                }
                 Payload::Bytes(bytes) if depth < MAX_DEPTH && is_message(bytes) => {
                     todo.push((bytes, depth + 1));
                 }

@@ -89,6 +89,11 @@ fn put_gob_number(out: &mut Vec<u8>, number: usize) {
     }
 }
 
+/// Encodes a non-negative signed integer in gob, whose lowest bit is the sign.
+fn put_gob_signed(out: &mut Vec<u8>, number: usize) {
+    put_gob_number(out, number << 1);
+}
+
 fn put_gob_text(out: &mut Vec<u8>, text: &str) {
     put_gob_number(out, text.len());
     out.extend(text.as_bytes());
@@ -96,18 +101,24 @@ fn put_gob_text(out: &mut Vec<u8>, text: &str) {
 
 /// Returns the type ID and the encoded value of `fields`, and adds the definition to `types`.
 fn encode_gob_struct(types: &mut Vec<Vec<u8>>, fields: &Fields) -> (usize, Vec<u8>) {
+    const INT_TYPE: usize = 2;
+    const STRING_TYPE: usize = 6;
+    const FIRST_USER_TYPE: usize = 65;
+    const NEXT_FIELD: u8 = 1;
+    const END: u8 = 0;
+
     let mut value = Vec::new();
     let mut members = Vec::new();
     for (name, item) in fields {
-        value.push(1);
+        value.push(NEXT_FIELD);
         let id = match item {
             Item::Text(text) => {
                 put_gob_text(&mut value, text);
-                6
+                STRING_TYPE
             }
             Item::Number(number) => {
-                put_gob_number(&mut value, usize::from(*number) * 2);
-                2
+                put_gob_signed(&mut value, usize::from(*number));
+                INT_TYPE
             }
             Item::Fields(fields) => {
                 let (id, inside) = encode_gob_struct(types, fields);
@@ -115,21 +126,22 @@ fn encode_gob_struct(types: &mut Vec<Vec<u8>>, fields: &Fields) -> (usize, Vec<u
                 id
             }
         };
-        members.push(1);
+        members.push(NEXT_FIELD);
         put_gob_text(&mut members, name);
-        members.push(1);
-        put_gob_number(&mut members, id * 2);
-        members.push(0);
+        members.push(NEXT_FIELD);
+        put_gob_signed(&mut members, id);
+        members.push(END);
     }
-    value.push(0);
-    let id = 65 + types.len();
+    value.push(END);
+    let id = FIRST_USER_TYPE + types.len();
     let mut definition = Vec::new();
+    // A definition starts with `-id`: its complement, `id - 1`, followed by a set sign bit.
     put_gob_number(&mut definition, (id - 1) * 2 + 1);
     // StructT: a name, and the members.
     definition.extend([3, 1, 1, 1, b'T', 0, 1]);
     put_gob_number(&mut definition, fields.len());
     definition.extend(members);
-    definition.extend([0, 0]);
+    definition.extend([END, END]);
     types.push(definition);
     (id, value)
 }
@@ -137,10 +149,10 @@ fn encode_gob_struct(types: &mut Vec<Vec<u8>>, fields: &Fields) -> (usize, Vec<u
 fn encode_gob(fields: &Fields) -> Vec<u8> {
     let mut messages = Vec::new();
     let (id, value) = encode_gob_struct(&mut messages, fields);
-    let mut last = Vec::new();
-    put_gob_number(&mut last, id * 2);
-    last.extend(value);
-    messages.push(last);
+    let mut value_message = Vec::new();
+    put_gob_signed(&mut value_message, id);
+    value_message.extend(value);
+    messages.push(value_message);
     let mut out = Vec::new();
     for message in messages {
         put_gob_number(&mut out, message.len());

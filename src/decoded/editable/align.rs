@@ -87,8 +87,8 @@ pub fn names(node: &Node) -> impl Iterator<Item = &str> {
     members.iter().map(|member| &*member.name)
 }
 
-/// Returns true if `new` may be an edit of `old`: it has the same kind, and at least half of the
-/// names of the one with fewer names are in both.
+/// Returns true if `new` may be an edit of `old`: both have the same JSON type, and they share at
+/// least half of the smaller set of member names.
 pub fn is_related(old: &Node, new: &Node) -> bool {
     let old_names: HashSet<_> = names(old).take(WINDOW).collect();
     let new_names: HashSet<_> = names(new).take(WINDOW).collect();
@@ -96,7 +96,8 @@ pub fn is_related(old: &Node, new: &Node) -> bool {
     JsonType::of(old) == JsonType::of(new) && 2 * common >= old_names.len().min(new_names.len())
 }
 
-/// Scores how much `new` resembles `old`; 0 if their kinds differ.
+/// Scores how much `new` resembles `old`: 0 if their types differ, otherwise 1. A member that both
+/// have adds 1 for the same type, and 1 more for the same scalar value.
 fn similarity(old: &Node, new: &Node) -> usize {
     if JsonType::of(old) != JsonType::of(new) {
         return 0;
@@ -141,28 +142,31 @@ pub fn match_items<'p, 'a>(old: &'p [Part<'a>], new: &[Node]) -> Vec<Option<&'p 
     for (index, node) in nodes.iter().enumerate() {
         by_digest.entry(digest(node)).or_default().push_back(index);
     }
-    let mut removed: BTreeSet<usize> = (0..old.len()).collect();
-    let equal = new.iter().map(|node| {
-        // Equal items are used in turn, since their bytes may differ.
-        let indexes = by_digest.get_mut(&digest(node))?;
-        let index = *indexes.front()?;
-        indexes.rotate_left(1);
-        removed.remove(&index);
-        Some(index)
-    });
-    let equal: Vec<_> = equal.collect();
+    let mut unmatched_indexes: BTreeSet<usize> = (0..old.len()).collect();
+    let mut exact_matches = Vec::new();
+    for node in new {
+        let mut exact_match = None;
+        if let Some(indexes) = by_digest.get_mut(&digest(node))
+            && let Some(&index) = indexes.front()
+        {
+            // Equal items are used in turn, since their bytes may differ.
+            indexes.rotate_left(1);
+            unmatched_indexes.remove(&index);
+            exact_match = Some(index);
+        }
+        exact_matches.push(exact_match);
+    }
+
     let mut patterns = Vec::new();
-    for (position, (node, equal)) in new.iter().zip(equal).enumerate() {
-        let index = equal.or_else(|| {
-            let candidates = removed.iter().copied().take(WINDOW);
-            let index = find_most_similar(
-                &nodes,
-                candidates.chain(indexes_near(position, old.len())),
-                node,
-            )?;
-            removed.remove(&index);
-            Some(index)
+    for (position, (node, exact_match)) in new.iter().zip(exact_matches).enumerate() {
+        let index = exact_match.or_else(|| {
+            let candidates = unmatched_indexes.iter().copied().take(WINDOW);
+            let neighbours = indexes_near(position, old.len());
+            find_most_similar(&nodes, candidates.chain(neighbours), node)
         });
+        if let Some(index) = index {
+            unmatched_indexes.remove(&index);
+        }
         patterns.push(index.and_then(|index| old.get(index)));
     }
     patterns
@@ -193,16 +197,16 @@ pub fn match_members<'p, 'a, 'n>(
     } else {
         nodes.extend(old.iter().map(|old| old.part.node()));
     }
-    let kept: HashSet<usize> = new.iter().filter_map(position).collect();
-    let removed: Vec<usize> = (0..old.len())
-        .filter(|index| !kept.contains(index))
+    let kept_indexes: HashSet<usize> = new.iter().filter_map(position).collect();
+    let removed_indexes: Vec<usize> = (0..old.len())
+        .filter(|index| !kept_indexes.contains(index))
         .take(WINDOW)
         .collect();
     let mut aligned = Vec::new();
     for (index, member) in ordered.into_iter().enumerate() {
-        let own = position(member).and_then(|position| old.get(position));
-        let similar = || {
-            let mut candidates = removed.clone();
+        let stored_entry = position(member).and_then(|position| old.get(position));
+        let find_similar = || {
+            let mut candidates = removed_indexes.clone();
             if sibling_shows_encoding(&member.node) {
                 candidates.extend(indexes_near(index, old.len()));
             }
@@ -214,8 +218,8 @@ pub fn match_members<'p, 'a, 'n>(
         };
         aligned.push(Aligned {
             member,
-            key: own.map(|own| own.key),
-            pattern: own.or_else(similar).map(|entry| &entry.part),
+            key: stored_entry.map(|entry| entry.key),
+            pattern: stored_entry.or_else(find_similar).map(|entry| &entry.part),
         });
     }
     aligned

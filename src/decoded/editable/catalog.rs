@@ -69,7 +69,8 @@ impl Signature {
 
 /// The values that have one signature.
 enum Holders<P> {
-    /// Binary values, all with this hash of their bytes (for content) or encodings (for a shape).
+    /// Binary values that share `identity`: the hash of their bytes under a content signature, or
+    /// of their encodings under a shape signature. `first` is the place of the first value.
     Binary { first: P, identity: u64 },
     /// Values that are stored as JSON.
     Plain,
@@ -115,16 +116,16 @@ impl<P: Clone> Catalog<P> {
     pub fn add(&mut self, address: Address<'_>, value: &[u8], place: P) {
         if let Some(part) = read::value(value) {
             let node = part.node();
-            let bytes = hash(value);
-            let encodings = hash_encodings(&part);
+            let bytes_hash = hash(value);
+            let encodings_hash = hash_encodings(&part);
             if let Some(bucket) = address.bucket {
                 self.binary_buckets.insert(bucket);
             }
             self.binary_names.extend(names(&node).map(hash));
             for signature in Signature::all(address, &node) {
                 let identity = match signature {
-                    Signature::Content(_) => bytes,
-                    Signature::Shape(_) => encodings,
+                    Signature::Content(_) => bytes_hash,
+                    Signature::Shape(_) => encodings_hash,
                 };
                 let first = place.clone();
                 self.insert(signature, Holders::Binary { first, identity });
@@ -190,11 +191,11 @@ impl<P: Clone> Catalog<P> {
                 .filter(|name| known.contains(&hash(name)))
                 .count()
         };
-        let binary = count_in(&self.binary_names);
-        let plain = count_in(&self.plain_names);
-        if plain > binary {
+        let binary_count = count_in(&self.binary_names);
+        let plain_count = count_in(&self.plain_names);
+        if plain_count > binary_count {
             Lookup::Plain
-        } else if binary > 0 || is_numbered(node) || JsonType::of(node) == JsonType::Time {
+        } else if binary_count > 0 || is_numbered(node) || JsonType::of(node) == JsonType::Time {
             Lookup::Binary
         } else {
             Lookup::Unknown
@@ -228,7 +229,7 @@ pub fn is_numbered(node: &Node) -> bool {
 
 /// Hashes everything about `part` that its JSON does not show: the encodings and the prefixes.
 fn hash_encodings(part: &Part<'_>) -> u64 {
-    let inside: BTreeSet<u64> = match &part.view {
+    let child_hashes: BTreeSet<u64> = match &part.view {
         View::Scalar(_) => BTreeSet::new(),
         View::Inner(inner) => BTreeSet::from([hash_encodings(inner)]),
         View::List(items) => items.iter().map(hash_encodings).collect(),
@@ -237,5 +238,5 @@ fn hash_encodings(part: &Part<'_>) -> u64 {
             .map(|entry| hash((&entry.name, hash_encodings(&entry.part))))
             .collect(),
     };
-    hash((part.encoding, part.prefix(), inside))
+    hash((part.encoding, part.prefix(), child_hashes))
 }

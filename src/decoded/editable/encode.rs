@@ -50,14 +50,14 @@ impl<'a> Edited<'a> {
 
     fn expected(self, wanted: &'static str) -> ValidationError {
         /// The number of characters of a scalar that a message quotes.
-        const QUOTED: usize = 40;
+        const MAX_QUOTED: usize = 40;
         let mut found = String::new();
         match &self.node.value {
             Value::List(_) => found.push_str("an array"),
             Value::Map(_) => found.push_str("an object"),
             _ => json::write(&mut found, self.node),
         }
-        if let Some((end, _)) = found.char_indices().nth(QUOTED) {
+        if let Some((end, _)) = found.char_indices().nth(MAX_QUOTED) {
             found.replace_range(end.., "…");
         }
         self.refuse(Reason::Wanted { wanted, found })
@@ -222,7 +222,7 @@ fn encode_string_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> 
         Value::Text(text) if pattern.raw.is_empty() && !text.is_empty() => {
             Ok(at.new_text()?.into())
         }
-        // An earlier commit may have removed the only text by which a message is recognized.
+        // Protobuf is detected by its strings, and an earlier commit may have removed them all.
         Value::Map(_) if pattern.encoding == Encoding::Binary => {
             encode_content(read::message(pattern.raw).as_ref().unwrap_or(pattern), at)
         }
@@ -230,7 +230,7 @@ fn encode_string_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> 
     }
 }
 
-/// Appends a protobuf message. Its fields stay in ascending order, or else in the stored order.
+/// Appends a protobuf message. Sorted fields stay sorted; otherwise new fields come last.
 fn put_message(out: &mut Vec<u8>, stored: &[MapEntry<'_>], at: Edited<'_>) -> Result<()> {
     let members = at.node.members().ok_or_else(|| at.expected("an object"))?;
     let numbers = stored.iter().filter_map(|entry| field_number(&entry.name));
@@ -244,10 +244,10 @@ fn put_message(out: &mut Vec<u8>, stored: &[MapEntry<'_>], at: Edited<'_>) -> Re
         })?;
         fields.push((number, positions.get(&number).copied(), member));
     }
-    fields.sort_by_key(|&(number, position, _)| {
-        let position = if is_ascending { None } else { position };
-        (position.unwrap_or(usize::MAX), number)
-    });
+    fields.sort_by_key(|&(number, ..)| number);
+    if !is_ascending {
+        fields.sort_by_key(|&(_, position, _)| position.unwrap_or(usize::MAX));
+    }
     for (number, position, member) in fields {
         let pattern = position.and_then(|position| stored.get(position));
         at.with_member(member, |at| {
@@ -368,7 +368,7 @@ fn put_msgpack_item(
     let pattern = pattern.filter(|old| old.encoding != Encoding::Nil && *value != Value::Null);
     let encoding = pattern.map_or_else(|| obvious_encoding(at.node), |old| old.encoding);
     let mut stored = pattern.map_or(&[][..], |pattern| pattern.raw);
-    let bytes = || match pattern.map(|pattern| &pattern.view) {
+    let encode_bytes = || match pattern.map(|pattern| &pattern.view) {
         Some(View::Inner(inner)) => encode_string_content(inner, at),
         _ => at.new_text().map(Vec::from),
     };
@@ -406,8 +406,8 @@ fn put_msgpack_item(
         }
         (Encoding::Array, _) => return Err(at.expected("an array")),
         (Encoding::Map, _) => put_msgpack_map(out, stored_entries(pattern), at, dialect)?,
-        (Encoding::Bin, _) => pack::put_bin(out, &bytes()?),
-        _ => pack::put_string(out, &bytes()?, dialect),
+        (Encoding::Bin, _) => pack::put_bin(out, &encode_bytes()?),
+        _ => pack::put_string(out, &encode_bytes()?, dialect),
     }
     Ok(())
 }

@@ -13,7 +13,8 @@ pub enum Dialect {
 }
 
 impl Dialect {
-    /// Returns [`Dialect::New`] only if the stored item proves that its reader knows it.
+    /// Returns [`Dialect::New`] if `item` contains a `str8` or `bin`. Only then is the application
+    /// known to read these types.
     pub fn of(item: &Part<'_>) -> Dialect {
         let is_new = |item: &Part<'_>| Dialect::of(item) == Dialect::New;
         let has_new = match &item.view {
@@ -102,10 +103,10 @@ pub fn put_extension(out: &mut Vec<u8>, kind: i8, data: &[u8]) {
 pub fn put_integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
     use Marker::{FixNeg, I8, I16, I32, I64, U8, U16, U32, U64};
     let bytes = number.to_be_bytes();
-    let low = |width: usize| &bytes[bytes.len() - width..];
+    let low_bytes = |width: usize| &bytes[bytes.len() - width..];
     // A fixint is its own marker.
     if (-32..128).contains(&number) {
-        out.extend(low(1));
+        out.extend(low_bytes(1));
         return;
     }
     let marker = stored.first().copied().map(Marker::from_u8);
@@ -121,7 +122,7 @@ pub fn put_integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
         // The number fits if only copies of its sign bit remain above the value bits.
         if matches!(number >> value_bits, 0 | -1) {
             out.push(marker.to_u8());
-            out.extend(low(width));
+            out.extend(low_bytes(width));
             return;
         }
     }

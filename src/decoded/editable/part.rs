@@ -125,12 +125,12 @@ impl<'a> Part<'a> {
 
 /// Compares two JSON numbers as doubles, except for integers that a double cannot hold.
 fn is_same_number(a: &str, b: &str) -> bool {
-    let exact = |number: &str| {
+    let parse_exact = |number: &str| {
         let double: f64 = number.parse().ok()?;
         let is_integer = !number.contains(['.', 'e', 'E']);
         (!is_integer || format!("{double:.0}") == number).then_some(double)
     };
-    a == b || exact(a).is_some_and(|a| exact(b) == Some(a))
+    a == b || parse_exact(a).is_some_and(|a| parse_exact(b) == Some(a))
 }
 
 /// Returns an integer as JSON. A long one is a string, as in protobuf's own JSON: jq before 1.7 and

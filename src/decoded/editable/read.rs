@@ -23,6 +23,10 @@ use crate::view::text::is_text;
 const MAX_DEPTH: usize = 40;
 /// The largest number of fields and items in a value. Each takes some 200 bytes of memory.
 const MAX_PARTS: usize = 250_000;
+/// The length of a prefix that names the type of the value.
+const TYPE_TAG_LEN: usize = 1;
+/// The length of the index that libkv stores before each value.
+const LIBKV_INDEX_LEN: usize = 8;
 
 /// Parses a binary value that can be shown as JSON.
 pub fn value(value: &[u8]) -> Option<Part<'_>> {
@@ -81,7 +85,8 @@ impl Format {
         if json::inspect(bytes).is_some() {
             return Some(Format::Json);
         }
-        // This comes before prefixes: the bytes before JSON in a message include its length.
+        // Test for protobuf before prefixed JSON. In a message that ends with a JSON string, the
+        // apparent prefix holds the length of that string, which an edit must update.
         if protobuf::has_text(bytes) {
             return Some(Format::Message);
         }
@@ -98,13 +103,14 @@ impl Format {
         }
         let after = |len: usize| bytes.get(len..);
         let has_json = |len: &usize| after(*len).and_then(json::inspect).is_some();
-        // The prefix is a 1-byte type tag, or libkv's 8-byte index.
-        if let Some(len) = [1, 8].into_iter().find(has_json) {
+        if let Some(len) = [TYPE_TAG_LEN, LIBKV_INDEX_LEN].into_iter().find(has_json) {
             return Some(Format::PrefixedJson(len));
         }
         match place {
             Place::Field if protobuf::is_likely(bytes) => Some(Format::Message),
-            Place::Item if after(1).is_some_and(protobuf::has_text) => Some(Format::TypedMessage),
+            Place::Item if after(TYPE_TAG_LEN).is_some_and(protobuf::has_text) => {
+                Some(Format::TypedMessage)
+            }
             _ => None,
         }
     }
@@ -142,14 +148,14 @@ impl Reader {
         format: Format,
         depth: usize,
     ) -> Option<Part<'a>> {
-        let mut prefixed = |len: usize, format| {
+        let mut read_prefixed = |len: usize, format| {
             let rest = self.read_structure(raw.get(len..)?, format, depth)?;
             Some(Part::wrapping(raw, Encoding::Prefixed, rest))
         };
         match format {
-            Format::PrefixedJson(len) => prefixed(len, Format::Json),
-            Format::TypedMessagePack => prefixed(1, Format::MessagePack),
-            Format::TypedMessage => prefixed(1, Format::Message),
+            Format::PrefixedJson(len) => read_prefixed(len, Format::Json),
+            Format::TypedMessagePack => read_prefixed(TYPE_TAG_LEN, Format::MessagePack),
+            Format::TypedMessage => read_prefixed(TYPE_TAG_LEN, Format::Message),
             Format::GoTime => {
                 let time = Value::Text(time::format_go(raw)?);
                 Some(Part::scalar(raw, Encoding::GoTime, time))
@@ -180,12 +186,12 @@ impl Reader {
             {
                 items.push(self.read_field(&next, depth + 1)?);
             }
-            let repeated =
+            let group_bytes =
                 rest.split_off(..items.iter().map(|item| item.raw.len()).sum::<usize>())?;
             let part = match <[Part<'a>; 1]>::try_from(items) {
                 Ok([only]) => only,
                 Err(items) => Part {
-                    raw: repeated,
+                    raw: group_bytes,
                     encoding: Encoding::Repeated,
                     view: View::List(items),
                 },
@@ -206,8 +212,8 @@ impl Reader {
     fn read_field<'a>(&mut self, field: &Field<'a>, depth: usize) -> Option<Part<'a>> {
         self.count_part(depth)?;
         let raw = field.raw;
-        let fixed = |encoding, bytes: &[u8]| Part::scalar(raw, encoding, binary(bytes));
-        let (len, part) = match field.payload {
+        let fixed_part = |encoding, bytes: &[u8]| Part::scalar(raw, encoding, binary(bytes));
+        let (payload_len, part) = match field.payload {
             Payload::Varint(number) => {
                 let shown = integer(number.cast_signed().into());
                 (
@@ -215,8 +221,8 @@ impl Reader {
                     Part::scalar(raw, Encoding::Varint, shown),
                 )
             }
-            Payload::Fixed32(bits) => (4, fixed(Encoding::Fixed32, &bits.to_le_bytes())),
-            Payload::Fixed64(bits) => (8, fixed(Encoding::Fixed64, &bits.to_le_bytes())),
+            Payload::Fixed32(bits) => (4, fixed_part(Encoding::Fixed32, &bits.to_le_bytes())),
+            Payload::Fixed64(bits) => (8, fixed_part(Encoding::Fixed64, &bits.to_le_bytes())),
             Payload::Bytes(bytes) => {
                 let content = self.read_content(bytes, Place::Field, depth);
                 let len = varint_len(bytes.len() as u64) + bytes.len();
@@ -225,7 +231,7 @@ impl Reader {
         };
         // A tag has three bits of wire type below the field number.
         let tag_len = varint_len(u64::from(field.number) << 3);
-        let has_shortest_varints = tag_len + len == raw.len();
+        let has_shortest_varints = tag_len + payload_len == raw.len();
         has_shortest_varints.then_some(part)
     }
 
