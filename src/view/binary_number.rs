@@ -60,8 +60,9 @@ impl NumberLayout {
         let big = BigEndian.read(value);
         let little = LittleEndian.read(value);
         let is_small = |number: u64| fits_lower_half(number, value.len());
-        // Round floats end in zeros, so in the other byte order they are small integers. And a
-        // small integer can be a timestamp in the other byte order.
+        // The first plausible reading wins. A big-endian float comes first: a round one ends in
+        // zeros, and would pass for a small little-endian integer. Timestamps and little-endian
+        // floats count only if the reversed bytes are not a small integer.
         let (order, is_float) = if BigEndian.read_float(value).is_some() {
             (BigEndian, true)
         } else if is_timestamp(big) && !is_small(little) {
@@ -97,14 +98,14 @@ impl NumberLayout {
 }
 
 /// Unix times from 2001 to 2096, in seconds.
-const SECONDS: std::ops::Range<u64> = 1_000_000_000..4_000_000_000;
+const RECENT_UNIX_SECONDS: std::ops::Range<u64> = 1_000_000_000..4_000_000_000;
 
 /// Returns how many units make a second if `number` is a recent Unix time in seconds, milliseconds,
 /// microseconds or nanoseconds.
 pub fn timestamp_unit(number: u64) -> Option<u64> {
     [1, 1_000, 1_000_000, 1_000_000_000]
         .into_iter()
-        .find(|unit| SECONDS.contains(&(number / unit)))
+        .find(|unit| RECENT_UNIX_SECONDS.contains(&(number / unit)))
 }
 
 /// Returns true if the upper half of a `number` of `width` bytes is zero. That is typical of
@@ -121,8 +122,8 @@ fn is_timestamp(number: u64) -> bool {
 /// Returns `value` without surrounding white space if it is a number typed in decimal.
 pub fn typed_number(value: &[u8]) -> Option<&str> {
     /// Longer than any 64-bit number.
-    const LONGEST: usize = 32;
-    if value.len() > LONGEST {
+    const MAX_LEN: usize = 32;
+    if value.len() > MAX_LEN {
         return None;
     }
     let text = str::from_utf8(value.trim_ascii()).ok()?;
@@ -137,9 +138,9 @@ pub fn broken_layout(old: &[u8], new: &[u8]) -> Option<NumberLayout> {
     let layout = NumberLayout::guess(old)?;
     // Short variable-length encodings, such as protobuf, have these lengths by chance.
     let number = layout.order.read(old);
-    let is_likely = old.len() >= 4
+    let is_likely_number = old.len() >= 4
         && (layout.is_float || is_timestamp(number) || fits_lower_half(number, old.len()));
-    let is_resized = is_likely && new.len() != old.len();
+    let is_resized = is_likely_number && new.len() != old.len();
     (typed_number(new).is_some() || is_resized).then_some(layout)
 }
 

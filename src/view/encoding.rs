@@ -15,12 +15,13 @@ pub fn to_plain_utf8(content: &[u8]) -> Option<Vec<u8>> {
     is_text(&text).then_some(text)
 }
 
-fn decode_utf16(units: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
+fn decode_utf16(units: &[u8], read_unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
     let (units, rest) = units.as_chunks::<2>();
     if !rest.is_empty() {
         return None;
     }
-    let text: Result<String, _> = char::decode_utf16(units.iter().copied().map(unit)).collect();
+    let text: Result<String, _> =
+        char::decode_utf16(units.iter().copied().map(read_unit)).collect();
     text.ok().map(String::into_bytes)
 }
 
@@ -36,8 +37,8 @@ pub fn with_line_feeds(content: &[u8], previous: &[u8]) -> Option<Vec<u8>> {
     {
         return None;
     }
-    let pairs = content.windows(2).filter(|pair| pair == b"\r\n").count();
-    let is_all_crlf = pairs == count(b'\n') && pairs == count(b'\r');
+    let crlf_count = content.windows(2).filter(|pair| pair == b"\r\n").count();
+    let is_all_crlf = crlf_count == count(b'\n') && crlf_count == count(b'\r');
     is_all_crlf.then(|| {
         content
             .iter()

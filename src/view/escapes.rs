@@ -27,14 +27,14 @@ pub fn are_only_difference(a: &[u8], b: &[u8]) -> bool {
 
 fn units(text: &str) -> impl Iterator<Item = Unit> {
     let mut units = text.encode_utf16();
-    let mut inside = false;
+    let mut in_string = false;
     std::iter::from_fn(move || {
         let unit = units.next()?;
         if unit == u16::from(b'"') {
-            inside = !inside;
+            in_string = !in_string;
             return Some(Unit::Outside(b'"'));
         }
-        if !inside {
+        if !in_string {
             return Some(Unit::Outside(u8::try_from(unit).unwrap_or(u8::MAX)));
         }
         if unit != u16::from(b'\\') {

@@ -10,21 +10,22 @@ use super::binary_number::ByteOrder;
 use super::text::is_text;
 use super::warning::{IntendedKey, Warning};
 
-/// The sequence will not soon reach an ID that is further above it than this. Such an ID is more
-/// likely a timestamp or a hash, or was chosen to avoid the application's IDs.
+/// The largest distance above the sequence at which a number counts as an ID. A higher number is
+/// more likely a timestamp or a hash, or was chosen to avoid the application's IDs.
 const MAX_DISTANCE: u64 = 1 << 24;
 
 /// An application's encoding of an ID as a key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Encoding {
+    /// The width in bytes, and the byte order.
     Binary(usize, ByteOrder),
     Decimal,
 }
 
-const USUAL: Encoding = Encoding::Binary(8, ByteOrder::BigEndian);
+const BIG_ENDIAN_U64: Encoding = Encoding::Binary(8, ByteOrder::BigEndian);
 
 const ENCODINGS: [Encoding; 5] = [
-    USUAL,
+    BIG_ENDIAN_U64,
     Encoding::Binary(4, ByteOrder::BigEndian),
     Encoding::Binary(8, ByteOrder::LittleEndian),
     Encoding::Binary(4, ByteOrder::LittleEndian),
@@ -69,15 +70,16 @@ pub fn is_key_of(id: u64, key: &[u8]) -> bool {
 /// assigns. Decimal keys are often years, ports or codes, so they must also be dense from 1 on.
 pub struct IdSurvey {
     sequence: u64,
-    keys: u64,
+    key_count: u64,
+    /// One tally for each of [`ENCODINGS`], in that order.
     tallies: [Tally; ENCODINGS.len()],
 }
 
 /// The keys that are IDs in one encoding.
 #[derive(Clone, Copy, Default)]
 struct Tally {
-    ids: u64,
-    highest: u64,
+    id_count: u64,
+    highest_id: u64,
     has_zero: bool,
 }
 
@@ -86,19 +88,19 @@ impl IdSurvey {
     pub fn new(sequence: u64) -> IdSurvey {
         IdSurvey {
             sequence,
-            keys: 0,
+            key_count: 0,
             tallies: Default::default(),
         }
     }
 
     /// Adds one key.
     pub fn add(&mut self, key: &[u8]) {
-        self.keys += 1;
+        self.key_count += 1;
         let limit = self.sequence.saturating_add(MAX_DISTANCE);
         for (encoding, tally) in ENCODINGS.iter().zip(&mut self.tallies) {
             if let Some(id) = encoding.read(key).filter(|id| *id <= limit) {
-                tally.ids += 1;
-                tally.highest = tally.highest.max(id);
+                tally.id_count += 1;
+                tally.highest_id = tally.highest_id.max(id);
                 tally.has_zero |= id == 0;
             }
         }
@@ -107,15 +109,17 @@ impl IdSurvey {
     /// Returns the highest ID if the sequence has yet to reach it.
     pub fn highest_unreached(&self) -> Option<u64> {
         /// Decimal IDs count as dense if one in this many is present.
-        const SPARSEST: u64 = 10;
+        const MAX_MEAN_GAP: u64 = 10;
         let tallies = ENCODINGS.iter().zip(self.tallies);
-        let fitting = tallies.filter(|(encoding, tally)| {
-            let is_dense = tally.ids > 1 && tally.highest <= tally.ids * SPARSEST;
+        let candidates = tallies.filter(|(encoding, tally)| {
+            let is_dense = tally.id_count > 1 && tally.highest_id <= tally.id_count * MAX_MEAN_GAP;
             let is_convincing = **encoding != Encoding::Decimal || is_dense;
-            tally.ids > 0 && tally.ids * 2 >= self.keys && !tally.has_zero && is_convincing
+            let covers_half = tally.id_count > 0 && tally.id_count * 2 >= self.key_count;
+            covers_half && !tally.has_zero && is_convincing
         });
-        let (_, best) = fitting.min_by_key(|(_, tally)| (Reverse(tally.ids), tally.highest))?;
-        (best.highest > self.sequence).then_some(best.highest)
+        let (_, best) =
+            candidates.min_by_key(|(_, tally)| (Reverse(tally.id_count), tally.highest_id))?;
+        (best.highest_id > self.sequence).then_some(best.highest_id)
     }
 }
 
@@ -170,14 +174,14 @@ fn check_key_form(
     }
     let number = Encoding::Decimal.read(key);
     let is_unlike = number.is_some() || (key.len() != width && sample.len() >= MIN_SAMPLE);
-    let is_usual = |key: &Vec<u8>| {
+    let is_big_endian_u64 = |key: &Vec<u8>| {
         width == 8 && ByteOrder::BigEndian.read(key) <= ByteOrder::LittleEndian.read(key)
     };
     if !is_unlike {
         return None;
     }
     let intended = match number {
-        Some(id) if sample.iter().any(is_usual) => Some(locate(id)),
+        Some(id) if sample.iter().any(is_big_endian_u64) => Some(locate(id)),
         _ => None,
     };
     Some(Warning::UnlikeIds { width, intended })
@@ -192,7 +196,7 @@ fn check_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warni
             .iter()
             .filter_map(|key| encoding.read(key))
             .any(|id| id <= sequence);
-        has_assigned_id || (sample.is_empty() && *encoding == USUAL)
+        has_assigned_id || (sample.is_empty() && *encoding == BIG_ENDIAN_U64)
     };
     let id = ENCODINGS
         .into_iter()

@@ -29,6 +29,11 @@ pub const MAX_VALUE: usize = 32 << 20;
 /// can turn one byte into a thousand, and 32 MiB of a hostile value must not become 32 GiB of text.
 pub const MAX_SHOWN: u64 = 128 << 20;
 
+/// The tokenizer accepts white space between any two tokens.
+const ANY_SPACE: bool = true;
+/// The tokenizer accepts only a single space after a comma or colon.
+const STORED_SPACE: bool = false;
+
 /// The white space after the commas and colons of a stored value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Separators {
@@ -63,7 +68,9 @@ pub struct ShownJson {
 pub fn inspect(value: &[u8]) -> Option<ShownJson> {
     let mut measure = Measure { len: value.len() };
     let style = walk_stored(value, &mut measure)?;
-    let len = (measure.len + usize::from(!style.newline)) as u64;
+    // The shown text always ends in a newline.
+    let added_newline = usize::from(!style.newline);
+    let len = (measure.len + added_newline) as u64;
     (len <= MAX_SHOWN).then_some(ShownJson { style, len })
 }
 
@@ -111,7 +118,7 @@ pub fn collapse(text: &[u8], style: JsonStyle) -> Option<Vec<u8>> {
 
 /// Returns true if `text` is a JSON object or array, with any white space.
 pub fn is_json(text: &[u8]) -> bool {
-    walk::<true, _>(text, &mut NullSink)
+    walk::<ANY_SPACE, _>(text, &mut NullSink)
         .is_some_and(|walked| skip_space(text, walked.end) == text.len())
 }
 
@@ -207,7 +214,7 @@ fn rewrite_loose(
         limit: usize::MAX,
         space,
     };
-    let end = walk::<true, _>(text, &mut rewrite)?.end;
+    let end = walk::<ANY_SPACE, _>(text, &mut rewrite)?.end;
     if skip_space(text, end) != text.len() {
         return None;
     }
@@ -222,17 +229,17 @@ fn walk_stored(value: &[u8], sink: &mut impl Sink) -> Option<JsonStyle> {
     }
     let Walked {
         end,
-        separators,
-        spaces,
-    } = walk::<false, _>(value, sink)?;
+        separator_count,
+        spaced_count,
+    } = walk::<STORED_SPACE, _>(value, sink)?;
     let newline = match value.get(end..)? {
         b"" => false,
         b"\n" => true,
         _ => return None,
     };
-    let separators = if spaces == 0 {
+    let separators = if spaced_count == 0 {
         Separators::Compact
-    } else if spaces == separators {
+    } else if spaced_count == separator_count {
         Separators::Spaced
     } else {
         return None;

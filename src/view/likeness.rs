@@ -19,13 +19,13 @@ fn ends(value: &[u8]) -> [&[u8]; 2] {
 /// Returns the first words and numbers of `value`, by which similar values can be looked up. A long
 /// word is cut, so that a number is the same after rounding.
 pub fn words(value: &[u8]) -> impl Iterator<Item = &[u8]> {
-    const SHORTEST: usize = 3;
-    const LONGEST: usize = 14;
+    const MIN_WORD_LEN: usize = 3;
+    const MAX_WORD_LEN: usize = 14;
     const WORDS_PER_END: usize = 32;
     ends(value).into_iter().flat_map(|end| {
         end.split(|byte| !byte.is_ascii_alphanumeric())
-            .filter(|word| word.len() >= SHORTEST)
-            .map(|word| word.get(..LONGEST).unwrap_or(word))
+            .filter(|word| word.len() >= MIN_WORD_LEN)
+            .map(|word| word.get(..MAX_WORD_LEN).unwrap_or(word))
             .take(WORDS_PER_END)
     })
 }

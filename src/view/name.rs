@@ -53,7 +53,7 @@ const MAX_CUT: usize = MAX_NAME - HASH_LEN;
 const MIN_TEXT_CUT: usize = MAX_CUT - 3;
 
 /// The shown part of a long binary key has exactly this length: `0x` and whole pairs.
-const HEX_CUT: usize = MAX_CUT - (MAX_CUT - 2) % 2;
+const HEX_CUT: usize = MAX_CUT - (MAX_CUT - HEX_PREFIX.len()) % 2;
 
 /// Starts the name of a key that is not text.
 const HEX_PREFIX: &[u8] = b"0x";
@@ -181,10 +181,10 @@ impl NameStyle {
         self,
         keys: impl DoubleEndedIterator<Item = &'a [u8]> + ExactSizeIterator + Clone,
     ) -> String {
-        const SHOWN: usize = 1000;
+        const SHOWN_TAIL_LEN: usize = 1000;
         /// The lengths of a name with the slash before it.
-        const SHORTEST: usize = 1 + 1;
-        const LONGEST: usize = 1 + MAX_NAME;
+        const MIN_COMPONENT_LEN: usize = 1 + 1;
+        const MAX_COMPONENT_LEN: usize = 1 + MAX_NAME;
         /// The first name has no slash before it.
         const LIMIT: usize = MAX_PATH + 1;
         // Counts the names at the end of the path that fit into `limit` bytes.
@@ -198,16 +198,17 @@ impl NameStyle {
         };
         let count = keys.len();
         // Encode the names only if their number alone does not decide.
-        let is_long =
-            count > LIMIT / LONGEST && (count > LIMIT / SHORTEST || count_fitting(LIMIT) < count);
-        let mut first = 0;
+        let always_fits = count <= LIMIT / MAX_COMPONENT_LEN;
+        let never_fits = count > LIMIT / MIN_COMPONENT_LEN;
+        let is_long = !always_fits && (never_fits || count_fitting(LIMIT) < count);
+        let mut first_shown = 0;
         let mut path = Vec::new();
         if is_long {
-            first = count - count_fitting(SHOWN);
+            first_shown = count - count_fitting(SHOWN_TAIL_LEN);
             path.extend_from_slice("…/".as_bytes());
         }
-        for (depth, key) in keys.clone().enumerate().skip(first) {
-            if depth > first {
+        for (depth, key) in keys.clone().enumerate().skip(first_shown) {
+            if depth > first_shown {
                 path.push(b'/');
             }
             self.encode_into(&mut path, key, Parent::at_depth(depth));
@@ -391,16 +392,16 @@ fn encode_text(out: &mut Vec<u8>, key: &[u8], parent: Parent) {
 }
 
 fn encode_hex(out: &mut Vec<u8>, key: &[u8]) {
-    let whole = HEX_PREFIX.len() + 2 * key.len() <= MAX_NAME;
-    let shown = if whole {
+    let fits = HEX_PREFIX.len() + 2 * key.len() <= MAX_NAME;
+    let shown = if fits {
         key
     } else {
         &key[..(HEX_CUT - HEX_PREFIX.len()) / 2]
     };
-    out.reserve(HEX_PREFIX.len() + 2 * shown.len() + if whole { 0 } else { HASH_LEN });
+    out.reserve(HEX_PREFIX.len() + 2 * shown.len() + if fits { 0 } else { HASH_LEN });
     out.extend_from_slice(HEX_PREFIX);
     hex::encode_into(out, shown);
-    if !whole {
+    if !fits {
         push_hash(out, key);
     }
 }

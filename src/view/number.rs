@@ -23,25 +23,25 @@ pub fn rounded<'a>(old: &'a [u8], new: &[u8]) -> Option<&'a str> {
         return None;
     }
     let by_double: HashMap<u64, &str> = inexact.iter().map(|&(n, d)| (d.to_bits(), n)).collect();
-    let mut kept = HashSet::new();
-    let mut rounded_to = HashSet::new();
+    let mut new_tokens = HashSet::new();
+    let mut rounded_doubles = HashSet::new();
     for token in number_tokens(new) {
         let Ok(double) = token.parse::<f64>() else {
             continue;
         };
-        let Some(old) = by_double.get(&double.to_bits()) else {
+        let Some(old_token) = by_double.get(&double.to_bits()) else {
             continue;
         };
         let is_shortened = significant_digits(token) <= DOUBLE_DIGITS
-            && significant_digits(token) < significant_digits(old);
+            && significant_digits(token) < significant_digits(old_token);
         let is_rounded = is_shortened || *token == format!("{double:.0}");
-        kept.insert(token);
+        new_tokens.insert(token);
         if is_rounded {
-            rounded_to.insert(double.to_bits());
+            rounded_doubles.insert(double.to_bits());
         }
     }
     let is_lost = |&&(number, double): &&(&str, f64)| {
-        rounded_to.contains(&double.to_bits()) && !kept.contains(number)
+        rounded_doubles.contains(&double.to_bits()) && !new_tokens.contains(number)
     };
     inexact.iter().find(is_lost).map(|&(number, _)| number)
 }
@@ -49,10 +49,10 @@ pub fn rounded<'a>(old: &'a [u8], new: &[u8]) -> Option<&'a str> {
 /// Returns true if `text` has a number that could be the result of rounding a long integer.
 pub fn could_be_rounded(text: &[u8]) -> bool {
     /// A double holds every integer below this one.
-    const EXACT: f64 = (1u64 << 53) as f64;
+    const EXACT_INTEGER_LIMIT: f64 = (1u64 << 53) as f64;
     number_tokens(text).any(|token| {
         token.parse::<f64>().is_ok_and(|double| {
-            double.abs() >= EXACT
+            double.abs() >= EXACT_INTEGER_LIMIT
                 && (significant_digits(token) <= DOUBLE_DIGITS || *token == format!("{double:.0}"))
         })
     })
@@ -61,8 +61,8 @@ pub fn could_be_rounded(text: &[u8]) -> bool {
 /// Returns an integer with its nearest double, if the two differ.
 fn parse_inexact(token: &str) -> Option<(&str, f64)> {
     let digits = token.strip_prefix('-').unwrap_or(token);
-    let whole = digits.bytes().all(|b| b.is_ascii_digit());
-    if !whole || !(MIN_DIGITS..=MAX_DIGITS).contains(&digits.len()) {
+    let is_integer = digits.bytes().all(|b| b.is_ascii_digit());
+    if !is_integer || !(MIN_DIGITS..=MAX_DIGITS).contains(&digits.len()) {
         return None;
     }
     let double: f64 = token.parse().ok()?;

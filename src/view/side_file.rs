@@ -20,12 +20,12 @@ pub fn name(prefix: &str, name: &OsStr, suffix: &str) -> OsString {
         bytes.extend_from_slice(name);
     } else {
         let hash = format!("~{:016x}", fnv1a(name));
-        let longest = max_len.saturating_sub(hash.len());
+        let max_stem_len = max_len.saturating_sub(hash.len());
         // Some file systems refuse a name that is cut inside of a UTF-8 character.
         // A character has at most four bytes, and all but its first are 0b10xx_xxxx.
         let starts_character = |at: &usize| name.get(*at).is_some_and(|byte| byte & 0xc0 != 0x80);
-        let cut = (0..=longest).rev().take(4).find(starts_character);
-        bytes.extend(name.iter().take(cut.unwrap_or(longest)));
+        let cut = (0..=max_stem_len).rev().take(4).find(starts_character);
+        bytes.extend(name.iter().take(cut.unwrap_or(max_stem_len)));
         bytes.extend_from_slice(hash.as_bytes());
     }
     bytes.extend_from_slice(suffix.as_bytes());
@@ -41,7 +41,7 @@ pub fn is_shortened(stem: &[u8]) -> bool {
 /// Returns the path next to `file` whose [`name`] ends in `suffix`.
 pub fn path(file: &Path, suffix: &str) -> PathBuf {
     match file.file_name() {
-        Some(own) => file.with_file_name(name("", own, suffix)),
+        Some(file_name) => file.with_file_name(name("", file_name, suffix)),
         None => file.join(suffix),
     }
 }

@@ -111,12 +111,12 @@ pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>) -> Stored<'a> {
     }
     match convert_to_form_of(previous, content) {
         None => stored_plain(content, previous),
-        Some((text, form)) => {
+        Some((text, conversion_note)) => {
             let Stored { bytes, note, .. } = stored_plain(&text, previous);
             let note = match note {
                 Note::Unchanged => return unchanged,
                 Note::NoLongerJson => note,
-                _ => form,
+                _ => conversion_note,
             };
             Stored::new(Cow::Owned(bytes.into_owned()), note)
         }

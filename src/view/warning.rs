@@ -380,8 +380,8 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
         Note::AsWritten | Note::Unchanged | Note::JsonStyleKept => {}
     }
     let was_text = old.is_some_and(|old| !old.is_empty() && is_text(old));
-    let is_marked = encoding::is_marked(new) && !old.is_some_and(encoding::is_marked);
-    if is_marked || (was_text && encoding::is_of_code_page(new)) {
+    let has_new_bom = encoding::is_marked(new) && !old.is_some_and(encoding::is_marked);
+    if has_new_bom || (was_text && encoding::is_of_code_page(new)) {
         warnings.push(Warning::OtherEncoding);
     }
     let Some(old) = old else {
@@ -406,7 +406,7 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
     warnings
 }
 
-/// Returns the warning on a number that `new` has only rounded. `old` is JSON, or a number alone.
+/// Returns a warning if a number in `old` is rounded in `new`. `old` is JSON, or a bare number.
 pub fn on_numbers(old: &[u8], new: &[u8]) -> Option<Warning> {
     let is_digit = |byte: &u8| byte.is_ascii_digit() || *byte == b'-';
     let is_number = || old.trim_ascii().iter().all(is_digit);
@@ -417,7 +417,8 @@ pub fn on_numbers(old: &[u8], new: &[u8]) -> Option<Warning> {
     number::rounded(old, new).map(|number| Warning::Rounded(number.to_owned()))
 }
 
-/// Returns true if the text `new` would be damage as an edit of some similar value.
+/// Returns true if `new` has a number that may be rounded, or looks like broken JSON. Only a
+/// comparison with its original can confirm the damage.
 pub fn could_be_damaged_text(new: &[u8]) -> bool {
     number::could_be_rounded(new) || (looks_like_json(new) && !json::is_json(new))
 }
@@ -446,8 +447,8 @@ fn has_odd_newline(old: Option<&[u8]>, new: &[u8]) -> bool {
 /// Returns true if `old` has at least two lines, and `new` differs only in their line endings.
 fn only_line_ends_differ(old: &[u8], new: &[u8]) -> bool {
     fn lines(value: &[u8]) -> impl Iterator<Item = &[u8]> {
-        let ends = |byte: &u8| matches!(byte, b'\r' | b'\n');
-        value.split(ends).filter(|line| !line.is_empty())
+        let is_line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
+        value.split(is_line_end).filter(|line| !line.is_empty())
     }
     let is_end = |byte: &&u8| matches!(byte, b'\r' | b'\n');
     old != new && old.iter().filter(is_end).count() > 1 && lines(old).eq(lines(new))

@@ -130,7 +130,8 @@ pub fn verify_start(start: &[u8]) -> Result<()> {
     let start = start.strip_prefix("\u{feff}".as_bytes()).unwrap_or(start);
     match start.trim_ascii_start() {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err(LineError::Utf16("UTF-16")),
-        // Without a byte order mark, iconv must be told the order.
+        // Without a byte order mark, iconv must be told the order. Only big-endian text starts
+        // with a zero byte. In little-endian text, trimming a leading space exposes one.
         [0, b'{' | b' ' | b'\t' | b'\r' | b'\n', ..] if start.starts_with(&[0]) => {
             Err(LineError::Utf16("UTF-16BE"))
         }
@@ -230,9 +231,12 @@ struct Members<'a>(Vec<Member<'a>>);
 
 impl<'a> Members<'a> {
     fn add(&mut self, quoted: &str, json: &'a str) -> Result<()> {
+        const MAX_SHOWN_CHARS: usize = 40;
         let unquoted = unquote(quoted).unwrap_or_default();
         let Some(name) = NAMES.into_iter().find(|name| *name == unquoted) else {
-            return Err(LineError::UnknownMember(quoted.chars().take(40).collect()));
+            return Err(LineError::UnknownMember(
+                quoted.chars().take(MAX_SHOWN_CHARS).collect(),
+            ));
         };
         if self.0.iter().any(|member| member.name == name) {
             return Err(LineError::Repeated(name));
@@ -257,10 +261,10 @@ impl<'a> Members<'a> {
         }
     }
 
-    /// Refuses any member that is left, since it means nothing next to the member `used`.
-    fn finish(&self, used: &'static str) -> Result<()> {
+    /// Refuses any member that is left, since it means nothing next to the member `used_name`.
+    fn finish(&self, used_name: &'static str) -> Result<()> {
         match self.0.first() {
-            Some(left) => Err(LineError::Combination(left.name, used)),
+            Some(extra_member) => Err(LineError::Combination(extra_member.name, used_name)),
             None => Ok(()),
         }
     }

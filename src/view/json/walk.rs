@@ -31,9 +31,9 @@ pub(super) struct Walked {
     /// Offset after the last token. The rest of the text has not been read.
     pub end: usize,
     /// Number of commas and colons.
-    pub separators: usize,
+    pub separator_count: usize,
     /// Number of commas and colons that white space follows.
-    pub spaces: usize,
+    pub spaced_count: usize,
 }
 
 /// Walks over the tokens of an object or array. Returns `None` if the text is not one.
@@ -44,15 +44,15 @@ pub(super) fn walk<const LOOSE: bool, S: Sink>(text: &[u8], sink: &mut S) -> Opt
     let mut walker = Walker::<LOOSE, S> {
         text,
         sink,
-        open: Nesting::default(),
-        separators: 0,
-        spaces: 0,
+        nesting: Nesting::default(),
+        separator_count: 0,
+        spaced_count: 0,
         string_bits: 0,
     };
     let end = walker.walk_document()?;
     let Walker {
-        separators,
-        spaces,
+        separator_count,
+        spaced_count,
         string_bits,
         ..
     } = walker;
@@ -63,17 +63,17 @@ pub(super) fn walk<const LOOSE: bool, S: Sink>(text: &[u8], sink: &mut S) -> Opt
     }
     Some(Walked {
         end,
-        separators,
-        spaces,
+        separator_count,
+        spaced_count,
     })
 }
 
 struct Walker<'t, 's, const LOOSE: bool, S> {
     text: &'t [u8],
     sink: &'s mut S,
-    open: Nesting,
-    separators: usize,
-    spaces: usize,
+    nesting: Nesting,
+    separator_count: usize,
+    spaced_count: usize,
     /// Bitwise OR of all string bytes, in eight lanes. A set top bit means non-ASCII.
     string_bits: u64,
 }
@@ -90,7 +90,7 @@ impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
         'value: loop {
             match *text.get(at)? {
                 bracket @ (b'{' | b'[') => {
-                    if self.open.depth == MAX_DEPTH {
+                    if self.nesting.depth == MAX_DEPTH {
                         return None;
                     }
                     let end = at + 1;
@@ -100,10 +100,10 @@ impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
                         self.sink.slot(end, at, Slot::Tight)?;
                         at += 1;
                     } else {
-                        let object = bracket == b'{';
-                        self.open.push(object)?;
-                        self.sink.slot(end, at, Slot::Edge(self.open.depth))?;
-                        if object {
+                        let is_object = bracket == b'{';
+                        self.nesting.push(is_object)?;
+                        self.sink.slot(end, at, Slot::Edge(self.nesting.depth))?;
+                        if is_object {
                             at = self.skip_member_name(at)?;
                         }
                         continue 'value;
@@ -117,7 +117,7 @@ impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
                 _ => return None,
             }
             // A value has ended: go on to the next one, or close the object or array that it ends.
-            while self.open.depth > 0 {
+            while self.nesting.depth > 0 {
                 let end = at;
                 at = self.skip_loose_space(end);
                 match *text.get(at)? {
@@ -125,15 +125,15 @@ impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
                         if LOOSE {
                             self.sink.slot(end, at, Slot::Tight)?;
                         }
-                        at = self.pass_separator(at + 1, Slot::Comma(self.open.depth))?;
-                        if self.open.object {
+                        at = self.pass_separator(at + 1, Slot::Comma(self.nesting.depth))?;
+                        if self.nesting.is_object {
                             at = self.skip_member_name(at)?;
                         }
                         continue 'value;
                     }
-                    bracket @ (b'}' | b']') if (bracket == b'}') == self.open.object => {
-                        self.open.pop();
-                        self.sink.slot(end, at, Slot::Edge(self.open.depth))?;
+                    bracket @ (b'}' | b']') if (bracket == b'}') == self.nesting.is_object => {
+                        self.nesting.pop();
+                        self.sink.slot(end, at, Slot::Edge(self.nesting.depth))?;
                         at += 1;
                     }
                     _ => return None,
@@ -165,8 +165,8 @@ impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
         } else {
             end + usize::from(self.text.get(end) == Some(&b' '))
         };
-        self.separators += 1;
-        self.spaces += usize::from(next != end);
+        self.separator_count += 1;
+        self.spaced_count += usize::from(next != end);
         self.sink.slot(end, next, slot)?;
         Some(next)
     }
@@ -295,20 +295,20 @@ struct Nesting {
     /// Number of open brackets.
     depth: usize,
     /// The innermost bracket opens an object.
-    object: bool,
+    is_object: bool,
 }
 
 impl Nesting {
     #[inline(always)]
-    fn push(&mut self, object: bool) -> Option<()> {
+    fn push(&mut self, is_object: bool) -> Option<()> {
         let word = self.outer.get_mut(self.depth / 64)?;
         let bit = 1 << (self.depth % 64);
-        *word = if self.object {
+        *word = if self.is_object {
             *word | bit
         } else {
             *word & !bit
         };
-        self.object = object;
+        self.is_object = is_object;
         self.depth += 1;
         Some(())
     }
@@ -317,7 +317,7 @@ impl Nesting {
     #[inline(always)]
     fn pop(&mut self) {
         self.depth = self.depth.saturating_sub(1);
-        self.object = self
+        self.is_object = self
             .outer
             .get(self.depth / 64)
             .is_some_and(|word| word >> (self.depth % 64) & 1 == 1);

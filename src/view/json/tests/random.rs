@@ -72,10 +72,10 @@ impl Tree {
 
     /// Prints with the separators `comma` and `colon`. `indent` is the depth; `None` is one line.
     fn print(&self, out: &mut String, comma: &str, colon: &str, indent: Option<usize>) {
-        let line = |out: &mut String, by: usize| {
+        let break_line = |out: &mut String, extra_depth: usize| {
             if let Some(depth) = indent {
                 out.push('\n');
-                out.push_str(&"  ".repeat(depth + by));
+                out.push_str(&"  ".repeat(depth + extra_depth));
             }
         };
         let inner = indent.map(|depth| depth + 1);
@@ -85,11 +85,11 @@ impl Tree {
                 out.push('[');
                 for (i, item) in items.iter().enumerate() {
                     out.push_str(if i > 0 { comma } else { "" });
-                    line(out, 1);
+                    break_line(out, 1);
                     item.print(out, comma, colon, inner);
                 }
                 if !items.is_empty() {
-                    line(out, 0);
+                    break_line(out, 0);
                 }
                 out.push(']');
             }
@@ -97,13 +97,13 @@ impl Tree {
                 out.push('{');
                 for (i, (name, item)) in members.iter().enumerate() {
                     out.push_str(if i > 0 { comma } else { "" });
-                    line(out, 1);
+                    break_line(out, 1);
                     out.push_str(name);
                     out.push_str(colon);
                     item.print(out, comma, colon, inner);
                 }
                 if !members.is_empty() {
-                    line(out, 0);
+                    break_line(out, 0);
                 }
                 out.push('}');
             }
@@ -121,7 +121,7 @@ impl Tree {
 #[test]
 fn random_documents_in_every_style() {
     let mut rng = Rng::new(10);
-    let mut long = 0;
+    let mut long_values = 0;
     for _ in 0..5_000 {
         let tree = Tree::Array(vec![Tree::random(&mut rng, 6)]);
         let want = tree.printed(",", ": ", Some(0), "\n");
@@ -144,7 +144,7 @@ fn random_documents_in_every_style() {
             for from in [&want, &tree.printed(" ,\t", "\r\n: ", Some(3), " \n ")] {
                 assert!(collapse(from, style).is_some_and(|back| back == value));
             }
-            long += usize::from(value.len() > 500);
+            long_values += usize::from(value.len() > 500);
         }
         // serde_json indents as jq does. It may respell tokens, so compare only the documents
         // that it leaves unchanged.
@@ -157,20 +157,20 @@ fn random_documents_in_every_style() {
             );
         }
     }
-    assert!(long > 500, "{long}");
+    assert!(long_values > 500, "{long_values}");
 }
 
 /// Parses `text` with serde_json. Returns `None` if that rejects its meaning and not its grammar.
 fn parse_with_serde(text: &[u8]) -> Option<Result<serde_json::Value, serde_json::Error>> {
     let parsed = serde_json::from_slice::<serde_json::Value>(text);
     if let Err(error) = &parsed {
-        let meaning = [
+        let semantic_errors = [
             "number out of range",
             "lone leading surrogate",
             "unexpected end of hex escape",
         ];
         let error = error.to_string();
-        if meaning.iter().any(|m| error.starts_with(m)) {
+        if semantic_errors.iter().any(|m| error.starts_with(m)) {
             return None;
         }
     }
@@ -188,9 +188,9 @@ fn every_short_text_is_judged_as_serde_json_does() {
         (b"[\"", b"\\u\"/n0aF", 6, b"\"]", 10_000),
         (b"{\"a\":", b"truefalsn1}", 5, b"}", 10),
     ];
-    for (prefix, alphabet, longest, suffix, min_valid) in frames {
+    for (prefix, alphabet, max_len, suffix, min_valid) in frames {
         let mut valid = 0;
-        for len in 0..=longest {
+        for len in 0..=max_len {
             for mut n in 0..alphabet.len().pow(len as u32) {
                 let mut text = prefix.to_vec();
                 for _ in 0..len {
@@ -277,9 +277,9 @@ fn mutated_documents_are_judged_as_serde_json_does() {
             }
         }
     }
-    let all = format!("{valid} {invalid} {beyond_grammar}");
+    let counts = format!("{valid} {invalid} {beyond_grammar}");
     assert!(
         valid > 10_000 && invalid > 10_000 && beyond_grammar < 1_000,
-        "{all}"
+        "{counts}"
     );
 }

@@ -5,28 +5,28 @@ use crate::view::testing::Rng;
 
 /// Asserts that the name of `key` is a valid file name and decodes back to the key.
 fn check_round_trip(key: &[u8], parent: Parent) -> Vec<u8> {
-    let n = encode(key, parent);
-    assert!(!n.is_empty() && n.len() <= MAX_NAME && n != b"." && n != b"..");
-    assert!(!n.contains(&b'/') && !n.contains(&0));
+    let name = encode(key, parent);
+    assert!(!name.is_empty() && name.len() <= MAX_NAME && name != b"." && name != b"..");
+    assert!(!name.contains(&b'/') && !name.contains(&0));
     assert!(
-        !std::str::from_utf8(&n)
+        !std::str::from_utf8(&name)
             .expect("UTF-8")
             .chars()
             .any(char::is_control)
     );
-    assert!(!(parent == Parent::Root && n == CONTROL_DIR));
+    assert!(!(parent == Parent::Root && name == CONTROL_DIR));
     let mut appended = b"before".to_vec();
     NameStyle::Mostly.encode_into(&mut appended, key, parent);
-    assert_eq!(appended.strip_prefix(b"before"), Some(&n[..]));
-    match decode(&n, parent) {
+    assert_eq!(appended.strip_prefix(b"before"), Some(&name[..]));
+    match decode(&name, parent) {
         Ok(Decoded::Key(k)) => assert_eq!(k, key),
         Ok(Decoded::Hashed { prefix, hash }) => {
             assert!(key.starts_with(&prefix) && key.len() > prefix.len());
             assert_eq!(hash, fnv1a(key));
         }
-        Err(error) => panic!("{key:?} is named {n:?}, which is refused: {error}"),
+        Err(error) => panic!("{key:?} is named {name:?}, which is refused: {error}"),
     }
-    n
+    name
 }
 
 // Proves N3.
@@ -55,14 +55,14 @@ fn names_round_trip_in_each_style() {
             }
             let mut name = Vec::new();
             encode_slow(&mut name, &key, Parent::Other, style);
-            let is_whole = match decode_slow(&name, Parent::Other, style) {
+            let round_trips = match decode_slow(&name, Parent::Other, style) {
                 Ok(Decoded::Key(found)) => found == key,
                 Ok(Decoded::Hashed { prefix, hash }) => {
                     key.starts_with(&prefix) && hash == fnv1a(&key)
                 }
                 Err(_) => false,
             };
-            assert!(is_whole, "{style:?}: {key:?}");
+            assert!(round_trips, "{style:?}: {key:?}");
             let is_hex = name.starts_with(b"0x");
             let wanted = match style {
                 NameStyle::Hex => !is_text(&key),
@@ -128,7 +128,7 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
         "\u{85}".as_bytes(),
     ];
     // The last five pieces are binary. Most keys omit them, or hardly any key would be text.
-    let usable = if rng.below(3) == 0 {
+    let usable_pieces = if rng.below(3) == 0 {
         pieces.len()
     } else {
         pieces.len() - 5
@@ -138,12 +138,12 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
     ]);
     let mut key = Vec::new();
     let is_repetitive = rng.below(2) == 0;
-    let repeated_piece = rng.below(usable);
+    let repeated_piece = rng.below(usable_pieces);
     while key.len() < len {
         let i = if is_repetitive && rng.below(50) != 0 {
             repeated_piece
         } else {
-            rng.below(usable)
+            rng.below(usable_pieces)
         };
         key.extend_from_slice(pieces[i]);
     }
@@ -173,32 +173,32 @@ fn mutated_names_are_canonical_or_refused() {
     let mut accepted = 0;
     for _ in 0..30_000 {
         let key = random_key(&mut rng);
-        let mut n = encode(&key, Parent::Other);
+        let mut name = encode(&key, Parent::Other);
         // Change one byte in most names. A name that is still accepted must be the canonical name
         // of its key.
-        let at = rng.below(n.len());
+        let at = rng.below(name.len());
         match rng.below(4) {
-            0 => n[at] = rng.pick(b"%0123456789abcdefABCDEF~x./\0\xc3"),
+            0 => name[at] = rng.pick(b"%0123456789abcdefABCDEF~x./\0\xc3"),
             1 => {
-                n.remove(at);
+                name.remove(at);
             }
-            2 => n.insert(at, rng.pick(b"%0123456789abcdef~x./")),
+            2 => name.insert(at, rng.pick(b"%0123456789abcdef~x./")),
             _ => {}
         }
-        match decode(&n, Parent::Other) {
+        match decode(&name, Parent::Other) {
             Ok(Decoded::Key(k)) => {
-                assert_eq!(encode(&k, Parent::Other), n);
+                assert_eq!(encode(&k, Parent::Other), name);
                 accepted += 1;
             }
             Ok(Decoded::Hashed { prefix, .. }) => {
-                let tail = n.len() - HASH_LEN;
+                let tail = name.len() - HASH_LEN;
                 assert!(
-                    n.len() > MIN_TEXT_CUT
-                        && &n[tail..tail + 2] == b"%~"
+                    name.len() > MIN_TEXT_CUT
+                        && &name[tail..tail + 2] == b"%~"
                         && prefix.len() <= MAX_CUT
                 );
             }
-            Err(NameError::TooLong) => assert!(n.len() > MAX_NAME),
+            Err(NameError::TooLong) => assert!(name.len() > MAX_NAME),
             Err(NameError::NotCanonical) => {}
         }
     }
