@@ -48,8 +48,9 @@ impl Allocations {
                 users.entry(allocation).or_default().push(key.to_vec());
             }
         }
-        let ranges: Option<Vec<_>> = objects("servicecidrs").map(|(_, object)| object).collect();
-        let ranges = ranges
+        let service_cidrs: Option<Vec<_>> =
+            objects("servicecidrs").map(|(_, object)| object).collect();
+        let ranges = service_cidrs
             .iter()
             .flatten()
             .flat_map(|object| object.items_at(&["spec", "cidrs"]))
@@ -66,6 +67,9 @@ impl Allocations {
         written: &'n Node,
         before: Option<&Node>,
     ) -> Option<&'n str> {
+        if self.ranges.is_empty() {
+            return None;
+        }
         let old_addresses: Vec<_> = before.into_iter().flat_map(service::addresses).collect();
         let is_inside = |ip| {
             self.ranges
@@ -74,9 +78,7 @@ impl Allocations {
         };
         service::addresses(written)
             .filter(|address| !old_addresses.contains(address))
-            .find(|address| {
-                !self.ranges.is_empty() && address.parse().is_ok_and(|ip| !is_inside(ip))
-            })
+            .find(|address| address.parse().is_ok_and(|ip| !is_inside(ip)))
     }
 
     /// Returns a new allocation of the Service at `key` that another Service uses too, and the key

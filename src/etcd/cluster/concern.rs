@@ -25,7 +25,7 @@ pub enum Concern {
         /// The kind of the other objects.
         others: String,
     },
-    /// The object is of a version that the cluster does not know.
+    /// The object has an apiVersion that the cluster does not know.
     OtherVersion {
         /// The apiVersion of the object.
         found: String,

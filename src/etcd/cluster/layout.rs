@@ -128,8 +128,8 @@ impl<'a> KeyLayout<'a> {
     /// # Errors
     /// The key is in a cluster, but is not the key of the object.
     pub fn check(&mut self, key: &str, identity: &Identity<'_>) -> Result<(), Misplaced> {
-        let usual = || ROOTS.into_iter().find(|root| key.starts_with(root));
-        let Some(root) = self.cluster_of(key).or_else(usual) else {
+        let standard_root = || ROOTS.into_iter().find(|root| key.starts_with(root));
+        let Some(root) = self.cluster_of(key).or_else(standard_root) else {
             return Ok(());
         };
         match self.locate(root, identity) {
@@ -167,23 +167,25 @@ pub fn all_roots(snapshot: &Snapshot, index: &Index) -> Roots {
 /// prefix, or else all.
 pub fn default_roots(snapshot: &Snapshot, index: &Index) -> Roots {
     let markers = ROOTS.map(|root| format!("{root}{MARKER}"));
-    let usual = Roots::find(
+    let standard_roots = Roots::find(
         markers
             .iter()
             .map(String::as_bytes)
             .filter(|key| index.find(snapshot, key).is_ok()),
     );
-    match usual.all() {
+    match standard_roots.all() {
         [] => all_roots(snapshot, index),
-        _ => usual,
+        _ => standard_roots,
     }
 }
 
-/// Calls `with` on the identity of a stored object. Returns `None` for any other value. Only the
+/// Calls `visit` on the identity of a stored object. Returns `None` for any other value. Only the
 /// metadata of a protobuf object is decoded.
-pub fn with_identity<T>(value: &[u8], with: impl FnOnce(&Identity<'_>) -> T) -> Option<T> {
+pub fn with_identity<T>(value: &[u8], visit: impl FnOnce(&Identity<'_>) -> T) -> Option<T> {
     let Ok(envelope) = object::open(value) else {
-        return Some(with(&Identity::of(&object::read(value)?)));
+        // JSON and CBOR have no protobuf envelope, so the whole object is decoded.
+        let node = object::read(value)?;
+        return Some(visit(&Identity::of(&node)));
     };
     let (_, metadata) = object::metadata(value)?;
     let text = |number| {
@@ -195,7 +197,7 @@ pub fn with_identity<T>(value: &[u8], with: impl FnOnce(&Identity<'_>) -> T) -> 
             .and_then(|field| std::str::from_utf8(field.bytes().ok()?).ok())
             .unwrap_or_default()
     };
-    Some(with(&Identity {
+    Some(visit(&Identity {
         api_version: envelope.api_version,
         kind: envelope.kind,
         name: text(NAME_FIELD),

@@ -58,9 +58,9 @@ pub struct Manifests {
     /// The keys of the Jobs and Pods that have finished, and are exported nevertheless.
     pub running_again: Vec<Vec<u8>>,
     /// The names of the PersistentVolumes that exported claims are bound to.
-    claimed: BTreeSet<String>,
+    claimed_volumes: BTreeSet<String>,
     /// The names of the exported PersistentVolumes.
-    volumes: BTreeSet<String>,
+    exported_volumes: BTreeSet<String>,
     /// The keys of the omitted objects, by reason and kind.
     pub left_out: BTreeMap<(OmissionReason, String), Vec<Vec<u8>>>,
     api: Discovery,
@@ -115,12 +115,12 @@ struct Relations {
     kinds: HashMap<String, String>,
     /// The namespace and name of each service with a selector, whose endpoints are derived from
     /// pods.
-    with_selector: HashSet<(String, String)>,
+    services_with_selector: HashSet<(String, String)>,
 }
 
 impl Manifests {
     /// Finds the wanted objects among the live keys. Reads every value.
-    pub fn find(snapshot: &Snapshot, index: &Index, wanted: ManifestScope<'_>) -> Manifests {
+    pub fn find(snapshot: &Snapshot, index: &Index, scope: ManifestScope<'_>) -> Manifests {
         let mut relations = Relations::default();
         let mut api = Discovery::default();
         let mut in_scope = Vec::new();
@@ -129,14 +129,14 @@ impl Manifests {
                 continue;
             };
             api.add(kv.key, kv.value);
-            if is_in_scope(&kv, wanted.roots, wanted.namespace) {
+            if is_in_scope(&kv, scope.roots, scope.namespace) {
                 relations.add(kv.value);
             }
-            let is_wanted = match wanted.only {
+            let is_wanted = match scope.only {
                 Some(only) => {
-                    only.binary_search(&position).is_ok() && is_in_scope(&kv, wanted.roots, None)
+                    only.binary_search(&position).is_ok() && is_in_scope(&kv, scope.roots, None)
                 }
-                None => is_in_scope(&kv, wanted.roots, wanted.namespace),
+                None => is_in_scope(&kv, scope.roots, scope.namespace),
             };
             if is_wanted {
                 in_scope.push(position);
@@ -152,19 +152,19 @@ impl Manifests {
             let Some(kv) = index.read(snapshot, position) else {
                 continue;
             };
-            match manifests.classify(&kv, &relations, wanted) {
+            match manifests.classify(&kv, &relations, scope) {
                 Ok(rank) => ranked.push((rank, position)),
                 Err(reason) => {
                     manifests
                         .left_out
-                        .entry((reason, kind_name(&kv, wanted.roots)))
+                        .entry((reason, kind_name(&kv, scope.roots)))
                         .or_default()
                         .push(kv.key.to_vec());
                 }
             }
         }
         ranked.sort_unstable();
-        let has_rank = |wanted| ranked.iter().any(|&(rank, _)| rank == wanted);
+        let has_rank = |wanted_rank| ranked.iter().any(|&(rank, _)| rank == wanted_rank);
         manifests.needs_second_pass =
             has_rank(ApplyRank::Definition) && has_rank(ApplyRank::CustomResource);
         manifests.positions = ranked.into_iter().map(|(_, position)| position).collect();
@@ -177,21 +177,23 @@ impl Manifests {
         &mut self,
         kv: &KeyValue<'_>,
         relations: &Relations,
-        wanted: ManifestScope<'_>,
+        scope: ManifestScope<'_>,
     ) -> Result<ApplyRank, OmissionReason> {
         if kv.value.starts_with(ENCRYPTED) {
             return Err(OmissionReason::Encrypted);
         }
         let object = object::read(kv.value).ok_or(OmissionReason::Unreadable)?;
         let has_finished = apply_form::has_finished(&object);
-        if !wanted.all && has_finished {
+        if !scope.all && has_finished {
             return Err(OmissionReason::Finished);
         }
-        if !wanted.all && relations.is_recreated(&object) {
+        if !scope.all && relations.is_recreated(&object) {
             return Err(OmissionReason::Recreated);
         }
         let rank = self.rank(&object);
-        let manifest = self.applied(object).map_err(OmissionReason::Inapplicable)?;
+        let manifest = self
+            .to_manifest(object)
+            .map_err(OmissionReason::Inapplicable)?;
         if has_finished {
             self.running_again.push(kv.key.to_vec());
         }
@@ -200,8 +202,8 @@ impl Manifests {
         }
         let text = |path: &[&str]| Some(manifest.at(path)?.as_text()?.to_owned());
         match built_in_kind(&manifest) {
-            "PersistentVolume" => self.volumes.extend(text(&["metadata", "name"])),
-            "PersistentVolumeClaim" => self.claimed.extend(text(&["spec", "volumeName"])),
+            "PersistentVolume" => self.exported_volumes.extend(text(&["metadata", "name"])),
+            "PersistentVolumeClaim" => self.claimed_volumes.extend(text(&["spec", "volumeName"])),
             _ => {}
         }
         Ok(rank)
@@ -210,10 +212,10 @@ impl Manifests {
     /// Returns the PersistentVolumes that exported claims are bound to, but that are not exported.
     /// Such a volume is reserved for the UID of the old claim, so a new claim does not bind to it.
     pub fn foreign_volumes(&self) -> impl Iterator<Item = &String> {
-        self.claimed.difference(&self.volumes)
+        self.claimed_volumes.difference(&self.exported_volumes)
     }
 
-    fn applied(&self, object: Node) -> Result<Node, NotApplicable> {
+    fn to_manifest(&self, object: Node) -> Result<Node, NotApplicable> {
         let served = self
             .api
             .served(group_of(&object), object.text_at(&["kind"]));
@@ -254,7 +256,7 @@ impl Manifests {
         self.positions
             .iter()
             .filter_map(|&position| index.read(snapshot, position))
-            .filter_map(|kv| self.applied(object::read(kv.value)?).ok())
+            .filter_map(|kv| self.to_manifest(object::read(kv.value)?).ok())
     }
 }
 
@@ -303,7 +305,7 @@ impl Relations {
                 text(&["metadata", "namespace"]),
                 text(&["metadata", "name"]),
             );
-            self.with_selector.insert(name);
+            self.services_with_selector.insert(name);
         }
         self.kinds.insert(text(&["metadata", "uid"]), kind);
     }
@@ -319,8 +321,9 @@ impl Relations {
             .and_then(|metadata| metadata.get("labels"));
         let has_label = |name| labels.is_some_and(|labels| labels.get(name).is_some());
         // The service that points to the API server of the source cluster.
-        let is_server = namespace == "default" && name == "kubernetes";
-        let is_server = is_server && ["Service", "Endpoints", "EndpointSlice"].contains(&kind);
+        let is_server = namespace == "default"
+            && name == "kubernetes"
+            && ["Service", "Endpoints", "EndpointSlice"].contains(&kind);
         is_server
             // The master leases of API servers are Endpoints without a name.
             || name.is_empty()
@@ -328,7 +331,7 @@ impl Relations {
             || kind == "ServiceCIDR" && name == "kubernetes"
             || kind == "ConfigMap" && name == "kube-root-ca.crt"
             || kind == "APIService" && has_label("kube-aggregator.kubernetes.io/automanaged")
-            || kind == "Endpoints" && self.with_selector.contains(&(namespace, name))
+            || kind == "Endpoints" && self.services_with_selector.contains(&(namespace, name))
             || self.has_controller(object)
     }
 

@@ -35,44 +35,44 @@ pub struct ResourceSelector<'a> {
 }
 
 impl<'a> ResourceSelector<'a> {
-    /// Parses `asked`. Returns `None` if the cluster has no such kind.
+    /// Parses `argument`. Returns `None` if the cluster has no such kind.
     pub fn read(
         snapshot: &Snapshot,
         index: &Index,
-        asked: &'a [u8],
+        argument: &'a [u8],
         namespace: Option<&'a str>,
     ) -> Option<ResourceSelector<'a>> {
-        let asked = std::str::from_utf8(asked).ok()?;
-        let (kinds, name) = match asked.split_once('/') {
+        let argument = std::str::from_utf8(argument).ok()?;
+        let (kinds, name) = match argument.split_once('/') {
             Some((kinds, name)) => (kinds, Some(name)),
-            None => (asked, None),
+            None => (argument, None),
         };
         // A word that starts with a slash is a key, and finding the clusters may read all keys.
         if kinds.is_empty() {
             return None;
         }
         let roots = default_roots(snapshot, index);
-        let others = roots
+        let other_roots = roots
             .all()
             .iter()
             .map(String::as_str)
             .filter(|root| !ROOTS.contains(root));
-        let prefixes: Vec<&str> = ROOTS.into_iter().chain(others).collect();
-        let mut custom = None;
+        let prefixes: Vec<&str> = ROOTS.into_iter().chain(other_roots).collect();
+        let mut crd_resources = None;
         let mut directories = Vec::new();
         for kind in kinds.split(',') {
             let mut resources: Vec<Cow<'_, Resource>> = Resource::built_in()
                 .iter()
-                .filter(|known| known.is_called(kind))
+                .filter(|resource| resource.is_called(kind))
                 .map(Cow::Borrowed)
                 .collect();
             // A built-in resource takes precedence over a custom resource with the same name,
             // unless few clusters serve it: Kueue has had Workloads for longer than Kubernetes.
-            if !resources.iter().any(|known| is_stable(known)) {
-                let matching = custom
+            if !resources.iter().any(|resource| is_stable(resource)) {
+                let matching = crd_resources
                     .get_or_insert_with(|| custom_resources(snapshot, index, &prefixes))
                     .iter()
-                    .filter(|known| known.is_called(kind))
+                    .filter(|resource| resource.is_called(kind))
                     .cloned();
                 resources.extend(matching.map(Cow::Owned));
             }
@@ -82,7 +82,7 @@ impl<'a> ResourceSelector<'a> {
             let directories_in = |root| {
                 resources
                     .iter()
-                    .map(move |known| format!("{root}{}/", known.directory))
+                    .map(move |resource| format!("{root}{}/", resource.directory))
             };
             directories.extend(prefixes.iter().flat_map(directories_in));
         }
@@ -117,7 +117,7 @@ impl<'a> ResourceSelector<'a> {
         };
         let namespaces = self.namespace.zip(object.namespace);
         let mut directories = self.directories.iter();
-        namespaces.is_none_or(|(wanted, own)| wanted == own)
+        namespaces.is_none_or(|(wanted, actual)| wanted == actual)
             && self.name.is_none_or(|name| name == object.name)
             && directories.any(|directory| key.starts_with(directory.as_bytes()))
     }
@@ -186,12 +186,12 @@ fn resource_of_crd(definition: &[u8]) -> Option<Resource> {
 }
 
 impl Resource {
-    /// Returns true if `asked` is the plural, singular, kind or short name of the resource, in any
+    /// Returns true if `word` is the plural, singular, kind or short name of the resource, in any
     /// case, with or without the group.
-    pub fn is_called(&self, asked: &str) -> bool {
-        let (name, group) = match asked.split_once('.') {
+    pub fn is_called(&self, word: &str) -> bool {
+        let (name, group) = match word.split_once('.') {
             Some((name, group)) => (name, Some(group)),
-            None => (asked, None),
+            None => (word, None),
         };
         // A version can precede the group.
         let is_group = |group: &str| {

@@ -40,7 +40,7 @@ impl NewUids {
         changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
     ) -> BTreeMap<Vec<u8>, Vec<u8>> {
         let mut shared = BTreeMap::new();
-        for (root, wanted) in &self.0 {
+        for (root, keys_by_uid) in &self.0 {
             let stored = index
                 .range(snapshot, root.as_bytes())
                 .filter_map(|position| index.read(snapshot, position))
@@ -53,12 +53,12 @@ impl NewUids {
             });
             let mut holders: HashMap<&[u8], Vec<&[u8]>> = HashMap::new();
             for (key, value) in stored.map(|kv| (kv.key, kv.value)).chain(written) {
-                if let Some(uid) = wanted_uid(value, wanted) {
+                if let Some(uid) = wanted_uid(value, keys_by_uid) {
                     holders.entry(uid).or_default().push(key);
                 }
             }
             for (uid, holders) in holders {
-                for key in wanted.get(uid).into_iter().flatten() {
+                for key in keys_by_uid.get(uid).into_iter().flatten() {
                     if let Some(other) = holders.iter().find(|&&holder| holder != &key[..]) {
                         shared.insert(key.clone(), other.to_vec());
                     }

@@ -51,7 +51,7 @@ pub fn review(
         siblings: Siblings {
             snapshot,
             index,
-            known: HashMap::new(),
+            summaries: HashMap::new(),
         },
         reverted: reverted_values(snapshot, changes),
         changes,
@@ -150,22 +150,22 @@ impl Validator<'_> {
         encryption: Encryption,
     ) -> Vec<Concern> {
         let was_encrypted = before.is_some_and(|value| value.starts_with(ENCRYPTED));
-        let text = String::from_utf8_lossy(key);
-        let root = self.layout.cluster_of(&text);
+        let key_text = String::from_utf8_lossy(key);
+        let root = self.layout.cluster_of(&key_text);
         let siblings = self.siblings.of(key, root);
         let needs_encryption = was_encrypted || matches!(siblings, SiblingValues::Encrypted);
         if needs_encryption && encryption == Encryption::None {
             return vec![Concern::NotEncrypted];
         }
 
-        let others = match (before, siblings) {
+        let expected_kind = match (before, siblings) {
             (Some(before), _) => object::kind_of(before).map(|(_, kind)| kind),
-            (None, SiblingValues::Objects(others)) => Some(others.clone()),
+            (None, SiblingValues::Objects(kind)) => Some(kind.clone()),
             _ => None,
         };
         // The first object of a resource has no siblings.
-        let is_object_key = root.is_some_and(|root| text.rfind('/') > Some(root.len()));
-        let must_be_object = others.is_some() || (is_object_key && before.is_none());
+        let is_object_key = root.is_some_and(|root| key_text.rfind('/') > Some(root.len()));
+        let must_be_object = expected_kind.is_some() || (is_object_key && before.is_none());
         if let Some(reason) = decoding_error(value, before, must_be_object) {
             return vec![Concern::Unreadable(reason)];
         }
@@ -175,13 +175,17 @@ impl Validator<'_> {
 
         let metadata = object::metadata(value);
         let has_same_metadata = metadata.is_some() && before.and_then(object::metadata) == metadata;
-        if !has_same_metadata && let Some(misplaced) = self.check_placement(&text, value, before) {
+        if !has_same_metadata
+            && let Some(misplaced) = self.check_placement(&key_text, value, before)
+        {
             return vec![misplaced];
         }
-        if let Some(others) = others.filter(|others| *others != kind) {
+        if let Some(expected_kind) = expected_kind
+            && expected_kind != kind
+        {
             return vec![Concern::OtherKind {
                 found: kind,
-                others,
+                others: expected_kind,
             }];
         }
 
@@ -277,22 +281,22 @@ impl Validator<'_> {
         let root = root.or(object_key.map(|object_key| object_key.root))?;
         if before
             .and_then(object::kind_of)
-            .is_some_and(|(before, _)| before == api_version)
+            .is_some_and(|(old_version, _)| old_version == api_version)
         {
             return None;
         }
         let Siblings {
             snapshot, index, ..
         } = self.siblings;
-        let stored = object_key.map_or(0..0, |key| index.range(snapshot, key.resource));
-        let is_first = stored.is_empty();
-        let first = stored
+        let positions = object_key.map_or(0..0, |key| index.range(snapshot, key.resource));
+        let is_first_of_resource = positions.is_empty();
+        let is_stored = positions
             .into_iter()
             .find_map(|at| index.read(snapshot, at))
-            .and_then(|kv| object::kind_of(kv.value));
-        let is_stored = first.is_some_and(|(first, _)| first == api_version);
+            .and_then(|kv| object::kind_of(kv.value))
+            .is_some_and(|(stored_version, _)| stored_version == api_version);
         // A server may store a version that it does not serve, and does so with every CRD.
-        let may_be_stored = is_first || api_version == "apiextensions.k8s.io/v1beta1";
+        let may_be_stored = is_first_of_resource || api_version == "apiextensions.k8s.io/v1beta1";
         let is_restored = || object::read(value).is_none_or(|node| !is_from_manifest(&node));
         if is_stored || (may_be_stored && (!self.layout.is_cluster(root) || is_restored())) {
             return None;
@@ -388,7 +392,7 @@ enum SiblingValues {
 struct Siblings<'a> {
     snapshot: &'a Snapshot,
     index: &'a Index,
-    known: HashMap<Vec<u8>, SiblingValues>,
+    summaries: HashMap<Vec<u8>, SiblingValues>,
 }
 
 impl Siblings<'_> {
@@ -397,7 +401,9 @@ impl Siblings<'_> {
             None => &SiblingValues::Mixed,
             Some((prefix, range)) => {
                 let summary = || summarize(self.snapshot, self.index, range);
-                self.known.entry(prefix.to_vec()).or_insert_with(summary)
+                self.summaries
+                    .entry(prefix.to_vec())
+                    .or_insert_with(summary)
             }
         }
     }
@@ -411,18 +417,19 @@ impl Siblings<'_> {
     ) -> Option<(&'k [u8], Range<usize>)> {
         let mut directory = key;
         // Directories above the resource hold other kinds.
-        let resource = object_key(key, root).map_or(0, |object_key| object_key.resource.len());
+        let resource_len = object_key(key, root).map_or(0, |object_key| object_key.resource.len());
         while let Some(slash) = directory.iter().rposition(|&byte| byte == b'/') {
             let prefix = key.get(..=slash).unwrap_or_default();
             directory = key.get(..slash).unwrap_or_default();
             // The directory of a resource has at least three slashes: `/registry/pods/`.
             let is_above = prefix.iter().filter(|&&byte| byte == b'/').count() < 3;
-            if is_above || prefix.len() < resource {
+            if is_above || prefix.len() < resource_len {
                 return None;
             }
             let range = self.index.range(self.snapshot, prefix);
-            let is_alone = range.len() == usize::from(self.index.find(self.snapshot, key).is_ok());
-            if !is_alone {
+            let key_exists = self.index.find(self.snapshot, key).is_ok();
+            let len_without_siblings = if key_exists { 1 } else { 0 };
+            if range.len() != len_without_siblings {
                 return Some((prefix, range));
             }
         }

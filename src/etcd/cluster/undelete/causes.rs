@@ -171,13 +171,14 @@ impl<'d, 'a> Candidates<'d, 'a> {
         keys.iter().find_map(|key| {
             let positions = self.deletions.of(key.as_bytes());
             // Try the container's first deletion after this one, and then the one before that.
+            // If no deletion of the container follows, try its last two.
             let next = self.count_before(positions, deletion);
-            positions
+            let up_to_next = positions.get(..=next).unwrap_or(positions);
+            up_to_next
                 .iter()
-                .copied()
-                .take(next + 1)
                 .rev()
                 .take(2)
+                .copied()
                 .find(|&position| self.includes(&self.deletions.all[position], deletion))
         })
     }

@@ -135,29 +135,30 @@ fn deletion_ranges(
 ) -> Vec<RangeInclusive<usize>> {
     let mut ranges = Vec::new();
     // The first change of the deletion that is in progress.
-    let mut open: Option<usize> = None;
-    let mut is_gone = false;
+    let mut deletion_start: Option<usize> = None;
+    let mut follows_tombstone = false;
     for (position, change) in changes.iter().enumerate() {
         let is_marked = history.is_marked(change.kv.key, change.kv.value);
         // An update that conflicts with the mark fails, but is in the WAL.
-        let is_certain = open.is_some_and(|first| !changes[first].is_guess());
+        let is_certain = deletion_start.is_some_and(|first| !changes[first].is_guess());
         let has_failed = change.is_guess() && is_certain;
-        let is_live_again = !change.is_tombstone && (is_gone || !is_marked && !has_failed);
+        let is_live_again =
+            !change.is_tombstone && (follows_tombstone || !is_marked && !has_failed);
         if is_live_again {
             // A guessed mark that no tombstone has followed does not count as a deletion.
-            if let Some(first) = open
-                && (is_gone || is_certain)
+            if let Some(first) = deletion_start
+                && (follows_tombstone || is_certain)
             {
                 ranges.push(first..=position - 1);
             }
-            open = None;
+            deletion_start = None;
         }
         if change.is_tombstone || is_marked {
-            open.get_or_insert(position);
+            deletion_start.get_or_insert(position);
         }
-        is_gone = change.is_tombstone;
+        follows_tombstone = change.is_tombstone;
     }
-    if let Some(first) = open {
+    if let Some(first) = deletion_start {
         ranges.push(first..=changes.len() - 1);
     }
     ranges

@@ -24,6 +24,9 @@ use crate::k8s::node::Node;
 use crate::k8s::object;
 use crate::k8s::object_key::{ObjectKey, Roots};
 
+/// The position of the edited database among the sources. Old members follow, and then the backup.
+const EDITED_SOURCE: usize = 0;
+
 /// The history of all sources, and the live keys of the database.
 pub struct History<'a> {
     pub(super) databases: Databases<'a>,
@@ -39,9 +42,9 @@ pub struct History<'a> {
     /// The sources that were joined, newest first.
     sources: Vec<DatabaseHistory<'a>>,
     /// The number of sources at the start that leave no revision out.
-    continuous: usize,
+    continuous_sources: usize,
     /// The number of continuous sources that are not a backup.
-    own: usize,
+    own_sources: usize,
     /// The revision and key of each put, in order.
     puts: Vec<(Revision, &'a [u8])>,
     /// The keys by each of their last two segments: an object's namespace and name.
@@ -75,7 +78,7 @@ impl<'a> History<'a> {
     /// Reads each source once.
     ///
     /// # Errors
-    /// The backup is of another cluster.
+    /// The backup belongs to another cluster.
     pub fn read(
         databases: Databases<'a>,
         sources: &HistorySources<'a>,
@@ -83,14 +86,14 @@ impl<'a> History<'a> {
         let mut is_damaged = false;
         let mut history = History {
             databases,
-            keys: sources.own.read(0, &mut is_damaged),
+            keys: sources.own.read(EDITED_SOURCE, &mut is_damaged),
             oldest: sources.own.oldest(),
             latest: sources.own.latest(),
             backup_end: sources.backup.as_ref().map(DatabaseHistory::latest),
             is_damaged,
             sources: vec![sources.own],
-            continuous: 1,
-            own: 1,
+            continuous_sources: 1,
+            own_sources: 1,
             puts: Vec::new(),
             by_segment: OnceCell::new(),
         };
@@ -100,7 +103,7 @@ impl<'a> History<'a> {
                 break;
             }
             history.add_source(old, changes);
-            history.own = history.continuous;
+            history.own_sources = history.continuous_sources;
         }
         if let Some(backup) = sources.backup {
             let changes = backup.read(history.sources.len(), &mut history.is_damaged);
@@ -120,9 +123,9 @@ impl<'a> History<'a> {
     fn add_source(&mut self, older: DatabaseHistory<'a>, changes: Changes<'a>) {
         let newer = self.sources.last();
         let uncertainty = newer.and_then(|newer| newer.uncertainty);
-        let has_no_gap = self.continuous == self.sources.len();
+        let has_no_gap = self.continuous_sources == self.sources.len();
         if has_no_gap && newer.is_some_and(|newer| newer.continues(&older)) {
-            self.continuous += 1;
+            self.continuous_sources += 1;
             self.oldest = self.oldest.min(older.oldest());
         }
         join(&mut self.keys, changes, older.latest(), uncertainty);
@@ -132,15 +135,15 @@ impl<'a> History<'a> {
     /// Verifies that a backup has a `kube-system` namespace of the database, whose UID identifies a
     /// cluster.
     fn verify_same_cluster(&self, backup: &Changes<'_>) -> Result<(), PlanError> {
-        let uid_matches = backup
+        let uid_matches: Vec<bool> = backup
             .iter()
             .filter(|(key, _)| Roots::marked_by(key).is_some())
             .filter_map(|(key, changes)| {
                 let old = self.uid(key, changes.last()?.kv.value)?;
                 Some(old == self.uid(key, self.live_value(key)?)?)
-            });
-        // The maximum is false if some UIDs were compared, and none of them matches.
-        if uid_matches.max() == Some(false) {
+            })
+            .collect();
+        if !uid_matches.is_empty() && !uid_matches.contains(&true) {
             return Err(PlanError::OtherCluster);
         }
         Ok(())
@@ -148,7 +151,8 @@ impl<'a> History<'a> {
 
     /// Returns true if the newest `member.old-DATE` is part of the history.
     pub fn has_old_member(&self) -> bool {
-        self.sources.len() - usize::from(self.backup_end.is_some()) > 1
+        let database_and_backup = if self.backup_end.is_some() { 2 } else { 1 };
+        self.sources.len() > database_and_backup
     }
 
     /// Returns the changes of `key`, oldest first.
@@ -294,7 +298,7 @@ impl<'a> History<'a> {
 
     /// Returns true if only a backup has the change.
     pub(super) fn is_from_backup(&self, change: &PastChange<'_>) -> bool {
-        change.source >= self.own
+        change.source >= self.own_sources
     }
 
     /// Returns the source of `change`, and a revision at which that source shows the value.
@@ -306,13 +310,13 @@ impl<'a> History<'a> {
             .main
             .max(source.map_or(0, DatabaseHistory::oldest));
         let compacted = CompactionState::read(self.databases.live).compact_revision();
-        let origin = match change.source.checked_sub(1) {
-            None if compacted.is_some_and(|compacted| revision < compacted) => HistoryOrigin::Wal,
-            None => HistoryOrigin::Database,
-            Some(_) if self.backup_end.is_some() && change.source + 1 == self.sources.len() => {
-                HistoryOrigin::Backup
-            }
-            Some(age) => HistoryOrigin::OldMember(age),
+        let is_compacted = compacted.is_some_and(|compacted| revision < compacted);
+        let is_backup = self.backup_end.is_some() && change.source + 1 == self.sources.len();
+        let origin = match change.source {
+            EDITED_SOURCE if is_compacted => HistoryOrigin::Wal,
+            EDITED_SOURCE => HistoryOrigin::Database,
+            _ if is_backup => HistoryOrigin::Backup,
+            position => HistoryOrigin::OldMember(position - 1),
         };
         let uncertainty = source.and_then(|source| source.uncertainty);
         let is_shown = !change.is_guess()
@@ -328,20 +332,20 @@ impl<'a> History<'a> {
 
     /// Returns true if changes may be missing between this one and the oldest revision.
     pub(super) fn is_before_gap(&self, change: &PastChange<'_>) -> bool {
-        change.source >= self.continuous
+        change.source >= self.continuous_sources
     }
 
     /// Returns true if a WAL leaves the state of `key` at `start` in doubt.
     pub(super) fn is_uncertain(&self, key: &[u8], start: &DeletionStart) -> bool {
         let changes = self.changes(key);
-        let before = changes.partition_point(|change| change.revision < start.at);
+        let count_before = changes.partition_point(|change| change.revision < start.at);
         // A key that is gone, and has no later change, proves that its last deletion succeeded.
         let is_gone = changes.last().is_some_and(|last| last.is_tombstone);
-        if is_gone && before == changes.len() {
+        if is_gone && count_before == changes.len() {
             return false;
         }
         let uncertainty = changes
-            .get(before.saturating_sub(1))
+            .get(count_before.saturating_sub(1))
             .and_then(|change| self.sources.get(change.source)?.uncertainty);
         uncertainty.is_some_and(|uncertainty| uncertainty.is_unknown(key, start.revision()))
     }
@@ -379,9 +383,9 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Returns true if `next`, the first change after `start`, says more about the key at `start`
-    /// than `last`, which precedes a gap: the key exists after all, or `next` only adds a deletion
-    /// mark to the newest value.
+    /// Returns true if the state of a key at `start` must be taken from the change after it,
+    /// `next`, because a gap in the history follows the change before it, `last`. This applies if
+    /// `last` deleted a key that exists again, or if `next` is a newer value with a deletion mark.
     fn outdates(
         &self,
         next: &PastChange<'_>,

@@ -29,13 +29,13 @@ const MAX_STEP: SignedDuration = SignedDuration::from_secs(2);
 /// The most puts between two deletions of a burst, for objects without readable timestamps.
 const MAX_PUTS: usize = 2000;
 /// The number of puts that are searched for a timestamp.
-const MAX_SEARCHED: usize = 32;
+const MAX_SEARCHED_PUTS: usize = 32;
 /// The number of timestamps from which the time of a deletion is estimated.
 const CLOCK_SAMPLES: usize = 4;
 /// The number of keys between two deleted ones that are searched for a live one.
-const MAX_SKIPPED: usize = 256;
+const MAX_SKIPPED_KEYS: usize = 256;
 /// The number of bursts that can go on at the same time.
-const MAX_OPEN: usize = 4;
+const MAX_OPEN_BURSTS: usize = 4;
 
 /// The deletions of the history, and their grouping.
 pub struct Incidents<'a> {
@@ -71,6 +71,7 @@ impl<'a> Incidents<'a> {
         for burst in group_into_bursts(history, &deletions, roots) {
             let first = all.len();
             all.extend(burst.chunk_by(is_same).map(<[usize]>::to_vec));
+            // Each incident of this burst gets the same range, so `ranges` stays as long as `all`.
             ranges.resize(all.len(), first..all.len());
         }
         let mut incident_of_top = vec![0; tops.len()];
@@ -119,23 +120,28 @@ fn group_into_bursts(
     roots: Vec<usize>,
 ) -> Vec<Vec<usize>> {
     let mut bursts: Vec<Vec<usize>> = Vec::new();
-    let mut routine: Vec<usize> = Vec::new();
-    let mut others = Vec::new();
+    let mut routine_bursts: Vec<usize> = Vec::new();
+    let mut other_bursts = Vec::new();
     for root in roots {
         let deletion = &deletions.all[root];
-        let open = if deletion.is_routine() {
-            &mut routine
+        let candidates = if deletion.is_routine() {
+            &mut routine_bursts
         } else {
-            &mut others
+            &mut other_bursts
         };
-        let continued = open.iter().copied().rev().take(MAX_OPEN).find(|&burst| {
-            let last = bursts[burst].last().map(|&last| &deletions.all[last]);
-            last.is_some_and(|last| continues_burst(history, last, deletion))
-        });
+        let continued = candidates
+            .iter()
+            .copied()
+            .rev()
+            .take(MAX_OPEN_BURSTS)
+            .find(|&burst| {
+                let last = bursts[burst].last().map(|&last| &deletions.all[last]);
+                last.is_some_and(|last| continues_burst(history, last, deletion))
+            });
         if let Some(burst) = continued {
             bursts[burst].push(root);
         } else {
-            open.push(bursts.len());
+            candidates.push(bursts.len());
             bursts.push(vec![root]);
         }
     }
@@ -236,7 +242,7 @@ fn is_sweep(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) -> 
     }
     let start = next.start(history);
     let bounds = (Bound::Excluded(last.key()), Bound::Excluded(next.key()));
-    let mut between = history.keys.range::<[u8], _>(bounds).take(MAX_SKIPPED);
+    let mut between = history.keys.range::<[u8], _>(bounds).take(MAX_SKIPPED_KEYS);
     between.all(|(key, _)| match history.state(key, &start) {
         State::Absent | State::Deleted => true,
         State::Value(value) => history.is_marked(key, value.kv.value),
@@ -270,28 +276,28 @@ fn is_new_work(history: &History<'_>, key: &[u8], revision: Revision) -> bool {
 /// Returns true if the timestamps that `puts` have set prove a pause.
 fn has_pause(history: &History<'_>, puts: &[(Revision, &[u8])]) -> bool {
     let time = |&(revision, key): &(Revision, &[u8])| time_of_put(history, key, revision);
-    let first = puts.iter().take(MAX_SEARCHED).find_map(time);
-    let last = || puts.iter().rev().take(MAX_SEARCHED).find_map(time);
+    let first = puts.iter().take(MAX_SEARCHED_PUTS).find_map(time);
+    let last = || puts.iter().rev().take(MAX_SEARCHED_PUTS).find_map(time);
     first.is_some_and(|first| last().is_some_and(|last| last.duration_since(first) > MAX_PAUSE))
 }
 
 /// Returns the time of `deletion` if its first write has set one, or else that of an earlier write.
 pub fn time_of(history: &History<'_>, deletion: &Deletion<'_>) -> Authorship {
-    let own = time_of_put(history, deletion.key(), deletion.first.revision);
-    let earlier = || {
+    let exact_time = time_of_put(history, deletion.key(), deletion.first.revision);
+    let estimate_time = || {
         history
             .puts(Revision::default(), deletion.begin)
             .iter()
             .rev()
-            .take(MAX_SEARCHED)
+            .take(MAX_SEARCHED_PUTS)
             .filter_map(|&(revision, key)| time_of_put(history, key, revision))
             .take(CLOCK_SAMPLES)
             .max()
     };
     Authorship {
         manager: None,
-        time: own.or_else(earlier),
-        is_exact: own.is_some(),
+        time: exact_time.or_else(estimate_time),
+        is_exact: exact_time.is_some(),
     }
 }
 

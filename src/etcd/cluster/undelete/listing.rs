@@ -60,8 +60,7 @@ impl IncidentList {
             is_damaged: history.is_damaged,
             ..IncidentList::default()
         };
-        let mut newest: Option<Timestamp> = None;
-        let mut is_full = false;
+        let mut newest_time: Option<Timestamp> = None;
         // The incidents of bursts that went on at the same time are not in order.
         let mut ordered: Vec<_> = incidents.all.iter().enumerate().collect();
         ordered.sort_by_key(|(_, roots)| deletions[roots[0]].begin);
@@ -77,29 +76,31 @@ impl IncidentList {
                 let key = deletions[member].key();
                 namespace.is_none_or(|namespace| roots.is_in_namespace(key, namespace))
             };
-            let is_open = |&member: &usize| is_open(history, &incidents, member);
-            if !members.iter().any(is_selected) || !members.iter().any(is_open) {
+            let is_still_deleted = |&member: &usize| is_still_deleted(history, &incidents, member);
+            if !members.iter().any(is_selected) || !members.iter().any(is_still_deleted) {
                 continue;
             }
-            if !is_full {
-                let time = time_of(history, first);
-                newest = newest.or(time.time);
-                let age = newest.zip(time.time).map(|(a, b)| a.duration_since(b));
-                is_full =
-                    listing.incidents.len() >= MIN_LISTED && age.is_none_or(|age| age > RECENT);
-                if !is_full {
-                    let summary = IncidentSummary::new(history, &incidents, &members, time);
-                    listing.incidents.push(summary);
-                }
+            // Once an incident is omitted, so are all older ones.
+            if listing.omitted > 0 {
+                listing.omitted += 1;
+                continue;
             }
-            listing.omitted += u64::from(is_full);
+            let time = time_of(history, first);
+            newest_time = newest_time.or(time.time);
+            let age = newest_time.zip(time.time).map(|(a, b)| a.duration_since(b));
+            if listing.incidents.len() < MIN_LISTED || age.is_some_and(|age| age <= RECENT) {
+                let summary = IncidentSummary::new(history, &incidents, &members, time);
+                listing.incidents.push(summary);
+            } else {
+                listing.omitted += 1;
+            }
         }
         listing
     }
 }
 
 /// Returns true if the deletion at `position` has removed something that has not come back.
-fn is_open(history: &History<'_>, incidents: &Incidents<'_>, position: usize) -> bool {
+fn is_still_deleted(history: &History<'_>, incidents: &Incidents<'_>, position: usize) -> bool {
     let deletion = &incidents.deletions.all[position];
     let state = history.state(deletion.key(), &incidents.top(position).start(history));
     deletion.undone_at.is_none() && !matches!(state, State::Absent | State::Deleted)

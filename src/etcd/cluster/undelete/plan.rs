@@ -112,7 +112,7 @@ pub enum KeyFinding {
     BeganBeforeHistory,
     /// Records are damaged, or a deleted range had keys that no WAL entry names.
     Unnamed,
-    /// The lease of the key has ended, as that of every deleted key in its directory.
+    /// The key's lease has ended. So have the leases of all other deleted keys in its directory.
     Expired,
     /// The key of a named directory was deleted next to its last incident, after this revision.
     Nearby(i64),
@@ -153,7 +153,7 @@ pub enum KeyFinding {
 }
 
 impl KeyFinding {
-    /// Returns true if the user gets less than was deleted, or may.
+    /// Returns true if some of the deleted data may not come back.
     pub fn is_loss(&self) -> bool {
         !matches!(
             self,

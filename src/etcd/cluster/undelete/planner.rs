@@ -23,11 +23,11 @@ pub struct Planner<'h, 'a> {
     /// The restored claims, each with the start of its deletion.
     pub claims: BTreeMap<&'a [u8], DeletionStart>,
     /// The objects that may depend on a named one.
-    pub suspects: Vec<&'a [u8]>,
+    pub possible_dependents: Vec<&'a [u8]>,
     /// The bursts and namespaces that were searched for such objects.
-    pub searched: HashSet<(usize, Option<&'a str>)>,
+    pub searched_bursts: HashSet<(usize, Option<&'a str>)>,
     /// The positions of the deletions in a named directory that are next to the selected incident.
-    pub nearby: Vec<usize>,
+    pub nearby_deletions: Vec<usize>,
     /// The change that has supplied the earlier value of each key.
     earlier: HashMap<&'a [u8], PastChange<'a>>,
 }
@@ -54,9 +54,9 @@ impl<'h, 'a> Planner<'h, 'a> {
             undone: HashSet::new(),
             single_keys: BTreeSet::new(),
             claims: BTreeMap::new(),
-            suspects: Vec::new(),
-            searched: HashSet::new(),
-            nearby: Vec::new(),
+            possible_dependents: Vec::new(),
+            searched_bursts: HashSet::new(),
+            nearby_deletions: Vec::new(),
             earlier: HashMap::new(),
         }
     }

@@ -13,6 +13,13 @@ use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::Resource;
 use crate::k8s::service::allocations;
 
+/// The identity of an object among those of its kind.
+#[derive(PartialEq, Eq, Hash)]
+struct NamespacedName {
+    namespace: String,
+    name: String,
+}
+
 impl<'a> Planner<'_, 'a> {
     /// Adds the PersistentVolumes that the planned claims were bound to.
     fn add_volumes(&mut self) -> Result<(), PlanError> {
@@ -49,7 +56,7 @@ impl<'a> Planner<'_, 'a> {
     }
 
     /// Returns the keys of the volumes that were ever bound to each claim.
-    fn volumes_by_claim(&self) -> HashMap<[String; 2], Vec<&'a [u8]>> {
+    fn volumes_by_claim(&self) -> HashMap<NamespacedName, Vec<&'a [u8]>> {
         let mut volumes: HashMap<_, Vec<_>> = HashMap::new();
         for &key in self.history.keys_with_segment(b"persistentvolumes") {
             let claims: HashSet<_> = self
@@ -65,7 +72,7 @@ impl<'a> Planner<'_, 'a> {
         volumes
     }
 
-    fn claim_in(&self, volume: &PastChange<'_>) -> Option<[String; 2]> {
+    fn claim_in(&self, volume: &PastChange<'_>) -> Option<NamespacedName> {
         claim_of(&self.history.object(volume.kv.key, volume.kv.value)?)
     }
 
@@ -122,11 +129,11 @@ impl<'a> Planner<'_, 'a> {
                 findings.push((finding, key.to_vec()));
             }
         }
-        let left = self
-            .suspects
+        let omitted_keys = self
+            .possible_dependents
             .iter()
             .filter(|key| self.planned_value(key).is_none() && !self.plan.mentions(key));
-        findings.extend(left.map(|key| (KeyFinding::MayDepend, key.to_vec())));
+        findings.extend(omitted_keys.map(|key| (KeyFinding::MayDepend, key.to_vec())));
         for (finding, key) in findings {
             self.plan.note(finding, &key);
         }
@@ -183,24 +190,28 @@ impl<'a> Planner<'_, 'a> {
         let Some((_, directory, _)) = services.first() else {
             return;
         };
-        let mut taken = HashMap::new();
+        let mut service_by_address = HashMap::new();
         let positions = index.range(live, directory);
         for kv in positions.filter_map(|at| index.get(live, at)) {
             let Some(service) = self.history.object(kv.key, kv.value) else {
                 continue;
             };
             for address in allocations(&service) {
-                taken.insert(address, kv.key.to_vec());
+                service_by_address.insert(address, kv.key.to_vec());
             }
         }
         for (key, _, addresses) in services {
-            match addresses.iter().find_map(|address| taken.get(address)) {
+            match addresses
+                .iter()
+                .find_map(|address| service_by_address.get(address))
+            {
                 Some(other) => {
                     self.plan.puts.remove(&key);
                     self.plan
                         .note(KeyFinding::AddressTaken(other.clone()), &key);
                 }
-                None => taken.extend(addresses.into_iter().map(|address| (address, key.clone()))),
+                None => service_by_address
+                    .extend(addresses.into_iter().map(|address| (address, key.clone()))),
             }
         }
     }
@@ -224,11 +235,11 @@ impl<'a> Planner<'_, 'a> {
         }
         services.retain(|key, _| self.history.live_value(key).is_none());
         for (key, service) in services {
-            let is_own = |change: &&PastChange<'_>| {
+            let belongs_to_service = |change: &&PastChange<'_>| {
                 let address = self.history.object(&key, change.kv.value);
                 address.is_some_and(|address| parent_of(&address) == service)
             };
-            if let Some(change) = self.history.changes(&key).iter().rfind(is_own) {
+            if let Some(change) = self.history.changes(&key).iter().rfind(belongs_to_service) {
                 let value = change.kv.value.to_vec();
                 self.plan.puts.insert(key, PlannedPut { value, lease: 0 });
             }
@@ -279,17 +290,27 @@ fn uid(object: &Node) -> &str {
 }
 
 /// Returns the namespace and the name of an object.
-fn namespaced_name(key: &ObjectKey<'_>) -> [String; 2] {
-    [key.namespace.unwrap_or_default(), key.name].map(str::to_owned)
+fn namespaced_name(key: &ObjectKey<'_>) -> NamespacedName {
+    NamespacedName {
+        namespace: key.namespace.unwrap_or_default().to_owned(),
+        name: key.name.to_owned(),
+    }
 }
 
 /// Returns the namespace and the name of the Service that an IPAddress belongs to.
-fn parent_of(address: &Node) -> [String; 2] {
-    ["namespace", "name"].map(|field| address.text_at(&["spec", "parentRef", field]).to_owned())
+fn parent_of(address: &Node) -> NamespacedName {
+    let text = |field| address.text_at(&["spec", "parentRef", field]).to_owned();
+    NamespacedName {
+        namespace: text("namespace"),
+        name: text("name"),
+    }
 }
 
 /// Returns the namespace and the name of the claim that a volume is bound to.
-fn claim_of(volume: &Node) -> Option<[String; 2]> {
+fn claim_of(volume: &Node) -> Option<NamespacedName> {
     let claim = volume.at(&["spec", "claimRef"])?;
-    Some(["namespace", "name"].map(|field| claim.text_at(&[field]).to_owned()))
+    Some(NamespacedName {
+        namespace: claim.text_at(&["namespace"]).to_owned(),
+        name: claim.text_at(&["name"]).to_owned(),
+    })
 }

@@ -19,47 +19,93 @@ pub fn resolve(
     let databases = history.databases;
     let selector = ResourceSelector::read(databases.live, databases.index, name, namespace);
     let directory = [name.strip_suffix(b"/").unwrap_or(name), b"/"].concat();
-    let last_segment = |key| <[u8]>::rsplit(key, |&byte| byte == b'/').next();
-    let mut objects = Vec::new();
-    if let (Some(selector), Some(segment)) = (&selector, last_segment(name)) {
-        let keys = history.keys_with_segment(segment).iter().copied();
-        objects.extend(
-            keys.filter(|&key| last_segment(key) == Some(segment) && selector.matches(key)),
-        );
-    }
-
     let is_key = !history.changes(name).is_empty();
-    let below = history.keys_below(&directory);
+    let directory_keys = history.keys_below(&directory);
+
     if let Some(namespace) = namespace {
-        let is_outside = |key: &&[u8]| {
-            let place = history.place_in_cluster(key);
-            let own = place.and_then(|place| place.namespace);
-            own.is_some_and(|own| own != namespace)
-        };
-        let mut named_keys = below.iter().copied().chain(is_key.then_some(name));
-        if let Some(key) = named_keys.find(is_outside) {
-            let namespace = namespace.to_owned();
-            return Err(PlanError::OtherNamespace(key.to_vec(), namespace));
+        for key in &directory_keys {
+            verify_namespace(history, key, namespace)?;
+        }
+        if is_key {
+            verify_namespace(history, name, namespace)?;
         }
     }
 
-    if is_key && name != directory {
+    // A trailing slash asks for the directory, even if a key has that name.
+    if is_key && !name.ends_with(b"/") {
         return Ok(Target::of_key(name, databases.roots));
     }
-    let deleted: Vec<_> = objects
-        .iter()
-        .filter(|key| !deletions.of(key).is_empty())
-        .map(|key| key.to_vec())
-        .collect();
-    match (&deleted[..], &objects[..]) {
-        ([key], _) => Ok(Target::of_key(key, databases.roots)),
-        ([], [key]) => Ok(Target::of_key(key, databases.roots)),
-        ([], [_, ..]) => Err(PlanError::NotDeleted(name.to_vec())),
-        ([_, ..], _) => Err(PlanError::Ambiguous(name.to_vec(), deleted)),
-        ([], []) if !below.is_empty() && !name.is_empty() => Ok(Target::of_directory(directory)),
-        ([], []) if selector.is_some() && !name.contains(&b'/') => {
-            Err(PlanError::NoName(name.to_vec()))
+    if let Some(selector) = &selector {
+        let objects = matching_objects(history, selector, last_segment(name));
+        if !objects.is_empty() {
+            let key = choose_object(&objects, deletions, name)?;
+            return Ok(Target::of_key(key, databases.roots));
         }
-        ([], []) => Err(PlanError::Unknown(name.to_vec())),
     }
+    if !directory_keys.is_empty() && !name.is_empty() {
+        return Ok(Target::of_directory(directory));
+    }
+
+    let is_bare_kind = selector.is_some() && !name.contains(&b'/');
+    if is_bare_kind {
+        Err(PlanError::NoName(name.to_vec()))
+    } else {
+        Err(PlanError::Unknown(name.to_vec()))
+    }
+}
+
+/// Rejects the key of an object in another namespace. Keys without a namespace pass.
+fn verify_namespace(history: &History<'_>, key: &[u8], namespace: &str) -> Result<(), PlanError> {
+    if let Some(place) = history.place_in_cluster(key)
+        && let Some(key_namespace) = place.namespace
+        && key_namespace != namespace
+    {
+        return Err(PlanError::OtherNamespace(
+            key.to_vec(),
+            namespace.to_owned(),
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the keys in the history that end in `object_name` and match `selector`.
+fn matching_objects<'a>(
+    history: &History<'a>,
+    selector: &ResourceSelector<'_>,
+    object_name: &[u8],
+) -> Vec<&'a [u8]> {
+    history
+        .keys_with_segment(object_name)
+        .iter()
+        .copied()
+        .filter(|key| last_segment(key) == object_name && selector.matches(key))
+        .collect()
+}
+
+/// Chooses among the `objects` that match `name`: the only one, or else the only deleted one.
+fn choose_object<'a>(
+    objects: &[&'a [u8]],
+    deletions: &Deletions<'_>,
+    name: &[u8],
+) -> Result<&'a [u8], PlanError> {
+    if let [key] = objects {
+        return Ok(key);
+    }
+    let deleted_keys: Vec<_> = objects
+        .iter()
+        .copied()
+        .filter(|key| !deletions.of(key).is_empty())
+        .collect();
+    match deleted_keys[..] {
+        [] => Err(PlanError::NotDeleted(name.to_vec())),
+        [key] => Ok(key),
+        _ => {
+            let candidates = deleted_keys.iter().map(|key| key.to_vec()).collect();
+            Err(PlanError::Ambiguous(name.to_vec(), candidates))
+        }
+    }
+}
+
+fn last_segment(key: &[u8]) -> &[u8] {
+    key.rsplit(|&byte| byte == b'/').next().unwrap_or(key)
 }

@@ -34,9 +34,9 @@ impl<'a> Planner<'_, 'a> {
         for &root in roots {
             let deletion = &deletions[root];
             self.undo(root, Role::Selected)?;
-            let is_cut = deletion.is_before_history
+            let may_predate_history = deletion.is_before_history
                 || root == roots[0] && self.history.touches_compaction(deletion.begin);
-            if is_cut && !deletion.is_container() {
+            if may_predate_history && !deletion.is_container() {
                 self.plan
                     .note(KeyFinding::BeganBeforeHistory, deletion.key());
             }
@@ -44,12 +44,12 @@ impl<'a> Planner<'_, 'a> {
         let start = deletions[roots[0]].start(self.history);
         // The keys of other applications are often deleted as a range.
         let uncertainty = self.history.oldest_uncertainty();
-        let last = roots
+        let last_revision = roots
             .last()
-            .map_or(revision, |&last| deletions[last].begin.main);
-        let ranges =
+            .map_or(revision, |&root| deletions[root].begin.main);
+        let count_incomplete_ranges =
             |at| uncertainty.map_or(0, |uncertainty| uncertainty.incomplete_ranges(at).count());
-        if ranges(start.revision()) > ranges(last) {
+        if count_incomplete_ranges(start.revision()) > count_incomplete_ranges(last_revision) {
             self.plan.findings.entry(KeyFinding::Unnamed).or_default();
         }
         self.add_outcome(Subject::Incident(revision), &start, 0, None);
@@ -67,8 +67,8 @@ impl<'a> Planner<'_, 'a> {
         if target.is_directory() {
             return self.add_directory(target);
         }
-        let own = self.incidents.deletions.of(&target.key);
-        match (own, self.history.backup_end) {
+        let positions = self.incidents.deletions.of(&target.key);
+        match (positions, self.history.backup_end) {
             ([earlier @ .., last], _) => {
                 let (start, deleted_earlier) = self.undo(*last, Role::Named)?;
                 self.note_unreadable_dependents(*last);
@@ -93,13 +93,14 @@ impl<'a> Planner<'_, 'a> {
         let incidents = self.incidents;
         let deletions = &incidents.deletions.all;
         let keys = history.content(target);
-        let inside: Vec<_> = keys
+        let positions: Vec<_> = keys
             .iter()
             .flat_map(|key| incidents.deletions.of(key))
             .copied()
             .collect();
-        // A replaced Pod must not hide the mistake before it.
-        let last = inside.iter().copied().max_by_key(|&position| {
+        // Take the latest deletion, but rank routine and inferred ones below all others: a
+        // replaced Pod must not hide the mistake before it.
+        let last = positions.iter().copied().max_by_key(|&position| {
             let top = incidents.top(position);
             (!top.is_routine(), !top.first.is_inferred, top.begin)
         });
@@ -112,23 +113,23 @@ impl<'a> Planner<'_, 'a> {
 
         let is_part =
             |&position: &usize| incidents.incident_of(position) == incidents.incident_of(last);
-        let parts: Vec<_> = inside.iter().copied().filter(is_part).collect();
+        let parts: Vec<_> = positions.iter().copied().filter(is_part).collect();
         let start = parts
             .iter()
             .map(|&position| self.start_of(position))
             .min_by_key(|start| start.at)
             .unwrap_or_else(|| self.start_of(last));
         let is_before_history = start.is_before_history || history.touches_compaction(start.at);
-        for &position in &inside {
+        for &position in &positions {
             if is_part(&position) || is_before_history && deletions[position].first.is_inferred {
                 self.undo(position, Role::Selected)?;
                 self.note_unreadable_dependents(position);
             }
         }
 
-        let deleted = || parts.iter().map(|&position| deletions[position].key());
-        if deleted().all(|key| history.has_expired(key)) {
-            for key in deleted() {
+        let deleted_keys = || parts.iter().map(|&position| deletions[position].key());
+        if deleted_keys().all(|key| history.has_expired(key)) {
+            for key in deleted_keys() {
                 self.plan.note(KeyFinding::Expired, key);
             }
         }
@@ -137,10 +138,15 @@ impl<'a> Planner<'_, 'a> {
         }
         self.note_unnamed(target, &start);
         if !self.is_one_request(target, &parts) {
-            self.note_nearby(&inside, incidents.incident_of(last));
+            self.note_nearby(&positions, incidents.incident_of(last));
         }
-        let left = keys.iter().filter(|key| self.is_left_out(key)).count() as u64;
-        self.add_outcome(Subject::Key(target.key.clone()), &start, left, None);
+        let omitted_count = keys.iter().filter(|key| self.is_left_out(key)).count() as u64;
+        self.add_outcome(
+            Subject::Key(target.key.clone()),
+            &start,
+            omitted_count,
+            None,
+        );
         Ok(())
     }
 
@@ -151,8 +157,8 @@ impl<'a> Planner<'_, 'a> {
             && !self.history.has_expired(key)
     }
 
-    /// Returns true if one request has made the deletions at `parts`, in several entries of the
-    /// directory `target`, as the deletion of that prefix does.
+    /// Returns true if the deletions at `parts` look like one deletion of the prefix `target`.
+    /// They then share a revision, and affect several entries of that directory.
     fn is_one_request(&self, target: &Target, parts: &[usize]) -> bool {
         let deletions = &self.incidents.deletions.all;
         let parts = || parts.iter().map(|&part| &deletions[part]);
@@ -163,15 +169,16 @@ impl<'a> Planner<'_, 'a> {
         revisions.len() == 1 && entries.collect::<HashSet<_>>().len() > 1
     }
 
-    /// Remembers the deletions at `inside` that one command may have made together with `incident`.
-    fn note_nearby(&mut self, inside: &[usize], incident: usize) {
+    /// Remembers the deletions at `positions` that one command may have made with `incident`.
+    fn note_nearby(&mut self, positions: &[usize], incident: usize) {
         let incidents = self.incidents;
         let burst = incidents.burst(incident);
         let is_near = |&position: &usize| {
-            let own = incidents.incident_of(position);
-            own != incident && burst.contains(&own)
+            let other_incident = incidents.incident_of(position);
+            other_incident != incident && burst.contains(&other_incident)
         };
-        self.nearby.extend(inside.iter().copied().filter(is_near));
+        self.nearby_deletions
+            .extend(positions.iter().copied().filter(is_near));
     }
 
     /// Brings back the keys of `target` that existed at `start`, and the dependents that they have
@@ -326,7 +333,11 @@ impl<'a> Planner<'_, 'a> {
         let deletions = &incidents.deletions.all;
         let owner = &deletions[position];
         let burst = incidents.burst(incidents.incident_of(position));
-        if !owner.may_own() || !self.searched.insert((burst.start, owner.namespace())) {
+        if !owner.may_own()
+            || !self
+                .searched_bursts
+                .insert((burst.start, owner.namespace()))
+        {
             return;
         }
         let is_suspect = |other: &&Deletion<'a>| {
@@ -334,15 +345,15 @@ impl<'a> Planner<'_, 'a> {
                 && other.begin.main >= owner.begin.main
                 && owner
                     .namespace()
-                    .is_none_or(|own| other.namespace() == Some(own))
+                    .is_none_or(|namespace| other.namespace() == Some(namespace))
         };
-        let suspects = incidents.all[burst]
+        let possible_dependents = incidents.all[burst]
             .iter()
             .flatten()
             .map(|&other| &deletions[other])
             .filter(is_suspect)
             .map(Deletion::key);
-        self.suspects.extend(suspects);
+        self.possible_dependents.extend(possible_dependents);
     }
 
     /// Notes that a range deletion may have removed keys of `target` that no source names.
@@ -367,34 +378,40 @@ impl<'a> Planner<'_, 'a> {
     pub fn count_remaining_deletions(&mut self) {
         let incidents = self.incidents;
         let deletions = &incidents.deletions.all;
-        let mut nearby = self.nearby.clone();
-        nearby.retain(|&index| self.stays_deleted(index));
-        let starts = nearby.iter().map(|&index| self.start_of(index).revision());
+        let mut nearby_deletions = self.nearby_deletions.clone();
+        nearby_deletions.retain(|&index| self.stays_deleted(index));
+        let starts = nearby_deletions
+            .iter()
+            .map(|&index| self.start_of(index).revision());
         if let Some(revision) = starts.min() {
-            for position in nearby {
+            for position in nearby_deletions {
                 self.plan
                     .note(KeyFinding::Nearby(revision), deletions[position].key());
             }
         }
-        let undone: BTreeSet<_> = self
+        let undone_incidents: BTreeSet<_> = self
             .undone
             .iter()
             .map(|&index| incidents.incident_of(index))
             .collect();
-        let bursts: HashSet<_> = undone.iter().map(|&index| incidents.burst(index)).collect();
+        let bursts: HashSet<_> = undone_incidents
+            .iter()
+            .map(|&index| incidents.burst(index))
+            .collect();
         for incident in bursts.into_iter().flatten() {
             let first = &deletions[incidents.all[incident][0]];
             let members = incidents.members(incident).into_iter();
-            let left = members.filter(|&member| self.stays_deleted(member)).count() as u64;
-            if left == 0 || first.is_routine() || first.first.is_inferred {
+            let remaining_keys =
+                members.filter(|&member| self.stays_deleted(member)).count() as u64;
+            if remaining_keys == 0 || first.is_routine() || first.first.is_inferred {
                 continue;
             }
-            let counts = if undone.contains(&incident) {
+            let counts = if undone_incidents.contains(&incident) {
                 &mut self.plan.partly_undone
             } else {
                 &mut self.plan.neighbours
             };
-            counts.insert(first.begin.main, left);
+            counts.insert(first.begin.main, remaining_keys);
         }
     }
 
@@ -411,7 +428,7 @@ impl<'a> Planner<'_, 'a> {
         &mut self,
         subject: Subject,
         start: &DeletionStart,
-        earlier: u64,
+        deleted_earlier: u64,
         previous: Option<i64>,
     ) {
         let history = self.history;
@@ -422,7 +439,7 @@ impl<'a> Planner<'_, 'a> {
         self.plan.targets.push(TargetOutcome {
             subject,
             revision: start.revision().min(latest),
-            deleted_earlier: earlier,
+            deleted_earlier,
             previous,
         });
     }

@@ -68,12 +68,13 @@ impl<'a> DatabaseHistory<'a> {
     /// Returns true if no revision is missing between `older` and this source.
     pub fn continues(&self, older: &DatabaseHistory<'_>) -> bool {
         let oldest = self.oldest();
-        let uncertain = self
+        let uncertain_run = self
             .uncertainty
             .and_then(|uncertainty| uncertainty.around(oldest));
         // The first requests of a WAL may have created any revision of their uncertain run.
-        let first = uncertain.map_or(oldest, |run| oldest.max(run.end().saturating_sub(1)));
-        first <= older.latest().saturating_add(1)
+        let first_revision =
+            uncertain_run.map_or(oldest, |run| oldest.max(run.end().saturating_sub(1)));
+        first_revision <= older.latest().saturating_add(1)
     }
 
     /// Reads all records, as source number `source`. Sets `is_damaged` if some cannot be read.
@@ -103,16 +104,22 @@ impl<'a> DatabaseHistory<'a> {
 /// the restore of a snapshot it did not: the old member then has writes that were discarded.
 pub(super) fn is_same_history(newer: &Changes<'_>, older: &Changes<'_>, end: i64) -> bool {
     newer.iter().all(|(key, changes)| {
-        let last = |changes: &[PastChange<'_>]| {
-            let last = changes
-                .iter()
-                .filter(|change| !change.is_guess())
-                .rfind(|change| change.revision.main <= end);
-            last.filter(|last| !last.is_tombstone)
-                .map(|last| last.revision.main)
+        let Some(revision) = mod_revision_at(changes, end) else {
+            return true;
         };
-        last(changes).is_none_or(|own| older.get(key).and_then(|old| last(old)) == Some(own))
+        older
+            .get(key)
+            .is_some_and(|old_changes| mod_revision_at(old_changes, end) == Some(revision))
     })
+}
+
+/// Returns the revision of the value that a key with these changes has at `revision`; `None` if it
+/// has no value then. Ignores guessed changes.
+fn mod_revision_at(changes: &[PastChange<'_>], revision: i64) -> Option<i64> {
+    let change = changes
+        .iter()
+        .rfind(|change| !change.is_guess() && change.revision.main <= revision)?;
+    (!change.is_tombstone).then_some(change.revision.main)
 }
 
 /// Adds the records of a source that ends at revision `end` to those of the newer sources.
@@ -128,8 +135,8 @@ pub(super) fn join<'a>(
     uncertainty: Option<&Uncertainty>,
 ) {
     for (key, mut changes) in older {
-        let known = newer.entry(key).or_default();
-        if let Some(first) = known.first() {
+        let newer_changes = newer.entry(key).or_default();
+        if let Some(first) = newer_changes.first() {
             let last = changes.last().copied();
             changes.retain(|change| change.revision < first.revision);
             // A guess has the lowest revision that it can have created, which may be far too low.
@@ -144,23 +151,24 @@ pub(super) fn join<'a>(
             }
         }
         if let Some(&last) = changes.last().filter(|last| !last.is_tombstone) {
-            let in_range = uncertainty.and_then(|uncertainty| uncertainty.range_deletion(key, end));
-            let revision = Revision::first_of(in_range.unwrap_or(end.saturating_add(1)));
+            let range_deletion =
+                uncertainty.and_then(|uncertainty| uncertainty.range_deletion(key, end));
+            let revision = Revision::first_of(range_deletion.unwrap_or(end.saturating_add(1)));
             let is_recreated = |first: &PastChange<'_>| {
                 revision < first.revision
                     && (first.kv.version == 1 || first.kv.create_revision > last.revision.main)
             };
-            if known.first().is_none_or(is_recreated) {
+            if newer_changes.first().is_none_or(is_recreated) {
                 changes.push(PastChange {
                     revision,
                     is_tombstone: true,
                     kv: KeyValue::tombstone(key),
-                    is_inferred: in_range.is_none(),
+                    is_inferred: range_deletion.is_none(),
                     ..last
                 });
             }
         }
-        changes.append(known);
-        *known = changes;
+        changes.append(newer_changes);
+        *newer_changes = changes;
     }
 }
