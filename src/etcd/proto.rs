@@ -12,7 +12,22 @@ pub mod wal_record {
 
 /// `walpb.Snapshot`.
 pub mod wal_snapshot {
+    pub const INDEX: u32 = 1;
+    pub const TERM: u32 = 2;
     pub const CONF_STATE: u32 = 3;
+}
+
+/// `etcdserverpb.Metadata`.
+pub mod wal_metadata {
+    pub const NODE_ID: u32 = 1;
+    pub const CLUSTER_ID: u32 = 2;
+}
+
+/// `raftpb.HardState`.
+pub mod hard_state {
+    pub const TERM: u32 = 1;
+    pub const VOTE: u32 = 2;
+    pub const COMMIT: u32 = 3;
 }
 
 /// `snappb.Snapshot`.
@@ -51,6 +66,7 @@ pub mod conf_state {
 
 /// `raftpb.ConfChange`. The context is the member, in JSON.
 pub mod conf_change {
+    pub const ID: u32 = 1;
     pub const TYPE: u32 = 2;
     pub const NODE_ID: u32 = 3;
     pub const CONTEXT: u32 = 4;

@@ -115,14 +115,18 @@ impl MemberComparison {
 
     fn choose(&self, members: &[MemberState<'_>], ranking: &[usize]) -> Option<Choice> {
         let candidates = ranking.iter().copied().filter(|&n| !self.is_outvoted(n));
-        let (lossy, exact): (Vec<_>, Vec<_>) =
+        let (lossy_members, exact_members): (Vec<_>, Vec<_>) =
             candidates.partition(|&n| members[n].health == Health::Lossy);
-        let lossy = lossy
+        // Unlike `max_by_key`, this gives a tie to the member that ranks first.
+        let best_lossy = lossy_members
             .into_iter()
             .min_by_key(|&n| Reverse(members[n].recoverable));
-        let member = match (lossy, exact.first().copied()) {
+        let member = match (best_lossy, exact_members.first().copied()) {
             (Some(lossy), Some(exact)) if self.recovers_more(members, lossy, exact) => lossy,
-            (lossy, exact) => exact.or(lossy).or(ranking.first().copied())?,
+            (_, Some(exact)) => exact,
+            (Some(lossy), None) => lossy,
+            // Every member is outvoted, or none has a position.
+            (None, None) => *ranking.first()?,
         };
         let place = ranking.iter().position(|&n| n == member)?;
         let is_ahead = |&other: &usize| self.positions[other] != self.positions[member];
@@ -137,18 +141,20 @@ impl MemberComparison {
 
     /// Returns true if a repair of the member `lossy` keeps more writes than `exact` has.
     fn recovers_more(&self, members: &[MemberState<'_>], lossy: usize, exact: usize) -> bool {
-        let (Some(own), Some(other)) = (self.positions[lossy], self.positions[exact]) else {
+        let (Some(lossy_position), Some(exact_position)) =
+            (self.positions[lossy], self.positions[exact])
+        else {
             return false;
         };
         // The uncommitted entries of `exact` are ignored only if `lossy` is in a later term.
         // An unknown term (`None`) compares below every known one.
-        let is_deposed = other.term.is_some() && own.term > other.term;
-        let reached = if is_deposed {
+        let is_deposed = exact_position.term.is_some() && lossy_position.term > exact_position.term;
+        let exact_index = if is_deposed {
             members[exact].committed()
         } else {
-            other.index
+            exact_position.index
         };
-        members[lossy].recoverable > reached
+        members[lossy].recoverable > exact_index
     }
 }
 
@@ -169,13 +175,14 @@ fn position(member: &MemberState<'_>, members: &[MemberState<'_>]) -> Option<Raf
     Some(RaftPosition { term, index })
 }
 
-/// Returns the numbers of the members that have a position, the furthest ahead first.
+/// Returns the numbers of the members that have a position, the furthest ahead first. At the same
+/// position, the healthier member comes first, and then a voter.
 fn rank(members: &[MemberState<'_>], positions: &[Option<RaftPosition>]) -> Vec<usize> {
-    let committed = members.iter().map(MemberState::committed).max();
+    let max_committed_index = members.iter().map(MemberState::committed).max();
     let ranked = positions.iter().enumerate().filter_map(|(n, position)| {
         let RaftPosition { term, index } = (*position)?;
         // Without a term, only the committed index shows whether a member is ahead.
-        let term = term.unwrap_or(if Some(index) == committed {
+        let term = term.unwrap_or(if Some(index) == max_committed_index {
             u64::MAX
         } else {
             0
@@ -191,17 +198,17 @@ fn rank(members: &[MemberState<'_>], positions: &[Option<RaftPosition>]) -> Vec<
 
 fn wal_divergence(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<WalDivergence> {
     let [ahead, behind] = pair.map(|n| &members[n]);
-    let mut entries = behind.entries_after(0).filter_map(|own| {
-        let other = ahead.entry(own.index)?;
-        (other != own).then_some((other, own))
+    let mut conflicts = behind.entries_after(0).filter_map(|behind_entry| {
+        let ahead_entry = ahead.entry(behind_entry.index)?;
+        (ahead_entry != behind_entry).then_some((ahead_entry, behind_entry))
     });
-    let (other, own) = entries.next()?;
+    let (ahead_entry, behind_entry) = conflicts.next()?;
     Some(WalDivergence {
         members: pair,
-        index: own.index,
-        terms: [other.term, own.term],
+        index: behind_entry.index,
+        terms: [ahead_entry.term, behind_entry.term],
         // A term has one leader, and the winner of an election has every committed entry.
-        is_split: other.term == own.term || own.index <= behind.committed(),
+        is_split: ahead_entry.term == behind_entry.term || behind_entry.index <= behind.committed(),
     })
 }
 

@@ -15,7 +15,7 @@ use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Cluster, Member, TERM};
 #[derive(Debug)]
 pub struct ForceNewCluster {
     /// The member as stored before the edits.
-    own: Member,
+    local_member: Member,
     /// The cluster token, from which the new IDs follow.
     token: String,
 }
@@ -46,14 +46,16 @@ impl ForceNewCluster {
     pub fn new(base: &Snapshot, id: u64, token: String) -> Option<ForceNewCluster> {
         let members = Cluster::read(base).members;
         let is_known = |member: &Member| !member.name.is_empty() && !member.peer_urls.is_empty();
-        let own = members.into_iter().find(|member| member.id == id);
-        own.filter(is_known)
-            .map(|own| ForceNewCluster { own, token })
+        let local_member = members.into_iter().find(|member| member.id == id)?;
+        is_known(&local_member).then_some(ForceNewCluster {
+            local_member,
+            token,
+        })
     }
 
     /// Returns the name of the member.
     pub fn own_name(&self) -> &str {
-        &self.own.name
+        &self.local_member.name
     }
 
     /// Returns false if the new cluster overrides the edit of the key at `path`.
@@ -62,7 +64,7 @@ impl ForceNewCluster {
         match path[..] {
             [MEMBERS_BUCKET] => !is_deletion,
             // The new cluster has this member and no other.
-            [MEMBERS_BUCKET, key] => (key == member_key(self.own.id)) != is_deletion,
+            [MEMBERS_BUCKET, key] if key == member_key(self.local_member.id) => !is_deletion,
             [MEMBERS_BUCKET | REMOVED_BUCKET, _, ..] => is_deletion,
             [META_BUCKET, CONSISTENT_INDEX | TERM | CONF_STATE] => false,
             _ => true,
@@ -146,18 +148,18 @@ impl ForceNewCluster {
 
     /// Returns the new cluster. `members` is the edited content of that bucket.
     fn build_cluster(&self, members: &Content) -> NewCluster {
-        let id = self.own.id;
+        let id = self.local_member.id;
         let edited = members
             .get(&member_key(id))
             .and_then(|json| Member::from_json(id, json))
             .unwrap_or_default();
         let name = if edited.name.is_empty() {
-            self.own.name.clone()
+            self.local_member.name.clone()
         } else {
             edited.name
         };
         let peer_urls = if edited.peer_urls.is_empty() {
-            self.own.peer_urls.clone()
+            self.local_member.peer_urls.clone()
         } else {
             edited.peer_urls
         };
@@ -168,45 +170,49 @@ impl ForceNewCluster {
 /// Excludes the new cluster's own changes from the statistics of a commit.
 #[derive(Debug, Default)]
 pub struct StatsCorrection {
-    /// The numbers of keys that the commit adds, changes and deletes.
-    made: [u64; 3],
-    /// The same numbers for the user's edits.
-    edited: [u64; 3],
+    /// The changes that the commit makes in the rewritten buckets.
+    commit_changes: KeyCounts,
+    /// The changes that the user's edits make in them.
+    user_changes: KeyCounts,
 }
 
 impl StatsCorrection {
     fn add_bucket(&mut self, before: &Content, edited: &Content, after: &Content) {
-        for (sum, count) in self.made.iter_mut().zip(count_changes(before, after)) {
-            *sum += count;
-        }
-        for (sum, count) in self.edited.iter_mut().zip(count_changes(before, edited)) {
-            *sum += count;
-        }
+        self.commit_changes.count_changes(before, after);
+        self.user_changes.count_changes(before, edited);
     }
 
     /// Adjusts `stats` to count only the user's edits.
     pub fn correct(&self, stats: &mut Stats) {
-        let numbers = [
-            &mut stats.keys_added,
-            &mut stats.keys_changed,
-            &mut stats.keys_deleted,
-        ];
-        let both = self.made.iter().zip(&self.edited);
-        for (number, (made, edited)) in numbers.into_iter().zip(both) {
-            *number = number.saturating_sub(*made).saturating_add(*edited);
-        }
+        let commit = &self.commit_changes;
+        let user = &self.user_changes;
+        let replace = |total: u64, old, new| total.saturating_sub(old).saturating_add(new);
+        stats.keys_added = replace(stats.keys_added, commit.added, user.added);
+        stats.keys_changed = replace(stats.keys_changed, commit.changed, user.changed);
+        stats.keys_deleted = replace(stats.keys_deleted, commit.deleted, user.deleted);
     }
 }
 
-/// Counts the added, changed and deleted keys.
-fn count_changes(before: &Content, after: &Content) -> [u64; 3] {
-    let added = after.keys().filter(|key| !before.contains_key(*key));
-    let changed = after.iter().filter(|(key, value)| {
-        let old = before.get(*key);
-        old.is_some_and(|old| old != *value)
-    });
-    let deleted = before.keys().filter(|key| !after.contains_key(*key));
-    [added.count(), changed.count(), deleted.count()].map(|count| count as u64)
+#[derive(Debug, Default)]
+struct KeyCounts {
+    added: u64,
+    changed: u64,
+    deleted: u64,
+}
+
+impl KeyCounts {
+    /// Adds the differences between two states of a bucket.
+    fn count_changes(&mut self, before: &Content, after: &Content) {
+        for (key, value) in after {
+            match before.get(key) {
+                None => self.added += 1,
+                Some(old_value) if old_value != value => self.changed += 1,
+                Some(_) => {}
+            }
+        }
+        let deleted_keys = before.keys().filter(|key| !after.contains_key(*key));
+        self.deleted += deleted_keys.count() as u64;
+    }
 }
 
 /// Returns the keys and values of a root bucket, without nested buckets.

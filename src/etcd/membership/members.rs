@@ -131,8 +131,10 @@ impl Membership {
             let id = member.id;
             membership.members.insert(id, member);
             let attributes = node["Children"]["attributes"]["Value"].as_str();
-            if let Some(own) = attributes.and_then(|json| Member::from_json(id, json.as_bytes())) {
-                membership.set_attributes(id, own.name, own.client_urls);
+            if let Some(published) =
+                attributes.and_then(|json| Member::from_json(id, json.as_bytes()))
+            {
+                membership.set_attributes(id, published.name, published.client_urls);
             }
         }
         membership.removed = children("removed_members")
@@ -206,6 +208,7 @@ impl Membership {
                 }
             }
             (UPDATE, _) => return ConfChangeResult::Refused,
+            // The remaining types add a member. With `isPromote`, they make a learner a voter.
             (_, Some(member)) if is_promotion && member.is_learner => member.is_learner = false,
             (_, None) if !is_promotion && !has_conflict => {
                 if requested.is_learner && !learners.is_empty() {
@@ -265,20 +268,19 @@ impl Membership {
 
     /// Writes the differences from `stored` to the buckets.
     pub(in crate::etcd) fn save(&self, stored: &Membership, buckets: &mut Buckets) {
-        let changed = self
-            .iter()
-            .filter(|m| stored.members.get(&m.id) != Some(m))
-            .map(|m| (MEMBERS_BUCKET, m.id, Some(member_json(m).into_bytes())));
-        let gone = stored
-            .iter()
-            .filter(|m| !self.members.contains_key(&m.id))
-            .map(|member| (MEMBERS_BUCKET, member.id, None));
-        let removed = self
-            .removed
-            .difference(&stored.removed)
-            .map(|&id| (REMOVED_BUCKET, id, Some(b"removed".to_vec())));
-        for (bucket, id, value) in changed.chain(gone).chain(removed) {
-            buckets.set(bucket, &member_key(id), value);
+        for member in self.iter() {
+            if stored.members.get(&member.id) != Some(member) {
+                let json = member_json(member).into_bytes();
+                buckets.set(MEMBERS_BUCKET, &member_key(member.id), Some(json));
+            }
+        }
+        for member in stored.iter() {
+            if !self.members.contains_key(&member.id) {
+                buckets.set(MEMBERS_BUCKET, &member_key(member.id), None);
+            }
+        }
+        for &id in self.removed.difference(&stored.removed) {
+            buckets.set(REMOVED_BUCKET, &member_key(id), Some(b"removed".to_vec()));
         }
     }
 }

@@ -14,7 +14,8 @@ use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::buckets::{MEMBERS_BUCKET, META_BUCKET, REMOVED_BUCKET};
 use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Member, TERM};
 use crate::etcd::proto::{
-    conf_change, conf_state, raft_entry, raft_snapshot, snap_file, snapshot_metadata, wal_snapshot,
+    conf_change, conf_state, hard_state, raft_entry, raft_snapshot, snap_file, snapshot_metadata,
+    wal_metadata, wal_snapshot,
 };
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::frame::{RecordType, WalWriter};
@@ -27,6 +28,8 @@ pub const FIRST_SEGMENT: &str = "0000000000000000-0000000000000000.wal";
 const FIRST_TERM: u64 = 1;
 /// The type of a `raftpb.Entry` with a membership change.
 const ENTRY_CONF_CHANGE: u64 = 1;
+/// The type of a `raftpb.ConfChange` that adds a voter.
+const ADD_VOTER: u64 = 0;
 
 /// The members of a new cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +37,7 @@ pub struct NewCluster {
     /// Sorted by member ID.
     members: Vec<Member>,
     /// The ID of the local member, whose data directory is created.
-    own: u64,
+    own_id: u64,
 }
 
 /// An error in a list of members.
@@ -52,14 +55,15 @@ pub enum ClusterError {
 }
 
 impl NewCluster {
-    /// Creates a cluster from member names and peer URLs. `own` names the local member. Member IDs
-    /// derive from the peer URLs and the cluster `token`.
+    /// Creates a cluster from member names and peer URLs. `own_name` names the local member. Member
+    /// IDs derive from the peer URLs and the cluster `token`.
     ///
     /// # Errors
-    /// `own` is not a member, a member has no peer URL, or two members have the same peer URLs.
+    /// `own_name` is not a member, a member has no peer URL, or two members have the same peer
+    /// URLs.
     pub fn new(
         members: Vec<(String, Vec<String>)>,
-        own: &str,
+        own_name: &str,
         token: &str,
     ) -> Result<NewCluster, ClusterError> {
         let members = members.into_iter().map(|(name, mut peer_urls)| {
@@ -83,9 +87,12 @@ impl NewCluster {
                 other.name.clone(),
             ));
         }
-        match members.iter().find(|member| member.name == own) {
-            Some(&Member { id, .. }) => Ok(NewCluster { members, own: id }),
-            None => Err(ClusterError::NotAmong(own.to_owned())),
+        match members.iter().find(|member| member.name == own_name) {
+            Some(&Member { id, .. }) => Ok(NewCluster {
+                members,
+                own_id: id,
+            }),
+            None => Err(ClusterError::NotAmong(own_name.to_owned())),
         }
     }
 
@@ -96,15 +103,15 @@ impl NewCluster {
         token: &str,
     ) -> NewCluster {
         peer_urls.sort_unstable();
-        let own = member_id(&peer_urls, token);
+        let own_id = member_id(&peer_urls, token);
         let member = Member {
-            id: own,
+            id: own_id,
             name,
             peer_urls,
             ..Member::default()
         };
         let members = vec![member];
-        NewCluster { members, own }
+        NewCluster { members, own_id }
     }
 
     /// Returns the members, sorted by member ID.
@@ -119,7 +126,7 @@ impl NewCluster {
 
     /// Returns the local member.
     pub fn own(&self) -> Option<&Member> {
-        self.members.iter().find(|member| member.id == self.own)
+        self.members.iter().find(|member| member.id == self.own_id)
     }
 
     /// Returns the index of the last initial raft entry.
@@ -133,29 +140,49 @@ impl NewCluster {
         let mut writer = WalWriter::after(0);
         writer.record(
             RecordType::Metadata,
-            &encode_varint_fields([self.own, self.id()]),
+            &encode_varint_fields(&[
+                (wal_metadata::NODE_ID, self.own_id),
+                (wal_metadata::CLUSTER_ID, self.id()),
+            ]),
         );
         // Every WAL begins with a snapshot record of index 0 and term 0.
-        writer.record(RecordType::Snapshot, &encode_varint_fields([0, 0]));
+        writer.record(
+            RecordType::Snapshot,
+            &encode_varint_fields(&[(wal_snapshot::INDEX, 0), (wal_snapshot::TERM, 0)]),
+        );
         for (index, member) in (1..).zip(&self.members) {
-            // The ID of the change is 0, and so is the type that adds a voter.
-            let mut change = encode_varint_fields([0, 0, member.id]);
+            let mut change = encode_varint_fields(&[
+                (conf_change::ID, 0),
+                (conf_change::TYPE, ADD_VOTER),
+                (conf_change::NODE_ID, member.id),
+            ]);
             put_bytes(
                 &mut change,
                 conf_change::CONTEXT,
                 member_json(member).as_bytes(),
             );
 
-            let mut entry = encode_varint_fields([ENTRY_CONF_CHANGE, FIRST_TERM, index]);
+            let mut entry = encode_varint_fields(&[
+                (raft_entry::TYPE, ENTRY_CONF_CHANGE),
+                (raft_entry::TERM, FIRST_TERM),
+                (raft_entry::INDEX, index),
+            ]);
             put_bytes(&mut entry, raft_entry::DATA, &change);
             writer.record(RecordType::Entry, &entry);
         }
         let vote = self.members.first().map_or(0, |member| member.id);
         writer.record(
             RecordType::HardState,
-            &encode_varint_fields([FIRST_TERM, vote, self.last_entry()]),
+            &encode_varint_fields(&[
+                (hard_state::TERM, FIRST_TERM),
+                (hard_state::VOTE, vote),
+                (hard_state::COMMIT, self.last_entry()),
+            ]),
         );
-        let mut snapshot = encode_varint_fields([self.last_entry(), FIRST_TERM]);
+        let mut snapshot = encode_varint_fields(&[
+            (wal_snapshot::INDEX, self.last_entry()),
+            (wal_snapshot::TERM, FIRST_TERM),
+        ]);
         put_bytes(
             &mut snapshot,
             wal_snapshot::CONF_STATE,
@@ -246,10 +273,10 @@ impl MembershipEdits {
     }
 }
 
-/// Encodes a protobuf message with varint fields 1, 2 and so on. Zero fields are written too.
-fn encode_varint_fields<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
+/// Encodes a protobuf message from pairs of field number and value. Zero fields are written too.
+fn encode_varint_fields(fields: &[(u32, u64)]) -> Vec<u8> {
     let mut message = Vec::new();
-    for (field, number) in (1..).zip(numbers) {
+    for &(field, number) in fields {
         put_number(&mut message, field, number);
     }
     message

@@ -12,13 +12,13 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Splits `members` at the member ID `own`. If the ID is lost (0), a voting member that has
-    /// started stands for the own one.
-    pub fn of<'m>(members: impl IntoIterator<Item = &'m Member>, own: u64) -> Peers {
+    /// Splits `members` at the member ID `own_id`. If the ID is lost (0), the first voting member
+    /// that has started is taken to be this member.
+    pub fn of<'m>(members: impl IntoIterator<Item = &'m Member>, own_id: u64) -> Peers {
         let mut others: Vec<Member> = members.into_iter().cloned().collect();
-        let is_own = |member: &Member| match own {
+        let is_own = |member: &Member| match own_id {
             0 => is_started_voter(member),
-            own => member.id == own,
+            id => member.id == id,
         };
         let own = others.iter().position(is_own).map(|at| others.remove(at));
         Peers { own, others }

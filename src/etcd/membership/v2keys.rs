@@ -18,7 +18,7 @@ use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::snap::{RaftSnapshot, field};
 
-/// Clients' keys are below this path. `/0` holds the members.
+/// Clients' keys are below this path. `/0` holds the members, and `/2` the users and roles.
 const KEYS: &[u8] = b"/1/";
 const METHODS: [&[u8]; 4] = [b"PUT", b"POST", b"DELETE", b"SYNC"];
 
@@ -50,7 +50,7 @@ pub fn count(snapshot: Option<RaftSnapshot<'_>>, wal: &Wal<'_>) -> u64 {
     store.0.values().filter(|key| key.is_live(now)).count() as u64
 }
 
-/// Returns true if the v2 store in `snapshot` has anything of clients, even an empty directory.
+/// Returns true if the v2 store in `snapshot` has any client data, even an empty directory.
 pub fn has_client_data(snapshot: RaftSnapshot<'_>) -> bool {
     let Ok(store) = serde_json::from_slice::<Value>(snapshot.v2_store) else {
         return false;
@@ -115,17 +115,17 @@ impl Store {
             return;
         }
         let old = self.0.get(path).filter(|key| key.is_live(now));
-        let expected = bytes_field(request, PREVIOUS_VALUE);
-        if !expected.is_empty() && old.is_none_or(|old| old.value != expected) {
+        let expected_value = bytes_field(request, PREVIOUS_VALUE);
+        if !expected_value.is_empty() && old.is_none_or(|old| old.value != expected_value) {
             return;
         }
         let is_set = |field| number_field(request, field) != 0;
-        let needs_old = is_set(PREVIOUS_EXISTS) || is_set(PREVIOUS_INDEX) || is_set(REFRESH);
-        let needs_none = field(request, PREVIOUS_EXISTS).is_some() && !is_set(PREVIOUS_EXISTS);
+        let must_exist = is_set(PREVIOUS_EXISTS) || is_set(PREVIOUS_INDEX) || is_set(REFRESH);
+        let must_not_exist = field(request, PREVIOUS_EXISTS).is_some() && !is_set(PREVIOUS_EXISTS);
         let meets_precondition = if old.is_some() {
-            !needs_none
+            !must_not_exist
         } else {
-            !needs_old
+            !must_exist
         };
         let key = Key {
             value: match old {

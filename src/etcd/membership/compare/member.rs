@@ -31,6 +31,7 @@ pub struct RaftPosition {
 struct Superseded {
     /// The index of the last valid entry before them.
     after: u64,
+    /// The index of the last replaced entry.
     last: u64,
 }
 
@@ -94,15 +95,15 @@ impl<'a> MemberState<'a> {
 
     /// Returns the last entry of the WAL, of a raft snapshot or of the database.
     pub(super) fn position(&self) -> Option<RaftPosition> {
-        let in_wal = self.last_in_wal();
-        let applied = self.cluster.consistent_index.or(self.index_on_pages);
-        match applied.filter(|&applied| in_wal.is_none_or(|last| last.index < applied)) {
-            Some(index) => Some(RaftPosition {
-                term: self.cluster.term.filter(|&term| term > 0),
-                index,
-            }),
-            None => in_wal,
+        let wal_end = self.last_in_wal();
+        let applied_index = self.cluster.consistent_index.or(self.index_on_pages);
+        if let Some(index) = applied_index
+            && wal_end.is_none_or(|last| last.index < index)
+        {
+            let term = self.cluster.term.filter(|&term| term > 0);
+            return Some(RaftPosition { term, index });
         }
+        wal_end
     }
 
     /// Returns the last entry or raft snapshot of the WAL.

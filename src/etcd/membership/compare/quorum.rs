@@ -29,12 +29,12 @@ impl Tail {
             // The replay of the only voter skips nothing.
             return tail;
         }
-        let proved = proved_index(member, members, voters);
-        let possible = possible_index(member, members, voters);
+        let last_proved_index = proved_index(member, members, voters);
+        let last_possible_index = possible_index(member, members, voters);
         for entry in member.entries_after(member.committed()).filter(is_request) {
-            if entry.index <= proved {
+            if entry.index <= last_proved_index {
                 tail.committed += 1;
-            } else if entry.index <= possible {
+            } else if entry.index <= last_possible_index {
                 tail.undecided += 1;
             } else {
                 tail.uncommitted += 1;
@@ -60,40 +60,42 @@ pub(super) fn proved_index(
     members: &[MemberState<'_>],
     voters: &[u64],
 ) -> u64 {
-    let recorded = members
+    let recorded_commit = members
         .iter()
         .map(|m| m.committed().min(last_shared_index(member, m)))
         .max()
         .unwrap_or(0)
         .max(member.committed());
-    let newest = members.iter().filter_map(|m| m.position()?.term).max();
+    let newest_term = members.iter().filter_map(|m| m.position()?.term).max();
     // A voter whose WAL is unknown could have entries of a later term, and overwrite an entry that
     // a quorum stores (figure 8 of the raft paper). That takes the vote of one of the quorum.
-    let all_known = voters.iter().all(|&id| find_intact(members, id).is_some());
-    let stored = voters.iter().map(|&id| {
+    let are_all_voters_intact = voters.iter().all(|&id| find_intact(members, id).is_some());
+    let stored_indexes = voters.iter().map(|&id| {
         let Some(voter) = members.iter().find(|voter| voter.id() == Some(id)) else {
             return 0;
         };
         let term = voter.wal.as_ref().map(|wal| wal.hard_state.term);
-        if all_known || term <= newest {
+        if are_all_voters_intact || term <= newest_term {
             last_shared_index(member, voter)
         } else {
             0
         }
     });
-    let on_quorum = reached_by_quorum(stored).filter(|&index| member.term(index) == newest);
-    recorded.max(on_quorum.unwrap_or(0))
+    let quorum_index =
+        reached_by_quorum(stored_indexes).filter(|&index| member.term(index) == newest_term);
+    recorded_commit.max(quorum_index.unwrap_or(0))
 }
 
 /// Returns the index up to which a quorum may have stored the entries of `member`.
 fn possible_index(member: &MemberState<'_>, members: &[MemberState<'_>], voters: &[u64]) -> u64 {
-    let stored = voters.iter().map(|&id| {
+    let stored_indexes = voters.iter().map(|&id| {
         let voter = find_intact(members, id);
         // A raft snapshot hides which entries a member had before it.
         let bound = |voter| last_shared_index(member, voter).max(MemberState::committed(voter));
+        // A voter without an intact WAL may have stored every entry.
         voter.map_or(u64::MAX, bound)
     });
-    reached_by_quorum(stored).unwrap_or(u64::MAX)
+    reached_by_quorum(stored_indexes).unwrap_or(u64::MAX)
 }
 
 /// Returns the member with this ID, if its WAL has every entry that it ever acknowledged.
@@ -114,11 +116,11 @@ fn reached_by_quorum(indexes: impl Iterator<Item = u64>) -> Option<u64> {
 /// Returns the last index, from the committed index of `member` on, at which `other` has the same
 /// entry; 0 if there is none. By raft's Log Matching Property all earlier entries are equal too.
 fn last_shared_index(member: &MemberState<'_>, other: &MemberState<'_>) -> u64 {
-    let same = member
+    let shared_entries = member
         .entries_after(member.committed().saturating_sub(1))
         .filter(|entry| match other.entry(entry.index) {
-            Some(others) => others == *entry,
+            Some(other_entry) => other_entry == *entry,
             None => other.term(entry.index) == Some(entry.term),
         });
-    same.last().map_or(0, |entry| entry.index)
+    shared_entries.last().map_or(0, |entry| entry.index)
 }

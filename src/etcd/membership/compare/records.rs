@@ -33,17 +33,19 @@ impl Coverage<'_> {
     /// Returns true if this database must have `record`, which the database `holder` has.
     fn requires(&self, record: &Record<'_>, holder: &Coverage<'_>) -> bool {
         let main = record.key.revision.main;
-        let applied = self
+        let applied_indexes = self
             .cluster
             .consistent_index
             .zip(holder.cluster.consistent_index);
-        let is_reached = main <= self.revision || applied.is_some_and(|(own, other)| own >= other);
-        let compacted = self.cluster.compaction.compact_revision().unwrap_or(0);
+        let is_reached =
+            main <= self.revision || applied_indexes.is_some_and(|(own, other)| own >= other);
+        let compact_revision = self.cluster.compaction.compact_revision().unwrap_or(0);
         // A value that survives a compaction survives every earlier one. Releases differ in the
         // tombstones that they keep.
-        let finished = holder.cluster.compaction.finished;
-        let survives = !record.key.is_tombstone && finished.is_some_and(|at| at.main >= compacted);
-        is_reached && (main > compacted || survives)
+        let holder_compaction = holder.cluster.compaction.finished;
+        let survives = !record.key.is_tombstone
+            && holder_compaction.is_some_and(|at| at.main >= compact_revision);
+        is_reached && (main > compact_revision || survives)
     }
 }
 

@@ -23,7 +23,7 @@ pub fn from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Members
         return None;
     }
     let is_usable = |snapshot: &RaftSnapshot<'_>| {
-        // A WAL that etcd has started anew does not record the snapshot left of the old one.
+        // A `.snap` file can be left over from a previous WAL. The new WAL has no record of it.
         (first.saturating_sub(1)..=index).contains(&snapshot.index)
             && (first > 1 || wal.has_snapshot(snapshot.index, snapshot.term))
     };
@@ -54,9 +54,9 @@ pub fn membership(database: &Cluster, wal: &Wal<'_>, index: u64) -> Membership {
 pub fn former_members(database: &Cluster, wal: &Wal<'_>, index: u64) -> Vec<Member> {
     let current = membership(database, wal, index);
     // The database of etcd 3.4 can hold changes from after its `consistent_index`.
-    let later: BTreeSet<u64> = added_after(wal, index).collect();
+    let later_ids: BTreeSet<u64> = added_after(wal, index).collect();
     let mut stored = members_in_bucket(database, wal, index).members;
-    stored.retain(|id, _| !current.members.contains_key(id) && !later.contains(id));
+    stored.retain(|id, _| !current.members.contains_key(id) && !later_ids.contains(id));
     stored.into_values().collect()
 }
 
@@ -101,10 +101,10 @@ pub(in crate::etcd) fn correct_membership(
     minor: Option<u32>,
 ) {
     if minor.is_none_or(|minor| minor < 6)
-        && let Some(mut known) = from_wal(wal, index, minor)
+        && let Some(mut raft_members) = from_wal(wal, index, minor)
     {
-        known.copy_attributes(members);
-        *members = known;
+        raft_members.copy_attributes(members);
+        *members = raft_members;
     }
     // etcd 3.6 copies the bucket into its `.snap` files, so their v2 store can be wrong, too.
     if minor.is_none_or(|minor| minor < 7)
@@ -144,19 +144,22 @@ fn add_published_names(members: &mut Membership, wal: &Wal<'_>) {
 
 /// Returns true if raft has other members than the database, at its `consistent_index`.
 pub fn differs_from_database(database: &Cluster, wal: &Wal<'_>) -> bool {
-    let known = membership(database, wal, database.consistent_index.unwrap_or(0));
-    known.members != Membership::of_database(database).members
+    let raft_membership = membership(database, wal, database.consistent_index.unwrap_or(0));
+    raft_membership.members != Membership::of_database(database).members
 }
 
-/// Applies the ConfChange entries after the index `applied`, up to and including `last`.
+/// Applies the ConfChange entries after `applied_index`, up to and including `last_index`.
 fn apply_changes(
     members: &mut Membership,
     wal: &Wal<'_>,
-    applied: u64,
-    last: u64,
+    applied_index: u64,
+    last_index: u64,
     minor: Option<u32>,
 ) {
-    for entry in wal.after(applied).take_while(|entry| entry.index <= last) {
+    for entry in wal
+        .after(applied_index)
+        .take_while(|entry| entry.index <= last_index)
+    {
         if let EntryData::ConfChange(data) = entry.content {
             members.apply_conf_change(data, minor);
         }

@@ -14,6 +14,9 @@ use crate::etcd::wal::snap::RaftSnapshot;
 /// The smallest page size. A record that crosses a multiple of it is not found.
 const PAGE: usize = 4096;
 
+/// The stand-in for a member ID that is lost. It matches every member.
+const ANY_MEMBER: u64 = 0;
+
 /// The files that may list the members.
 pub struct Traces<'a> {
     /// The content of the `.snap` files.
@@ -31,11 +34,13 @@ struct MemberList {
     members: Membership,
 }
 
-/// Returns true if `members` has the name and the peer URL of the member `own`, or of any member
+/// Returns true if `members` has the name and the peer URL of the member `own_id`, or of any member
 /// if that ID is lost (0).
-pub fn identifies<'m>(members: impl IntoIterator<Item = &'m Member>, own: u64) -> bool {
+pub fn identifies<'m>(members: impl IntoIterator<Item = &'m Member>, own_id: u64) -> bool {
     members.into_iter().any(|member| {
-        (own == 0 || member.id == own) && !member.name.is_empty() && !member.peer_urls.is_empty()
+        (own_id == ANY_MEMBER || member.id == own_id)
+            && !member.name.is_empty()
+            && !member.peer_urls.is_empty()
     })
 }
 
@@ -43,12 +48,12 @@ impl Traces<'_> {
     /// Returns the members at the end of `wal`, if a file has the name and the peer URL of the
     /// WAL's member. `state` is the recovered state, which lacks them.
     pub fn members(&self, state: &Cluster, wal: &Wal<'_>) -> Option<Vec<Member>> {
-        let own = wal.metadata.member;
-        if state.removed.contains(&own) {
+        let own_id = wal.metadata.member;
+        if state.removed.contains(&own_id) {
             return None;
         }
 
-        // The lists in the order of preference. The first that leads to the own member is used.
+        // The lists in the order of preference. The first that yields the WAL's member is used.
         let mut lists: Vec<_> = self
             .snap_files
             .iter()
@@ -56,16 +61,20 @@ impl Traces<'_> {
             .collect();
         lists.extend(self.databases.iter().map(MemberList::of_database));
         lists.sort_by_key(|list| std::cmp::Reverse(list.index));
-        if let Some(list) = MemberList::from_pages(self.pages, own) {
+        if let Some(list) = MemberList::from_pages(self.pages, own_id) {
             lists.push(list);
         }
         // A state without any name has only the members that the WAL adds, and may lack others.
-        let is_whole = identifies(&state.members, 0);
+        let is_whole = identifies(&state.members, ANY_MEMBER);
         let place = if is_whole { 0 } else { lists.len() };
         lists.insert(place, MemberList::of_database(state));
         lists.push(MemberList::default());
 
-        let has_own = |members: &Membership| members.iter().any(|m| own == 0 || m.id == own);
+        let has_own = |members: &Membership| {
+            members
+                .iter()
+                .any(|m| own_id == ANY_MEMBER || m.id == own_id)
+        };
         let mut members = lists
             .iter()
             .map(|list| list.apply_later_changes(wal))
@@ -75,7 +84,7 @@ impl Traces<'_> {
             members.copy_attributes(&list.members);
         }
         publish_names(&mut members, wal);
-        identifies(members.iter(), own).then(|| members.iter().cloned().collect())
+        identifies(members.iter(), own_id).then(|| members.iter().cloned().collect())
     }
 }
 
@@ -95,17 +104,17 @@ impl MemberList {
         }
     }
 
-    /// Reads the members on a page that has the record of the member `own`. The age of a page is
+    /// Reads the members on a page that has the record of the member `own_id`. The age of a page is
     /// unknown, so the longest list is taken: a repair then asks before it splits a cluster.
-    fn from_pages(database: &[u8], own: u64) -> Option<MemberList> {
+    fn from_pages(database: &[u8], own_id: u64) -> Option<MemberList> {
         let on_pages = database.chunks(PAGE).map(|page| {
             page.split(|&byte| byte == b'{')
                 .filter_map(parse_member_record)
                 .collect::<Vec<_>>()
         });
         let members = on_pages
-            .filter(|members| members.iter().any(|member| member.id == own))
-            .max_by_key(|members| (identifies(members, own), members.len()))?;
+            .filter(|members| members.iter().any(|member| member.id == own_id))
+            .max_by_key(|members| (identifies(members, own_id), members.len()))?;
         Some(MemberList::of_database(&Cluster {
             members,
             ..Cluster::default()
