@@ -206,7 +206,7 @@ struct KeyState {
 }
 
 fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn FnMut(Finding)) {
-    let compacted = meta::CompactionState::read(snapshot).compact_revision();
+    let compact_revision = meta::CompactionState::read(snapshot).compact_revision();
     let mut states: HashTable<KeyState> = HashTable::new();
     let hasher = RandomState::new();
     walk_bucket(snapshot, KEY_BUCKET, report, |element, report| {
@@ -237,7 +237,7 @@ fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn Fn
         });
         // No client sees an empty key, which --bump-revision leaves.
         if is_live && !kv.key.is_empty() {
-            for problem in put_problems(&record, previous, compacted) {
+            for problem in put_problems(&record, previous, compact_revision) {
                 let key = Some(kv.key.to_vec());
                 report(Finding {
                     key,
@@ -313,13 +313,13 @@ fn check_last_leases(
     states: &HashTable<KeyState>,
     report: &mut dyn FnMut(Finding),
 ) {
-    let mut lost: Vec<_> = states
+    let mut elements: Vec<_> = states
         .iter()
         .filter(|state| state.has_lost_lease)
         .filter_map(|state| snapshot.element_at(state.offset).ok())
         .collect();
-    lost.sort_unstable_by_key(|element| element.key);
-    for element in lost {
+    elements.sort_unstable_by_key(|element| element.key);
+    for element in elements {
         if let Ok(Record { kv, .. }) = Record::read(&element)
             && !kv.key.is_empty()
         {
@@ -337,7 +337,11 @@ fn element_key(snapshot: &Snapshot, offset: u64) -> Option<&[u8]> {
 }
 
 /// Validates the record of a put.
-fn put_problems(record: &Record<'_>, previous: Previous, compacted: Option<i64>) -> Vec<Problem> {
+fn put_problems(
+    record: &Record<'_>,
+    previous: Previous,
+    compact_revision: Option<i64>,
+) -> Vec<Problem> {
     let main = record.key.revision.main;
     let kv = &record.kv;
     let mut problems = Vec::new();
@@ -353,7 +357,9 @@ fn put_problems(record: &Record<'_>, previous: Previous, compacted: Option<i64>)
             ..before
         },
         // A compaction may have removed the earlier records of the key.
-        Previous::None if compacted.is_some_and(|compacted| main <= compacted) => return problems,
+        Previous::None if compact_revision.is_some_and(|revision| main <= revision) => {
+            return problems;
+        }
         // A compaction keeps the last record of a live key, so a key without one is new.
         Previous::None | Previous::Tombstone => Counters {
             create_revision: main,

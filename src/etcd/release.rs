@@ -53,12 +53,13 @@ impl Version {
     pub fn of_directory(database: Option<&Snapshot>, wal: &Wal<'_>) -> Option<Version> {
         let applied = database.and_then(meta::applied_index).unwrap_or(0);
         let wal = wal.continuing(applied);
-        wal.after(applied)
+        let replayed_version = wal
+            .after(applied)
             .chain(wal.behind_gap())
             .filter_map(|entry| version_set_by(entry.content))
             .last()
-            .or_else(|| cluster_version(database?))
-            .max(database.and_then(storage_version))
+            .or_else(|| cluster_version(database?));
+        replayed_version.max(database.and_then(storage_version))
     }
 }
 

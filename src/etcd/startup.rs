@@ -261,9 +261,14 @@ impl Fault {
     }
 }
 
-/// Returns the faults of `wal`. The member's newest own `.snap` file is at the index `taken`, and
-/// the database has the `consistent_index` `applied`.
-pub fn wal_faults(wal: &Wal<'_>, start: StartingSnapshot, taken: u64, applied: u64) -> Vec<Fault> {
+/// Returns the faults of `wal`. `snap_index` is the raft index of the newest `.snap` file
+/// that the member wrote itself, and `applied_index` is the database's `consistent_index`.
+pub fn wal_faults(
+    wal: &Wal<'_>,
+    start: StartingSnapshot,
+    snap_index: u64,
+    applied_index: u64,
+) -> Vec<Fault> {
     let Some(first_file) = wal.files().next() else {
         let cause = "The WAL is missing. If etcd runs with --wal-dir, give boltfs the same option.";
         return vec![Fault::new(Symptom::NoWrites, cause)];
@@ -277,7 +282,7 @@ pub fn wal_faults(wal: &Wal<'_>, start: StartingSnapshot, taken: u64, applied: u
         return faults;
     }
 
-    let last = wal
+    let last_index = wal
         .last_entry()
         .map_or(0, |entry| entry.index)
         .max(wal.snapshot);
@@ -306,16 +311,16 @@ pub fn wal_faults(wal: &Wal<'_>, start: StartingSnapshot, taken: u64, applied: u
         ));
     }
 
-    if last < applied {
+    if last_index < applied_index {
         let cause = format!(
-            "The WAL ends at raft index {last}, but the database is at {applied}: the WAL was \
-             truncated or replaced."
+            "The WAL ends at raft index {last_index}, but the database is at {applied_index}: the \
+             WAL was truncated or replaced."
         );
         faults.push(Fault::new(Symptom::NoWrites, cause));
-    } else if last < taken {
+    } else if last_index < snap_index {
         let cause = format!(
-            "The WAL ends at raft index {last}, but a .snap file is at {taken}: the WAL was \
-             truncated or replaced."
+            "The WAL ends at raft index {last_index}, but a .snap file is at {snap_index}: the \
+             WAL was truncated or replaced."
         );
         faults.push(Fault::new(Symptom::WrongKeys, cause));
     }
@@ -323,13 +328,15 @@ pub fn wal_faults(wal: &Wal<'_>, start: StartingSnapshot, taken: u64, applied: u
 }
 
 fn damaged_wal(wal: &Wal<'_>, damage: &WalDamage) -> Fault {
-    let is_in_last = wal.files().last() == Some(&damage.file);
+    let is_in_last_segment = wal.files().last() == Some(&damage.file);
+    // In the last segment, etcd takes zeros or a torn record for the end of the WAL. These cases
+    // come first, because it then reports no error about the record.
     let symptom = match damage.error {
         FrameError::Empty | FrameError::Zeros if damage.at == 0 && wal.files().len() == 1 => {
             Symptom::Exits(&["cannot use none as id"])
         }
-        FrameError::Empty | FrameError::Zeros if is_in_last => Symptom::NoWrites,
-        _ if is_in_last && damage.looks_torn && damage.at > 0 => Symptom::NoWrites,
+        FrameError::Empty | FrameError::Zeros if is_in_last_segment => Symptom::NoWrites,
+        _ if is_in_last_segment && damage.looks_torn && damage.at > 0 => Symptom::NoWrites,
         FrameError::Checksum => Symptom::Exits(&["walpb: crc mismatch"]),
         FrameError::Empty | FrameError::Zeros | FrameError::Missing => {
             Symptom::MayExit(&["wal: crc mismatch", "wal: file not found"])

@@ -50,8 +50,8 @@ pub fn blockers(
     start: u64,
     version: Option<Version>,
 ) -> Vec<Blocker> {
-    let applied = database.consistent_index.unwrap_or(0);
-    let committed = wal.hard_state.commit.max(applied);
+    let applied_index = database.consistent_index.unwrap_or(0);
+    let committed_index = wal.hard_state.commit.max(applied_index);
     let mut blockers = Vec::new();
     // An unknown version (`None`) counts as older than every release.
     if version < Some(Version::V3_7)
@@ -59,17 +59,17 @@ pub fn blockers(
     {
         blockers.push(blocker);
     }
-    let former = raft::former_members(database, wal, committed);
-    let learners = raft::membership(database, wal, committed)
+    let former_members = raft::former_members(database, wal, committed_index);
+    let learners = raft::membership(database, wal, committed_index)
         .iter()
-        .chain(&former)
+        .chain(&former_members)
         .filter(|m| m.is_learner)
         .count();
     if learners > MAX_LEARNERS {
         blockers.push(Blocker::Learners(learners));
     }
-    if !former.is_empty() {
-        blockers.push(Blocker::FormerMembers(former));
+    if !former_members.is_empty() {
+        blockers.push(Blocker::FormerMembers(former_members));
     }
     blockers
 }

@@ -104,17 +104,17 @@ pub fn append(
         .records
         .last()
         .map_or(0, |record| record.record.revision.main);
-    let mut last = last_revision(snapshot)?.max(last_appended);
+    let mut revision = last_revision(snapshot)?.max(last_appended);
     let mut appended = earlier.clone();
     // If an earlier commit has scheduled the compaction, it has bumped the revision already.
     let mut bumped = false;
-    if let Some(by) = options.bump
+    if let Some(amount) = options.bump
         && earlier.compact_at.is_none()
     {
-        if by < 1 {
-            return Err(AppendError::Bump(by));
+        if amount < 1 {
+            return Err(AppendError::Bump(amount));
         }
-        last = last.checked_add(by).ok_or(AppendError::Exhausted)?;
+        revision = revision.checked_add(amount).ok_or(AppendError::Exhausted)?;
         bumped = true;
     }
 
@@ -127,17 +127,17 @@ pub fn append(
         if is_no_op(before, change) {
             continue;
         }
-        last = last.checked_add(1).ok_or(AppendError::Exhausted)?;
+        revision = revision.checked_add(1).ok_or(AppendError::Exhausted)?;
         appended
             .records
-            .push(build_record(key, change, before, last)?);
+            .push(build_record(key, change, before, revision)?);
     }
 
     if bumped && appended.records.len() == earlier.records.len() {
         // etcd takes its revision from the last record. etcdutl also writes an empty one.
         appended.records.push(NewRecord {
             record: RecordKey {
-                revision: Revision::first_of(last),
+                revision: Revision::first_of(revision),
                 is_tombstone: false,
             },
             key: Vec::new(),
@@ -145,7 +145,7 @@ pub fn append(
         });
     }
     if bumped || earlier.compact_at.is_some() {
-        appended.compact_at = Some(last);
+        appended.compact_at = Some(revision);
     }
     Ok(appended)
 }
@@ -237,7 +237,7 @@ fn build_record(
 /// # Errors
 /// The end of bucket `key` is damaged.
 pub fn last_revision(snapshot: &Snapshot) -> Result<i64, AppendError> {
-    let compacted = CompactionState::read(snapshot).revision();
+    let min_revision = CompactionState::read(snapshot).revision();
     let mut page = bucket(snapshot, KEY_BUCKET)
         .map_err(AppendError::RightEdge)?
         .ok_or(AppendError::NotEtcd)?
@@ -246,12 +246,12 @@ pub fn last_revision(snapshot: &Snapshot) -> Result<i64, AppendError> {
     for _ in 0..MAX_LEVELS {
         page.verify_order().map_err(AppendError::RightEdge)?;
         let Some(last) = page.count().checked_sub(1) else {
-            return Ok(compacted); // no record at all
+            return Ok(min_revision); // no record at all
         };
         if page.is_leaf() {
             let element = page.leaf(last).map_err(AppendError::RightEdge)?;
             let record = Record::read(&element).map_err(AppendError::LastRecord)?;
-            return Ok(record.key.revision.main.max(compacted));
+            return Ok(record.key.revision.main.max(min_revision));
         }
         let child = page.child(last).map_err(AppendError::RightEdge)?;
         page = snapshot.page(child.pgid).map_err(AppendError::RightEdge)?;
@@ -273,20 +273,23 @@ impl Appended {
             let key = Cow::Owned(record.record.to_bytes());
             Ok((key, Edit::Put(Cow::Borrowed(&record.bytes[..]))))
         });
-        let scheduled = self.compact_at.map(|main| {
+        let mut buckets = vec![(KEY_BUCKET, Box::new(records) as Edits<'_>)];
+        if let Some(main) = self.compact_at {
             let revision = Revision::first_of(main).to_bytes().to_vec();
-            Ok((Cow::Borrowed(SCHEDULED), Edit::Put(Cow::Owned(revision))))
-        });
-        let both = root_edits(Box::new(records), Box::new(scheduled.into_iter()));
-        // Bucket `key` comes first. The edit of `meta` is left out unless it has content.
-        let count = if self.compact_at.is_some() { 2 } else { 1 };
-        Box::new(both.take(count))
+            let put = (Cow::Borrowed(SCHEDULED), Edit::Put(Cow::Owned(revision)));
+            buckets.push((META_BUCKET, Box::new(std::iter::once(Ok(put)))));
+        }
+        edit_existing_buckets(buckets)
     }
 }
 
 /// Wraps edits of the buckets `key` and `meta` as edits of the root bucket.
 pub(in crate::etcd) fn root_edits<'a>(key: Edits<'a>, meta: Edits<'a>) -> Edits<'a> {
-    let buckets = [(KEY_BUCKET, key), (META_BUCKET, meta)];
+    edit_existing_buckets(vec![(KEY_BUCKET, key), (META_BUCKET, meta)])
+}
+
+/// Wraps the edits of existing buckets, sorted by bucket name, as edits of the root bucket.
+fn edit_existing_buckets<'a>(buckets: Vec<(&'static [u8], Edits<'a>)>) -> Edits<'a> {
     Box::new(buckets.into_iter().map(|(name, edits)| {
         let edit = BucketEdit {
             source: Source::Existing,

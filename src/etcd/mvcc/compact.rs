@@ -62,8 +62,8 @@ pub enum CompactError {
 /// # Errors
 /// Bucket `key` is missing or damaged, or the revision is compacted or in the future.
 pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan, CompactError> {
-    let last = last_revision(snapshot).map_err(CompactError::Edit)?;
-    let revision = revision.unwrap_or(last);
+    let current_revision = last_revision(snapshot).map_err(CompactError::Edit)?;
+    let revision = revision.unwrap_or(current_revision);
     if let Some(compacted) = CompactionState::read(snapshot).compact_revision()
         && revision < compacted
     {
@@ -71,12 +71,12 @@ pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan
         return Err(CompactError::Done { asked, compacted });
     }
     // The whole bucket must be intact, also after the revision.
-    let whole = Index::latest(snapshot).map_err(CompactError::Index)?;
-    if whole.damaged() > 0 {
-        return Err(CompactError::Damaged(whole.damaged()));
+    let latest_index = Index::latest(snapshot).map_err(CompactError::Index)?;
+    if latest_index.damaged() > 0 {
+        return Err(CompactError::Damaged(latest_index.damaged()));
     }
-    let index = if revision == last {
-        whole.clone()
+    let index = if revision == current_revision {
+        latest_index.clone()
     } else {
         Index::at(snapshot, revision).map_err(CompactError::Index)?
     };
@@ -84,7 +84,7 @@ pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan
         revision,
         dropped: 0,
         dropped_bytes: 0,
-        kept: whole.records(),
+        kept: latest_index.records(),
         kept_offsets: index.into_offsets(),
     };
     plan.kept_offsets.sort_unstable();
@@ -96,7 +96,7 @@ pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan
     }
     plan.dropped = dropped;
     plan.dropped_bytes = bytes;
-    plan.kept = whole.records().saturating_sub(dropped);
+    plan.kept = latest_index.records().saturating_sub(dropped);
     Ok(plan)
 }
 

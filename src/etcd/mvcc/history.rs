@@ -49,7 +49,7 @@ pub fn deleted(
     let first = deletions.first()?;
     let last = deletions.last()?;
 
-    let oldest = CompactionState::read(snapshot)
+    let oldest_revision = CompactionState::read(snapshot)
         .compact_revision()
         .unwrap_or(0);
     let shows_value = |&revision: &i64| {
@@ -71,7 +71,7 @@ pub fn deleted(
         .into_iter()
         .chain(puts)
         .take(MAX_CANDIDATES)
-        .map(|revision| revision.max(oldest));
+        .map(|revision| revision.max(oldest_revision));
     Some(Deleted {
         revision: last.revision.main,
         before: candidates

@@ -104,11 +104,11 @@ impl Index {
             return Err(IndexError::Compacted { asked, compacted });
         }
         let key_bucket = bucket(snapshot, KEY_BUCKET)?.ok_or(IndexError::NotEtcd)?;
-        let mut latest = Latest::new();
+        let mut last_records = LastRecords::new();
         let mut records = 0;
         let mut damaged = 0;
-        let mut highest = compaction.revision();
-        let mut is_complete = true;
+        let mut highest_revision = compaction.revision();
+        let mut has_read_all = true;
         for element in key_bucket.iter() {
             let Ok(element) = element else {
                 damaged += 1;
@@ -120,25 +120,27 @@ impl Index {
             };
             let main = record.key.revision.main;
             if asked.is_some_and(|asked| main > asked) {
-                is_complete = false;
+                has_read_all = false;
                 break;
             }
             records += 1;
-            highest = highest.max(main);
+            highest_revision = highest_revision.max(main);
             if wanted(&record.kv) {
-                latest.put(&element, &record);
+                last_records.put(&element, &record);
             }
         }
         if let Some(asked) = asked
-            && is_complete
-            && asked > highest
+            && has_read_all
+            && asked > highest_revision
         {
-            let latest = highest;
-            return Err(IndexError::Future { asked, latest });
+            return Err(IndexError::Future {
+                asked,
+                latest: highest_revision,
+            });
         }
         Ok(Index {
-            revision: asked.unwrap_or(highest),
-            entries: latest.into_sorted_offsets(snapshot),
+            revision: asked.unwrap_or(highest_revision),
+            entries: last_records.into_sorted_offsets(snapshot),
             records,
             damaged,
             plaintexts: PlaintextCache::default(),
@@ -268,20 +270,20 @@ fn key_at(snapshot: &Snapshot, offset: u64) -> &[u8] {
 ///
 /// Keys are identified by 128 bits of keyed hashes. Comparing the keys themselves, which are
 /// scattered over the file, would dominate the run time.
-struct Latest {
-    table: HashTable<Last>,
+struct LastRecords {
+    table: HashTable<LastRecord>,
     hashers: [RandomState; 2],
 }
 
-struct Last {
+struct LastRecord {
     hash: [u64; 2],
     offset: u64,
     is_tombstone: bool,
 }
 
-impl Latest {
-    fn new() -> Latest {
-        Latest {
+impl LastRecords {
+    fn new() -> LastRecords {
+        LastRecords {
             table: HashTable::new(),
             hashers: [RandomState::new(), RandomState::new()],
         }
@@ -294,7 +296,7 @@ impl Latest {
             return;
         }
         let hash = self.hashers.each_ref().map(|hasher| hasher.hash_one(key));
-        let last = Last {
+        let last = LastRecord {
             hash,
             offset: element.offset,
             is_tombstone: record.key.is_tombstone,

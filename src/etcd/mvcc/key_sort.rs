@@ -1,36 +1,51 @@
 //! Sorts the keys of the MVCC index, which are paths with long common prefixes.
 
 /// The number of bytes that are compared at once.
-const PIECE: usize = 8;
+const PIECE_LEN: usize = 8;
 /// Keys with a common prefix of this length are compared as a whole.
-const DEEPEST: usize = 256;
+const MAX_PREFIX_LEN: usize = 256;
+
+#[derive(Clone, Copy)]
+struct SortEntry<'a> {
+    /// A copy of the bytes of `key` that the current pass compares.
+    piece: u64,
+    key: &'a [u8],
+    number: u64,
+}
 
 /// Sorts by key, and equal keys by their numbers.
 ///
 /// The keys are scattered over a file, so each direct comparison would be a cache miss. Instead the
 /// next eight bytes of each key are copied, and the copies are sorted.
 pub(in crate::etcd) fn sort(keys: &mut [(&[u8], u64)]) {
-    let mut pieces: Vec<_> = keys.iter().map(|&(key, number)| (0, key, number)).collect();
-    sort_from(&mut pieces, 0);
-    for (sorted, &(_, key, number)) in keys.iter_mut().zip(&pieces) {
-        *sorted = (key, number);
+    let mut entries: Vec<_> = keys
+        .iter()
+        .map(|&(key, number)| SortEntry {
+            piece: 0,
+            key,
+            number,
+        })
+        .collect();
+    sort_from(&mut entries, 0);
+    for (sorted, entry) in keys.iter_mut().zip(&entries) {
+        *sorted = (entry.key, entry.number);
     }
 }
 
 /// Sorts keys whose first `start` bytes are equal.
-fn sort_from(keys: &mut [(u64, &[u8], u64)], start: usize) {
-    const FEW: usize = 8;
-    if keys.len() <= FEW || start >= DEEPEST {
-        keys.sort_unstable_by_key(|&(_, key, number)| (key, number));
+fn sort_from(entries: &mut [SortEntry<'_>], start: usize) {
+    const MAX_DIRECT_SORT: usize = 8;
+    if entries.len() <= MAX_DIRECT_SORT || start >= MAX_PREFIX_LEN {
+        entries.sort_unstable_by_key(|entry| (entry.key, entry.number));
         return;
     }
-    for (piece, key, _) in keys.iter_mut() {
-        *piece = piece_at(key, start);
+    for entry in entries.iter_mut() {
+        entry.piece = piece_at(entry.key, start);
     }
-    keys.sort_unstable_by_key(|&(piece, ..)| piece);
-    for same in keys.chunk_by_mut(|(one, ..), (other, ..)| one == other) {
-        if same.len() > 1 {
-            sort_from(same, start + PIECE);
+    entries.sort_unstable_by_key(|entry| entry.piece);
+    for ties in entries.chunk_by_mut(|one, other| one.piece == other.piece) {
+        if ties.len() > 1 {
+            sort_from(ties, start + PIECE_LEN);
         }
     }
 }
@@ -39,10 +54,10 @@ fn sort_from(keys: &mut [(u64, &[u8], u64)], start: usize) {
 /// that differ only in trailing zeros are eventually compared as a whole.
 fn piece_at(key: &[u8], start: usize) -> u64 {
     let rest = key.get(start..).unwrap_or_default();
-    if let Some(piece) = rest.first_chunk::<PIECE>() {
+    if let Some(piece) = rest.first_chunk::<PIECE_LEN>() {
         return u64::from_be_bytes(*piece);
     }
-    let mut piece = [0; PIECE];
+    let mut piece = [0; PIECE_LEN];
     for (to, byte) in piece.iter_mut().zip(rest) {
         *to = *byte;
     }
@@ -65,7 +80,7 @@ mod tests {
         let starts = [
             "",
             "/registry/pods/",
-            &"x".repeat(DEEPEST - 3),
+            &"x".repeat(MAX_PREFIX_LEN - 3),
             &"y".repeat(1000),
         ];
         let keys: Vec<Vec<u8>> = (0..5000)

@@ -38,7 +38,7 @@ impl PlaintextCache {
 
     /// Replaces the value of `kv`, the record at `offset`, by its plaintext if it can be decrypted.
     pub fn decrypt<'a>(&'a self, offset: u64, kv: KeyValue<'a>) -> KeyValue<'a> {
-        let Some(text) = self.by_offset.get(&offset) else {
+        let Some(slot) = self.by_offset.get(&offset) else {
             return kv;
         };
         let decrypt = || {
@@ -47,7 +47,7 @@ impl PlaintextCache {
                 .ok()
                 .map(|text| text.into())
         };
-        match text.get_or_init(decrypt) {
+        match slot.get_or_init(decrypt) {
             Some(text) => KeyValue { value: text, ..kv },
             None => kv,
         }

@@ -81,7 +81,7 @@ pub struct Usage {
 /// The records of one key that have been scanned so far.
 struct Records {
     /// The file offset of the last record.
-    last: u64,
+    last_offset: u64,
     last_bytes: u64,
     is_tombstone: bool,
     count: u64,
@@ -123,7 +123,7 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], limit: usize) -> Result<Usage> 
     let roots = Roots::find(markers);
     let mut groups = BTreeMap::new();
     for records in keys.values() {
-        let Some(kv) = read_at(snapshot, records.last) else {
+        let Some(kv) = read_at(snapshot, records.last_offset) else {
             usage.damaged += 1;
             continue;
         };
@@ -144,7 +144,7 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], limit: usize) -> Result<Usage> 
         .sort_by_key(|group| std::cmp::Reverse(group.amount.bytes()));
 
     let key_usage = |records: &Records| {
-        let kv = read_at(snapshot, records.last)?;
+        let kv = read_at(snapshot, records.last_offset)?;
         Some(KeyUsage {
             key: kv.key.to_vec(),
             amount: records.amount(),
@@ -168,7 +168,7 @@ fn top_keys<'r>(
 ) -> Vec<&'r Records> {
     let mut ranked: Vec<_> = records.collect();
     // Ties are ordered by file offset.
-    ranked.sort_unstable_by_key(|records| (std::cmp::Reverse(rank(records)), records.last));
+    ranked.sort_unstable_by_key(|records| (std::cmp::Reverse(rank(records)), records.last_offset));
     ranked.truncate(limit);
     ranked
 }
@@ -204,7 +204,7 @@ fn group_of(key: &[u8], roots: &Roots) -> (String, Option<String>) {
 impl Records {
     fn none() -> Records {
         Records {
-            last: 0,
+            last_offset: 0,
             last_bytes: 0,
             is_tombstone: true,
             count: 0,
@@ -213,7 +213,7 @@ impl Records {
     }
 
     fn add(&mut self, element: &Element<'_>, record: &Record<'_>) {
-        self.last = element.offset;
+        self.last_offset = element.offset;
         self.last_bytes = (element.key.len() + element.value.len()) as u64;
         self.is_tombstone = record.key.is_tombstone;
         self.count += 1;
@@ -221,8 +221,11 @@ impl Records {
     }
 
     fn amount(&self) -> Amount {
-        let live = u64::from(!self.is_tombstone);
-        let live_bytes = live * self.last_bytes;
+        let (live, live_bytes) = if self.is_tombstone {
+            (0, 0)
+        } else {
+            (1, self.last_bytes)
+        };
         Amount {
             live,
             live_bytes,

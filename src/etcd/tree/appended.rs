@@ -18,7 +18,7 @@ use crate::keyspace::tree::{Appended, KeyStats, NewValues};
 pub struct AppendedRecords {
     records: append::Appended,
     /// The position of each key's last record.
-    last: HashMap<Vec<u8>, usize>,
+    last_positions: HashMap<Vec<u8>, usize>,
     /// The plaintexts of the encrypted values among them, by key.
     plaintexts: HashMap<Vec<u8>, Vec<u8>>,
     /// True if the database already has `scheduledCompactRev`, which a new compaction replaces.
@@ -41,19 +41,19 @@ impl AppendedRecords {
         keys: &EncryptionKeys,
         has_scheduled_compaction: bool,
     ) -> AppendedRecords {
-        let last = records
+        let last_positions = records
             .records
             .iter()
             .enumerate()
             .map(|(index, record)| (record.key.clone(), index));
         let mut appended = AppendedRecords {
-            last: last.collect(),
+            last_positions: last_positions.collect(),
             records,
             plaintexts: HashMap::new(),
             has_scheduled_compaction,
         };
         let mut plaintexts = HashMap::new();
-        for key in appended.last.keys() {
+        for key in appended.last_positions.keys() {
             if let Some(Some(stored)) = appended.stored(key)
                 && let Ok(Cow::Owned(text)) = keys.decrypt(key, stored)
             {
@@ -71,7 +71,7 @@ impl AppendedRecords {
 
     /// Returns the last record of `key`: `None` if there is none, `Some(None)` for a tombstone.
     pub fn latest(&self, key: &[u8]) -> Option<Option<KeyValue<'_>>> {
-        let record = self.records.records.get(*self.last.get(key)?)?;
+        let record = self.records.records.get(*self.last_positions.get(key)?)?;
         let kv = KeyValue::from_bytes(&record.bytes).ok()?;
         Some((!record.record.is_tombstone).then_some(kv))
     }
@@ -86,23 +86,27 @@ impl Appended for AppendedRecords {
     }
 
     fn since(&self, earlier: Option<&dyn Appended>) -> Option<KeyStats> {
-        let earlier =
+        let earlier_count =
             AppendedRecords::downcast(earlier).map_or(0, |earlier| earlier.records().len());
-        let new = self.records().get(earlier..)?;
+        let new_records = self.records().get(earlier_count..)?;
         let revision = |record: &append::NewRecord| record.record.revision.main;
         let compacts = self.records.compact_at.is_some();
         let mut stats = KeyStats {
             program: "etcd",
-            first_revision: revision(new.first()?),
-            last_revision: revision(new.last()?),
+            first_revision: revision(new_records.first()?),
+            last_revision: revision(new_records.last()?),
             compacts,
-            elements_added: new.len() as u64
-                + u64::from(compacts && !self.has_scheduled_compaction),
-            elements_changed: u64::from(compacts && self.has_scheduled_compaction),
+            elements_added: new_records.len() as u64,
             ..KeyStats::default()
         };
+        // Scheduling a compaction writes `scheduledCompactRev`.
+        if compacts && self.has_scheduled_compaction {
+            stats.elements_changed += 1;
+        } else if compacts {
+            stats.elements_added += 1;
+        }
         // A record without a key only bumps the revision.
-        for record in new.iter().filter(|record| !record.key.is_empty()) {
+        for record in new_records.iter().filter(|record| !record.key.is_empty()) {
             let version = KeyValue::from_bytes(&record.bytes).map_or(0, |kv| kv.version);
             if record.record.is_tombstone {
                 stats.deleted += 1;

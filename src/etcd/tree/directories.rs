@@ -132,12 +132,12 @@ pub fn key_inside(
     style: NameStyle,
 ) -> Option<usize> {
     let key = prefix.strip_suffix(b"/")?;
-    let (above, segment) = match key.iter().rposition(|&byte| byte == b'/') {
+    let (parent_prefix, segment) = match key.iter().rposition(|&byte| byte == b'/') {
         Some(slash) => key.split_at_checked(slash + 1)?,
         None => (&key[..0], key),
     };
-    let is_first = matches!(above, b"" | b"/");
-    if names::beside(&names::segment(segment, is_first, style)) != Beside::Inside {
+    let is_first_segment = matches!(parent_prefix, b"" | b"/");
+    if names::beside(&names::segment(segment, is_first_segment, style)) != Beside::Inside {
         return None;
     }
     index.find(snapshot, key).ok()
@@ -161,7 +161,7 @@ impl Children<'_> {
     /// Returns the entry of the key at `position`, and the position after the last key it covers.
     fn entry(&self, position: usize, key: &[u8]) -> Option<(TreeEntry, usize)> {
         let rest = key.get(self.prefix.len()..)?;
-        let is_first = matches!(self.prefix, b"" | b"/");
+        let is_first_segment = matches!(self.prefix, b"" | b"/");
         if let Some(slash) = rest.iter().position(|&byte| byte == b'/') {
             let prefix = self.prefix.len() + slash + 1;
             let below = Directory::Inner {
@@ -169,7 +169,7 @@ impl Children<'_> {
                 prefix,
             };
             let entry = TreeEntry {
-                name: names::segment(rest.get(..slash)?, is_first, self.style),
+                name: names::segment(rest.get(..slash)?, is_first_segment, self.style),
                 kind: TreeNode::Directory(below),
             };
             let end = self
@@ -177,7 +177,7 @@ impl Children<'_> {
                 .end_of(self.snapshot, position, key.get(..prefix)?);
             return Some((entry, end));
         }
-        let mut name = names::segment(rest, is_first, self.style);
+        let mut name = names::segment(rest, is_first_segment, self.style);
         if has_directory(self.index, self.snapshot, position, key) {
             match names::beside(&name) {
                 Beside::Sibling(beside) => name = beside,
@@ -240,21 +240,21 @@ pub fn find(
     name: &[u8],
     style: NameStyle,
 ) -> Option<TreeNode> {
-    let above = prefix(index, snapshot, directory)?;
-    let is_first = matches!(directory, Directory::Root | Directory::NoSlash);
+    let parent_prefix = prefix(index, snapshot, directory)?;
+    let is_first_segment = matches!(directory, Directory::Root | Directory::NoSlash);
     let find = Find {
         index,
         snapshot,
         style,
-        above,
+        parent_prefix,
     };
-    match names::decode(name, is_first, style).ok()? {
+    match names::decode(name, is_first_segment, style).ok()? {
         Name::NoSlash if directory == Directory::Root => {
             let with_slash = index.range(snapshot, b"/").len();
             (with_slash < index.len()).then_some(TreeNode::Directory(Directory::NoSlash))
         }
         Name::NoSlash => None,
-        Name::Inside => key_inside(index, snapshot, above, style).map(TreeNode::File),
+        Name::Inside => key_inside(index, snapshot, parent_prefix, style).map(TreeNode::File),
         Name::Segment(KeySegment::Whole(segment)) => {
             find.directory(&segment).or_else(|| find.file(&segment))
         }
@@ -273,15 +273,15 @@ struct Find<'a> {
     index: &'a Index,
     snapshot: &'a Snapshot,
     style: NameStyle,
-    above: &'a [u8],
+    parent_prefix: &'a [u8],
 }
 
 impl Find<'_> {
     /// Returns the key for `segment` in this directory; `None` if no such key can exist here.
     fn key(&self, segment: &[u8]) -> Option<Vec<u8>> {
         // Without a leading slash, the first segment is never empty.
-        let can_exist = !self.above.is_empty() || !segment.is_empty();
-        can_exist.then(|| [self.above, segment].concat())
+        let can_exist = !self.parent_prefix.is_empty() || !segment.is_empty();
+        can_exist.then(|| [self.parent_prefix, segment].concat())
     }
 
     fn directory(&self, segment: &[u8]) -> Option<TreeNode> {

@@ -249,11 +249,11 @@ impl Tree for EtcdTree {
         key: &[u8],
     ) -> Option<i64> {
         let appended = AppendedRecords::downcast(earlier).and_then(|earlier| earlier.latest(key));
-        let mounted = || {
+        let read_base = || {
             self.index
                 .get(snapshot, self.index.find(snapshot, key).ok()?)
         };
-        appended.unwrap_or_else(mounted).map(|kv| kv.lease)
+        appended.unwrap_or_else(read_base).map(|kv| kv.lease)
     }
 
     fn path_of_lease(&self, lease: i64) -> [Vec<u8>; 2] {
@@ -261,13 +261,17 @@ impl Tree for EtcdTree {
     }
 
     fn undecryptable(&self, snapshot: &Snapshot) -> Option<String> {
-        let first = ROOTS.into_iter().find_map(|root| {
+        let first_secret = ROOTS.into_iter().find_map(|root| {
             let secrets = self
                 .index
                 .range(snapshot, format!("{root}secrets/").as_bytes());
             self.index.get(snapshot, secrets.into_iter().next()?)
         })?;
-        let error = self.index.keys().decrypt(first.key, first.value).err()?;
+        let error = self
+            .index
+            .keys()
+            .decrypt(first_secret.key, first_secret.value)
+            .err()?;
         let advice = error.advice().unwrap_or_default();
         Some(format!(
             "Secrets are shown as they are stored: they are {error}. {advice}"
@@ -328,11 +332,15 @@ impl Tree for EtcdTree {
         value: &[u8],
         before: Option<&[u8]>,
     ) -> Finished {
-        let neighbor = || {
+        let find_neighbor = || {
             let mut positions = self.index.range(snapshot, ObjectKey::of(key)?.resource);
             Some(self.index.read(snapshot, positions.next()?)?.value)
         };
-        let neighbor = if before.is_none() { neighbor() } else { None };
+        let neighbor = if before.is_none() {
+            find_neighbor()
+        } else {
+            None
+        };
         finish(key, value, before, neighbor)
     }
 
@@ -378,18 +386,18 @@ impl Offsets {
 /// Finds the path steps of the few keys that are also directories, such as `/a` with `/a/b`.
 fn sibling_steps(index: &Index, snapshot: &Snapshot, style: NameStyle) -> HashMap<u64, Box<[u8]>> {
     let mut siblings = HashMap::new();
-    let mut before: Option<&[u8]> = None;
+    let mut previous_key: Option<&[u8]> = None;
     for position in 0..index.len() {
         let key = index.get(snapshot, position).map(|kv| kv.key);
         // All keys that start with another one come right after it.
-        if let (Some(above), Some(key)) = (before, key)
-            && key.starts_with(above)
-            && directories::has_directory(index, snapshot, position - 1, above)
+        if let (Some(prefix), Some(key)) = (previous_key, key)
+            && key.starts_with(prefix)
+            && directories::has_directory(index, snapshot, position - 1, prefix)
             && let Some(offset) = index.offset(position - 1)
         {
-            siblings.insert(offset, sibling_step(above, style).into());
+            siblings.insert(offset, sibling_step(prefix, style).into());
         }
-        before = key;
+        previous_key = key;
     }
     siblings
 }

@@ -14,7 +14,8 @@ use crate::k8s::display::{ObjectForm, ShownValue};
 use crate::keyspace::tree::{Original, RecordLocation};
 use crate::view::text;
 
-// The similarities of a key's own earlier values. Those of other keys lie between the last two.
+// Similarity scores: the highest wins. A matching earlier value of the key itself scores
+// `SAME_TEXT` or `SAME_OBJECT`, and so outranks the value of any other key.
 const SAME_TEXT: usize = usize::MAX;
 const SAME_OBJECT: usize = usize::MAX - 1;
 const NO_MATCH: usize = 0;
@@ -127,12 +128,12 @@ impl<'a> Search<'a> {
 
     /// Keeps `original` for `key`, unless a more similar one is known.
     fn keep_if_best(&mut self, key: &[u8], original: Original, similarity: usize) {
-        let known = self
+        let best_similarity = self
             .best
             .get(key)
             .map_or(NO_MATCH, |(similarity, _)| *similarity);
         // Records are compared in revision order, so the latest wins a tie.
-        if similarity != NO_MATCH && similarity >= known {
+        if similarity != NO_MATCH && similarity >= best_similarity {
             self.best.insert(key.to_vec(), (similarity, original));
         }
     }

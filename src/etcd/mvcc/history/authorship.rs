@@ -52,29 +52,32 @@ impl Authorship {
         floor: Option<Timestamp>,
     ) -> Authorship {
         let stamps = stamps(value);
-        let Some(latest) = newest(&stamps) else {
+        let Some(newest_time) = newest(&stamps) else {
             return Authorship::default();
         };
-        let old = match *before {
+        let old_stamps = match *before {
             Before::Value(value) | Before::Absent(Some(value)) => self::stamps(value),
             Before::Absent(None) | Before::Unknown => Vec::new(),
         };
-        let is_new = |stamp: &&Stamp| Some(stamp.time) >= newest(&old) && !old.contains(stamp);
-        let new = stamps.iter().filter(is_new);
+        let is_new =
+            |stamp: &&Stamp| Some(stamp.time) >= newest(&old_stamps) && !old_stamps.contains(stamp);
+        let new_stamps = stamps.iter().filter(is_new);
         // An object that was copied from a backup has timestamps from before earlier writes.
-        let has_no_predecessor = old.is_empty() || !matches!(before, Before::Value(_));
+        let has_no_predecessor = old_stamps.is_empty() || !matches!(before, Before::Value(_));
         let is_copy =
-            has_no_predecessor && floor.is_some_and(|floor| is_long_before(latest, floor));
-        if is_copy || !new.clone().any(|stamp| stamp.time == latest) {
-            return Authorship::after(floor.max(newest(&old)).max(Some(latest)));
+            has_no_predecessor && floor.is_some_and(|floor| is_long_before(newest_time, floor));
+        if is_copy || !new_stamps.clone().any(|stamp| stamp.time == newest_time) {
+            // The put has set no timestamp, so every known time is only a lower bound.
+            let lower_bounds = [floor, newest(&old_stamps), Some(newest_time)];
+            return Authorship::after(lower_bounds.into_iter().flatten().max());
         }
-        let last = new
-            .filter(|stamp| !is_long_before(stamp.time, latest))
+        let last_entry = new_stamps
+            .filter(|stamp| !is_long_before(stamp.time, newest_time))
             .filter_map(|stamp| Some((stamp.time, stamp.entry.as_ref()?)))
             .max_by_key(|&(time, _)| time);
         Authorship {
-            manager: last.map(|(_, [manager, ..])| manager.clone()),
-            time: Some(latest),
+            manager: last_entry.map(|(_, [manager, ..])| manager.clone()),
+            time: Some(newest_time),
             is_exact: !matches!(before, Before::Unknown),
         }
     }
@@ -109,16 +112,18 @@ fn stamps(value: &[u8]) -> Vec<Stamp> {
     };
     let time = |node: &Node, name| node.text_at(&[name]).parse::<Timestamp>().ok();
     // deletionTimestamp is the end of the grace period.
-    let grace = match metadata.get("deletionGracePeriodSeconds") {
+    let grace_seconds = match metadata.get("deletionGracePeriodSeconds") {
         Some(Node {
             value: Value::Number(seconds),
             ..
         }) => seconds.parse().unwrap_or(0),
         _ => 0,
     };
-    let deleted = time(metadata, "deletionTimestamp")
-        .and_then(|end| end.checked_sub(SignedDuration::from_secs(grace)).ok());
-    let lifecycle = [time(metadata, "creationTimestamp"), deleted]
+    let deletion_time = time(metadata, "deletionTimestamp").and_then(|end| {
+        end.checked_sub(SignedDuration::from_secs(grace_seconds))
+            .ok()
+    });
+    let lifecycle = [time(metadata, "creationTimestamp"), deletion_time]
         .into_iter()
         .flatten()
         .map(|time| Stamp { time, entry: None });

@@ -15,6 +15,11 @@ use crate::k8s::encryption::EncryptionKeys;
 /// The number of records that are decoded to learn how time advanced. Decoding all is too slow.
 const TIME_SAMPLES: usize = 512;
 
+/// The version of a put that creates its key.
+const FIRST_VERSION: i64 = 1;
+/// The version of a tombstone, and of a put whose version is unknown.
+const NO_VERSION: i64 = 0;
+
 /// All changes in revision order. A change is identified by its position in that order.
 pub struct ChangeList<'a> {
     snapshot: &'a Snapshot,
@@ -51,7 +56,7 @@ impl<'a> ChangeList<'a> {
     ) -> Result<ChangeList<'a>, Error> {
         let mut links = Vec::new();
         let mut damaged = 0;
-        let mut latest: HashMap<&[u8], usize> = HashMap::new();
+        let mut last_position_by_key: HashMap<&[u8], usize> = HashMap::new();
         let mut previous_put = None;
         let elements = bucket(snapshot, KEY_BUCKET)?.into_iter();
         for element in elements.flat_map(|bucket| bucket.iter()) {
@@ -70,7 +75,7 @@ impl<'a> ChangeList<'a> {
             let position = links.len();
             links.push(Link {
                 offset: element.offset,
-                previous: latest.insert(record.kv.key, position),
+                previous: last_position_by_key.insert(record.kv.key, position),
                 previous_put,
             });
             if !record.key.is_tombstone {
@@ -155,25 +160,28 @@ impl<'a> ChangeList<'a> {
     }
 
     fn before(&self, position: usize) -> Before<'a> {
-        let version = self.record(position).map_or(0, |record| record.kv.version);
-        let Some((position, previous)) = self.previous(position) else {
+        let version = self
+            .record(position)
+            .map_or(NO_VERSION, |record| record.kv.version);
+        let Some((previous_position, previous)) = self.previous(position) else {
             return match version {
-                1 => Before::Absent(None),
+                FIRST_VERSION => Before::Absent(None),
                 _ => Before::Unknown,
             };
         };
         let is_certain = !is_guess(previous.key.revision);
-        if version == 1 || version == 0 && previous.key.is_tombstone && is_certain {
+        let follows_deletion = previous.key.is_tombstone && is_certain;
+        if version == FIRST_VERSION || version == NO_VERSION && follows_deletion {
             let deleted = if previous.key.is_tombstone {
-                self.previous(position)
+                self.previous(previous_position)
             } else {
                 None
             };
             return Before::Absent(deleted.map(|(_, deleted)| deleted.kv.value));
         }
-        // A damaged page can hide the changes in between. Version 0 is unknown, or a tombstone's.
+        // A damaged page can hide the changes in between.
         let is_adjacent = match (version, previous.kv.version) {
-            (0, _) | (_, 0) => self.damaged == 0,
+            (NO_VERSION, _) | (_, NO_VERSION) => self.damaged == 0,
             (version, previous) => previous.checked_add(1) == Some(version),
         };
         if is_certain && is_adjacent && !previous.key.is_tombstone {

@@ -31,6 +31,7 @@ pub type Versions<'a> = BTreeMap<&'a [u8], Vec<KeyVersion<'a>>>;
 /// Returns all MVCC records in revision order. `None` stands for a damaged page or record.
 pub fn records(snapshot: &Snapshot) -> impl Iterator<Item = Option<Record<'_>>> {
     let key_bucket = bucket(snapshot, KEY_BUCKET);
+    // An unreachable bucket yields a single `None`.
     let damage = key_bucket.is_err().then_some(None);
     key_bucket
         .ok()
