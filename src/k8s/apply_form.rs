@@ -107,13 +107,13 @@ pub fn has_finished(object: &Node) -> bool {
 pub fn needs_server_side(manifest: &Node) -> bool {
     // kube-apiserver's limit for all annotations of an object, less a margin for those that
     // kubectl and controllers add.
-    const MAX_ANNOTATIONS: usize = 255 * 1024;
+    const MAX_ANNOTATION_BYTES: usize = 255 * 1024;
     let mut text = String::new();
     if let Some(annotations) = manifest.at(&["metadata", "annotations"]) {
         json::write(&mut text, annotations);
     }
     json::write(&mut text, manifest);
-    text.len() > MAX_ANNOTATIONS
+    text.len() > MAX_ANNOTATION_BYTES
 }
 
 /// Converts the object to a served version and removes the fields that the server sets. `served`
@@ -126,8 +126,8 @@ pub fn to_manifest(object: Node, served: Option<&[&str]>) -> Result<Node, NotApp
     if has_unknown_fields(&object) {
         return Err(NotApplicable::UnknownFields);
     }
-    let stored = object.text_at(&["apiVersion"]).to_owned();
-    let (group, version) = split_api_version(&stored);
+    let stored_version = object.text_at(&["apiVersion"]).to_owned();
+    let (group, version) = split_api_version(&stored_version);
     let mut versions: Vec<&str> = match served {
         Some(served) if served.contains(&version) => vec![version],
         Some(served) => served.to_vec(),
@@ -150,7 +150,7 @@ pub fn to_manifest(object: Node, served: Option<&[&str]>) -> Result<Node, NotApp
 
     converted
         .map(strip)
-        .ok_or_else(|| NotApplicable::NotServed(stored.clone()))
+        .ok_or_else(|| NotApplicable::NotServed(stored_version.clone()))
 }
 
 /// Removes the fields that the server sets.

@@ -16,8 +16,8 @@ use crate::k8s::resources::full_name;
 use crate::view::table::left_aligned;
 use crate::view::visible::line;
 
-/// The columns of the common built-in kinds: their headers, and a function that returns their
-/// cells.
+/// The columns of the common built-in kinds: the kind, its headers, and a function that returns
+/// its cells.
 const COLUMNS: [(&str, &str, CellsFn); 19] = [
     ("Pod", "READY STATUS RESTARTS NODE", pod_row),
     ("Node", "STATUS VERSION INTERNAL-IP", |object, _| {
@@ -326,9 +326,9 @@ fn format_elapsed(then: Timestamp, now: Timestamp) -> String {
     let minutes = seconds / 60;
     let hours = seconds / 3600;
     let days = seconds / 86_400;
-    let two_units = |large: i64, unit: &str, small: i64, other: &str| match small {
-        0 => format!("{large}{unit}"),
-        small => format!("{large}{unit}{small}{other}"),
+    let two_units = |large: i64, large_unit: &str, small: i64, small_unit: &str| match small {
+        0 => format!("{large}{large_unit}"),
+        small => format!("{large}{large_unit}{small}{small_unit}"),
     };
     if minutes < 2 {
         format!("{seconds}s")

@@ -96,7 +96,7 @@ fn restore_order(node: &mut Node, before: Option<&Node>) {
                 Some(Value::Map(before)) => before,
                 _ => &[],
             };
-            let places: HashMap<&str, usize> = before
+            let old_positions: HashMap<&str, usize> = before
                 .iter()
                 .enumerate()
                 .map(|(place, member)| (&*member.name, place))
@@ -105,11 +105,11 @@ fn restore_order(node: &mut Node, before: Option<&Node>) {
                 members.sort_by(|one, other| one.name.cmp(&other.name));
             } else {
                 // New members come last.
-                let place = |member: &MapMember| places.get(&*member.name).copied();
-                members.sort_by_key(|member| place(member).unwrap_or(usize::MAX));
+                let old_position = |member: &MapMember| old_positions.get(&*member.name).copied();
+                members.sort_by_key(|member| old_position(member).unwrap_or(usize::MAX));
             }
             for member in members {
-                let before = places
+                let before = old_positions
                     .get(&*member.name)
                     .and_then(|&place| before.get(place));
                 restore_order(&mut member.node, before.map(|member| &member.node));

@@ -67,7 +67,7 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
         return Ok(Saved::AsWritten); // a copy of a stored value
     }
     let schema = Schema::get();
-    let (Some(stored), Some(before)) = (stored, stored.and_then(object::read)) else {
+    let (Some(stored), Some(old_object)) = (stored, stored.and_then(object::read)) else {
         // No object is stored here. Only content with apiVersion and kind becomes one.
         let node = text_encoding::decode(content).and_then(|text| read(&text));
         return match node {
@@ -85,22 +85,22 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
     } else {
         ObjectForm::Yaml
     };
-    if write(&before, form) == text.as_bytes() {
+    if write(&old_object, form) == text.as_bytes() {
         return Ok(Saved::Same);
     }
 
-    let after = object::encode(schema, &read(&text)?, Some(stored))?;
+    let new_bytes = object::encode(schema, &read(&text)?, Some(stored))?;
     let is_same = if stored.starts_with(MAGIC) {
         // Compare two results of our encoder: the server may encode the same object differently.
-        object::encode(schema, &before, None).is_ok_and(|before| before == after)
+        object::encode(schema, &old_object, None).is_ok_and(|old_bytes| old_bytes == new_bytes)
     } else {
-        custom_resources::read(&after)
-            .is_some_and(|after| custom_resources::is_same(&before, &after))
+        custom_resources::read(&new_bytes)
+            .is_some_and(|new_object| custom_resources::is_same(&old_object, &new_object))
     };
     Ok(if is_same {
         Saved::Same
     } else {
-        Saved::Changed(after)
+        Saved::Changed(new_bytes)
     })
 }
 

@@ -190,21 +190,21 @@ pub fn encode(
     node: &Node,
     previous: Option<&[u8]>,
 ) -> Result<Vec<u8>, ValidationError> {
-    let object = FieldPath::Object;
+    let root_path = FieldPath::Object;
     if node.members().is_none() {
-        return Err(scalar::type_error("an object", node, &object));
+        return Err(scalar::type_error("an object", node, &root_path));
     }
     let text_member = |name| {
         let member = node
             .get(name)
             .filter(|node| !scalar::is_null(node))
-            .ok_or_else(|| object.refuse(node.line, Reason::NoKind))?;
-        scalar::text(member, &FieldPath::Field(&object, name)).map(|text| (text, member.line))
+            .ok_or_else(|| root_path.refuse(node.line, Reason::NoKind))?;
+        scalar::text(member, &FieldPath::Field(&root_path, name)).map(|text| (text, member.line))
     };
     let (api_version, _) = text_member("apiVersion")?;
     let (kind, line) = text_member("kind")?;
     if kind == "List" && node.get("items").is_some() {
-        return Err(object.refuse(line, Reason::List));
+        return Err(root_path.refuse(line, Reason::List));
     }
     // Another version of the same kind is the same object.
     if let Some((was_version, was_kind)) = previous.and_then(kind_of)
@@ -212,7 +212,7 @@ pub fn encode(
     {
         let was = format!("{was_kind} of {was_version}");
         let is = format!("{kind} of {api_version}");
-        return Err(object.refuse(line, Reason::OtherKind { was, is }));
+        return Err(root_path.refuse(line, Reason::OtherKind { was, is }));
     }
 
     if previous.is_some_and(|previous| !previous.starts_with(MAGIC)) {
@@ -222,12 +222,12 @@ pub fn encode(
         if previous.is_some() {
             let wanted = "a version that boltfs knows of this kind";
             let found = format!("{kind} of {api_version}");
-            return Err(object.refuse(line, Reason::Wanted { wanted, found }));
+            return Err(root_path.refuse(line, Reason::Wanted { wanted, found }));
         }
         return custom_resources::encode(schema, node, previous);
     };
     let message =
-        Encoder::strict(schema).encode_message(id, node, &object, &["apiVersion", "kind"])?;
+        Encoder::strict(schema).encode_message(id, node, &root_path, &["apiVersion", "kind"])?;
     let envelope = Envelope {
         api_version,
         kind,

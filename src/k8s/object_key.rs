@@ -41,18 +41,18 @@ impl<'k> ObjectKey<'k> {
 
     /// Like [`split`](Self::split), for a root of `root_len` bytes.
     pub fn split_at(key: &'k [u8], root_len: usize) -> Option<ObjectKey<'k>> {
-        let (root, below) = std::str::from_utf8(key).ok()?.split_at_checked(root_len)?;
-        let (first, rest) = below.split_once('/')?;
+        let (root, below_root) = std::str::from_utf8(key).ok()?.split_at_checked(root_len)?;
+        let (first, rest) = below_root.split_once('/')?;
         // Custom resources are stored below their API group.
         let is_api_group = first.contains('.');
-        let (length, object) = match rest.split_once('/') {
+        let (directory_len, object) = match rest.split_once('/') {
             Some((second, object)) if is_api_group || GROUPS.contains(&first) => {
                 (first.len() + 1 + second.len(), object)
             }
             None if is_api_group => return None,
             _ => (first.len(), rest),
         };
-        let directory = below.get(..length)?;
+        let directory = below_root.get(..directory_len)?;
         let (namespace, name) = match object.split_once('/') {
             Some((namespace, name)) => (Some(namespace), name),
             None => (None, object),
@@ -60,7 +60,7 @@ impl<'k> ObjectKey<'k> {
         Some(ObjectKey {
             root,
             directory,
-            resource: key.get(..=root.len() + length)?,
+            resource: key.get(..=root.len() + directory_len)?,
             namespace,
             name,
             known: Resource::built_in()

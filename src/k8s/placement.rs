@@ -205,8 +205,8 @@ pub fn check(
     identity: &Identity<'_>,
     location: Option<&Location>,
 ) -> Result<(), Misplaced> {
-    let below = key.strip_prefix(root).unwrap_or(key);
-    let first = below.split('/').next().unwrap_or_default();
+    let relative_key = key.strip_prefix(root).unwrap_or(key);
+    let first = relative_key.split('/').next().unwrap_or_default();
     if INTERNAL.contains(&first) {
         return Ok(());
     }
@@ -223,7 +223,10 @@ pub fn check(
     let parts = location.split(key).filter(|parts| parts.root == root);
     let Some(parts) = parts else {
         return Err(Misplaced::Directory(intended_key(
-            below, root, identity, location,
+            relative_key,
+            root,
+            identity,
+            location,
         )));
     };
     if !location.is_namespaced && !namespace.is_empty() {
@@ -240,20 +243,25 @@ pub fn check(
             return Err(Misplaced::OtherName {
                 field,
                 found: found.to_owned(),
-                key: intended_key(below, root, identity, location),
+                key: intended_key(relative_key, root, identity, location),
             });
         }
     }
     Ok(())
 }
 
-/// Returns the key at which an object belongs. `below`, its present key without the prefix,
-/// supplies a missing name or namespace.
-fn intended_key(below: &str, root: &str, identity: &Identity<'_>, location: &Location) -> String {
-    let inside = below
+/// Returns the key at which an object belongs. `relative_key`, its present key without the
+/// prefix, supplies a missing name or namespace.
+fn intended_key(
+    relative_key: &str,
+    root: &str,
+    identity: &Identity<'_>,
+    location: &Location,
+) -> String {
+    let inside = relative_key
         .strip_prefix(&format!("{}/", location.directory))
-        .or_else(|| below.split_once('/').map(|(_, rest)| rest));
-    let mut segments = inside.unwrap_or(below).rsplit('/');
+        .or_else(|| relative_key.split_once('/').map(|(_, rest)| rest));
+    let mut segments = inside.unwrap_or(relative_key).rsplit('/');
     let name_in_key = segments.next().unwrap_or("NAME");
     let namespace_in_key = segments.next().unwrap_or("NAMESPACE");
     let name = match identity.name {
@@ -275,16 +283,20 @@ fn check_end(key: &str, identity: &Identity<'_>) -> Result<(), Misplaced> {
     if name.is_empty() {
         return Ok(());
     }
-    let Some((above, last)) = key.rsplit_once('/') else {
+    let Some((parent_path, name_in_key)) = key.rsplit_once('/') else {
         return Ok(());
     };
-    let (directory, parent) = above.rsplit_once('/').unwrap_or(("", above));
-    let (field, found, key) = if last != name {
-        ("metadata.name", name, format!("{above}/{name}"))
-    } else if !namespace.is_empty() && parent != namespace {
+    let (directory, parent_name) = parent_path.rsplit_once('/').unwrap_or(("", parent_path));
+    let (field, found, key) = if name_in_key != name {
+        ("metadata.name", name, format!("{parent_path}/{name}"))
+    } else if !namespace.is_empty() && parent_name != namespace {
         // A key without a namespace ends in GROUP/RESOURCE/NAME.
         let lacks_namespace = directory.ends_with(&format!("/{}", group_of(identity.api_version)));
-        let directory = if lacks_namespace { above } else { directory };
+        let directory = if lacks_namespace {
+            parent_path
+        } else {
+            directory
+        };
         let key = format!("{directory}/{namespace}/{name}");
         ("metadata.namespace", namespace, key)
     } else {

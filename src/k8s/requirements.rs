@@ -167,9 +167,9 @@ pub fn changed_immutable(object: &Node, before: &Node) -> Option<&'static str> {
         "Service" => "spec.clusterIP",
         _ => return None,
     };
-    let now = nonempty_at(object, field)?;
-    let was = nonempty_at(before, field)?;
-    (!is_same(now, was)).then_some(field)
+    let new_value = nonempty_at(object, field)?;
+    let old_value = nonempty_at(before, field)?;
+    (!is_same(new_value, old_value)).then_some(field)
 }
 
 fn unmet_conditions(object: &Node) -> Vec<Unmet> {
@@ -384,6 +384,7 @@ fn check_metrics(object: &Node, unmet: &mut Vec<Unmet>) {
             "Object" => "object",
             "Pods" => "pods",
             "Resource" => "resource",
+            // A metric without a type is reported as lacking that field.
             _ => "type",
         };
         if nonempty_at(metric, member).is_none() {
@@ -411,10 +412,10 @@ fn check_definition(object: &Node, unmet: &mut Vec<Unmet>) {
     let is_true =
         |node: &Node, path| nonempty_at(node, path).is_some_and(|on| on.value == Value::Bool(true));
     let versions = items_at(object, "spec.versions");
-    let stored = versions
+    let storage_versions = versions
         .iter()
         .filter(|version| is_true(version, "storage"));
-    if stored.count() != 1 && nonempty_at(object, "spec.version").is_none() {
+    if storage_versions.count() != 1 && nonempty_at(object, "spec.version").is_none() {
         let rule = "must have exactly one version with `storage: true`";
         unmet.push(invalid("spec.versions", rule));
     }

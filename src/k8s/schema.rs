@@ -173,8 +173,8 @@ impl Schema {
             match words[..] {
                 ["#", ..] => schema.versions.push(line.get(2..)?.to_owned()),
                 ["K", version, kind, message] => {
-                    let kind = (version.to_owned(), kind.to_owned());
-                    schema.kinds.insert(kind, *names.get(message)?);
+                    let key = (version.to_owned(), kind.to_owned());
+                    schema.kinds.insert(key, *names.get(message)?);
                 }
                 ["M", name, form] => schema.messages.push(MessageType {
                     name: name.to_owned(),
@@ -249,12 +249,12 @@ impl Field {
 impl MessageType {
     /// Returns the field with this number, and its index.
     pub fn by_number(&self, number: u32) -> Option<(usize, &Field)> {
-        let at = |&index: &usize| self.fields.get(index).map(|field| field.number);
-        let found = self
+        let number_at = |&index: &usize| self.fields.get(index).map(|field| field.number);
+        let position = self
             .by_number
-            .binary_search_by_key(&Some(number), at)
+            .binary_search_by_key(&Some(number), number_at)
             .ok()?;
-        let index = *self.by_number.get(found)?;
+        let index = *self.by_number.get(position)?;
         Some((index, self.fields.get(index)?))
     }
 }

@@ -109,10 +109,11 @@ fn complete_object(
     let is_manifest = uid(written).is_empty();
     // An earlier object of the same name, or one from another cluster.
     let is_copy = !is_manifest && old.is_some_and(|old| uid(old) != uid(written));
+    // A copy that cannot be an update is completed like a new object.
     let old = old.filter(|old| !(is_copy && must_be_recreated(written, old)));
 
-    // The creation time of its original would let a copy pass for a restored Service, which may
-    // share an address: see `is_from_manifest`.
+    // `is_from_manifest` takes a Service with an old creationTimestamp for a restored one, which
+    // may share an address. So a new Service must not keep a timestamp that was copied.
     let is_new_service = kind == "Service" && is_manifest && old.is_none();
     if is_new_service && let Some(metadata) = node.map_at(&["metadata"]) {
         metadata.remove(&["creationTimestamp"]);
@@ -226,7 +227,12 @@ fn metadata_field<'n>(object: &'n Node, name: &str) -> Option<&'n Node> {
 }
 
 /// Sets the metadata that the server controls, regardless of what the client wrote.
-fn set_metadata(node: &mut Node, key: &KeyParts<'_>, old: Option<&Node>, uid: impl Fn() -> String) {
+fn set_metadata(
+    node: &mut Node,
+    key: &KeyParts<'_>,
+    old: Option<&Node>,
+    new_uid: impl Fn() -> String,
+) {
     let resource = Identity::of(node).resource();
     let Some(metadata) = node.map_at(&["metadata"]) else {
         return;
@@ -239,7 +245,7 @@ fn set_metadata(node: &mut Node, key: &KeyParts<'_>, old: Option<&Node>, uid: im
         set_missing(metadata, "namespace", Some(&Node::text(key.namespace)));
     }
     for (name, new) in [
-        ("uid", uid()),
+        ("uid", new_uid()),
         (
             "creationTimestamp",
             creation_timestamp().unwrap_or_default(),
@@ -257,14 +263,14 @@ fn set_metadata(node: &mut Node, key: &KeyParts<'_>, old: Option<&Node>, uid: im
 /// Returns true if a terminating object has lost its last finalizer. An object with a grace period,
 /// such as a pod, still waits for its containers. Only an edit of the object itself, with its
 /// UID, removes finalizers.
-fn has_lost_last_finalizer(old: &Node, now: &Node) -> bool {
+fn has_lost_last_finalizer(old: &Node, written: &Node) -> bool {
     let grace = metadata_field(old, "deletionGracePeriodSeconds");
     let has_grace = grace.is_some_and(|grace| grace.value != Value::Number("0".to_owned()));
     metadata_field(old, "deletionTimestamp").is_some()
-        && uid(now) == uid(old)
+        && uid(written) == uid(old)
         && !has_grace
         && finalizer_count(old) > 0
-        && finalizer_count(now) == 0
+        && finalizer_count(written) == 0
 }
 
 /// Counts the finalizers, including those in the spec of a namespace.

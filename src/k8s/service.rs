@@ -112,34 +112,34 @@ pub fn remove_addresses(service: &mut Node) {
 pub fn keep_allocations(service: &mut Node, old: &Node) {
     let has_lost = |needs: fn(&Node) -> bool| needs(old) && !needs(service);
     let is_balancer = |service: &Node| service_type(service) == "LoadBalancer";
-    let mut dropped = Vec::new();
-    let mut kept = Vec::new();
+    let mut dropped_fields = Vec::new();
+    let mut kept_fields = Vec::new();
     if has_lost(needs_cluster_ip) {
-        dropped.extend(ADDRESS_FIELDS);
+        dropped_fields.extend(ADDRESS_FIELDS);
     } else if ["", cluster_ip(old)].contains(&cluster_ip(service)) {
-        kept.extend(ADDRESS_FIELDS);
+        kept_fields.extend(ADDRESS_FIELDS);
     }
     if has_lost(needs_health_check_port) {
-        dropped.push(HEALTH_CHECK_PORT);
+        dropped_fields.push(HEALTH_CHECK_PORT);
     } else if needs_health_check_port(service) {
-        kept.push(HEALTH_CHECK_PORT);
+        kept_fields.push(HEALTH_CHECK_PORT);
     }
     if has_lost(is_balancer) {
-        dropped.extend(["allocateLoadBalancerNodePorts", "loadBalancerClass"]);
+        dropped_fields.extend(["allocateLoadBalancerNodePorts", "loadBalancerClass"]);
     } else if is_balancer(service) {
-        kept.push("loadBalancerClass");
+        kept_fields.push("loadBalancerClass");
     }
     let drops_ports = has_lost(may_have_node_ports);
     if drops_ports && service.items_at(&["spec", "externalIPs"]).is_empty() {
-        dropped.push("externalTrafficPolicy");
+        dropped_fields.push("externalTrafficPolicy");
     }
     let keeps_ports = may_have_node_ports(service);
 
     let (Some(spec), Some(old_spec)) = (service.get_mut("spec"), old.get("spec")) else {
         return;
     };
-    spec.remove(&dropped);
-    for name in kept {
+    spec.remove(&dropped_fields);
+    for name in kept_fields {
         if let (None, Some(value)) = (spec.get(name), old_spec.get(name)) {
             spec.set(name, value.clone());
         }
@@ -155,18 +155,18 @@ pub fn keep_allocations(service: &mut Node, old: &Node) {
 
 /// Gives each port without a node port that of the former port with the same name, unless another
 /// port asks for that number.
-fn keep_node_ports(ports: &mut [Node], former: &[Node]) {
-    let taken: Vec<String> = ports
+fn keep_node_ports(ports: &mut [Node], old_ports: &[Node]) {
+    let requested_numbers: Vec<String> = ports
         .iter()
         .filter_map(|port| port_number(port, "nodePort"))
         .map(str::to_owned)
         .collect();
     for port in ports {
         let is_same = |old: &&Node| old.text_at(&["name"]) == port.text_at(&["name"]);
-        let old = former.iter().find(is_same);
+        let old = old_ports.iter().find(is_same);
         if port_number(port, "nodePort").is_none()
             && let Some(number) = old.and_then(|old| port_number(old, "nodePort"))
-            && !taken.iter().any(|taken| taken == number)
+            && !requested_numbers.iter().any(|other| other == number)
         {
             port.set("nodePort", Node::new(Value::Number(number.to_owned())));
         }

@@ -62,10 +62,10 @@ pub fn verify(schema: &Schema, stored: &[u8]) -> Result<()> {
         };
     }
     if !stored.starts_with(MAGIC) {
-        let is_named = || contains(stored, b"\"kind\"") && contains(stored, b"\"apiVersion\"");
+        let has_type_meta = || contains(stored, b"\"kind\"") && contains(stored, b"\"apiVersion\"");
         return match stored.first() {
             Some(b'{') if !view::json::is_json(stored) => Err(Unreadable::Json),
-            Some(b'{') if is_named() => Ok(()),
+            Some(b'{') if has_type_meta() => Ok(()),
             _ => Err(Unreadable::Nothing),
         };
     }

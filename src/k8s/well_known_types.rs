@@ -6,7 +6,7 @@ use jiff::civil::{Date, DateTime, Time};
 use super::schema::WellKnownType;
 
 /// The Unix times that RFC 3339 can represent: the years 0000 to 9999.
-const SECONDS: std::ops::RangeInclusive<i64> = -62_167_219_200..=253_402_300_799;
+const RFC_3339_SECONDS: std::ops::RangeInclusive<i64> = -62_167_219_200..=253_402_300_799;
 /// Go's zero time, the start of the year 1, which means "not set".
 const GO_ZERO: i64 = -62_135_596_800;
 /// The Unix epoch as a civil time. `jiff::Timestamp` ends a day before the end of the year 9999.
@@ -36,8 +36,8 @@ impl Precision {
 /// Formats a time as Kubernetes does: to the second, or truncated to the microsecond (older servers
 /// store nanoseconds in leases). Returns `None` if the time cannot be represented.
 pub fn write_time(seconds: i64, nanos: i64, precision: Precision) -> Option<String> {
-    let is_known = SECONDS.contains(&seconds) && seconds != GO_ZERO;
-    if !is_known || !(0..SECOND).contains(&nanos) {
+    let is_representable = RFC_3339_SECONDS.contains(&seconds) && seconds != GO_ZERO;
+    if !is_representable || !(0..SECOND).contains(&nanos) {
         return None;
     }
     let fraction = match precision {
@@ -188,8 +188,8 @@ pub fn read_duration(text: &str) -> Option<i64> {
         };
         // Further digits are below the resolution of one nanosecond.
         let fraction = fraction.get(..fraction.len().min(15))?;
-        let parts = 10_i128.pow(fraction.len() as u32);
-        total += read(whole)? * unit + read(fraction)? * unit / parts;
+        let denominator = 10_i128.pow(fraction.len() as u32);
+        total += read(whole)? * unit + read(fraction)? * unit / denominator;
     }
     i64::try_from(sign * total).ok()
 }
@@ -205,7 +205,8 @@ pub fn is_quantity(text: &str) -> bool {
         .unwrap_or(number.len());
     let (number, unit) = number.split_at_checked(end).unwrap_or_default();
     let points = number.bytes().filter(|&byte| byte == b'.').count();
-    if points > 1 || number.len() == points {
+    let has_digits = number.len() > points;
+    if points > 1 || !has_digits {
         return false;
     }
     if UNITS.contains(&unit) {

@@ -182,16 +182,16 @@ pub fn key<'a>(steps: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
     key
 }
 
-/// Like [`key`], for one `step` (parsed as `parsed`) from the directory with the prefix `above`.
-pub fn key_below(above: &[u8], parsed: Step<'_>, step: &[u8]) -> Vec<u8> {
+/// Like [`key`], for one `step` (parsed as `parsed`) from the directory with this `prefix`.
+pub fn key_below(prefix: &[u8], parsed: Step<'_>, step: &[u8]) -> Vec<u8> {
     // A directory's slash is also the first byte of the next step.
-    let above = above.strip_suffix(b"/").unwrap_or(above);
+    let prefix = prefix.strip_suffix(b"/").unwrap_or(prefix);
     let end = match parsed {
         Step::NoSlash | Step::KeyInside => 0,
         Step::KeyBeside(_) => step.len() - b"//".len(),
         Step::Key(_) | Step::Directory(_) => step.len(),
     };
-    [above, step.get(..end).unwrap_or(step)].concat()
+    [prefix, step.get(..end).unwrap_or(step)].concat()
 }
 
 /// A directory entry, identified by the application's key.
@@ -203,11 +203,11 @@ pub struct StepTarget {
     pub is_directory: bool,
 }
 
-/// Returns the target of `step` from the directory at `level` with the prefix `above`.
-pub fn target(above: &[u8], step: &[u8], level: Level) -> Option<StepTarget> {
+/// Returns the target of `step` from the directory at `level` with this `prefix`.
+pub fn target(prefix: &[u8], step: &[u8], level: Level) -> Option<StepTarget> {
     let parsed = Step::read(step, level)?;
     Some(StepTarget {
-        key: key_below(above, parsed, step),
+        key: key_below(prefix, parsed, step),
         is_directory: parsed.is_directory(),
     })
 }
@@ -217,7 +217,7 @@ pub fn target(above: &[u8], step: &[u8], level: Level) -> Option<StepTarget> {
 pub fn alias(step: &[u8]) -> Option<Vec<u8>> {
     match step {
         TO_INSIDE => None,
-        [alone @ .., b'/', b'/'] if !alone.is_empty() => Some(alone.to_vec()),
+        [key_step @ .., b'/', b'/'] if !key_step.is_empty() => Some(key_step.to_vec()),
         _ => Some([step, b"//"].concat()),
     }
 }
@@ -245,6 +245,7 @@ pub fn to_key(key: &[u8], kind: KeyKind, style: NameStyle) -> Vec<Vec<u8>> {
             _ => Step::Directory(segment),
         };
         steps.push(step.to_bytes(level));
+        // The name is too long for a sibling file, so the key's file is inside its directory.
         if is_last && step.is_directory() {
             steps.push(TO_INSIDE.to_vec());
         }

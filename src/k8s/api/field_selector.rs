@@ -49,13 +49,7 @@ impl FieldSelector {
         api_version: &str,
         kind: &str,
     ) -> Result<FieldSelector, FieldSelectorError> {
-        let mut is_escaped = false;
-        let terms = text.split(|c| {
-            let is_separator = c == ',' && !is_escaped;
-            is_escaped = c == '\\' && !is_escaped;
-            is_separator
-        });
-        terms
+        split_terms(text)
             .filter(|term| !term.is_empty())
             .map(|term| Term::parse(term, api_version, kind))
             .collect::<Result<_, _>>()
@@ -121,6 +115,16 @@ impl Term {
     fn accepts(&self, value: &str) -> bool {
         (self.value == value) != self.is_negated
     }
+}
+
+/// Splits a selector at each comma that no backslash escapes.
+fn split_terms(text: &str) -> impl Iterator<Item = &str> {
+    let mut is_escaped = false;
+    text.split(move |c| {
+        let is_separator = c == ',' && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
+        is_separator
+    })
 }
 
 fn unescape(value: &str) -> Option<String> {

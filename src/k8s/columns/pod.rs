@@ -46,8 +46,8 @@ impl Restarts {
 impl PodSummary {
     /// Summarizes a Pod.
     pub fn of(pod: &Node) -> PodSummary {
-        let declared = pod.items_at(&["spec", "initContainers"]);
-        let sidecars: HashSet<&str> = declared
+        let init_containers = pod.items_at(&["spec", "initContainers"]);
+        let sidecars: HashSet<&str> = init_containers
             .iter()
             .filter(|container| container.text_at(&["restartPolicy"]) == "Always")
             .map(|sidecar| sidecar.text_at(&["name"]))
@@ -56,28 +56,39 @@ impl PodSummary {
         let is_started = |status: &&Node| is_sidecar(status) && is_true(status, &["started"]);
 
         // Init containers run in order, so those after the first unfinished one do not count.
-        let init = pod.items_at(&["status", "initContainerStatuses"]);
-        let blocked = init
+        let init_statuses = pod.items_at(&["status", "initContainerStatuses"]);
+        let blocked_at = init_statuses
             .iter()
             .position(|status| !has_succeeded(status) && !is_started(&status));
-        let reached = &init[..blocked.map_or(init.len(), |blocked| blocked + 1)];
-        let mut status = blocked.map(|at| match container_reason(&init[at]) {
+        let counted_statuses = match blocked_at {
+            Some(position) => &init_statuses[..=position],
+            None => init_statuses,
+        };
+        let mut status = blocked_at.map(|at| match container_reason(&init_statuses[at]) {
             Some(reason) if reason != "PodInitializing" => format!("Init:{reason}"),
-            _ => format!("Init:{at}/{}", declared.len()),
+            _ => format!("Init:{at}/{}", init_containers.len()),
         });
-        let mut ready = reached
+        let mut ready = counted_statuses
             .iter()
             .filter(is_started)
             .filter(|status| !has_succeeded(status))
             .filter(|status| is_true(status, &["ready"]))
             .count();
 
-        let mut restarts = Restarts::of(reached.iter());
-        if blocked.is_none() || has_condition(pod, "Initialized") {
-            let main = pod.items_at(&["status", "containerStatuses"]);
-            restarts = Restarts::of(reached.iter().filter(is_sidecar).chain(main));
-            ready += main.iter().filter(|status| is_ready(status)).count();
-            status = main_status(pod, main).or(status);
+        let mut restarts = Restarts::of(counted_statuses.iter());
+        if blocked_at.is_none() || has_condition(pod, "Initialized") {
+            let main_statuses = pod.items_at(&["status", "containerStatuses"]);
+            restarts = Restarts::of(
+                counted_statuses
+                    .iter()
+                    .filter(is_sidecar)
+                    .chain(main_statuses),
+            );
+            ready += main_statuses
+                .iter()
+                .filter(|status| is_ready(status))
+                .count();
+            status = main_status(pod, main_statuses).or(status);
         }
         PodSummary {
             ready,
@@ -92,10 +103,10 @@ impl PodSummary {
 
 /// Returns the status that the regular containers give the Pod; `None` if all are running.
 fn main_status(pod: &Node, statuses: &[Node]) -> Option<String> {
-    let first = statuses.iter().find_map(container_reason)?;
-    let is_partly_done = first == "Completed" && statuses.iter().any(is_ready);
+    let reason = statuses.iter().find_map(container_reason)?;
+    let is_partly_done = reason == "Completed" && statuses.iter().any(is_ready);
     if !is_partly_done {
-        return Some(first);
+        return Some(reason);
     }
     let status = if has_condition(pod, "Ready") {
         "Running"

@@ -80,16 +80,18 @@ impl EncryptionKeys {
         let mut keys = EncryptionKeys::default();
         let mut syntax_error = None;
         let mut has_configuration = false;
-        for (line, document) in split_documents(&text) {
+        for (lines_before, document) in split_documents(&text) {
             let node = match read_object(document) {
                 Ok(node) => node,
                 Err(mut error) => {
-                    error.line += line;
+                    error.line += lines_before;
                     syntax_error = syntax_error.or(Some(KeyFileError::Syntax(error)));
                     continue;
                 }
             };
-            if let Some(entries) = read_entries(&node).map_err(|e| with_file_line(e, line))? {
+            if let Some(entries) =
+                read_entries(&node).map_err(|e| with_file_line(e, lines_before))?
+            {
                 has_configuration = true;
                 keys.add(EncryptionKeys::new(entries));
             }
@@ -137,19 +139,22 @@ fn split_documents(text: &str) -> Vec<(usize, &str)> {
     let mut documents = Vec::new();
     // The offset of the current document, and the number of lines before it.
     let mut start = 0;
-    let mut before = 0;
-    let mut at = 0;
+    let mut lines_before = 0;
+    let mut line_start = 0;
     for (number, line) in text.split_inclusive('\n').enumerate() {
         let is_separator = line
             .strip_prefix("---")
             .is_some_and(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace));
         if is_separator {
-            documents.push((before, text.get(start..at).unwrap_or_default()));
-            (start, before) = (at, number);
+            documents.push((
+                lines_before,
+                text.get(start..line_start).unwrap_or_default(),
+            ));
+            (start, lines_before) = (line_start, number);
         }
-        at += line.len();
+        line_start += line.len();
     }
-    documents.push((before, text.get(start..).unwrap_or_default()));
+    documents.push((lines_before, text.get(start..).unwrap_or_default()));
     let has_content = |line: &str| {
         let line = line.trim();
         !line.is_empty() && !line.starts_with('#') && line != "---"

@@ -154,7 +154,9 @@ impl EncryptionKeys {
         let key = match before {
             Some(before) if before.starts_with(ENCRYPTED) => {
                 match self.decrypt_with_key(etcd_key, before) {
-                    Ok((known, _)) if known == plaintext => return Ok(Cow::Borrowed(before)),
+                    Ok((old_plaintext, _)) if old_plaintext == plaintext => {
+                        return Ok(Cow::Borrowed(before));
+                    }
                     Ok((_, key)) => Some(key),
                     Err(_) => self.key_for_new(etcd_key, plaintext)?,
                 }
@@ -201,17 +203,17 @@ impl<'a> EncryptedValue<'a> {
     fn read(stored: &'a [u8]) -> Result<EncryptedValue<'a>, DecryptError> {
         let rest = stored.strip_prefix(ENCRYPTED).ok_or(DecryptError::Cut)?;
         let name = rest.split(|&byte| byte == b':').next().unwrap_or_default();
-        let after = rest.get(name.len()..).unwrap_or_default();
+        let after_name = rest.get(name.len()..).unwrap_or_default();
         let format_name = |bytes: &[u8]| {
             let bytes = bytes.get(..MAX_NAME_LEN).unwrap_or(bytes);
             String::from_utf8_lossy(bytes).into_owned()
         };
-        if after.is_empty() {
+        if after_name.is_empty() {
             return Err(DecryptError::Cut);
         }
         if name == b"kms" {
             // ":v1:PLUGIN:" or ":v2:PLUGIN:"
-            let plugin = after.split(|&byte| byte == b':').nth(2);
+            let plugin = after_name.split(|&byte| byte == b':').nth(2);
             return Err(DecryptError::Plugin(format_name(
                 plugin.unwrap_or_default(),
             )));
@@ -219,13 +221,15 @@ impl<'a> EncryptedValue<'a> {
         let provider = Provider::ALL
             .into_iter()
             .find(|provider| provider.name().as_bytes() == name);
-        match (provider, after.strip_prefix(VERSION)) {
+        match (provider, after_name.strip_prefix(VERSION)) {
             (Some(provider), Some(rest)) => Ok(EncryptedValue { provider, rest }),
-            (Some(_), None) if VERSION.starts_with(after) => Err(DecryptError::Cut),
+            (Some(_), None) if VERSION.starts_with(after_name) => Err(DecryptError::Cut),
             (Some(_), None) => {
                 // Report the unknown version with the name, as in `aescbc:v2`.
-                let end = after.iter().skip(1).position(|&byte| byte == b':');
-                let version = end.and_then(|end| after.get(..end + 1)).unwrap_or(after);
+                let end = after_name.iter().skip(1).position(|&byte| byte == b':');
+                let version = end
+                    .and_then(|end| after_name.get(..end + 1))
+                    .unwrap_or(after_name);
                 Err(DecryptError::Provider(format_name(
                     &[name, version].concat(),
                 )))
@@ -265,9 +269,11 @@ fn is_object(plaintext: &[u8]) -> bool {
 
 /// Returns true if `key` decrypts the start of `data` to the start of an object.
 fn can_decrypt_start(key: &EncryptionKey, data: &[u8]) -> bool {
-    // About 16 bytes of plaintext.
-    let first = data.get(..key.provider.min_data_len() + 15).unwrap_or(data);
-    let start = cipher::decrypt_unverified(key.provider, &key.secret, first);
+    // The shortest data holds at least one byte of plaintext, so the sample holds about 16.
+    const EXTRA_BYTES: usize = 15;
+    let sample_len = key.provider.min_data_len() + EXTRA_BYTES;
+    let sample = data.get(..sample_len).unwrap_or(data);
+    let start = cipher::decrypt_unverified(key.provider, &key.secret, sample);
     // A wrong secret yields `{` once in 256 times, so JSON must continue with printable ASCII.
     start.is_some_and(|start| {
         start.starts_with(MAGIC)

@@ -37,14 +37,14 @@ pub(super) fn find_entry<'a>(
 
 /// Splits the key of the object `plaintext`, whose kind shows where an unusual prefix ends.
 fn split_key<'k>(etcd_key: &'k [u8], plaintext: &[u8]) -> Option<ObjectKey<'k>> {
-    let usual = ObjectKey::split(etcd_key);
-    if usual.is_some_and(|key| key.is_kubernetes() && key.known.is_some()) {
-        return usual;
+    let default_split = ObjectKey::split(etcd_key);
+    if default_split.is_some_and(|key| key.is_kubernetes() && key.known.is_some()) {
+        return default_split;
     }
     let object = apply_form::read(plaintext);
     match object.and_then(|object| KeyParts::of(etcd_key, &Identity::of(&object))) {
         Some(parts) => ObjectKey::split_at(etcd_key, parts.root.len()),
-        None => usual,
+        None => default_split,
     }
 }
 

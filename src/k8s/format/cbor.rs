@@ -122,9 +122,9 @@ impl<'a> Reader<'a> {
 
     /// Skips one item of any depth.
     fn skip_item(&mut self) -> Option<()> {
-        let mut left: usize = 1;
-        while left > 0 {
-            let inside = match self.read_header()? {
+        let mut pending_items: usize = 1;
+        while pending_items > 0 {
+            let nested_items = match self.read_header()? {
                 Header::Bytes(Some(len)) | Header::Text(Some(len)) => {
                     self.read_bytes(len)?;
                     0
@@ -136,7 +136,7 @@ impl<'a> Reader<'a> {
                 Header::Simple(simple::NULL | simple::TRUE | simple::FALSE) => 0,
                 _ => return None,
             };
-            left = left.checked_add(inside)? - 1;
+            pending_items = pending_items.checked_add(nested_items)? - 1;
         }
         Some(())
     }

@@ -63,7 +63,9 @@ impl<'a> Reader<'a> {
 
     fn skip_space(&mut self) {
         while let Some(byte @ (b' ' | b'\n' | b'\r' | b'\t')) = self.peek() {
-            self.line += usize::from(byte == b'\n');
+            if byte == b'\n' {
+                self.line += 1;
+            }
             self.at += 1;
         }
     }
@@ -72,7 +74,9 @@ impl<'a> Reader<'a> {
     fn consume(&mut self, byte: u8) -> bool {
         self.skip_space();
         let is_next = self.peek() == Some(byte);
-        self.at += usize::from(is_next);
+        if is_next {
+            self.at += 1;
+        }
         is_next
     }
 
@@ -95,7 +99,7 @@ impl<'a> Reader<'a> {
     fn read_map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         self.at += 1;
         let mut members: Vec<MapMember> = Vec::new();
-        let mut names = std::collections::HashMap::new();
+        let mut lines_by_name = std::collections::HashMap::new();
         while !self.consume(b'}') {
             if !members.is_empty() && !self.consume(b',') {
                 return Err(self.syntax_error(path, "a comma is missing in an object"));
@@ -106,14 +110,14 @@ impl<'a> Reader<'a> {
                 return Err(self.syntax_error(path, "expected a quoted key"));
             }
             let name = self.read_string(path)?;
-            let below = FieldPath::Field(path, &name);
-            if let Some(first) = names.insert(name.clone(), line) {
-                return Err(below.refuse(line, Reason::DuplicateKey { first }));
+            let child_path = FieldPath::Field(path, &name);
+            if let Some(first) = lines_by_name.insert(name.clone(), line) {
+                return Err(child_path.refuse(line, Reason::DuplicateKey { first }));
             }
             if !self.consume(b':') {
-                return Err(self.syntax_error(&below, "a colon is missing"));
+                return Err(self.syntax_error(&child_path, "a colon is missing"));
             }
-            let node = self.read_value(&below)?;
+            let node = self.read_value(&child_path)?;
             members.push(MapMember { name, line, node });
         }
         Ok(Value::Map(members))
@@ -126,22 +130,15 @@ impl<'a> Reader<'a> {
             if !items.is_empty() && !self.consume(b',') {
                 return Err(self.syntax_error(path, "a comma is missing in a list"));
             }
-            let below = FieldPath::Item(path, items.len());
-            items.push(self.read_value(&below)?);
+            let child_path = FieldPath::Item(path, items.len());
+            items.push(self.read_value(&child_path)?);
         }
         Ok(Value::List(items))
     }
 
     fn read_string(&mut self, path: &FieldPath<'_>) -> Result<String, ValidationError> {
         let rest = self.text.get(self.at..).unwrap_or_default();
-        let mut escaped = true; // skips the opening quote
-        let end = rest.bytes().position(|byte| {
-            let is_end = byte == b'"' && !escaped;
-            escaped = byte == b'\\' && !escaped;
-            is_end
-        });
-        let quoted = end.and_then(|end| rest.get(..=end));
-        let Some(quoted) = quoted else {
+        let Some(quoted) = quoted_prefix(rest) else {
             return Err(self.syntax_error(path, "a string has no closing quote"));
         };
         let text = serde_json::from_str(quoted)
@@ -166,6 +163,19 @@ impl<'a> Reader<'a> {
         self.at += word.len();
         Ok(value)
     }
+}
+
+/// Returns the string literal that `text` starts with, including its quotes; `None` if it has no
+/// closing quote.
+fn quoted_prefix(text: &str) -> Option<&str> {
+    let mut is_escaped = false;
+    for (offset, byte) in text.bytes().enumerate().skip(1) {
+        if byte == b'"' && !is_escaped {
+            return text.get(..=offset);
+        }
+        is_escaped = byte == b'\\' && !is_escaped;
+    }
+    None
 }
 
 /// Sorts the keys of each map, as Go's encoder does. Their order has no meaning.

@@ -62,9 +62,9 @@ impl Decoder<'_> {
             .schema
             .message(id)
             .ok_or(DecodeError::Uncertain("the schema is incomplete"))?;
-        let (values, unknown) = self.group_by_field(message, bytes)?;
+        let (values, unknown_bytes) = self.group_by_field(message, bytes)?;
         if message.is_list {
-            if !unknown.is_empty() {
+            if !unknown_bytes.is_empty() {
                 return Err(DecodeError::Uncertain("a list has unknown fields"));
             }
             let (Some(field), Some(values)) = (message.fields.first(), values.first()) else {
@@ -76,36 +76,40 @@ impl Decoder<'_> {
         for (field, values) in message.fields.iter().zip(&values) {
             self.decode_field(field, values, depth, &mut members)?;
         }
-        if !unknown.is_empty() {
-            members.push(MapMember::new(UNKNOWN, Node::text(BASE64.encode(&unknown))));
+        if !unknown_bytes.is_empty() {
+            members.push(MapMember::new(
+                UNKNOWN,
+                Node::text(BASE64.encode(&unknown_bytes)),
+            ));
         }
         Ok(Node::new(Value::Map(members)))
     }
 
-    /// Returns the payloads of each known field, and the wire bytes of the unknown fields.
+    /// Returns the payloads of each known field, in the order of `message.fields`, and the wire
+    /// bytes of the unknown fields.
     fn group_by_field<'b>(
         &self,
         message: &MessageType,
         bytes: &'b [u8],
     ) -> Result<(Vec<Vec<Payload<'b>>>, Vec<u8>)> {
         let mut values: Vec<Vec<Payload<'_>>> = vec![Vec::new(); message.fields.len()];
-        let mut unknown = Vec::new();
+        let mut unknown_bytes = Vec::new();
         for field in Fields::new(bytes) {
             let field = field?;
             match message.by_number(field.number) {
-                Some((index, known)) => {
+                Some((index, definition)) => {
                     let Some(values) = values.get_mut(index) else {
                         continue;
                     };
-                    if known.shape == Cardinality::One && !values.is_empty() {
+                    if definition.shape == Cardinality::One && !values.is_empty() {
                         return Err(DecodeError::Uncertain("a field is stored twice"));
                     }
                     values.push(field.payload);
                 }
-                None => unknown.extend_from_slice(field.raw),
+                None => unknown_bytes.extend_from_slice(field.raw),
             }
         }
-        Ok((values, unknown))
+        Ok((values, unknown_bytes))
     }
 
     /// Adds a field to `members`, unless JSON omits it.

@@ -75,17 +75,21 @@ impl<'t> Encoder<'t> {
                 || member.name == UNKNOWN
                 || self.has_member(message, &member.name);
             if !is_known && !self.skips_unknown_fields {
-                let below = FieldPath::Field(path, &member.name);
-                return Err(below.refuse(member.line, Reason::UnknownField));
+                let child_path = FieldPath::Field(path, &member.name);
+                return Err(child_path.refuse(member.line, Reason::UnknownField));
             }
         }
         self.put_fields(&mut out, message, members, path)?;
         if let Some(unknown) = node.get(UNKNOWN) {
-            let below = FieldPath::Field(path, UNKNOWN);
-            let bytes = decode_base64(unknown, &below)?;
+            let child_path = FieldPath::Field(path, UNKNOWN);
+            let bytes = decode_base64(unknown, &child_path)?;
 
             if !Fields::new(&bytes).all(|field| field.is_ok()) {
-                return Err(type_error("the unchanged original value", unknown, &below));
+                return Err(type_error(
+                    "the unchanged original value",
+                    unknown,
+                    &child_path,
+                ));
             }
             out.extend_from_slice(&bytes);
         }
@@ -123,19 +127,19 @@ impl<'t> Encoder<'t> {
             let node = member
                 .map(|member| &member.node)
                 .filter(|node| !scalar::is_null(node));
-            let below = FieldPath::Field(path, &field.name);
+            let child_path = FieldPath::Field(path, &field.name);
             match node {
                 Some(node) if field.shape == Cardinality::One => {
                     let mut bytes = Vec::new();
-                    self.put_value(&mut bytes, field.number, field.kind, node, &below)?;
+                    self.put_value(&mut bytes, field.number, field.kind, node, &child_path)?;
+                    // A field that Kubernetes has removed is stored only if it is not empty.
                     if !field.is_retired || node.as_text() != Some("") {
                         out.extend_from_slice(&bytes);
                     }
                 }
-                Some(node) => self.put_repeated(out, field, node, &below)?,
-                None if field.shape != Cardinality::One || field.is_pointer || field.is_retired => {
-                }
-                None => self.put_zero_value(out, field, &below)?,
+                Some(node) => self.put_repeated(out, field, node, &child_path)?,
+                None if defaults_to_zero(field) => self.put_zero_value(out, field, &child_path)?,
+                None => {}
             }
         }
         Ok(())
@@ -213,8 +217,8 @@ impl<'t> Encoder<'t> {
         match (&node.value, field.shape) {
             (Value::List(items), Cardinality::List) => {
                 for (index, item) in items.iter().enumerate() {
-                    let below = FieldPath::Item(path, index);
-                    self.put_value(out, field.number, field.kind, item, &below)?;
+                    let child_path = FieldPath::Item(path, index);
+                    self.put_value(out, field.number, field.kind, item, &child_path)?;
                 }
                 Ok(())
             }
@@ -222,11 +226,17 @@ impl<'t> Encoder<'t> {
                 let mut sorted: Vec<&MapMember> = members.iter().collect();
                 sorted.sort_by(|a, b| a.name.cmp(&b.name));
                 for member in sorted {
-                    let below = FieldPath::Field(path, &member.name);
+                    let child_path = FieldPath::Field(path, &member.name);
                     let mut entry = Vec::new();
                     put_bytes(&mut entry, MAP_KEY, member.name.as_bytes());
                     if !scalar::is_null(&member.node) {
-                        self.put_value(&mut entry, MAP_VALUE, field.kind, &member.node, &below)?;
+                        self.put_value(
+                            &mut entry,
+                            MAP_VALUE,
+                            field.kind,
+                            &member.node,
+                            &child_path,
+                        )?;
                     }
                     put_bytes(out, field.number, &entry);
                 }
@@ -266,6 +276,11 @@ impl<'t> Encoder<'t> {
         }
         Ok(())
     }
+}
+
+/// Returns true if an omitted `field` is encoded as the zero value of its type.
+fn defaults_to_zero(field: &Field) -> bool {
+    field.shape == Cardinality::One && !field.is_pointer && !field.is_retired
 }
 
 fn decode_base64(node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {

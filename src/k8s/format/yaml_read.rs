@@ -163,8 +163,8 @@ impl<'a> Reader<'a> {
             match self.next_event(path)? {
                 Event::SequenceEnd { .. } => return Ok(Value::List(items)),
                 event => {
-                    let below = FieldPath::Item(path, items.len());
-                    items.push(self.read_node(event, &below)?);
+                    let child_path = FieldPath::Item(path, items.len());
+                    items.push(self.read_node(event, &child_path)?);
                 }
             }
         }
@@ -172,7 +172,7 @@ impl<'a> Reader<'a> {
 
     fn read_map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let mut members = Vec::new();
-        let mut names = HashMap::new();
+        let mut lines_by_name = HashMap::new();
         let mut merged: Vec<MapMember> = Vec::new();
         loop {
             let event = self.next_event(path)?;
@@ -180,8 +180,14 @@ impl<'a> Reader<'a> {
             let name = match event {
                 Event::MappingEnd { .. } => {
                     // The map's own keys win, and then the first map that is merged.
-                    merged.retain(|new| names.insert(new.name.clone(), new.line).is_none());
-                    members.append(&mut merged);
+                    for member in merged {
+                        if lines_by_name
+                            .insert(member.name.clone(), member.line)
+                            .is_none()
+                        {
+                            members.push(member);
+                        }
+                    }
                     return Ok(Value::Map(members));
                 }
                 Event::Scalar {
@@ -191,7 +197,7 @@ impl<'a> Reader<'a> {
                     tag: None,
                     ..
                 } if value == MERGE_KEY => {
-                    let new = self.read_merged_members(path, &names, &merged)?;
+                    let new = self.read_merged_members(path, &lines_by_name, &merged)?;
                     merged.extend(new);
                     continue;
                 }
@@ -207,31 +213,31 @@ impl<'a> Reader<'a> {
                     return Err(path.refuse(line, Reason::Form(what)));
                 }
             };
-            let below = FieldPath::Field(path, &name);
-            if let Some(first) = names.insert(name.clone(), line) {
-                return Err(below.refuse(line, Reason::DuplicateKey { first }));
+            let child_path = FieldPath::Field(path, &name);
+            if let Some(first) = lines_by_name.insert(name.clone(), line) {
+                return Err(child_path.refuse(line, Reason::DuplicateKey { first }));
             }
-            let event = self.next_event(&below)?;
-            let node = self.read_node(event, &below)?;
+            let event = self.next_event(&child_path)?;
+            let node = self.read_node(event, &child_path)?;
             members.push(MapMember { name, line, node });
         }
     }
 
-    /// Reads the value of a merge key: a map or a list of maps. `names` and `earlier` are the keys
-    /// that precede the merge key. Repeating one is an error, because kubectl and the YAML
-    /// specification disagree on which value wins.
+    /// Reads the value of a merge key: a map or a list of maps. `lines_by_name` and `earlier`
+    /// have the keys that precede the merge key. Repeating one is an error, because kubectl and the
+    /// YAML specification disagree on which value wins.
     fn read_merged_members(
         &mut self,
         path: &FieldPath<'_>,
-        names: &HashMap<String, usize>,
+        lines_by_name: &HashMap<String, usize>,
         earlier: &[MapMember],
     ) -> Result<Vec<MapMember>, ValidationError> {
-        let below = FieldPath::Field(path, MERGE_KEY);
+        let child_path = FieldPath::Field(path, MERGE_KEY);
         if let Some(first) = earlier.first().map(|member| member.line) {
-            return Err(below.refuse(self.line, Reason::DuplicateKey { first }));
+            return Err(child_path.refuse(self.line, Reason::DuplicateKey { first }));
         }
-        let event = self.next_event(&below)?;
-        let maps = match self.read_node(event, &below)? {
+        let event = self.next_event(&child_path)?;
+        let maps = match self.read_node(event, &child_path)? {
             Node {
                 value: Value::List(maps),
                 ..
@@ -242,12 +248,12 @@ impl<'a> Reader<'a> {
         for map in maps {
             let Value::Map(members) = map.value else {
                 let what = "a merge key needs a map or a list of maps";
-                return Err(below.refuse(map.line, Reason::Form(what)));
+                return Err(child_path.refuse(map.line, Reason::Form(what)));
             };
             merged.extend(members);
         }
         for member in &merged {
-            if let Some(&first) = names.get(&member.name) {
+            if let Some(&first) = lines_by_name.get(&member.name) {
                 let repeated = FieldPath::Field(path, &member.name);
                 return Err(repeated.refuse(member.line, Reason::DuplicateKey { first }));
             }

@@ -203,11 +203,11 @@ fn can_be_unquoted(text: &str) -> bool {
     let Some(first) = text.chars().next() else {
         return false;
     };
-    let is_first = |c: char| c.is_alphanumeric() || "/_.$(-".contains(c);
-    let is_inside =
+    let may_start = |c: char| c.is_alphanumeric() || "/_.$(-".contains(c);
+    let may_occur =
         |c: char| c.is_alphanumeric() || " /_.-+=:@%$~^(),;!?*<>&|'\"\\[]{}".contains(c);
-    is_first(first)
-        && text.chars().all(|c| is_inside(c) && is_printable(c))
+    may_start(first)
+        && text.chars().all(|c| may_occur(c) && is_printable(c))
         && !text.ends_with([' ', ':'])
         && !text.contains(": ")
         && !text.contains(" #")

@@ -91,13 +91,13 @@ pub fn advance_generation(manifest: &mut Node, old: &Node) {
         desired.remove(&["metadata", "status"]);
         desired
     };
-    let now = desired_state(manifest);
-    let before = desired_state(old);
+    let new_state = desired_state(manifest);
+    let old_state = desired_state(old);
     if let Some(Value::Number(generation)) =
         old.at(&["metadata", "generation"]).map(|node| &node.value)
         && let Ok(generation) = generation.parse::<i64>()
         && let Some(next) = generation.checked_add(1)
-        && !is_same(&now, &before)
+        && !is_same(&new_state, &old_state)
         && let Some(metadata) = manifest.get_mut("metadata")
     {
         metadata.set("generation", Node::new(Value::Number(next.to_string())));
