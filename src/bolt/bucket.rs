@@ -32,11 +32,11 @@ impl BucketRef {
     /// [`Damage::BucketValue`] for a value of less than 16 bytes, or of less than 32 with root 0.
     pub fn read(element: &Element<'_>, pgid: u64) -> Result<BucketRef> {
         let value = element.value;
-        let damaged = || Error::page(pgid, Damage::BucketValue { len: value.len() });
-        let root = u64_at(value, 0).ok_or_else(damaged)?;
-        let sequence = u64_at(value, SEQUENCE_OFFSET).ok_or_else(damaged)?;
+        let value_error = || Error::page(pgid, Damage::BucketValue { len: value.len() });
+        let root = u64_at(value, 0).ok_or_else(value_error)?;
+        let sequence = u64_at(value, SEQUENCE_OFFSET).ok_or_else(value_error)?;
         if root == 0 && value.len() < BUCKET_HEADER + HEADER {
-            return Err(damaged());
+            return Err(value_error());
         }
         let value_offset = element.value_offset;
         Ok(BucketRef {
@@ -55,9 +55,9 @@ impl BucketRef {
 
 /// Parses the page in the value of an inline bucket. `offset` is the value's file offset.
 pub(crate) fn inline_page(pgid: u64, value: &[u8], offset: u64) -> Result<Page<'_>> {
-    let damaged = || Error::page(pgid, Damage::BucketValue { len: value.len() });
-    let image = value.get(BUCKET_HEADER..).ok_or_else(damaged)?;
-    let header = Header::read(image).ok_or_else(damaged)?;
+    let value_error = || Error::page(pgid, Damage::BucketValue { len: value.len() });
+    let image = value.get(BUCKET_HEADER..).ok_or_else(value_error)?;
+    let header = Header::read(image).ok_or_else(value_error)?;
     if header.flags != LEAF {
         let want = "an inline leaf page";
         return Err(Error::page(

@@ -29,6 +29,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use super::error::{Error, Result};
 use super::free::FreePages;
 use super::meta::{MetaError, NO_FREELIST, other_slot};
+use super::page::FIRST_DATA_PAGE;
 use super::pageset::PageSet;
 use super::snapshot::Snapshot;
 pub use changed::{check_changed, check_changed_since};
@@ -271,17 +272,17 @@ fn walk_in_parallel<'a>(
     threads: usize,
     progress: &mut dyn FnMut(Progress),
 ) -> Option<Counts> {
-    let mut first = Walker::new(context);
-    first.enter_root();
-    let tasks: Vec<Mutex<Option<Task<'a>>>> = first
+    let mut main_walker = Walker::new(context);
+    main_walker.enter_root();
+    let tasks: Vec<Mutex<Option<Task<'a>>>> = main_walker
         .split(threads * TASKS_PER_THREAD)
         .into_iter()
         .map(|task| Mutex::new(Some(task)))
         .collect();
-    let next = AtomicUsize::new(0);
+    let next_task = AtomicUsize::new(0);
     let work = |walker: &mut Walker<'_, 'a>, tick: &mut dyn FnMut()| {
-        while let Some(part) = tasks.get(next.fetch_add(1, Relaxed)) {
-            let task = part.lock().ok().and_then(|mut part| part.take());
+        while let Some(slot) = tasks.get(next_task.fetch_add(1, Relaxed)) {
+            let task = slot.lock().ok().and_then(|mut slot| slot.take());
             if let Some(task) = task {
                 walker.run_task(task, tick);
             }
@@ -300,8 +301,8 @@ fn walk_in_parallel<'a>(
                 })
             })
             .collect();
-        work(&mut first, &mut progress_ticker(context, progress));
-        let mut walkers = vec![Some(first)];
+        work(&mut main_walker, &mut progress_ticker(context, progress));
+        let mut walkers = vec![Some(main_walker)];
         walkers.extend(others.into_iter().map(|other| other.join().ok()));
         walkers
     });
@@ -403,7 +404,7 @@ fn account_free_pages(
     findings: &mut Findings,
     counts: &mut Counts,
 ) -> PageSet {
-    let mut free = reachable.absent_in(2, context.page_count);
+    let mut free = reachable.absent_in(FIRST_DATA_PAGE, context.page_count);
     let run = &context.freelist_run;
     free.remove_run(run.start, run.end - run.start);
     counts.free = free.len();

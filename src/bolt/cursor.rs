@@ -31,17 +31,17 @@ pub struct Cursor<'a> {
     bucket: Bucket<'a>,
     /// The path from the root page: each page with the index of its next element.
     stack: Vec<(Page<'a>, usize)>,
-    /// The key range of each page in `stack`.
+    /// The key range of each page in `stack`. The two are always pushed and popped together.
     bounds: Vec<Bounds<'a>>,
     /// True if a key was found where a lookup would miss it.
     disordered: bool,
     /// The last key returned, which is the greatest as long as they ascend.
-    greatest: &'a [u8],
+    greatest_key: &'a [u8],
     /// All keys returned so far. Set when the first key is out of order.
-    returned: Option<HashSet<&'a [u8]>>,
+    returned_keys: Option<HashSet<&'a [u8]>>,
     /// Number of pages that may still be entered. An intact bucket has no more pages than the
     /// database, but a corrupted one could lead through the same pages forever.
-    budget: u64,
+    page_budget: u64,
     /// An error that was met while seeking. The first `next` returns it.
     pending_error: Option<Error>,
 }
@@ -71,9 +71,9 @@ impl<'a> Cursor<'a> {
             stack: Vec::with_capacity(4),
             bounds: Vec::with_capacity(4),
             disordered: false,
-            greatest: &[],
-            returned: None,
-            budget: bucket.snapshot().meta().hwm,
+            greatest_key: &[],
+            returned_keys: None,
+            page_budget: bucket.snapshot().meta().hwm,
             pending_error: None,
         };
         match bucket.root_page() {
@@ -134,12 +134,12 @@ impl<'a> Cursor<'a> {
         if self.stack.len() >= MAX_LEVELS {
             return Err(Error::page(pgid, Damage::TooDeep));
         }
-        if self.budget == 0 {
+        if self.page_budget == 0 {
             self.stack.clear();
             self.bounds.clear();
             return Err(Error::page(pgid, Damage::Cycle));
         }
-        self.budget -= 1;
+        self.page_budget -= 1;
         let page = self.bucket.snapshot().page(pgid)?;
         let Bounds { low, high } = self.bounds.last().copied().unwrap_or_default();
         // A lookup for a key below all branch keys descends into the first child.
@@ -181,7 +181,7 @@ impl<'a> Cursor<'a> {
 
     /// Returns true if the cursor has met a key that is out of order, or that a lookup would miss.
     pub fn is_disordered(&self) -> bool {
-        self.disordered || self.returned.is_some()
+        self.disordered || self.returned_keys.is_some()
     }
 
     /// Returns the next element in page order.
@@ -234,13 +234,16 @@ impl<'a> Cursor<'a> {
 
     /// Records the key that the last `step` returned. Returns false if it is a duplicate.
     fn record_key(&mut self, key: &'a [u8]) -> bool {
-        if self.returned.is_none() && key > self.greatest {
-            self.greatest = key;
+        if self.returned_keys.is_none() && key > self.greatest_key {
+            self.greatest_key = key;
             return true;
         }
-        let mut keys = self.returned.take().unwrap_or_else(|| self.keys_before());
+        let mut keys = self
+            .returned_keys
+            .take()
+            .unwrap_or_else(|| self.keys_before());
         let is_new = keys.insert(key);
-        self.returned = Some(keys);
+        self.returned_keys = Some(keys);
         is_new
     }
 

@@ -153,12 +153,12 @@ impl Db {
             .proof
             .take()
             .unwrap_or_else(|| Proof::Checked(Box::new(self.check())));
-        let done = self.commit(&staged, &proof);
-        self.must_reopen = matches!(done, Err(CommitError::Unknown { .. }));
-        match done {
-            Ok(done) => {
-                let txid = done.meta.txid;
-                self.switch_to(done)
+        let outcome = self.commit(&staged, &proof);
+        self.must_reopen = matches!(outcome, Err(CommitError::Unknown { .. }));
+        match outcome {
+            Ok(committed) => {
+                let txid = committed.meta.txid;
+                self.switch_to(committed)
                     .map_err(|e| CommitError::from(e).after_commit(txid))?;
             }
             Err(e) => {
@@ -185,13 +185,13 @@ impl Db {
     }
 
     /// Switches to the newly committed state.
-    fn switch_to(&mut self, done: Committed) -> Result<()> {
+    fn switch_to(&mut self, committed: Committed) -> Result<()> {
         // If a step fails, the snapshot is outdated and no transaction may build on it.
         self.must_reopen = true;
         let map = self.file.map().map_err(|e| Error::io("map the file", e))?;
         self.snapshot = Snapshot::open(map, OpenOptions::default())?;
         self.must_reopen = false;
-        self.proof = done.free.map(Proof::Inherited);
+        self.proof = committed.free.map(Proof::Inherited);
         Ok(())
     }
 }

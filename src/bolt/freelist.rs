@@ -9,6 +9,8 @@ use super::page::{FREELIST, HEADER, Header, u64_at};
 
 /// The `count` of a freelist whose true number of ids follows the header.
 pub const LONG: u16 = 0xFFFF;
+/// Bytes of a stored page ID. The count of the long form takes the place of one ID.
+pub(super) const ID_SIZE: usize = 8;
 
 /// Returns the page IDs in the freelist run `bytes` as stored: neither sorted nor verified.
 ///
@@ -30,19 +32,20 @@ pub fn ids(pgid: u64, bytes: &[u8]) -> Result<impl ExactSizeIterator<Item = u64>
     let (count, start) = match header.count {
         LONG => {
             let n = u64_at(bytes, HEADER).ok_or_else(|| count_past_end(usize::from(LONG)))?;
-            (usize::try_from(n).unwrap_or(usize::MAX), HEADER + 8)
+            (usize::try_from(n).unwrap_or(usize::MAX), HEADER + ID_SIZE)
         }
         n => (usize::from(n), HEADER),
     };
     let data = bytes.get(start..).unwrap_or_default();
     let ids = count
-        .checked_mul(8)
+        .checked_mul(ID_SIZE)
         .and_then(|len| data.get(..len))
         .ok_or_else(|| count_past_end(count))?;
-    Ok(ids.chunks_exact(8).map(|b| u64_at(b, 0).unwrap_or(0)))
+    Ok(ids.chunks_exact(ID_SIZE).map(|b| u64_at(b, 0).unwrap_or(0)))
 }
 
 /// Returns the size in bytes of a freelist with `n` IDs, including the page header.
 pub fn size(n: usize) -> usize {
-    HEADER + 8 * if n < usize::from(LONG) { n } else { n + 1 }
+    let slots = if n < usize::from(LONG) { n } else { n + 1 };
+    HEADER + ID_SIZE * slots
 }

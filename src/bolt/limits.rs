@@ -1,7 +1,7 @@
 //! bbolt's size limits for keys, values and files.
 
 use super::error::EditError;
-use super::page::HEADER;
+use super::page::ELEMENT_SIZE;
 
 /// Maximum key length in bytes (bbolt's `MaxKeySize`). A longer key written by another program can
 /// still be read.
@@ -12,7 +12,7 @@ pub const MAX_KEY: usize = 32_768;
 pub const MAX_ELEMENT: usize = (1 << 31) - 1;
 
 /// Maximum value length in bytes that is valid with a key of any length.
-pub const MAX_VALUE: u64 = (MAX_ELEMENT - HEADER - MAX_KEY) as u64;
+pub const MAX_VALUE: u64 = (MAX_ELEMENT - ELEMENT_SIZE - MAX_KEY) as u64;
 
 /// Smallest file that bbolt opens, in bytes: it reads that many to find the meta pages.
 pub const MIN_FILE: u64 = 4096;
@@ -38,7 +38,7 @@ pub(super) fn verify(key: &[u8], value_len: usize, long_key: LongKey) -> Result<
             most: MAX_KEY,
         });
     }
-    let size = HEADER.checked_add(key.len());
+    let size = ELEMENT_SIZE.checked_add(key.len());
     match size.and_then(|size| size.checked_add(value_len)) {
         Some(size) if size <= MAX_ELEMENT => Ok(()),
         _ => Err(EditError::ValueTooLong { len: value_len }),

@@ -78,8 +78,8 @@ impl Map {
         // change the bytes. They are plain integers, bounds-checked at each use, so the worst
         // outcome is a wrong value. Truncated pages become zeros.
         let bytes = unsafe { memmap2::Mmap::map(&*file)? };
-        let needed = bytes.len();
-        Ok(Map::new(bytes, file, needed))
+        let min_file_len = bytes.len();
+        Ok(Map::new(bytes, file, min_file_len))
     }
 
     /// Maps the whole of `over`, but takes the range `below` from `file`. The range must be aligned
@@ -115,10 +115,10 @@ impl Map {
         Ok(Map::new(bytes, file, below.end as usize))
     }
 
-    /// Creates a map that requires `file` to have at least `needed` bytes.
-    fn new(bytes: memmap2::Mmap, file: Arc<File>, needed: usize) -> Map {
+    /// Creates a map that requires `file` to have at least `min_file_len` bytes.
+    fn new(bytes: memmap2::Mmap, file: Arc<File>, min_file_len: usize) -> Map {
         store_page_size();
-        let watch = Watch::start(&bytes, &file, needed);
+        let watch = Watch::start(&bytes, &file, min_file_len);
         let file = Some(file);
         Map(Bytes::Mapped(Arc::new(Mapped { watch, bytes, file })))
     }
@@ -321,7 +321,7 @@ unsafe fn replace_with_zeros(watch: &Watch, address: usize) -> bool {
         .and_then(|file| rustix::fs::fstat(file).ok())
         .map(|stat| usize::try_from(stat.st_size).unwrap_or(0));
     let is_inside = file_len.is_some_and(|len| offset < len || !watch.is_truncated(len));
-    let in_file = offset..watch.needed().min(offset + page_size());
+    let in_file = offset..watch.min_file_len().min(offset + page_size());
 
     // Record the loss before mapping the zeros. A hole is no loss.
     let is_single_page = is_inside

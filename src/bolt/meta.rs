@@ -164,23 +164,24 @@ impl Metas {
             return Err(OpenError::Empty);
         }
         let first = Meta::read(file);
-        let second = probe_second_meta(file);
-        let page_size = match (&first, second) {
+        let probed_size = probe_second_meta(file);
+        // Unless the two conflict, a valid size in meta page 0 wins over the probed one.
+        let page_size = match (&first, probed_size) {
             // By the page size in meta page 0, meta page 1 lies inside page 0: one is wrong.
-            (Ok(a), Some(b)) if b < a.page_size => {
-                return Err(OpenError::PageSizeConflict(a.page_size, b));
+            (Ok(meta), Some(probed)) if probed < meta.page_size => {
+                return Err(OpenError::PageSizeConflict(meta.page_size, probed));
             }
-            (Ok(a), _) if is_valid_page_size(a.page_size) => a.page_size,
-            (_, Some(b)) => b,
-            (Ok(a), None) => return Err(OpenError::PageSize(a.page_size)),
+            (Ok(meta), _) if is_valid_page_size(meta.page_size) => meta.page_size,
+            (_, Some(probed)) => probed,
+            (Ok(meta), None) => return Err(OpenError::PageSize(meta.page_size)),
             (Err(e), None) => return Err(diagnose(file, *e)),
         };
-        let at = |slot: usize| {
+        let bytes_from = |slot: usize| {
             file.get(slot * page_size as usize..)
                 .ok_or(MetaError::Missing)
         };
         let read = |slot| {
-            let meta = at(slot).and_then(Meta::read)?;
+            let meta = bytes_from(slot).and_then(Meta::read)?;
             // A record for another page size is not a meta of this file.
             if meta.page_size == page_size {
                 Ok(meta)

@@ -16,8 +16,15 @@ use std::ops::Range;
 
 use super::error::{Damage, Error, Result};
 
-/// Bytes of a page header, and of one element header.
+/// Bytes of a page header. An element header has the same size.
 pub const HEADER: usize = 16;
+/// Bytes of one element header, on a leaf or a branch page. The key and the value are not included.
+pub(crate) const ELEMENT_SIZE: usize = 16;
+
+/// The first page after the two meta pages.
+pub(super) const FIRST_DATA_PAGE: u64 = 2;
+/// Stands for the absence of a B+tree page. Page 0 is a meta page, and so is in no tree.
+pub(super) const NO_PAGE: u64 = 0;
 /// Offsets in the page header.
 pub(crate) const ID: usize = 0;
 pub(crate) const FLAGS: usize = 8;
@@ -55,6 +62,11 @@ pub fn u32_at(b: &[u8], off: usize) -> Option<u32> {
 #[doc(hidden)]
 pub fn u64_at(b: &[u8], off: usize) -> Option<u64> {
     Some(u64::from_le_bytes(*b.get(off..)?.first_chunk()?))
+}
+
+/// Returns the offset of element header `index` in its page.
+pub(super) fn element_offset(index: usize) -> usize {
+    HEADER + ELEMENT_SIZE * index
 }
 
 /// The fields of a page header as stored, nothing verified.
@@ -152,7 +164,7 @@ impl<'a> Page<'a> {
             }
         };
         // count is at most 65535, so this cannot overflow.
-        if HEADER + HEADER * count > bytes.len() {
+        if HEADER + ELEMENT_SIZE * count > bytes.len() {
             return Err(Error::page(pgid, Damage::CountPastEnd { count }));
         }
         if !leaf && count == 0 {
@@ -202,6 +214,11 @@ impl<'a> Page<'a> {
         self.bytes
     }
 
+    /// Returns the offset in the run at which the element headers end, and the data may start.
+    pub(super) fn headers_end(&self) -> usize {
+        element_offset(self.count)
+    }
+
     fn error(&self, damage: Damage) -> Error {
         Error::page(self.pgid, damage)
     }
@@ -223,31 +240,33 @@ impl<'a> Page<'a> {
 
     /// Returns true if an uncounted element follows the last one, with both header and data.
     fn has_uncounted_element(&self) -> bool {
-        let next = HEADER + HEADER * self.count;
-        let Some(h) = self.bytes.get(next..).and_then(|b| b.first_chunk()) else {
+        let extra_at = self.headers_end();
+        let Some(h) = self.bytes.get(extra_at..).and_then(|b| b.first_chunk()) else {
             return false;
         };
         let is_within = |data: &Range<u64>| data.end <= self.bytes.len() as u64;
-        let Some(extra) = self.data_range(next, h).filter(is_within) else {
+        let Some(extra) = self.data_range(extra_at, h).filter(is_within) else {
             return false;
         };
         let Some(last) = self.count.checked_sub(1) else {
             // The data of a first element follows a whole number of headers.
-            let headers = extra.start - next as u64;
-            return headers > 0 && headers.is_multiple_of(HEADER as u64) && !extra.is_empty();
+            let distance = extra.start - extra_at as u64;
+            return distance > 0
+                && distance.is_multiple_of(ELEMENT_SIZE as u64)
+                && !extra.is_empty();
         };
         let data_of = |index| {
             let (at, h) = self.element_header(index).ok()?;
             self.data_range(at, h)
         };
         // The counted data leaves space for the extra header, and ends where the extra data starts.
-        data_of(0).is_some_and(|first| first.start >= (next + HEADER) as u64)
+        data_of(0).is_some_and(|first| first.start >= (extra_at + ELEMENT_SIZE) as u64)
             && data_of(last).is_some_and(|last| last.end == extra.start)
     }
 
     /// Returns the range in `bytes` of the data of the element header `h` at `at`, or `None` if no
     /// writer could have produced that header.
-    fn data_range(&self, at: usize, h: &[u8; HEADER]) -> Option<Range<u64>> {
+    fn data_range(&self, at: usize, h: &[u8; ELEMENT_SIZE]) -> Option<Range<u64>> {
         let [flags, pos, ksize, vsize] = if self.leaf {
             header_words(h)
         } else {
@@ -261,9 +280,8 @@ impl<'a> Page<'a> {
 
     /// Returns `[start, start + len)` if it lies in the data area of the run.
     fn data(&self, index: usize, start: u64, len: u64) -> Result<&'a [u8]> {
-        let floor = (HEADER + HEADER * self.count) as u64;
         let outside = || self.error(Damage::ElementOutside { index });
-        if start < floor {
+        if start < self.headers_end() as u64 {
             return Err(outside());
         }
         let end = start.checked_add(len).ok_or_else(outside)?;
@@ -274,8 +292,8 @@ impl<'a> Page<'a> {
     }
 
     /// Returns the offset in `bytes` of element header `index`, and the header.
-    fn element_header(&self, index: usize) -> Result<(usize, &'a [u8; HEADER])> {
-        let at = HEADER + HEADER * index;
+    fn element_header(&self, index: usize) -> Result<(usize, &'a [u8; ELEMENT_SIZE])> {
+        let at = element_offset(index);
         let header = self.bytes.get(at..).and_then(|b| b.first_chunk());
         match header {
             Some(header) if index < self.count => Ok((at, header)),
@@ -383,9 +401,9 @@ impl<'a> Page<'a> {
     /// An element that reaches out of the run; [`Damage::CountTooLow`].
     pub fn used(&self) -> Result<usize> {
         self.verify_count()?;
-        let mut used = HEADER + HEADER * self.count;
+        let mut used = self.headers_end();
         for index in 0..self.count {
-            let data = if self.leaf {
+            let data_end = if self.leaf {
                 let e = self.leaf(index)?;
                 (e.value_offset - self.offset) as usize + e.value.len()
             } else {
@@ -393,7 +411,7 @@ impl<'a> Page<'a> {
                 let [pos, ksize, ..] = header_words(h);
                 at + pos as usize + ksize as usize
             };
-            used = used.max(data);
+            used = used.max(data_end);
         }
         Ok(used)
     }
@@ -421,7 +439,7 @@ pub(crate) fn element_at(file: &[u8], offset: u64) -> Option<Element<'_>> {
     })
 }
 
-fn header_words(h: &[u8; HEADER]) -> [u32; 4] {
+fn header_words(h: &[u8; ELEMENT_SIZE]) -> [u32; 4] {
     let w = |i: usize| u32::from_le_bytes([h[i], h[i + 1], h[i + 2], h[i + 3]]);
     [w(0), w(4), w(8), w(12)]
 }

@@ -95,29 +95,27 @@ impl PageSet {
 
     /// Returns the lowest member that is at least `from`.
     pub fn next_from(&self, from: u64) -> Option<u64> {
-        self.scan(from, |word| word, 0)
+        self.scan(from, |word| word)
     }
 
     /// Returns the lowest non-member that is at least `from`.
     fn next_absent(&self, from: u64) -> u64 {
         let end = self.blocks.len() as u64 * BLOCK;
-        self.scan(from, |word| !word, u64::MAX)
-            .unwrap_or(end)
-            .max(from)
+        self.scan(from, |word| !word).unwrap_or(end).max(from)
     }
 
-    /// Returns the first page from `from` on whose bit is set in `pick(word)`. `empty` is the
-    /// result of `pick` for an unallocated block.
-    fn scan(&self, from: u64, pick: impl Fn(u64) -> u64, empty: u64) -> Option<u64> {
-        let (first, mut word, bit) = Self::locate(from);
+    /// Returns the first page from `from` on whose bit is set in `pick(word)`. The words of an
+    /// unallocated block count as zero.
+    fn scan(&self, from: u64, pick: impl Fn(u64) -> u64) -> Option<u64> {
+        let (first_block, mut first_word, bit) = Self::locate(from);
         let mut mask = !(bit - 1); // the bits from `from` on, in the first word
-        for (block, words) in self.blocks.iter().enumerate().skip(first) {
+        for (block, words) in self.blocks.iter().enumerate().skip(first_block) {
             match words {
-                None if empty == 0 => {}
+                None if pick(0) == 0 => {}
                 None => return Some((block as u64 * BLOCK).max(from)),
                 Some(words) => {
-                    for (i, &w) in words.iter().enumerate().skip(word) {
-                        let found = pick(w) & mask;
+                    for (i, &word) in words.iter().enumerate().skip(first_word) {
+                        let found = pick(word) & mask;
                         mask = u64::MAX;
                         if found != 0 {
                             let bit = u64::from(found.trailing_zeros());
@@ -126,7 +124,7 @@ impl PageSet {
                     }
                 }
             }
-            (word, mask) = (0, u64::MAX);
+            (first_word, mask) = (0, u64::MAX);
         }
         None
     }

@@ -28,8 +28,8 @@ impl<'a> Bucket<'a> {
             direction,
             bound: bound.map(|key| key.to_vec()),
             stack: None,
-            last: None,
-            budget: self.snapshot().meta().hwm,
+            last_key: None,
+            page_budget: self.snapshot().meta().hwm,
         };
         Range {
             front: end(Direction::Ascending, keys.start_bound()),
@@ -74,10 +74,10 @@ struct End<'a> {
     /// before the first step.
     stack: Option<Vec<(Page<'a>, std::ops::Range<usize>)>>,
     /// The last key that this end has returned.
-    last: Option<&'a [u8]>,
+    last_key: Option<&'a [u8]>,
     /// The number of pages that may still be entered. A corrupted tree could lead through the same
     /// pages forever.
-    budget: u64,
+    page_budget: u64,
 }
 
 impl<'a> End<'a> {
@@ -87,8 +87,8 @@ impl<'a> End<'a> {
             Direction::Ascending => Ordering::Greater,
             Direction::Descending => Ordering::Less,
         };
-        match (self.last, &self.bound) {
-            (Some(last), _) => key.cmp(last) == forward,
+        match (self.last_key, &self.bound) {
+            (Some(last_key), _) => key.cmp(last_key) == forward,
             (None, Bound::Unbounded) => true,
             (None, Bound::Included(bound)) => key.cmp(bound) != forward.reverse(),
             (None, Bound::Excluded(bound)) => key.cmp(bound) == forward,
@@ -109,7 +109,7 @@ impl<'a> End<'a> {
             }
             let element = page.leaf(index)?;
             if !self.is_ahead(element.key) {
-                if self.last.is_none() {
+                if self.last_key.is_none() {
                     continue; // before the bound
                 }
                 return Err(Error::page(page.pgid(), Damage::Unsorted { index }));
@@ -118,7 +118,7 @@ impl<'a> End<'a> {
                 self.stack = Some(Vec::new());
                 break;
             }
-            self.last = Some(element.key);
+            self.last_key = Some(element.key);
             return Ok(Some(element));
         }
         Ok(None)
@@ -150,11 +150,11 @@ impl<'a> End<'a> {
         if stack.len() >= MAX_LEVELS {
             return Err(Error::page(pgid, Damage::TooDeep));
         }
-        if self.budget == 0 {
+        if self.page_budget == 0 {
             stack.clear();
             return Err(Error::page(pgid, Damage::Cycle));
         }
-        self.budget -= 1;
+        self.page_budget -= 1;
         self.bucket.snapshot().page(pgid)
     }
 
@@ -164,7 +164,7 @@ impl<'a> End<'a> {
         let mut remaining = 0..page.count();
         let verified = page.verify_order();
         if verified.is_ok()
-            && self.last.is_none()
+            && self.last_key.is_none()
             && let Bound::Included(key) | Bound::Excluded(key) = &self.bound
         {
             let index = page.child_for(key)?;

@@ -10,7 +10,7 @@ use std::collections::HashSet;
 use super::bucket::{BucketRef, inline_page};
 use super::map::Map;
 use super::meta::Metas;
-use super::page::{BRANCH, Element, FREELIST, Header, LEAF, Page};
+use super::page::{BRANCH, Element, FIRST_DATA_PAGE, FREELIST, Header, LEAF, Page};
 use super::salvage;
 
 /// The page size of a file that does not show one.
@@ -69,7 +69,7 @@ impl<'a> RawFile<'a> {
     }
 
     fn offset(&self, pgid: u64) -> Option<usize> {
-        (2..self.pages())
+        (FIRST_DATA_PAGE..self.pages())
             .contains(&pgid)
             .then(|| pgid as usize * self.page_size)
     }

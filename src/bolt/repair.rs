@@ -98,22 +98,22 @@ impl Plan {
             edits: rebuild.edits(base.root()),
             moved: HashSet::new(),
         };
-        let done = commit(disk, base, None, changes, &options)?;
+        let committed = commit(disk, base, None, changes, &options)?;
         // The previous state's meta page is no longer needed. It gets the new tree and the
         // preceding transaction ID, because a gap between the two IDs is a sign of a lost write.
         let previous = Meta {
-            txid: done.meta.txid - 1,
-            ..done.meta
+            txid: committed.meta.txid - 1,
+            ..committed.meta
         };
         let page = previous.to_page(base.slot());
         let offset = u64::from(base.slot()) * base.page_size() as u64;
         let written = disk.write_all_at(&page, offset).and_then(|()| disk.sync());
         match written {
-            Ok(()) => Ok(done),
+            Ok(()) => Ok(committed),
             Err(e) => Err(CommitError::Unknown {
                 why: Error::io(format!("write meta page {}", base.slot()), e),
-                shows: Some(done.meta.txid),
-                txid: done.meta.txid,
+                shows: Some(committed.meta.txid),
+                txid: committed.meta.txid,
             }),
         }
     }

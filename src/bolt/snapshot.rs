@@ -9,7 +9,7 @@ use super::error::{Damage, Error, OpenError, Result};
 use super::freelist;
 use super::map::Map;
 use super::meta::{Meta, MetaError, Metas, NO_FREELIST, other_slot};
-use super::page::{self, Element, HEADER, Header, Page};
+use super::page::{self, ELEMENT_SIZE, Element, FIRST_DATA_PAGE, Header, Page};
 
 /// Maximum B+tree height that is followed. A real tree has fewer than ten levels.
 pub const MAX_LEVELS: usize = 256;
@@ -31,7 +31,7 @@ pub struct Snapshot {
     slot: u8,
     meta: Meta,
     /// Bytes of the map that hold pages in use: at most `hwm * page size`.
-    in_use: usize,
+    readable_len: usize,
 }
 
 impl Snapshot {
@@ -91,13 +91,15 @@ impl Snapshot {
         };
         let meta = metas.get(slot).ok_or(OpenError::NoSuchMeta(slot))?;
         let have = map.len() as u64;
+        // The meta pages and a root page.
+        const MIN_PAGES: u64 = FIRST_DATA_PAGE + 1;
         // Far larger than any real file, and small enough that page arithmetic cannot overflow.
         const MAX_PAGES: u64 = 1 << 40;
         let need = match meta.bytes_in_use() {
-            Some(need) if (3..=MAX_PAGES).contains(&meta.hwm) => need,
+            Some(need) if (MIN_PAGES..=MAX_PAGES).contains(&meta.hwm) => need,
             _ => return Err(OpenError::HighWaterMark(meta.hwm).into()),
         };
-        if meta.root < 2 || meta.root >= meta.hwm {
+        if meta.root < FIRST_DATA_PAGE || meta.root >= meta.hwm {
             return Err(OpenError::Root {
                 root: meta.root,
                 hwm: meta.hwm,
@@ -116,13 +118,13 @@ impl Snapshot {
             }
             .into());
         }
-        let in_use = need.min(have) as usize;
+        let readable_len = need.min(have) as usize;
         Ok(Snapshot {
             map,
             metas,
             slot,
             meta,
-            in_use,
+            readable_len,
         })
     }
 
@@ -151,7 +153,7 @@ impl Snapshot {
     pub fn is_cut(&self) -> bool {
         self.meta
             .bytes_in_use()
-            .is_none_or(|need| need > self.in_use as u64)
+            .is_none_or(|need| need > self.readable_len as u64)
     }
 
     /// Returns the page size in bytes.
@@ -197,13 +199,13 @@ impl Snapshot {
     pub fn run(&self, pgid: u64) -> Result<(Header, &[u8])> {
         let err = |damage| Err(Error::page(pgid, damage));
         let hwm = self.meta.hwm;
-        if pgid < 2 || pgid >= hwm {
+        if pgid < FIRST_DATA_PAGE || pgid >= hwm {
             return err(Damage::OutOfRange { hwm });
         }
         let page_size = self.page_size();
         // pgid < hwm <= 2^40 and page_size <= 2^24: no overflow.
         let start = pgid as usize * page_size;
-        let rest = self.map.get(start..self.in_use).unwrap_or_default();
+        let rest = self.map.get(start..self.readable_len).unwrap_or_default();
         self.verify_not_lost(pgid, start, rest.len().min(page_size))?;
         let Some(header) = Header::read(rest) else {
             return err(Damage::PastEndOfFile);
@@ -291,15 +293,15 @@ impl Snapshot {
     pub fn element_at(&self, offset: u64) -> Result<Element<'_>> {
         let pgid = self.pgid_at(offset);
         let outside = || Error::page(pgid, Damage::ElementOutside { index: 0 });
-        let pages = self.map.get(..self.in_use).unwrap_or_default();
+        let pages = self.map.get(..self.readable_len).unwrap_or_default();
         let at = usize::try_from(offset).map_err(|_| outside())?;
         if at < 2 * self.page_size() || at >= pages.len() {
             return Err(outside());
         }
-        self.verify_not_lost(pgid, at, HEADER)?;
+        self.verify_not_lost(pgid, at, ELEMENT_SIZE)?;
         let element = page::element_at(pages, offset).ok_or_else(outside)?;
-        let key = element.value_offset as usize - element.key.len();
-        self.verify_not_lost(pgid, key, element.key.len() + element.value.len())?;
+        let key_offset = element.value_offset as usize - element.key.len();
+        self.verify_not_lost(pgid, key_offset, element.key.len() + element.value.len())?;
         Ok(element)
     }
 }

@@ -122,7 +122,7 @@ struct Frame<'a> {
     next: usize,
     role: Role,
     /// Number of enclosing inline buckets.
-    inline: u32,
+    inline_depth: u32,
     /// Bytes left for inline buckets on this page. Elements of a hostile page may overlap.
     inline_budget: usize,
 }
@@ -230,20 +230,21 @@ impl<'a> Walk<'a> {
             }
             return;
         }
-        let key = element.key.len();
-        let value = element.value.len();
+        let key_len = element.key.len();
+        let value_len = element.value.len();
         let totals = self.totals_mut();
         totals.keys += 1;
-        totals.key_bytes = totals.key_bytes.saturating_add(key as u64);
-        totals.value_bytes = totals.value_bytes.saturating_add(value as u64);
+        totals.key_bytes = totals.key_bytes.saturating_add(key_len as u64);
+        totals.value_bytes = totals.value_bytes.saturating_add(value_len as u64);
         if let Some(bucket) = self.open_buckets.last_mut() {
-            bucket.measure.add_key(key, value);
+            bucket.measure.add_key(key_len, value_len);
         }
-        let is_large = |least: &Candidate<'_>| least.len < value;
+
+        let is_large = |least: &Candidate<'_>| least.len < value_len;
         if self.largest.len() < MAX_LARGEST || self.largest.last().is_some_and(is_large) {
-            let at = self.largest.partition_point(|other| other.len >= value);
+            let at = self.largest.partition_point(|other| other.len >= value_len);
             let candidate = Candidate {
-                len: value,
+                len: value_len,
                 key: element.key,
                 bucket: self.current_bucket,
             };
@@ -286,23 +287,24 @@ impl<'a> Walk<'a> {
         let compacted = measure.finish(!self.open_buckets.is_empty());
         self.stats.compacted_pages += compacted.pages;
         if let Some(above) = self.open_buckets.last_mut() {
-            above.measure.add_bucket(name.len(), compacted.value);
+            above.measure.add_bucket(name.len(), compacted.value_len);
         }
-        let closed = self.current_bucket;
-        self.current_bucket = self.names.get(closed).map_or(0, |&(above, _)| above);
-        // Keep only buckets that are on the path to one of the largest values.
-        if self.largest.iter().all(|large| large.bucket < closed) {
-            self.names.truncate(closed);
+        let closed_index = self.current_bucket;
+        self.current_bucket = self.names.get(closed_index).map_or(0, |&(above, _)| above);
+        // Keep only buckets that are on the path to one of the largest values. The entries of
+        // `names` from `closed_index` on are the closed bucket and its descendants.
+        if self.largest.iter().all(|large| large.bucket < closed_index) {
+            self.names.truncate(closed_index);
         }
     }
 
     fn enter_inline(&mut self, at: BucketRef) -> Result<()> {
         let page = self.snapshot.bucket(at).root_page()?;
         let len = page.bytes().len();
-        let mut inline = 1;
+        let mut inline_depth = 1;
         if let Some(above) = self.frames.last_mut() {
-            inline += above.inline;
-            if len > above.inline_budget || inline > MAX_INLINE {
+            inline_depth += above.inline_depth;
+            if len > above.inline_budget || inline_depth > MAX_INLINE {
                 let damage = Damage::BucketValue { len: at.value_len };
                 return Err(Error::page(page.pgid(), damage));
             }
@@ -311,17 +313,17 @@ impl<'a> Walk<'a> {
         let totals = self.totals_mut();
         totals.inline_buckets += 1;
         totals.inline_bytes += page.used().unwrap_or(0) as u64;
-        self.push(page, Role::BucketRoot, inline);
+        self.push(page, Role::BucketRoot, inline_depth);
         Ok(())
     }
 
     /// Starts counting a page. Its readable elements count even if others are unreadable.
-    fn push(&mut self, page: Page<'a>, role: Role, inline: u32) {
+    fn push(&mut self, page: Page<'a>, role: Role, inline_depth: u32) {
         self.frames.push(Frame {
             page,
             next: 0,
             role,
-            inline,
+            inline_depth,
             inline_budget: page.bytes().len(),
         });
         if let Err(e) = page.verify_count() {
@@ -331,14 +333,14 @@ impl<'a> Walk<'a> {
 
     fn enter(&mut self, pgid: u64, role: Role) -> Result<()> {
         let page = self.snapshot.page(pgid)?;
-        let shared = |page| Error::page(page, Damage::Shared);
+        let shared_error = |page| Error::page(page, Damage::Shared);
         if !self.stats.reached.insert(pgid) {
-            return Err(shared(pgid));
+            return Err(shared_error(pgid));
         }
         let overflow = u64::from(page.overflow());
         let mut rest = pgid + 1..=pgid + overflow;
         // Stop here: many runs that each claim the rest of the file would take quadratic time.
-        let twice = rest.find(|&next| !self.stats.reached.insert(next));
+        let shared_page = rest.find(|&next| !self.stats.reached.insert(next));
         let used = page.used().unwrap_or(0) as u64;
         let totals = self.totals_mut();
         if page.is_leaf() {
@@ -348,8 +350,8 @@ impl<'a> Walk<'a> {
         }
         totals.overflow = totals.overflow.saturating_add(overflow);
         totals.used += used;
-        if let Some(twice) = twice {
-            self.record_damage(shared(twice));
+        if let Some(shared_page) = shared_page {
+            self.record_damage(shared_error(shared_page));
         }
         self.push(page, role, 0);
         Ok(())

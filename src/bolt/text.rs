@@ -14,13 +14,13 @@ pub fn escaped_head(key: &[u8]) -> usize {
 pub fn is_text(key: &[u8]) -> bool {
     // The loop is branchless. The only control characters outside ASCII are C1: 0xC2 followed by a
     // byte below 0xA0.
-    let mut control = false;
-    let mut before = 0;
+    let mut has_control = false;
+    let mut previous = 0;
     for &b in key {
-        control |= (b < 0x20) | (b == 0x7f) | ((before == 0xc2) & (b < 0xa0));
-        before = b;
+        has_control |= (b < 0x20) | (b == 0x7f) | ((previous == 0xc2) & (b < 0xa0));
+        previous = b;
     }
-    !control && !key.is_empty() && std::str::from_utf8(key).is_ok()
+    !has_control && !key.is_empty() && std::str::from_utf8(key).is_ok()
 }
 
 /// Returns true if at least three quarters of the key's bytes are text. Keys with the length of an
@@ -30,11 +30,11 @@ pub fn is_mostly_text(key: &[u8]) -> bool {
         return false;
     }
     let characters = key.utf8_chunks().flat_map(|chunk| chunk.valid().chars());
-    let text: usize = characters
+    let text_bytes: usize = characters
         .filter(|c| !c.is_control())
         .map(char::len_utf8)
         .sum();
-    text > 0 && text >= key.len() - key.len() / 4
+    text_bytes > 0 && text_bytes >= key.len() - key.len() / 4
 }
 
 /// Appends a key, escaping its first `head` bytes, bytes that are always escaped, and non-text

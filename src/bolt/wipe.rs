@@ -16,7 +16,7 @@ use super::edit::Changes;
 use super::error::{Error, Result};
 use super::file::Disk;
 use super::meta::{Meta, other_slot};
-use super::page::{HEADER, Page};
+use super::page::Page;
 use super::pageset::PageSet;
 use super::snapshot::Snapshot;
 use super::writer::{CommitError, CommitOptions, Committed, commit};
@@ -29,12 +29,12 @@ const CHUNK: usize = 1 << 20;
 
 static ZEROS: [u8; CHUNK] = [0; CHUNK];
 
-/// The amount of non-zero data in a database that nothing refers to.
+/// The non-zero data in a database that nothing refers to. The two fields have different units.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Unused {
-    /// Bytes of non-zero free pages, and of data past the high-water mark.
+    /// In bytes: the total size of the non-zero pages that are free or past the high-water mark.
     pub free: u64,
-    /// Number of pages in use that have non-zero bytes after or between their elements.
+    /// In pages: the number of pages in use with non-zero bytes after or between their elements.
     pub slack: u64,
 }
 
@@ -54,7 +54,7 @@ impl Unused {
         let free = report.free.as_deref().cloned().unwrap_or_default();
         let ranges = unused_ranges(&free, snapshot.meta(), len);
         let mut unused = Unused::default();
-        let mut done = scan_nonzero(disk, &ranges, tick, &mut |_, part| {
+        let mut scanned_bytes = scan_nonzero(disk, &ranges, tick, &mut |_, part| {
             let pages = part.chunks(snapshot.page_size());
             unused.free += pages
                 .filter(|page| !is_zero(page))
@@ -67,36 +67,36 @@ impl Unused {
             let kind = finding.kind;
             kind == Kind::Gaps || kind == Kind::BucketValue
         });
-        let mut slack: HashSet<u64> = unpacked.filter_map(|finding| finding.pgid).collect();
-        let mut next = 0;
-        while let Some(pgid) = report.reachable.next_from(next) {
+        let mut slack_pages: HashSet<u64> = unpacked.filter_map(|finding| finding.pgid).collect();
+        let mut next_pgid = 0;
+        while let Some(pgid) = report.reachable.next_from(next_pgid) {
             let page = snapshot.page(pgid)?;
             if has_slack(&page)? {
-                slack.insert(pgid);
+                slack_pages.insert(pgid);
             }
-            next = pgid + 1 + u64::from(page.overflow());
-            done += page.bytes().len() as u64;
-            tick(done);
+            next_pgid = pgid + 1 + u64::from(page.overflow());
+            scanned_bytes += page.bytes().len() as u64;
+            tick(scanned_bytes);
         }
-        unused.slack = slack.len() as u64;
+        unused.slack = slack_pages.len() as u64;
         Ok(unused)
     }
 }
 
 /// Returns true if `page` has non-zero bytes after or between its elements.
 fn has_slack(page: &Page<'_>) -> Result<bool> {
-    let used = page.used()?;
-    let mut content = HEADER + HEADER * page.count();
+    let data_end = page.used()?;
+    let mut content_bytes = page.headers_end();
     for index in 0..page.count() {
-        content += if page.is_leaf() {
+        content_bytes += if page.is_leaf() {
             let element = page.leaf(index)?;
             element.key.len() + element.value.len()
         } else {
             page.child(index)?.key.len()
         };
     }
-    let padding = page.bytes().get(used..).unwrap_or_default();
-    Ok(content != used || !is_zero(padding))
+    let padding = page.bytes().get(data_end..).unwrap_or_default();
+    Ok(content_bytes != data_end || !is_zero(padding))
 }
 
 fn is_zero(bytes: &[u8]) -> bool {
@@ -108,13 +108,13 @@ fn is_zero(bytes: &[u8]) -> bool {
 
 /// Returns the byte ranges of `free`, and of the data past the high-water mark up to `len`.
 fn unused_ranges(free: &PageSet, meta: &Meta, len: u64) -> Vec<Range<u64>> {
-    let size = u64::from(meta.page_size);
+    let page_size = u64::from(meta.page_size);
     let hwm = meta.hwm;
     let runs = free.runs().map(|(first, count)| first..first + count);
     let mut ranges: Vec<_> = runs
-        .map(|pages| pages.start * size..(pages.end * size).min(len))
+        .map(|pages| pages.start * page_size..(pages.end * page_size).min(len))
         .collect();
-    ranges.push(hwm.saturating_mul(size)..len);
+    ranges.push(hwm.saturating_mul(page_size)..len);
     ranges.retain(|range| !range.is_empty());
     ranges
 }
@@ -136,58 +136,58 @@ pub fn renew(
     commit(disk, base, None, changes, &CommitOptions::proven_by(report))
 }
 
-/// Zeroes everything unused by the state `done`, which [`renew`] has committed. Returns the number
-/// of bytes overwritten. `tick` is called with the number of bytes scanned.
+/// Zeroes everything that is unused in `committed`, the result of [`renew`]. Returns the number of
+/// bytes overwritten. `tick` is called with the number of bytes scanned.
 ///
 /// # Errors
-/// Any I/O error. The state `done` is then intact, but the wipe is incomplete.
+/// Any I/O error. The state `committed` is then intact, but the wipe is incomplete.
 pub fn overwrite(
     disk: &dyn Disk,
     base: &Snapshot,
     report: &Report,
-    done: &Committed,
+    committed: &Committed,
     tick: &mut dyn FnMut(u64),
 ) -> Result<u64> {
-    let writing = |e| Error::io("overwrite what is not in use", e);
+    let io_error = |e| Error::io("overwrite what is not in use", e);
     // Replace the previous meta page, so that nothing refers to the old pages.
     let older = Meta {
-        txid: done.meta.txid.saturating_sub(1),
-        ..done.meta
+        txid: committed.meta.txid.saturating_sub(1),
+        ..committed.meta
     };
-    let slot = other_slot(done.slot);
+    let slot = other_slot(committed.slot);
     let offset = u64::from(slot) * base.page_size() as u64;
     disk.write_all_at(&older.to_page(slot), offset)
-        .map_err(writing)?;
-    disk.sync().map_err(writing)?;
+        .map_err(io_error)?;
+    disk.sync().map_err(io_error)?;
 
     // If no freelist is stored, the commit reused no free page.
-    let mut free = done
+    let mut free = committed
         .free
         .as_ref()
         .or(report.free.as_ref())
         .map(|free| PageSet::clone(free))
         .unwrap_or_default();
-    for (first, count) in done.pages().runs() {
+    for (first, count) in committed.pages().runs() {
         free.remove_run(first, count);
     }
-    let len = disk.size().map_err(writing)?;
-    let mut overwritten = 0;
+    let len = disk.size().map_err(io_error)?;
+    let mut overwritten_bytes = 0;
     // Holes and already zeroed ranges are left alone.
     scan_nonzero(
         disk,
-        &unused_ranges(&free, &done.meta, len),
+        &unused_ranges(&free, &committed.meta, len),
         tick,
         &mut |at, part| {
-            overwritten += part.len() as u64;
+            overwritten_bytes += part.len() as u64;
             disk.write_all_at(&ZEROS[..part.len()], at)
         },
     )
-    .map_err(writing)?;
-    disk.sync().map_err(writing)?;
-    Ok(overwritten)
+    .map_err(io_error)?;
+    disk.sync().map_err(io_error)?;
+    Ok(overwritten_bytes)
 }
 
-/// Reads these ranges of `disk` in chunks, and calls `found` with each non-zero chunk and its
+/// Reads these ranges of `disk` in chunks, and calls `on_nonzero` with each non-zero chunk and its
 /// offset. Returns the number of bytes read.
 ///
 /// Avoids the memory map, which cannot read a hole on a full tmpfs.
@@ -195,22 +195,22 @@ fn scan_nonzero(
     disk: &dyn Disk,
     ranges: &[Range<u64>],
     tick: &mut dyn FnMut(u64),
-    found: &mut dyn FnMut(u64, &[u8]) -> io::Result<()>,
+    on_nonzero: &mut dyn FnMut(u64, &[u8]) -> io::Result<()>,
 ) -> io::Result<u64> {
     let mut buffer = vec![0; CHUNK];
-    let mut done = 0;
+    let mut scanned_bytes = 0;
     for range in ranges {
         let mut at = range.start;
         while at < range.end {
             let part = &mut buffer[..(range.end - at).min(CHUNK as u64) as usize];
             disk.read_exact_at(part, at)?;
             if !is_zero(part) {
-                found(at, part)?;
+                on_nonzero(at, part)?;
             }
             at += part.len() as u64;
-            done += part.len() as u64;
-            tick(done);
+            scanned_bytes += part.len() as u64;
+            tick(scanned_bytes);
         }
     }
-    Ok(done)
+    Ok(scanned_bytes)
 }

@@ -61,13 +61,13 @@ impl Walker<'_, '_> {
         let Some(bucket) = self.buckets.last_mut() else {
             return;
         };
-        if bucket.leaf_level == 0 {
-            bucket.leaf_level = level;
-            if bucket.split {
-                bucket.leaf_level = *self.leaf_levels.entry(bucket.root).or_insert(level);
-            }
-        }
-        let first = bucket.leaf_level;
+        let first = match bucket.leaf_level {
+            Some(first) => first,
+            // An earlier task of this thread may have met a leaf of the same bucket.
+            None if bucket.split => *self.leaf_levels.entry(bucket.root).or_insert(level),
+            None => level,
+        };
+        bucket.leaf_level = Some(first);
         if first != level && !bucket.uneven {
             bucket.uneven = true;
             self.report(Kind::UnevenDepth, pgid, || {
@@ -103,16 +103,18 @@ fn bucket_place(buckets: &[BucketFrame<'_>]) -> Place {
     /// Bytes of a path after which only `SHORT_NAME` bytes of each further name are kept.
     const MAX_PATH: usize = 1 << 20;
     const SHORT_NAME: usize = 64;
-    let mut bytes = 0;
-    let kept = buckets.iter().skip(1).map(|bucket| {
-        let limit = if bytes < MAX_PATH {
+    let mut path = Vec::with_capacity(buckets.len());
+    let mut path_bytes = 0;
+    // The first bucket is the root bucket, which has no name.
+    for bucket in buckets.iter().skip(1) {
+        let limit = if path_bytes < MAX_PATH {
             MAX_NAME
         } else {
             SHORT_NAME
         };
         let name = bucket.name.get(..limit).unwrap_or(bucket.name);
-        bytes += name.len();
-        name.to_vec()
-    });
-    Place::Bucket(kept.collect())
+        path_bytes += name.len();
+        path.push(name.to_vec());
+    }
+    Place::Bucket(path)
 }

@@ -14,8 +14,8 @@ use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::Snapshot;
 
 /// Checks the state `now`, which a transaction produced from `base`. `known` holds the pages
-/// reachable in `base`, which must have passed a check. `new` is the number of pages that the
-/// transaction wrote. Reads only pages that the two states do not share.
+/// reachable in `base`, which must have passed a check. `pages_written` is the number of pages that
+/// the transaction wrote. Reads only pages that the two states do not share.
 ///
 /// # Returns
 /// The pages reachable in `now`.
@@ -26,9 +26,9 @@ pub fn check_changed(
     now: &Snapshot,
     base: &Snapshot,
     known: &PageSet,
-    new: u64,
+    pages_written: u64,
 ) -> Result<PageSet, String> {
-    check(now, base, known, None, new)
+    check(now, base, known, None, pages_written)
 }
 
 /// Like [`check_changed`], with the `report` of the check that found `base` sound. Faster, because
@@ -40,14 +40,14 @@ pub fn check_changed_since(
     now: &Snapshot,
     base: &Snapshot,
     report: &Report,
-    new: u64,
+    pages_written: u64,
 ) -> Result<PageSet, String> {
     let proof = report
         .free
         .as_ref()
         .filter(|free| free.applies_to(base.meta()));
     let leaves = proof.map(FreePages::plain_leaves);
-    check(now, base, &report.reachable, leaves, new)
+    check(now, base, &report.reachable, leaves, pages_written)
 }
 
 fn check(
@@ -55,31 +55,37 @@ fn check(
     base: &Snapshot,
     known: &PageSet,
     leaves_of_base: Option<&PageSet>,
-    new: u64,
+    pages_written: u64,
 ) -> Result<PageSet, String> {
     let mut findings = Findings::default();
     let list = StoredFreelist::read(now, &mut findings);
     fail_on_error(&findings)?;
-    let threads = if new < MIN_PAGES_FOR_THREADS {
+    let threads = if pages_written < MIN_PAGES_FOR_THREADS {
         1
     } else {
         cpu_count()
     };
     let in_now = walk(now, &list, known, None, threads)?;
     let no_list = StoredFreelist::default();
-    let in_base = walk(base, &no_list, &in_now.known, leaves_of_base, threads)?;
+    let in_base = walk(
+        base,
+        &no_list,
+        &in_now.skipped_roots,
+        leaves_of_base,
+        threads,
+    )?;
     // The walk of `base` stops at the subtrees that `now` keeps. If it misses one, that one lies
     // inside another, and `now` reaches it twice: directly, and through the other.
-    let twice = difference(&in_now.known, &in_base.known);
+    let twice = difference(&in_now.skipped_roots, &in_base.skipped_roots);
     if !twice.is_empty() {
         return Err(format!("used in two places: {}", show_pages(&twice)));
     }
     // Below the kept subtrees nothing has changed. Above them, new pages replace the old ones.
     let mut used = known.clone();
-    for (first, pages) in in_base.all.runs() {
+    for (first, pages) in in_base.pages.runs() {
         used.remove_run(first, pages);
     }
-    used.extend(in_now.all.iter());
+    used.extend(in_now.pages.iter());
     if list.listed.intersects(&used) {
         let in_use = list.listed.iter().filter(|&pgid| used.contains(pgid));
         let free: PageSet = in_use.collect();
@@ -90,9 +96,9 @@ fn check(
 
 /// The pages that a walk has reached.
 struct Reached {
-    all: PageSet,
+    pages: PageSet,
     /// The pages at which the walk stopped, because they were known.
-    known: PageSet,
+    skipped_roots: PageSet,
 }
 
 /// Walks the tree of `snapshot`, stopping at pages in `known`.
@@ -103,20 +109,20 @@ fn walk(
     checked_leaves: Option<&PageSet>,
     threads: usize,
 ) -> Result<Reached, String> {
-    let context = || WalkContext {
+    let new_context = || WalkContext {
         checked_leaves,
         ..WalkContext::skipping(snapshot, list, Some(known))
     };
-    let mut walked = context();
-    if threads == 1 || walk_in_parallel(&walked, threads, &mut |_| {}).is_none() {
-        walked = context();
-        let mut walker = Walker::new(&walked);
+    let mut context = new_context();
+    if threads == 1 || walk_in_parallel(&context, threads, &mut |_| {}).is_none() {
+        context = new_context();
+        let mut walker = Walker::new(&context);
         walk_serially(&mut walker, &mut |_| {});
         fail_on_error(&walker.findings)?;
     }
     Ok(Reached {
-        all: walked.reached_pages.to_set(),
-        known: walked.reached_checked_roots.to_set(),
+        pages: context.reached_pages.to_set(),
+        skipped_roots: context.reached_checked_roots.to_set(),
     })
 }
 

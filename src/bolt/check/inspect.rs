@@ -7,7 +7,10 @@ use std::ops::Range;
 
 use crate::bolt::error::{Error, Result};
 use crate::bolt::limits::{MAX_ELEMENT, MAX_KEY};
-use crate::bolt::page::{BUCKET_FLAG, HEADER, MAX_COUNT, Page};
+use crate::bolt::page::{BUCKET_FLAG, MAX_COUNT, Page, element_offset};
+
+/// Bytes after the last item of a run that are verified to be zero.
+const CHECKED_PADDING: usize = 64;
 
 /// The layout of a page's data area.
 struct Layout {
@@ -37,9 +40,9 @@ struct Scan<'a> {
     /// A key with unknown flags, and the flags.
     unknown_flags: Option<(&'a [u8], u32)>,
     /// A key whose item ends too far from its header.
-    too_far: Option<&'a [u8]>,
+    too_far_key: Option<&'a [u8]>,
     /// A plain key that is too long.
-    too_long: Option<&'a [u8]>,
+    too_long_key: Option<&'a [u8]>,
 }
 
 /// An element of a leaf or branch page.
@@ -130,20 +133,20 @@ impl<'a> Walker<'_, 'a> {
 
     /// Reads all elements, and reports those that cannot be read.
     fn scan(&mut self, page: &Page<'a>) -> Scan<'a> {
-        let floor = HEADER + HEADER * page.count();
+        let data_start = page.headers_end();
         let mut scan = Scan {
             layout: Layout {
-                next: floor,
+                next: data_start,
                 packed: true,
-                used: floor,
+                used: data_start,
             },
             keys: Keys::default(),
             buckets: 0,
             plain_keys: 0,
             broken: false,
             unknown_flags: None,
-            too_far: None,
-            too_long: None,
+            too_far_key: None,
+            too_long_key: None,
         };
         for index in 0..page.count() {
             let Item { key, len, flags } = match read_item(page, index) {
@@ -159,7 +162,7 @@ impl<'a> Walker<'_, 'a> {
                 Some(_) => {
                     scan.plain_keys += 1;
                     if key.len() > MAX_KEY {
-                        scan.too_long = Some(key);
+                        scan.too_long_key = Some(key);
                     }
                 }
                 None => {}
@@ -169,8 +172,8 @@ impl<'a> Walker<'_, 'a> {
             }
             let start = offset_in(page, key);
             scan.layout.add_item(start, len);
-            if start + len - (HEADER + HEADER * index) > MAX_ELEMENT {
-                scan.too_far = Some(key);
+            if start + len - element_offset(index) > MAX_ELEMENT {
+                scan.too_far_key = Some(key);
             }
             scan.keys.add(index, key);
         }
@@ -188,13 +191,13 @@ impl<'a> Walker<'_, 'a> {
                 format!("page {pgid}: {key} has flags {flags:#x}, bbolt knows only 0 and 1")
             });
         }
-        if let Some(key) = scan.too_far {
+        if let Some(key) = scan.too_far_key {
             self.report(Kind::Oversize, pgid, || {
                 let key = show_key(key);
                 format!("page {pgid}: {key} reaches past 2 GiB; bbolt fails when it reads it")
             });
         }
-        if let Some(key) = scan.too_long {
+        if let Some(key) = scan.too_long_key {
             self.report(Kind::Oversize, pgid, || {
                 let name = show_key(key);
                 let len = key.len();
@@ -277,7 +280,7 @@ impl<'a> Walker<'_, 'a> {
                 )
             });
         }
-        if let Some(index) = keys.empty {
+        if let Some(index) = keys.empty_index {
             self.report(Kind::EmptyKey, pgid, || {
                 format!("page {pgid} has an empty key (element {index}); bbolt's next write fails")
             });
@@ -343,7 +346,7 @@ impl<'a> Walker<'_, 'a> {
         // Nothing is stored there, so every writer leaves zeros. (Reading all of it would cost more
         // than the rest of the check. A shortened value shows right after its end.)
         let padding = page.bytes().get(used..).unwrap_or_default();
-        if padding.iter().take(64).any(|&b| b != 0) {
+        if padding.iter().take(CHECKED_PADDING).any(|&b| b != 0) {
             self.report(Kind::Gaps, pgid, || {
                 format!(
                     "page {pgid} has data after its last item: a size on it may have been \
@@ -393,7 +396,8 @@ struct Keys<'a> {
     /// The greatest key. Differs from `last` only on an unsorted page.
     highest: Option<&'a [u8]>,
     /// Index of an empty key.
-    empty: Option<usize>,
+    empty_index: Option<usize>,
+    /// Number of keys that are not greater than the previous key.
     out_of_order: usize,
     /// The first key that is out of order.
     offender: Option<Offender<'a>>,
@@ -422,7 +426,7 @@ impl<'a> Keys<'a> {
             None => self.first = Some(key),
         }
         if key.is_empty() {
-            self.empty = Some(index);
+            self.empty_index = Some(index);
         }
         self.last = Some(key);
         if self.out_of_order == 0 || self.highest.is_none_or(|h| h < key) {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use super::atomic_set::AtomicPageSet;
 use super::report::{DescribeTrailing, Findings, Kind, Place, show_pages};
 use crate::bolt::meta::{Meta, NO_FREELIST, other_slot};
-use crate::bolt::page::{Header, META};
+use crate::bolt::page::{FIRST_DATA_PAGE, Header, META};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
 
@@ -102,7 +102,7 @@ impl StoredFreelist {
             });
             return list;
         }
-        if (2..pages).contains(&pgid) {
+        if (FIRST_DATA_PAGE..pages).contains(&pgid) {
             list.run = pgid..pgid + 1;
         }
         let ids = snapshot
@@ -126,15 +126,15 @@ impl StoredFreelist {
         list.run = pgid..pgid + 1 + u64::from(header.overflow);
         let mut invalid = InvalidIds::default();
         for id in ids {
-            if id < 2 || id >= hwm {
+            if id < FIRST_DATA_PAGE || id >= hwm {
                 invalid.outside += 1;
                 invalid.first_outside = invalid.first_outside.or(Some(id));
             } else if id >= pages {
                 // The page is missing because the file is truncated, which has its own finding.
             } else if !list.listed.insert(id) {
-                invalid.twice.insert(id);
+                invalid.duplicates.insert(id);
             } else if list.run.contains(&id) {
-                invalid.own.insert(id);
+                invalid.own_pages.insert(id);
             }
         }
         invalid.report(pgid, hwm, findings);
@@ -149,9 +149,9 @@ struct InvalidIds {
     outside: u64,
     first_outside: Option<u64>,
     /// Pages that are listed more than once.
-    twice: PageSet,
+    duplicates: PageSet,
     /// Listed pages that hold the freelist itself.
-    own: PageSet,
+    own_pages: PageSet,
 }
 
 impl InvalidIds {
@@ -160,8 +160,8 @@ impl InvalidIds {
         let InvalidIds {
             outside,
             first_outside,
-            twice,
-            own,
+            duplicates,
+            own_pages,
         } = self;
         let mut add =
             |kind, text: String| findings.add(kind, || (Place::Freelist, Some(pgid), text));
@@ -174,16 +174,19 @@ impl InvalidIds {
             );
             add(Kind::FreelistRange, text);
         }
-        if !twice.is_empty() {
+        if !duplicates.is_empty() {
             let text = format!(
                 "page {pgid} lists pages more than once: {}; bbolt's next writes would put two \
                  things in one place",
-                show_pages(twice)
+                show_pages(duplicates)
             );
             add(Kind::FreelistTwice, text);
         }
-        if !own.is_empty() {
-            let text = format!("page {pgid} lists pages of its own: {}", show_pages(own));
+        if !own_pages.is_empty() {
+            let text = format!(
+                "page {pgid} lists pages of its own: {}",
+                show_pages(own_pages)
+            );
             add(Kind::FreelistLive, text);
         }
     }

@@ -266,7 +266,9 @@ impl fmt::Display for Finding {
 pub struct Findings {
     kept: Vec<Finding>,
     name_bytes: usize,
+    /// Number of findings, indexed by [`Severity`].
     counts: [u64; 3],
+    /// Number of findings in `kept`, indexed likewise.
     kept_counts: [usize; 3],
     condemns_freelist: bool,
     hides_pages: bool,
@@ -285,7 +287,7 @@ impl Findings {
         self.condemns_freelist |= kind.condemns_freelist();
         self.hides_pages |= kind.hides_pages();
         self.shares_pages |= kind.shares_pages();
-        if self.kept_counts[rank] >= KEPT || self.name_bytes >= MAX_NAME_BYTES {
+        if self.is_full(kind.severity()) {
             return;
         }
         let (place, pgid, text) = describe();

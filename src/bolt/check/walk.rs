@@ -11,7 +11,7 @@ use super::preflight::WalkContext;
 use super::report::{Counts, Findings, Kind, Place, show_key};
 use crate::bolt::bucket::{BUCKET_HEADER, BucketRef, inline_page};
 use crate::bolt::error::{Damage, Error};
-use crate::bolt::page::{Element, Header, Page};
+use crate::bolt::page::{Element, FIRST_DATA_PAGE, Header, Page};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::MAX_LEVELS;
 
@@ -41,8 +41,8 @@ pub(super) struct BucketFrame<'a> {
     pub(super) root: u64,
     /// Nesting depth: 0 for the root bucket.
     pub(super) depth: u64,
-    /// Level of the first leaf that was met, 0 before that.
-    pub(super) leaf_level: u32,
+    /// Level of the first leaf that was met.
+    pub(super) leaf_level: Option<u32>,
     /// A leaf at another level was reported.
     pub(super) uneven: bool,
     /// Nesting depth counted from the outermost inline bucket; 0 outside of inline buckets.
@@ -133,7 +133,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             name: &[],
             root,
             depth: 0,
-            leaf_level: 0,
+            leaf_level: None,
             uneven: false,
             inline_depth: 0,
             split: false,
@@ -258,7 +258,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             name: element.key,
             root: at.as_ref().map_or(0, |at| at.root),
             depth: outer.depth + 1,
-            leaf_level: 0,
+            leaf_level: None,
             uneven: false,
             inline_depth: outer.inline_depth,
             split: false,
@@ -373,7 +373,7 @@ impl<'g, 'a> Walker<'g, 'a> {
     /// Returns true if the run was pushed.
     fn enter(&mut self, pgid: u64, bounds: Bounds<'a>) -> bool {
         let hwm = self.context.snapshot.meta().hwm;
-        if pgid < 2 || pgid >= hwm {
+        if pgid < FIRST_DATA_PAGE || pgid >= hwm {
             self.record_dangling(pgid, hwm);
             return self.report_lost_page(
                 pgid,

@@ -14,6 +14,7 @@ use crate::bolt::error::{Error, Limit, Result};
 use crate::bolt::file::Disk;
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::meta::{Meta, Metas, other_slot};
+use crate::bolt::page::FIRST_DATA_PAGE;
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
 use crate::bolt::writer::{CommitError, Shape, TruncationProbe, write_from};
 
@@ -37,23 +38,31 @@ pub fn compact_in_place(
         let text = "only the newest state can be compacted in place".to_owned();
         return Err(Error::Contradiction(text).into());
     }
-    let mut first = base.meta().hwm;
-    let mut current = relocate(disk, base, first, fill, each)?;
+    let mut copy_start = base.meta().hwm;
+    let mut current = relocate(disk, base, copy_start, fill, each)?;
     let txid = current.meta().txid;
     let mut finish = || -> Result<Meta, CommitError> {
-        // The copy at page 2 must end before the current one starts. The tree has the pages from
-        // `first` up to the freelist, and the meta pages and an empty freelist take three more.
-        while current.meta().freelist - first + 3 > first {
-            first = current.meta().hwm;
-            current = relocate(disk, &current, first, fill, each)?;
+        while !has_room_before(current.meta(), copy_start) {
+            copy_start = current.meta().hwm;
+            current = relocate(disk, &current, copy_start, fill, each)?;
         }
-        let done = *relocate(disk, &current, 2, fill, each)?.meta();
-        let truncating = |e| Error::io("truncate the file", e);
-        disk.set_len(needed_len(&done)?).map_err(truncating)?;
-        disk.sync().map_err(truncating)?;
-        Ok(done)
+        let final_meta = *relocate(disk, &current, FIRST_DATA_PAGE, fill, each)?.meta();
+        let truncate_error = |e| Error::io("truncate the file", e);
+        disk.set_len(needed_len(&final_meta)?)
+            .map_err(truncate_error)?;
+        disk.sync().map_err(truncate_error)?;
+        Ok(final_meta)
     };
     finish().map_err(|e| e.after_commit(txid))
+}
+
+/// Returns true if another copy of the state `meta` fits between the meta pages and `copy_start`,
+/// the page at which the current copy starts.
+fn has_room_before(meta: &Meta, copy_start: u64) -> bool {
+    const EMPTY_FREELIST_PAGES: u64 = 1;
+    // The freelist directly follows the tree.
+    let tree_pages = meta.freelist - copy_start;
+    FIRST_DATA_PAGE + tree_pages + EMPTY_FREELIST_PAGES <= copy_start
 }
 
 /// Returns the file length in bytes that this state needs.
@@ -62,17 +71,17 @@ fn needed_len(meta: &Meta) -> Result<u64> {
     Ok(in_use.max(MIN_FILE))
 }
 
-/// Writes the content of `source` to unused pages starting at `first`, and makes the copy the only
-/// state of the file.
+/// Writes the content of `source` to unused pages starting at `first_page`, and makes the copy the
+/// only state of the file.
 fn relocate(
     disk: &dyn Disk,
     source: &Snapshot,
-    first: u64,
+    first_page: u64,
     fill: u8,
     each: &mut dyn FnMut(),
 ) -> Result<Snapshot, CommitError> {
     let size = || disk.size().map_err(|e| Error::io("read the length", e));
-    let before = size()?;
+    let old_len = size()?;
     let slot = other_slot(source.slot());
     let mut write = || -> Result<Meta, CommitError> {
         let shape = Shape {
@@ -81,30 +90,30 @@ fn relocate(
             fill,
         };
         let content = content(source.root());
-        let (meta, probes) = write_from(disk, shape, first, content, each)?;
+        let (meta, probes) = write_from(disk, shape, first_page, content, each)?;
         let need = needed_len(&meta)?;
         if size()? < need {
-            let growing = |e| Error::io(format!("grow the file to {need} bytes"), e);
-            disk.set_len(need).map_err(growing)?;
+            let grow_error = |e| Error::io(format!("grow the file to {need} bytes"), e);
+            disk.set_len(need).map_err(grow_error)?;
         }
-        let syncing = |e| Error::io("make the new pages durable (sync)", e);
-        disk.sync().map_err(syncing)?;
+        let sync_error = |e| Error::io("make the new pages durable (sync)", e);
+        disk.sync().map_err(sync_error)?;
         verify_unchanged(disk, source, &probes)?;
         Ok(meta)
     };
     let meta = write().inspect_err(|_| {
         // Remove the appended pages. Nothing refers to them, so a failure only costs space.
         let is_untruncated = source.map().cut().is_none();
-        if is_untruncated && disk.size().is_ok_and(|size| size > before) {
-            let _ = disk.set_len(before);
+        if is_untruncated && disk.size().is_ok_and(|size| size > old_len) {
+            let _ = disk.set_len(old_len);
         }
     })?;
-    let unknown = |why| CommitError::Unknown {
+    let unknown_outcome = |why| CommitError::Unknown {
         why,
         shows: None,
         txid: meta.txid,
     };
-    write_meta(disk, meta, slot).map_err(unknown)?;
+    write_meta(disk, meta, slot).map_err(unknown_outcome)?;
     let renew = || -> Result<Snapshot> {
         let older = Meta {
             txid: meta.txid - 1,
@@ -120,21 +129,22 @@ fn relocate(
 /// Returns the next transaction ID. Its parity selects the meta slot, which must differ from the
 /// slot of `source`.
 fn next_transaction(source: &Snapshot) -> Result<u64> {
-    let next = source
+    let after_next = source
         .meta()
         .txid
         .checked_add(2)
         .ok_or(Error::Limit(Limit::Transactions))?;
-    let is_free = |txid: u64| txid % 2 != u64::from(source.slot());
-    Ok(if is_free(next - 1) { next - 1 } else { next })
+    let next = after_next - 1;
+    let overwrites_source = next % 2 == u64::from(source.slot());
+    Ok(if overwrites_source { after_next } else { next })
 }
 
 fn write_meta(disk: &dyn Disk, meta: Meta, slot: u8) -> Result<()> {
-    let writing = |e| Error::io(format!("write meta page {slot}"), e);
+    let write_error = |e| Error::io(format!("write meta page {slot}"), e);
     let offset = u64::from(slot) * u64::from(meta.page_size);
     disk.write_all_at(&meta.to_page(slot), offset)
         .and_then(|()| disk.sync())
-        .map_err(writing)
+        .map_err(write_error)
 }
 
 /// Verifies that no other program has modified or truncated the file, so the data read is valid.
@@ -145,6 +155,7 @@ fn verify_unchanged(
 ) -> Result<(), CommitError> {
     let map = disk.map().map_err(|e| Error::io("map the file", e))?;
     let is_same = Metas::find(&map).is_ok_and(|metas| metas == *source.metas());
+    // The loss count starts at 0, so this covers every loss since the file was mapped.
     let mut is_truncated = source.map().has_lost_since(0);
     for probe in probes {
         is_truncated |= !probe.is_intact(disk)?;

@@ -23,7 +23,7 @@ pub struct Watch {
     /// Descriptor of the mapped file, or [`NO_FILE`].
     pub file: AtomicI32,
     /// Number of bytes that this file must have.
-    needed: AtomicUsize,
+    min_file_len: AtomicUsize,
     /// Length of the prefix that is still readable, apart from `unreadable`. Only decreases.
     pub intact_len: AtomicUsize,
     /// Number of recorded losses. Incremented after the loss itself is stored.
@@ -50,12 +50,12 @@ pub const NO_FILE: i32 = -1;
 static FIRST: OnceLock<&Watch> = OnceLock::new();
 
 impl Watch {
-    /// Registers the map `bytes`, which requires `file` to have at least `needed` bytes.
-    pub fn start(bytes: &[u8], file: &File, needed: usize) -> &'static Watch {
+    /// Registers the map `bytes`, which requires `file` to have at least `min_file_len` bytes.
+    pub fn start(bytes: &[u8], file: &File, min_file_len: usize) -> &'static Watch {
         let watch = Watch::claim();
         watch.len.store(bytes.len(), Ordering::SeqCst);
         watch.file.store(file.as_raw_fd(), Ordering::SeqCst);
-        watch.needed.store(needed, Ordering::SeqCst);
+        watch.min_file_len.store(min_file_len, Ordering::SeqCst);
         watch.intact_len.store(bytes.len(), Ordering::SeqCst);
         watch.losses.store(0, Ordering::SeqCst);
         for page in &watch.unreadable {
@@ -81,7 +81,7 @@ impl Watch {
             start: AtomicUsize::new(CLAIMED),
             len: AtomicUsize::new(0),
             file: AtomicI32::new(NO_FILE),
-            needed: AtomicUsize::new(0),
+            min_file_len: AtomicUsize::new(0),
             intact_len: AtomicUsize::new(0),
             losses: AtomicUsize::new(0),
             unreadable: [const { AtomicUsize::new(0) }; MAX_UNREADABLE],
@@ -106,13 +106,13 @@ impl Watch {
     }
 
     /// Returns the number of bytes that the file must have.
-    pub fn needed(&self) -> usize {
-        self.needed.load(Ordering::SeqCst)
+    pub fn min_file_len(&self) -> usize {
+        self.min_file_len.load(Ordering::SeqCst)
     }
 
     /// Returns true if a file length of `len` bytes means that the file was truncated.
     pub fn is_truncated(&self, len: usize) -> bool {
-        len < self.needed()
+        len < self.min_file_len()
     }
 
     /// Records that the file currently has `len` bytes.

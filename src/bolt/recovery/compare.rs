@@ -15,6 +15,9 @@ const MAX_LISTED: usize = 1000;
 /// Maximum number of names in a listed path.
 const MAX_DEPTH: usize = 64;
 
+/// Index of the root bucket in [`Comparison::buckets`]. The root bucket is its own parent.
+const ROOT_BUCKET: usize = 0;
+
 /// One step through two versions of a bucket.
 pub(super) enum Pair<'a> {
     /// A subtree that both versions share.
@@ -83,8 +86,8 @@ pub(super) struct Comparison<'a> {
     new: Side<'a>,
     /// The buckets that were found to differ; the root bucket is the first.
     buckets: Vec<BucketPair<'a>>,
-    /// Number of buckets that were started.
-    started: usize,
+    /// Number of buckets that were started. The last of them is the current bucket.
+    started_count: usize,
 }
 
 impl<'a> Comparison<'a> {
@@ -96,7 +99,7 @@ impl<'a> Comparison<'a> {
             opened: PageSet::new(),
         };
         let root = BucketPair {
-            parent: 0,
+            parent: ROOT_BUCKET,
             name: &[],
             old: pages.page(old_root).ok(),
             new: pages.page(new.meta().root).ok(),
@@ -107,14 +110,14 @@ impl<'a> Comparison<'a> {
             old: side(),
             new: side(),
             buckets: if differs { vec![root] } else { Vec::new() },
-            started: 0,
+            started_count: 0,
         }
     }
 
     /// Moves on to the next bucket, whose pairs [`next_pair`](Self::next_pair) then returns.
     pub fn next_bucket(&mut self) -> Option<BucketPair<'a>> {
-        let bucket = *self.buckets.get(self.started)?;
-        self.started += 1;
+        let bucket = *self.buckets.get(self.started_count)?;
+        self.started_count += 1;
         self.old.start(&self.pages, bucket.old);
         self.new.start(&self.pages, bucket.new);
         Some(bucket)
@@ -165,7 +168,7 @@ impl<'a> Comparison<'a> {
         };
         if old.map(|old| old.value) != new.map(|new| new.value) {
             self.buckets.push(BucketPair {
-                parent: self.started - 1,
+                parent: self.started_count - 1,
                 name,
                 old: old.and_then(|old| top_page(&self.pages, &old)),
                 new: new.and_then(|new| top_page(&self.pages, &new)),
@@ -175,10 +178,12 @@ impl<'a> Comparison<'a> {
 
     /// Returns the path of the current bucket. A very deep path keeps only its last names.
     pub fn path(&self) -> Path {
-        let indexes = std::iter::successors(self.started.checked_sub(1), |&index| {
+        let indexes = std::iter::successors(self.started_count.checked_sub(1), |&index| {
             self.buckets.get(index).map(|bucket| bucket.parent)
         });
-        let indexes = indexes.take_while(|&index| index != 0).take(MAX_DEPTH);
+        let indexes = indexes
+            .take_while(|&index| index != ROOT_BUCKET)
+            .take(MAX_DEPTH);
         let mut path: Path = indexes.map(|at| self.buckets[at].name.to_vec()).collect();
         path.reverse();
         path
@@ -214,7 +219,7 @@ impl Difference {
                 }
             }
             let is_in_both = bucket.old.is_some() && bucket.new.is_some();
-            if differs && (is_in_both || bucket.parent == 0) {
+            if differs && (is_in_both || bucket.parent == ROOT_BUCKET) {
                 difference.bucket_count += 1;
                 if difference.buckets.len() < MAX_LISTED {
                     difference.buckets.push(comparison.path());

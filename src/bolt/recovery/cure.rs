@@ -69,23 +69,26 @@ impl Rollback {
         let cost = Difference::between(current, &state);
         let meta = state.meta();
         let mut metas = current.metas().slots.into_iter().flatten();
-        let named = metas.find(|named| (named.root, named.txid) == (meta.root, meta.txid));
+        let stored_meta = metas.find(|stored| (stored.root, stored.txid) == (meta.root, meta.txid));
         let is_accounted = meta.freelist != NO_FREELIST && examination.is_verified();
         let counts = &now.report.counts;
         let errors = now.count(Severity::Error);
-        // Each error stands for at least one leaf. Going back a few transactions always loses some
-        // keys; that price is worth a consistent state up to a fifth of the database.
-        let unreadable = errors.saturating_mul(counts.keys / counts.leaves.max(1));
-        let loss = counts.keys.saturating_sub(examination.report.counts.keys);
+        // Each error stands for at least one leaf.
+        let keys_per_leaf = counts.keys / counts.leaves.max(1);
+        let unreadable_keys = errors.saturating_mul(keys_per_leaf);
+        // Going back a few transactions always loses some keys. A consistent state is worth up to a
+        // fifth of the database.
+        let tolerated_keys = counts.keys / 5;
+        let lost_keys = counts.keys.saturating_sub(examination.report.counts.keys);
         Rollback {
-            txid: named.map(|named| named.txid),
+            txid: stored_meta.map(|stored| stored.txid),
             evidence: if is_accounted {
                 Evidence::Freelist
             } else {
                 Evidence::Structure
             },
             keys_now: counts.keys,
-            is_excessive: errors > 0 && loss > unreadable.max(counts.keys / 5),
+            is_excessive: errors > 0 && lost_keys > unreadable_keys && lost_keys > tolerated_keys,
             cost,
             state,
             examination,

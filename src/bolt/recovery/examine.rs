@@ -19,7 +19,7 @@ pub struct Examination {
     pub report: Report,
     /// Signs of a lost write that a healthy file can show, too.
     pub hints: Vec<Hint>,
-    /// True if pages are leaked, and no comparison shows that they hold nothing of the state.
+    /// True if pages are leaked, and the cause is unknown. They may hold content of this state.
     pub has_unexplained_leak: bool,
 }
 

@@ -149,14 +149,14 @@ fn is_nested_in<'a>(state: &'a Snapshot, old: Option<Page<'a>>, top: Page<'a>) -
 /// Returns the number of keys in `previous`, unless it shows damage. An interrupted commit
 /// overwrites pages of the previous state, which then proves nothing.
 pub(super) fn keys_if_intact(previous: &Snapshot) -> Option<u64> {
-    let before = check::check(previous, check::Options::default(), &mut |_| ());
+    let report = check::check(previous, check::Options::default(), &mut |_| ());
     let is_damage = |found: &Finding| found.severity() > Severity::Note && found.kind != Kind::Leak;
-    (!before.findings.iter().any(is_damage)).then_some(before.counts.keys)
+    (!report.findings.iter().any(is_damage)).then_some(report.counts.keys)
 }
 
-/// Returns a hint if `state` has no freelist that would show pages to be cut off, and another root
-/// page reaches far more: twice as much, or a quarter more if the state `is_suspect` already.
-/// Searches the whole file if enough of it is free.
+/// Returns a hint if another root page reaches far more than `state`: twice as much, or a quarter
+/// more if the state `is_suspect` already. Applies only to a state without a freelist, in which
+/// cut-off pages do not show as a leak. Searches the whole file if enough of it is free.
 pub(super) fn find_shrinkage(
     state: &Snapshot,
     report: &Report,
@@ -165,7 +165,10 @@ pub(super) fn find_shrinkage(
 ) -> Option<Hint> {
     /// Small databases double and halve all the time.
     const SLACK: u64 = 8;
-    let limit = |now: u64| now + SLACK + if is_suspect { now / 4 } else { now };
+    let limit = |count: u64| {
+        let margin = if is_suspect { count / 4 } else { count };
+        count + SLACK + margin
+    };
     if state.meta().freelist != NO_FREELIST || state.meta().hwm <= limit(report.reachable.len()) {
         return None;
     }

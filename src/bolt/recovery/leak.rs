@@ -5,6 +5,7 @@
 
 use super::compare::{Comparison, Difference, Pair};
 use crate::bolt::check::{self, Report, Severity};
+use crate::bolt::page::FIRST_DATA_PAGE;
 use crate::bolt::pageset::PageSet;
 use crate::bolt::salvage::Path;
 use crate::bolt::salvage::search::all_roots;
@@ -13,7 +14,7 @@ use crate::bolt::snapshot::Snapshot;
 /// The cause of leaked pages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Leak {
-    /// An earlier state has keys on leaked pages that the current one lacks.
+    /// The current state lacks keys of an earlier state, and these keys are on leaked pages.
     /// `bucket` is the first bucket that lacks keys.
     CutOff { bucket: Path, keys: u64 },
     /// The last transaction allocated leaked pages, and its tree does not lead to them.
@@ -31,11 +32,12 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
     let (Some(previous), Some(leaked)) = (previous, leaked_pages(state, report)) else {
         return Leak::Unexplained;
     };
-    let before = check::check(previous, check::Options::default(), &mut |_| ());
+    let previous_report = check::check(previous, check::Options::default(), &mut |_| ());
     // A commit of boltfs to a damaged database only appends, so none of its pages can be stale. It
     // frees no page that is damaged or may be shared.
-    let is_kept_or_appended = |pgid| pgid >= previous.meta().hwm || before.reachable.contains(pgid);
-    if before.free.is_none()
+    let is_kept_or_appended =
+        |pgid| pgid >= previous.meta().hwm || previous_report.reachable.contains(pgid);
+    if previous_report.free.is_none()
         && state.meta().root >= previous.meta().hwm
         && report.reachable.iter().all(is_kept_or_appended)
     {
@@ -44,16 +46,18 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
     if let Some(cut_off) = find_cut_off(previous.meta().root, state, &leaked) {
         return cut_off;
     }
-    if before.findings.count(Severity::Error) == 0
-        && are_whole_runs(previous, &before, &leaked)
+    if previous_report.findings.count(Severity::Error) == 0
+        && are_whole_runs(previous, &previous_report, &leaked)
         && Difference::between(previous, state).removed == 0
     {
         return Leak::Replaced;
     }
-    let was_leaked = leaked_pages(previous, &before);
+    let previous_leak = leaked_pages(previous, &previous_report);
     let is_new = |pgid: &u64| {
-        let was_free = was_leaked.as_ref().is_some_and(|old| !old.contains(*pgid));
-        *pgid >= previous.meta().hwm || (was_free && !before.reachable.contains(*pgid))
+        let was_free = previous_leak
+            .as_ref()
+            .is_some_and(|old| !old.contains(*pgid));
+        *pgid >= previous.meta().hwm || (was_free && !previous_report.reachable.contains(*pgid))
     };
     match leaked.iter().filter(is_new).count() as u64 {
         0 => find_cut_off_earlier(state, &leaked).unwrap_or(Leak::Unexplained),
@@ -61,8 +65,8 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
     }
 }
 
-/// Returns true if `leaked` consists of whole runs that `previous`, whose check gave `report`,
-/// uses.
+/// Returns true if `leaked` consists of whole runs that are in use in `previous`. `report` is the
+/// check of `previous`.
 fn are_whole_runs(previous: &Snapshot, report: &Report, leaked: &PageSet) -> bool {
     let mut next = 0;
     while let Some(first) = leaked.next_from(next) {
@@ -84,7 +88,9 @@ fn are_whole_runs(previous: &Snapshot, report: &Report, leaked: &PageSet) -> boo
 /// Returns the leaked pages of `state`; `None` if it has no readable freelist.
 fn leaked_pages(state: &Snapshot, report: &Report) -> Option<PageSet> {
     let pages = state.file_len() / state.page_size() as u64;
-    let mut leaked = report.reachable.absent_in(2, state.meta().hwm.min(pages));
+    let mut leaked = report
+        .reachable
+        .absent_in(FIRST_DATA_PAGE, state.meta().hwm.min(pages));
     let Ok(Some(listed)) = state.freelist() else {
         return None;
     };

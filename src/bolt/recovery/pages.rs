@@ -1,13 +1,13 @@
 //! Signs of a lost write on single pages that are well-formed.
 
 use crate::bolt::check::{KEPT, Report};
-use crate::bolt::page::{Element, Page};
+use crate::bolt::page::{Element, FIRST_DATA_PAGE, Page};
 use crate::bolt::salvage::pages::Pages;
 use crate::bolt::snapshot::Snapshot;
 
 /// A value counts as text if none of this many leading bytes is below a tab.
 const MIN_TEXT_LEN: usize = 128;
-/// Number of zeros at the end of a page that text does not have.
+/// A text value counts as zeroed if its part on a page ends with this many zeros.
 const MIN_ZEROS: usize = 16;
 
 /// A sign of a lost write on one page.
@@ -28,7 +28,7 @@ pub(super) fn find_signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSig
     let root = state.page(state.meta().root).ok();
     let plain_leaves = report.free.as_ref().map(|free| free.plain_leaves());
     let mut signs = Vec::new();
-    let mut next = 2;
+    let mut next = FIRST_DATA_PAGE;
     while signs.len() < KEPT
         && let Some(pgid) = report.reachable.next_from(next)
     {
@@ -52,8 +52,8 @@ pub(super) fn find_signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSig
         }
         if page.overflow() > 0 {
             let elements = (0..page.count()).flat_map(|index| page.leaf(index));
-            let mut zeroed = elements.filter_map(|element| find_zeroed_text(state, &element));
-            if let Some(zeroed) = zeroed.find(|&zeroed| zeroed != pgid) {
+            let mut zeroed_pages = elements.filter_map(|element| find_zeroed_text(state, &element));
+            if let Some(zeroed) = zeroed_pages.find(|&zeroed| zeroed != pgid) {
                 signs.push((pgid, PageSign::ZeroedText(zeroed)));
             }
         }

@@ -10,7 +10,7 @@
 use super::pages::Pages;
 use super::walk::Link;
 use crate::bolt::bucket::{BUCKET_HEADER, inline_page};
-use crate::bolt::page::{Element, Page, u64_at};
+use crate::bolt::page::{Element, FIRST_DATA_PAGE, Page, u64_at};
 use crate::bolt::pageset::PageSet;
 
 /// A multiset of pages, reduced to a hash that does not depend on their order.
@@ -43,7 +43,9 @@ impl Fingerprint {
 
     /// Returns the sum of the data pages below `end` that are not in this set.
     pub fn complement(&self) -> u64 {
-        Fingerprint::of_run(2, self.end).sum.wrapping_sub(self.sum)
+        Fingerprint::of_run(FIRST_DATA_PAGE, self.end)
+            .sum
+            .wrapping_sub(self.sum)
     }
 }
 
@@ -66,8 +68,8 @@ pub(super) struct Subtree<'a> {
     pub has_only_buckets: bool,
     /// Levels of branch pages.
     height: u8,
-    first: &'a [u8],
-    last: &'a [u8],
+    first_key: &'a [u8],
+    last_key: &'a [u8],
 }
 
 /// The subtrees of a file.
@@ -96,7 +98,7 @@ impl<'a> Catalog<'a> {
         };
         let mut entered = PageSet::new();
         let mut stack = Vec::new();
-        for pgid in 2..pages.end {
+        for pgid in FIRST_DATA_PAGE..pages.end {
             tick();
             catalog.enter(pgid, &mut entered, &mut stack);
             // A page is summarized after its children. A link that closes a cycle leads to a page
@@ -137,8 +139,8 @@ impl<'a> Catalog<'a> {
             is_faultless: true,
             has_only_buckets: true,
             height: 0,
-            first: page.key(0).unwrap_or_default(),
-            last: page.key(page.count() - 1).unwrap_or_default(),
+            first_key: page.key(0).unwrap_or_default(),
+            last_key: page.key(page.count() - 1).unwrap_or_default(),
         };
         stack.push(Frame {
             page,
@@ -183,6 +185,7 @@ impl<'a> Catalog<'a> {
             subtree.has_only_buckets = false;
             return Some(());
         }
+        // The value starts with the bucket's root page, which is 0 for an inline bucket.
         match u64_at(element.value, 0)? {
             0 => {
                 let page = inline_page(0, element.value, element.value_offset).ok()?;
@@ -198,8 +201,9 @@ impl<'a> Catalog<'a> {
     fn add_child(&mut self, subtree: &mut Subtree<'a>, link: &Link<'a>) -> Option<()> {
         let child = *self.get(link.pgid)?;
         let height = child.height.checked_add(1)?;
-        let fits = link.branch_key() == Some(child.first)
-            && link.high.is_none_or(|high| child.last < high)
+        // A branch has the height 0 until its first child is added.
+        let fits = link.branch_key() == Some(child.first_key)
+            && link.high.is_none_or(|high| child.last_key < high)
             && (subtree.height == 0 || subtree.height == height);
         if !fits {
             return None;
@@ -207,7 +211,7 @@ impl<'a> Catalog<'a> {
         self.children.insert(link.pgid);
         subtree.include(&child);
         subtree.height = height;
-        subtree.last = subtree.last.max(child.last);
+        subtree.last_key = subtree.last_key.max(child.last_key);
         subtree.has_only_buckets &= child.has_only_buckets;
         Some(())
     }

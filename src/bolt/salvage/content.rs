@@ -26,9 +26,9 @@ pub(super) struct Planned<'p, 'a>(&'p Salvage<'a>);
 impl<'a> Follow<'a> for Planned<'_, 'a> {
     fn follow(&mut self, link: Link<'a>, pages: &mut Vec<Page<'a>>) {
         let Planned(plan) = self;
-        let own = [link.pgid];
+        let stored_target = [link.pgid];
         let replacement = plan.replacements.get(&link.at);
-        let targets = replacement.map_or(&own[..], |replacement| &replacement.pages);
+        let targets = replacement.map_or(&stored_target[..], |replacement| &replacement.pages);
         pages.extend(
             targets
                 .iter()
@@ -54,17 +54,19 @@ impl<'a> Salvage<'a> {
 
     /// Returns the elements of the root bucket.
     pub(super) fn root(&self) -> Content<'_, 'a> {
-        self.with_adopted(
-            0,
-            Elements::below(Link::to_root(0, self.root), Planned(self)),
-        )
+        let link = Link::to_root(Link::IN_META, self.root);
+        self.with_adopted(link.at, Elements::below(link, Planned(self)))
     }
 
     /// Adds the older elements that fill the holes of the bucket whose element is at offset `at`.
-    fn with_adopted<'p>(&'p self, at: u64, own: Elements<'a, Planned<'p, 'a>>) -> Content<'p, 'a> {
+    fn with_adopted<'p>(
+        &'p self,
+        at: u64,
+        elements: Elements<'a, Planned<'p, 'a>>,
+    ) -> Content<'p, 'a> {
         match self.adopted.get(&at) {
-            Some(adopted) => Box::new(merge(own, adopted)),
-            None => Box::new(own),
+            Some(adopted) => Box::new(merge(elements, adopted)),
+            None => Box::new(elements),
         }
     }
 
@@ -79,7 +81,7 @@ impl<'a> Salvage<'a> {
     /// bucket but is not a valid one.
     pub(super) fn bucket_content(&self, element: &Element<'a>) -> Option<Content<'_, 'a>> {
         let elements = self.elements(element)?;
-        if element.offset == self.log_offset {
+        if self.log_offset == Some(element.offset) {
             return Some(Box::new(merge(elements, &self.records)));
         }
         Some(self.with_adopted(element.offset, elements))
@@ -107,7 +109,7 @@ impl<'a> Salvage<'a> {
         let is_bucket = len == BUCKET_HEADER || (is_inline && len > BUCKET_HEADER);
         // `Planned` finds the replacement by the link's offset, and ignores its target.
         (is_bucket || !replacement.pages.is_empty() || has_adopted)
-            .then(|| Elements::below(Link::to_root(element.offset, 0), Planned(self)))
+            .then(|| Elements::below(Link::without_target(element.offset), Planned(self)))
     }
 
     /// Returns a name for `lost+found` that no existing bucket or key has.
@@ -143,11 +145,11 @@ impl<'a> Salvage<'a> {
         elements: Content<'p, 'a>,
         selection: Selection,
     ) -> impl Iterator<Item = (Cow<'p, [u8]>, Edit<'p>)> {
-        let wanted = move |element: &Element<'_>| match selection {
+        let is_wanted = move |element: &Element<'_>| match selection {
             Selection::All => true,
             Selection::Unique => self.unique.contains(element),
         };
-        elements.filter(wanted).filter_map(move |element| {
+        elements.filter(is_wanted).filter_map(move |element| {
             let key = Cow::Borrowed(element.key);
             if !element.is_bucket() {
                 return Some((key, Edit::Put(Cow::Borrowed(element.value))));

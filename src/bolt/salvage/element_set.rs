@@ -1,6 +1,6 @@
 //! A bitmap set of elements.
 
-use crate::bolt::page::{Element, HEADER};
+use crate::bolt::page::{ELEMENT_SIZE, Element};
 use crate::bolt::pageset::PageSet;
 
 /// A set of elements, identified by the file offsets of their headers.
@@ -10,7 +10,7 @@ pub(super) struct ElementSet(PageSet);
 impl ElementSet {
     /// Maps an offset to a bit number, which is unique because headers do not overlap.
     fn bit_index(offset: u64) -> u64 {
-        offset / HEADER as u64
+        offset / ELEMENT_SIZE as u64
     }
 
     /// Adds the element whose header lies at `offset` of the file, in bytes.

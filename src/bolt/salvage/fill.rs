@@ -20,7 +20,7 @@ use super::orphans::{Orphan, height};
 use super::survey::Survey;
 use super::walk::Link;
 use crate::bolt::error::{Damage, Error};
-use crate::bolt::page::Child;
+use crate::bolt::page::{Child, FIRST_DATA_PAGE};
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 
@@ -97,7 +97,7 @@ struct Search<'s, 'a> {
     lost_of_unknown_height: usize,
     /// Number of lost pages that may have been leaves with buckets.
     lost_with_buckets: usize,
-    filled: HashSet<usize>,
+    filled_holes: HashSet<usize>,
     fillings: Vec<Filling>,
 }
 
@@ -112,7 +112,7 @@ impl<'s, 'a> Search<'s, 'a> {
             levels: missing_levels(survey),
             lost_of_unknown_height: 0,
             lost_with_buckets: 0,
-            filled: HashSet::new(),
+            filled_holes: HashSet::new(),
             fillings: Vec::new(),
         };
         let lost: Vec<_> = (0..survey.holes.len())
@@ -129,11 +129,11 @@ impl<'s, 'a> Search<'s, 'a> {
         search
     }
 
-    /// Fills each open hole for which `rule` finds subtrees that match no other hole.
-    fn fill(&mut self, rule: impl Fn(&Self, usize) -> Option<(Rule, Vec<u64>)>) {
-        let open = (0..self.survey.holes.len()).filter(|hole| !self.filled.contains(hole));
+    /// Fills each open hole for which `apply_rule` finds subtrees that match no other hole.
+    fn fill(&mut self, apply_rule: impl Fn(&Self, usize) -> Option<(Rule, Vec<u64>)>) {
+        let open = (0..self.survey.holes.len()).filter(|hole| !self.filled_holes.contains(hole));
         let candidates = open.filter_map(|hole| {
-            let (rule, pages) = rule(self, hole)?;
+            let (rule, pages) = apply_rule(self, hole)?;
             Some(Filling { hole, pages, rule })
         });
         let mut candidates: Vec<_> = candidates.collect();
@@ -152,7 +152,7 @@ impl<'s, 'a> Search<'s, 'a> {
             for page in &filling.pages {
                 self.roots.remove(page);
             }
-            self.filled.insert(filling.hole);
+            self.filled_holes.insert(filling.hole);
             self.fillings.push(filling);
         }
         let roots = &self.roots;
@@ -167,8 +167,7 @@ impl<'s, 'a> Search<'s, 'a> {
         previous_root: &dyn Fn(usize) -> Option<u64>,
     ) -> Option<(Rule, Vec<u64>)> {
         let hole = self.survey.holes.get(hole)?;
-        let is_bucket = hole.link.parent.is_none() && hole.link.at != 0;
-        if !is_bucket {
+        if !hole.link.is_in_bucket_header() {
             return None;
         }
         let root = previous_root(hole.bucket)?;
@@ -195,7 +194,9 @@ impl<'s, 'a> Search<'s, 'a> {
             return self.by_first_key(&hole.link, level?);
         }
         // An orphaned subtree may be one of the buckets that another lost leaf held.
-        if self.lost_with_buckets > usize::from(self.may_hold_buckets(index)) {
+        let own_count = usize::from(self.may_hold_buckets(index));
+        let has_other_lost_leaf = self.lost_with_buckets > own_count;
+        if has_other_lost_leaf {
             return None;
         }
         match level {
@@ -230,7 +231,8 @@ impl<'s, 'a> Search<'s, 'a> {
             && trees.iter().all(|orphan| orphan.height == trees[0].height)
             && are_disjoint(&trees)
             && (!have_distinct_prefixes(&trees) || had_a_branch(survey, &trees))
-            && (link.at != 0 || trees.iter().all(|orphan| holds_buckets(survey, orphan)));
+            && (link.at != Link::IN_META
+                || trees.iter().all(|orphan| holds_buckets(survey, orphan)));
         is_proved.then(|| (Rule::Order, root_pages(&trees)))
     }
 
@@ -254,10 +256,10 @@ impl<'s, 'a> Search<'s, 'a> {
 
 /// Returns the height of the missing page of each hole, taken from its neighbours.
 fn missing_levels(survey: &Survey<'_>) -> Vec<Option<usize>> {
-    let mut known = HashMap::new();
+    let mut level_by_parent = HashMap::new();
     let levels = survey.holes.iter().map(|hole| {
         let parent = hole.link.parent?;
-        let level = || {
+        let find_level = || {
             let mut links = (0..parent.count())
                 .filter_map(|at| Link::of(parent, at))
                 .filter(|link| survey.reached.contains(link.pgid));
@@ -269,7 +271,9 @@ fn missing_levels(survey: &Survey<'_>) -> Vec<Option<usize>> {
                 height(&survey.pages, page)
             })
         };
-        *known.entry(parent.pgid()).or_insert_with(level)
+        *level_by_parent
+            .entry(parent.pgid())
+            .or_insert_with(find_level)
     });
     levels.collect()
 }
@@ -286,14 +290,14 @@ fn are_disjoint(trees: &[Orphan<'_>]) -> bool {
 /// Returns true if each subtree's keys have a prefix of their own, as sibling buckets may. Among
 /// the pages of one bucket, at least one normally spans the point where the prefixes diverge.
 fn have_distinct_prefixes(trees: &[Orphan<'_>]) -> bool {
-    let common = |a: &[u8], b: &[u8]| a.iter().zip(b).take_while(|(a, b)| a == b).count();
+    let common_len = |a: &[u8], b: &[u8]| a.iter().zip(b).take_while(|(a, b)| a == b).count();
     let (Some(first), Some(last)) = (trees.first(), trees.last()) else {
         return false;
     };
-    let shared_prefix = common(first.first, last.last);
+    let shared_prefix = common_len(first.first, last.last);
     trees
         .iter()
-        .all(|tree| common(tree.first, tree.last) > shared_prefix)
+        .all(|tree| common_len(tree.first, tree.last) > shared_prefix)
 }
 
 /// Returns true if an unused branch page refers to one of the subtrees by its first key.
@@ -303,7 +307,7 @@ fn had_a_branch(survey: &Survey<'_>, trees: &[Orphan<'_>]) -> bool {
             .iter()
             .any(|tree| (tree.page.pgid(), tree.first) == (child.pgid, child.key))
     };
-    let free = (2..survey.pages.end).filter(|&pgid| !survey.reached.contains(pgid));
+    let free = (FIRST_DATA_PAGE..survey.pages.end).filter(|&pgid| !survey.reached.contains(pgid));
     free.filter_map(|pgid| survey.pages.intact_page(pgid))
         .filter(|page| !page.is_leaf())
         .any(|page| (0..page.count()).any(|index| page.child(index).is_ok_and(is_tree)))

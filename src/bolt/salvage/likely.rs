@@ -3,9 +3,8 @@
 //! Survival cannot be proved: a free page may hold the last trace of a deleted record. Two rules
 //! exclude records that are known to be gone:
 //!
-//! 1. Records are only appended, so within one key range a later version of a page has no record
-//!    that an earlier version lacks. If a page's key range spans a record and the page does not
-//!    have it, the record was removed.
+//! 1. Records are only appended, so no record is ever inserted between two others. If a page has
+//!    keys on both sides of a record but lacks the record, that record was removed.
 //! 2. Compaction keeps only the last old record of each subject, and not even that one if it is a
 //!    tombstone.
 
@@ -43,15 +42,15 @@ impl<'a> Likely<'a> {
         records.sort_by_key(|record| record.key);
 
         // The last record of each subject, on any page.
-        let mut last: HashMap<&[u8], &[u8]> = HashMap::new();
+        let mut last_keys: HashMap<&[u8], &[u8]> = HashMap::new();
         for record in &records {
             if let Some(about) = (log.about)(record) {
-                last.insert(about.subject, record.key);
+                last_keys.insert(about.subject, record.key);
             }
         }
         for record in state.take_while(|record| record.key < end) {
             if let Some(about) = (log.about)(&record)
-                && let Some(last) = last.get_mut(about.subject)
+                && let Some(last) = last_keys.get_mut(about.subject)
             {
                 *last = record.key.max(last);
             }
@@ -72,7 +71,7 @@ impl<'a> Likely<'a> {
             let Some(about) = (log.about)(&record) else {
                 continue;
             };
-            let is_last = last.get(about.subject) == Some(&record.key);
+            let is_last = last_keys.get(about.subject) == Some(&record.key);
             // Rule 2, then rule 1: each page that spans the key must have a copy of the record.
             if is_last && !about.is_end && copies.len() == spanning_pages(record.key) {
                 survivors.push(record);

@@ -68,9 +68,9 @@ impl<'a> Salvage<'a> {
     ) -> PageSet {
         let path = [log.bucket.clone()];
         let ranges = Ranges::missing(survey, &path);
-        let mut used_up = PageSet::new();
+        let mut consumed_pages = PageSet::new();
         if ranges.0.is_empty() {
-            return used_up;
+            return consumed_pages;
         }
 
         let intact = intact_pages(&self.pages, &survey.reached, &|_| true, survey.tick);
@@ -81,7 +81,7 @@ impl<'a> Salvage<'a> {
         for page in pages.filter(|page| page.is_leaf()) {
             let is_in_use = is_in_use(page.pgid());
             // A record on a free page may have been deleted, unless its key rules that out.
-            let from: &[u8] = if is_in_use {
+            let lowest_key: &[u8] = if is_in_use {
                 &[]
             } else if let Some(kept_from) = &log.kept_from {
                 kept_from
@@ -93,11 +93,12 @@ impl<'a> Salvage<'a> {
             if log.likely && !is_in_use {
                 likely.add(&records);
             }
-            let before = self.records.len();
-            let belongs = |record: &&Element<'_>| record.key >= from && ranges.contains(record.key);
+            let count_before = self.records.len();
+            let belongs =
+                |record: &&Element<'_>| record.key >= lowest_key && ranges.contains(record.key);
             self.records.extend(records.iter().filter(belongs));
-            if self.records.len() - before == page.count() {
-                used_up.insert(page.pgid());
+            if self.records.len() - count_before == page.count() {
+                consumed_pages.insert(page.pgid());
             }
         }
 
@@ -114,17 +115,17 @@ impl<'a> Salvage<'a> {
         let bucket = self.root().find(|element| element.key == log.bucket);
         if let Some(end) = &log.kept_from {
             let state = bucket.and_then(|bucket| self.bucket_content(&bucket));
-            let mut likely = likely.into_survivors(log, end, state.into_iter().flatten());
-            likely.retain(|record| ranges.contains(record.key));
-            self.likely = likely.len();
-            self.records.extend(likely);
+            let mut survivors = likely.into_survivors(log, end, state.into_iter().flatten());
+            survivors.retain(|record| ranges.contains(record.key));
+            self.likely = survivors.len();
+            self.records.extend(survivors);
         }
 
         self.records.sort_by_key(|element| element.key);
         self.records.dedup_by_key(|element| element.key);
-        self.log_offset = bucket.map_or(0, |element| element.offset);
+        self.log_offset = bucket.map(|element| element.offset);
         self.count_recovered(&path);
-        used_up
+        consumed_pages
     }
 
     /// Counts the sorted `records` that fall into each missing range of the bucket at `path`.
@@ -146,7 +147,7 @@ impl<'a> Salvage<'a> {
         log: &Log,
     ) -> Option<(usize, u64)> {
         let path = [log.bucket.clone()];
-        let is_root = |hole: &Hole<'_>| hole.link.parent.is_none() && hole.link.at != 0;
+        let is_root = |hole: &Hole<'_>| hole.link.is_in_bucket_header();
         let mut holes = survey.holes.iter();
         let hole = holes.position(|hole| is_root(hole) && survey.path(hole.bucket) == path)?;
         if !log.has_only_grown {

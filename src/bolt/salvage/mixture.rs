@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use super::plan::{Guess, Salvage};
-use super::survey::{Hole, Survey};
+use super::survey::{Hole, ROOT_BUCKET, Survey};
 use super::versions::Versions;
 use super::walk::Link;
 use crate::bolt::page::{Element, Page};
@@ -24,35 +24,36 @@ impl<'a> Salvage<'a> {
         };
         self.fill_from(0, survey, versions, is_filled, &mut guesses);
 
-        // A bucket that no other state has either gets its content last, from what is left.
+        // Some buckets are still empty, because no other state has a version of them. They are
+        // filled last, from the pages that remain unused.
         let is_empty = |index: &usize| {
             let hole = &survey.holes[*index];
             let has_content = guesses
                 .get(index)
                 .is_none_or(|guess: &Guess| guess.elements > 0);
-            hole.link.parent.is_none() && hole.bucket != 0 && !has_content
+            hole.link.parent.is_none() && hole.bucket != ROOT_BUCKET && !has_content
         };
-        let empty: Vec<_> = (0..survey.holes.len()).filter(is_empty).collect();
+        let empty_holes: Vec<_> = (0..survey.holes.len()).filter(is_empty).collect();
         let first_new_hole = survey.holes.len();
-        for &index in &empty {
+        for &index in &empty_holes {
             let Hole { link, bucket, .. } = survey.holes[index];
             let is_unused = |pgid| !survey.reached.contains(pgid) && !survey.donors.contains(pgid);
-            // If most of the database is unused and only one bucket is empty, it belongs there.
-            let sole = if empty.len() == 1 {
+            // If most of the database is unused and only one bucket is empty, that bucket gets it.
+            let largest_tree = if empty_holes.len() == 1 {
                 versions.largest_unused(&is_unused, survey.elements)
             } else {
                 None
             };
-            let own = self.pages.well_formed_page(link.pgid).filter(|own| {
+            let link_target = self.pages.well_formed_page(link.pgid).filter(|page| {
                 let is_disputed = survey.disputed.contains(link.pgid);
                 is_unused(link.pgid)
                     && !is_disputed
-                    && !versions.is_ancestor(own, &survey.names(bucket))
+                    && !versions.is_ancestor(page, &survey.names(bucket))
             });
-            if let Some(top) = sole.or(own.map(|own| own.pgid())) {
-                let before = survey.elements;
+            if let Some(top) = largest_tree.or(link_target.map(|page| page.pgid())) {
+                let count_before = survey.elements;
                 survey.fill(bucket, &[top]);
-                let elements = (survey.elements - before) as usize;
+                let elements = (survey.elements - count_before) as usize;
                 guesses.insert(
                     index,
                     Guess {
@@ -86,10 +87,10 @@ impl<'a> Salvage<'a> {
         let mut index = first;
         while let Some(hole) = survey.holes.get(index) {
             let Hole { link, bucket, .. } = *hole;
-            let before = survey.elements;
+            let count_before = survey.elements;
             if !is_filled(index) {
                 let page = self.fill_hole(survey, versions, &link, bucket);
-                let elements = (survey.elements - before) as usize;
+                let elements = (survey.elements - count_before) as usize;
                 guesses.insert(index, Guess { page, elements });
             }
             index += 1;
@@ -105,17 +106,17 @@ impl<'a> Salvage<'a> {
         bucket: usize,
     ) -> Option<u64> {
         let is_unused = |pgid| !survey.reached.contains(pgid) && !survey.donors.contains(pgid);
-        let others = survey.buckets[bucket].versions.clone();
+        let other_tops = survey.buckets[bucket].versions.clone();
         let mut elements = self.elements_before_damage(link, &survey.reached);
         if link.parent.is_some() {
-            let own = survey.buckets[bucket].top?;
+            let own_top = survey.buckets[bucket].top?;
             let is_unreached = |pgid| !survey.reached.contains(pgid);
-            let older = versions.collect_older(link, own, &others, &is_unreached);
+            let older = versions.collect_older(link, own_top, &other_tops, &is_unreached);
             elements.extend(older.elements.into_values());
         } else {
             let is_free = |top: &Page<'a>| versions.is_inline(top) || is_unused(top.pgid());
-            let free: Vec<_> = others.into_iter().filter(is_free).collect();
-            match versions.best(&free) {
+            let free_tops: Vec<_> = other_tops.into_iter().filter(is_free).collect();
+            match versions.best(&free_tops) {
                 Some(top) if elements.is_empty() && !versions.is_inline(&top) => {
                     survey.fill(bucket, &[top.pgid()]);
                     return Some(top.pgid());

@@ -38,13 +38,13 @@ impl Hasher for IdentityHasher {
 type Hashes = HashSet<u64, BuildHasherDefault<IdentityHasher>>;
 
 impl Salvage<'_> {
-    /// Returns the elements below the trees `roots` that the plan has nowhere else, and the buckets
-    /// that they are in.
+    /// Returns the elements below `roots` whose key and value occur nowhere else in the plan. The
+    /// set includes their enclosing buckets.
     pub(super) fn unique_elements(&self, roots: &[u64]) -> ElementSet {
-        let state = RandomState::new();
+        let hasher = RandomState::new();
         // The key's hash rules out most elements of the state without reading their values.
-        let hash_key = |element: &Element<'_>| state.hash_one(element.key) >> (64 - KEY_BITS);
-        let hash_pair = |element: &Element<'_>| state.hash_one((element.key, element.value));
+        let hash_key = |element: &Element<'_>| hasher.hash_one(element.key) >> (64 - KEY_BITS);
+        let hash_pair = |element: &Element<'_>| hasher.hash_one((element.key, element.value));
 
         let mut keys = PageSet::new();
         let mut pairs = Hashes::default();
@@ -87,6 +87,7 @@ fn visit<'p, 'a>(
 ) {
     let elements: Content<'p, 'a> = Box::new(elements);
     let mut stack = vec![elements];
+    // Invariant: `above` has the bucket's offset for each entry of `stack` but the first.
     let mut above = Vec::new();
     while let Some(elements) = stack.last_mut() {
         match elements.next() {

@@ -4,7 +4,7 @@
 use super::pages::Pages;
 use super::walk::Link;
 use crate::bolt::bucket::BucketRef;
-use crate::bolt::page::Page;
+use crate::bolt::page::{FIRST_DATA_PAGE, Page};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::MAX_LEVELS;
 
@@ -28,7 +28,7 @@ pub(super) fn intact_pages(
     tick: &dyn Fn(),
 ) -> PageSet {
     let mut intact = PageSet::new();
-    let mut pgid = 2;
+    let mut pgid = FIRST_DATA_PAGE;
     while pgid < pages.end {
         tick();
         let is_free = !reached.contains(pgid) && among(pgid);

@@ -7,7 +7,10 @@
 use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::freelist;
 use crate::bolt::map::Map;
-use crate::bolt::page::{BRANCH, FREELIST, HEADER, Header, LEAF, META, Page, u32_at};
+use crate::bolt::page::{
+    BRANCH, ELEMENT_SIZE, FIRST_DATA_PAGE, FREELIST, HEADER, Header, LEAF, META, Page,
+    element_offset, u32_at,
+};
 use crate::bolt::snapshot::Snapshot;
 use std::ops::Range;
 
@@ -35,7 +38,7 @@ impl<'a> Pages<'a> {
 
     /// Returns the bytes from page `pgid` up to `end`.
     fn bytes_from(&self, pgid: u64) -> Result<&'a [u8]> {
-        if pgid < 2 || pgid >= self.end {
+        if pgid < FIRST_DATA_PAGE || pgid >= self.end {
             return Err(Error::page(pgid, Damage::OutOfRange { hwm: self.end }));
         }
         // `end` is at most the number of pages in the map.
@@ -86,26 +89,26 @@ impl<'a> Pages<'a> {
 
     /// Parses the run at the start of `rest`, and trims it to the pages that its content needs.
     fn parse(&self, pgid: u64, header: Header, rest: &'a [u8]) -> Result<Page<'a>> {
-        let pages = u64::from(header.overflow) + 1;
+        let claimed_pages = u64::from(header.overflow) + 1;
         let too_long = || {
             let overflow = header.overflow;
             Error::page(pgid, Damage::OverflowPastEnd { overflow })
         };
-        if pages > self.end - pgid {
+        if claimed_pages > self.end - pgid {
             return Err(too_long());
         }
         let run = rest
-            .get(..pages as usize * self.page_size)
+            .get(..claimed_pages as usize * self.page_size)
             .ok_or_else(too_long)?;
         let page = Page::new(pgid, header, pgid * self.page_size as u64, run)?;
         // Overflow pages beyond the content may belong to another run.
-        let needed = page
+        let needed_pages = page
             .used()
             .unwrap_or(run.len())
             .div_ceil(self.page_size)
             .max(1);
-        let run = run.get(..needed * self.page_size).unwrap_or(run);
-        let overflow = (needed - 1) as u32;
+        let run = run.get(..needed_pages * self.page_size).unwrap_or(run);
+        let overflow = (needed_pages - 1) as u32;
         let header = Header { overflow, ..header };
         Page::new(pgid, header, page.offset(), run)
     }
@@ -122,8 +125,8 @@ impl<'a> Pages<'a> {
         // The data of the first element follows all element headers, so its `pos` gives the count.
         let pos_field = if flags == LEAF { 4 } else { 0 };
         let pos = u32_at(rest, HEADER + pos_field)? as usize;
-        let count = u16::try_from(pos / HEADER).ok()?;
-        if !pos.is_multiple_of(HEADER) || count == 0 {
+        let count = u16::try_from(pos / ELEMENT_SIZE).ok()?;
+        if !pos.is_multiple_of(ELEMENT_SIZE) || count == 0 {
             return None;
         }
         // The elements give the extent of the run, but cannot be read without it. So double the
@@ -212,8 +215,9 @@ impl<'a> Pages<'a> {
 
     fn has_possible_children(&self, page: &Page<'a>) -> bool {
         let is_possible = |index| {
-            page.child(index)
-                .is_ok_and(|child| (2..self.end).contains(&child.pgid) && child.pgid != page.pgid())
+            page.child(index).is_ok_and(|child| {
+                (FIRST_DATA_PAGE..self.end).contains(&child.pgid) && child.pgid != page.pgid()
+            })
         };
         page.is_leaf() || (0..page.count()).all(is_possible)
     }
@@ -235,7 +239,7 @@ fn is_header_of(header: &Header, pgid: u64) -> bool {
 
 /// Returns true if the elements' data is contiguous and the keys ascend.
 fn is_packed(page: &Page<'_>) -> bool {
-    let mut next = HEADER + HEADER * page.count();
+    let mut next = page.headers_end();
     let mut previous: &[u8] = &[];
     (0..page.count()).all(|index| {
         let Some(range) = extent(page, index) else {
@@ -266,7 +270,7 @@ fn extent(page: &Page<'_>, index: usize) -> Option<Extent> {
             end: value + element.value.len(),
         });
     }
-    let at = HEADER + HEADER * index;
+    let at = element_offset(index);
     let start = at + u32_at(page.bytes(), at)? as usize;
     let end = start + page.child(index).ok()?.key.len();
     Some(Extent { start, end })
@@ -332,16 +336,18 @@ fn is_confirmed_by_neighbours(page: &Page<'_>, extents: &[Option<Extent>], index
     let Some(Extent { start, end }) = at(index) else {
         return false;
     };
-    let before = match index.checked_sub(1) {
-        Some(before) => at(before).map(|extent| extent.end),
-        None => Some(HEADER + HEADER * page.count()),
+    let previous_end = match index.checked_sub(1) {
+        Some(previous) => at(previous).map(|extent| extent.end),
+        None => Some(page.headers_end()),
     };
     match (at(index + 1), at(index + 2)) {
         (Some(next), _) if next.start == end => true,
-        // The next one is in the wrong place; by its length it belongs between this and the one
-        // after.
+        // The next element may have a wrong position. Its length must then fill the space between
+        // this element and the one after it.
         (Some(next), Some(after)) => end + (next.end - next.start) == after.start,
-        (None, Some(_)) => before == Some(start),
-        _ => index + 1 >= extents.len() && before == Some(start),
+        // The next element is unreadable, so only the start can be confirmed.
+        (None, Some(_)) => previous_end == Some(start),
+        // The same holds for the last element of the page. Any other is rejected.
+        _ => index + 1 >= extents.len() && previous_end == Some(start),
     }
 }

@@ -13,7 +13,7 @@ use crate::bolt::error::{Error, Result};
 use crate::bolt::file::Disk;
 use crate::bolt::map::Map;
 use crate::bolt::meta::Meta;
-use crate::bolt::page::{Element, Page};
+use crate::bolt::page::{Element, FIRST_DATA_PAGE, Page};
 use crate::bolt::writer::{Shape, write_whole};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -46,13 +46,13 @@ pub struct Salvage<'a> {
     /// Replacements, by the file offset of the broken link.
     pub(super) replacements: HashMap<u64, Replacement>,
     /// Number of unreadable pages that were in use: the holes and their descendants.
-    unread: usize,
+    unread_pages: usize,
     /// Records that belong in the holes of the append-only bucket, in key order.
     pub(super) records: Vec<Element<'a>>,
     /// Number of recovered records that are only probably live.
     pub likely: usize,
-    /// File offset of the append-only bucket's element; 0 if there is none.
-    pub(super) log_offset: u64,
+    /// File offset of the append-only bucket's element.
+    pub(super) log_offset: Option<u64>,
     /// Older elements that fill holes, in key order, by the file offset of their bucket's element.
     pub(super) adopted: HashMap<u64, Vec<Element<'a>>>,
     /// The same elements as a set.
@@ -106,10 +106,10 @@ impl<'a> Salvage<'a> {
             },
             root: start.root,
             replacements: HashMap::new(),
-            unread: 0,
+            unread_pages: 0,
             records: Vec::new(),
             likely: 0,
-            log_offset: 0,
+            log_offset: None,
             adopted: HashMap::new(),
             adopted_set: ElementSet::default(),
             unique: ElementSet::default(),
@@ -185,9 +185,10 @@ impl<'a> Salvage<'a> {
         }
         self.add_strays(survey, &orphans, Kind::InUse);
 
-        let is_unread = |&pgid: &u64| !survey.reached.contains(pgid) && !start.list.contains(&pgid);
-        let in_use = free.map(|free| free.absent_in(2, start.hwm));
-        self.unread = in_use.map_or(0, |pages| pages.iter().filter(is_unread).count());
+        let is_unread =
+            |&pgid: &u64| !survey.reached.contains(pgid) && !start.freelist_run.contains(&pgid);
+        let in_use = free.map(|free| free.absent_in(FIRST_DATA_PAGE, start.hwm));
+        self.unread_pages = in_use.map_or(0, |pages| pages.iter().filter(is_unread).count());
     }
 
     /// Collects the data on free pages and misplaced pages.
@@ -215,18 +216,18 @@ impl<'a> Salvage<'a> {
             .into_iter()
             .filter(|&root| is_wanted(root))
             .filter_map(|root| tree(&self.pages, root));
-        let strays: Vec<_> = misplaced
+        let mut strays: Vec<_> = misplaced
             .iter()
             .map(|orphan| self.new_stray(orphan, Kind::Misplaced))
-            .chain(free.map(|orphan| self.new_stray(&orphan, Kind::Free)))
             .collect();
+        strays.extend(free.map(|orphan| self.new_stray(&orphan, Kind::Free)));
         self.strays.extend(strays);
     }
 
     /// Walks each intact page that is still unassigned, and returns the subtrees' root pages.
     fn claim_all(&self, survey: &mut Survey<'a>) -> Vec<u64> {
         let mut roots = Vec::new();
-        let mut left = intact_pages(&self.pages, &survey.reached, &|_| true, survey.tick);
+        let mut unclaimed = intact_pages(&self.pages, &survey.reached, &|_| true, survey.tick);
         for round in 1..=ROUNDS {
             let mut add = |orphan: Orphan<'a>| {
                 if claim(survey, &orphan) {
@@ -234,27 +235,33 @@ impl<'a> Salvage<'a> {
                 }
             };
             if round < ROUNDS {
-                trees(self.pages, &left).for_each(&mut add);
+                trees(self.pages, &unclaimed).for_each(&mut add);
             } else {
-                let pages = left.iter().filter_map(|pgid| tree(&self.pages, pgid));
+                let pages = unclaimed.iter().filter_map(|pgid| tree(&self.pages, pgid));
                 pages.for_each(&mut add);
             }
-            let is_left = |pgid: &u64| !survey.reached.contains(*pgid);
-            left = left.iter().filter(is_left).collect();
+            let is_unclaimed = |pgid: &u64| !survey.reached.contains(*pgid);
+            unclaimed = unclaimed.iter().filter(is_unclaimed).collect();
         }
         roots
     }
 
-    /// Returns the readable leaf pages that were rejected for a wrong ID or unsorted keys.
+    /// Returns the readable leaf pages that were rejected: those with unsorted keys for
+    /// [`Kind::Doubtful`], and those with a wrong ID for [`Kind::Misplaced`].
     fn rejected_leaves(&self, survey: &Survey<'a>, kind: Kind) -> Vec<Orphan<'a>> {
         let lost = survey.holes.iter().filter(|hole| hole.is_page_lost);
         let pages = lost.filter_map(|hole| {
             let pgid = hole.link.pgid;
             let has_own_id = self.pages.page(pgid).is_ok();
             let page = self.pages.page_ignoring_id(pgid).ok()?;
-            (has_own_id == (kind == Kind::Doubtful) && page.is_leaf()).then_some(page)
+            let page_kind = if has_own_id {
+                Kind::Doubtful
+            } else {
+                Kind::Misplaced
+            };
+            (page_kind == kind && page.is_leaf()).then_some(page)
         });
-        let tree = |page: Page<'a>| {
+        let to_orphan = |page: Page<'a>| {
             let intact = IntactElements::of(&page);
             let key = |place| page.key(intact.index(&page, place)?).ok();
             Some(Orphan {
@@ -264,17 +271,16 @@ impl<'a> Salvage<'a> {
                 last: (0..page.count()).rev().find_map(key)?,
             })
         };
-        pages.filter_map(tree).collect()
+        pages.filter_map(to_orphan).collect()
     }
 
     /// Gives each tree a bucket of its own in `lost+found`.
     fn add_strays(&mut self, survey: &mut Survey<'a>, orphans: &[Orphan<'a>], kind: Kind) {
-        let strays: Vec<_> = orphans
-            .iter()
-            .filter(|orphan| claim(survey, orphan))
-            .map(|orphan| self.new_stray(orphan, kind))
-            .collect();
-        self.strays.extend(strays);
+        for orphan in orphans {
+            if claim(survey, orphan) {
+                self.strays.push(self.new_stray(orphan, kind));
+            }
+        }
     }
 
     fn new_stray(&self, orphan: &Orphan<'a>, kind: Kind) -> Stray {
@@ -351,7 +357,7 @@ impl<'a> Salvage<'a> {
             .filter(|missing| missing.found.as_ref().is_some_and(is_certain))
             .count();
         filled == self.missing.len()
-            && self.unread <= filled
+            && self.unread_pages <= filled
             && self.strays.iter().all(|stray| stray.kind == Kind::Free)
     }
 

@@ -19,16 +19,19 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::catalog::{Catalog, Fingerprint, Subtree, link_target};
 use crate::bolt::meta::Meta;
+use crate::bolt::page::FIRST_DATA_PAGE;
 
-/// Maximum number of roots that are returned. Twice as many vote on the top-level names, in
-/// addition to those of the meta pages.
+/// Maximum number of roots that are returned.
 const MAX_ROOTS: usize = 16;
+/// Maximum number of candidates that vote on the top-level names, besides the meta pages' roots.
+const MAX_VOTERS: usize = 2 * MAX_ROOTS;
 /// Maximum number of pages below a candidate that are compared with the other candidates.
 const MAX_BELOW: usize = 256;
 
 // The weights of the evidence that a group of pages has the top-level names.
 
-/// A large tree has other pages of buckets nested in it. Their groups lose as much.
+/// The tree is large, and nested buckets in it hold only buckets. Each group with the names of such
+/// a nested bucket loses the same weight.
 const STANDS_ABOVE: i64 = 10;
 /// Nested buckets leave old copies of their pages, too, so a copy counts for little.
 const ANOTHER_COPY: i64 = 1;
@@ -65,11 +68,11 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
     let freelists = Freelists::of(catalog);
     let candidates = catalog.iter().filter(|(_, tree)| tree.has_only_buckets);
     let candidates = candidates.map(|(page, tree)| {
-        let naming = metas.iter().filter(|meta| meta.root == page);
+        let metas_with_root = metas.iter().filter(|meta| meta.root == page);
         let freelist = freelists.accounting_for(tree);
         Root {
             page,
-            txid: naming.map(|meta| meta.txid).max(),
+            txid: metas_with_root.map(|meta| meta.txid).max(),
             freelist: freelist.map(|list| list.page),
             end: freelist.map_or(0, |list| list.end).max(tree.pages.end),
             elements: tree.elements,
@@ -81,18 +84,21 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
     // Pages carry no transaction ID. But the high-water mark never falls, and most databases grow.
     roots.sort_by_key(|root| {
         let accounted_end = root.freelist.map(|_| root.end);
-        let naming_list = metas
+        let metas_with_list = metas
             .iter()
             .filter(|meta| Some(meta.freelist) == root.freelist);
-        let list_txid = naming_list.map(|meta| meta.txid).max();
+        let list_txid = metas_with_list.map(|meta| meta.txid).max();
         Reverse((accounted_end, root.txid, list_txid, root.elements))
     });
 
     // The vote reads pages below each candidate, so their number is limited.
-    let mut unnamed = 0;
+    let mut voters = 0;
     roots.retain(|root| {
-        unnamed += usize::from(root.txid.is_none());
-        root.txid.is_some() || unnamed <= 2 * MAX_ROOTS
+        if root.txid.is_some() {
+            return true;
+        }
+        voters += 1;
+        voters <= MAX_VOTERS
     });
     let top_level = top_level_names(catalog, &roots);
     roots.retain(|root| {
@@ -160,31 +166,31 @@ fn top_level_names<'a>(catalog: &Catalog<'a>, candidates: &[Root]) -> Names<'a> 
         .map(|root| names(catalog, root.page))
         .collect();
     let mut votes: BTreeMap<&Names<'a>, i64> = groups.iter().map(|names| (names, 0)).collect();
-    let largest = candidates.iter().map(|root| root.elements).max();
+    let max_elements = candidates.iter().map(|root| root.elements).max();
     let mut standing_above = BTreeSet::new();
-    for (root, own) in candidates.iter().zip(&groups) {
-        let mut gained = 0;
+    for (root, own_names) in candidates.iter().zip(&groups) {
+        let mut gained_votes = 0;
         if root.txid.is_some() {
-            gained += NAMED_BY_META;
+            gained_votes += NAMED_BY_META;
         }
         if root.freelist.is_some() {
-            gained += ACCOUNTED;
+            gained_votes += ACCOUNTED;
         }
-        // A page above its own names has a stale link. A small nested bucket also stands above
-        // others, so only a large tree gains from that.
+        // If a page's own names occur again below it, one of its links is stale. A small nested
+        // bucket can contain other candidates too, so only a large tree gains votes for that.
         let below = names_below(catalog, root.page);
-        if !below.contains(own) {
+        if !below.contains(own_names) {
             for names in &below {
                 if let Some(votes) = votes.get_mut(names) {
                     *votes -= STANDS_ABOVE;
                 }
             }
-            if largest.is_some_and(|largest| root.elements >= largest / 2) {
-                let is_first = !below.is_empty() && standing_above.insert(own);
-                gained += if is_first { STANDS_ABOVE } else { ANOTHER_COPY };
+            if max_elements.is_some_and(|max_elements| root.elements >= max_elements / 2) {
+                let is_first = !below.is_empty() && standing_above.insert(own_names);
+                gained_votes += if is_first { STANDS_ABOVE } else { ANOTHER_COPY };
             }
         }
-        *votes.entry(own).or_default() += gained;
+        *votes.entry(own_names).or_default() += gained_votes;
     }
     // `max_by_key` takes the last of equal ones, and the candidates are sorted best first.
     groups
@@ -215,7 +221,8 @@ struct Freelists {
 impl Freelists {
     fn of(catalog: &Catalog<'_>) -> Freelists {
         let mut lists = Freelists::default();
-        for page in (2..catalog.pages.end).filter(|&page| catalog.get(page).is_none()) {
+        let data_pages = FIRST_DATA_PAGE..catalog.pages.end;
+        for page in data_pages.filter(|&page| catalog.get(page).is_none()) {
             let Some((run, ids)) = catalog.pages.freelist(page) else {
                 continue;
             };

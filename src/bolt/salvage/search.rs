@@ -15,6 +15,7 @@ use super::start::{Doubt, Start};
 use super::versions::Versions;
 use crate::bolt::map::Map;
 use crate::bolt::meta::{Meta, Metas};
+use crate::bolt::page::NO_PAGE;
 use crate::bolt::snapshot::Snapshot;
 
 /// Number of pages past the high-water marks that are searched. If meta pages were lost, the last
@@ -58,16 +59,16 @@ impl<'a> Search<'a> {
     /// Moves `start` to the best root page if its own does not hold the top-level buckets. If the
     /// file has no root page at all, everything is orphaned.
     pub fn replace_stale_root(&self, start: &mut Start) {
-        let own = self.catalog.get(start.root);
+        let tree = self.catalog.get(start.root);
         let is_root = match self.roots.first() {
             Some(best) => {
                 self.roots.iter().any(|root| root.page == start.root)
                     || roots::have_similar_names(&self.catalog, start.root, best.page)
             }
-            None => own.is_none_or(|own| own.has_only_buckets),
+            None => tree.is_none_or(|tree| tree.has_only_buckets),
         };
         if !is_root {
-            start.switch_root(self.roots.first().map_or(0, |best| best.page));
+            start.switch_root(self.roots.first().map_or(NO_PAGE, |best| best.page));
             start.doubt = Some(Doubt::NoRoot);
         }
     }

@@ -17,7 +17,7 @@ use crate::bolt::bucket::BucketRef;
 use crate::bolt::error::{OpenError, Result};
 use crate::bolt::map::Map;
 use crate::bolt::meta::{MAX_PAGE_SIZE, MIN_PAGE_SIZE, Metas, other_slot};
-use crate::bolt::page::{BRANCH, Element, FREELIST, Header, LEAF};
+use crate::bolt::page::{BRANCH, Element, FIRST_DATA_PAGE, FREELIST, Header, LEAF, NO_PAGE};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
 use std::fmt;
@@ -104,7 +104,7 @@ pub struct Start {
     /// The free pages, if the freelist can be trusted.
     pub(super) free: Option<PageSet>,
     /// The pages that hold the freelist.
-    pub(super) list: Range<u64>,
+    pub(super) freelist_run: Range<u64>,
     /// The file's other state.
     other: Option<Snapshot>,
 }
@@ -231,7 +231,7 @@ impl Start {
             hwm,
             end,
             free: free_pages(state),
-            list: freelist_run(state),
+            freelist_run: freelist_run(state),
             other,
         }
     }
@@ -242,7 +242,7 @@ impl Start {
         let end = map.len() as u64 / u64::from(page_size);
         Ok(Start {
             page_size,
-            root: 0,
+            root: NO_PAGE,
             txid: 1,
             slot: None,
             candidates: Vec::new(),
@@ -250,7 +250,7 @@ impl Start {
             hwm: end,
             end,
             free: None,
-            list: 0..0,
+            freelist_run: 0..0,
             other: None,
         })
     }
@@ -318,7 +318,7 @@ fn free_pages(state: &Snapshot) -> Option<PageSet> {
         return None;
     };
     for pgid in listed {
-        if !(2..state.meta().hwm).contains(&pgid) || !free.insert(pgid) {
+        if !(FIRST_DATA_PAGE..state.meta().hwm).contains(&pgid) || !free.insert(pgid) {
             return None;
         }
     }
@@ -347,7 +347,7 @@ pub(in crate::bolt) fn page_size(map: &Map) -> Option<u32> {
             let kinds = [LEAF, BRANCH, FREELIST];
             header.is_some_and(|header| header.id == pgid && kinds.contains(&header.flags))
         };
-        ((2..end).filter(has_own_id).count(), size)
+        ((FIRST_DATA_PAGE..end).filter(has_own_id).count(), size)
     });
     let (count, size) = counted.max()?;
     (count > 0).then_some(size)
@@ -367,8 +367,11 @@ fn find_candidates(pages: &Pages<'_>) -> Vec<Candidate> {
     });
     let mut candidates: Vec<_> = candidates.collect();
     // A small, long outdated state may have no holes either. The sort is stable.
-    let most = candidates.iter().map(|c| c.elements).max().unwrap_or(0);
+    let max_elements = candidates.iter().map(|c| c.elements).max().unwrap_or(0);
     let is_accounted = |page| roots.iter().any(|r| r.page == page && r.freelist.is_some());
-    candidates.sort_by_key(|c| (c.elements < most / 2, !is_accounted(c.page), c.holes));
+    candidates.sort_by_key(|candidate| {
+        let is_small = candidate.elements < max_elements / 2;
+        (is_small, !is_accounted(candidate.page), candidate.holes)
+    });
     candidates
 }

@@ -11,6 +11,9 @@ use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::page::{Element, FREELIST, Header, Page};
 use crate::bolt::pageset::PageSet;
 
+/// Index of the root bucket in [`Survey::buckets`].
+pub(super) const ROOT_BUCKET: usize = 0;
+
 /// A bucket, identified by its parent and its name.
 pub(super) struct SurveyedBucket<'a> {
     /// Index of the parent bucket. The root bucket is its own parent.
@@ -20,7 +23,7 @@ pub(super) struct SurveyedBucket<'a> {
     pub has_buckets: bool,
     /// True if any part of the bucket is readable.
     pub is_read: bool,
-    /// File offset of the bucket's element; 0 for the root bucket.
+    /// File offset of the bucket's element; [`Link::IN_META`] for the root bucket.
     pub at: u64,
     /// The bucket's top page, once it is accepted.
     pub top: Option<Page<'a>>,
@@ -107,7 +110,7 @@ impl<'a> Survey<'a> {
             elements: 0,
             tick,
             reached_twice: PageSet::new(),
-            bucket: 0,
+            bucket: ROOT_BUCKET,
             tasks: Vec::new(),
         }
     }
@@ -132,10 +135,15 @@ impl<'a> Survey<'a> {
 
     fn walk_root(&mut self, root: u64) {
         let versions = self.versions.map(|versions| versions.roots.clone());
-        self.add_bucket(0, &[], 0, versions.unwrap_or_default());
+        self.add_bucket(
+            ROOT_BUCKET,
+            &[],
+            Link::IN_META,
+            versions.unwrap_or_default(),
+        );
         self.tasks.push(Task {
-            bucket: 0,
-            source: Source::Link(Link::to_root(0, root)),
+            bucket: ROOT_BUCKET,
+            source: Source::Link(Link::to_root(Link::IN_META, root)),
         });
         self.run();
     }
@@ -143,7 +151,7 @@ impl<'a> Survey<'a> {
     /// Walks an orphaned subtree from its root page. It counts as part of the root bucket, because
     /// the location of its holes no longer matters.
     pub fn walk_orphan(&mut self, root: Page<'a>) {
-        self.walk_pages(0, vec![root]);
+        self.walk_pages(ROOT_BUCKET, vec![root]);
     }
 
     /// Walks the pages that replace a lost page of `bucket`.
@@ -232,7 +240,7 @@ impl<'a> Survey<'a> {
                 source,
             }),
             Err(why) => self.holes.push(Hole {
-                link: Link::to_root(element.offset, 0),
+                link: Link::without_target(element.offset),
                 bucket: below,
                 why,
                 is_page_lost: false,
@@ -263,9 +271,9 @@ impl<'a> Survey<'a> {
     /// Follows `link`, and claims its target if that is accepted.
     fn enter(&mut self, link: &Link<'a>) -> Result<Page<'a>, Rejection> {
         let pgid = link.pgid;
-        let shared = || Rejection::WrongLink(Error::page(pgid, Damage::Shared));
+        let reject_as_shared = || Rejection::WrongLink(Error::page(pgid, Damage::Shared));
         if self.disputed.contains(pgid) || self.donors.contains(pgid) {
-            return Err(shared());
+            return Err(reject_as_shared());
         }
         let page = self.pages.page(pgid).map_err(|why| {
             let is_out_of_range = matches!(
@@ -294,7 +302,7 @@ impl<'a> Survey<'a> {
         }
         if self.reached.contains(pgid) || !self.claim(&page) {
             self.reached_twice.insert(pgid);
-            Err(shared())
+            Err(reject_as_shared())
         } else {
             Ok(page)
         }
@@ -323,7 +331,7 @@ impl<'a> Survey<'a> {
     pub fn names(&self, bucket: usize) -> Vec<&'a [u8]> {
         const NEAREST: usize = 4;
         std::iter::successors(Some(bucket), |&at| Some(self.buckets[at].parent))
-            .take_while(|&at| at != 0)
+            .take_while(|&at| at != ROOT_BUCKET)
             .take(NEAREST)
             .map(|at| self.buckets[at].name)
             .collect()
@@ -335,14 +343,15 @@ impl<'a> Survey<'a> {
         let (Some(versions), Ok(page)) = (self.versions, self.pages.page(pgid)) else {
             return false;
         };
-        bucket != 0 && versions.is_stale(page, &self.names(bucket), &self.buckets[bucket].versions)
+        bucket != ROOT_BUCKET
+            && versions.is_stale(page, &self.names(bucket), &self.buckets[bucket].versions)
     }
 
     /// Returns the path from the root bucket to `bucket`.
     pub fn path(&self, bucket: usize) -> Vec<Vec<u8>> {
         let mut path = Vec::new();
         let mut at = bucket;
-        while at != 0
+        while at != ROOT_BUCKET
             && let Some(bucket) = self.buckets.get(at)
         {
             path.push(bucket.name.to_vec());

@@ -73,26 +73,26 @@ impl<'a> Versions<'a> {
         tops
     }
 
-    /// Returns true if `own`, the top page of a bucket, is probably a page of another bucket or
+    /// Returns true if `own_top`, the top page of a bucket, probably belongs to another bucket or
     /// level. `names` are as for [`of_bucket`](Self::of_bucket), which returned `others`.
-    pub fn is_stale(&self, own: Page<'a>, names: &[&[u8]], others: &[Page<'a>]) -> bool {
-        if self.is_accounted || self.is_inline(&own) {
+    pub fn is_stale(&self, own_top: Page<'a>, names: &[&[u8]], others: &[Page<'a>]) -> bool {
+        if self.is_accounted || self.is_inline(&own_top) {
             return false;
         }
-        let rivals = others.iter().filter(|top| top.offset() != own.offset());
-        let candidates: Vec<_> = std::iter::once(&own).chain(rivals).copied().collect();
+        let rivals = others.iter().filter(|top| top.offset() != own_top.offset());
+        let candidates: Vec<_> = std::iter::once(&own_top).chain(rivals).copied().collect();
         let is_best = self
             .best(&candidates)
-            .is_some_and(|best| best.offset() == own.offset());
-        !is_best || self.is_child(&own) || self.is_ancestor(&own, names)
+            .is_some_and(|best| best.offset() == own_top.offset());
+        !is_best || self.is_child(&own_top) || self.is_ancestor(&own_top, names)
     }
 
     /// Returns the largest unused branch page that shares no page with a bucket of the result, if
-    /// it leads to more than `least` elements.
-    pub fn largest_unused(&self, is_unused: &dyn Fn(u64) -> bool, least: u64) -> Option<u64> {
+    /// it leads to more than `threshold` elements.
+    pub fn largest_unused(&self, is_unused: &dyn Fn(u64) -> bool, threshold: u64) -> Option<u64> {
         self.catalog
             .iter()
-            .filter(|(_, tree)| tree.elements > least)
+            .filter(|(_, tree)| tree.elements > threshold)
             .filter(|&(pgid, _)| is_unused(pgid) && self.is_branch_of_unused(pgid, is_unused))
             .max_by_key(|(_, tree)| tree.elements)
             .map(|(pgid, _)| pgid)
@@ -105,14 +105,14 @@ impl<'a> Versions<'a> {
             Ok(page) if !page.is_leaf() => page,
             _ => return false,
         };
-        let is_own = |link: &Link<'a>| {
+        let matches_child = |link: &Link<'a>| {
             pages
                 .page(link.pgid)
                 .is_ok_and(|child| link.matches_first_key(&child))
         };
         (0..branch.count())
             .filter_map(|index| Link::of(branch, index))
-            .filter(is_own)
+            .filter(matches_child)
             .all(|link| is_unused(link.pgid))
     }
 
@@ -167,19 +167,19 @@ impl<'a> Versions<'a> {
         is_in(a, b) || is_in(b, a)
     }
 
-    /// Collects older content for `hole`, a link in the bucket with the top page `own`: from the
-    /// bucket's `others` versions, or else from pages that start with the key of the link.
+    /// Collects older content for `hole`, a link in the bucket with the top page `own_top`. Tries
+    /// `others`, the bucket's other versions, and then pages that start with the key of the link.
     /// `is_unused` rules out pages that have a place in the result.
     pub fn collect_older(
         &self,
         hole: &Link<'a>,
-        own: Page<'a>,
+        own_top: Page<'a>,
         others: &[Page<'a>],
         is_unused: &dyn Fn(u64) -> bool,
     ) -> Older<'a> {
         let mut older = Older::default();
         for &top in others {
-            if !older.is_complete && self.share_a_key(own, top) {
+            if !older.is_complete && self.share_a_key(own_top, top) {
                 self.collect_below(top, hole, is_unused, &mut older);
             }
         }

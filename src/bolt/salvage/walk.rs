@@ -2,12 +2,12 @@
 //! them, and the output follows the plan.
 
 use super::pages::IntactElements;
-use crate::bolt::page::{Element, HEADER, Page};
+use crate::bolt::page::{ELEMENT_SIZE, Element, HEADER, NO_PAGE, Page, element_offset};
 
 /// A reference to a page, from a branch element, a bucket header or a meta page.
 #[derive(Clone, Copy)]
 pub struct Link<'a> {
-    /// The link's file offset, which identifies it. 0 for a meta page.
+    /// The link's file offset, which identifies it. [`Link::IN_META`] for a meta page.
     pub at: u64,
     /// The target page.
     pub pgid: u64,
@@ -20,6 +20,9 @@ pub struct Link<'a> {
 }
 
 impl<'a> Link<'a> {
+    /// Stands for the file offset of the link to the root bucket, which has no element.
+    pub const IN_META: u64 = 0;
+
     /// Creates a link to the root page of a bucket, with an unbounded key range.
     pub fn to_root(at: u64, pgid: u64) -> Link<'a> {
         Link {
@@ -29,6 +32,11 @@ impl<'a> Link<'a> {
             high: None,
             parent: None,
         }
+    }
+
+    /// Creates the link of the bucket element at offset `at`, without a target page.
+    pub fn without_target(at: u64) -> Link<'a> {
+        Link::to_root(at, NO_PAGE)
     }
 
     /// Returns link `index` of a branch page, without regard to the key range of the page itself.
@@ -46,7 +54,7 @@ impl<'a> Link<'a> {
         let child = page.child(index).ok()?;
         let next = page.child(index + 1).ok();
         Some(Link {
-            at: page.offset() + (HEADER * (index + 1)) as u64,
+            at: page.offset() + element_offset(index) as u64,
             pgid: child.pgid,
             // A lookup for a key below all branch keys descends into the first child.
             low: if index == 0 { low } else { Some(child.key) },
@@ -55,11 +63,17 @@ impl<'a> Link<'a> {
         })
     }
 
+    /// Returns true if the link is in a bucket header, and not in a branch page or a meta page.
+    pub fn is_in_bucket_header(&self) -> bool {
+        self.parent.is_none() && self.at != Link::IN_META
+    }
+
     /// Returns the link's key in its branch page.
     pub fn branch_key(&self) -> Option<&'a [u8]> {
         let parent = self.parent?;
-        // `at` is the offset of an element header. These follow a page header of the same size.
-        let index = (self.at.checked_sub(parent.offset())? / HEADER as u64).checked_sub(1)?;
+        // `at` is the file offset of an element header.
+        let in_page = self.at.checked_sub(parent.offset())?;
+        let index = in_page.checked_sub(HEADER as u64)? / ELEMENT_SIZE as u64;
         Some(parent.child(index as usize).ok()?.key)
     }
 

@@ -18,7 +18,7 @@ use super::level::Level;
 use super::transaction::Transaction;
 use crate::bolt::bucket::BUCKET_HEADER;
 use crate::bolt::error::{Damage, Error, Result};
-use crate::bolt::page::{BUCKET_FLAG, Element, Header, LEAF, Page};
+use crate::bolt::page::{BUCKET_FLAG, Element, Header, LEAF, NO_PAGE, Page};
 use std::borrow::Cow;
 
 /// Most levels of old pages that are absorbed at once. A real tree has fewer than ten.
@@ -36,17 +36,17 @@ pub(super) enum Built {
 enum Neighbour {
     /// The neighbour's content was absorbed.
     Absorbed,
-    /// This neighbour could not be absorbed. 0 if there is no neighbour.
+    /// This neighbour could not be absorbed. [`NO_PAGE`] if there is no neighbour.
     Stays(u64),
 }
 
 /// A tree under construction.
 pub(super) struct Builder<'a> {
     leaves: Level<LeafItem<'a>>,
-    /// Level 1 first: entries for leaf pages.
+    /// The leaves are level 0, so level `n` is at index `n - 1`.
     branches: Vec<Level<BranchItem<'a>>>,
     /// The last key that was fed, or the first of the last subtree.
-    last: Vec<u8>,
+    last_key: Vec<u8>,
     /// There is a bucket among the elements.
     has_bucket: bool,
     /// Nesting depth of the old pages that are being absorbed.
@@ -67,20 +67,20 @@ impl<'a> Builder<'a> {
         Builder {
             leaves,
             branches: Vec::new(),
-            last: Vec::new(),
+            last_key: Vec::new(),
             has_bucket: false,
             depth: 0,
         }
     }
 
-    /// Feeds an element. `from` is the page it comes from, for messages.
+    /// Feeds an element. `source_page` is the page it comes from, for messages.
     pub fn push_item(
         &mut self,
         tx: &mut Transaction<'a>,
         item: LeafItem<'a>,
-        from: u64,
+        source_page: u64,
     ) -> Result<()> {
-        self.verify_ascending(&item.key, from)?;
+        self.verify_ascending(&item.key, source_page)?;
         self.has_bucket |= item.flags & BUCKET_FLAG != 0;
         self.leaves.push(item);
         self.write_full_pages(tx, 0)
@@ -91,21 +91,21 @@ impl<'a> Builder<'a> {
         &mut self,
         tx: &mut Transaction<'a>,
         element: Element<'a>,
-        from: u64,
+        source_page: u64,
     ) -> Result<()> {
         if element.is_bucket() {
             tx.keep_bucket(&element)?;
         }
-        self.push_item(tx, element.into(), from)
+        self.push_item(tx, element.into(), source_page)
     }
 
     /// Verifies that keys ascend. Lookups would otherwise miss elements.
-    fn verify_ascending(&mut self, key: &[u8], from: u64) -> Result<()> {
-        if key <= &self.last[..] && !self.last.is_empty() {
-            return Err(Error::page(from, Damage::Unsorted { index: 0 }));
+    fn verify_ascending(&mut self, key: &[u8], source_page: u64) -> Result<()> {
+        if key <= &self.last_key[..] && !self.last_key.is_empty() {
+            return Err(Error::page(source_page, Damage::Unsorted { index: 0 }));
         }
-        self.last.clear();
-        self.last.extend_from_slice(key);
+        self.last_key.clear();
+        self.last_key.extend_from_slice(key);
         Ok(())
     }
 
@@ -116,7 +116,7 @@ impl<'a> Builder<'a> {
         mut level: usize,
         mut child: OldChild<'a>,
     ) -> Result<()> {
-        if child.key <= &self.last[..] {
+        if child.key <= &self.last_key[..] {
             child = child.as_claimed();
         }
         if let Some(page) = child.page {
@@ -143,21 +143,22 @@ impl<'a> Builder<'a> {
         self.link(tx, level, entry, Some(child))
     }
 
-    /// Puts `entry`, for a page `level` levels above the leaves, after all that is pending. If it
-    /// was just fed from the old tree, its page may be absorbed instead.
+    /// Puts `entry`, for a page `level` levels above the leaves, after all that is pending.
+    /// `old_child` is set if the page comes straight from the old tree, and is not yet recorded as
+    /// kept. Such a page may be absorbed instead.
     fn link(
         &mut self,
         tx: &mut Transaction<'a>,
         level: usize,
         entry: BranchItem<'a>,
-        fed: Option<OldChild<'a>>,
+        old_child: Option<OldChild<'a>>,
     ) -> Result<()> {
         // Empty the levels up to the entry's own. Absorbing a neighbour refills lower levels, so
         // the loop then starts over.
         let mut current = 0;
         while current <= level {
             if self.is_underfull(current) && !self.is_empty(current) {
-                let page = fed.and_then(|child| child.page);
+                let page = old_child.and_then(|child| child.page);
                 if let Some(page) = page.filter(|page| tx.may_absorb(page)) {
                     return self.expand(tx, level, &page);
                 }
@@ -177,7 +178,7 @@ impl<'a> Builder<'a> {
             }
             current += 1;
         }
-        if let Some(child) = fed {
+        if let Some(child) = old_child {
             self.verify_ascending(child.key, child.pgid)?;
             tx.keep(&child);
         }
@@ -209,11 +210,11 @@ impl<'a> Builder<'a> {
         let Some(above) =
             (level + 1..=self.branches.len()).find(|&current| !self.is_empty(current))
         else {
-            return Ok(Neighbour::Stays(0));
+            return Ok(Neighbour::Stays(NO_PAGE));
         };
-        let entries = &mut self.branches[above - 1];
-        let Some(entry) = entries.last() else {
-            return Ok(Neighbour::Stays(0));
+        let upper_level = &mut self.branches[above - 1];
+        let Some(entry) = upper_level.last() else {
+            return Ok(Neighbour::Stays(NO_PAGE));
         };
         let left = entry.pgid;
         let in_base = tx.base().page(left);
@@ -236,8 +237,8 @@ impl<'a> Builder<'a> {
         };
 
         // Set the pending content aside, and feed it again after the neighbour's content.
-        entries.pop();
-        let last = std::mem::take(&mut self.last);
+        upper_level.pop();
+        let last_key = std::mem::take(&mut self.last_key);
         let (items, entries) = match level {
             0 => (self.leaves.take(), Vec::new()),
             _ => (Vec::new(), self.branches[level - 1].take()),
@@ -255,7 +256,7 @@ impl<'a> Builder<'a> {
         for entry in entries {
             self.link(tx, level - 1, entry, None)?;
         }
-        self.last = last;
+        self.last_key = last_key;
         Ok(Neighbour::Absorbed)
     }
 
@@ -388,7 +389,7 @@ impl<'a> Builder<'a> {
                         continue;
                     }
                     Neighbour::Stays(left) if self.is_lone(level) => {
-                        return Err(tx.why_not_absorbed([left, 0]));
+                        return Err(tx.why_not_absorbed([left, NO_PAGE]));
                     }
                     Neighbour::Stays(_) => {}
                 }

@@ -26,10 +26,13 @@ use crate::bolt::free::FreePages;
 use crate::bolt::freelist;
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::meta::{META_LEN, Meta, NO_FREELIST};
-use crate::bolt::page::{FREELIST, HEADER};
+use crate::bolt::page::{FIRST_DATA_PAGE, FREELIST, HEADER};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::Snapshot;
 use std::sync::Arc;
+
+/// A minimum file length that every file meets.
+const ANY_LEN: u64 = 0;
 
 /// Commits `changes` to the database on `disk`, of which `base` is a state, as one transaction.
 ///
@@ -91,7 +94,7 @@ pub fn commit<'a>(
         // If bytes were lost, report that as the cause of any other error.
         let lost = commit
             .loss_error_since(losses)
-            .or_else(|| commit.verify_not_truncated(probe.as_slice(), 0).err());
+            .or_else(|| commit.verify_not_truncated(probe.as_slice(), ANY_LEN).err());
         commit.remove_appended(old_len);
         lost.unwrap_or(e)
     })?;
@@ -152,15 +155,15 @@ impl<'a> Commit<'a, '_> {
 
     /// Reads the meta pages that the file actually has.
     fn read_metas(&self) -> Result<[Option<Meta>; 2]> {
-        let size = self.base.page_size() as u64;
+        let page_size = self.base.page_size() as u64;
         let mut metas = [None; 2];
         for (slot, meta) in metas.iter_mut().enumerate() {
             let mut bytes = [0; HEADER + META_LEN];
             self.disk
-                .read_exact_at(&mut bytes, slot as u64 * size)
+                .read_exact_at(&mut bytes, slot as u64 * page_size)
                 .map_err(|e| Error::io(format!("read meta page {slot}"), e))?;
             let read = Meta::read(&bytes).ok();
-            *meta = read.filter(|meta| u64::from(meta.page_size) == size);
+            *meta = read.filter(|meta| u64::from(meta.page_size) == page_size);
         }
         Ok(metas)
     }
@@ -212,17 +215,18 @@ impl<'a> Commit<'a, '_> {
         }
     }
 
-    /// Verifies that the file was not truncated since `probes` were read, and has `len` bytes.
+    /// Verifies that the file was not truncated since `probes` were read, and has at least
+    /// `min_len` bytes.
     fn verify_not_truncated(
         &self,
         probes: &[TruncationProbe],
-        len: u64,
+        min_len: u64,
     ) -> Result<(), CommitError> {
-        let mut cut = self.size()? < len;
+        let mut is_truncated = self.size()? < min_len;
         for probe in probes {
-            cut |= !probe.is_intact(self.disk)?;
+            is_truncated |= !probe.is_intact(self.disk)?;
         }
-        if !cut {
+        if !is_truncated {
             return Ok(());
         }
         // The file has zeros instead of data from an unknown offset on.
@@ -249,14 +253,18 @@ impl<'a> Commit<'a, '_> {
     /// must not map to the slot of the state to be kept. In a copy made by `Tx.WriteTo`, this
     /// requires a step of two.
     fn next_transaction(&self) -> Result<(u64, u8)> {
-        let last = current_txid(&self.expected_metas()).unwrap_or(self.base.meta().txid);
-        let step = |n: u64| last.checked_add(n).ok_or(Error::Limit(Limit::Transactions));
-        let slot = |txid: u64| (txid % 2) as u8;
+        let last_txid = current_txid(&self.expected_metas()).unwrap_or(self.base.meta().txid);
+        let step = |n: u64| {
+            last_txid
+                .checked_add(n)
+                .ok_or(Error::Limit(Limit::Transactions))
+        };
+        let slot_of = |txid: u64| (txid % 2) as u8;
         let mut txid = step(1)?;
-        if slot(txid) == self.live_slot() {
+        if slot_of(txid) == self.live_slot() {
             txid = step(2)?;
         }
-        Ok((txid, slot(txid)))
+        Ok((txid, slot_of(txid)))
     }
 
     /// Returns the first page and page count of the base's freelist, if it is a valid freelist.
@@ -296,9 +304,7 @@ impl<'a> Commit<'a, '_> {
                 available = PageSet::clone(free);
             }
             available.insert_run(base_hwm, hwm.saturating_sub(base_hwm));
-            for page in [0, 1] {
-                available.remove(page);
-            }
+            available.remove_run(0, FIRST_DATA_PAGE);
             if let Some((first, pages)) = self.old_freelist_run() {
                 available.remove_run(first, pages);
             }
@@ -361,7 +367,8 @@ impl<'a> Commit<'a, '_> {
             probes,
         } = tx.sink.finish()?;
         stats.pages_written = written.len();
-        stats.bytes_written = (written.len() + 1) * page_size as u64;
+        let pages_with_meta = written.len() + 1;
+        stats.bytes_written = pages_with_meta * page_size as u64;
         let meta = Meta {
             root,
             freelist,

@@ -1,7 +1,7 @@
 //! The building blocks of the new B+tree: elements to be written, and references to old pages.
 
 use super::level::Piece;
-use crate::bolt::page::{Element, HEADER, Page};
+use crate::bolt::page::{ELEMENT_SIZE, Element, Page};
 use std::borrow::Cow;
 
 /// An element of a leaf page to be written.
@@ -25,7 +25,7 @@ impl Piece for LeafItem<'_> {
     const MIN_COUNT: usize = 1;
 
     fn size(&self) -> usize {
-        HEADER + self.key.len() + self.value.len()
+        ELEMENT_SIZE + self.key.len() + self.value.len()
     }
 }
 
@@ -41,7 +41,7 @@ impl Piece for BranchItem<'_> {
     const MIN_COUNT: usize = 2;
 
     fn size(&self) -> usize {
-        HEADER + self.key.len()
+        ELEMENT_SIZE + self.key.len()
     }
 }
 
@@ -50,12 +50,12 @@ impl Piece for BranchItem<'_> {
 /// ```text
 /// 0 u32 flags | 4 u32 pos | 8 u32 ksize | 12 u32 vsize
 /// ```
-pub(super) fn element_headers(items: &[LeafItem<'_>]) -> impl Iterator<Item = [u8; HEADER]> {
+pub(super) fn element_headers(items: &[LeafItem<'_>]) -> impl Iterator<Item = [u8; ELEMENT_SIZE]> {
     // `pos` is the distance from an element's own header to its key. It spans this header and all
-    // later ones, and the data of all earlier elements, so it is never less than `HEADER`.
-    let mut pos = HEADER * items.len();
+    // later ones, and the data of all earlier elements, so it is at least `ELEMENT_SIZE`.
+    let mut pos = ELEMENT_SIZE * items.len();
     items.iter().map(move |item| {
-        let mut header = [0; HEADER];
+        let mut header = [0; ELEMENT_SIZE];
         let ksize = item.key.len();
         let vsize = item.value.len();
         // The casts are lossless: `Sink::write_header` limits a page to about 2 GiB, and an inline
@@ -64,7 +64,7 @@ pub(super) fn element_headers(items: &[LeafItem<'_>]) -> impl Iterator<Item = [u
         header[4..8].copy_from_slice(&(pos as u32).to_le_bytes());
         header[8..12].copy_from_slice(&(ksize as u32).to_le_bytes());
         header[12..].copy_from_slice(&(vsize as u32).to_le_bytes());
-        pos = pos + ksize + vsize - HEADER;
+        pos = pos + ksize + vsize - ELEMENT_SIZE;
         header
     })
 }

@@ -31,10 +31,12 @@ pub(super) struct Level<T> {
     /// Elements that are longer than a page share leaves where that saves pages.
     is_dense: bool,
     head: Vec<T>,
+    /// Bytes of `head` as a page, including the page header.
     head_size: usize,
     /// `head` takes pieces up to this size: one page, or as many as its content needs anyway.
-    limit: usize,
+    head_limit: usize,
     rest: Vec<T>,
+    /// Bytes of `rest` as a page, including the page header.
     rest_size: usize,
 }
 
@@ -47,7 +49,7 @@ impl<T: Piece> Level<T> {
             is_dense: false,
             head: Vec::new(),
             head_size: HEADER,
-            limit: fill_bytes,
+            head_limit: fill_bytes,
             rest: Vec::new(),
             rest_size: HEADER,
         }
@@ -72,8 +74,9 @@ impl<T: Piece> Level<T> {
 
     /// Returns true if more than an eighth of a multi-page leaf would stay empty.
     fn is_wasteful(&self) -> bool {
-        let pages = self.limit / self.page_size;
-        (2..MAX_SHARED_PAGES).contains(&pages) && (self.limit - self.head_size) * 8 > self.limit
+        let pages = self.head_limit / self.page_size;
+        (2..MAX_SHARED_PAGES).contains(&pages)
+            && (self.head_limit - self.head_size) * 8 > self.head_limit
     }
 
     pub fn is_empty(&self) -> bool {
@@ -124,7 +127,7 @@ impl<T: Piece> Level<T> {
             return false;
         }
         // An underfull page takes the piece even if it overflows.
-        if self.head_size + size <= self.limit || self.is_too_small(count, self.head_size) {
+        if self.head_size + size <= self.head_limit || self.is_too_small(count, self.head_size) {
             return true;
         }
         // In a dense tree, the piece may use the space that is left on the last overflow page.
@@ -136,8 +139,8 @@ impl<T: Piece> Level<T> {
         if self.rest.is_empty() && self.has_room(size) {
             self.head.push(piece);
             self.head_size += size;
-            if self.head_size > self.limit {
-                self.limit = self.head_size.next_multiple_of(self.page_size);
+            if self.head_size > self.head_limit {
+                self.head_limit = self.head_size.next_multiple_of(self.page_size);
             }
         } else {
             self.rest.push(piece);
@@ -195,10 +198,10 @@ impl<T: Piece> Level<T> {
                 break;
             };
             let size = last.size();
-            let needed = pending.rest.len() + moved.len() < T::MIN_COUNT;
+            let has_too_few = pending.rest.len() + moved.len() < T::MIN_COUNT;
             let fits = pending.rest_size + size <= pending.page_size
                 && !pending.is_too_small(pending.head.len() - 1, pending.head_size - size);
-            if !needed && !fits {
+            if !has_too_few && !fits {
                 break;
             }
             pending.head_size -= size;

@@ -3,12 +3,12 @@
 
 use super::level::{Level, Piece};
 use crate::bolt::bucket::BUCKET_HEADER;
-use crate::bolt::page::HEADER;
+use crate::bolt::page::{ELEMENT_SIZE, HEADER};
 
 /// The size of a leaf element. Lengths are in bytes.
 struct Leaf {
-    key: usize,
-    value: usize,
+    key_len: usize,
+    value_len: usize,
 }
 
 /// An entry of a branch page: the length of its key.
@@ -18,7 +18,7 @@ impl Piece for Leaf {
     const MIN_COUNT: usize = 1;
 
     fn size(&self) -> usize {
-        HEADER + self.key + self.value
+        ELEMENT_SIZE + self.key_len + self.value_len
     }
 }
 
@@ -26,7 +26,7 @@ impl Piece for Branch {
     const MIN_COUNT: usize = 2;
 
     fn size(&self) -> usize {
-        HEADER + self.0
+        ELEMENT_SIZE + self.0
     }
 }
 
@@ -44,7 +44,7 @@ pub struct Measured {
     /// Pages of its own; 0 if it would be inline.
     pub pages: u64,
     /// Length in bytes of the value of its element.
-    pub value: usize,
+    pub value_len: usize,
 }
 
 impl Measure {
@@ -60,14 +60,14 @@ impl Measure {
     }
 
     /// Adds a sub-bucket with a name and a value of these lengths in bytes.
-    pub fn add_bucket(&mut self, name: usize, value: usize) {
+    pub fn add_bucket(&mut self, name_len: usize, value_len: usize) {
         self.has_bucket = true;
-        self.add_key(name, value);
+        self.add_key(name_len, value_len);
     }
 
     /// Adds a key and a value of these lengths in bytes.
-    pub fn add_key(&mut self, key: usize, value: usize) {
-        self.leaves.push(Leaf { key, value });
+    pub fn add_key(&mut self, key_len: usize, value_len: usize) {
+        self.leaves.push(Leaf { key_len, value_len });
         while let Some(items) = self.leaves.split_page() {
             self.count_leaf(&items);
         }
@@ -75,7 +75,7 @@ impl Measure {
 
     fn count_leaf(&mut self, items: &[Leaf]) {
         self.count_page(items);
-        self.push_entry(0, Branch(items.first().map_or(0, |item| item.key)));
+        self.push_entry(0, Branch(items.first().map_or(0, |item| item.key_len)));
     }
 
     fn count_page<T: Piece>(&mut self, pieces: &[T]) {
@@ -111,8 +111,11 @@ impl Measure {
         let is_one_page = self.branches.is_empty() && self.leaves.is_one_page();
         let size = self.leaves.size();
         if may_be_inline && is_one_page && !self.has_bucket && size <= self.page_size / 4 {
-            let value = BUCKET_HEADER + size;
-            return Measured { pages: 0, value };
+            let value_len = BUCKET_HEADER + size;
+            return Measured {
+                pages: 0,
+                value_len,
+            };
         }
         for items in self.leaves.flush() {
             self.count_leaf(&items);
@@ -134,7 +137,7 @@ impl Measure {
         }
         Measured {
             pages: self.pages,
-            value: BUCKET_HEADER,
+            value_len: BUCKET_HEADER,
         }
     }
 }

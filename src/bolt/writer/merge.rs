@@ -11,7 +11,7 @@ use crate::bolt::bucket::{BUCKET_HEADER, BucketRef, SEQUENCE_OFFSET};
 use crate::bolt::edit::{BucketEdit, Edit, Edits, Source};
 use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::limits::{self, LongKey};
-use crate::bolt::page::{BUCKET_FLAG, Element, HEADER, Page};
+use crate::bolt::page::{BUCKET_FLAG, Element, HEADER, NO_PAGE, Page};
 use crate::bolt::snapshot::{Bucket, MAX_LEVELS};
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -78,7 +78,7 @@ struct Frame<'a> {
     /// Key and flags of its element; none for the root bucket.
     element: Option<(Cow<'a, [u8]>, u32)>,
     sequence: u64,
-    /// Its root page in the base; 0 for one that had none.
+    /// Its root page in the base; [`NO_PAGE`] for one that had none.
     old_root: u64,
     edits: Lookahead<'a>,
     path: Vec<Step<'a>>,
@@ -154,11 +154,11 @@ impl<'a> Frame<'a> {
         Frame {
             element,
             sequence,
-            old_root: 0,
+            old_root: NO_PAGE,
             edits,
             path: Vec::new(),
             builder: Builder::new(tx.page_size()),
-            current_page: 0,
+            current_page: NO_PAGE,
         }
     }
 
@@ -302,24 +302,24 @@ impl<'a> Frame<'a> {
         };
         *next += 1;
         let bound = children.get(*next).map(|next| next.key).or(*bound);
-        let below = level.saturating_sub(1);
+        let child_level = level.saturating_sub(1);
         if !self.edits.is_next_below(bound) {
-            return self.builder.push_subtree(tx, below, child);
+            return self.builder.push_subtree(tx, child_level, child);
         }
         let (page, low) = match child.page {
             Some(page) => (page, None),
             None => (tx.base().page(child.pgid)?, Some(child.claimed)),
         };
         // In a tree of uneven depth, the position of a page does not give its height.
-        let level = if page.is_leaf() == (below == 0) {
-            below
+        let level = if page.is_leaf() == (child_level == 0) {
+            child_level
         } else {
             tx.level_of(page)?
         };
         self.enter(tx, page, level, low, bound)
     }
 
-    /// Applies one edit. Returns a frame if the edit is of a bucket that has edits of its own.
+    /// Applies one edit. Returns a frame for a sub-bucket whose content must be built first.
     fn apply(
         &mut self,
         tx: &mut Transaction<'a>,
@@ -350,7 +350,8 @@ impl<'a> Frame<'a> {
                     .push_item(tx, LeafItem { flags, key, value }, self.current_page)?;
             }
             Edit::Bucket(edit) => {
-                verify_limits(&key, BUCKET_HEADER + HEADER, LongKey::Accept)?;
+                let empty_bucket_len = BUCKET_HEADER + HEADER;
+                verify_limits(&key, empty_bucket_len, LongKey::Accept)?;
                 return self.apply_bucket_edit(tx, key, edit, existing);
             }
         }
@@ -426,6 +427,6 @@ fn drop_bucket<'a>(tx: &mut Transaction<'a>, existing: Option<Element<'a>>) {
 }
 
 /// Rejects an element that bbolt could not read back.
-fn verify_limits(key: &[u8], value: usize, long_key: LongKey) -> Result<()> {
-    limits::verify(key, value, long_key).map_err(|why| Error::edit(key, why))
+fn verify_limits(key: &[u8], value_len: usize, long_key: LongKey) -> Result<()> {
+    limits::verify(key, value_len, long_key).map_err(|why| Error::edit(key, why))
 }

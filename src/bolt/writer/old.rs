@@ -8,7 +8,7 @@ use super::element::OldChild;
 use super::level::LARGE_PAGES;
 use super::transaction::Transaction;
 use crate::bolt::error::{Damage, Error, Result};
-use crate::bolt::page::{self, Page};
+use crate::bolt::page::{self, NO_PAGE, Page};
 use crate::bolt::snapshot::MAX_LEVELS;
 use std::cmp::Ordering;
 
@@ -158,18 +158,18 @@ impl<'a> Transaction<'a> {
         self.may_absorb(page) && first == Some(key)
     }
 
-    /// Returns the error that kept one of these pages from being absorbed. 0 means no page.
+    /// Returns the error that kept one of these pages from being absorbed. Ignores [`NO_PAGE`].
     pub fn why_not_absorbed(&self, pages: [u64; 2]) -> Error {
-        let pages = pages.into_iter().filter(|&pgid| pgid != 0);
-        let why = |pgid| match self.base().page(pgid) {
+        let pages = pages.into_iter().filter(|&pgid| pgid != NO_PAGE);
+        let find_damage = |pgid| match self.base().page(pgid) {
             Err(e) => Some(e),
             Ok(_) if self.freed().contains(pgid) => Some(Error::page(pgid, Damage::Shared)),
             Ok(page) => page.used().err().or(page.verify_order().err()),
         };
         pages
             .clone()
-            .find_map(why)
-            .unwrap_or_else(|| Error::page(pages.max().unwrap_or(0), Damage::Misshapen))
+            .find_map(find_damage)
+            .unwrap_or_else(|| Error::page(pages.max().unwrap_or(NO_PAGE), Damage::Misshapen))
     }
 }
 

@@ -8,7 +8,7 @@ use crate::bolt::error::{Damage, Error, Limit, Result};
 use crate::bolt::file::Disk;
 use crate::bolt::freelist;
 use crate::bolt::limits::MAX_ELEMENT;
-use crate::bolt::page::{BRANCH, FREELIST, HEADER, Header, LEAF};
+use crate::bolt::page::{BRANCH, ELEMENT_SIZE, FREELIST, HEADER, Header, LEAF};
 use crate::bolt::pageset::PageSet;
 
 /// Bytes that are gathered before they are written.
@@ -25,7 +25,7 @@ pub(super) struct Sink<'d> {
     written: PageSet,
     /// Bytes not yet on the disk, and the offset in the file where they belong.
     buffer: Vec<u8>,
-    start: u64,
+    buffer_offset: u64,
     /// One truncation probe for each chunk written.
     probes: Vec<TruncationProbe>,
 }
@@ -46,7 +46,7 @@ impl<'d> Sink<'d> {
             allocator,
             written: PageSet::new(),
             buffer: Vec::with_capacity(BUFFER_SIZE),
-            start: 0,
+            buffer_offset: 0,
             probes: Vec::new(),
         }
     }
@@ -88,9 +88,9 @@ impl<'d> Sink<'d> {
         let offset = pgid
             .checked_mul(self.page_size as u64)
             .ok_or(Error::Limit(Limit::FileSize))?;
-        if offset != self.start + self.buffer.len() as u64 {
+        if offset != self.buffer_offset + self.buffer.len() as u64 {
             self.flush()?;
-            self.start = offset;
+            self.buffer_offset = offset;
         }
         Ok((pgid, overflow))
     }
@@ -110,8 +110,8 @@ impl<'d> Sink<'d> {
 
     /// Ends a run of `size` bytes: zeros up to the end of its last page.
     fn end_run(&mut self, size: usize) -> Result<()> {
-        let rest = size.next_multiple_of(self.page_size) - size;
-        self.buffer.resize(self.buffer.len() + rest, 0);
+        let padding = size.next_multiple_of(self.page_size) - size;
+        self.buffer.resize(self.buffer.len() + padding, 0);
         if self.buffer.len() >= BUFFER_SIZE {
             self.flush()?;
         }
@@ -154,19 +154,21 @@ impl<'d> Sink<'d> {
         result
     }
 
-    /// Writes at `start` and moves `start` past it.
+    /// Writes at `buffer_offset` and moves `buffer_offset` past it.
     fn write_through(&mut self, bytes: &[u8]) -> Result<()> {
         if bytes.is_empty() {
             return Ok(());
         }
-        self.disk.write_all_at(bytes, self.start).map_err(|e| {
-            let first = self.start / self.page_size as u64;
-            Error::io(format!("write the pages from {first} on"), e)
-        })?;
-        if let Some(probe) = TruncationProbe::last_of(bytes, self.start) {
+        self.disk
+            .write_all_at(bytes, self.buffer_offset)
+            .map_err(|e| {
+                let first = self.buffer_offset / self.page_size as u64;
+                Error::io(format!("write the pages from {first} on"), e)
+            })?;
+        if let Some(probe) = TruncationProbe::last_of(bytes, self.buffer_offset) {
             self.probes.push(probe);
         }
-        self.start += bytes.len() as u64;
+        self.buffer_offset += bytes.len() as u64;
         Ok(())
     }
 
@@ -207,14 +209,14 @@ impl<'d> Sink<'d> {
         let size = HEADER + entries.iter().map(Piece::size).sum::<usize>();
         let id = self.write_header(BRANCH, entries.len(), size)?;
         // An element header is: u32 pos, u32 ksize, u64 child. `pos` is as in `element_headers`.
-        let mut pos = HEADER * entries.len();
+        let mut pos = ELEMENT_SIZE * entries.len();
         for entry in entries {
-            let mut header = [0; HEADER];
+            let mut header = [0; ELEMENT_SIZE];
             header[..4].copy_from_slice(&(pos as u32).to_le_bytes());
             header[4..8].copy_from_slice(&(entry.key.len() as u32).to_le_bytes());
             header[8..].copy_from_slice(&entry.pgid.to_le_bytes());
             self.append(&header)?;
-            pos = pos + entry.key.len() - HEADER;
+            pos = pos + entry.key.len() - ELEMENT_SIZE;
         }
         for entry in entries {
             self.append(&entry.key)?;
@@ -248,10 +250,10 @@ impl<'d> Sink<'d> {
             self.append(&pgid.to_le_bytes())?;
         }
         // The run may be longer than its content, by the ids of its own pages.
-        let used = freelist::size(count as usize);
-        let run = (overflow as usize + 1) * self.page_size;
-        for _ in 0..(run - used) / 8 {
-            self.append(&[0; 8])?;
+        let used_bytes = freelist::size(count as usize);
+        let run_bytes = (overflow as usize + 1) * self.page_size;
+        for _ in 0..(run_bytes - used_bytes) / freelist::ID_SIZE {
+            self.append(&[0; freelist::ID_SIZE])?;
         }
         Ok(id)
     }

@@ -6,7 +6,7 @@ use super::element::{BranchItem, LeafItem, OldChild};
 use super::sink::Sink;
 use crate::bolt::bucket::{BucketRef, inline_page};
 use crate::bolt::error::{Error, Result};
-use crate::bolt::page::{Element, HEADER, Page};
+use crate::bolt::page::{Element, FIRST_DATA_PAGE, Page};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::Snapshot;
 use std::collections::{HashMap, HashSet};
@@ -41,7 +41,7 @@ pub(super) struct Transaction<'a> {
     /// Pages of the base that the new tree was seen to keep.
     kept: PageSet,
     /// A page was met twice: no account of free pages can be trusted.
-    shared: bool,
+    has_shared_page: bool,
 }
 
 impl<'a> Transaction<'a> {
@@ -63,7 +63,7 @@ impl<'a> Transaction<'a> {
             damaged: PageSet::new(),
             leaked: PageSet::new(),
             kept: PageSet::new(),
-            shared: false,
+            has_shared_page: false,
         }
     }
 
@@ -93,7 +93,7 @@ impl<'a> Transaction<'a> {
 
     /// Returns true if the base was found to reach a page twice.
     pub fn is_shared(&self) -> bool {
-        self.shared || self.freed.intersects(&self.kept)
+        self.has_shared_page || self.freed.intersects(&self.kept)
     }
 
     /// Writes a leaf page. Returns its entry for the page above.
@@ -135,18 +135,18 @@ impl<'a> Transaction<'a> {
             // Old versions allocated one page more for content that ends with a page.
             Extents::Unchecked => freeable_pages(page.bytes(), used, used + 1, self.page_size()),
         };
-        self.shared |= !self.freed.insert_run(page.pgid(), pages);
+        self.has_shared_page |= !self.freed.insert_run(page.pgid(), pages);
         self.leaked
             .insert_run(page.pgid() + pages, claimed.saturating_sub(pages));
     }
 
     /// Records that the new tree keeps this page of the base.
     pub fn keep(&mut self, child: &OldChild<'a>) {
-        let pages = child
-            .page
-            .map_or(1, |page| u64::from(page.overflow()) + 1)
-            .min(self.base.meta().hwm.saturating_sub(child.pgid));
-        self.shared |= !self.kept.insert_run(child.pgid, pages);
+        let run_pages = child.page.map_or(1, |page| u64::from(page.overflow()) + 1);
+        // A damaged reference may point past the high-water mark.
+        let pages_to_hwm = self.base.meta().hwm.saturating_sub(child.pgid);
+        let pages = run_pages.min(pages_to_hwm);
+        self.has_shared_page |= !self.kept.insert_run(child.pgid, pages);
     }
 
     /// Records that the new tree keeps this bucket unchanged, at the same location.
@@ -165,9 +165,9 @@ impl<'a> Transaction<'a> {
     pub fn keep_root(&mut self, element: &Element<'a>) {
         let containing_page = self.base.pgid_at(element.offset);
         if let Ok(BucketRef { root, .. }) = BucketRef::read(element, containing_page)
-            && (2..self.base.meta().hwm).contains(&root)
+            && (FIRST_DATA_PAGE..self.base.meta().hwm).contains(&root)
         {
-            self.shared |= !self.kept.insert(root);
+            self.has_shared_page |= !self.kept.insert(root);
         }
     }
 
@@ -203,13 +203,13 @@ impl<'a> Transaction<'a> {
                 return;
             };
             let Ok(page) = self.base.page(pgid) else {
-                if (2..self.base.meta().hwm).contains(&pgid) {
+                if (FIRST_DATA_PAGE..self.base.meta().hwm).contains(&pgid) {
                     self.leaked.insert(pgid);
                 }
                 continue;
             };
             if self.freed.contains(pgid) || self.damaged.contains(pgid) {
-                self.shared = true;
+                self.has_shared_page = true;
                 continue;
             }
             let used = if page.is_leaf() {
@@ -234,8 +234,8 @@ impl<'a> Transaction<'a> {
     /// can be read.
     fn drop_elements(&mut self, page: &Page<'a>, buckets: &mut Vec<Element<'a>>) -> Option<usize> {
         let start = page.offset();
-        let headers = (HEADER + HEADER * page.count()) as u64;
-        let mut used = page.verify_count().is_ok().then_some(headers);
+        let headers_end = page.headers_end() as u64;
+        let mut used = page.verify_count().is_ok().then_some(headers_end);
         for index in 0..page.count() {
             let Ok(element) = page.leaf(index) else {
                 used = None;

@@ -8,6 +8,7 @@
 
 use crate::bolt::error::{Error, Result};
 use crate::bolt::file::Disk;
+use crate::bolt::page::FIRST_DATA_PAGE;
 use crate::bolt::snapshot::Snapshot;
 
 /// A non-zero byte at a known file offset.
@@ -44,7 +45,7 @@ impl TruncationProbe {
     ) -> Option<TruncationProbe> {
         const MAX_SCANNED_BYTES: u64 = 16 << 20;
         let size = base.page_size() as u64;
-        let pages = 2..base.meta().hwm.min(base.file_len() / size);
+        let pages = FIRST_DATA_PAGE..base.meta().hwm.min(base.file_len() / size);
         let mut pages = pages.rev().take((MAX_SCANNED_BYTES / size) as usize);
         pages.find_map(|pgid| {
             let start = pgid * size;

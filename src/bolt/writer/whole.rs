@@ -19,7 +19,7 @@ use crate::bolt::file::Disk;
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::map::Map;
 use crate::bolt::meta::Meta;
-use crate::bolt::page::BUCKET_FLAG;
+use crate::bolt::page::{BUCKET_FLAG, FIRST_DATA_PAGE, NO_PAGE};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
 use std::borrow::Cow;
@@ -49,7 +49,7 @@ pub fn write_whole(
     content: Edits<'_>,
     each: &mut dyn FnMut(),
 ) -> Result<Meta> {
-    let (meta, _) = write_from(disk, shape, 2, content, each)?;
+    let (meta, _) = write_from(disk, shape, FIRST_DATA_PAGE, content, each)?;
     write_metas(disk, &meta)?;
     Ok(meta)
 }
@@ -74,7 +74,7 @@ pub(in crate::bolt) fn write_from(
     let fill_bytes = page_size * usize::from(shape.fill.clamp(50, 100)) / 100;
     let root = build(&mut tx, fill_bytes, content, each)?;
     let mut free = PageSet::new();
-    free.insert_run(2, first.saturating_sub(2));
+    free.insert_run(FIRST_DATA_PAGE, first.saturating_sub(FIRST_DATA_PAGE));
     let freelist = tx.sink.write_freelist(&mut free)?;
     let written = tx.sink.finish()?;
     let meta = Meta {
@@ -89,15 +89,15 @@ pub(in crate::bolt) fn write_from(
 
 /// Writes both meta pages: `meta`, and one with the previous txid and the same tree.
 fn write_metas(disk: &dyn Disk, meta: &Meta) -> Result<()> {
-    let writing = |e| Error::io("write the new database", e);
+    let write_error = |e| Error::io("write the new database", e);
     let too_long = || Error::Limit(Limit::FileSize);
     let in_use = meta.bytes_in_use().ok_or_else(too_long)?;
-    disk.set_len(in_use.max(MIN_FILE)).map_err(writing)?;
+    disk.set_len(in_use.max(MIN_FILE)).map_err(write_error)?;
     for txid in [meta.txid - 1, meta.txid] {
         let slot = (txid % 2) as u8;
         let page = Meta { txid, ..*meta }.to_page(slot);
         let offset = u64::from(slot) * u64::from(meta.page_size);
-        disk.write_all_at(&page, offset).map_err(writing)?;
+        disk.write_all_at(&page, offset).map_err(write_error)?;
     }
     disk.sync()
         .map_err(|e| Error::io("make the new database durable (sync)", e))
@@ -120,14 +120,14 @@ fn build<'s: 't, 't>(
     each: &mut dyn FnMut(),
 ) -> Result<u64> {
     let page_size = tx.page_size();
-    let frame = |name, sequence, content| Frame {
+    let new_frame = |name, sequence, content| Frame {
         name,
         sequence,
         content,
         builder: Builder::packed(page_size, fill_bytes),
     };
     let mut above = Vec::new();
-    let mut current = frame(Cow::Borrowed(&[][..]), 0, content);
+    let mut current = new_frame(Cow::Borrowed(&[][..]), 0, content);
     loop {
         match current.content.next().transpose()? {
             Some((name, Edit::Bucket(bucket))) => {
@@ -136,7 +136,7 @@ fn build<'s: 't, 't>(
                 }
                 each();
                 let sequence = bucket.sequence.unwrap_or(0);
-                let below = frame(name, sequence, bucket.edits);
+                let below = new_frame(name, sequence, bucket.edits);
                 above.push(std::mem::replace(&mut current, below));
             }
             Some((key, Edit::Put(value))) => {
@@ -144,7 +144,7 @@ fn build<'s: 't, 't>(
                 let flags = 0;
                 current
                     .builder
-                    .push_item(tx, LeafItem { flags, key, value }, 0)?;
+                    .push_item(tx, LeafItem { flags, key, value }, NO_PAGE)?;
             }
             Some((_, Edit::Delete)) => {}
             None => {
@@ -162,7 +162,7 @@ fn build<'s: 't, 't>(
                     value: Cow::Owned(built.into_value(current.sequence)),
                 };
                 current = parent;
-                current.builder.push_item(tx, item, 0)?;
+                current.builder.push_item(tx, item, NO_PAGE)?;
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use super::Commit;
 use crate::bolt::meta::NO_FREELIST;
+use crate::bolt::page::FIRST_DATA_PAGE;
 use crate::bolt::pageset::PageSet;
 use crate::bolt::writer::transaction::Transaction;
 
@@ -55,8 +56,7 @@ impl Commit<'_, '_> {
         for (first, pages) in self.options.avoid.iter().flat_map(|avoid| avoid.runs()) {
             free.remove_run(first, pages);
         }
-        free.remove(0);
-        free.remove(1);
+        free.remove_run(0, FIRST_DATA_PAGE);
         Some(free)
     }
 
@@ -69,9 +69,9 @@ impl Commit<'_, '_> {
         {
             out_of_use.insert_run(first, pages);
         }
-        let new = self.base.meta().hwm..tx.sink.allocator().hwm();
+        let appended = self.base.meta().hwm..tx.sink.allocator().hwm();
         let avoided = self.options.avoid.iter().flat_map(|avoid| avoid.iter());
-        out_of_use.extend(avoided.filter(|pgid| new.contains(pgid)));
+        out_of_use.extend(avoided.filter(|pgid| appended.contains(pgid)));
         let is_unlisted = |pgid: &u64| !free.contains(*pgid) && !tx.sink.written().contains(*pgid);
         out_of_use.iter().filter(is_unlisted).count() as u64
     }
@@ -85,7 +85,7 @@ impl Commit<'_, '_> {
         };
         let mut free = PageSet::new();
         for pgid in ids {
-            if !(2..hwm).contains(&pgid) || !free.insert(pgid) {
+            if !(FIRST_DATA_PAGE..hwm).contains(&pgid) || !free.insert(pgid) {
                 return None;
             }
         }
