@@ -35,7 +35,7 @@ pub(super) fn attr(vfs: &Vfs, at: INodeNo, result: Result<Attr>, reply: ReplyAtt
 
 pub(super) fn xattr(vfs: &Vfs, at: INodeNo, result: Result<Vec<u8>>, size: u32, reply: ReplyXattr) {
     match result {
-        // The longest value is a key in hex: 65,536 bytes.
+        // A size of 0 asks for the length. The longest value is a key in hex: 65,536 bytes.
         Ok(value) if size == 0 => reply.size(value.len() as u32),
         Ok(value) if value.len() <= size as usize => reply.data(&value),
         Ok(_) => reply.error(Errno::ERANGE),
@@ -44,7 +44,7 @@ pub(super) fn xattr(vfs: &Vfs, at: INodeNo, result: Result<Vec<u8>>, size: u32, 
 }
 
 /// Returns the result of a listing. If any entry was listed the error is dropped: the next READDIR
-/// meets it again.
+/// meets it again. The exception is [`Error::Lost`], after which the entries cannot be trusted.
 pub(super) fn listing_result(
     vfs: &Vfs,
     at: INodeNo,

@@ -8,8 +8,8 @@
 //! other. An idle mount uses no processor.
 //!
 //! Only one thread polls. If the others slept in their `read(2)` meanwhile, each request would wake
-//! one in vain, at the caller's expense. So they stay [away](AWAY) until a request comes that takes
-//! long, or for a few milliseconds, in case a request turns out to take long.
+//! one in vain, at the caller's expense. So they are [parked](PARK_TIME) until a slow request
+//! comes, or for a few milliseconds, in case a request turns out to be slow.
 
 use parking_lot::{Condvar, Mutex};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -24,10 +24,10 @@ use std::time::{Duration, Instant};
 const POLL_TIME: Duration = Duration::from_micros(50);
 /// If two requests were answered within this time, the next one is expected soon.
 const BURST_GAP: Duration = Duration::from_micros(150);
-/// The time for which the first idle thread stays away from `read(2)`. The next thread stays away
+/// The time for which the first idle thread is parked outside `read(2)`. The next thread is parked
 /// eight times as long, and the last one sixteen times: the fewer threads take turns, the faster
 /// they are. If a request takes long unexpectedly, the next request may have to wait this long.
-const AWAY: Duration = Duration::from_millis(5);
+const PARK_TIME: Duration = Duration::from_millis(5);
 
 /// The state of busy polling, shared by the event loops.
 pub struct BusyPoll {
@@ -36,12 +36,12 @@ pub struct BusyPoll {
     device: Option<Arc<OwnedFd>>,
     start: Instant,
     /// When a request was answered last, in nanoseconds after `start`.
-    answered: AtomicU64,
+    last_answer_nanos: AtomicU64,
     /// A thread is polling.
     is_polling: AtomicBool,
-    /// Number of threads that are away.
-    away: Mutex<usize>,
-    needed: Condvar,
+    /// Number of threads that are parked.
+    parked_threads: Mutex<usize>,
+    unpark: Condvar,
 }
 
 impl BusyPoll {
@@ -52,17 +52,17 @@ impl BusyPoll {
         BusyPoll {
             device: if processors > 1 { device } else { None },
             start: Instant::now(),
-            answered: AtomicU64::default(),
+            last_answer_nanos: AtomicU64::default(),
             is_polling: AtomicBool::default(),
-            away: Mutex::new(0),
-            needed: Condvar::new(),
+            parked_threads: Mutex::new(0),
+            unpark: Condvar::new(),
         }
     }
 
-    /// Wakes the threads that are away. Must be called before a request that may take long.
+    /// Wakes the threads that are parked. Must be called before a request that may take long.
     pub(super) fn wake_idle_threads(&self) {
-        if *self.away.lock() > 0 {
-            self.needed.notify_all();
+        if *self.parked_threads.lock() > 0 {
+            self.unpark.notify_all();
         }
     }
 
@@ -73,12 +73,13 @@ impl BusyPoll {
         };
         let now = self.start.elapsed();
         let nanos = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
-        let before = Duration::from_nanos(self.answered.swap(nanos, Ordering::Relaxed));
-        if now.saturating_sub(before) > BURST_GAP {
+        let previous_answer =
+            Duration::from_nanos(self.last_answer_nanos.swap(nanos, Ordering::Relaxed));
+        if now.saturating_sub(previous_answer) > BURST_GAP {
             return;
         }
         if self.is_polling.swap(true, Ordering::Acquire) {
-            self.stay_away(device, now);
+            self.park(device, now);
             return;
         }
         let mut fds = [PollFd::new(device, PollFlags::IN)];
@@ -93,20 +94,23 @@ impl BusyPoll {
 
     /// Sleeps for a few milliseconds, or until it is woken. `since` is the time of this thread's
     /// last answer.
-    fn stay_away(&self, device: &OwnedFd, since: Duration) {
-        let mut away = self.away.lock();
-        let time_away = match *away {
-            0 => AWAY,
-            1 => AWAY * 8,
-            _ => AWAY * 16,
+    fn park(&self, device: &OwnedFd, since: Duration) {
+        let mut parked_threads = self.parked_threads.lock();
+        let park_time = match *parked_threads {
+            0 => PARK_TIME,
+            1 => PARK_TIME * 8,
+            _ => PARK_TIME * 16,
         };
-        *away += 1;
-        // Checks periodically whether the mount has ended, which waits for all threads.
-        while self.needed.wait_for(&mut away, AWAY).timed_out()
-            && self.start.elapsed().saturating_sub(since) < time_away
+        *parked_threads += 1;
+        // An unmount waits for all threads, so check periodically whether the connection has ended.
+        while self
+            .unpark
+            .wait_for(&mut parked_threads, PARK_TIME)
+            .timed_out()
+            && self.start.elapsed().saturating_sub(since) < park_time
             && !has_ended(device)
         {}
-        *away -= 1;
+        *parked_threads -= 1;
     }
 }
 

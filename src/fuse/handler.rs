@@ -127,9 +127,9 @@ impl Fuse {
         }
     }
 
-    /// Completes an edit that creates the file `name` in `dir`. The kernel does not know if that
-    /// replaces another name of the same key. At its next GETATTR of that file it gets ESTALE, and
-    /// looks the name up again.
+    /// Wraps `make`, an edit that creates the file `name` in `dir`. The edit may replace a file
+    /// that has another name for the same key, which the kernel cannot know. So that file's
+    /// attributes are invalidated: its next GETATTR gets ESTALE, and the kernel repeats the lookup.
     pub(super) fn with_alias_invalidation<T>(
         &self,
         dir: INodeNo,
@@ -211,6 +211,7 @@ pub fn forget_content(kernel: &Notifier, invalidations: &Invalidations) {
 /// wait, and fsync(2) needs an open file. An event loop must not call this.
 pub fn write_back(kernel: &Notifier, nodes: impl IntoIterator<Item = u64>) {
     for node in nodes {
+        // Offset 0 with length 0 means the whole file.
         let _ = kernel.inval_inode(INodeNo(node), 0, 0);
     }
 }

@@ -17,6 +17,8 @@ const INVAL_INODE: u32 = 2;
 const STORE: u32 = 4;
 /// The offset with which [`INVAL_INODE`] invalidates only the attributes.
 const NO_CONTENT: i64 = -1;
+/// The offset with which [`INVAL_INODE`] invalidates the whole content too.
+const ALL_CONTENT: i64 = 0;
 /// The length of either notification without its payload, in bytes.
 const HEADER_LEN: usize = 40;
 
@@ -71,7 +73,7 @@ pub(super) fn forget_attributes(device: &OwnedFd, ino: Ino) {
 pub(super) fn forget_content(device: &OwnedFd, ino: Ino) {
     let is_exiting = IS_EXITING.read();
     if !*is_exiting {
-        forget(device, ino, 0);
+        forget(device, ino, ALL_CONTENT);
     }
 }
 

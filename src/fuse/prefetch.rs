@@ -121,7 +121,7 @@ struct State {
     jobs: VecDeque<Start>,
     /// A job is being worked on.
     busy: bool,
-    /// Files of the jobs and of the one being worked on that were read or written meanwhile.
+    /// Files that were read or written while a job was queued or running. They are not stored.
     struck: HashSet<Ino>,
     /// The file that is being stored.
     storing: Option<Ino>,
@@ -230,8 +230,7 @@ impl Prefetch {
         if state.busy || !state.jobs.is_empty() {
             state.struck.insert(ino);
             if state.struck.len() > MAX_STRUCK {
-                // There are so many that the job is not worth finishing. They are forgotten at its
-                // end.
+                // Drop the queued jobs. `struck` is cleared when the thread next runs out of jobs.
                 state.jobs.clear();
             }
         }
@@ -281,9 +280,9 @@ impl Prefetch {
         // Where readers are expected to continue, and how many files were stored for them last.
         let mut readers: VecDeque<(Ino, usize)> = VecDeque::new();
         while let Some(job) = self.next_job() {
-            let known = readers.iter().position(|&(next, _)| next == job.ino);
-            let before = known.and_then(|at| readers.remove(at));
-            let window = before.map_or(MIN_WINDOW, |(_, files)| (files * 2).min(MAX_WINDOW));
+            let index = readers.iter().position(|&(next, _)| next == job.ino);
+            let reader = index.and_then(|at| readers.remove(at));
+            let window = reader.map_or(MIN_WINDOW, |(_, files)| (files * 2).min(MAX_WINDOW));
             let (next, stored) = self.run_job(device, job, window);
             if let Some(next) = next {
                 readers.push_front((next, window));
@@ -298,8 +297,8 @@ impl Prefetch {
         }
     }
 
-    /// Stores `window` files from the one of `job` on, or fewer if another job waits. Returns the
-    /// first one that was not stored.
+    /// Stores `window` files, starting at `job`, or fewer if another job waits. Returns the file at
+    /// which storing would continue, and the result of the last batch.
     fn run_job(
         &self,
         device: &OwnedFd,
@@ -307,14 +306,14 @@ impl Prefetch {
         window: usize,
     ) -> (Option<Ino>, io::Result<()>) {
         let mut at = job;
-        let mut left = window;
+        let mut files_left = window;
         loop {
-            let batch = self.collect_batch(at, left.min(MAX_BATCH_FILES));
+            let batch = self.collect_batch(at, files_left.min(MAX_BATCH_FILES));
             let stored = self.store(device, &batch);
-            left = left.saturating_sub(batch.files.len());
+            files_left = files_left.saturating_sub(batch.files.len());
             match batch.next {
                 Some(next)
-                    if left > 0
+                    if files_left > 0
                         && matches!(stored, Ok(true))
                         && self.reserve_next_page(next.page) =>
                 {
@@ -402,7 +401,7 @@ impl Prefetch {
             return Ok(false);
         };
         memory.fill(&batch.bytes)?;
-        let mut unknown = 0;
+        let mut unknown_in_a_row = 0;
         let mut lead = Lead::default();
         for (ino, range) in &batch.files {
             {
@@ -434,13 +433,13 @@ impl Prefetch {
                 lead.note_store_first();
             }
             match stored {
-                Ok(()) => unknown = 0,
-                Err(Errno::NOENT) => unknown += 1,
+                Ok(()) => unknown_in_a_row = 0,
+                Err(Errno::NOENT) => unknown_in_a_row += 1,
                 Err(Errno::NODEV) => return Ok(false),
                 Err(Errno::FAULT | Errno::INTR | Errno::AGAIN | Errno::NOMEM) => {}
                 Err(e) => return Err(e.into()),
             }
-            if unknown == MAX_UNKNOWN {
+            if unknown_in_a_row == MAX_UNKNOWN {
                 return Ok(false);
             }
         }
@@ -453,11 +452,11 @@ impl Prefetch {
 #[derive(Default)]
 struct Lead {
     /// Number of files that remain to be skipped.
-    skip: usize,
-    /// Number of files that were left out last.
-    skipped: usize,
-    /// Files stored since then.
-    stored: usize,
+    files_to_skip: usize,
+    /// Number of files in the last skip.
+    last_skip: usize,
+    /// Number of files stored since the reader last came first.
+    stores_in_a_row: usize,
 }
 
 impl Lead {
@@ -470,25 +469,25 @@ impl Lead {
 
     /// Records that the reader reached this file first.
     fn note_reader_first(&mut self) {
-        if self.skip == 0 {
-            self.skipped = (self.skipped * 2).clamp(Self::MIN_SKIP, Self::MAX_SKIP);
-            self.skip = self.skipped;
+        if self.files_to_skip == 0 {
+            self.last_skip = (self.last_skip * 2).clamp(Self::MIN_SKIP, Self::MAX_SKIP);
+            self.files_to_skip = self.last_skip;
         }
-        self.stored = 0;
+        self.stores_in_a_row = 0;
     }
 
     /// Records that the store reached this file first.
     fn note_store_first(&mut self) {
-        self.stored += 1;
-        if self.stored == Self::RESET_AFTER {
-            self.skipped = 0;
+        self.stores_in_a_row += 1;
+        if self.stores_in_a_row == Self::RESET_AFTER {
+            self.last_skip = 0;
         }
     }
 
     /// Returns true if the next file is to be left out, and counts it.
     fn skip_next(&mut self) -> bool {
-        let behind = self.skip > 0;
-        self.skip = self.skip.saturating_sub(1);
+        let behind = self.files_to_skip > 0;
+        self.files_to_skip = self.files_to_skip.saturating_sub(1);
         behind
     }
 }

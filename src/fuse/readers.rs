@@ -31,9 +31,9 @@ impl Drop for Slot<'_> {
 impl Readers {
     /// Answers a reader, here or on a thread of its own.
     pub fn answer(&self, vfs: &Arc<Vfs>, answer: impl FnOnce(&Vfs) + Send + 'static) {
-        let before = self.0.fetch_add(1, Ordering::Relaxed);
+        let other_readers = self.0.fetch_add(1, Ordering::Relaxed);
         let _slot = Slot(&self.0);
-        if before < MAX_INLINE_READERS {
+        if other_readers < MAX_INLINE_READERS {
             return answer(vfs);
         }
         // Shared, so that the closure is not lost if the thread cannot be started.

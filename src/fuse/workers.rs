@@ -40,7 +40,7 @@ pub(super) struct Workers {
     kernel: Sender<Notice>,
     device: Arc<OwnedFd>,
     /// The file of each [`Notice::Forget`] that is not delivered yet. May have duplicates.
-    stale: Arc<Mutex<Vec<Ino>>>,
+    stale_files: Arc<Mutex<Vec<Ino>>>,
 }
 
 /// A job of the lane that talks to the kernel.
@@ -59,7 +59,7 @@ impl Workers {
     /// # Errors
     /// A thread cannot be started.
     pub fn start(vfs: &Arc<Vfs>, device: Arc<OwnedFd>) -> io::Result<Workers> {
-        let stale = Arc::<Mutex<Vec<Ino>>>::default();
+        let stale_files = Arc::<Mutex<Vec<Ino>>>::default();
         let run_job = |vfs: &Vfs, job: Job, _: &Receiver<Job>| guarded(vfs, || job(vfs));
         let run_syncs = |vfs: &Vfs, first, queue: &Receiver<_>| {
             let requests: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
@@ -67,9 +67,9 @@ impl Workers {
         };
         let run_notice = {
             let device = Arc::clone(&device);
-            let stale = Arc::clone(&stale);
+            let stale_files = Arc::clone(&stale_files);
             move |vfs: &Vfs, notice, _: &Receiver<Notice>| {
-                deliver_notice(vfs, &device, &stale, notice)
+                deliver_notice(vfs, &device, &stale_files, notice)
             }
         };
         Ok(Workers {
@@ -78,7 +78,7 @@ impl Workers {
             fixed: spawn_lane("fixed", vfs, run_job)?,
             kernel: spawn_lane("kernel", vfs, run_notice)?,
             device,
-            stale,
+            stale_files,
         })
     }
 
@@ -114,13 +114,13 @@ impl Workers {
     /// read, and that request [waits](Self::after_notices).
     pub fn forget_refused(&self, ino: Ino) {
         notify::forget_attributes(&self.device, ino);
-        self.stale.lock().push(ino);
+        self.stale_files.lock().push(ino);
         let _ = self.kernel.send(Notice::Forget(ino));
     }
 
     /// Returns true if the page cache may still have refused bytes of `ino`.
     pub fn is_stale(&self, ino: Ino) -> bool {
-        self.stale.lock().contains(&ino)
+        self.stale_files.lock().contains(&ino)
     }
 
     /// Answers a request after the kernel has got all earlier notices.
@@ -147,7 +147,7 @@ fn spawn_lane<T: Send + 'static>(
 }
 
 /// Runs one job of the lane that talks to the kernel.
-fn deliver_notice(vfs: &Vfs, device: &OwnedFd, stale: &Mutex<Vec<Ino>>, notice: Notice) {
+fn deliver_notice(vfs: &Vfs, device: &OwnedFd, stale_files: &Mutex<Vec<Ino>>, notice: Notice) {
     match notice {
         Notice::Leftover(leftover) => {
             if notify::is_unknown(device, leftover.ino) {
@@ -156,9 +156,9 @@ fn deliver_notice(vfs: &Vfs, device: &OwnedFd, stale: &Mutex<Vec<Ino>>, notice: 
         }
         Notice::Forget(ino) => {
             notify::forget_content(device, ino);
-            let mut stale = stale.lock();
-            if let Some(index) = stale.iter().position(|&other| other == ino) {
-                stale.swap_remove(index);
+            let mut stale_files = stale_files.lock();
+            if let Some(index) = stale_files.iter().position(|&other| other == ino) {
+                stale_files.swap_remove(index);
             }
         }
         Notice::Answer(job) => guarded(vfs, || job(vfs)),
