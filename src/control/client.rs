@@ -47,7 +47,8 @@ pub enum UnmountAnswer {
     Yours,
     /// The mount was detached while these processes use it.
     Detached(Vec<String>),
-    /// The mount belongs to `-- COMMAND`, and ends with that command; with its PID, once it runs.
+    /// The mount belongs to `-- COMMAND`, and ends with that command. Holds the command's PID once
+    /// it has started.
     WithCommand(Option<u64>),
     /// The mount stays.
     Refused(UnmountRefusal),
@@ -74,7 +75,7 @@ pub struct Client {
     /// This command wants the edits to be dropped.
     discard: bool,
     /// A pidfd of the daemon; `None` if it is in another PID namespace.
-    process: Option<OwnedFd>,
+    pidfd: Option<OwnedFd>,
 }
 
 /// How long to wait for the daemon to exit after its report.
@@ -91,16 +92,15 @@ impl Client {
     pub fn connect(mount: &Mount, timeout: Option<Duration>) -> Result<Client, Unreachable> {
         let secret = identity::learn(mount, timeout)?;
         let mut client = Client::with_secret(&secret, timeout)?;
-        // The secret authenticates the daemon; a process that stole it would have to run as this
-        // user.
+        // Guard against a stolen secret: the peer must also run as root or as the mount's owner.
         let peer = getsockopt(&client.requests, PeerCredentials).map_err(io::Error::from)?;
         if peer.uid() != 0 && Some(peer.uid()) != mount.user_id() {
             return Err(Unreachable::Impostor);
         }
         // The daemon has just answered, so its PID is not reused yet. The PID is 0 if the daemon is
         // in another PID namespace, which rustix's `socket_peercred` cannot represent.
-        let process = Pid::from_raw(peer.pid());
-        client.process = process.and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
+        let pid = Pid::from_raw(peer.pid());
+        client.pidfd = pid.and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
         client.give_up_after(None)?;
         Ok(client)
     }
@@ -118,7 +118,7 @@ impl Client {
             requests: stream.try_clone()?,
             answers: BufReader::new(stream),
             discard: false,
-            process: None,
+            pidfd: None,
         };
         client.give_up_after(timeout)?;
         client.authenticate(secret)?;
@@ -127,15 +127,15 @@ impl Client {
 
     /// Authenticates both sides by the secret.
     fn authenticate(&mut self, secret: &Secret) -> Result<(), Unreachable> {
-        let ours = identity::nonce()?;
-        self.send(&json!({ "hello": hex::encode(&ours) }))?;
+        let client_nonce = identity::nonce()?;
+        self.send(&json!({ "hello": hex::encode(&client_nonce) }))?;
         let answer = self.read_answer()?;
-        let theirs = identity::parse_nonce(&answer["nonce"]).ok_or(Unreachable::Impostor)?;
+        let server_nonce = identity::parse_nonce(&answer["nonce"]).ok_or(Unreachable::Impostor)?;
         let proof = answer["proof"].as_str().unwrap_or_default();
-        if !secret.verify_proof(proof, identity::Side::Server, &ours, &theirs) {
+        if !secret.verify_proof(proof, identity::Side::Server, &client_nonce, &server_nonce) {
             return Err(Unreachable::Impostor);
         }
-        let proof = secret.proof(identity::Side::Client, &ours, &theirs);
+        let proof = secret.proof(identity::Side::Client, &client_nonce, &server_nonce);
         Ok(self.send(&json!({ "proof": proof }))?)
     }
 
@@ -153,14 +153,14 @@ impl Client {
     ///
     /// # Errors
     /// The connection has ended.
-    pub fn unmount(&mut self, point: &str, how: Unmount) -> io::Result<UnmountAnswer> {
-        self.discard = how.discard;
+    pub fn unmount(&mut self, point: &str, options: Unmount) -> io::Result<UnmountAnswer> {
+        self.discard = options.discard;
         self.send(&json!({
-            "request": if how.policy.strict { STRICT_UNMOUNT } else { "unmount" },
+            "request": if options.policy.strict { STRICT_UNMOUNT } else { "unmount" },
             "point": point,
-            "discard": how.discard,
-            "lazy": how.lazy,
-            "force": how.policy.force,
+            "discard": options.discard,
+            "lazy": options.lazy,
+            "force": options.policy.force,
         }))?;
         let answer = self.read_answer()?;
         let (kind, value) = answer
@@ -210,21 +210,21 @@ impl Client {
         let Client {
             requests,
             answers,
-            process,
+            pidfd,
             ..
         } = self;
         drop((requests, answers));
-        if let Some(process) = process {
-            let mut ended = [PollFd::new(&process, PollFlags::IN)];
+        if let Some(pidfd) = pidfd {
+            let mut poll_fds = [PollFd::new(&pidfd, PollFlags::IN)];
             // The daemon may take longer if it still has to answer other clients.
-            let _ = poll(&mut ended, Some(&EXIT_TIMEOUT));
+            let _ = poll(&mut poll_fds, Some(&EXIT_TIMEOUT));
         }
     }
 
     /// Returns the damage that a user at a terminal must confirm before a commit, if any.
     ///
     /// # Errors
-    /// The connection, or the mount, has ended; or the daemon is of an earlier release.
+    /// The connection, or the mount, has ended; or the daemon is too old for this request.
     pub fn damage_to_confirm(&mut self) -> io::Result<Option<String>> {
         self.send(&json!({ "request": "damage" }))?;
         Ok(self.read_answer()?["damage"].as_str().map(str::to_owned))

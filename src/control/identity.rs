@@ -182,7 +182,7 @@ pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreach
 
     // A read from a pipe has no timeout, so a thread does it.
     let (sender, receiver) = mpsc::channel();
-    let read = move || {
+    let read_answer = move || {
         let answer = match stdout {
             Some(stdout) => io::read_to_string(stdout.take(MAX_ANSWER_LEN)),
             None => Ok(String::new()),
@@ -191,7 +191,7 @@ pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreach
     };
     thread::Builder::new()
         .name("learn".to_owned())
-        .spawn(read)
+        .spawn(read_answer)
         .map_err(Unreachable::Io)?;
 
     let answer = match timeout {
@@ -233,8 +233,10 @@ fn parse_answer(answer: &str) -> Result<Secret, Unreachable> {
         },
         Some("covered") => {
             let table = mountinfo::table().unwrap_or_default();
-            let by = table.into_iter().find(|m| Ok(m.id) == value.parse());
-            Err(Unreachable::Covered(by.map(|mount| mount.point)))
+            let covering_mount = table.into_iter().find(|m| Ok(m.id) == value.parse());
+            Err(Unreachable::Covered(
+                covering_mount.map(|mount| mount.point),
+            ))
         }
         Some("error") => {
             let e = io::Error::from_raw_os_error(value.parse().unwrap_or(Errno::IO.raw_os_error()));
@@ -256,14 +258,16 @@ pub fn ask(arguments: &[OsString]) -> String {
 }
 
 fn read_secret(arguments: &[OsString]) -> Result<String, Errno> {
-    let [point, id, user, group] = arguments else {
+    let [point, expected_id, user, group] = arguments else {
         return Err(Errno::INVAL);
     };
     let flags = OFlags::PATH | OFlags::CLOEXEC | OFlags::NOFOLLOW;
     let root = rustix::fs::open(Path::new(point), flags, Mode::empty())?;
     // The mount ID is checked first, because reading it sends no request to the daemon.
     let actual_id = procfs::mount_of(&root).map(|id| id.to_string());
-    if let Some(actual_id) = actual_id.filter(|actual_id| id != actual_id.as_str()) {
+    if let Some(actual_id) = actual_id
+        && expected_id != actual_id.as_str()
+    {
         return Ok(format!("covered {actual_id}"));
     }
     become_owner(user, group)?;
@@ -281,8 +285,8 @@ fn read_secret(arguments: &[OsString]) -> Result<String, Errno> {
 
 /// As root, switches to the user who created the mount: FUSE denies access to all others.
 fn become_owner(user: &OsString, group: &OsString) -> Result<(), Errno> {
-    let id = |text: &OsString| text.to_str().and_then(|text| text.parse::<u32>().ok());
-    let (Some(user), Some(group)) = (id(user), id(group)) else {
+    let parse_id = |text: &OsString| text.to_str().and_then(|text| text.parse::<u32>().ok());
+    let (Some(user), Some(group)) = (parse_id(user), parse_id(group)) else {
         return Ok(());
     };
     if !rustix::process::geteuid().is_root() || user == 0 {
@@ -291,13 +295,13 @@ fn become_owner(user: &OsString, group: &OsString) -> Result<(), Errno> {
     let user = Uid::from_raw(user);
     let group = Gid::from_raw(group);
     // rustix can change the IDs of only one thread.
-    let errno = |e: nix::errno::Errno| Errno::from_raw_os_error(e as i32);
-    match nix::unistd::setresgid(group, group, group).map_err(errno) {
+    let to_errno = |e: nix::errno::Errno| Errno::from_raw_os_error(e as i32);
+    match nix::unistd::setresgid(group, group, group).map_err(to_errno) {
         // The user is not mapped in this user namespace, so the kernel decides.
         Err(Errno::INVAL | Errno::PERM) => return Ok(()),
         other => other?,
     }
-    nix::unistd::setresuid(user, user, user).map_err(errno)
+    nix::unistd::setresuid(user, user, user).map_err(to_errno)
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use crate::control::protocol::{
     report_to_json, send, try_send,
 };
 use crate::control::request::ControlRequest;
-use crate::control::shutdown::{Decided, ShutdownState, UnmountRequest, Waiter};
+use crate::control::shutdown::{ShutdownState, UnmountDecision, UnmountRequest, Waiter};
 use crate::host::process::fd_reserve::Reserve;
 use crate::host::process::procfs::is_connected;
 use crate::host::terminal::progress::Listener;
@@ -31,6 +31,9 @@ use crate::store::commit::report::CommitReport;
 
 /// How long a command that does not read its answer can delay the end of this process.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The pause after a failed `accept`, which avoids a busy loop.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Carries out the requests of commands.
 pub trait Respond: Send + Sync {
@@ -204,7 +207,7 @@ impl Waiters {
 /// Serves each client on a thread of its own, until the listener is shut down.
 fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
     let mut number = 0;
-    let mut lent = None;
+    let mut reserve_loan = None;
     loop {
         match listener.accept() {
             Ok((stream, _)) => {
@@ -212,7 +215,7 @@ fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
                 number += 1;
                 let shared = Arc::clone(shared);
                 let serve = move || {
-                    let _lent = shared.reserve.lend();
+                    let _reserve_loan = shared.reserve.lend();
                     let connection = Connection {
                         stream: &stream,
                         number,
@@ -229,17 +232,16 @@ fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
                 {
                     log::warn!("cannot answer a command: {e}");
                 }
-                lent = None;
+                reserve_loan = None;
             }
             // The listener was shut down.
             Err(e) if Errno::from_io_error(&e) == Some(Errno::INVAL) => return,
             Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-            // Too many files are open.
-            Err(_) if lent.is_none() => lent = Some(shared.reserve.lend()),
+            // Too many files may be open. Free the reserved descriptors, and accept again.
+            Err(_) if reserve_loan.is_none() => reserve_loan = Some(shared.reserve.lend()),
             Err(e) => {
-                // The sleep avoids a busy loop.
                 log::warn!("cannot answer a command: {e}");
-                thread::sleep(Duration::from_millis(100));
+                thread::sleep(ACCEPT_RETRY_DELAY);
             }
         }
     }
@@ -272,11 +274,11 @@ impl Connection<'_> {
             match name {
                 "unmount" | STRICT_UNMOUNT => self.unmount(&request)?,
                 "unmounted" => {
-                    let itself = request["itself"] == true;
+                    let did_unmount = request["itself"] == true;
                     self.shared
                         .shutdown_state
-                        .note_unmounted(self.number, itself);
-                    if itself {
+                        .note_unmounted(self.number, did_unmount);
+                    if did_unmount {
                         self.shared.respond.unmounted();
                     }
                 }
@@ -305,7 +307,7 @@ impl Connection<'_> {
                 let Some(request) = ControlRequest::parse(name) else {
                     return self.reply(&json!({ "error": "no such request" }));
                 };
-                let report = respond.execute(request, self.listener());
+                let report = respond.execute(request, self.progress_listener());
                 self.reply(&report_to_json(&report, ReportOrigin::Other))
             }
         }
@@ -319,16 +321,22 @@ impl Connection<'_> {
     /// Authenticates both sides by the secret.
     fn authenticate(&self, requests: &mut BufReader<&UnixStream>) -> io::Result<()> {
         let secret = &self.shared.secret;
-        let mut next = || -> io::Result<Value> {
+        let mut read_message = || -> io::Result<Value> {
             receive(requests, MAX_REQUEST_LEN)?.ok_or(io::ErrorKind::UnexpectedEof.into())
         };
-        let theirs = identity::parse_nonce(&next()?["hello"]).ok_or(io::ErrorKind::InvalidData)?;
-        let ours = identity::nonce()?;
-        let proof = secret.proof(identity::Side::Server, &theirs, &ours);
-        self.reply(&json!({ "nonce": hex::encode(&ours), "proof": proof }))?;
-        let proof = next()?;
-        let proof = proof["proof"].as_str().unwrap_or_default();
-        if secret.verify_proof(proof, identity::Side::Client, &theirs, &ours) {
+        let client_nonce =
+            identity::parse_nonce(&read_message()?["hello"]).ok_or(io::ErrorKind::InvalidData)?;
+        let server_nonce = identity::nonce()?;
+        let server_proof = secret.proof(identity::Side::Server, &client_nonce, &server_nonce);
+        self.reply(&json!({ "nonce": hex::encode(&server_nonce), "proof": server_proof }))?;
+        let answer = read_message()?;
+        let client_proof = answer["proof"].as_str().unwrap_or_default();
+        if secret.verify_proof(
+            client_proof,
+            identity::Side::Client,
+            &client_nonce,
+            &server_nonce,
+        ) {
             Ok(())
         } else {
             Err(io::Error::other("refused: it does not know the secret"))
@@ -348,9 +356,8 @@ impl Connection<'_> {
         let point = request["point"].as_str().unwrap_or_default();
         let intent = parse_intent(request);
         let lazy = request["lazy"] == true && !intent.discard;
-        let by = self.number;
 
-        let mut decided = shutdown_state.lock_decision();
+        let mut decision = shutdown_state.lock_decision();
         // The request of a client that has exited meanwhile is void.
         if !is_connected(self.stream) {
             return Ok(());
@@ -361,7 +368,7 @@ impl Connection<'_> {
             return self.reply(&json!({ "refused": refusal.to_json() }));
         }
 
-        let unmounted = json!({ "unmounted": { "namespace": namespace() } });
+        let unmounted_answer = json!({ "unmounted": { "namespace": namespace() } });
         match respond.unmount(point, lazy) {
             UnmountAttempt::Unmounted => {
                 // The unmount can take long, and the client may have given up meanwhile.
@@ -370,10 +377,13 @@ impl Connection<'_> {
                 } else {
                     UnmountRequest::KEEP
                 };
-                decided.get_or_insert(Decided { by, intent });
+                decision.get_or_insert(UnmountDecision {
+                    connection_number: self.number,
+                    intent,
+                });
                 // Added before the mount can conclude, so that this client gets the report.
-                let sent = self.subscribe_to_report(UnmountRequest::default(), &unmounted);
-                drop(decided);
+                let sent = self.subscribe_to_report(UnmountRequest::default(), &unmounted_answer);
+                drop(decision);
                 respond.unmounted();
                 if respond.is_alive() {
                     shutdown_state.broadcast(&MountPhase::InUse.to_json());
@@ -381,11 +391,14 @@ impl Connection<'_> {
                 sent
             }
             UnmountAttempt::Ended => {
-                self.subscribe_to_report(UnmountRequest::default(), &unmounted)
+                self.subscribe_to_report(UnmountRequest::default(), &unmounted_answer)
             }
             UnmountAttempt::NotHere => self.subscribe_to_report(intent, &json!({ "yours": true })),
             UnmountAttempt::Detached(users) => {
-                decided.get_or_insert(Decided { by, intent });
+                decision.get_or_insert(UnmountDecision {
+                    connection_number: self.number,
+                    intent,
+                });
                 self.reply(&json!({ "detached": users }))
             }
             UnmountAttempt::Refused(refusal) => {
@@ -401,13 +414,13 @@ impl Connection<'_> {
             number: self.number,
             stream: Arc::clone(self.stream),
             intent,
-            unmounted: false,
+            has_unmounted: false,
         };
         self.shared.shutdown_state.add_waiter(waiter, answer)
     }
 
     /// Returns a listener that sends the progress of a commit to the client.
-    fn listener(&self) -> Listener {
+    fn progress_listener(&self) -> Listener {
         let stream = Arc::clone(self.stream);
         Arc::new(move |doing, percent| {
             let phase = MountPhase::Progress { doing, percent };

@@ -40,30 +40,31 @@ impl UnmountRequest {
 
 /// The decision of the client for which the daemon has unmounted.
 #[derive(Clone, Copy)]
-pub(super) struct Decided {
-    /// The client's connection number.
-    pub by: u64,
+pub(super) struct UnmountDecision {
+    /// The connection of that client.
+    pub connection_number: u64,
     pub intent: UnmountRequest,
 }
 
 /// A connection that gets the report.
 pub(super) struct Waiter {
+    /// The number of the connection.
     pub number: u64,
     pub stream: Arc<UnixStream>,
     /// Honoured only if the client unmounts by itself, in another mount namespace.
     pub intent: UnmountRequest,
     /// The client has unmounted by itself.
-    pub unmounted: bool,
+    pub has_unmounted: bool,
 }
 
 /// The state that the clients of an ending mount share.
 ///
-/// Lock order: `decided`, then `state`. `decided` is held while a mount is unmounted, `state` for
-/// no longer than it takes to send a line.
+/// Lock order: `decision`, then `state`. `decision` is held during an unmount, `state` for no
+/// longer than it takes to send a line.
 #[derive(Default)]
 pub(super) struct ShutdownState {
     /// The decision, once the daemon has unmounted for a client.
-    decided: Mutex<Option<Decided>>,
+    decision: Mutex<Option<UnmountDecision>>,
     state: Mutex<State>,
 }
 
@@ -75,8 +76,8 @@ struct State {
 
 impl ShutdownState {
     /// Locks the decision. No other client can unmount while the guard is held.
-    pub fn lock_decision(&self) -> MutexGuard<'_, Option<Decided>> {
-        self.decided.lock()
+    pub fn lock_decision(&self) -> MutexGuard<'_, Option<UnmountDecision>> {
+        self.decision.lock()
     }
 
     /// Adds a connection that gets the report, and sends it `answer`. If there is a report already,
@@ -99,7 +100,7 @@ impl ShutdownState {
         let mut state = self.state.lock();
         let waiter = state.waiters.iter_mut().find(|w| w.number == number);
         if let Some(waiter) = waiter {
-            waiter.unmounted = did_unmount;
+            waiter.has_unmounted = did_unmount;
             if !did_unmount {
                 waiter.intent = UnmountRequest::default();
             }
@@ -109,7 +110,9 @@ impl ShutdownState {
     /// Removes a closed connection. Its request counts only if it has unmounted.
     pub fn remove_waiter(&self, number: u64) {
         let mut state = self.state.lock();
-        state.waiters.retain(|w| w.number != number || w.unmounted);
+        state
+            .waiters
+            .retain(|w| w.number != number || w.has_unmounted);
     }
 
     /// Sends `message` to all waiting clients, without blocking.
@@ -121,11 +124,15 @@ impl ShutdownState {
 
     /// Returns the action for the edits, now that the mount has ended.
     pub fn conclude(&self) -> UnmountRequest {
-        let decided = self.decided.lock();
+        let decision = self.decision.lock();
         let state = self.state.lock();
-        if let Some(Decided { by, intent }) = *decided {
+        if let Some(UnmountDecision {
+            connection_number,
+            intent,
+        }) = *decision
+        {
             // Keep the edits if the client that asked to discard them has disconnected.
-            let is_client = |w: &Waiter| w.number == by && is_connected(&w.stream);
+            let is_client = |w: &Waiter| w.number == connection_number && is_connected(&w.stream);
             if intent.discard && !state.waiters.iter().any(is_client) {
                 return UnmountRequest::KEEP;
             }
@@ -135,7 +142,7 @@ impl ShutdownState {
         // The daemon has not unmounted, so any client that has not given up may have done it.
         let mut combined = UnmountRequest::default();
         for waiter in &state.waiters {
-            if waiter.unmounted || is_connected(&waiter.stream) {
+            if waiter.has_unmounted || is_connected(&waiter.stream) {
                 combined.discard |= waiter.intent.discard;
                 combined.policy = combined.policy.union(waiter.intent.policy);
             }

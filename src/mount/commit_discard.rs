@@ -25,15 +25,15 @@ pub struct CommitDiscardHandler {
     store: Arc<Store>,
     own_mount: Arc<OwnMount>,
     /// Held while a request runs. True once further requests are refused.
-    is_over: Mutex<bool>,
+    has_ended: Mutex<bool>,
     /// Sends cache invalidations to the kernel, once the mount is established.
-    kernel: OnceLock<Notifier>,
+    notifier: OnceLock<Notifier>,
     /// Proves to commands that they talk to this mount.
     secret: Secret,
 }
 
 /// A request that has failed.
-struct Failed {
+struct RequestFailure {
     /// The error of the write to `.boltfs/control`.
     error: Error,
     /// The explanation for the user.
@@ -51,23 +51,23 @@ impl CommitDiscardHandler {
         CommitDiscardHandler {
             store,
             own_mount,
-            is_over: Mutex::default(),
-            kernel: OnceLock::new(),
+            has_ended: Mutex::default(),
+            notifier: OnceLock::new(),
             secret,
         }
     }
 
     /// Sets the channel for cache invalidations.
-    pub fn set_notifier(&self, kernel: Notifier) {
-        let _ = self.kernel.set(kernel);
+    pub fn set_notifier(&self, notifier: Notifier) {
+        let _ = self.notifier.set(notifier);
     }
 
     /// Makes the kernel write back the dirty pages of memory-mapped files. Must not be called from
     /// a thread that serves FUSE requests.
     pub fn write_back_mappings(&self) {
-        if let Some(kernel) = self.kernel.get() {
+        if let Some(notifier) = self.notifier.get() {
             // This waits until the content has arrived.
-            fuse::write_back(kernel, self.own_mount.mapped());
+            fuse::write_back(notifier, self.own_mount.mapped());
         }
         self.own_mount.flush();
     }
@@ -75,7 +75,7 @@ impl CommitDiscardHandler {
     /// Waits for the running request, and refuses all later ones. From now on the shutdown of the
     /// mount decides about the edits.
     pub fn end(&self) {
-        *self.is_over.lock() = true;
+        *self.has_ended.lock() = true;
     }
 
     /// Returns a sentence on where the edits are after a failed commit.
@@ -107,43 +107,47 @@ impl CommitDiscardHandler {
         &self,
         request: ControlRequest,
         listener: Option<Listener>,
-    ) -> Result<Message, Failed> {
-        let is_over = self.is_over.lock();
-        if *is_over {
-            return Err(Failed {
+    ) -> Result<Message, RequestFailure> {
+        let has_ended = self.has_ended.lock();
+        if *has_ended {
+            return Err(RequestFailure {
                 error: Error::EditsStopped,
                 message: "the mount has ended".to_owned().into(),
             });
         }
         let work = || match request {
             ControlRequest::Commit(policy) => self.commit(policy),
-            ControlRequest::Discard => self.discard().map(Message::from).map_err(|error| Failed {
-                message: format!("nothing was discarded: {error}").into(),
-                error,
-            }),
+            ControlRequest::Discard => {
+                self.discard()
+                    .map(Message::from)
+                    .map_err(|error| RequestFailure {
+                        message: format!("nothing was discarded: {error}").into(),
+                        error,
+                    })
+            }
         };
-        let done = match listener {
+        let result = match listener {
             Some(listener) => self.store.progress.during(listener, work),
             None => work(),
         };
-        let outcome = match &done {
+        let outcome = match &result {
             Ok(message) => message,
             Err(failed) => &failed.message,
         };
         self.store.vfs().set_outcome(&outcome.to_string());
-        done
+        result
     }
 
-    fn commit(&self, policy: CommitPolicy) -> Result<Message, Failed> {
+    fn commit(&self, policy: CommitPolicy) -> Result<Message, RequestFailure> {
         self.write_back_mappings();
         let mut report = finish::commit(&self.store, policy);
-        if let Some(kernel) = self.kernel.get() {
-            fuse::forget(kernel, &self.store.vfs().take_removed_by_commit());
+        if let Some(notifier) = self.notifier.get() {
+            fuse::forget(notifier, &self.store.vfs().take_removed_by_commit());
         }
         if report.failed {
             report.message.text.push_str(&self.describe_pending_edits());
             log::error!("{}", report.message);
-            return Err(Failed {
+            return Err(RequestFailure {
                 error: Error::NotCommitted,
                 message: report.message,
             });
@@ -158,16 +162,16 @@ impl CommitDiscardHandler {
     fn discard(&self) -> Result<String, Error> {
         let count = self.store.staged_count();
         let vfs = self.store.vfs();
-        if let Some(kernel) = self.kernel.get() {
+        if let Some(notifier) = self.notifier.get() {
             // Invalidation first writes back the dirty pages of mapped files, so those edits are
             // discarded too.
-            fuse::forget_content(kernel, &vfs.invalidations_for_discard());
+            fuse::forget_content(notifier, &vfs.invalidations_for_discard());
         }
         let invalidations = vfs.discard()?;
         // The warnings about rejected writes are obsolete once the edits are discarded.
         vfs.take_refused_mappings();
-        if let Some(kernel) = self.kernel.get() {
-            fuse::forget(kernel, &invalidations);
+        if let Some(notifier) = self.notifier.get() {
+            fuse::forget(notifier, &invalidations);
         }
         Ok(finish::describe_discarded(count))
     }

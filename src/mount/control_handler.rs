@@ -44,9 +44,9 @@ pub struct ControlHandler {
     pub events: Sender<Event>,
 }
 
-/// Number of unmount attempts if the mount is busy but no process is seen to use it.
-const ATTEMPTS: u32 = 10;
-/// The delay between two of these attempts.
+/// Number of retries of an unmount if the mount is busy but no process is seen to use it.
+const BUSY_RETRIES: u32 = 10;
+/// The delay before each retry.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 impl ControlHandler {
@@ -57,48 +57,55 @@ impl ControlHandler {
         timeout::within(NOTICE_DELAY, move || commits.write_back_mappings());
     }
 
+    /// Unmounts `place` if no process uses it. Retries, because a mere `stat` of the mount point
+    /// (as by `ls` of its parent) makes it busy for a moment.
     fn unmount_at(&self, place: &Mount, lazy: bool) -> UnmountAttempt {
-        let refused = |refused: Refused| {
-            UnmountAttempt::Refused(match refused {
-                Refused::Covered(by) => {
-                    UnmountRefusal::Covered(by.as_deref().map(|path| path.display().to_string()))
-                }
-                other => UnmountRefusal::Failed(other.to_string()),
-            })
+        let mut retries_left = BUSY_RETRIES;
+        let processes = loop {
+            match self.own_mount.unmount(place) {
+                Ok(()) => return UnmountAttempt::Unmounted,
+                Err(Refused::NotMounted) => return self.outcome_if_not_mounted(),
+                Err(Refused::Busy) => {}
+                Err(reason) => return UnmountAttempt::Refused(to_refusal(reason)),
+            }
+            if retries_left == 0 {
+                break Vec::new();
+            }
+            let processes = users(place);
+            if !processes.is_empty() {
+                break processes.iter().map(ToString::to_string).collect();
+            }
+            retries_left -= 1;
+            thread::sleep(RETRY_AFTER);
         };
-        match self.unmount_unless_used(place) {
-            Ok(()) => UnmountAttempt::Unmounted,
-            Err((Refused::NotMounted, _)) if !self.own_mount.is_alive() => UnmountAttempt::Ended,
-            Err((Refused::NotMounted, _)) => UnmountAttempt::NotHere,
-            Err((Refused::Busy, users)) if lazy => match self.own_mount.detach(place) {
-                Ok(()) | Err(Refused::NotMounted) => UnmountAttempt::Detached(users),
-                Err(other) => refused(other),
-            },
-            Err((Refused::Busy, users)) => UnmountAttempt::Refused(UnmountRefusal::Busy(users)),
-            Err((other, _)) => refused(other),
+
+        // The mount stays busy.
+        if !lazy {
+            return UnmountAttempt::Refused(UnmountRefusal::Busy(processes));
+        }
+        match self.own_mount.detach(place) {
+            Ok(()) | Err(Refused::NotMounted) => UnmountAttempt::Detached(processes),
+            Err(reason) => UnmountAttempt::Refused(to_refusal(reason)),
         }
     }
 
-    /// Unmounts if no process uses the mount. Retries, because a mere `stat` of the mount point (as
-    /// by `ls` of its parent) makes it busy for a moment.
-    fn unmount_unless_used(&self, place: &Mount) -> Result<(), (Refused, Vec<String>)> {
-        for _ in 0..ATTEMPTS {
-            match self.own_mount.unmount(place) {
-                Err(Refused::Busy) => {}
-                other => return other.map_err(|refused| (refused, Vec::new())),
-            }
-            let users = users(place);
-            if !users.is_empty() {
-                return Err((
-                    Refused::Busy,
-                    users.iter().map(ToString::to_string).collect(),
-                ));
-            }
-            thread::sleep(RETRY_AFTER);
+    /// Returns the outcome of an unmount that found no mount in this mount namespace.
+    fn outcome_if_not_mounted(&self) -> UnmountAttempt {
+        if self.own_mount.is_alive() {
+            UnmountAttempt::NotHere
+        } else {
+            UnmountAttempt::Ended
         }
-        self.own_mount
-            .unmount(place)
-            .map_err(|refused| (refused, Vec::new()))
+    }
+}
+
+/// Converts the error of an unmount to the refusal that the client gets.
+fn to_refusal(reason: Refused) -> UnmountRefusal {
+    match reason {
+        Refused::Covered(by) => {
+            UnmountRefusal::Covered(by.as_deref().map(|path| path.display().to_string()))
+        }
+        other => UnmountRefusal::Failed(other.to_string()),
     }
 }
 
@@ -138,18 +145,18 @@ impl Respond for ControlHandler {
         };
         let is_requested = |place: &Mount| place.point.display().to_string() == point;
         let place = match &places[..] {
-            [] if self.own_mount.is_alive() => return UnmountAttempt::NotHere,
-            [] => return UnmountAttempt::Ended,
+            [] => return self.outcome_if_not_mounted(),
             [place] => place,
-            [place, ..] => {
-                let other = places
+            // The file system has several mount points. Name one that the client did not ask for.
+            [first, ..] => {
+                let other_point = places
                     .iter()
                     .find(|place| !is_requested(place))
-                    .unwrap_or(place)
+                    .unwrap_or(first)
                     .point
                     .display()
                     .to_string();
-                return UnmountAttempt::Refused(UnmountRefusal::Elsewhere(other));
+                return UnmountAttempt::Refused(UnmountRefusal::Elsewhere(other_point));
             }
         };
         self.unmount_at(place, lazy)
@@ -177,10 +184,10 @@ impl Respond for ControlHandler {
             .map_err(|e| e.to_string())?;
         let damage = self.vfs.damage();
         let damage = damage.get(..limit).unwrap_or(&damage);
-        let lost = self.vfs.lost_paths();
-        let lost = lost.get(..limit).unwrap_or(&lost);
+        let lost_paths = self.vfs.lost_paths();
+        let lost_paths = lost_paths.get(..limit).unwrap_or(&lost_paths);
         Ok(json!({
-            "info": info, "changes": changes, "damage": damage, "lost": lost,
+            "info": info, "changes": changes, "damage": damage, "lost": lost_paths,
             "no_prefetch": self.no_prefetch,
         }))
     }

@@ -19,7 +19,7 @@ use crate::store::open_store::Store;
 use crate::view::visible::visible;
 
 /// Interval at which the prompt checks for an answer.
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Chooses the action from the command's exit status. After a failure, prompts the user if
 /// `can_ask` (standard input is a terminal). Returns `None` for an ordinary commit.
@@ -59,17 +59,17 @@ pub fn decide(
     ))
 }
 
-/// Prompts the user if the edits are damage. Returns `None` for an ordinary commit.
+/// Prompts the user if the edits have damage warnings. Returns `None` for an ordinary commit.
 pub fn confirm_damage(store: &Store, event_rx: &Receiver<Event>) -> Option<FinalAction> {
     let damage = store.damage_to_confirm_at_end()?;
     Some(prompt_for_action(&damage, FinalAction::Declined, event_rx))
 }
 
-/// Describes the `situation` on the terminal, and prompts. `discard` is the action for that answer.
-/// Without an answer the edits are kept.
+/// Describes the `situation` on the terminal, and prompts. Returns `on_discard` if the user
+/// chooses to discard. Without an answer the edits are kept.
 fn prompt_for_action(
     situation: &str,
-    discard: FinalAction,
+    on_discard: FinalAction,
     event_rx: &Receiver<Event>,
 ) -> FinalAction {
     let Ok(terminal) = OpenOptions::new().read(true).write(true).open("/dev/tty") else {
@@ -86,7 +86,7 @@ fn prompt_for_action(
         while (&terminal).write_all(question.as_bytes()).is_ok() {
             let action = match lines.next().and_then(Result::ok).as_deref().map(str::trim) {
                 Some("c" | "C" | "commit") => FinalAction::Commit(CommitPolicy::default()),
-                Some("d" | "D" | "discard") => discard,
+                Some("d" | "D" | "discard") => on_discard,
                 Some("k" | "K" | "keep") | None => FinalAction::Keep,
                 Some(_) => continue,
             };
@@ -103,11 +103,11 @@ fn prompt_for_action(
             Err(TryRecvError::Disconnected) => return FinalAction::Keep,
             Err(TryRecvError::Empty) => {}
         }
-        match event_rx.recv_timeout(POLL) {
+        match event_rx.recv_timeout(POLL_INTERVAL) {
             Ok(Event::Signal(_)) => return FinalAction::Keep,
             Ok(_) | Err(RecvTimeoutError::Timeout) => {}
             // No more events, but the answer may still come.
-            Err(RecvTimeoutError::Disconnected) => thread::sleep(POLL),
+            Err(RecvTimeoutError::Disconnected) => thread::sleep(POLL_INTERVAL),
         }
     }
 }

@@ -28,7 +28,7 @@ use crate::mount::watch::{Event, SessionEnd};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Interval at which to check whether the session has ended.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Number of file descriptors that a mount needs only later: for the journal, the connection of a
 /// waiting command, and the pipes of `fusermount3`.
@@ -57,7 +57,7 @@ pub fn probe_threads(
     mount: &Mount,
     event_rx: &Receiver<Event>,
 ) -> io::Result<()> {
-    // Held until this function returns. A mount that lacks them could not be unmounted.
+    // Held until the return. A mount without spare descriptors could not be unmounted.
     let _reserved = reserve_descriptors()?;
     let mut probe = Command::new("/proc/self/exe")
         .arg0("boltfs")
@@ -85,7 +85,7 @@ fn await_answers(
     event_rx: &Receiver<Event>,
 ) -> io::Result<()> {
     let started = Instant::now();
-    while !barrier.await_all(POLL) {
+    while !barrier.await_all(POLL_INTERVAL) {
         match event_rx.try_recv() {
             Ok(Event::Ended(SessionEnd::Failed(e))) => return Err(e),
             Ok(_) | Err(TryRecvError::Disconnected) => {
@@ -94,13 +94,13 @@ fn await_answers(
             Err(TryRecvError::Empty) => {}
         }
         // The probe has failed, or has exited without a reply from every thread.
-        let is_over = probe.try_wait()?.is_some() && !barrier.await_all(POLL);
-        if is_over && let Some(mut stderr) = probe.stderr.take() {
+        let has_probe_failed = probe.try_wait()?.is_some() && !barrier.await_all(POLL_INTERVAL);
+        if has_probe_failed && let Some(mut stderr) = probe.stderr.take() {
             let mut text = String::new();
             stderr.read_to_string(&mut text)?;
             return Err(io::Error::other(text.trim().to_owned()));
         }
-        if is_over || started.elapsed() > ANSWER_TIMEOUT {
+        if has_probe_failed || started.elapsed() > ANSWER_TIMEOUT {
             let e = "not all FUSE threads have started";
             return Err(io::Error::other(e));
         }
@@ -144,8 +144,8 @@ fn send_probes(point: &Path, mount_id: &str) -> io::Result<()> {
             let ask = || rustix::fs::fstatfs(&place).map(drop);
             thread::Builder::new().spawn_scoped(scope, ask)
         };
-        // If a thread cannot be started, return before the last request: no request is answered
-        // until all have arrived.
+        // This thread sends the last request, and only if all other threads have started. No
+        // request is answered until all have arrived, so it would otherwise block.
         let requests = (1..EVENT_LOOPS)
             .map(|_| spawn_request())
             .collect::<io::Result<Vec<_>>>()?;
@@ -165,7 +165,7 @@ fn send_probes(point: &Path, mount_id: &str) -> io::Result<()> {
 /// The mount stays if not even `fusermount3` can be started. With `in_background`, the parent
 /// process removes it after the daemon has exited, and reports that.
 pub fn undo_mount(mount: &Mount, in_background: bool) -> String {
-    let refused = match mountpoint::open_place(&mount.point) {
+    let result = match mountpoint::open_place(&mount.point) {
         Ok(place) => match procfs::mount_of(&place) {
             Some(id) if id != mount.id => Err(Refused::Covered(None)),
             _ => syscall::detach(place.as_fd(), &mount.point),
@@ -179,7 +179,7 @@ pub fn undo_mount(mount: &Mount, in_background: bool) -> String {
     if in_background {
         return "The database is unchanged.".to_owned();
     }
-    let why = refused.map_or_else(|why| format!(" ({why})"), |()| String::new());
+    let why = result.map_or_else(|why| format!(" ({why})"), |()| String::new());
     format!(
         "{} stays mounted{why} without a mount daemon: unmount it with {}. The \
          database is unchanged.",

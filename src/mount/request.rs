@@ -98,7 +98,7 @@ fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) ->
         request.destination.resolve(&source, Some(point.path()))?
     };
     let access = Access::of(&request.view, &destination);
-    let (opened, lost) = open(request, created, &source, access)?;
+    let (opened, losses) = open(request, created, &source, access)?;
     database::warn_of_newer(&source, &opened.snapshot, request.view.read_only);
 
     let plan = MountPlan {
@@ -110,12 +110,12 @@ fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) ->
         prefetch: request.prefetch,
     };
     let mut view = request.view.clone();
-    view.lost_and_found = lost.as_ref().map(|lost| lost.lost_and_found.clone());
+    view.lost_and_found = losses.as_ref().map(|losses| losses.lost_and_found.clone());
     let mut store = opened.into_store(view, destination, plan.point.path())?;
     store.set_policy(request.policy);
     let store = Arc::new(store);
-    match &lost {
-        Some(lost) => damage::report_losses(&store, lost),
+    match &losses {
+        Some(losses) => damage::report_losses(&store, losses),
         None => damage::check_before_mount(&store),
     }
     recovery::prepare(&store, request.earlier_edits)?;
@@ -188,8 +188,8 @@ fn open(
         if let Idle::Recovered(opened) = open::diagnose_if_idle(source, &options)? {
             return Ok((*opened, None));
         }
-        let (opened, lost) = open::salvaged(source, &options)?;
-        return Ok((opened, Some(lost)));
+        let (opened, losses) = open::salvaged(source, &options)?;
+        return Ok((opened, Some(losses)));
     }
     let opened = match created {
         Some(created) => {
@@ -204,12 +204,12 @@ fn open(
 
 /// Explains the delay if salvaging is slow, until the returned guard is dropped.
 fn notice_if_slow(source: &Path) -> SlowNotice {
-    let waiting = SlowNotice::new();
+    let notice = SlowNotice::new();
     let shown = source.maybe_quote().to_string();
-    waiting.wait_for(move || {
+    notice.wait_for(move || {
         Some(format!(
             "still at work on {shown}: all readable data is copied before it is mounted"
         ))
     });
-    waiting
+    notice
 }

@@ -54,7 +54,7 @@ pub struct Ended {
 }
 
 /// An established mount.
-struct Live {
+struct LiveMount {
     event_rx: Receiver<Event>,
     own_mount: Arc<OwnMount>,
     commits: Arc<CommitDiscardHandler>,
@@ -72,9 +72,9 @@ struct Live {
 pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended> {
     let in_background = matches!(mode, ServeMode::Background);
     // Checked now, because the terminal may be closed later.
-    let can_ask = matches!(mode, ServeMode::Command(_)) && io::stdin().is_terminal();
-    let has_user = !in_background && prompt::is_possible();
-    let blocked = signals::block().map_err(|e| {
+    let command_has_terminal = matches!(mode, ServeMode::Command(_)) && io::stdin().is_terminal();
+    let can_prompt = !in_background && prompt::is_possible();
+    let blocked_signals = signals::block().map_err(|e| {
         let next = "Nothing is mounted; the database is unchanged.";
         Failure::new(format!("cannot block signals: {}", e.desc()), next)
     })?;
@@ -83,8 +83,8 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
         mount: &mount,
         in_background,
     };
-    let mut live = announce_and_start(mode, plan, store, session, blocked, &undo)?;
-    let checking = damage::check_in_background(store);
+    let mut live = announce_and_start(mode, plan, store, session, blocked_signals, &undo)?;
+    let background_check = damage::check_in_background(store);
 
     let MountEnd {
         session,
@@ -97,9 +97,9 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
         store,
         live.command.take(),
     );
-    drop(checking);
+    drop(background_check);
     // A shell whose terminal was closed can exit as if the user had typed `exit`.
-    let terminal_closed = can_ask && !io::stdin().is_terminal();
+    let terminal_closed = command_has_terminal && !io::stdin().is_terminal();
     let exit = exit.map(|exit| Exit {
         hung_up: exit.hung_up || terminal_closed,
         ..exit
@@ -111,13 +111,15 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     {
         say(&not_accessed_note(store));
     }
-    let mut decided =
-        exit.and_then(|exit| on_command_exit::decide(exit, can_ask, store, &live.event_rx));
-    // A user who ends the mount in another way is not at this terminal.
-    if decided.is_none() && has_user && (exit.is_some() || interrupted) {
-        decided = on_command_exit::confirm_damage(store, &live.event_rx);
+    let mut chosen_action = exit.and_then(|exit| {
+        on_command_exit::decide(exit, command_has_terminal, store, &live.event_rx)
+    });
+    // Prompt only after the command has exited, or after Ctrl-C. A user who has unmounted from
+    // elsewhere is not at this terminal.
+    if chosen_action.is_none() && can_prompt && (exit.is_some() || interrupted) {
+        chosen_action = on_command_exit::confirm_damage(store, &live.event_rx);
     }
-    let report = conclude(session, live, store, decided, in_background);
+    let report = conclude(session, live, store, chosen_action, in_background);
     Ok(Ended {
         report,
         command: exit.map(|exit| exit.status),
@@ -130,9 +132,9 @@ fn announce_and_start(
     plan: &MountPlan,
     store: &Arc<Store>,
     session: Session,
-    blocked: Blocked,
+    blocked_signals: Blocked,
     undo: &Undo<'_>,
-) -> Result<Live> {
+) -> Result<LiveMount> {
     let Session {
         own_mount,
         commits,
@@ -153,7 +155,8 @@ fn announce_and_start(
         events: events.clone(),
     };
     let server = listen(plan, socket, handler).map_err(undo.on_error("cannot serve the mount"))?;
-    forward_signals(blocked, events.clone()).map_err(undo.on_error("cannot start a thread"))?;
+    forward_signals(blocked_signals, events.clone())
+        .map_err(undo.on_error("cannot start a thread"))?;
 
     let command = match mode {
         ServeMode::Background => {
@@ -182,7 +185,7 @@ fn announce_and_start(
             Some(running)
         }
     };
-    Ok(Live {
+    Ok(LiveMount {
         event_rx,
         own_mount,
         commits,
@@ -193,8 +196,8 @@ fn announce_and_start(
 }
 
 /// Starts the thread that sends each terminating signal to `events`.
-fn forward_signals(blocked: Blocked, events: Sender<Event>) -> io::Result<()> {
-    blocked.wait_each(move |signal| {
+fn forward_signals(blocked_signals: Blocked, events: Sender<Event>) -> io::Result<()> {
+    blocked_signals.wait_each(move |signal| {
         let _ = events.send(Event::Signal(signal));
     })
 }
@@ -274,11 +277,12 @@ fn not_accessed_note(store: &Store) -> String {
 }
 
 /// Runs the final action on the edits, and reports the outcome to the user and to waiting commands.
+/// Without a `chosen_action`, the request of the client that unmounted decides.
 fn conclude(
     end: SessionEnd,
-    live: Live,
+    live: LiveMount,
     store: &Store,
-    decided: Option<FinalAction>,
+    chosen_action: Option<FinalAction>,
     in_background: bool,
 ) -> CommitReport {
     if let SessionEnd::Failed(e) = &end {
@@ -293,7 +297,7 @@ fn conclude(
     let waiters = live.server.map(Server::end);
     let intent = waiters.as_ref().map(Waiters::intent).unwrap_or_default();
 
-    let action = match decided {
+    let action = match chosen_action {
         Some(action) => action,
         None if intent.keep => FinalAction::Keep,
         None if intent.discard => FinalAction::Discard,
@@ -304,12 +308,12 @@ fn conclude(
     if let Some(waiters) = &waiters {
         waiters.send_phase(MountPhase::Committing { reads_all });
     }
-    let waiting = SlowNotice::new();
+    let slow_notice = SlowNotice::new();
     if !in_background && matches!(action, FinalAction::Commit(_)) {
         let target = store.target().to_owned();
-        waiting.wait_for(move || Some(timeout::slow_commit_notice(&target, reads_all)));
+        slow_notice.wait_for(move || Some(timeout::slow_commit_notice(&target, reads_all)));
     }
-    let show_on_terminal = waiting.listener(store.target());
+    let show_on_terminal = slow_notice.listener(store.target());
     let clients = waiters.clone();
     let listener: Listener = Arc::new(move |doing, percent| {
         if let Some(waiters) = &clients {
@@ -322,9 +326,10 @@ fn conclude(
     let report = store
         .progress
         .during(listener, || finish::finish(store, action));
-    drop(waiting);
+    drop(slow_notice);
 
     let delivered = waiters.is_some_and(|waiters| waiters.send_report(&report));
+    // A daemon stays silent if a waiting command prints the report.
     if !(delivered && in_background) {
         say(&report.message);
     }

@@ -57,16 +57,16 @@ impl Undo<'_> {
 }
 
 /// The reason why a session did not start. The mount was removed.
-pub enum NotServed {
+pub enum StartError {
     /// The kernel cannot clone the FUSE device (`FUSE_DEV_IOC_CLONE`).
-    OneQueue,
+    CloneUnsupported,
     /// Any other failure.
     Failed(Failure),
 }
 
-impl From<Failure> for NotServed {
-    fn from(failure: Failure) -> NotServed {
-        NotServed::Failed(failure)
+impl From<Failure> for StartError {
+    fn from(failure: Failure) -> StartError {
+        StartError::Failed(failure)
     }
 }
 
@@ -85,30 +85,30 @@ pub fn begin(
         let what = format!("cannot mount: {}", ready::describe_error(&e));
         Failure::new(what, "Raise the limit: ulimit -n 1024")
     })?);
-    let mut own_queues = syscall::can_open_device();
+    let mut clone_device = syscall::can_open_device();
     loop {
         let (device, mount) = syscall::mount(plan)?;
         let undo = Undo {
             mount: &mount,
             in_background,
         };
-        match start(device, &undo, plan, store, own_queues) {
+        match start(device, &undo, plan, store, clone_device) {
             Ok(session) => return Ok((mount, session)),
-            Err(NotServed::OneQueue) => own_queues = false,
-            Err(NotServed::Failed(failure)) => return Err(failure),
+            Err(StartError::CloneUnsupported) => clone_device = false,
+            Err(StartError::Failed(failure)) => return Err(failure),
         }
     }
 }
 
-/// Starts the FUSE threads on the connection `device`. With `own_queues`, each thread gets a clone
-/// of the device. Returns once every thread has served a request.
+/// Starts the FUSE threads on the connection `device`. With `clone_device`, each thread gets a
+/// clone of the device. Returns once every thread has served a request.
 fn start(
     device: OwnedFd,
     undo: &Undo<'_>,
     plan: &MountPlan,
     store: &Arc<Store>,
-    own_queues: bool,
-) -> std::result::Result<Session, NotServed> {
+    clone_device: bool,
+) -> std::result::Result<Session, StartError> {
     let mount = undo.mount;
     // One duplicate is shared by everything outside the session: descriptors may be scarce.
     let connection = device
@@ -131,14 +131,14 @@ fn start(
     let barrier = ReadyBarrier::new(EVENT_LOOPS);
     let filesystem = Guarded::new(fuse, poll, Arc::clone(&barrier));
     let prefetch = filesystem.prefetch();
-    let config = config(plan, own_queues);
+    let config = config(plan, clone_device);
     let session = fuser::Session::from_fd(filesystem, device, config.acl, config)
         .map_err(undo.on_error("the FUSE handshake with the kernel failed"))?;
     syscall::read_ahead(mount.device, MAX_TRANSFER);
     commits.set_notifier(session.notifier());
 
     let (events, event_rx) = mpsc::channel();
-    let ended = events.clone();
+    let end_sender = events.clone();
     thread::Builder::new()
         .name("session".to_owned())
         .spawn(move || {
@@ -146,17 +146,17 @@ fn start(
                 Ok(()) => SessionEnd::Unmounted,
                 Err(e) => SessionEnd::Failed(e),
             };
-            let _ = ended.send(Event::Ended(end));
+            let _ = end_sender.send(Event::Ended(end));
         })
         .map_err(undo.on_error("cannot start a thread"))?;
     if let Err(e) = ready::probe_threads(&barrier, mount, &event_rx) {
-        let has_one_queue = own_queues && is_unsupported(&e);
+        let is_clone_unsupported = clone_device && is_unsupported(&e);
         // Removes the mount in either case.
         let failure = undo.on_error("cannot serve the mount")(e);
-        if has_one_queue {
-            return Err(NotServed::OneQueue);
+        if is_clone_unsupported {
+            return Err(StartError::CloneUnsupported);
         }
-        return Err(NotServed::Failed(failure));
+        return Err(StartError::Failed(failure));
     }
     Ok(Session {
         no_prefetch: start_prefetch(plan, &prefetch, connection),
@@ -188,7 +188,7 @@ fn start_prefetch(
     Some(why)
 }
 
-fn config(plan: &MountPlan, own_queues: bool) -> fuser::Config {
+fn config(plan: &MountPlan, clone_device: bool) -> fuser::Config {
     let mut config = fuser::Config::default();
     config.acl = match plan.allow {
         Allow::Owner => SessionACL::Owner,
@@ -196,7 +196,7 @@ fn config(plan: &MountPlan, own_queues: bool) -> fuser::Config {
         Allow::Other => SessionACL::All,
     };
     config.n_threads = Some(EVENT_LOOPS);
-    config.clone_fd = own_queues;
+    config.clone_fd = clone_device;
     config
 }
 

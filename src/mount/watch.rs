@@ -19,6 +19,9 @@ use crate::store::open_store::Store;
 /// mount namespace still has the mount.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The time limit while no unmount is under way.
+const NO_TIMEOUT: Duration = Duration::MAX;
+
 /// An event that can end a mount.
 pub enum Event {
     /// The kernel has ended the session.
@@ -62,14 +65,14 @@ pub fn wait_for_end(
     let mut interrupted = false;
     // The end of the session, if it came while the command was running.
     let mut early_end = None;
-    let mut timeout = Duration::MAX;
+    let mut timeout = NO_TIMEOUT;
     let session = loop {
         match event_rx.recv_timeout(timeout) {
             Ok(Event::Ended(end)) if command.is_none() => break end,
             Ok(Event::Ended(end)) => {
                 warn_of_early_unmount(mount);
                 early_end = Some(end);
-                timeout = Duration::MAX;
+                timeout = NO_TIMEOUT;
             }
             Ok(Event::Unmounted) => timeout = END_TIMEOUT,
             Ok(Event::Signal(signal)) => {
@@ -79,31 +82,29 @@ pub fn wait_for_end(
                     continue;
                 }
                 interrupted = signal == Signal::SIGINT;
-                if unmount_everywhere(own_mount, store) {
+                let was_busy = unmount_everywhere(own_mount, store);
+                if was_busy {
                     break SessionEnd::Unmounted;
                 }
                 timeout = END_TIMEOUT;
             }
             Ok(Event::Command(status)) => {
                 command = None;
-                let mut child = Exit::of(status);
-                child.hung_up |= hung_up;
-                exit = Some(child);
+                let mut command_exit = Exit::of(status);
+                command_exit.hung_up |= hung_up;
+                exit = Some(command_exit);
                 if let Some(end) = early_end.take() {
                     break end;
                 }
-                if unmount_everywhere(own_mount, store) {
+                let was_busy = unmount_everywhere(own_mount, store);
+                if was_busy {
                     break SessionEnd::Unmounted;
                 }
                 timeout = END_TIMEOUT;
             }
-            Err(RecvTimeoutError::Timeout) if command.is_some() => timeout = Duration::MAX,
+            Err(RecvTimeoutError::Timeout) if command.is_some() => timeout = NO_TIMEOUT,
             Err(RecvTimeoutError::Timeout) => {
-                log::warn!(
-                    "{} is still used, or mounted in another mount namespace; no more changes \
-                     are accepted",
-                    mount.point.maybe_quote()
-                );
+                warn_of_lingering_mount(mount);
                 store.stop_edits();
                 break SessionEnd::Unmounted;
             }
@@ -125,6 +126,14 @@ fn warn_of_early_unmount(mount: &Mount) {
     log::warn!(
         "{} was unmounted while the command runs: its later writes there do not reach the \
          database. Its exit status decides about the earlier edits",
+        mount.point.maybe_quote()
+    );
+}
+
+/// Warns that the kernel has not ended the session after an unmount.
+fn warn_of_lingering_mount(mount: &Mount) {
+    log::warn!(
+        "{} is still used, or mounted in another mount namespace; no more changes are accepted",
         mount.point.maybe_quote()
     );
 }
