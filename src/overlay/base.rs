@@ -37,7 +37,7 @@ pub struct Base {
     pub(super) trees: Trees,
     pub(super) history: OnceLock<Arc<dyn HistorySource>>,
     /// A direct-mapped cache of the IDs of pages whose keys are known to be sorted.
-    in_order: Box<[AtomicU64; SORTED_PAGE_SLOTS]>,
+    sorted_pages: Box<[AtomicU64; SORTED_PAGE_SLOTS]>,
 }
 
 /// A directory of the base.
@@ -53,12 +53,12 @@ pub struct BaseDir<'a> {
 impl BaseDir<'_> {
     /// Returns true if `ino` is an element of this directory.
     pub fn has(&self, ino: Ino) -> bool {
-        let own = match self.keys {
+        let own_slot = match self.keys {
             Some(keys) if ino.is_in_key_tree() => keys.slot,
             None if !ino.is_in_key_tree() => self.slot,
             _ => return false,
         };
-        ino.element().is_some_and(|(slot, _)| slot == own)
+        ino.element().is_some_and(|(slot, _)| slot == own_slot)
     }
 
     /// Returns the inode number of `element` of this directory.
@@ -66,10 +66,13 @@ impl BaseDir<'_> {
     /// # Errors
     /// [`Damage::OutOfRange`] for an element past 1 TiB: no inode number can carry it.
     pub fn ino(&self, element: &Element<'_>) -> Result<Ino> {
-        let ino = match (self.keys, Ino(element.offset)) {
-            (Some(keys), _) => Ino::of_key(keys.slot, element.offset),
-            (None, root) if root.tree().is_some() => Some(root),
-            (None, _) => Ino::of_base(self.slot, element.offset),
+        let ino = if let Some(keys) = self.keys {
+            Ino::of_key(keys.slot, element.offset)
+        } else if Ino(element.offset).tree().is_some() {
+            // The root of a key tree is not stored. Its element has the inode number as its offset.
+            Some(Ino(element.offset))
+        } else {
+            Ino::of_base(self.slot, element.offset)
         };
         ino.ok_or_else(|| {
             let snapshot = self.bucket.snapshot();
@@ -91,7 +94,7 @@ impl Base {
             snapshot,
             trees: Trees::default(),
             history: OnceLock::new(),
-            in_order: Box::new([const { AtomicU64::new(0) }; SORTED_PAGE_SLOTS]),
+            sorted_pages: Box::new([const { AtomicU64::new(0) }; SORTED_PAGE_SLOTS]),
         }
     }
 
@@ -128,30 +131,30 @@ impl Base {
             return self.dir_of_tree(ino);
         }
         let cached = self.dirs.read().find(ino);
-        if let Some((slot, at)) = cached {
+        if let Some((slot, bucket_ref)) = cached {
             return Ok(Some(BaseDir {
                 slot,
-                bucket: self.snapshot.bucket(at),
+                bucket: self.snapshot.bucket(bucket_ref),
                 keys: None,
             }));
         }
-        let Some((parent, offset)) = ino.element() else {
+        let Some((parent_slot, offset)) = ino.element() else {
             return Ok(None);
         };
-        let at = self.snapshot.map().steady(|| {
+        let bucket_ref = self.snapshot.map().steady(|| {
             let element = self.snapshot.element_at(offset)?;
             if !element.is_bucket() {
                 return Ok(None);
             }
             self.snapshot.bucket_ref(&element).map(Some)
         })?;
-        let Some(at) = at else {
+        let Some(bucket_ref) = bucket_ref else {
             return Ok(None);
         };
-        let slot = self.dirs.write().add(ino, parent, at)?;
+        let slot = self.dirs.write().add(ino, parent_slot, bucket_ref)?;
         Ok(Some(BaseDir {
             slot,
-            bucket: self.snapshot.bucket(at),
+            bucket: self.snapshot.bucket(bucket_ref),
             keys: None,
         }))
     }
@@ -221,7 +224,7 @@ impl Base {
     /// pages to `visited`.
     fn sorted_page_filter<'v>(&'v self, visited: &'v mut Vec<u64>) -> impl FnMut(u64) -> bool + 'v {
         move |pgid| {
-            let cached = self.in_order_slot(pgid).load(Ordering::Relaxed) == pgid;
+            let cached = self.sorted_page_slot(pgid).load(Ordering::Relaxed) == pgid;
             if !cached {
                 visited.push(pgid);
             }
@@ -234,13 +237,13 @@ impl Base {
         // An inline bucket's page has no page ID.
         if !dir.bucket.at().is_inline() {
             for &pgid in visited {
-                self.in_order_slot(pgid).store(pgid, Ordering::Relaxed);
+                self.sorted_page_slot(pgid).store(pgid, Ordering::Relaxed);
             }
         }
     }
 
-    fn in_order_slot(&self, pgid: u64) -> &AtomicU64 {
-        &self.in_order[pgid as usize % self.in_order.len()]
+    fn sorted_page_slot(&self, pgid: u64) -> &AtomicU64 {
+        &self.sorted_pages[pgid as usize % self.sorted_pages.len()]
     }
 
     /// Finds the key of `dir` that is too long for a file name and is shown as `name`, which is
@@ -338,7 +341,7 @@ impl Base {
     /// offset.
     fn set_value_disordered(&self, value_offset: u64) {
         let dirs = &mut *self.dirs.write();
-        dirs.disordered.insert(value_offset);
+        dirs.disordered_buckets.insert(value_offset);
         let cached = dirs.slots.iter_mut();
         for dir in cached.filter(|d| d.bucket.value_offset == value_offset) {
             dir.disordered = true;
@@ -348,17 +351,17 @@ impl Base {
     /// Finds `key` among the misplaced keys of `dir`, which a B+tree search misses. Returns `None`
     /// if the bucket is not known to have such keys.
     pub fn displaced<'a>(&'a self, dir: &BaseDir<'a>, key: &[u8]) -> Option<Element<'a>> {
-        let cached = self.with_misplaced_keys(dir, |d| d.clone())?;
-        let displaced = match cached {
-            Some(displaced) => displaced,
+        let cached = self.with_misplaced_keys(dir, |cache| cache.clone())?;
+        let misplaced_keys = match cached {
+            Some(misplaced_keys) => misplaced_keys,
             None => {
                 let map = self.snapshot().map();
-                let found = Arc::new(map.steady(|| MisplacedKeys::scan(dir.bucket)));
-                self.with_misplaced_keys(dir, |d| *d = Some(found.clone()));
-                found
+                let keys = Arc::new(map.steady(|| MisplacedKeys::scan(dir.bucket)));
+                self.with_misplaced_keys(dir, |cache| *cache = Some(keys.clone()));
+                keys
             }
         };
-        displaced.find(&self.snapshot, key)
+        misplaced_keys.find(&self.snapshot, key)
     }
 
     /// Verifies that `key`, which a lookup in `dir` did not find, is not on a wrong page of `dir`.
@@ -379,39 +382,39 @@ impl Base {
     pub fn note_disordered(&self, path: &[Vec<u8>]) {
         let mut bucket = self.snapshot().root();
         for name in path {
-            let below = bucket.get(name).ok().flatten();
-            match below.and_then(|element| bucket.sub_bucket(&element).ok()) {
-                Some(below) => bucket = below,
+            let element = bucket.get(name).ok().flatten();
+            match element.and_then(|element| bucket.sub_bucket(&element).ok()) {
+                Some(child) => bucket = child,
                 None => return, // no lookup can reach the bucket either
             }
         }
         self.set_value_disordered(bucket.at().value_offset);
     }
 
-    /// Calls `read` with the cached misplaced keys of `dir`, if the bucket has keys out of order.
+    /// Calls `access` with the cached misplaced keys of `dir`, if the bucket has keys out of order.
     fn with_misplaced_keys<T>(
         &self,
         dir: &BaseDir<'_>,
-        read: impl FnOnce(&mut Option<Arc<MisplacedKeys>>) -> T,
+        access: impl FnOnce(&mut Option<Arc<MisplacedKeys>>) -> T,
     ) -> Option<T> {
         let slot = dir.slot;
         if !self.dirs.read().get(slot)?.disordered {
             return None;
         }
-        Some(read(&mut self.dirs.write().get_mut(slot)?.displaced))
+        Some(access(&mut self.dirs.write().get_mut(slot)?.misplaced_keys))
     }
 
     /// Records that damage prevented a removal in `dir`.
-    pub fn set_refused(&self, dir: &BaseDir<'_>) {
+    pub fn set_removal_refused(&self, dir: &BaseDir<'_>) {
         if let Some(dir) = self.dirs.write().get_mut(dir.slot) {
-            dir.refused = true;
+            dir.removal_refused = true;
         }
     }
 
     /// Returns true if damage prevented a removal in `dir`.
-    pub fn has_refused(&self, dir: &BaseDir<'_>) -> bool {
+    pub fn was_removal_refused(&self, dir: &BaseDir<'_>) -> bool {
         let dirs = self.dirs.read();
-        dirs.get(dir.slot).is_some_and(|d| d.refused)
+        dirs.get(dir.slot).is_some_and(|d| d.removal_refused)
     }
 
     /// Records that a listing of `dir` ran into damage.

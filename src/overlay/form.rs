@@ -101,7 +101,7 @@ impl Form {
         match (saved, previous) {
             (Some(Saved::Same), Some(previous)) => Stored::new(previous, Note::Unchanged),
             (Some(Saved::Changed(bytes)), _) => Stored::new(Cow::Owned(bytes), Note::AsWritten),
-            // The reason for the refusal is reported with the warnings.
+            // The object cannot be encoded. The warnings give the reason.
             (None, _) => Stored::new(content, Note::AsWritten),
             (Some(_), previous) if matches!(self, Form::Json(_)) => {
                 stored_of_json(content, previous, search)

@@ -242,16 +242,14 @@ impl<'a> Merged<'a> {
             Some(base_dir) => Some((base_dir, self.base_elements(dir, &base_dir, position)?)),
             None => None,
         };
-        let last_hidden = match position {
-            Position::Start | Position::Staged(_) => Some(0),
-            Position::Base(_) => None,
-        };
+
         Ok(Listing {
             merged: *self,
             dir,
             staged: Box::new(self.staged.new_entries(dir, before)),
             base,
-            last_hidden,
+            is_in_hidden_prefix: !matches!(position, Position::Base(_)),
+            last_hidden_offset: None,
             disordered: false,
         })
     }
@@ -299,11 +297,13 @@ pub struct ListEntry<'a> {
 pub struct Listing<'a> {
     merged: Merged<'a>,
     dir: Ino,
+    /// The position, key and node of each entry that the base lacks.
     staged: Box<dyn Iterator<Item = (u64, &'a Key, Ino)> + 'a>,
     base: Option<(BaseDir<'a>, Elements<'a>)>,
-    /// The offset of the last element that a whiteout hides, or 0, as long as all elements so far
-    /// were hidden.
-    last_hidden: Option<u64>,
+    /// True if the listing began before the base's elements, and whiteouts hid all of them so far.
+    is_in_hidden_prefix: bool,
+    /// The offset of the last element of that prefix, until it is recorded in the staged tree.
+    last_hidden_offset: Option<u64>,
     /// True once this listing has found keys out of order and has recorded that in the base.
     disordered: bool,
 }
@@ -312,7 +312,8 @@ impl<'a> Listing<'a> {
     /// Notes how many elements at the start are hidden, once the first visible one or the end is
     /// reached.
     fn note_emptied(&mut self) {
-        if let Some(offset) = self.last_hidden.take().filter(|&offset| offset != 0) {
+        self.is_in_hidden_prefix = false;
+        if let Some(offset) = self.last_hidden_offset.take() {
             self.merged.staged.set_emptied(self.dir, offset);
         }
     }
@@ -378,15 +379,15 @@ impl<'a> Iterator for Listing<'a> {
                 self.note_emptied();
                 return None;
             };
-            let offset = element.as_ref().map_or(0, |element| element.offset);
+            let offset = element.as_ref().ok().map(|element| element.offset);
             let entry = element.and_then(|element| self.merge_element(&dir, element));
             if let Some(entry) = entry.transpose() {
                 self.note_emptied();
                 return Some(entry);
             }
             // A whiteout hides the element.
-            if self.last_hidden.is_some() {
-                self.last_hidden = Some(offset);
+            if self.is_in_hidden_prefix {
+                self.last_hidden_offset = offset;
             }
         }
     }

@@ -80,8 +80,8 @@ pub fn shown_path(keys: &[impl AsRef<[u8]>], view: &ViewOptions) -> String {
     let path = path(keys, view.names);
     match keys.first() {
         Some(root) if view.keys_only && programs::is_tree(root.as_ref()) => {
-            let inside = root.as_ref().len() + "/".len();
-            path.get(inside..).unwrap_or_default().to_owned()
+            let prefix_len = root.as_ref().len() + "/".len();
+            path.get(prefix_len..).unwrap_or_default().to_owned()
         }
         _ => path,
     }

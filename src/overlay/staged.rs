@@ -105,7 +105,8 @@ struct DirChange {
     /// The node at each key. No key is a whiteout too.
     nodes: BTreeMap<Key, Child>,
     whiteouts: Whiteouts,
-    /// The key of each position, for the entries that the base does not have.
+    /// The key of each position, for the entries that the base does not have. Has exactly the
+    /// positions that occur in `nodes`.
     positions: BTreeMap<u64, Key>,
     emptied: Emptied,
 }
@@ -129,8 +130,9 @@ pub struct Staged {
     dirs: HashMap<Ino, DirChange>,
     nodes: HashMap<Ino, StagedNode>,
     /// Removed directories that are still open.
-    removed: HashSet<Ino>,
-    serial: u64,
+    removed_dirs: HashSet<Ino>,
+    /// The last number that was given to a staged node or to a position in a listing.
+    last_serial: u64,
     version: u64,
     /// The number of discards so far.
     reverts: u64,
@@ -152,7 +154,7 @@ impl Staged {
     /// files whose content reverts get new numbers.
     pub fn reverted(&self, earlier: &Staged) -> Staged {
         let mut reverted = Staged {
-            serial: self.serial,
+            last_serial: self.last_serial,
             version: self.version + 1,
             reverts: self.reverts + 1,
             numbers: Arc::clone(&self.numbers),
@@ -163,8 +165,12 @@ impl Staged {
                 continue;
             };
             let old = earlier.node(ino).and_then(|old| old.content.as_ref());
-            let is_gone = ino.is_staged() && old.is_none();
-            if !is_gone && old.is_none_or(|old| !Arc::ptr_eq(old, content)) {
+            let content_reverts = match old {
+                Some(old) => !Arc::ptr_eq(old, content),
+                // A file of the base gets its stored value back. A new file ceases to exist.
+                None => !ino.is_staged(),
+            };
+            if content_reverts {
                 let number = Ino::of_staged(reverted.next_serial(), ino);
                 Arc::make_mut(&mut reverted.numbers).renumber(ino, number);
             }
@@ -188,8 +194,8 @@ impl Staged {
     }
 
     fn next_serial(&mut self) -> u64 {
-        self.serial += 1;
-        self.serial
+        self.last_serial += 1;
+        self.last_serial
     }
 
     /// Adds a new node for the directory `dir`, and numbers it. It has no place yet.
@@ -230,23 +236,23 @@ impl Staged {
     pub fn forget(&mut self, ino: Ino) {
         self.nodes.remove(&ino);
         self.dirs.remove(&ino);
-        self.removed.remove(&ino);
+        self.removed_dirs.remove(&ino);
     }
 
     /// Drops the changes of a directory that is removed. It is empty from now on.
     pub fn remove_dir(&mut self, dir: Ino) {
         self.dirs.remove(&dir);
-        self.removed.insert(dir);
+        self.removed_dirs.insert(dir);
     }
 
     /// Returns true if `dir` was removed. It is then empty, and nothing can be created in it.
     pub fn is_removed(&self, dir: Ino) -> bool {
-        !self.removed.is_empty() && self.removed.contains(&dir)
+        !self.removed_dirs.is_empty() && self.removed_dirs.contains(&dir)
     }
 
     /// Returns true if any removed directory is still open.
     pub fn has_removed(&self) -> bool {
-        !self.removed.is_empty()
+        !self.removed_dirs.is_empty()
     }
 
     /// Returns the staged entry at `key` of `dir`.
@@ -275,11 +281,12 @@ impl Staged {
             .filter(|d| !d.whiteouts.is_empty())
             .map(|d| Box::new(d.whiteouts.range(from).peekable()));
         std::iter::from_fn(move || {
-            let node = nodes.peek().map(|(key, _)| &key[..]);
-            let first = whiteouts
-                .as_mut()
-                .and_then(|keys| keys.next_if(|key| node.is_none_or(|node| key[..] < *node)));
-            if let Some(key) = first {
+            // Merge the two sorted sequences. No key is in both.
+            let node_key = nodes.peek().map(|(key, _)| &key[..]);
+            let precedes_node = |key: &Vec<u8>| node_key.is_none_or(|node_key| key[..] < *node_key);
+            if let Some(whiteouts) = &mut whiteouts
+                && let Some(key) = whiteouts.next_if(precedes_node)
+            {
                 return Some((Cow::Owned(key), Entry::Whiteout));
             }
             let (key, &Child { ino, position }) = nodes.next()?;
@@ -327,6 +334,7 @@ impl Staged {
             Some(position) => {
                 change.positions.insert(position, key.clone());
             }
+            // The key may be among those that whiteouts have hidden so far.
             None => change.emptied = Emptied::default(),
         }
         change.whiteouts.remove(&key);

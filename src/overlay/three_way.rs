@@ -18,7 +18,7 @@ pub enum UserEdit {
     CreateBucket,
     /// A bucket of the base is moved here.
     MoveBucket,
-    /// The bucket gets another sequence. The comparisons are those of the sequences.
+    /// The bucket gets another sequence. Each [`MergeFact`] then compares sequences.
     SetSequence,
 }
 
@@ -83,7 +83,8 @@ pub fn decide<E>(
     let conflict = if change.is_bucket_gone {
         Conflict::BucketGone
     } else {
-        // A bucket is no edit of the entry that it replaces, so both sides may have deleted that.
+        // A new or moved bucket does not build on the entry that it replaces. So there is no
+        // conflict if the database has deleted that entry too.
         let is_vacant =
             theirs.is_none() && matches!(edit, UserEdit::CreateBucket | UserEdit::MoveBucket);
         if is_vacant || holds(MergeFact::TheirsIsBase)? {
@@ -92,7 +93,7 @@ pub fn decide<E>(
             }
             return Ok(MergeOutcome::Conflict(Conflict::SourceChanged));
         }
-        let is_done = match edit {
+        let is_already_applied = match edit {
             // Both sides have created the bucket. Its entries are merged one by one.
             UserEdit::CreateBucket => theirs == Some(NodeKind::Directory),
             UserEdit::MoveBucket => false,
@@ -100,7 +101,7 @@ pub fn decide<E>(
                 holds(MergeFact::TheirsIsOurs)?
             }
         };
-        if is_done {
+        if is_already_applied {
             return Ok(MergeOutcome::Theirs);
         }
         Conflict::BothChanged

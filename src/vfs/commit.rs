@@ -16,15 +16,15 @@ use std::sync::Arc;
 /// A consistent snapshot of the staged tree and the last commit.
 pub struct StagedSnapshot {
     pub(super) staged: Arc<Staged>,
-    pub(super) last: Arc<LastCommit>,
+    pub(super) last_commit: Arc<LastCommit>,
     /// True if this mount has not committed yet.
-    is_first: bool,
+    is_first_commit: bool,
 }
 
 /// A commit that holds the edit lock. Edits wait until it is dropped; readers do not.
 pub struct Committing<'a> {
     vfs: &'a Vfs,
-    _long: LongEditGuard<'a>,
+    _edit_guard: LongEditGuard<'a>,
     snapshot: StagedSnapshot,
 }
 
@@ -49,17 +49,25 @@ impl Committing<'_> {
         commit: impl for<'a> FnOnce(&'a D, &'a Snapshot, Changes<'a>) -> Result<Committed, E>,
     ) -> Result<Committed, E> {
         let vfs = self.vfs;
-        let StagedSnapshot { staged, last, .. } = &self.snapshot;
-        let appended = overlay::appended(vfs.merged(staged), vfs.rules(last))?;
-        let changes = overlay::changes(vfs.merged(staged), vfs.rules(last), appended.as_deref())?;
-        let done = commit(disk, vfs.snapshot(), vfs.with_bulk_content(changes))?;
+        let StagedSnapshot {
+            staged,
+            last_commit,
+            ..
+        } = &self.snapshot;
+        let appended = overlay::appended(vfs.merged(staged), vfs.rules(last_commit))?;
+        let changes = overlay::changes(
+            vfs.merged(staged),
+            vfs.rules(last_commit),
+            appended.as_deref(),
+        )?;
+        let committed = commit(disk, vfs.snapshot(), vfs.with_bulk_content(changes))?;
         *vfs.key_stats.lock() = appended
             .as_ref()
-            .and_then(|appended| appended.since(last.appended()));
+            .and_then(|appended| appended.since(last_commit.appended()));
         let staged = &vfs.align_with_commit(staged, appended.as_deref());
-        vfs.end_journal(Some(&done.meta), staged);
-        let new_commit =
-            LastCommit::new(Arc::clone(staged), appended, &done, disk).unwrap_or_else(|e| {
+        vfs.end_journal(Some(&committed.meta), staged);
+        let new_commit = LastCommit::new(Arc::clone(staged), appended, &committed, disk)
+            .unwrap_or_else(|e| {
                 log::error!(
                     "cannot read back the committed data ({e}), so no more edits are accepted. \
                  Unmount and run `boltfs check`"
@@ -68,7 +76,7 @@ impl Committing<'_> {
                 LastCommit::unreadable(Arc::clone(staged))
             });
         *vfs.committed.write() = Arc::new(new_commit);
-        Ok(done)
+        Ok(committed)
     }
 }
 
@@ -85,7 +93,7 @@ impl Vfs {
         let guard = self.edit_lock.take_long();
         Committing {
             vfs: self,
-            _long: guard,
+            _edit_guard: guard,
             snapshot: self.staged_snapshot(),
         }
     }
@@ -118,18 +126,22 @@ impl Vfs {
         left_out: Option<&FileSet>,
         write: impl for<'a> FnOnce(&'a D, &'a Snapshot, Changes<'a>) -> Result<Committed, E>,
     ) -> Result<Committed, E> {
-        let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
+        let StagedSnapshot {
+            staged,
+            last_commit,
+            ..
+        } = self.staged_snapshot();
         let rules = StoreRules {
             left_out,
-            ..self.rules(&last)
+            ..self.rules(&last_commit)
         };
         let appended = overlay::appended(self.merged(&staged), rules)?;
         let changes = overlay::changes(self.merged(&staged), rules, appended.as_deref())?;
-        let done = write(disk, self.snapshot(), self.with_bulk_content(changes))?;
+        let committed = write(disk, self.snapshot(), self.with_bulk_content(changes))?;
         *self.key_stats.lock() = appended
             .as_ref()
-            .and_then(|appended| appended.since(last.appended()));
-        Ok(done)
+            .and_then(|appended| appended.since(last_commit.appended()));
+        Ok(committed)
     }
 
     /// Returns the counts of keys that the last commit or copy changed in a key tree.
@@ -153,18 +165,18 @@ impl Vfs {
     /// database has lost bytes meanwhile, since zeros were then compared in their place.
     fn for_each_difference(
         &self,
-        last: &LastCommit,
+        last_commit: &LastCommit,
         staged: &Arc<Staged>,
         selection: Selection,
         each: &mut dyn FnMut(Change<'_>) -> ControlFlow<()>,
     ) -> Result<(), bolt::Error> {
-        if Arc::ptr_eq(last.staged(), staged) {
+        if Arc::ptr_eq(last_commit.staged(), staged) {
             return Ok(()); // there was no edit since the commit
         }
         let losses = self.snapshot().map().losses();
-        let old = self.merged(last.staged());
+        let old = self.merged(last_commit.staged());
         let new = self.merged(staged);
-        overlay::compare(old, new, self.rules(last), selection, each)?;
+        overlay::compare(old, new, self.rules(last_commit), selection, each)?;
         if self.snapshot().map().has_lost_since(losses) {
             Err(bolt::Error::lost())
         } else {
@@ -174,12 +186,12 @@ impl Vfs {
 
     /// Takes a snapshot of the staged tree and the last commit.
     pub fn staged_snapshot(&self) -> StagedSnapshot {
-        let is_first = self.committed_txid().is_none();
-        let (staged, last) = self.staged.keep_with(|| Arc::clone(&self.committed.read()));
+        let is_first_commit = self.committed_txid().is_none();
+        let (staged, last_commit) = self.staged.keep_with(|| Arc::clone(&self.committed.read()));
         StagedSnapshot {
             staged,
-            last,
-            is_first,
+            last_commit,
+            is_first_commit,
         }
     }
 
@@ -194,10 +206,15 @@ impl Vfs {
         selection: Selection,
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<(), bolt::Error> {
-        self.for_each_difference(&snapshot.last, &snapshot.staged, selection, &mut |change| {
-            each(change);
-            ControlFlow::Continue(())
-        })
+        self.for_each_difference(
+            &snapshot.last_commit,
+            &snapshot.staged,
+            selection,
+            &mut |change| {
+                each(change);
+                ControlFlow::Continue(())
+            },
+        )
     }
 
     /// Calls `each` with everything that a commit of `snapshot` stores. Deletions are omitted
@@ -213,12 +230,12 @@ impl Vfs {
         snapshot: &StagedSnapshot,
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<Option<Stats>, bolt::Error> {
-        if snapshot.is_first {
+        if snapshot.is_first_commit {
             self.pending_at(snapshot, Selection::WithoutDeletions, each)?;
             return Ok(None);
         }
         let mut stats = Stats::default();
-        let old = self.merged(snapshot.last.staged());
+        let old = self.merged(snapshot.last_commit.staged());
         let new = self.merged(&snapshot.staged);
         self.pending_at(snapshot, Selection::All, &mut |change| {
             overlay::count(&mut stats, old, new, &change);
@@ -242,8 +259,8 @@ impl Vfs {
     pub fn quick_pending_count(&self) -> Option<u64> {
         /// Bytes that can be read without a noticeable wait.
         const MAX_READ: usize = 64 << 20;
-        let to_read = self.sum_changed_lengths(|content| content.in_memory().is_none());
-        if to_read > MAX_READ {
+        let bytes_to_read = self.sum_changed_lengths(|content| content.in_memory().is_none());
+        if bytes_to_read > MAX_READ {
             return None;
         }
         self.pending_count().ok()
@@ -257,11 +274,15 @@ impl Vfs {
     /// Sums the lengths of the staged contents that `include` accepts, except those that are
     /// unchanged since the last commit.
     fn sum_changed_lengths(&self, include: impl Fn(&Content) -> bool) -> usize {
-        let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
+        let StagedSnapshot {
+            staged,
+            last_commit,
+            ..
+        } = self.staged_snapshot();
         let mut sum = 0;
         for (ino, node) in staged.nodes() {
             if let Some(content) = &node.content
-                && !last.has_same_content(ino, content)
+                && !last_commit.has_same_content(ino, content)
                 && include(content)
             {
                 sum += content.len();
@@ -307,18 +328,22 @@ impl Vfs {
     /// Damage in an edited part of the base.
     pub fn settle(&self) -> Result<bool, bolt::Error> {
         // No edit may come between the comparison and the removal.
-        let _long = self.edit_lock.take_long();
-        let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
+        let _edit_guard = self.edit_lock.take_long();
+        let StagedSnapshot {
+            staged,
+            last_commit,
+            ..
+        } = self.staged_snapshot();
         let mut is_unchanged = true;
-        self.for_each_difference(&last, &staged, Selection::All, &mut |_| {
+        self.for_each_difference(&last_commit, &staged, Selection::All, &mut |_| {
             is_unchanged = false;
             ControlFlow::Break(())
         })?;
         if is_unchanged {
-            let staged = self.align_with_commit(&staged, last.appended());
+            let staged = self.align_with_commit(&staged, last_commit.appended());
             self.end_journal(None, &staged);
-            if !Arc::ptr_eq(&staged, last.staged()) {
-                *self.committed.write() = Arc::new(last.with_staged(staged));
+            if !Arc::ptr_eq(&staged, last_commit.staged()) {
+                *self.committed.write() = Arc::new(last_commit.with_staged(staged));
             }
         }
         Ok(is_unchanged)
@@ -327,8 +352,8 @@ impl Vfs {
     /// Returns the [`journal::mark`] of the value that the last commit, or the base, has for the
     /// file `ino`. Returns `None` if there is no value or damage hides it.
     pub(super) fn stored_mark(&self, ino: Ino) -> Option<u64> {
-        let last = Arc::clone(&self.committed.read());
-        if let Some(value) = last.value_of(&self.base, ino).ok()? {
+        let last_commit = Arc::clone(&self.committed.read());
+        if let Some(value) = last_commit.value_of(&self.base, ino).ok()? {
             return Some(journal::mark(&value));
         }
         match self.base.element(ino) {

@@ -27,7 +27,7 @@ impl Vfs {
     /// Damage that would prevent the commit.
     pub(super) fn verify_edit(&self, staged: &Staged, dir: Ino, key: &[u8]) -> Result<bool> {
         match self.element_for_edit(staged, dir, key)? {
-            // The root of a key tree is no bucket.
+            // The root of a key tree, whose offset is its inode number, is not a stored bucket.
             Some(element) if Ino(element.offset).tree().is_some() => Err(Error::NotPermitted),
             element => Ok(element.is_some()),
         }
@@ -46,7 +46,7 @@ impl Vfs {
             self.base.verify_editable(&base_dir, key)?;
         }
         match self.merged(staged).base_element(dir, key) {
-            // The edit was made before the damage was known. It can be undone.
+            // The key was edited before it was known to be misplaced. Let the user undo that edit.
             Err(e) if is_displaced(&e) && staged.entry(dir, key).is_some() => Ok(None),
             element => Ok(element?),
         }

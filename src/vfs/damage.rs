@@ -12,7 +12,7 @@ use std::io;
 /// Maximum number of findings that are reported individually as requests run into them.
 const MAX_REPORTED: usize = 100;
 
-// Findings are keyed by page ID. Those without a page get an ID that no real page has.
+// Findings are keyed by page ID. The following kinds get an ID that no real page has.
 
 /// The pseudo page ID of a truncated file.
 const TRUNCATED: u64 = u64::MAX;
@@ -55,10 +55,13 @@ impl Vfs {
             "boltfs check {}, after the unmount",
             visible::line(&self.options.about.database)
         );
-        if findings.more > 0 {
-            text.push_str(&format!("{} more places: {check_command}\n", findings.more));
+        if findings.unlisted_count > 0 {
+            text.push_str(&format!(
+                "{} more places: {check_command}\n",
+                findings.unlisted_count
+            ));
         }
-        if !findings.checked {
+        if !findings.has_full_check {
             text.push_str(&format!(
                 "Not all of the database was looked at yet. To do so: {check_command}\n"
             ));
@@ -67,16 +70,16 @@ impl Vfs {
     }
 
     /// Adds the findings of a check of the mounted tree: a page ID, if any, and a description for
-    /// each. `more` is the number of findings that the check counted but did not list.
+    /// each. `unlisted_count` is the number of findings that the check counted but did not list.
     ///
     /// Returns true for the first check. The findings of later checks are ignored.
     pub fn note_check(
         &self,
         new_lines: impl Iterator<Item = (Option<u64>, String)>,
-        more: u64,
+        unlisted_count: u64,
     ) -> bool {
         let mut findings = self.findings.lock();
-        if std::mem::replace(&mut findings.checked, true) {
+        if std::mem::replace(&mut findings.has_full_check, true) {
             return false;
         }
         let new_lines: Vec<_> = new_lines.collect();
@@ -86,15 +89,15 @@ impl Vfs {
             .lines
             .retain(|(page, _)| page.is_none_or(|page| !pages.contains(&page)));
         findings.lines.extend(new_lines);
-        findings.pages.extend(pages);
-        findings.more = more;
+        findings.reported_pages.extend(pages);
+        findings.unlisted_count = unlisted_count;
         findings.version += 1;
         true
     }
 
     /// Returns true once the findings of a full check were added.
     pub fn is_checked(&self) -> bool {
-        self.findings.lock().checked
+        self.findings.lock().has_full_check
     }
 
     /// Records that a check found keys out of order in the bucket at `path`.
@@ -156,6 +159,7 @@ impl Vfs {
                 return;
             }
             bolt::Error::Page { pgid, .. } => *pgid,
+            // Errors without a page all count as page 0, so only the first is reported.
             _ => 0,
         };
         if !self.mark_reported(page) {
@@ -169,7 +173,7 @@ impl Vfs {
         );
         let mut findings = self.findings.lock();
         findings.add(Some(page), line);
-        if findings.encountered == MAX_REPORTED {
+        if findings.reported_by_requests == MAX_REPORTED {
             log::warn!("further damage is not logged. Full list: boltfs check {database}");
         }
     }
@@ -210,18 +214,18 @@ impl Vfs {
     /// was read: the key, or the list of pending changes.
     fn note_lost_edit(&self, staged: &Staged, at: Ino, why: &io::Error) {
         let tree = self.merged(staged);
-        let lost: Vec<Ino> = if staged.node(at).is_some_and(has_lost_content) {
+        let inos: Vec<Ino> = if staged.node(at).is_some_and(has_lost_content) {
             vec![at]
         } else {
             lost_files(staged).collect()
         };
-        for ino in lost {
+        for ino in inos {
             let Some(path) = tree.path(ino) else {
                 continue;
             };
             let is_new = {
                 let mut findings = self.findings.lock();
-                findings.lost.len() < MAX_REPORTED && findings.lost.insert(ino)
+                findings.lost_files.len() < MAX_REPORTED && findings.lost_files.insert(ino)
             };
             if is_new {
                 let path = self.shown_path(&path);
@@ -236,8 +240,8 @@ impl Vfs {
 
     /// Returns the paths of all keys whose written content the journal is known to have lost.
     pub fn lost_paths(&self) -> Vec<String> {
-        let lost: Vec<Ino> = lost_files(&self.read_staged()).collect();
-        self.paths(&lost)
+        let inos: Vec<Ino> = lost_files(&self.read_staged()).collect();
+        self.paths(&inos)
     }
 
     /// Returns the sorted paths of the files `inos` in the mount.
@@ -252,8 +256,11 @@ impl Vfs {
     /// Marks `page` as reported. Returns false if it was before, or if the limit is reached.
     fn mark_reported(&self, page: u64) -> bool {
         let mut findings = self.findings.lock();
-        let is_new = findings.encountered < MAX_REPORTED && findings.pages.insert(page);
-        findings.encountered += usize::from(is_new);
+        let is_new =
+            findings.reported_by_requests < MAX_REPORTED && findings.reported_pages.insert(page);
+        if is_new {
+            findings.reported_by_requests += 1;
+        }
         is_new
     }
 

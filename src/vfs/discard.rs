@@ -31,10 +31,14 @@ impl Vfs {
         if self.options.view.read_only {
             return Err(Error::ReadOnly);
         }
-        let _long = self.edit_lock.take_long_unless_stopped()?;
-        let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
-        let invalidations = self.invalidations(&staged, last.staged());
-        let reverted = Arc::new(staged.reverted(last.staged()));
+        let _edit_guard = self.edit_lock.take_long_unless_stopped()?;
+        let StagedSnapshot {
+            staged,
+            last_commit,
+            ..
+        } = self.staged_snapshot();
+        let invalidations = self.invalidations(&staged, last_commit.staged());
+        let reverted = Arc::new(staged.reverted(last_commit.staged()));
         self.staged.replace(Arc::clone(&reverted));
         self.end_journal(None, &reverted);
         Ok(invalidations)
@@ -42,8 +46,12 @@ impl Vfs {
 
     /// Returns the invalidations that a discard would require now.
     pub fn invalidations_for_discard(&self) -> Invalidations {
-        let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
-        self.invalidations(&staged, last.staged())
+        let StagedSnapshot {
+            staged,
+            last_commit,
+            ..
+        } = self.staged_snapshot();
+        self.invalidations(&staged, last_commit.staged())
     }
 
     /// Maps the kernel's inode `number` to a node.
@@ -110,15 +118,15 @@ impl Vfs {
 
     /// Returns true if `ino` has staged state but is no longer in the tree.
     fn is_unlinked(&self, staged: &Staged, ino: Ino) -> bool {
-        let is_known = staged.node(ino).is_some() || staged.is_removed(ino);
-        is_known && !self.merged(staged).is_linked(ino)
+        let has_staged_state = staged.node(ino).is_some() || staged.is_removed(ino);
+        has_staged_state && !self.merged(staged).is_linked(ino)
     }
 
     /// Lists the entries and inodes that are staged in either tree. Only these can differ between
     /// the two.
-    fn invalidations(&self, staged: &Staged, last: &Staged) -> Invalidations {
+    fn invalidations(&self, staged: &Staged, committed_tree: &Staged) -> Invalidations {
         let mut invalidations = Invalidations::default();
-        for tree in [staged, last] {
+        for tree in [staged, committed_tree] {
             for dir in tree.dirs() {
                 let naming = self.merged(tree).naming(dir);
                 let keys = tree.entries(dir, Bound::Unbounded).map(|(key, _)| key);

@@ -9,7 +9,7 @@
 use super::copy_up::CopyUp;
 use super::edit_lock::EditGuard;
 use super::journaling::append::{Names, RecordEnd};
-use super::shared_tree::{OwnTree, Reading};
+use super::shared_tree::{TreeRef, TreeWriteGuard};
 use super::{Error, Result, Vfs};
 use crate::journal::{Need, Op};
 use crate::overlay::{Content, Ino, NodeKind, Staged};
@@ -27,7 +27,7 @@ pub(super) struct EditPlan<'a> {
 
 /// An edit that is journaled. Gives mutable access to the tree.
 pub(super) struct Applied<'a> {
-    staged: OwnTree<'a>,
+    staged: TreeWriteGuard<'a>,
     /// The end of the edit's record. `None` without a journal.
     pub record_end: Option<RecordEnd>,
     _guard: EditGuard<'a>,
@@ -71,7 +71,7 @@ impl<'a> EditPlan<'a> {
     }
 
     /// Returns the current tree. Release it before the edit is recorded.
-    pub fn tree(&self) -> Reading {
+    pub fn tree(&self) -> TreeRef {
         self.vfs.read_staged()
     }
 
@@ -97,8 +97,8 @@ impl<'a> EditPlan<'a> {
     /// The error of `step`, and [`Error::Busy`] on a thread that
     /// [must not block](super::without_blocking).
     pub fn run_slow_step<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(EditPlan<'a>, T)> {
-        let (guard, done) = self.guard.run_slow_step(step)?;
-        Ok((EditPlan { guard, ..self }, done))
+        let (guard, output) = self.guard.run_slow_step(step)?;
+        Ok((EditPlan { guard, ..self }, output))
     }
 
     /// Appends operations to the journal, all or none, and goes on to the last step. `ops` is
@@ -144,8 +144,8 @@ impl<'a> EditPlan<'a> {
         &self,
         ops: impl FnOnce(&mut Names<'_>) -> Ops,
     ) -> Result<Option<RecordEnd>> {
-        let steady = || self.verify_steady();
-        self.vfs.append_to_journal(self.need, ops, steady)
+        let verify = || self.verify_steady();
+        self.vfs.append_to_journal(self.need, ops, verify)
     }
 
     fn verify_steady(&self) -> Result<()> {

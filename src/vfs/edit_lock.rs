@@ -38,16 +38,16 @@ pub fn without_blocking<T>(operation: impl FnOnce() -> T) -> T {
 pub(super) struct EditLock {
     state: Mutex<EditLockState>,
     /// Signals the end of a long operation.
-    long_done: Condvar,
+    long_operation_ended: Condvar,
 }
 
 /// The flags that the mutex protects.
 #[derive(Default)]
 pub(super) struct EditLockState {
     /// A long operation holds the edit lock.
-    long: bool,
+    in_long_operation: bool,
     /// No more edits are accepted.
-    stopped: bool,
+    edits_stopped: bool,
 }
 
 /// The edit lock, held by one edit.
@@ -69,7 +69,7 @@ impl EditLock {
     /// [must not block](without_blocking).
     pub fn take(&self) -> Result<EditGuard<'_>> {
         let guard = self.take_even_if_stopped()?;
-        if guard.state.stopped {
+        if guard.state.edits_stopped {
             return Err(Error::EditsStopped);
         }
         Ok(guard)
@@ -87,11 +87,11 @@ impl EditLock {
         } else {
             self.state.lock()
         };
-        while state.long {
+        while state.in_long_operation {
             if NON_BLOCKING.get() {
                 return Err(Error::Busy);
             }
-            state = self.long_done.wait(state);
+            state = self.long_operation_ended.wait(state);
         }
         Ok(EditGuard {
             edit_lock: self,
@@ -102,10 +102,10 @@ impl EditLock {
     /// Acquires the lock for a long operation, even if edits are stopped.
     pub fn take_long(&self) -> LongEditGuard<'_> {
         let mut state = self.state.lock();
-        while state.long {
-            state = self.long_done.wait(state);
+        while state.in_long_operation {
+            state = self.long_operation_ended.wait(state);
         }
-        state.long = true;
+        state.in_long_operation = true;
         LongEditGuard { edit_lock: self }
     }
 
@@ -114,31 +114,31 @@ impl EditLock {
     /// # Errors
     /// [`Error::EditsStopped`].
     pub fn take_long_unless_stopped(&self) -> Result<LongEditGuard<'_>> {
-        let long = self.take_long();
+        let guard = self.take_long();
         if self.are_edits_stopped() {
             Err(Error::EditsStopped)
         } else {
-            Ok(long)
+            Ok(guard)
         }
     }
 
     /// Refuses all edits from now on. A long operation may still hold the lock.
     pub fn stop_edits(&self) {
-        self.state.lock().stopped = true;
+        self.state.lock().edits_stopped = true;
     }
 
     /// Refuses all edits from now on, and waits until the lock is free.
     pub fn stop_edits_and_wait(&self) {
         let mut state = self.state.lock();
-        state.stopped = true;
-        while state.long {
-            state = self.long_done.wait(state);
+        state.edits_stopped = true;
+        while state.in_long_operation {
+            state = self.long_operation_ended.wait(state);
         }
     }
 
     /// Returns true if no more edits are accepted.
     pub fn are_edits_stopped(&self) -> bool {
-        self.state.lock().stopped
+        self.state.lock().edits_stopped
     }
 }
 
@@ -156,22 +156,22 @@ impl<'a> EditGuard<'a> {
             edit_lock,
             mut state,
         } = self;
-        state.long = true;
+        state.in_long_operation = true;
         drop(state);
-        let long = LongEditGuard { edit_lock };
+        let long_guard = LongEditGuard { edit_lock };
         let output = step()?;
         // Convert the long guard back without releasing the edit lock.
-        std::mem::forget(long);
+        std::mem::forget(long_guard);
         let mut state = edit_lock.state.lock();
-        state.long = false;
-        edit_lock.long_done.notify_all();
+        state.in_long_operation = false;
+        edit_lock.long_operation_ended.notify_all();
         Ok((EditGuard { edit_lock, state }, output))
     }
 }
 
 impl Drop for LongEditGuard<'_> {
     fn drop(&mut self) {
-        self.edit_lock.state.lock().long = false;
-        self.edit_lock.long_done.notify_all();
+        self.edit_lock.state.lock().in_long_operation = false;
+        self.edit_lock.long_operation_ended.notify_all();
     }
 }

@@ -29,7 +29,7 @@ pub struct KeyTreeSummary {
 const APPLY_SUFFIX: &[u8] = b".yaml";
 
 /// Largest database, in bytes, whose keys are counted while the user waits (about 10 ms).
-const MAX_COUNTED: u64 = 16 << 20;
+const MAX_BYTES_TO_COUNT: u64 = 16 << 20;
 
 impl Vfs {
     /// Maps the kernel's `ino` to a node. If the mount shows only the key tree, a root maps to the
@@ -43,8 +43,8 @@ impl Vfs {
 
     /// Returns the kernel's inode number for the directory `ino`: the inverse of `root_shown`.
     pub(super) fn kernel_number_of_dir(&self, ino: Ino) -> Ino {
-        let is_shown = self.options.view.keys_only && self.root_shown(Ino::ROOT) == ino;
-        if is_shown { Ino::ROOT } else { ino }
+        let is_shown_as_root = self.options.view.keys_only && self.root_shown(Ino::ROOT) == ino;
+        if is_shown_as_root { Ino::ROOT } else { ino }
     }
 
     /// Returns the directory that an edit of the entry `name` of `dir` goes to.
@@ -88,8 +88,8 @@ impl Vfs {
     pub fn key_tree_summary(&self) -> Option<KeyTreeSummary> {
         let program = self.base.program()?;
         let revision = self.steady(|| program.latest_revision(self.snapshot()))?;
-        let in_use = self.snapshot().meta().bytes_in_use();
-        if in_use.is_some_and(|bytes| bytes <= MAX_COUNTED) {
+        let bytes_in_use = self.snapshot().meta().bytes_in_use();
+        if bytes_in_use.is_some_and(|bytes| bytes <= MAX_BYTES_TO_COUNT) {
             self.open_tree(Ino::ROOT, program.names().tree.as_bytes())
                 .ok()?;
         }
@@ -185,6 +185,7 @@ impl Vfs {
         }
         let names = self.base.names().ok_or(Error::Stale)?;
         let path = tree.path(ino).unwrap_or_default();
+        // The path begins with the name of the key tree, which is not part of the key.
         let key = step::key(path.iter().skip(1).map(|step| &**step));
 
         let mut attributes = vec![(names.key, key)];

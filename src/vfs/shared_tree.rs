@@ -27,19 +27,19 @@ pub(super) struct SharedTree(RwLock<Arc<Tree>>);
 struct Tree(Arc<Staged>);
 
 /// A reader's reference to the tree.
-pub(super) struct Reading(Arc<Tree>);
+pub(super) struct TreeRef(Arc<Tree>);
 
 /// Exclusive access to the tree.
-pub(super) struct OwnTree<'a> {
+pub(super) struct TreeWriteGuard<'a> {
     tree: RwLockWriteGuard<'a, Arc<Tree>>,
     /// The tree that was copied. Freeing it can be slow, so it is dropped after the lock guard.
-    _replaced: Option<Reading>,
+    _replaced: Option<TreeRef>,
 }
 
 impl SharedTree {
     /// Returns the tree for one short request.
-    pub fn read(&self) -> Reading {
-        Reading(Arc::clone(&self.0.read()))
+    pub fn read(&self) -> TreeRef {
+        TreeRef(Arc::clone(&self.0.read()))
     }
 
     /// Returns the tree for long use, and the result of `read`, with no edit in between.
@@ -61,32 +61,32 @@ impl SharedTree {
     }
 
     /// Returns the tree for modification. The caller holds the edit lock.
-    pub fn make_mut(&self) -> OwnTree<'_> {
+    pub fn make_mut(&self) -> TreeWriteGuard<'_> {
         if !self.is_kept() {
             let mut tree = self.0.write();
-            let is_own = || {
+            let is_unshared = || {
                 let tree = Arc::get_mut(&mut tree);
                 tree.is_some_and(|tree| Arc::get_mut(&mut tree.0).is_some())
             };
-            if sync::wait_briefly(MAX_WAIT, is_own) {
-                return OwnTree {
+            if sync::wait_briefly(MAX_WAIT, is_unshared) {
+                return TreeWriteGuard {
                     tree,
                     _replaced: None,
                 };
             }
         }
-        let before = self.read();
-        let copy = Arc::new(Tree(Arc::new(Staged::clone(&before))));
+        let old_tree = self.read();
+        let copy = Arc::new(Tree(Arc::new(Staged::clone(&old_tree))));
         let mut tree = self.0.write();
         *tree = copy;
-        OwnTree {
+        TreeWriteGuard {
             tree,
-            _replaced: Some(before),
+            _replaced: Some(old_tree),
         }
     }
 }
 
-impl Deref for Reading {
+impl Deref for TreeRef {
     type Target = Staged;
 
     fn deref(&self) -> &Staged {
@@ -95,7 +95,7 @@ impl Deref for Reading {
     }
 }
 
-impl Deref for OwnTree<'_> {
+impl Deref for TreeWriteGuard<'_> {
     type Target = Staged;
 
     fn deref(&self) -> &Staged {
@@ -103,7 +103,7 @@ impl Deref for OwnTree<'_> {
     }
 }
 
-impl DerefMut for OwnTree<'_> {
+impl DerefMut for TreeWriteGuard<'_> {
     fn deref_mut(&mut self) -> &mut Staged {
         // There is no other reference, and none can be taken while the tree is locked, so this
         // copies nothing.

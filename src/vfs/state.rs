@@ -5,7 +5,7 @@ use super::control_dir::damage_findings::Findings;
 use super::control_dir::nodes::{self, Texts};
 use super::edit_lock::EditLock;
 use super::journaling::journal_file::ActiveJournal;
-use super::shared_tree::{Reading, SharedTree};
+use super::shared_tree::{SharedTree, TreeRef};
 use super::{Error, Invalidations, Result, VfsOptions};
 use crate::bolt::check::Counts;
 use crate::bolt::{Changes, Edits, Snapshot};
@@ -129,7 +129,7 @@ impl Vfs {
     }
 
     /// Returns the current staged tree. The reader holds no lock and may read pages.
-    pub(super) fn read_staged(&self) -> Reading {
+    pub(super) fn read_staged(&self) -> TreeRef {
         self.staged.read()
     }
 
@@ -139,12 +139,13 @@ impl Vfs {
         self.snapshot().map().steady(read)
     }
 
-    /// Refuses an edit of the tree as it was at mounting, and of the fixed nodes.
+    /// Refuses an edit in a read-only view: `.boltfs`, an older revision, or objects that are shown
+    /// for `kubectl apply`.
     pub(super) fn require_editable(&self, ino: Ino) -> Result<()> {
-        let is_other_form =
+        let is_apply_form =
             ino.is_in_key_tree() && self.options.view.objects == ObjectFormat::Apply;
         let is_decoded = ino.undecoded().is_some();
-        if is_decoded || self.base.is_pristine(ino) || nodes::is_fixed(ino) || is_other_form {
+        if is_decoded || self.base.is_pristine(ino) || nodes::is_fixed(ino) || is_apply_form {
             return Err(Error::ReadOnly);
         }
         Ok(())

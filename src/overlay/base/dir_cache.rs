@@ -14,9 +14,9 @@ pub(in crate::overlay) struct DirCache {
     pub slots: Vec<Dir>,
     pub by_ino: HashMap<Ino, u32>,
     /// The root pages of the directories in `slots`.
-    pub roots: HashSet<u64>,
+    pub root_pages: HashSet<u64>,
     /// Buckets in which a check has found keys out of order, by the offset of their value.
-    pub disordered: HashSet<u64>,
+    pub disordered_buckets: HashSet<u64>,
 }
 
 /// A visited directory, and the damage that is known in it.
@@ -33,9 +33,9 @@ pub(in crate::overlay) struct Dir {
     /// A listing or a check found keys out of order.
     pub disordered: bool,
     /// Built when a lookup fails in a bucket whose keys are out of order.
-    pub displaced: Option<Arc<MisplacedKeys>>,
+    pub misplaced_keys: Option<Arc<MisplacedKeys>>,
     /// Damage prevented a removal in this bucket.
-    pub refused: bool,
+    pub removal_refused: bool,
     /// Built when a listing resumes in a bucket whose keys are out of order.
     pub order: Option<Arc<Order>>,
 }
@@ -49,8 +49,8 @@ impl Dir {
             damaged: false,
             long_names: None,
             disordered: false,
-            displaced: None,
-            refused: false,
+            misplaced_keys: None,
+            removal_refused: false,
             order: None,
         }
     }
@@ -68,8 +68,8 @@ impl DirCache {
                 },
             ],
             by_ino: [(Ino::ROOT, ROOT_SLOT), (Ino::BASE_ROOT, BASE_ROOT_SLOT)].into(),
-            roots: HashSet::from([root.root]),
-            disordered: HashSet::new(),
+            root_pages: HashSet::from([root.root]),
+            disordered_buckets: HashSet::new(),
         }
     }
 
@@ -89,11 +89,11 @@ impl DirCache {
         };
         // A directory can be in a cycle only if it shares its root page with another one. Walking
         // up from every directory would be too slow.
-        let shares_root = !bucket.is_inline() && !self.roots.insert(bucket.root);
+        let shares_root = !bucket.is_inline() && !self.root_pages.insert(bucket.root);
         if shares_root && self.has_ancestor_at(parent, bucket.root) {
             return Err(error(Damage::BucketCycle));
         }
-        let disordered = self.disordered.contains(&bucket.value_offset);
+        let disordered = self.disordered_buckets.contains(&bucket.value_offset);
         self.slots.push(Dir {
             disordered,
             pristine,

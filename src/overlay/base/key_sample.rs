@@ -33,7 +33,8 @@ impl KeySample {
         for entry in listing.take(ENTRIES).flatten() {
             add(entry.key, entry.found.kind);
         }
-        // Text keys sort after all small big-endian IDs.
+        // The first keys may all be small big-endian IDs. Text keys sort after them, so also sample
+        // from the first printable character on.
         if let Ok(Some(base)) = tree.base.dir(dir) {
             for element in base.bucket.iter_from(b" ").take(ENTRIES).flatten() {
                 if let Ok(Some(found)) = tree.find(dir, element.key) {

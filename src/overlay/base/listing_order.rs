@@ -13,7 +13,7 @@ pub struct Order {
     /// The offset of each element.
     offsets: Vec<u64>,
     /// These offsets sorted, each with its index in `offsets`.
-    places: Vec<(u64, usize)>,
+    index_by_offset: Vec<(u64, usize)>,
     /// True if the whole bucket was readable.
     complete: bool,
 }
@@ -29,11 +29,11 @@ impl Order {
                 Err(_) => complete = false,
             }
         }
-        let mut places: Vec<_> = offsets.iter().copied().zip(0..).collect();
-        places.sort_unstable();
+        let mut index_by_offset: Vec<_> = offsets.iter().copied().zip(0..).collect();
+        index_by_offset.sort_unstable();
         Order {
             offsets,
-            places,
+            index_by_offset,
             complete,
         }
     }
@@ -41,10 +41,10 @@ impl Order {
     /// Returns the index in the walk of the element at `offset`.
     fn index_of(&self, offset: u64) -> Option<usize> {
         let place = self
-            .places
+            .index_by_offset
             .binary_search_by_key(&offset, |&(at, _)| at)
             .ok()?;
-        self.places.get(place).map(|&(_, index)| index)
+        self.index_by_offset.get(place).map(|&(_, index)| index)
     }
 
     /// Returns true if the whole bucket was readable.

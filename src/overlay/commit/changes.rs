@@ -24,11 +24,11 @@ pub fn changes<'a>(
     rules: StoreRules<'a>,
     appended: Option<&'a dyn Appended>,
 ) -> Result<Changes<'a>> {
-    let changed = Rc::new(changed_dirs(tree, rules)?);
+    let changed_dirs = Rc::new(find_changed_dirs(tree, rules)?);
     let walk = Walk {
         tree,
         rules,
-        changed,
+        changed_dirs,
     };
     let mut edits = walk.edits(Ino::ROOT);
     if let Some(appended) = appended {
@@ -40,8 +40,8 @@ pub fn changes<'a>(
     })
 }
 
-/// Merges two streams of edits of one bucket in key order. A key that both edit is a bucket, in
-/// which they edit different keys.
+/// Merges two streams of edits of one bucket in key order. If both streams edit the same key, that
+/// key is a nested bucket. Its edits are merged in turn.
 fn merge_edits<'a>(one: Edits<'a>, other: Edits<'a>) -> Edits<'a> {
     let mut one = one.peekable();
     let mut other = other.peekable();
@@ -132,15 +132,19 @@ pub(in crate::overlay) fn new_sequence(tree: Merged<'_>, ino: Ino) -> Result<Opt
 }
 
 /// Returns the directories that differ from the base at any depth.
-fn changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>> {
-    let mut changed = HashSet::new();
-    let with_sequence = tree.staged.nodes().filter(|(_, n)| n.sequence.is_some());
-    let dirs = tree.staged.dirs().chain(with_sequence.map(|(ino, _)| ino));
+fn find_changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>> {
+    let mut changed_dirs = HashSet::new();
+    let dirs_with_sequence = tree
+        .staged
+        .nodes()
+        .filter(|(_, node)| node.sequence.is_some())
+        .map(|(ino, _)| ino);
+    let dirs = tree.staged.dirs().chain(dirs_with_sequence);
     for dir in dirs.filter(|dir| !dir.is_in_key_tree()) {
         let mut at = dir;
         if differs_from_base(tree, dir, rules)? {
             // Marks all directories above, up to the first that is marked already.
-            while changed.insert(at) {
+            while changed_dirs.insert(at) {
                 match tree.place(at) {
                     Some((parent, _)) => at = parent,
                     None => break,
@@ -148,7 +152,7 @@ fn changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>>
             }
         }
     }
-    Ok(changed)
+    Ok(changed_dirs)
 }
 
 /// Returns true if `dir` itself differs from the base, ignoring its subdirectories.
@@ -173,7 +177,7 @@ fn differs_from_base(tree: Merged<'_>, dir: Ino, rules: StoreRules<'_>) -> Resul
 struct Walk<'a> {
     tree: Merged<'a>,
     rules: StoreRules<'a>,
-    changed: Rc<HashSet<Ino>>,
+    changed_dirs: Rc<HashSet<Ino>>,
 }
 
 impl<'a> Walk<'a> {
@@ -198,7 +202,7 @@ impl<'a> Walk<'a> {
             Change::Nothing => return Ok(None),
             Change::Deleted => return Ok(Some(Edit::Delete)),
             Change::Value(bytes) => return Ok(Some(Edit::Put(bytes))),
-            Change::SameBucket(ino) if !self.changed.contains(&ino) => return Ok(None),
+            Change::SameBucket(ino) if !self.changed_dirs.contains(&ino) => return Ok(None),
             Change::SameBucket(ino) => (ino, Source::Existing),
             Change::MovedBucket(ino, element) => (ino, Source::Moved(element)),
             Change::NewBucket(ino) => (ino, Source::New),

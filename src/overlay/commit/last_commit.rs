@@ -205,23 +205,24 @@ impl LastCommit {
     /// is no text value.
     pub fn has_newlines_near(&self, base: &Base, dir: Ino, key: &[u8]) -> Option<bool> {
         /// The number of neighboring elements to examine.
-        const NEAR: usize = 8;
+        const NEIGHBORS: usize = 8;
         let bucket = self.bucket_at(base, &self.tree(base).path(dir)?)?;
         let snapshot = self.snapshot(base);
         snapshot.map().steady(|| {
             let bucket = snapshot.bucket(bucket);
-            let near = bucket.iter_from(key).chain(bucket.iter()).take(NEAR);
-            let mut texts = near
+            let neighbors = bucket.iter_from(key).chain(bucket.iter()).take(NEIGHBORS);
+            let mut texts = neighbors
                 .flatten()
                 .filter(|e| !e.is_bucket() && !e.value.is_empty() && is_text(e.value))
                 .peekable();
-            texts.peek()?;
-            Some(texts.any(|e| e.value.ends_with(b"\n")))
+            let has_text = texts.peek().is_some();
+            has_text.then(|| texts.any(|e| e.value.ends_with(b"\n")))
         })
     }
 
     /// Searches the database for the binary value that the JSON at `key` of `dir` came from.
-    /// Files show the mounted values until they are written to, so these count after a commit too.
+    /// An unedited file still shows its mounted value after a commit. So the search covers both the
+    /// mounted and the committed state.
     pub fn find_pattern(
         &self,
         base: &Base,
@@ -272,8 +273,8 @@ impl LastCommit {
                 (None, None) => None,
             });
         }
-        let known = self.buckets.lock().get(&dir).copied();
-        let bucket = match known {
+        let cached = self.buckets.lock().get(&dir).copied();
+        let bucket = match cached {
             Some(bucket) => bucket,
             None => {
                 let bucket = match self.tree(base).path(dir) {

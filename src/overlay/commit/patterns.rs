@@ -16,7 +16,7 @@ use crate::keyspace::tree::Tree;
 #[derive(Default)]
 pub(in crate::overlay) struct Patterns {
     buckets: OnceLock<Catalog<Place>>,
-    /// The places are keys.
+    /// The values of the key tree, each located by its key.
     key_tree: OnceLock<Catalog<Arc<[u8]>>>,
 }
 
@@ -56,7 +56,10 @@ impl Patterns {
             }
             catalog
         });
-        let bucket = path.map(|path| path.iter().fold(ROOT, |parent, key| hash_of(parent, key)));
+        let bucket = path.map(|path| {
+            path.iter()
+                .fold(ROOT_PATH_HASH, |parent, key| child_path_hash(parent, key))
+        });
         catalog.lookup(Address { bucket, key }, query, |place| {
             let snapshot = states.get(place.state)?;
             let value = || Some(snapshot.element_at(place.offset).ok()?.value.to_vec());
@@ -91,10 +94,10 @@ impl Patterns {
 }
 
 /// The hash of the empty path.
-const ROOT: u64 = 0;
+const ROOT_PATH_HASH: u64 = 0;
 
 /// Returns the hash of the path of the bucket `key` inside the bucket with the hash `parent`.
-fn hash_of(parent: u64, key: &[u8]) -> u64 {
+fn child_path_hash(parent: u64, key: &[u8]) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one((parent, key))
 }
 
@@ -103,31 +106,34 @@ fn address_in_tree(key: &[u8]) -> Address<'_> {
     let mut parts = key.rsplitn(2, |&byte| byte == b'/');
     Address {
         key: parts.next().unwrap_or(key),
-        bucket: Some(hash_of(ROOT, parts.next().unwrap_or_default())),
+        bucket: Some(child_path_hash(
+            ROOT_PATH_HASH,
+            parts.next().unwrap_or_default(),
+        )),
     }
 }
 
-/// Calls `each` with every readable value and the hash of its bucket's path. Damage only hides
-/// patterns, which leads to a refusal.
+/// Calls `each` with every readable value and the hash of its bucket's path. Unreadable values are
+/// skipped. At worst an edit then finds no pattern, and is refused.
 fn for_each_value(snapshot: &Snapshot, mut each: impl FnMut(u64, &Element<'_>)) {
-    let mut todo = vec![(snapshot.root(), ROOT)];
-    let mut seen = HashSet::new();
-    while let Some((bucket, path)) = todo.pop() {
+    let mut todo = vec![(snapshot.root(), ROOT_PATH_HASH)];
+    let mut seen_offsets = HashSet::new();
+    while let Some((bucket, path_hash)) = todo.pop() {
         let mut elements = bucket.iter().flatten().peekable();
         // In a corrupted file, buckets can share pages or contain themselves.
         let is_new = elements
             .peek()
-            .is_some_and(|first| seen.insert(first.offset));
+            .is_some_and(|first| seen_offsets.insert(first.offset));
         if !is_new {
             continue;
         }
         for element in elements {
             if element.is_bucket() {
                 if let Ok(inner) = bucket.sub_bucket(&element) {
-                    todo.push((inner, hash_of(path, element.key)));
+                    todo.push((inner, child_path_hash(path_hash, element.key)));
                 }
             } else {
-                each(path, &element);
+                each(path_hash, &element);
             }
         }
     }

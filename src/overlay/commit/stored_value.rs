@@ -87,9 +87,9 @@ pub(in crate::overlay) struct StagedDir<'a> {
     base: Option<BaseDir<'a>>,
     rules: StoreRules<'a>,
     /// The bucket that the database has at the path of this one, once it was looked up.
-    same_path: OnceCell<Option<BucketRef>>,
+    committed_bucket: OnceCell<Option<BucketRef>>,
     /// The bucket that the mounted state has at the path of this one, once it was looked up.
-    mounted: OnceCell<Option<BucketRef>>,
+    mounted_bucket: OnceCell<Option<BucketRef>>,
 }
 
 impl<'a> StagedDir<'a> {
@@ -104,8 +104,8 @@ impl<'a> StagedDir<'a> {
             dir,
             base,
             rules,
-            same_path: OnceCell::new(),
-            mounted: OnceCell::new(),
+            committed_bucket: OnceCell::new(),
+            mounted_bucket: OnceCell::new(),
         })
     }
 
@@ -142,8 +142,8 @@ impl<'a> StagedDir<'a> {
     /// Returns true if the trailing newline of the new text at `key` is unusual for the bucket.
     /// Without neighboring texts, it is unusual for a single line only.
     pub fn is_newline_odd(&self, key: &[u8], new: &[u8]) -> bool {
-        let last = self.rules.last_commit;
-        match last.has_newlines_near(self.tree.base, self.dir, key) {
+        let last_commit = self.rules.last_commit;
+        match last_commit.has_newlines_near(self.tree.base, self.dir, key) {
             Some(has_newlines) => !has_newlines,
             None => new.iter().filter(|&&byte| byte == b'\n').count() == 1,
         }
@@ -192,8 +192,8 @@ impl<'a> StagedDir<'a> {
     ) -> Result<StoredEntry<'a>> {
         let tree = &self.tree;
         let node = tree.staged.node(ino);
-        let own = tree.base.element(ino)?;
-        let is_bucket = own.as_ref().is_some_and(Element::is_bucket);
+        let node_element = tree.base.element(ino)?;
+        let is_bucket = node_element.as_ref().is_some_and(Element::is_bucket);
         if node.map_or(is_bucket, |node| node.kind == NodeKind::Directory) {
             return Ok(StoredEntry::Bucket(ino));
         }
@@ -201,7 +201,7 @@ impl<'a> StagedDir<'a> {
             key,
             ino,
             base_at_key: base_element.filter(|e| !e.is_bucket()).map(|e| e.value),
-            base_of_file: own.map(|e| e.value),
+            base_of_file: node_element.map(|e| e.value),
         };
         let Some(content) = node.and_then(|node| node.content.as_ref()) else {
             let value = Cow::Borrowed(file.base_of_file.unwrap_or_default());
@@ -210,11 +210,11 @@ impl<'a> StagedDir<'a> {
         match (self.stored_content(&file, content), self.rules.left_out) {
             (Err(Error::LostEdit { .. }), Some(left_out)) => {
                 left_out.add(ino);
-                let before = match self.value_at_key(&file)? {
+                let old_value = match self.value_at_key(&file)? {
                     Some(value) => Some(value),
                     None => self.value_of_file(&file)?,
                 };
-                Ok(before.map_or(StoredEntry::Nothing, |value| {
+                Ok(old_value.map_or(StoredEntry::Nothing, |value| {
                     StoredEntry::Value(unchanged(value))
                 }))
             }
@@ -225,17 +225,18 @@ impl<'a> StagedDir<'a> {
     /// Returns the value to store for the `content` of a file.
     fn stored_content(&self, file: &File<'_, 'a>, content: &'a Arc<Content>) -> Result<Stored<'a>> {
         let tree = &self.tree;
-        let last = self.rules.last_commit;
-        // Rule 1.
-        if last.has_same_content(file.ino, content)
-            && let Some(value) = last.value_of(tree.base, file.ino)?
+        let last_commit = self.rules.last_commit;
+        // Rule 1: the file was not written to since the last commit.
+        if last_commit.has_same_content(file.ino, content)
+            && let Some(value) = last_commit.value_of(tree.base, file.ino)?
         {
             return Ok(unchanged(Cow::Owned(value)));
         }
         let content = tree.read_content(file.ino, content)?;
-        // Rule 2.
-        if last.had_content(self.dir, file.key, &content)
-            && let CommittedValue::Value(value) = last.value_at(tree.base, self.dir, file.key)?
+        // Rule 2: the content is what the mount showed after the last commit, or at mounting.
+        if last_commit.had_content(self.dir, file.key, &content)
+            && let CommittedValue::Value(value) =
+                last_commit.value_at(tree.base, self.dir, file.key)?
         {
             return Ok(unchanged(Cow::Owned(value)));
         }
@@ -246,13 +247,14 @@ impl<'a> StagedDir<'a> {
         {
             return Ok(unchanged(Cow::Owned(value)));
         }
-        // Rule 3.
+        // Rule 3: convert the content in the style of an earlier value.
         let previous = match self.own_value_if_shown_as_json(file, form)? {
-            Some(own) => Some(own),
+            Some(value) => Some(value),
             None => self.value_before(file)?,
         };
-        let search =
-            |query: PatternQuery<'_>| last.find_pattern(tree.base, self.dir, file.key, query);
+        let search = |query: PatternQuery<'_>| {
+            last_commit.find_pattern(tree.base, self.dir, file.key, query)
+        };
         Ok(form.stored_of(content, previous, self.rules.object_cache, &search))
     }
 
@@ -266,8 +268,8 @@ impl<'a> StagedDir<'a> {
         if !matches!(form, Form::Json(_)) || file.base_of_file == file.base_at_key {
             return Ok(None);
         }
-        let own = self.value_of_file(file)?;
-        Ok(own.filter(|own| editable::shown(own).is_some()))
+        let value = self.value_of_file(file)?;
+        Ok(value.filter(|value| editable::shown(value).is_some()))
     }
 
     /// Returns the value whose style the content of a file follows: the key's value in the database
@@ -290,13 +292,16 @@ impl<'a> StagedDir<'a> {
         {
             // Look up the full key: the directory may have been replaced.
             let key = self.tree.key_of(self.dir, file.key);
-            let appended = self.rules.last_commit.appended_value(&key);
-            let base = || keys.value(self.tree.base.snapshot(), &key);
-            return Ok(appended.unwrap_or_else(base).map(Cow::Borrowed));
+            let value = self
+                .rules
+                .last_commit
+                .appended_value(&key)
+                .unwrap_or_else(|| keys.value(self.tree.base.snapshot(), &key));
+            return Ok(value.map(Cow::Borrowed));
         }
         let base = self.tree.base;
-        let last = self.rules.last_commit;
-        Ok(match last.value_at(base, self.dir, file.key)? {
+        let last_commit = self.rules.last_commit;
+        Ok(match last_commit.value_at(base, self.dir, file.key)? {
             CommittedValue::SameAsBase => file.base_at_key.map(Cow::Borrowed),
             CommittedValue::Absent => None,
             CommittedValue::Value(value) => Some(Cow::Owned(value)),
@@ -306,11 +311,11 @@ impl<'a> StagedDir<'a> {
     /// Returns the mounted state's value at the same path, if there was a commit since.
     fn value_in_mounted_state(&self, key: &[u8]) -> Option<Vec<u8>> {
         let base = self.tree.base;
-        let last = self.rules.last_commit;
-        if last.is_none() || self.dir.is_in_key_tree() {
+        let last_commit = self.rules.last_commit;
+        if last_commit.is_none() || self.dir.is_in_key_tree() {
             return None;
         }
-        let bucket = self.mounted.get_or_init(|| {
+        let bucket = self.mounted_bucket.get_or_init(|| {
             let path = self.tree.path(self.dir)?;
             find_bucket(base.snapshot(), &path).ok().flatten()
         });
@@ -320,8 +325,8 @@ impl<'a> StagedDir<'a> {
     /// Returns the database's value for a file, at whatever key.
     fn value_of_file(&self, file: &File<'_, 'a>) -> Result<Option<Cow<'a, [u8]>>> {
         let base = self.tree.base;
-        let last = self.rules.last_commit;
-        let value = last.value_of(base, file.ino)?;
+        let last_commit = self.rules.last_commit;
+        let value = last_commit.value_of(base, file.ino)?;
         Ok(value
             .map(Cow::Owned)
             .or(file.base_of_file.map(Cow::Borrowed)))
@@ -332,16 +337,16 @@ impl<'a> StagedDir<'a> {
     /// since.
     fn value_at_same_path(&self, key: &[u8]) -> Option<Vec<u8>> {
         let base = self.tree.base;
-        let last = self.rules.last_commit;
-        let is_committed = last.staged().node(self.dir).is_some();
+        let last_commit = self.rules.last_commit;
+        let is_committed = last_commit.staged().node(self.dir).is_some();
         if !self.dir.is_staged() || self.dir.is_in_key_tree() || is_committed {
             return None;
         }
-        let bucket = self.same_path.get_or_init(|| {
+        let bucket = self.committed_bucket.get_or_init(|| {
             let path = self.tree.path(self.dir)?;
-            last.bucket_at(base, &path)
+            last_commit.bucket_at(base, &path)
         });
-        bucket.and_then(|bucket| last.value_in(base, bucket, key))
+        bucket.and_then(|bucket| last_commit.value_in(base, bucket, key))
     }
 }
 

@@ -9,6 +9,9 @@ use sha2::{Digest, Sha256};
 /// The longest value that is sent, in bytes. A longer one is sent as its length and hash.
 const LARGEST_SENT: usize = 4 << 20;
 
+/// The number of hex digits in a SHA-256.
+const SHA256_HEX_LEN: usize = 64;
+
 /// The old or the new value of a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChangeValue<'a> {
@@ -43,30 +46,33 @@ impl<'a> ChangeValue<'a> {
         }
     }
 
-    /// Reads a value: `sent` is the header from [`to_json`](Self::to_json), and the bytes follow in
-    /// `from`. Neither is trusted.
+    /// Reads a value: `header` comes from [`to_json`](Self::to_json), and the bytes follow in
+    /// `reader`. Neither is trusted.
     ///
     /// # Errors
     /// A read error, or `InvalidData` for a malformed header.
-    pub fn read(sent: &Value, from: &mut impl Read) -> io::Result<Option<ChangeValue<'static>>> {
-        if sent.is_null() {
+    pub fn read(
+        header: &Value,
+        reader: &mut impl Read,
+    ) -> io::Result<Option<ChangeValue<'static>>> {
+        if header.is_null() {
             return Ok(None);
         }
         let malformed = || io::Error::from(io::ErrorKind::InvalidData);
-        if let Some(len) = sent["sent"].as_u64() {
+        if let Some(len) = header["sent"].as_u64() {
             if len > LARGEST_SENT as u64 {
                 return Err(malformed());
             }
             let mut bytes = Vec::new();
-            from.take(len).read_to_end(&mut bytes)?;
+            reader.take(len).read_to_end(&mut bytes)?;
             if bytes.len() as u64 != len {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
             return Ok(Some(ChangeValue::Whole(Cow::Owned(bytes))));
         }
-        let len = sent["len"].as_u64().ok_or_else(malformed)?;
-        let sha256 = sent["sha256"].as_str().ok_or_else(malformed)?;
-        if sha256.len() != 64 || !sha256.bytes().all(|b| b.is_ascii_hexdigit()) {
+        let len = header["len"].as_u64().ok_or_else(malformed)?;
+        let sha256 = header["sha256"].as_str().ok_or_else(malformed)?;
+        if sha256.len() != SHA256_HEX_LEN || !sha256.bytes().all(|b| b.is_ascii_hexdigit()) {
             return Err(malformed());
         }
         let sha256 = sha256.to_owned();

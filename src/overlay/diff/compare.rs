@@ -2,7 +2,7 @@
 //! deleted or moved.
 
 use super::dir_pair::{DirPair, Subdir};
-use super::pending::{Change, ChangeKind, Each, Selection};
+use super::pending::{Change, ChangeKind, ChangeVisitor, Selection};
 use super::source::SourceSearch;
 use crate::bolt::Result;
 use crate::keyspace::Program;
@@ -14,6 +14,14 @@ use crate::overlay::merged::Merged;
 use crate::overlay::staged::Entry;
 use crate::programs;
 use crate::view::warning::Warning;
+use std::ops::ControlFlow;
+
+/// A directory whose entries are being compared.
+struct OpenDir<'a> {
+    pair: Box<DirPair<'a>>,
+    /// The number of keys in the directory's path.
+    depth: usize,
+}
 
 /// Passes the differences between `old` and `new`, which share a base, to `each` in tree order,
 /// until it returns `ControlFlow::Break`.
@@ -25,32 +33,33 @@ pub fn compare(
     new: Merged<'_>,
     rules: StoreRules<'_>,
     selection: Selection,
-    each: &mut Each<'_>,
+    each: &mut ChangeVisitor<'_>,
 ) -> Result<()> {
     let program = programs::of(new.base.snapshot());
+    let open_dir = |subdir, depth| -> Result<OpenDir<'_>> {
+        let pair = Box::new(DirPair::new(old, new, subdir, rules)?);
+        Ok(OpenDir { pair, depth })
+    };
+    // The keys from the root to the current entry. Each directory on the stack is above that
+    // entry, so the directory's own path is `path[..depth]`.
     let mut path: Vec<Vec<u8>> = Vec::new();
-    // An explicit stack, since deeply nested buckets would overflow the call stack. A directory is
-    // freed when its last entry is reached, and `None` keeps its level on the stack.
-    let open = |below| DirPair::new(old, new, below, rules).map(|pair| Some(Box::new(pair)));
-    let mut stack = vec![open(Subdir::existing(Ino::ROOT))?];
+    // An explicit stack, since deeply nested buckets would overflow the call stack.
+    let mut stack = vec![open_dir(Subdir::existing(Ino::ROOT), path.len())?];
     let sources = SourceSearch::new(old, new, rules);
-    while let Some(top) = stack.last_mut() {
-        let next = top.as_mut().and_then(|pair| pair.entries.next());
-        let (Some(pair), Some(entries)) = (top.as_mut(), next) else {
+
+    while let Some(OpenDir { pair, depth }) = stack.last_mut() {
+        let Some(entries) = pair.entries.next() else {
             stack.pop();
-            path.pop();
             continue;
         };
+        path.truncate(*depth);
         path.push(entries.key.to_vec());
         let is_deletion = entries.new == Some(Entry::Whiteout);
-        if is_deletion
-            && selection == Selection::WithoutDeletions
-            && program.is_none_or(|program| refusal_of_deletion(program, &path).is_none())
-        {
-            path.pop();
+        if is_deletion && !is_deletion_reported(selection, program, &path) {
             continue;
         }
-        let mut with_refusals = |mut change: Change<'_>| {
+
+        let mut report_change = |mut change: Change<'_>| {
             if let Some(program) = program
                 && let Some(refusal) = startup_refusal(program, &change, new)
             {
@@ -58,53 +67,61 @@ pub fn compare(
             }
             each(change)
         };
-        let (below, flow) = pair.compare(&entries, &path, &sources, &mut with_refusals)?;
-        if flow.is_break() {
-            break;
+        let subdir = match pair.compare(&entries, &path, &sources, &mut report_change)? {
+            ControlFlow::Break(()) => break,
+            ControlFlow::Continue(None) => continue,
+            ControlFlow::Continue(Some(subdir)) => subdir,
+        };
+
+        let is_key_tree = subdir.ino.tree().is_some();
+        if is_key_tree {
+            if compare_keys(old, new, rules, selection, each)?.is_break() {
+                break;
+            }
+            continue;
         }
-        match below {
-            Some(below) if below.ino.tree().is_some() => {
-                if compare_keys(old, new, rules, selection, each)?.is_break() {
-                    break;
-                }
-                path.pop();
-            }
-            Some(below) => {
-                if pair.entries.peek().is_none() {
-                    *top = None;
-                }
-                stack.push(open(below)?);
-            }
-            None => {
-                path.pop();
-            }
+        // Free a finished directory before descending, so that deep nesting takes little memory.
+        if pair.entries.peek().is_none() {
+            stack.pop();
         }
+        stack.push(open_dir(subdir, path.len())?);
     }
     Ok(())
+}
+
+/// Returns true if the deletion of the entry at `path` is reported. A deletion that keeps `program`
+/// from starting is reported with any `selection`.
+fn is_deletion_reported(
+    selection: Selection,
+    program: Option<&dyn Program>,
+    path: &[Vec<u8>],
+) -> bool {
+    selection == Selection::All
+        || program.is_some_and(|program| refusal_of_deletion(program, path).is_some())
 }
 
 /// Returns the reason why `program` would not start after this change to the tree `new`.
 fn startup_refusal(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) -> Option<Warning> {
     let pending = &change.pending;
-    let vacated = match &pending.from {
+    let vacated_path = match &pending.from {
         Some(from) => Some(&from[..]),
         None => (pending.kind == ChangeKind::Deleted).then_some(&*pending.path),
     };
     // Without a whiteout, another bucket has taken the place of the old one.
-    if let Some(path) = vacated
+    if let Some(path) = vacated_path
         && let Some(top_level) = path.first()
         && new.staged.entry(Ino::ROOT, top_level) == Some(Entry::Whiteout)
         && let Some(warning) = refusal_of_deletion(program, path)
     {
         return Some(warning);
     }
-    // Of a bucket that stays, only the sequence number changes.
-    let is_stored = match pending.kind {
+    // A changed bucket only gets a new sequence number, which is not checked.
+    let stores_entry = match pending.kind {
         ChangeKind::Deleted => false,
         ChangeKind::Changed => !pending.bucket,
         ChangeKind::Added | ChangeKind::Moved => true,
     };
-    if !is_stored {
+    if !stores_entry {
         return None;
     }
     refusal(program, &pending.path, change.new)

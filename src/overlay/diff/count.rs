@@ -22,7 +22,7 @@ pub fn count(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, change: &Chang
         ChangeKind::Changed if is_bucket => {}
         ChangeKind::Changed => stats.keys_changed += 1,
         ChangeKind::Deleted if is_bucket => {
-            if let Some(ino) = change.gone {
+            if let Some(ino) = change.deleted_bucket {
                 count_deleted(stats, old, new, ino);
             }
         }
@@ -40,14 +40,14 @@ fn count_deleted(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, ino: Ino) 
         let Ok(list) = old.list(dir, Position::Start) else {
             continue;
         };
-        // A bucket that was moved out before its directory was removed. Nothing is staged for a
-        // directory that is gone.
-        let is_elsewhere =
+        // A nested bucket survives if it was moved out before `dir` was removed. `is_linked` alone
+        // cannot tell, because the staged entries of a removed directory are dropped.
+        let was_moved_out =
             |ino| new.place(ino).is_some_and(|(parent, _)| parent != dir) && new.is_linked(ino);
         for found in list.flatten().map(|entry| entry.found) {
             match found.kind {
                 staged::NodeKind::File => stats.keys_deleted += 1,
-                staged::NodeKind::Directory if is_elsewhere(found.ino) => {}
+                staged::NodeKind::Directory if was_moved_out(found.ino) => {}
                 staged::NodeKind::Directory => todo.push(found.ino),
             }
         }

@@ -2,7 +2,7 @@
 //! change.
 
 use super::original::{BucketIndex, OriginalBucket, OriginalDir};
-use super::pending::{Change, ChangeKind, Each, Pending};
+use super::pending::{Change, ChangeKind, ChangeVisitor, Pending};
 use super::sequence::{self, sequence};
 use super::source::{NewKey, Pool, SourceSearch, SourceValue};
 use crate::bolt::Result;
@@ -79,7 +79,7 @@ pub(super) struct Subdir {
     pub ino: Ino,
     /// The bucket that a new one was copied from, or that it replaces.
     original: Option<OriginalBucket>,
-    /// The bucket is a leftover, or inside one. Its content then needs no warnings.
+    /// The bucket is a tool's leftover, or inside one. Its content then needs no warnings.
     is_leftover: bool,
 }
 
@@ -101,7 +101,7 @@ struct KnownIds {
     /// The sequence of the new directory.
     sequence: u64,
     /// The highest new ID, if the directory had no keys and its sequence is lower.
-    highest_in_unused: Option<u64>,
+    highest_id_in_unused: Option<u64>,
 }
 
 /// One directory of both trees.
@@ -123,18 +123,18 @@ impl<'a> DirPair<'a> {
     pub fn new(
         old: Merged<'a>,
         new: Merged<'a>,
-        below: Subdir,
+        subdir: Subdir,
         rules: StoreRules<'a>,
     ) -> Result<DirPair<'a>> {
-        let dir = below.ino;
+        let dir = subdir.ino;
         let open = |original| OriginalDir::open(old, original, rules).ok();
         let entries: Box<dyn Iterator<Item = _>> = Box::new(entries(old.staged, new.staged, dir));
         Ok(DirPair {
             old: StagedDir::new(old, dir, rules)?,
             new: StagedDir::new(new, dir, rules)?,
             dir,
-            original: below.original.and_then(open),
-            is_leftover: below.is_leftover,
+            original: subdir.original.and_then(open),
+            is_leftover: subdir.is_leftover,
             ids: OnceCell::new(),
             neighbors: OnceCell::new(),
             entries: entries.peekable(),
@@ -146,18 +146,18 @@ impl<'a> DirPair<'a> {
         let (key, parents) = path.split_last()?;
         let old = self.old.tree;
         let new = self.new.tree;
-        let known = self.ids.get_or_init(|| KnownIds {
+        let known_ids = self.ids.get_or_init(|| KnownIds {
             sample: KeySample::read(old, self.dir),
             sequence: sequence(new, self.dir).unwrap_or(0),
-            highest_in_unused: sequence::highest_id_in_unused(old, new, self.dir),
+            highest_id_in_unused: sequence::highest_id_in_unused(old, new, self.dir),
         });
-        if let Some(id) = known.highest_in_unused
+        if let Some(id) = known_ids.highest_id_in_unused
             && ids::is_key_of(id, key)
         {
-            let sequence = known.sequence;
+            let sequence = known_ids.sequence;
             return Some(Warning::AboveSequence { id, sequence });
         }
-        check_new_key(key, known.sample.keys(node), known.sequence, |id| {
+        check_new_key(key, known_ids.sample.keys(node), known_ids.sequence, |id| {
             let key = id.to_be_bytes();
             let keys = [parents, &[key.to_vec()]].concat();
             IntendedKey {
@@ -179,24 +179,27 @@ impl<'a> DirPair<'a> {
         matches!(contents, (Some(a), Some(b)) if Arc::ptr_eq(a, b))
     }
 
-    /// Compares what is stored at one key.
-    ///
-    /// # Returns
-    /// The bucket to descend into, if any, and whether to continue.
+    /// Compares what is stored at one key. Unless `each` ends the comparison, returns the bucket to
+    /// descend into, if there is one.
     pub fn compare(
         &self,
         entries: &EntryPair<'_>,
         path: &[Vec<u8>],
         sources: &SourceSearch<'a>,
-        each: &mut Each<'_>,
-    ) -> Result<(Option<Subdir>, ControlFlow<()>)> {
+        each: &mut ChangeVisitor<'_>,
+    ) -> Result<ControlFlow<(), Option<Subdir>>> {
         if entries.old == entries.new && self.is_same_content(entries.new) {
-            return Ok((None, CONTINUE));
+            return Ok(ControlFlow::Continue(None));
         }
-        let mut known = BaseElement::default();
-        // In this order: an element that was edited in place need not be looked up again.
-        let new = self.new.stored(&entries.key, entries.new, &mut known)?;
-        let old = self.old.stored(&entries.key, entries.old, &mut known)?;
+        let mut base_element = BaseElement::default();
+        // The new tree goes first. An entry that was edited in place leads to its base element
+        // without a lookup, and the old tree then reuses that element.
+        let new = self
+            .new
+            .stored(&entries.key, entries.new, &mut base_element)?;
+        let old = self
+            .old
+            .stored(&entries.key, entries.old, &mut base_element)?;
         let original = self.original.as_ref();
         let in_original = original.map_or(StoredEntry::Nothing, |dir| dir.entry(&entries.key));
         let key = KeyPair {
@@ -209,21 +212,22 @@ impl<'a> DirPair<'a> {
             old: &old,
             in_original: &in_original,
         };
-        match (&old, &new) {
-            (StoredEntry::Bucket(a), StoredEntry::Bucket(b)) if a == b => Ok((
+        let (subdir, flow) = match (&old, &new) {
+            (StoredEntry::Bucket(a), StoredEntry::Bucket(b)) if a == b => (
                 Some(Subdir::existing(*b)),
                 key.report_sequence_change(*b, each)?,
-            )),
+            ),
             (_, StoredEntry::Bucket(new)) => {
                 if key.report_deletion(each).is_break() {
-                    return Ok((None, ControlFlow::Break(())));
+                    return Ok(ControlFlow::Break(()));
                 }
-                let (below, pending) = key.describe_new_bucket(*new, &sources.buckets)?;
-                Ok((Some(below), each(Change::of(pending))))
+                let (subdir, pending) = key.describe_new_bucket(*new, &sources.buckets)?;
+                (Some(subdir), each(Change::of(pending)))
             }
-            (_, StoredEntry::Value(new)) => Ok((None, key.report_value(new, each))),
-            (_, StoredEntry::Nothing) => Ok((None, key.report_deletion(each))),
-        }
+            (_, StoredEntry::Value(new)) => (None, key.report_value(new, each)),
+            (_, StoredEntry::Nothing) => (None, key.report_deletion(each)),
+        };
+        Ok(flow.map_continue(|()| subdir))
     }
 }
 
@@ -248,13 +252,13 @@ impl<'b> KeyPair<'_, 'b> {
     fn pending(&self, kind: ChangeKind, node: NodeKind) -> Pending<'b> {
         let view = self.new_tree.base.view();
         let is_new = matches!(kind, ChangeKind::Added | ChangeKind::Moved);
-        // A key that the application has chosen is right, also in a copy.
-        let is_free = matches!(
+        // A name needs no check if the old tree has it, here or in the bucket that was copied.
+        let is_named_by_user = matches!(
             (self.old, self.in_original),
             (StoredEntry::Nothing, StoredEntry::Nothing)
         );
         let key = self.path.last().map_or(&[][..], |key| key);
-        let warning = if is_new && is_free && !self.dirs.is_leftover {
+        let warning = if is_new && is_named_by_user && !self.dirs.is_leftover {
             leftover::check(key, view.names).or_else(|| self.dirs.check_new_key(self.path, node))
         } else {
             None
@@ -328,7 +332,7 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Reports the deletion of the old entry.
-    fn report_deletion(&self, each: &mut Each<'_>) -> ControlFlow<()> {
+    fn report_deletion(&self, each: &mut ChangeVisitor<'_>) -> ControlFlow<()> {
         match self.old {
             StoredEntry::Value(stored) => each(Change {
                 old: Some(&stored.bytes),
@@ -340,18 +344,18 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Reports the deletion of a bucket. A moved bucket is reported at its destination instead.
-    fn report_deleted_bucket(&self, ino: Ino, each: &mut Each<'_>) -> ControlFlow<()> {
+    fn report_deleted_bucket(&self, ino: Ino, each: &mut ChangeVisitor<'_>) -> ControlFlow<()> {
         if self.new_tree.is_linked(ino) {
             return CONTINUE;
         }
         each(Change {
-            gone: Some(ino),
+            deleted_bucket: Some(ino),
             ..Change::of(self.pending(ChangeKind::Deleted, NodeKind::Directory))
         })
     }
 
     /// Reports the new value, if it differs from the old one.
-    fn report_value(&self, new: &Stored<'_>, each: &mut Each<'_>) -> ControlFlow<()> {
+    fn report_value(&self, new: &Stored<'_>, each: &mut ChangeVisitor<'_>) -> ControlFlow<()> {
         if let StoredEntry::Bucket(ino) = self.old {
             self.report_deleted_bucket(*ino, each)?;
         }
@@ -391,17 +395,21 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Reports a new sequence number of a bucket that stays.
-    fn report_sequence_change(&self, ino: Ino, each: &mut Each<'_>) -> Result<ControlFlow<()>> {
+    fn report_sequence_change(
+        &self,
+        ino: Ino,
+        each: &mut ChangeVisitor<'_>,
+    ) -> Result<ControlFlow<()>> {
         let old = self.old_tree;
         let new = self.new_tree;
-        let was = sequence(old, ino)?;
-        let now = sequence(new, ino)?;
-        if was == now {
+        let old_sequence = sequence(old, ino)?;
+        let new_sequence = sequence(new, ino)?;
+        if old_sequence == new_sequence {
             return Ok(CONTINUE);
         }
         Ok(each(Change::of(Pending {
-            sequence: Some([was, now]),
-            warnings: sequence::check_change(new, ino, was, now)
+            sequence: Some([old_sequence, new_sequence]),
+            warnings: sequence::check_change(new, ino, old_sequence, new_sequence)
                 .into_iter()
                 .collect(),
             ..self.pending(ChangeKind::Changed, NodeKind::Directory)
@@ -412,13 +420,13 @@ impl<'b> KeyPair<'_, 'b> {
     fn describe_new_bucket(&self, ino: Ino, index: &BucketIndex) -> Result<(Subdir, Pending<'b>)> {
         let old = self.old_tree;
         let new = self.new_tree;
-        let now = sequence(new, ino)?;
+        let new_sequence = sequence(new, ino)?;
         let mut original = None;
         let mut pending = if old.kind(ino)?.is_some() && old.is_linked(ino) {
             let from = old.path(ino).unwrap_or_default();
             Pending {
                 from: Some(from.into_iter().map(Cow::into_owned).collect()),
-                sequence: sequence_change(sequence(old, ino)?, now),
+                sequence: sequence_change(sequence(old, ino)?, new_sequence),
                 ..self.pending(ChangeKind::Moved, NodeKind::Directory)
             }
         } else {
@@ -426,7 +434,7 @@ impl<'b> KeyPair<'_, 'b> {
                 .find_original()
                 .or_else(|| index.with_same_keys(new, ino));
             Pending {
-                sequence: sequence_change(0, now),
+                sequence: sequence_change(sequence::INITIAL_SEQUENCE, new_sequence),
                 ..self.pending(ChangeKind::Added, NodeKind::Directory)
             }
         };
@@ -438,12 +446,12 @@ impl<'b> KeyPair<'_, 'b> {
         {
             pending.warnings.push(warning);
         }
-        let below = Subdir {
+        let subdir = Subdir {
             ino,
             original,
             is_leftover,
         };
-        Ok((below, pending))
+        Ok((subdir, pending))
     }
 
     /// Returns the bucket that was at this path, or at this key in the original of the parent.

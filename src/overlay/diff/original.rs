@@ -1,7 +1,7 @@
 //! Finds the bucket from which a new bucket was copied.
 //!
 //! A file system sees a copy only as new directories and files. But the damage that a copy can do,
-//! such as a lost sequence or a rounded number, shows only next to the original.
+//! such as a lost sequence or a rounded number, is found only by comparing it with the original.
 
 use std::cell::OnceCell;
 use std::collections::{HashMap, VecDeque};
@@ -16,7 +16,7 @@ use crate::overlay::merged::Merged;
 #[derive(Clone, Copy)]
 pub(super) struct OriginalBucket {
     pub ino: Ino,
-    /// The new bucket has taken its path. Otherwise the two only have the same keys.
+    /// True if the new bucket is at the original's path; false if the two only have the same keys.
     pub is_replaced: bool,
 }
 
@@ -51,9 +51,8 @@ pub(super) struct BucketIndex(OnceCell<ByKey>);
 
 #[derive(Default)]
 struct ByKey {
-    /// Buckets by their first key.
-    buckets: HashMap<Vec<u8>, Vec<Ino>>,
-    values: HashMap<Vec<u8>, Vec<Ino>>,
+    buckets_by_first_key: HashMap<Vec<u8>, Vec<Ino>>,
+    files_by_key: HashMap<Vec<u8>, Vec<Ino>>,
 }
 
 impl BucketIndex {
@@ -79,17 +78,17 @@ impl BucketIndex {
         }
         let index = self.0.get_or_init(|| Self::build(new));
         let first_key = keys().next()?;
-        let with_first_key = index.buckets.get(&*first_key)?;
-        let candidates = with_first_key.iter().filter_map(|&other| {
-            let Ok(Some(dir)) = new.base.dir(other) else {
+        let with_first_key = index.buckets_by_first_key.get(&*first_key)?;
+        let candidates = with_first_key.iter().filter_map(|&candidate| {
+            let Ok(Some(dir)) = new.base.dir(candidate) else {
                 return None;
             };
             let bucket = dir.bucket;
-            let mut ours = keys();
+            let mut new_keys = keys();
             let has_all = bucket.iter().all(|element| {
-                element.is_ok_and(|element| ours.next().as_deref() == Some(element.key))
+                element.is_ok_and(|element| new_keys.next().as_deref() == Some(element.key))
             });
-            (has_all && ours.next().is_none()).then(|| (bucket.sequence(), other))
+            (has_all && new_keys.next().is_none()).then(|| (bucket.sequence(), candidate))
         });
         candidates.max().map(|(_, ino)| OriginalBucket {
             ino,
@@ -100,7 +99,7 @@ impl BucketIndex {
     /// Returns the values that `key` has in the mounted buckets.
     pub fn values_at<'a>(&self, tree: Merged<'a>, key: &[u8]) -> Vec<&'a [u8]> {
         let index = self.0.get_or_init(|| Self::build(tree));
-        let Some(files) = index.values.get(key) else {
+        let Some(files) = index.files_by_key.get(key) else {
             return Vec::new();
         };
         files
@@ -120,7 +119,7 @@ impl BucketIndex {
             }
         };
         let mut queue = VecDeque::from([Ino::ROOT]);
-        let mut left = Self::MAX_ELEMENTS;
+        let mut elements_left = Self::MAX_ELEMENTS;
         while let Some(ino) = queue.pop_front() {
             let Ok(Some(dir)) = tree.base.dir(ino) else {
                 continue;
@@ -128,14 +127,14 @@ impl BucketIndex {
             if let Some(Ok(first)) = dir.bucket.iter().next()
                 && !ino.is_root()
             {
-                add(&mut index.buckets, first.key, ino);
+                add(&mut index.buckets_by_first_key, first.key, ino);
             }
-            let limit = left.min(Self::MAX_ELEMENTS_PER_BUCKET);
+            let limit = elements_left.min(Self::MAX_ELEMENTS_PER_BUCKET);
             for element in dir.bucket.iter().take(limit).flatten() {
-                left -= 1;
+                elements_left -= 1;
                 match dir.ino(&element) {
                     Ok(ino) if element.is_bucket() => queue.push_back(ino),
-                    Ok(ino) => add(&mut index.values, element.key, ino),
+                    Ok(ino) => add(&mut index.files_by_key, element.key, ino),
                     Err(_) => {}
                 }
             }

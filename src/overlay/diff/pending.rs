@@ -98,7 +98,7 @@ impl Pending<'_> {
         self.warnings.iter().map(Warning::class).min()
     }
 
-    /// Returns the line for the commit report. Notes are left out next to a graver warning.
+    /// Returns the line for the commit report. Notes are left out if there is a graver warning.
     pub fn advice(&self) -> String {
         let has_only_notes = self.class() == Some(Class::Note);
         let is_shown = |warning: &&Warning| has_only_notes || warning.class() != Class::Note;
@@ -131,8 +131,8 @@ pub struct Change<'a> {
     pub old: Option<&'a [u8]>,
     /// The value to be stored.
     pub new: Option<&'a [u8]>,
-    /// The deleted bucket.
-    pub gone: Option<Ino>,
+    /// The inode number that a deleted bucket has in the old tree.
+    pub deleted_bucket: Option<Ino>,
     /// The object format, if the values belong to a key tree.
     pub objects: Option<ObjectFormat>,
 }
@@ -150,7 +150,7 @@ impl<'a> Change<'a> {
             pending,
             old: None,
             new: None,
-            gone: None,
+            deleted_bucket: None,
             objects: None,
         }
     }
@@ -161,9 +161,9 @@ impl<'a> Change<'a> {
 pub enum Selection {
     /// All changes.
     All,
-    /// No deletions, each of which would cost a lookup in the base.
+    /// Omit deletions that need no warning. Each would cost a lookup in the base.
     WithoutDeletions,
 }
 
 /// A callback that takes one change and returns whether to continue.
-pub type Each<'f> = dyn FnMut(Change<'_>) -> ControlFlow<()> + 'f;
+pub type ChangeVisitor<'f> = dyn FnMut(Change<'_>) -> ControlFlow<()> + 'f;

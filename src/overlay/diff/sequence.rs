@@ -14,6 +14,9 @@ use crate::overlay::staged::Entry;
 use crate::view::ids;
 use crate::view::warning::Warning;
 
+/// The sequence of a new bucket.
+pub(super) const INITIAL_SEQUENCE: u64 = 0;
+
 /// Returns the sequence of a bucket.
 pub(super) fn sequence(tree: Merged<'_>, ino: Ino) -> Result<u64> {
     if let Some(staged) = new_sequence(tree, ino)? {
@@ -29,21 +32,23 @@ pub(super) fn check_new_bucket(
     ino: Ino,
     original: Option<OriginalBucket>,
 ) -> Option<Warning> {
-    if is_set(new, ino) {
+    if is_sequence_set(new, ino) {
         return None;
     }
     let old_sequence = original.and_then(|original| sequence(old, original.ino).ok());
     // If the original has entries but sequence 0, the application does not use the sequence. An
-    // empty original does not show that.
+    // empty original allows no such conclusion.
     if old_sequence == Some(0) && original.is_some_and(|dir| !is_empty(old, dir.ino)) {
         return None;
     }
-    let highest = highest_staged_id(new, ino, 0);
+    let highest_id = highest_staged_id(new, ino, INITIAL_SEQUENCE);
     match old_sequence {
-        Some(lost) if lost > 0 && highest.is_none_or(|id| id <= lost) => {
-            Some(Warning::SequenceLost(lost))
+        Some(lost_sequence)
+            if lost_sequence > 0 && highest_id.is_none_or(|id| id <= lost_sequence) =>
+        {
+            Some(Warning::SequenceLost(lost_sequence))
         }
-        _ => highest.map(Warning::SequenceMissing),
+        _ => highest_id.map(Warning::SequenceMissing),
     }
 }
 
@@ -57,28 +62,34 @@ pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -
     if existed && !is_empty(old, ino) {
         return None;
     }
-    let now = sequence(new, ino).ok()?;
+    let current_sequence = sequence(new, ino).ok()?;
     // `check_new_bucket` handles a new bucket with sequence 0. A 0 that the user set is intended.
-    if now == 0 && (!existed || is_set(new, ino)) {
+    if current_sequence == 0 && (!existed || is_sequence_set(new, ino)) {
         return None;
     }
-    highest_staged_id(new, ino, now)
+    highest_staged_id(new, ino, current_sequence)
 }
 
-/// Returns the warning on the bucket `ino`, whose sequence changes from `was` to `now`, if that
-/// puts the sequence below one of its IDs. `cp -a` onto an existing bucket can do that.
-pub(super) fn check_change(new: Merged<'_>, ino: Ino, was: u64, now: u64) -> Option<Warning> {
-    if now >= was {
+/// Returns a warning if the sequence of the bucket `ino` is lowered below one of its IDs. `cp -a`
+/// onto an existing bucket can do that.
+pub(super) fn check_change(
+    new: Merged<'_>,
+    ino: Ino,
+    sequence_before: u64,
+    sequence_after: u64,
+) -> Option<Warning> {
+    if sequence_after >= sequence_before {
         return None;
     }
     let mut entries = new.list(ino, Position::Start).ok()?.flatten();
-    let is_reused = |key: &[u8]| ids::ahead_of(now, key).is_some_and(|id| id <= was);
+    let is_reused =
+        |key: &[u8]| ids::ahead_of(sequence_after, key).is_some_and(|id| id <= sequence_before);
     let has_reused = entries.any(|entry| is_reused(entry.key));
-    has_reused.then_some(Warning::SequenceLost(was))
+    has_reused.then_some(Warning::SequenceLost(sequence_before))
 }
 
 /// Returns true if the user has set the sequence of the bucket `ino`.
-fn is_set(tree: Merged<'_>, ino: Ino) -> bool {
+fn is_sequence_set(tree: Merged<'_>, ino: Ino) -> bool {
     tree.staged
         .node(ino)
         .is_some_and(|node| node.sequence.is_some())
@@ -89,6 +100,7 @@ fn is_empty(tree: Merged<'_>, ino: Ino) -> bool {
         .is_ok_and(|mut entries| entries.next().is_none())
 }
 
+/// Returns the highest ID among the staged keys of the bucket `ino`, if it is above `sequence`.
 fn highest_staged_id(tree: Merged<'_>, ino: Ino, sequence: u64) -> Option<u64> {
     let present = tree
         .staged

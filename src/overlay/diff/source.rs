@@ -1,4 +1,4 @@
-//! Finds the value that the file of a new key came from. Damage shows only next to that value.
+//! Finds the value that the file of a new key came from. Comparing the two reveals damage.
 //!
 //! The source is certain if the file was renamed, or if its bucket replaces one with the same key.
 //! But `cp` and `sed -i` create new files, and an export records no renamed files. The source is
@@ -24,15 +24,15 @@ use crate::view::text::{Stored, is_text};
 use crate::view::warning::{self, Warning};
 
 /// The maximum number of values that are read from one bucket.
-const VALUES_OF_BUCKET: usize = 256;
+const MAX_VALUES_PER_BUCKET: usize = 256;
 /// The number of deleted values after which no more are read.
-const DELETED_VALUES: usize = 16_384;
+const MAX_DELETED_VALUES: usize = 16_384;
 /// The number of values of one set that are compared with a new value.
-const COMPARED: usize = 4;
+const MAX_CANDIDATES: usize = 4;
 /// The likeness from which one value counts as an edit of another.
-const SIMILAR: f64 = 0.5;
+const MIN_LIKENESS: f64 = 0.5;
 /// The rating of an identical value, which is above any likeness.
-const IDENTICAL: f64 = 2.0;
+const IDENTICAL_RATING: f64 = 2.0;
 
 /// The evidence that a value is the source of a new key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,7 +41,8 @@ enum Link {
     Certain,
     /// The value is similar, and has the same key or is deleted.
     Likely,
-    /// The value is similar, and stays in the same bucket. So does any older record of that kind.
+    /// The value is similar, and stays in the same bucket. This is weak evidence, since the records
+    /// of one bucket usually resemble each other.
     Neighbor,
 }
 
@@ -66,7 +67,9 @@ impl<'a> SourceValue<'a> {
             return Vec::new();
         }
         let mut damage = warnings(Some(&self.value), new);
-        // Without certainty, a value of another kind is no damage: only a malformed one is.
+        // A certain source justifies any damage warning. A guessed source may be unrelated, so only
+        // malformed data and rounded numbers count. A neighbor has two more exceptions: the new
+        // value is well-formed in another format, or it has the next ID.
         damage.retain(|warning| match (self.link, warning) {
             (Link::Certain, _) => warning.is_damage() && !warning.is_refusal(),
             (Link::Neighbor, Warning::NoLonger { .. }) => !is_structure(&new.bytes),
@@ -93,12 +96,12 @@ fn has_next_id(value: &[u8], id: &str) -> bool {
 /// unrelated.
 fn rate(candidate: &[u8], new: &[u8], new_sketch: &Sketch) -> Option<f64> {
     let likeness = new_sketch.likeness(&Sketch::of(candidate));
-    let is_related = likeness >= SIMILAR || warning::on_numbers(candidate, new).is_some();
+    let is_related = likeness >= MIN_LIKENESS || warning::on_numbers(candidate, new).is_some();
     if !is_related {
         return None;
     }
     if candidate == new {
-        return Some(IDENTICAL);
+        return Some(IDENTICAL_RATING);
     }
     Some(likeness)
 }
@@ -115,15 +118,18 @@ pub(super) struct Pool<'a> {
 struct Occurrences {
     count: usize,
     /// The index of the first value with the word.
-    first: usize,
+    first_value: usize,
 }
 
 impl<'a> Pool<'a> {
     fn add(&mut self, value: Cow<'a, [u8]>) {
-        let first = self.values.len();
+        let first_value = self.values.len();
         for word in likeness::words(&value) {
             let hash = self.words.hasher().hash_one(word);
-            let unseen = Occurrences { count: 0, first };
+            let unseen = Occurrences {
+                count: 0,
+                first_value,
+            };
             self.words.entry(hash).or_insert(unseen).count += 1;
         }
         self.values.push(value);
@@ -131,19 +137,19 @@ impl<'a> Pool<'a> {
 
     /// Returns the values that share the rarest words with `new`, filled up with the first ones.
     fn candidates(&self, new: &[u8]) -> Vec<&[u8]> {
-        let mut shared: Vec<&Occurrences> = likeness::words(new)
+        let mut shared_words: Vec<&Occurrences> = likeness::words(new)
             .map(|word| self.words.hasher().hash_one(word))
             .filter_map(|hash| self.words.get(&hash))
             .collect();
-        shared.sort_unstable_by_key(|word| (word.count, word.first));
+        shared_words.sort_unstable_by_key(|word| (word.count, word.first_value));
 
         let mut seen = BTreeSet::new();
-        shared
+        shared_words
             .iter()
-            .map(|word| word.first)
+            .map(|word| word.first_value)
             .chain(0..self.values.len())
             .filter(|&index| seen.insert(index))
-            .take(COMPARED)
+            .take(MAX_CANDIDATES)
             .filter_map(|index| self.values.get(index).map(|value| &**value))
             .collect()
     }
@@ -219,14 +225,14 @@ impl<'a> SourceSearch<'a> {
             self.add_bucket(&mut pool, new.dir);
             pool
         });
-        let mut likely: Vec<&'k [u8]> = self.buckets.values_at(self.old, new.key);
-        likely.extend(deleted.candidates(new.value));
+        let mut likely_sources: Vec<&'k [u8]> = self.buckets.values_at(self.old, new.key);
+        likely_sources.extend(deleted.candidates(new.value));
         let neighbors = neighbors.candidates(new.value);
 
         // A deleted value can be a neighbor too. Of equal ratings the last one wins, so the
         // stronger link comes last.
         let mut rated = Vec::new();
-        for (values, link) in [(neighbors, Link::Neighbor), (likely, Link::Likely)] {
+        for (values, link) in [(neighbors, Link::Neighbor), (likely_sources, Link::Likely)] {
             for value in values {
                 if let Some(rating) = rate(value, new.value, &sketch) {
                     let value = Cow::Borrowed(value);
@@ -240,22 +246,22 @@ impl<'a> SourceSearch<'a> {
             .map(|(_, source)| source)
     }
 
-    /// Collects the values that the commit deletes, up to about [`DELETED_VALUES`].
+    /// Collects the values that the commit deletes, up to about [`MAX_DELETED_VALUES`].
     fn deleted_values(&self) -> Pool<'a> {
         let old = self.old.staged;
         let new = self.new.staged;
         let mut pool = Pool::default();
         let dirs: BTreeSet<Ino> = old.dirs().chain(new.dirs()).collect();
         for dir in dirs.into_iter().filter(|dir| !dir.is_in_key_tree()) {
-            let hidden = new
+            let whiteouts = new
                 .entries(dir, Bound::Unbounded)
                 .filter(|(_, entry)| *entry == Entry::Whiteout);
             // A key that an earlier commit of this mount has added leaves no whiteout.
-            let dropped = old
+            let dropped_entries = old
                 .entries(dir, Bound::Unbounded)
                 .filter(|(key, _)| new.entry(dir, key).is_none());
-            for (key, _) in hidden.chain(dropped) {
-                if pool.values.len() >= DELETED_VALUES {
+            for (key, _) in whiteouts.chain(dropped_entries) {
+                if pool.values.len() >= MAX_DELETED_VALUES {
                     return pool;
                 }
                 match self.old_entry(dir, &key) {
@@ -273,7 +279,7 @@ impl<'a> SourceSearch<'a> {
     /// Adds the first values that the bucket `dir` has in the old tree.
     fn add_bucket(&self, pool: &mut Pool<'a>, dir: Ino) {
         let listing = self.old.list(dir, Position::Start).into_iter().flatten();
-        for entry in listing.take(VALUES_OF_BUCKET).flatten() {
+        for entry in listing.take(MAX_VALUES_PER_BUCKET).flatten() {
             if let Some(StoredEntry::Value(stored)) = self.old_entry(dir, entry.key) {
                 pool.add(stored.bytes);
             }

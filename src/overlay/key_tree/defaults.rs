@@ -25,16 +25,16 @@ pub(in crate::overlay) fn finish_objects<'a>(
         if value.stored.note == Note::Unchanged {
             continue;
         }
-        let before = rules
+        let committed_value = rules
             .last_commit
             .appended_value(key)
             .unwrap_or_else(|| keys.value(snapshot, key));
-        match keys.finish(snapshot, key, &value.stored.bytes, before) {
+        match keys.finish(snapshot, key, &value.stored.bytes, committed_value) {
             Finished::AsWritten => {}
             Finished::Value(bytes) => {
                 value.stored = Stored::new(Cow::Owned(bytes), Note::AsWritten);
             }
-            Finished::Removed => value.is_gone = true,
+            Finished::Removed => value.deletes_key = true,
         }
     }
 }

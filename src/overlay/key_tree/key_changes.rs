@@ -10,7 +10,7 @@ use crate::keyspace::step::{self, StepTarget};
 use crate::keyspace::tree::{Appended, Tree};
 use crate::overlay::base::Base;
 use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
-use crate::overlay::diff::pending::{Change, ChangeKind, Each, Pending, Selection};
+use crate::overlay::diff::pending::{Change, ChangeKind, ChangeVisitor, Pending, Selection};
 use crate::overlay::form::warnings_on_key;
 use crate::overlay::ino::Ino;
 use crate::overlay::key_tree::object_cache::TreeVersions;
@@ -25,7 +25,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::ops::{Bound, ControlFlow};
 
 /// The warning about a terminating object whose last finalizer was removed.
-const RELEASED: &str = "is removed: it was being deleted, and its last finalizer is gone";
+const LAST_FINALIZER_REMOVED: &str =
+    "is removed: it was being deleted, and its last finalizer is gone";
 
 /// Returns the changes staged in the key tree of `tree`, if one is open.
 ///
@@ -39,13 +40,13 @@ pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyCha
     rules.object_cache.begin(tree.staged.version());
     // An explicit stack, since a key with many slashes would overflow the call stack.
     let mut todo: Vec<(Ino, Vec<u8>)> = vec![(root, Vec::new())];
-    while let Some((dir, above)) = todo.pop() {
+    while let Some((dir, prefix)) = todo.pop() {
         let Naming::Steps(level, _) = tree.naming(dir) else {
             continue;
         };
         let staged = StagedDir::new(tree, dir, rules)?;
         for (step, entry) in tree.staged.entries(dir, Bound::Unbounded) {
-            let Some(StepTarget { key, is_directory }) = step::target(&above, &step, level) else {
+            let Some(StepTarget { key, is_directory }) = step::target(&prefix, &step, level) else {
                 continue;
             };
             let ino = match entry {
@@ -59,22 +60,23 @@ pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyCha
                         stored,
                         lease: ino.map_or(0, |ino| tree.lease(ino)),
                         warning: None,
-                        is_gone: false,
+                        deletes_key: false,
                     }),
                     StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
                 };
                 // A key may have been removed under one of its names and created under the other.
+                // The new value then wins over the deletion, whichever comes first.
                 if value.is_some() {
                     changes.insert(key, value);
                 } else {
-                    changes.entry(key).or_default();
+                    changes.entry(key).or_insert(None);
                 }
                 continue;
             }
             // A directory that was removed or replaced loses all its old keys.
             if ino.is_none_or(|ino| ino.is_staged()) {
-                for gone in keys.keys_below(tree.base.snapshot(), &key) {
-                    changes.entry(gone.to_vec()).or_default();
+                for old_key in keys.keys_below(tree.base.snapshot(), &key) {
+                    changes.entry(old_key.to_vec()).or_insert(None);
                 }
             }
             if let Some(ino) = ino {
@@ -97,7 +99,7 @@ pub(in crate::overlay) fn compare_keys(
     new: Merged<'_>,
     rules: StoreRules<'_>,
     selection: Selection,
-    each: &mut Each<'_>,
+    each: &mut ChangeVisitor<'_>,
 ) -> Result<ControlFlow<()>> {
     let Some((_, tree)) = new.base.latest_tree() else {
         return Ok(ControlFlow::Continue(()));
@@ -198,17 +200,17 @@ fn review(
         .map(|(key, value)| (&key[..], value.as_ref().and_then(NewValue::bytes)));
     let mut warnings = tree.review(base.snapshot(), &mut values.clone());
     if let Some(history) = base.history_source() {
-        // The snapshot alone cannot show that a ciphertext of a compacted revision is the key's
-        // own.
+        // A ciphertext is valid at a key that has had it before. If that revision was compacted,
+        // the review cannot know this and refuses the value, so ask the history.
         let is_refused = |key: &[u8]| {
             let warnings = warnings.get(key);
             warnings.is_some_and(|warnings| warnings.iter().any(Warning::is_refusal))
         };
-        let refused = values
+        let refused_values = values
             .filter_map(|(key, value)| value.map(|value| (key, value)))
             .filter(|(key, _)| is_refused(key))
             .collect();
-        for key in history.own_ciphertexts(&refused) {
+        for key in history.own_ciphertexts(&refused_values) {
             warnings.remove(key);
         }
     }
@@ -240,7 +242,7 @@ impl KeyChange<'_> {
     ) -> Vec<Warning> {
         let value = match (self.new, value) {
             (Some(_), Some(value)) => value,
-            (None, Some(_)) => return vec![Warning::Doubtful(RELEASED.to_owned())],
+            (None, Some(_)) => return vec![Warning::Doubtful(LAST_FINALIZER_REMOVED.to_owned())],
             _ => return Vec::new(),
         };
         if reviewed.iter().any(Warning::is_refusal) {
@@ -262,12 +264,12 @@ impl KeyChange<'_> {
 /// # Errors
 /// Damage in an edited part of the database, or at the end of the records.
 pub fn appended(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<Option<Box<dyn Appended>>> {
-    let earlier = rules.last_commit.appended();
+    let earlier_records = rules.last_commit.appended();
     let changes = key_changes(tree, rules)?;
     let Some((_, keys)) = tree.base.latest_tree() else {
         return Ok(None);
     };
-    if changes.is_empty() && earlier.is_none() && rules.bump.is_none() {
+    if changes.is_empty() && earlier_records.is_none() && rules.bump.is_none() {
         return Ok(None);
     }
     let mut values = changes.iter().map(|(key, value)| {
@@ -276,6 +278,11 @@ pub fn appended(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<Option<Box<dy
             .and_then(|value| value.bytes().map(|bytes| (bytes, value.lease)));
         (&key[..], value)
     });
-    keys.append(tree.base.snapshot(), &mut values, earlier, rules.bump)
-        .map(Some)
+    keys.append(
+        tree.base.snapshot(),
+        &mut values,
+        earlier_records,
+        rules.bump,
+    )
+    .map(Some)
 }

@@ -20,7 +20,9 @@ impl Merged<'_> {
             return Naming::Bucket(style);
         }
         let level = match self.place(dir) {
-            Some((above, step)) if above.tree().is_some() => Level::Root.after(&step),
+            // A directory in the root of the key tree.
+            Some((parent, step)) if parent.tree().is_some() => Level::Root.after(&step),
+            // A directory further down.
             Some(_) if dir.tree().is_none() => Level::Inner,
             _ => Level::Root,
         };
@@ -30,6 +32,7 @@ impl Merged<'_> {
     /// Returns the application's key at `step` of the key tree directory `dir`.
     pub fn key_of(&self, dir: Ino, step: &[u8]) -> Vec<u8> {
         let path = self.path(dir).unwrap_or_default();
+        // The path begins with the name of the key tree, which is not part of the key.
         let steps = path.iter().skip(1).map(|step| &**step);
         step::key(steps.chain(std::iter::once(step)))
     }
@@ -74,8 +77,9 @@ impl Merged<'_> {
         // A hashed name cannot be decoded, so search the entries.
         let mut staged = self.staged.entries(dir, Bound::Unbounded);
         let is_node = |entry| matches!(entry, Entry::Node { .. });
-        let named = staged.find(|(step, entry)| is_node(*entry) && naming.name(step) == name);
-        if let Some((step, _)) = named {
+        let staged_entry =
+            staged.find(|(step, entry)| is_node(*entry) && naming.name(step) == name);
+        if let Some((step, _)) = staged_entry {
             return Ok(Some(step.into_owned()));
         }
         let base_dir = self.base.dir(dir)?.and_then(|dir| dir.keys);
@@ -108,28 +112,28 @@ impl Merged<'_> {
     /// # Errors
     /// Damage that could hide the file.
     pub fn alias(&self, dir: Ino, step: &[u8]) -> Result<Option<(Vec<u8>, Ino)>> {
-        let Some(other) = step::alias(step) else {
+        let Some(alias_step) = step::alias(step) else {
             return Ok(None);
         };
         if self.naming(dir).is_directory(step) {
             return Ok(None);
         }
-        let found = self.find(dir, &other)?;
-        Ok(found.map(|found| (other, found.ino)))
+        let found = self.find(dir, &alias_step)?;
+        Ok(found.map(|found| (alias_step, found.ino)))
     }
 
     /// Returns true if the key that the directory `dir` represents has its file inside `dir`.
     pub fn has_key_inside(&self, dir: Ino) -> bool {
-        self.place(dir).is_some_and(|(above, step)| {
-            let name = self.naming(above).name(&step);
-            above.is_in_key_tree() && names::beside(&name) == Beside::Inside
+        self.place(dir).is_some_and(|(parent, step)| {
+            let name = self.naming(parent).name(&step);
+            parent.is_in_key_tree() && names::beside(&name) == Beside::Inside
         })
     }
 
     /// Updates `steps`, the path of a key in the base, to the key's current path. The last step
     /// differs if the key was recreated under its other name.
     pub fn current_steps(&self, mut steps: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
-        let Some(other) = steps.last().and_then(|step| step::alias(step)) else {
+        let Some(alias_step) = steps.last().and_then(|step| step::alias(step)) else {
             return steps;
         };
         let dir = steps
@@ -138,10 +142,10 @@ impl Merged<'_> {
             .try_fold(Ino::ROOT, |dir, step| {
                 self.find(dir, step).ok().flatten().map(|found| found.ino)
             });
-        if dir.is_some_and(|dir| matches!(self.find(dir, &other), Ok(Some(_))))
+        if dir.is_some_and(|dir| matches!(self.find(dir, &alias_step), Ok(Some(_))))
             && let Some(last) = steps.last_mut()
         {
-            *last = other;
+            *last = alias_step;
         }
         steps
     }

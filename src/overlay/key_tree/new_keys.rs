@@ -22,13 +22,13 @@ pub struct NewValue<'a> {
     /// A warning about the lease.
     pub warning: Option<Warning>,
     /// True if the server would delete the object on this update.
-    pub is_gone: bool,
+    pub deletes_key: bool,
 }
 
 impl NewValue<'_> {
     /// Returns the value; `None` if the update deletes the key.
     pub fn bytes(&self) -> Option<&[u8]> {
-        (!self.is_gone).then_some(&self.stored.bytes)
+        (!self.deletes_key).then_some(&self.stored.bytes)
     }
 }
 
@@ -40,20 +40,20 @@ pub(in crate::overlay) fn complete_new_keys<'a>(
     rules: StoreRules<'a>,
 ) {
     let snapshot = tree.base.longest_history();
-    let earlier = rules.last_commit.appended();
-    let mut new = Vec::new();
+    let earlier_records = rules.last_commit.appended();
+    let mut new_keys = Vec::new();
     for (key, value) in changes.iter_mut() {
-        let committed = rules
+        let committed_value = rules
             .last_commit
             .appended_value(key)
             .unwrap_or_else(|| keys.value(snapshot, key));
-        if committed.is_none()
+        if committed_value.is_none()
             && let Some(value) = value
         {
-            new.push((&key[..], value));
+            new_keys.push((&key[..], value));
         }
     }
-    if new.is_empty() {
+    if new_keys.is_empty() {
         return;
     }
 
@@ -62,18 +62,19 @@ pub(in crate::overlay) fn complete_new_keys<'a>(
         committed: rules.last_commit.staged().version(),
     };
     let originals = rules.object_cache.originals(versions, || {
-        let texts: Vec<_> = new
+        let texts: Vec<_> = new_keys
             .iter()
             .map(|(key, value)| (*key, saved_text(value)))
             .collect();
         let texts = texts.iter().map(|(key, text)| (*key, &**text));
-        keys.originals(snapshot, earlier, &texts.collect())
+        keys.originals(snapshot, earlier_records, &texts.collect())
     });
 
     let is_raw = tree.base.view().are_objects_raw();
-    for (key, value) in new {
+    for (key, value) in new_keys {
         let original = originals.get(key);
-        let record = original.and_then(|original| keys.original(snapshot, earlier, original));
+        let record =
+            original.and_then(|original| keys.original(snapshot, earlier_records, original));
         if let Some(LeasedValue { value: stored, .. }) = record
             && !is_raw
             && value.stored.note != Note::Unchanged

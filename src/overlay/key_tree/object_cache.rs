@@ -74,8 +74,8 @@ struct Entries {
 
 impl ObjectCache {
     /// Starts a pass over the edits of this [version](crate::overlay::Staged::version). Empties a
-    /// full cache if there was an edit since its first entry. Without edits, the same requests
-    /// repeat in the same order, so the first entries are worth more than the latest.
+    /// full cache if there was an edit since its first entry. Without edits, each pass requests the
+    /// same objects in the same order, so evicting the oldest entries would make every lookup miss.
     pub(in crate::overlay) fn begin(&self, version: u64) {
         let entries = &mut *self.entries.lock();
         if entries.bytes >= CAPACITY && entries.version < version {
@@ -114,8 +114,8 @@ impl ObjectCache {
     /// Calls [`programs::save`] through the cache.
     pub(in crate::overlay) fn save(&self, content: &[u8], stored: Option<&[u8]>) -> Option<Saved> {
         let hash = hash_inputs(content, stored);
-        if let Some(known) = self.entries.lock().by_hash.get(&hash) {
-            return Some(known.clone());
+        if let Some(cached) = self.entries.lock().by_hash.get(&hash) {
+            return Some(cached.clone());
         }
         let saved = programs::save(content, stored)?;
         self.entries.lock().put(hash, &saved);

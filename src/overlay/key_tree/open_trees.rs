@@ -19,14 +19,14 @@ use crate::overlay::options::ViewOptions;
 /// The opened trees.
 pub struct Trees {
     /// In the order in which they were opened.
-    opened: Box<[OnceLock<Opened>]>,
+    opened: Box<[OnceLock<OpenTree>]>,
     /// Held while a tree is opened. Other requests never take it.
     opening: Mutex<()>,
     dirs: RwLock<Dirs>,
 }
 
 /// A tree in a directory of the mount.
-struct Opened {
+struct OpenTree {
     /// The mount's root, or the root of the tree as it was at mounting.
     parent: Ino,
     name: Box<[u8]>,
@@ -37,14 +37,14 @@ struct Opened {
     state: Option<Snapshot>,
 }
 
-impl Opened {
+impl OpenTree {
     /// Returns the state to read the tree from. `mounted` is the mounted snapshot.
     fn state<'a>(&'a self, mounted: &'a Snapshot) -> &'a Snapshot {
         let Some(state) = &self.state else {
             return mounted;
         };
-        // The result is not needed: both snapshots map the same file, so the mounted one reports
-        // any loss from here on.
+        // Called for its side effect: the map learns the file's current length. The result is not
+        // needed, since the mounted snapshot maps the same file and reports any loss from here on.
         state.map().has_lost_since(0);
         state
     }
@@ -60,6 +60,7 @@ struct Dirs {
 #[derive(Clone, Copy)]
 struct Dir {
     ino: Ino,
+    /// The index in `Trees::opened`.
     tree: usize,
     directory: Directory,
 }
@@ -115,13 +116,17 @@ impl Trees {
         }
         let revision = program.names().revision(name).ok_or(OpenError::None)?;
         // A bucket of this name would be hidden.
-        let is_free = matches!(snapshot.root().get(name), Ok(None));
-        if !is_free || (parent != Ino::ROOT && revision.is_some()) {
+        let is_name_free = matches!(snapshot.root().get(name), Ok(None));
+        if !is_name_free {
+            return Err(OpenError::None);
+        }
+        // Only the mount's root has trees of older revisions.
+        if parent != Ino::ROOT && revision.is_some() {
             return Err(OpenError::None);
         }
 
         // Do this before locking: reading the WAL can take long.
-        let older = match (revision, history) {
+        let older_state = match (revision, history) {
             (Some(revision), Some(history)) => history.state(revision)?,
             _ => None,
         };
@@ -133,10 +138,10 @@ impl Trees {
         let (state, tree) = match same_name {
             Some((_, opened)) => (opened.state.clone(), Arc::clone(&opened.tree)),
             None => {
-                let shown = older.as_ref().unwrap_or(snapshot);
+                let shown = older_state.as_ref().unwrap_or(snapshot);
                 let open = || program.open(shown, revision, view.decryption_keyring(), view.names);
                 let tree = shown.map().steady(open)?;
-                (older, tree)
+                (older_state, tree)
             }
         };
 
@@ -149,7 +154,7 @@ impl Trees {
         };
         self.dirs.write().add(root);
         let name = name.into();
-        let _ = place.set(Opened {
+        let _ = place.set(OpenTree {
             parent,
             name,
             revision,
@@ -160,7 +165,7 @@ impl Trees {
     }
 
     /// Returns the open trees with their indexes. `opened` is filled from the front, without gaps.
-    fn open_trees(&self) -> impl Iterator<Item = (usize, &Opened)> {
+    fn open_trees(&self) -> impl Iterator<Item = (usize, &OpenTree)> {
         self.opened.iter().map_while(OnceLock::get).enumerate()
     }
 
@@ -180,7 +185,8 @@ impl Trees {
         self.root(Ino::of_tree(self.position(parent, name)?))
     }
 
-    /// Returns the tree root `ino` as an element of its parent directory.
+    /// Returns the tree root `ino` as an element of its parent directory. The element is not in the
+    /// file, so its `offset` holds the inode number.
     fn root(&self, ino: Ino) -> Option<Element<'_>> {
         let opened = self.opened.get(ino.tree()?)?.get()?;
         Some(Element {
@@ -211,8 +217,8 @@ impl Trees {
         Some((Ino::of_tree(index), &*opened.tree))
     }
 
-    fn latest_at(&self, parent: Ino) -> Option<(usize, &Opened)> {
-        let is_latest = |opened: &Opened| opened.parent == parent && opened.revision.is_none();
+    fn latest_at(&self, parent: Ino) -> Option<(usize, &OpenTree)> {
+        let is_latest = |opened: &OpenTree| opened.parent == parent && opened.revision.is_none();
         self.open_trees().find(|(_, opened)| is_latest(opened))
     }
 
@@ -274,11 +280,11 @@ impl Trees {
     /// # Errors
     /// The MVCC record for `ino` cannot be read.
     pub fn dir<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Result<Option<KeyDir<'a>>> {
-        let known = self.dirs.read().by_ino.get(&ino).copied();
-        if let Some(slot) = known {
+        let cached_slot = self.dirs.read().by_ino.get(&ino).copied();
+        if let Some(slot) = cached_slot {
             return Ok(self.dir_in_slot(snapshot, slot));
         }
-        let Some(above) = ino
+        let Some(parent) = ino
             .element()
             .and_then(|(slot, _)| self.dir_in_slot(snapshot, slot))
         else {
@@ -286,9 +292,9 @@ impl Trees {
         };
         let entry = self.element(snapshot, ino)?;
         let directory = entry.filter(Element::is_bucket).and_then(|entry| {
-            above
+            parent
                 .tree
-                .directory(above.snapshot, above.directory, &entry)
+                .directory(parent.snapshot, parent.directory, &entry)
         });
         let Some(directory) = directory else {
             return Ok(None);
@@ -296,7 +302,7 @@ impl Trees {
         let mut dirs = self.dirs.write();
         let tree = dirs
             .slots
-            .get(above.slot as usize)
+            .get(parent.slot as usize)
             .map_or(0, |dir| dir.tree);
         let slot = dirs.add(Dir {
             ino,

@@ -103,15 +103,15 @@ impl Content {
         if !content.head.starts_with(first) {
             return Ok(false);
         }
-        let mut at = content.start();
+        let mut piece_start = content.start();
         let mut piece_bytes = Vec::new();
         for piece in &content.pieces {
             if rest.is_empty() {
                 break;
             }
             piece_bytes.clear();
-            content.reader.read(*piece, at, &mut piece_bytes)?;
-            at = piece.end();
+            content.reader.read(*piece, piece_start, &mut piece_bytes)?;
+            piece_start = piece.end();
             let (first, after) = rest.split_at(rest.len().min(piece_bytes.len()));
             if !piece_bytes.starts_with(first) {
                 return Ok(false);
@@ -155,25 +155,28 @@ impl Content {
         };
         let pieces = &content.pieces;
         let first = pieces.partition_point(|piece| u64::from(piece.end()) <= offset);
-        let before = first.checked_sub(1).and_then(|before| pieces.get(before));
-        let mut at = before.map_or(content.start(), Piece::end);
+        let previous_piece = first.checked_sub(1).and_then(|index| pieces.get(index));
+        let mut piece_start = previous_piece.map_or(content.start(), Piece::end);
         // The wanted part may begin in the head.
         let is_in_head = offset < u64::from(content.start());
-        let start = if is_in_head { 0 } else { at };
+        let start = if is_in_head { 0 } else { piece_start };
         let head = if is_in_head {
             content.head.clone()
         } else {
             Vec::new()
         };
-        let pieces = pieces.iter().skip(first).take_while(|piece| {
-            let starts_before_end = u64::from(at) < end;
-            at = piece.end();
-            starts_before_end
-        });
+        let mut needed_pieces = Vec::new();
+        for piece in pieces.iter().skip(first) {
+            if u64::from(piece_start) >= end {
+                break;
+            }
+            needed_pieces.push(*piece);
+            piece_start = piece.end();
+        }
         Some(ContentSlice {
             reader: Arc::clone(&content.reader),
             head,
-            pieces: pieces.copied().collect(),
+            pieces: needed_pieces,
             start,
         })
     }
@@ -195,20 +198,19 @@ impl Content {
             Bytes::InJournal(content) => {
                 // A piece is read as a whole.
                 let pieces = &content.pieces;
-                let needed = pieces.partition_point(|piece| (piece.end() as usize) < len) + 1;
-                let pieces = pieces.get(..needed).unwrap_or(pieces);
+                let last_index = pieces.partition_point(|piece| (piece.end() as usize) < len);
+                let pieces = pieces.get(..=last_index).unwrap_or(pieces);
                 let end = pieces.last().map_or(0, |last| last.end() as usize);
                 bytes.try_reserve_exact(capacity.max(end))?;
                 bytes.extend_from_slice(&content.head);
-                let mut at = content.start();
+                let mut piece_start = content.start();
                 for piece in pieces {
-                    content.reader.read(*piece, at, &mut bytes)?;
-                    at = piece.end();
+                    content.reader.read(*piece, piece_start, &mut bytes)?;
+                    piece_start = piece.end();
                 }
                 bytes.truncate(len);
-                if bytes.capacity() / 4 > len.max(capacity) {
-                    bytes.shrink_to(len.max(capacity));
-                }
+                let needed_capacity = len.max(capacity);
+                shrink_if_oversized(&mut bytes, needed_capacity);
             }
         }
         Ok(bytes)
@@ -219,24 +221,25 @@ impl Content {
     /// # Errors
     /// As [`bytes`](Self::bytes).
     pub fn prefix(&self, len: usize) -> Result<Content, ReadError> {
-        self.copy_prefix(len, 0).map(Content::from)
+        let min_capacity = 0;
+        self.copy_prefix(len, min_capacity).map(Content::from)
     }
 
     /// Returns true if the content can remain a list of pieces when `data` is written at `start`
     /// and appended to the journal of `reader`.
     pub fn can_append(&self, start: u64, data: &[u8], reader: &Arc<ContentReader>) -> bool {
         let len = self.len();
-        let (can_extend, old_pieces) = match &self.0 {
+        let (can_extend, old_piece_count) = match &self.0 {
             Bytes::InMemory(head) => (head.len() <= MAX_HEAD, 0),
             Bytes::InJournal(content) => {
                 (Arc::ptr_eq(&content.reader, reader), content.pieces.len())
             }
         };
-        let pieces = old_pieces.saturating_add(Piece::count(data.len()));
-        can_extend
-            && start == len as u64
-            && !data.is_empty()
-            && pieces.saturating_mul(MIN_AVERAGE_PIECE) <= len.saturating_add(data.len())
+        let piece_count = old_piece_count.saturating_add(Piece::count(data.len()));
+        let new_len = len.saturating_add(data.len());
+        let is_append = start == len as u64 && !data.is_empty();
+        let are_pieces_long = piece_count.saturating_mul(MIN_AVERAGE_PIECE) <= new_len;
+        can_extend && is_append && are_pieces_long
     }
 
     /// Reserves the memory that [`append`](Self::append) needs for `len` bytes.
@@ -296,6 +299,14 @@ impl Content {
     }
 }
 
+/// Frees the spare memory of `bytes` if its capacity is far above `needed_capacity`.
+pub(crate) fn shrink_if_oversized(bytes: &mut Vec<u8>, needed_capacity: usize) {
+    const MAX_OVERSIZE_FACTOR: usize = 4;
+    if bytes.capacity() / MAX_OVERSIZE_FACTOR > needed_capacity {
+        bytes.shrink_to(needed_capacity);
+    }
+}
+
 /// The pieces of a [`Content`] that cover one read request.
 pub struct ContentSlice {
     reader: Arc<ContentReader>,
@@ -317,10 +328,10 @@ impl ContentSlice {
     /// As [`Content::bytes`].
     pub fn read(&self, out: &mut Vec<u8>) -> Result<(), ReadError> {
         out.extend_from_slice(&self.head);
-        let mut at = self.start + self.head.len() as u32;
+        let mut piece_start = self.start + self.head.len() as u32;
         for piece in &self.pieces {
-            self.reader.read(*piece, at, out)?;
-            at = piece.end();
+            self.reader.read(*piece, piece_start, out)?;
+            piece_start = piece.end();
         }
         Ok(())
     }

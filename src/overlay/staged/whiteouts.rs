@@ -28,7 +28,7 @@ struct Block {
     rest: Vec<u8>,
     /// The number of keys, including the first.
     count: usize,
-    last: Vec<u8>,
+    last_key: Vec<u8>,
 }
 
 impl Whiteouts {
@@ -54,17 +54,17 @@ impl Whiteouts {
     /// Returns the block whose key range includes `key`.
     fn block_of(&self, key: &[u8]) -> Option<(&[u8], &Block)> {
         let (first, block) = self.blocks.range::<[u8], _>(up_to(key)).next_back()?;
-        (key <= &block.last[..]).then_some((first, block))
+        (key <= &block.last_key[..]).then_some((first, block))
     }
 
     /// Adds `key`, if it is not there.
     pub fn insert(&mut self, key: &[u8]) {
         // The key goes into the block whose range includes it; otherwise into the previous or the
         // next block, if that is not full; otherwise into a new block.
-        let before = self.blocks.range_mut::<[u8], _>(up_to(key)).next_back();
+        let previous_block = self.blocks.range_mut::<[u8], _>(up_to(key)).next_back();
         let mut target = None;
-        if let Some((first, block)) = before {
-            if key <= &block.last[..] {
+        if let Some((first, block)) = previous_block {
+            if key <= &block.last_key[..] {
                 target = Some(first.clone());
             } else if !block.is_full() {
                 return block.push(key);
@@ -109,12 +109,15 @@ impl Whiteouts {
         };
         let mut keys = block.keys(first).collect();
         change(&mut keys);
+        if keys.is_empty() {
+            return;
+        }
         let block_len = if block.is_full() {
             keys.len().div_ceil(2)
         } else {
             keys.len()
         };
-        for part in keys.chunks(block_len.max(1)) {
+        for part in keys.chunks(block_len) {
             let mut keys = part.iter();
             if let Some(first) = keys.next() {
                 let mut block = Block::of(first);
@@ -153,7 +156,7 @@ impl Block {
         Block {
             rest: Vec::new(),
             count: 1,
-            last: first.to_vec(),
+            last_key: first.to_vec(),
         }
     }
 
@@ -163,18 +166,18 @@ impl Block {
 
     /// Adds `key`, which comes after all others.
     fn push(&mut self, key: &[u8]) {
-        let shared = self
-            .last
+        let shared_len = self
+            .last_key
             .iter()
             .zip(key)
             .take_while(|(a, b)| a == b)
             .count();
-        let rest = &key[shared..];
-        varint::put(&mut self.rest, shared as u64);
-        varint::put(&mut self.rest, rest.len() as u64);
-        self.rest.extend_from_slice(rest);
-        self.last.truncate(shared);
-        self.last.extend_from_slice(rest);
+        let suffix = &key[shared_len..];
+        varint::put(&mut self.rest, shared_len as u64);
+        varint::put(&mut self.rest, suffix.len() as u64);
+        self.rest.extend_from_slice(suffix);
+        self.last_key.truncate(shared_len);
+        self.last_key.extend_from_slice(suffix);
         self.count += 1;
     }
 
@@ -204,10 +207,10 @@ impl Keys<'_> {
             if self.rest.is_empty() {
                 return None;
             }
-            let shared = varint::take(&mut self.rest).unwrap_or(0) as usize;
+            let shared_len = varint::take(&mut self.rest).unwrap_or(0) as usize;
             let len = varint::take(&mut self.rest).unwrap_or(0) as usize;
             let (suffix, rest) = self.rest.split_at(len);
-            self.key.truncate(shared);
+            self.key.truncate(shared_len);
             self.key.extend_from_slice(suffix);
             self.rest = rest;
         }

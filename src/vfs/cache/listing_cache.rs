@@ -10,8 +10,7 @@ use std::collections::{HashMap, VecDeque};
 /// Cache capacity in bytes.
 const CAPACITY: usize = 16 << 20;
 
-/// `order` keeps the keys of texts that were taken. It is trimmed when it has this many more keys
-/// than twice the number of texts.
+/// The number of stale keys that `Texts::order` may have, in addition to one for each text.
 const ORDER_SLACK: usize = 64;
 
 /// The form of an object, and the offset of its value in the database.
@@ -29,16 +28,24 @@ struct Texts {
     bytes: usize,
 }
 
+impl Texts {
+    /// Returns true if `order` has too many keys of texts that were taken.
+    fn has_many_stale_keys(&self) -> bool {
+        let max_stale_keys = self.by_key.len() + ORDER_SLACK;
+        self.order.len() > self.by_key.len() + max_stale_keys
+    }
+}
+
 impl ListingCache {
     /// Caches the text of an object and evicts the oldest texts.
     pub fn put(&self, key: Key, text: Vec<u8>) {
         let texts = &mut *self.0.lock();
         texts.bytes += text.len();
         texts.order.push_back(key);
-        if let Some(before) = texts.by_key.insert(key, text) {
-            texts.bytes -= before.len();
+        if let Some(replaced_text) = texts.by_key.insert(key, text) {
+            texts.bytes -= replaced_text.len();
         }
-        while texts.bytes > CAPACITY || texts.order.len() > 2 * texts.by_key.len() + ORDER_SLACK {
+        while texts.bytes > CAPACITY || texts.has_many_stale_keys() {
             let Some(oldest) = texts.order.pop_front() else {
                 return;
             };

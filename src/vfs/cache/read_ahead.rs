@@ -32,12 +32,12 @@ impl Vfs {
             return Some(page);
         }
         let meta = self.snapshot().meta();
-        let in_page = offset % u64::from(meta.page_size.max(1));
-        let record = in_page / ELEMENT_SIZE % RECORDS_PER_PAGE;
-        let first = meta
+        let offset_in_page = offset % u64::from(meta.page_size.max(1));
+        let record_index = offset_in_page / ELEMENT_SIZE % RECORDS_PER_PAGE;
+        let first_place_of_page = meta
             .hwm
             .saturating_add(page.saturating_mul(RECORDS_PER_PAGE));
-        Some(first.saturating_add(record))
+        Some(first_place_of_page.saturating_add(record_index))
     }
 
     /// Calls `each` with the files from `first` on, in listing order, until it returns `false`.
@@ -75,14 +75,14 @@ impl Vfs {
             let Some(place) = self.place_of(ino) else {
                 continue;
             };
-            let more = self.text_cache.read(&element, form, 0, max_len, |content| {
+            let wants_more = self.text_cache.read(&element, form, 0, max_len, |content| {
                 each(Sibling {
                     ino,
                     place,
                     content,
                 })
             });
-            if !more {
+            if !wants_more {
                 break;
             }
         }

@@ -86,12 +86,12 @@ impl TextCache {
         {
             return reply(slice_for_read(&text, offset, size));
         }
-        let listed = if form.is_costly() {
+        let listed_text = if form.is_costly() {
             self.listing_cache.take((form, element.value_offset))
         } else {
             None
         };
-        match listed.map_or_else(|| form.shown(value), Cow::Owned) {
+        match listed_text.map_or_else(|| form.shown(value), Cow::Owned) {
             Cow::Borrowed(bytes) => reply(slice_for_read(bytes, offset, size)),
             Cow::Owned(text) => {
                 let answer = reply(slice_for_read(&text, offset, size));
@@ -105,9 +105,10 @@ impl TextCache {
 
     /// Returns the text that [`put_edited`](Self::put_edited) cached for `id`.
     pub fn edited(&self, id: EditId) -> Option<Arc<[u8]>> {
-        let last = self.edited.lock();
-        last.as_ref()
-            .filter(|(known, _)| *known == id)
+        let cached = self.edited.lock();
+        cached
+            .as_ref()
+            .filter(|(cached_id, _)| *cached_id == id)
             .map(|(_, text)| Arc::clone(text))
     }
 
@@ -133,10 +134,10 @@ impl TextCache {
         texts.push((key, text));
         // The latest text stays whatever its length, or reading it in pieces would take quadratic
         // time.
-        let mut kept: usize = texts.iter().map(|(_, text)| text.len()).sum();
-        while kept > CAPACITY && texts.len() > 1 {
+        let mut total_bytes: usize = texts.iter().map(|(_, text)| text.len()).sum();
+        while total_bytes > CAPACITY && texts.len() > 1 {
             let (_, oldest) = texts.remove(0);
-            kept -= oldest.len();
+            total_bytes -= oldest.len();
         }
     }
 }

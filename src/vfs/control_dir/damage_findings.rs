@@ -9,15 +9,15 @@ pub(in crate::vfs) struct Findings {
     /// The page ID, if any, and the description of each finding.
     pub lines: Vec<(Option<u64>, String)>,
     /// Pages that were reported.
-    pub pages: BTreeSet<u64>,
+    pub reported_pages: BTreeSet<u64>,
     /// Number of reported pages that requests ran into.
-    pub encountered: usize,
+    pub reported_by_requests: usize,
     /// Findings that a check counted but that are not in `lines`.
-    pub more: u64,
+    pub unlisted_count: u64,
     /// True if the findings of a full check are included.
-    pub checked: bool,
+    pub has_full_check: bool,
     /// Files whose content the journal has lost.
-    pub lost: BTreeSet<Ino>,
+    pub lost_files: BTreeSet<Ino>,
     /// Rejected writes to memory-mapped files, kept until a commit reports them.
     pub refused_mappings: BTreeSet<String>,
     /// Incremented whenever the findings change.

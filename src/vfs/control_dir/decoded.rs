@@ -20,7 +20,7 @@ impl Vfs {
                 Some(text) => text.len() as u64,
                 None => {
                     let key_line = self.key_line(attr.ino)?;
-                    self.decoded_value(attr.ino, |element| {
+                    self.with_base_element(attr.ino, |element| {
                         let len = self.text_cache.len(element, Form::Decoded);
                         len + trailer(element.value, &key_line).len() as u64
                     })?
@@ -56,7 +56,7 @@ impl Vfs {
     }
 
     /// Applies `read` to the base element of the file `ino`.
-    fn decoded_value<T>(&self, ino: Ino, read: impl Fn(&Element<'_>) -> T) -> Result<T> {
+    fn with_base_element<T>(&self, ino: Ino, read: impl Fn(&Element<'_>) -> T) -> Result<T> {
         let ino = self.node_of(&self.read_staged(), ino)?;
         self.steady(|| match self.base.element(ino)? {
             Some(element) if element.is_bucket() => Err(Error::IsDirectory),
@@ -79,7 +79,7 @@ impl Vfs {
         if let Some(text) = self.text_cache.edited((ino, version)) {
             return Ok(Some(text));
         }
-        let rules = self.rules(&snapshot.last);
+        let rules = self.rules(&snapshot.last_commit);
         let value = self.steady(|| overlay::value_to_store(self.merged(staged), ino, rules))?;
         let value = value.unwrap_or_default();
         let key_line = self.key_line(number)?;
@@ -109,19 +109,19 @@ impl Vfs {
         cookie: u64,
         each: &mut dyn FnMut(DirEntry<'_>) -> bool,
     ) -> Result<()> {
-        let mut failed = None;
+        let mut attr_error = None;
         self.readdir(
             dir,
             cookie,
             &mut |entry| match self.decoded_attr(entry.attr) {
                 Ok(attr) => each(DirEntry { attr, ..entry }),
                 Err(e) => {
-                    failed = Some(e);
+                    attr_error = Some(e);
                     false
                 }
             },
         )?;
-        failed.map_or(Ok(()), Err)
+        attr_error.map_or(Ok(()), Err)
     }
 
     /// Implements [`Vfs::read`] for the mirror.
@@ -136,7 +136,7 @@ impl Vfs {
             return Ok(reply(slice_for_read(&text, offset, size)));
         }
         let key_line = self.key_line(ino)?;
-        let piece = self.decoded_value(ino, |element| {
+        let piece = self.with_base_element(ino, |element| {
             let form = Form::Decoded;
             let mut piece = self
                 .text_cache

@@ -11,6 +11,7 @@ use crate::bolt::check;
 use crate::bolt::meta::NO_FREELIST;
 use crate::keyspace::{self, HistorySource};
 use crate::overlay::{Attrs, Ino, NodeKind, Selection};
+use crate::vfs::ops::dir::COOKIE_DOT_DOT;
 use crate::vfs::{Attr, DirEntry, Error, Result, SetAttr, Vfs};
 use crate::view::visible::visible;
 
@@ -54,8 +55,8 @@ impl Vfs {
     /// Implements [`Vfs::setattr`] for `.boltfs` and its files.
     pub(in crate::vfs) fn fixed_setattr(&self, ino: Ino, set: SetAttr) -> Result<Attr> {
         // `echo commit > control` truncates first.
-        let only_size = set.mode.is_none() && set.uid.is_none() && set.gid.is_none();
-        if ino == CONTROL && only_size {
+        let keeps_mode_and_owner = set.mode.is_none() && set.uid.is_none() && set.gid.is_none();
+        if ino == CONTROL && keeps_mode_and_owner {
             return self.fixed_attr(ino);
         }
         Err(Error::NotPermitted)
@@ -78,14 +79,14 @@ impl Vfs {
         if let Some(attr) = self.lost_and_found()? {
             entries.push((LOST_AND_FOUND, attr));
         }
-        // Cookies 1 and 2 are `.` and `..`.
-        for (next, (name, attr)) in (3..).zip(entries) {
+        let cookies = COOKIE_DOT_DOT + 1..;
+        for (entry_cookie, (name, attr)) in cookies.zip(entries) {
             let entry = DirEntry {
                 name,
-                cookie: next,
+                cookie: entry_cookie,
                 attr,
             };
-            if next > cookie && !each(entry) {
+            if entry_cookie > cookie && !each(entry) {
                 break;
             }
         }
@@ -106,8 +107,8 @@ impl Vfs {
 
     /// Returns true if `key` of the directory `dir` is shown in `.boltfs` instead.
     pub(in crate::vfs) fn is_lost_and_found(&self, dir: Ino, key: &[u8]) -> bool {
-        let elsewhere = self.options.view.lost_and_found.as_deref();
-        elsewhere == Some(key) && dir.is_root()
+        let lost_and_found = self.options.view.lost_and_found.as_deref();
+        lost_and_found == Some(key) && dir.is_root()
     }
 
     /// Returns the content of a file in `.boltfs`. The content is regenerated only after an edit or
@@ -118,14 +119,14 @@ impl Vfs {
             DIR => return Err(Error::IsDirectory),
             CONTROL => ControlState::default(), // stays until the next command
             DAMAGE => ControlState {
-                damage: self.findings.lock().version,
+                damage_version: self.findings.lock().version,
                 ..ControlState::default()
             },
             _ => ControlState {
-                bumps: self.pending_revision_bump().is_some(),
-                staged: snapshot.staged.version(),
-                committed: snapshot.last.staged().version(),
-                damage: 0,
+                bumps_revision: self.pending_revision_bump().is_some(),
+                staged_version: snapshot.staged.version(),
+                committed_version: snapshot.last_commit.staged().version(),
+                damage_version: 0,
             },
         };
         let cached = self.texts.0.lock().get(&ino).cloned();
@@ -179,7 +180,7 @@ impl Vfs {
             check::is_quick(snapshot)
                 .then(|| check::check(snapshot, Default::default(), &mut |_| ()).counts)
         });
-        let program = self.steady(|| {
+        let cluster = self.steady(|| {
             let tree = self.base.latest_tree().map(|(_, tree)| tree);
             let keys = keyspace::TreeInfo {
                 directory: self.tree_name(),
@@ -192,9 +193,9 @@ impl Vfs {
             };
             self.base.program()?.describe_cluster(snapshot, &keys)
         });
-        let committed = self.committed_txid();
+        let committed_txid = self.committed_txid();
         // After a commit of this mount the other meta is no longer newer.
-        let newer = if committed.is_none() {
+        let newer_meta = if committed_txid.is_none() {
             snapshot.newer()
         } else {
             None
@@ -215,10 +216,10 @@ impl Vfs {
             "values": self.options.view.values.name(),
             "journal": self.journal_path().map(|path| path.display().to_string()),
             "pending": self.pending_count()?,
-            "committed": committed,
+            "committed": committed_txid,
             "txid": meta.txid,
             "meta": snapshot.slot(),
-            "newer": newer.map(|meta| meta.txid),
+            "newer": newer_meta.map(|meta| meta.txid),
             "page_size": meta.page_size,
             "pages": meta.hwm,
             "file_size": snapshot.file_len(),
@@ -226,7 +227,7 @@ impl Vfs {
             // Includes inline buckets. Both counts are null if counting would take too long.
             "buckets": counts.map(|counts| counts.buckets + counts.inline_buckets),
             "keys": counts.map(|counts| counts.keys),
-            "etcd": program,
+            "etcd": cluster,
         }))
     }
 }

@@ -54,11 +54,11 @@ impl Text {
 /// [`Text`] was generated.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::vfs) struct ControlState {
-    pub staged: u64,
-    pub committed: u64,
+    pub staged_version: u64,
+    pub committed_version: u64,
     /// True if the next commit bumps the revision.
-    pub bumps: bool,
-    pub damage: u64,
+    pub bumps_revision: bool,
+    pub damage_version: u64,
 }
 
 /// Returns true for `.boltfs` and its files, which are neither in the base nor staged.

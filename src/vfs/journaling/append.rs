@@ -18,15 +18,15 @@ pub(in crate::vfs) struct RecordEnd {
 pub(in crate::vfs) struct Names<'a> {
     vfs: &'a Vfs,
     tree: Merged<'a>,
-    dirs: &'a HashMap<Ino, u64>,
+    dir_numbers: &'a HashMap<Ino, u64>,
     /// Directories that get a number with this operation, parents first.
     new_dirs: Vec<(Ino, Op<'static>)>,
     /// Files whose staged content is not in this journal.
-    older: &'a HashSet<Ino>,
-    /// Committed values that the operation changes or removes.
-    stored: Vec<Op<'static>>,
+    unjournaled_files: &'a HashSet<Ino>,
+    /// An [`Op::Stored`] for each committed value that the operation changes or removes.
+    fingerprints: Vec<Op<'static>>,
     /// The file whose complete content is in the journal after the operation.
-    complete: Option<Ino>,
+    completed_file: Option<Ino>,
 }
 
 impl Names<'_> {
@@ -68,46 +68,46 @@ impl Names<'_> {
     fn note_stored(&mut self, ino: Ino, at: &DirKey<'_>) {
         let staged = self.tree.staged.node(ino);
         let has_content = staged.is_some_and(|node| node.content.is_some());
-        if has_content && !self.older.contains(&ino) {
+        if has_content && !self.unjournaled_files.contains(&ino) {
             return;
         }
         if let Some(mark) = self.vfs.stored_mark(ino) {
             let key = Cow::Owned(at.key.to_vec());
             let at = DirKey { dir: at.dir, key };
-            self.stored.push(Op::Stored { at, mark });
+            self.fingerprints.push(Op::Stored { at, mark });
         }
     }
 
     /// Records that this operation journals the complete content of `ino`.
     pub fn mark_content_complete(&mut self, ino: Ino) {
-        self.complete = Some(ino);
+        self.completed_file = Some(ino);
     }
 
     /// Returns the journal's number for `dir`. Directories on the way that have none get the next
     /// ones, parents first; [`Vfs::append_to_journal`] appends them in the same order.
     fn number_directory(&mut self, dir: Ino) -> Option<u64> {
-        // Numbers are consecutive from 1. The root has 0, and is not in `dirs`.
-        let first_new = self.dirs.len() as u64 + 1;
-        let mut missing = Vec::new();
-        let mut at = dir;
+        // Numbers are consecutive from 1. The root has 0, and is not in `dir_numbers`.
+        let first_new_number = self.dir_numbers.len() as u64 + 1;
+        let mut unnumbered_dirs = Vec::new();
+        let mut ancestor = dir;
         let mut number = loop {
-            if at == Ino::ROOT {
+            if ancestor == Ino::ROOT {
                 break journal::ROOT;
             }
-            if let Some(&number) = self.dirs.get(&at) {
+            if let Some(&number) = self.dir_numbers.get(&ancestor) {
                 break number;
             }
-            if let Some(index) = self.new_dirs.iter().position(|(ino, _)| *ino == at) {
-                break first_new + index as u64;
+            if let Some(index) = self.new_dirs.iter().position(|(ino, _)| *ino == ancestor) {
+                break first_new_number + index as u64;
             }
-            let (parent, key) = self.tree.place(at)?;
-            missing.push((at, key));
-            at = parent;
+            let (parent, key) = self.tree.place(ancestor)?;
+            unnumbered_dirs.push((ancestor, key));
+            ancestor = parent;
         };
-        for (ino, key) in missing.into_iter().rev() {
+        for (ino, key) in unnumbered_dirs.into_iter().rev() {
             let key = Cow::Owned(key.into_owned());
             let at = DirKey { dir: number, key };
-            number = first_new + self.new_dirs.len() as u64;
+            number = first_new_number + self.new_dirs.len() as u64;
             self.new_dirs.push((ino, Op::Directory { at, number }));
         }
         Some(number)
@@ -136,17 +136,17 @@ impl Vfs {
         let mut names = Names {
             vfs: self,
             tree: self.merged(&staged),
-            dirs: &active.dirs,
+            dir_numbers: &active.dir_numbers,
             new_dirs: Vec::new(),
-            older: &active.older,
-            stored: Vec::new(),
-            complete: None,
+            unjournaled_files: &active.unjournaled_files,
+            fingerprints: Vec::new(),
+            completed_file: None,
         };
         let ops: Vec<_> = ops(&mut names).into_iter().collect();
         let Names {
             new_dirs,
-            stored,
-            complete,
+            fingerprints,
+            completed_file,
             ..
         } = names;
         drop(staged);
@@ -161,13 +161,13 @@ impl Vfs {
             journal
                 .append_with(&[directory], need)
                 .map_err(Error::Journal)?;
-            let number = active.dirs.len() as u64 + 1;
-            active.dirs.insert(ino, number);
+            let number = active.dir_numbers.len() as u64 + 1;
+            active.dir_numbers.insert(ino, number);
         }
-        let record: Vec<_> = stored.into_iter().chain(ops).collect();
+        let record: Vec<_> = fingerprints.into_iter().chain(ops).collect();
         journal.append_with(&record, need).map_err(Error::Journal)?;
-        if let Some(ino) = complete {
-            active.older.remove(&ino);
+        if let Some(ino) = completed_file {
+            active.unjournaled_files.remove(&ino);
         }
         Ok(Some(RecordEnd {
             reader: Arc::clone(journal.content_reader()),

@@ -30,19 +30,27 @@ impl Vfs {
             let Some((dir, step)) = tree.place(ino) else {
                 continue;
             };
+            // Skip a file that was unlinked. Only a key that the base lacks has a position.
             let in_base = match staged.entry(dir, &step) {
-                Some(Entry::Node { ino: at, position }) if at == ino => position.is_none(),
+                Some(Entry::Node {
+                    ino: occupant,
+                    position,
+                }) if occupant == ino => position.is_none(),
                 _ => continue,
             };
             let key = tree.key_of(dir, &step);
             // `Some(None)`: the last appended record of the key is a deletion.
             let is_deleted = appended.and_then(|appended| appended.value(&key)) == Some(None);
             if is_deleted && node.content.is_some() {
-                let mut removed = self.removed_by_commit.lock();
-                let number = self.kernel_number_of_dir(dir);
-                removed.names.push((number, tree.naming(dir).name(&step)));
-                removed.nodes.extend([number, staged.numbers().of(ino)]);
-                drop(removed);
+                let mut invalidations = self.removed_by_commit.lock();
+                let dir_number = self.kernel_number_of_dir(dir);
+                invalidations
+                    .names
+                    .push((dir_number, tree.naming(dir).name(&step)));
+                invalidations
+                    .nodes
+                    .extend([dir_number, staged.numbers().of(ino)]);
+                drop(invalidations);
                 Arc::make_mut(&mut aligned).retire(dir, &step, ino, in_base);
             } else if let Some(lease) = keys.lease_of(self.snapshot(), appended, &key)
                 && lease != tree.lease(ino)

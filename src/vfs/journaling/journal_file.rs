@@ -67,16 +67,17 @@ pub(in crate::vfs) struct ActiveJournal {
     /// The warning about the in-memory journal was logged.
     pub warned_in_memory: bool,
     /// End offset of the edits recovered from an earlier mount, while the journal has them.
-    pub recovered: Option<u64>,
+    pub recovered_end: Option<u64>,
     /// The header of the next journal.
     pub origin: Option<Origin>,
     /// The last transaction that was committed.
-    pub committed: Option<u64>,
+    pub committed_txid: Option<u64>,
     /// The number that each directory has in the journal.
-    pub dirs: HashMap<Ino, u64>,
-    /// Files whose content was staged before this journal began. Their rendering from the database
-    /// may differ in white space and line endings.
-    pub older: HashSet<Ino>,
+    pub dir_numbers: HashMap<Ino, u64>,
+    /// Files whose content was staged before this journal began. A replay would render them from
+    /// the database, perhaps with other white space or line endings. So their content has to be
+    /// journaled before it is edited.
+    pub unjournaled_files: HashSet<Ino>,
 }
 
 impl JournalFile {
@@ -87,21 +88,29 @@ impl JournalFile {
         }
     }
 
-    /// Creates the file, and begins a journal in it or lets `mover` move one to it.
-    pub fn start(&self, origin: Origin, mover: Option<Mover>) -> io::Result<Option<Journal>> {
+    /// Creates the file, and begins an empty journal in it.
+    pub fn start(&self, origin: Origin) -> io::Result<Journal> {
+        self.create_with(|disk| Journal::start(disk, origin))
+    }
+
+    /// Creates the file, and moves a journal from memory to it.
+    pub fn move_from_memory(&self, mover: Mover) -> io::Result<()> {
+        self.create_with(|disk| {
+            mover.copy_to(&*disk)?;
+            mover.switch(disk, NewName::Durable);
+            Ok(())
+        })
+    }
+
+    /// Creates the file and passes it to `fill`. Removes the file if `fill` fails.
+    fn create_with<T>(&self, fill: impl FnOnce(Box<dyn Disk>) -> io::Result<T>) -> io::Result<T> {
         let mut storage = self.storage.lock();
         let disk = storage.create()?;
-        let started = match mover {
-            None => Journal::start(disk, origin).map(Some),
-            Some(mover) => mover.copy_to(&*disk).map(|()| {
-                mover.switch(disk, NewName::Durable);
-                None
-            }),
-        };
-        if started.is_err() {
+        let result = fill(disk);
+        if result.is_err() {
             let _ = storage.remove();
         }
-        started
+        result
     }
 
     /// Writes the whole journal to a new file, which replaces the one that could not be synced.

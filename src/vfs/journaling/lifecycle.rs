@@ -57,9 +57,9 @@ impl Vfs {
             ..ActiveJournal::default()
         };
         if let Some(Resumed { journal, replayed }) = resumed {
-            active.recovered = Some(journal.end());
+            active.recovered_end = Some(journal.end());
             active.journal = Some(journal);
-            active.dirs = replayed
+            active.dir_numbers = replayed
                 .dirs
                 .into_iter()
                 .map(|(number, ino)| (ino, number))
@@ -113,11 +113,14 @@ impl Vfs {
         let (Some(file), Some(origin)) = (file, origin) else {
             return Ok(());
         };
-        let started = file.start(origin, mover)?;
-        let mut active = self.journal.lock();
-        if let Some(journal) = started {
-            active.journal = Some(journal);
+        if let Some(mover) = mover {
+            file.move_from_memory(mover)?;
+            self.journal.lock().note_on_disk();
+            return Ok(());
         }
+        let journal = file.start(origin)?;
+        let mut active = self.journal.lock();
+        active.journal = Some(journal);
         active.note_on_disk();
         Ok(())
     }
@@ -131,7 +134,7 @@ impl Vfs {
         if self.try_sync_file() {
             return Ok(());
         }
-        let _long = self.edit_lock.take_long();
+        let _edit_guard = self.edit_lock.take_long();
         self.rewrite_journal().map_err(Error::Journal)
     }
 
@@ -210,12 +213,12 @@ impl Vfs {
             let mut active = self.journal.lock();
             if let Some(meta) = meta {
                 active.origin = Some(self.origin(meta));
-                active.committed = Some(meta.txid);
+                active.committed_txid = Some(meta.txid);
             }
-            active.dirs.clear();
-            active.recovered = None;
+            active.dir_numbers.clear();
+            active.recovered_end = None;
             let files = staged.nodes().filter(|(_, node)| node.content.is_some());
-            active.older = files.map(|(ino, _)| ino).collect();
+            active.unjournaled_files = files.map(|(ino, _)| ino).collect();
             let file = if active.in_memory {
                 None
             } else {
@@ -242,7 +245,7 @@ impl Vfs {
 
     /// Returns true if the journal has edits recovered from an earlier mount.
     pub fn has_recovered(&self) -> bool {
-        self.journal.lock().recovered.is_some()
+        self.journal.lock().recovered_end.is_some()
     }
 
     /// Drops the edits of this mount from the journal, and keeps the replayed ones of an earlier
@@ -259,7 +262,7 @@ impl Vfs {
             let ActiveJournal {
                 file: Some(file),
                 journal: Some(journal),
-                recovered: Some(end),
+                recovered_end: Some(end),
                 ..
             } = &mut *active
             else {
@@ -302,7 +305,7 @@ impl Vfs {
 
     /// Returns the ID of the last transaction that this mount committed.
     pub fn committed_txid(&self) -> Option<u64> {
-        self.journal.lock().committed
+        self.journal.lock().committed_txid
     }
 
     /// Returns the path of the journal while it is on disk.

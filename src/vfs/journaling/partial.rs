@@ -47,8 +47,8 @@ impl Vfs {
     /// Merges the net result of `journal` with the database. Nothing may be staged before, and
     /// nothing is staged afterwards.
     pub fn merge_journal<'a>(&self, journal: &Reader<'a>, base: JournalBase) -> MergedJournal<'a> {
-        let tree = self.base.names().map(|names| names.tree.as_bytes());
-        let mut net = NetResult::from_journal(journal.again(), tree);
+        let tree_name = self.base.names().map(|names| names.tree.as_bytes());
+        let mut net = NetResult::from_journal(journal.again(), tree_name);
         let replaced = Database::new(self, &net).empty_buckets(&net.maybe_replaced);
         net.finish(replaced);
         let mut merge = Merge::new(self, &net, base);
@@ -56,10 +56,10 @@ impl Vfs {
         let mut trial = loop {
             let trial = staging::stage(self, &merge);
             self.staged.replace(Arc::default());
-            if trial.refused.is_empty() {
+            if trial.refused_changes.is_empty() {
                 break trial;
             }
-            for (slot, reason) in trial.refused {
+            for (slot, reason) in trial.refused_changes {
                 merge.skip(slot, reason);
             }
         };
@@ -71,7 +71,7 @@ impl Vfs {
             records: trial.records,
             skipped,
             moved_buckets: merge.moved_buckets(),
-            invalid: net.invalid,
+            invalid: net.invalid_ops,
         }
     }
 }

@@ -162,7 +162,7 @@ impl Vfs {
         if nodes::is_fixed(ino) {
             return self.fixed_setattr(ino, set);
         }
-        let number = ino;
+        let kernel_ino = ino;
         let ino = self.root_shown(ino);
         self.require_editable(ino)?;
         let plan = self.plan()?;
@@ -197,7 +197,7 @@ impl Vfs {
             drop_set_ids(self.attrs_mut(&mut edit, ino, kind));
         }
         drop(edit);
-        self.getattr(number)
+        self.getattr(kernel_ino)
     }
 
     /// Returns the attributes of `ino` for modification.
@@ -229,8 +229,8 @@ impl Vfs {
 }
 
 /// Clears set-user-id and set-group-id, as a file loses them when another user writes to it or when
-/// it gets another owner. Set-group-id without execute permission for the group means something
-/// else and stays.
+/// it gets another owner. Set-group-id without execute permission for the group marks the file
+/// for mandatory locking, and stays.
 pub(in crate::vfs) fn drop_set_ids(attrs: &mut Attrs) {
     attrs.mode &= !SET_USER_ID;
     if attrs.mode & GROUP_EXECUTE != 0 {
@@ -260,12 +260,12 @@ impl Vfs {
         let block_size = meta.page_size;
         let space = self.options.space.as_ref().and_then(|space| space());
         let FreeSpace { free, available } = space.unwrap_or_default();
-        let blocks = |bytes: u64| bytes / u64::from(block_size.max(1));
+        let to_blocks = |bytes: u64| bytes / u64::from(block_size.max(1));
         StatFs {
             block_size,
-            blocks: meta.hwm.saturating_add(blocks(free)),
-            free: blocks(free),
-            available: blocks(available),
+            blocks: meta.hwm.saturating_add(to_blocks(free)),
+            free: to_blocks(free),
+            available: to_blocks(available),
             name_max: crate::view::name::MAX_NAME as u32,
         }
     }

@@ -26,7 +26,7 @@ pub struct DirEntry<'a> {
 /// offset, so bit 63 cannot be used.
 const STAGED_COOKIE: u64 = 1 << 62;
 const COOKIE_DOT: u64 = 1;
-const COOKIE_DOT_DOT: u64 = 2;
+pub(in crate::vfs) const COOKIE_DOT_DOT: u64 = 2;
 
 fn position(cookie: u64) -> Position {
     match cookie {
@@ -164,20 +164,20 @@ impl Vfs {
         };
         // The base has an index of hashed names. Staged keys rarely have one, since no file can be
         // created under a hashed name.
-        let in_base = match self.base.dir(dir)? {
+        let base_key = match self.base.dir(dir)? {
             Some(base_dir) => self.base.find_long(&base_dir, name, hash),
             None => Ok(None),
         };
-        if let Ok(Some(key)) = in_base {
+        if let Ok(Some(key)) = base_key {
             return Ok(Some(key));
         }
-        let mut with_prefix = staged
+        let mut candidates = staged
             .entries(dir, std::ops::Bound::Included(&prefix))
             .take_while(|(key, _)| key.starts_with(&prefix));
-        match with_prefix.find(|(key, _)| names.encode(key, parent) == name) {
+        match candidates.find(|(key, _)| names.encode(key, parent) == name) {
             Some((key, _)) => Ok(Some(key.to_vec())),
             // Damage in the base counts only if no staged key has the name.
-            None => Ok(in_base?),
+            None => Ok(base_key?),
         }
     }
 
@@ -227,7 +227,7 @@ impl Vfs {
         let dir = self.root_shown(dir);
         let map = self.snapshot().map();
         let losses = map.losses();
-        let listed = self.list(dir, cookie_from, &mut |entry| {
+        let result = self.list(dir, cookie_from, &mut |entry| {
             // Do not return an entry that may have been read from the zeros that replace lost
             // pages.
             map.losses() == losses && each(entry)
@@ -235,7 +235,7 @@ impl Vfs {
         if map.has_lost_since(losses) {
             Err(Error::Lost)
         } else {
-            listed
+            result
         }
     }
 
@@ -249,7 +249,7 @@ impl Vfs {
         let listing = self.merged(&staged).list(dir, position(cookie_from))?;
         let naming = self.merged(&staged).naming(dir);
         let mut buffer = Vec::with_capacity(name::MAX_NAME);
-        let mut damaged = false;
+        let mut found_damage = false;
         for entry in listing {
             let entry = match entry {
                 Ok(entry) => entry,
@@ -258,7 +258,7 @@ impl Vfs {
                     if let Some(dir) = self.base.dir(dir)? {
                         self.base.set_damaged(&dir);
                     }
-                    damaged = true;
+                    found_damage = true;
                     continue;
                 }
             };
@@ -268,16 +268,16 @@ impl Vfs {
             buffer.clear();
             naming.name_into(&mut buffer, entry.key);
             self.append_apply_suffix(dir, entry.found.kind, &mut buffer);
-            let listed = DirEntry {
+            let dir_entry = DirEntry {
                 name: &buffer,
                 cookie: cookie(entry.position),
                 attr: self.attr(&staged, &entry.found),
             };
-            if !each(listed) {
+            if !each(dir_entry) {
                 return Ok(());
             }
         }
-        if damaged || self.is_known_incomplete(dir)? {
+        if found_damage || self.is_known_incomplete(dir)? {
             // An error, so that no program takes the listing for complete.
             return Err(Error::Incomplete);
         }
@@ -334,13 +334,13 @@ impl Vfs {
             return Err(Error::NotPermitted);
         }
         self.require_editable(dir)?;
-        let removed = self.remove_entry(dir, entry_ref, kind);
-        if matches!(removed, Err(Error::Damaged(_)))
+        let result = self.remove_entry(dir, entry_ref, kind);
+        if matches!(result, Err(Error::Damaged(_)))
             && let Some(dir) = self.base.dir(dir)?
         {
-            self.base.set_refused(&dir);
+            self.base.set_removal_refused(&dir);
         }
-        removed
+        result
     }
 
     fn remove_entry(&self, dir: Ino, entry_ref: EntryRef<'_>, kind: NodeKind) -> Result<()> {
@@ -394,8 +394,10 @@ impl Vfs {
             return Ok(());
         };
         let base_dir = self.base.dir(dir).ok().flatten();
-        let refused = base_dir.is_some_and(|base_dir| self.base.has_refused(&base_dir));
-        let ignores_unremovable = refused || matches!(entry_ref, EntryRef::Key(_));
+        let was_removal_refused =
+            base_dir.is_some_and(|base_dir| self.base.was_removal_refused(&base_dir));
+        // Only the replay of a journal removes an entry by its key.
+        let ignores_unremovable = was_removal_refused || matches!(entry_ref, EntryRef::Key(_));
         let blocks_removal =
             |key: &[u8]| !ignores_unremovable || self.verify_edit(staged, dir, key).is_ok();
         let mut entries = listing.filter_map(Result::ok);

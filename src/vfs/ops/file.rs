@@ -3,6 +3,7 @@
 use super::attr::drop_set_ids;
 use crate::bolt::limits::MAX_VALUE;
 use crate::journal::{Op, ReadError};
+use crate::overlay::staged::content::shrink_if_oversized;
 use crate::overlay::{Content, Ino, NodeKind, Staged};
 use crate::vfs::cache::text_cache::slice_for_read;
 use crate::vfs::control_dir::nodes;
@@ -12,6 +13,8 @@ use crate::vfs::{Error, Result, Vfs};
 use std::cell::Cell;
 use std::sync::Arc;
 
+/// The mode of fallocate(2) that extends a file.
+const FALLOC_DEFAULT: i32 = 0;
 /// The mode of fallocate(2) that keeps the length of a file (linux/falloc.h).
 const FALLOC_FL_KEEP_SIZE: i32 = 1;
 
@@ -66,24 +69,24 @@ impl Vfs {
 
         if let Some(part) = part {
             // Reading the journal can wait for the disk, so it is done without a lock.
-            let mut copy = REPLY_BUFFER.take();
-            copy.clear();
-            let read = part.read(&mut copy).map_err(load_error);
+            let mut buffer = REPLY_BUFFER.take();
+            buffer.clear();
+            let read = part.read(&mut buffer).map_err(load_error);
             let start = part.start();
             let answer =
-                read.map(|()| reply(slice_for_read(&copy, offset.saturating_sub(start), size)));
-            REPLY_BUFFER.set(copy);
+                read.map(|()| reply(slice_for_read(&buffer, offset.saturating_sub(start), size)));
+            REPLY_BUFFER.set(buffer);
             return answer;
         }
 
         // The bytes are copied first. If the kernel got them straight from the map, a part could be
         // lost on the way, and the request would never be answered.
-        let mut copy = REPLY_BUFFER.take();
+        let mut buffer = REPLY_BUFFER.take();
         let copied = self.steady(|| match self.base.element(ino)? {
             Some(element) if element.is_bucket() => Err(Error::IsDirectory),
             Some(element) => {
-                copy.clear();
-                let keep = |bytes: &[u8]| copy.extend_from_slice(bytes);
+                buffer.clear();
+                let keep = |bytes: &[u8]| buffer.extend_from_slice(bytes);
                 let form = self.form(ino);
                 self.text_cache.read(&element, form, offset, size, keep);
                 Ok(())
@@ -91,8 +94,8 @@ impl Vfs {
             None if ino.is_staged() => Err(Error::Stale),
             None => Err(Error::IsDirectory),
         });
-        let answer = copied.map(|()| reply(&copy));
-        REPLY_BUFFER.set(copy);
+        let answer = copied.map(|()| reply(&buffer));
+        REPLY_BUFFER.set(buffer);
         answer
     }
 
@@ -147,14 +150,15 @@ impl Vfs {
         if let Some(new_content) = new_content {
             edit.set_content(ino, new_content);
         }
-        let record = edit.record_end.take();
+        let record_end = edit.record_end.take();
         let content = edit
             .node_mut(ino, NodeKind::File)
             .content
             .get_or_insert_default();
         let content = Arc::make_mut(content);
-        if stays_in_journal && let Some(record) = record {
-            content.append(&record.reader, record.offset - data.len() as u64, data);
+        if stays_in_journal && let Some(record_end) = record_end {
+            let data_offset = record_end.offset - data.len() as u64;
+            content.append(&record_end.reader, data_offset, data);
         } else if let Some(content) = content.in_memory_mut() {
             write_at(content, start, data);
         }
@@ -210,7 +214,7 @@ impl Vfs {
             .filter(|&end| end <= MAX_VALUE)
             .ok_or(Error::TooBig)?;
         match mode {
-            0 => {
+            FALLOC_DEFAULT => {
                 self.require_editable(ino)?;
                 let plan = self.plan()?;
                 let ino = self.node_of(&plan.tree(), ino)?;
@@ -272,9 +276,7 @@ impl Vfs {
                 .get_or_insert_default();
             if let Some(content) = Arc::make_mut(content).in_memory_mut() {
                 content.resize(size, 0);
-                if content.capacity() / 4 > size {
-                    content.shrink_to(size);
-                }
+                shrink_if_oversized(content, size);
             }
         }
         self.touch(&mut edit, ino, NodeKind::File);
@@ -296,13 +298,13 @@ impl Vfs {
         }
     }
 
-    /// Returns up to `size` bytes of the rendered value of the base file `ino`, with capacity for
-    /// `capacity` bytes.
-    fn shown_content(&self, ino: Ino, size: usize, capacity: usize) -> Result<Content> {
+    /// Returns up to `max_len` bytes of the rendered value of the base file `ino`, with capacity
+    /// for `capacity` bytes.
+    fn shown_content(&self, ino: Ino, max_len: usize, capacity: usize) -> Result<Content> {
         let shown = self.steady(|| match self.base.element(ino)? {
             Some(element) => {
                 let mut shown = self.form(ino).shown(element.value).into_owned();
-                shown.truncate(size);
+                shown.truncate(max_len);
                 Ok::<_, Error>(shown)
             }
             None => Ok(Vec::new()),
@@ -327,7 +329,7 @@ impl Vfs {
     /// Makes sure that the journal has the content from which an edit of `ino` starts. To be called
     /// before the edit is recorded.
     fn record_content<'a>(&self, plan: EditPlan<'a>, ino: Ino) -> Result<EditPlan<'a>> {
-        if !self.journal.lock().older.contains(&ino) {
+        if !self.journal.lock().unjournaled_files.contains(&ino) {
             return Ok(plan);
         }
         let content = plan.tree().node(ino).and_then(|node| node.content.clone());
@@ -404,8 +406,9 @@ impl Vfs {
             return Ok((plan, Some(shown)));
         };
         // Two references: the tree's and this one.
-        let is_own = content.in_memory().is_some() && Arc::strong_count(&content) == 2;
-        if is_own || content.len() == size {
+        let can_truncate_in_place =
+            content.in_memory().is_some() && Arc::strong_count(&content) == 2;
+        if can_truncate_in_place || content.len() == size {
             return Ok((plan, None));
         }
         drop(content);

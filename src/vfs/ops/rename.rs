@@ -121,13 +121,13 @@ impl Vfs {
             edit.retire(to.dir, &alias.key, alias.ino, alias.in_base);
         }
         match (mode, target.node) {
-            (RenameMode::Exchange, Some((other, kind))) => {
-                place_node(&mut edit, &source, other, kind);
-                self.touch_attrs(&mut edit, other, kind);
+            (RenameMode::Exchange, Some((target_ino, kind))) => {
+                place_node(&mut edit, &source, target_ino, kind);
+                self.touch_attrs(&mut edit, target_ino, kind);
             }
             _ => {
-                if let Some((other, NodeKind::Directory)) = target.node {
-                    edit.remove_dir(other);
+                if let Some((target_ino, NodeKind::Directory)) = target.node {
+                    edit.remove_dir(target_ino);
                 }
                 edit.clear(from.dir, &from.key, source.in_base);
             }
@@ -154,14 +154,14 @@ impl Vfs {
         mode: RenameMode,
     ) -> Option<i64> {
         let tree = self.merged(staged);
-        let lease = |side: &Side| match (side.node, &side.alias) {
+        let lease_of = |side: &Side| match (side.node, &side.alias) {
             (Some((ino, NodeKind::File)), _) if ino.is_in_key_tree() => tree.lease(ino),
             (None, Some(alias)) => tree.lease(alias.ino),
             _ => 0,
         };
-        let replaces = mode != RenameMode::Exchange && lease(source) == 0;
-        let inherited = lease(target);
-        (replaces && inherited != 0).then_some(inherited)
+        let can_inherit = mode != RenameMode::Exchange && lease_of(source) == 0;
+        let target_lease = lease_of(target);
+        (can_inherit && target_lease != 0).then_some(target_lease)
     }
 
     /// Validates a rename. Returns `None` if both names are the same node.
@@ -196,21 +196,21 @@ impl Vfs {
         match (mode, target) {
             (RenameMode::NoReplace, Some(_)) => return Err(Error::Exists),
             (RenameMode::Exchange, None) => return Err(Error::NotFound),
-            (RenameMode::Exchange, Some((other, kind))) => {
-                self.verify_movable(staged, other, kind, from.dir)?;
+            (RenameMode::Exchange, Some((target_ino, kind))) => {
+                self.verify_movable(staged, target_ino, kind, from.dir)?;
             }
-            (RenameMode::Replace, Some((other, kind))) => match (source_kind, kind) {
+            (RenameMode::Replace, Some((target_ino, kind))) => match (source_kind, kind) {
                 (NodeKind::File, NodeKind::Directory) => return Err(Error::IsDirectory),
                 (NodeKind::Directory, NodeKind::File) => return Err(Error::NotDirectory),
                 (NodeKind::Directory, NodeKind::Directory) => {
-                    self.require_empty(staged, other, to.entry)?
+                    self.require_empty(staged, target_ino, to.entry)?
                 }
                 (NodeKind::File, NodeKind::File) => {}
             },
             (_, None) => {}
         }
 
-        let side = |dir, key: Key, node, alias| {
+        let verify_side = |dir, key: Key, node, alias| {
             let in_base = self.verify_edit(staged, dir, &key)?;
             let location = Location { dir, key };
             Ok::<_, Error>(Side {
@@ -221,8 +221,8 @@ impl Vfs {
             })
         };
         Ok(Some(Move {
-            source: side(from.dir, key.into(), Some((source, source_kind)), None)?,
-            target: side(to.dir, new_key, target, alias)?,
+            source: verify_side(from.dir, key.into(), Some((source, source_kind)), None)?,
+            target: verify_side(to.dir, new_key, target, alias)?,
             copy_ups: [
                 self.copy_ups_for_dir(staged, from.dir)?,
                 self.copy_ups_for_dir(staged, to.dir)?,

@@ -72,8 +72,8 @@ impl Vfs {
     }
 
     fn sequence(&self, staged: &Staged, found: &FoundNode<'_>) -> Result<u64> {
-        let new = staged.node(found.ino).and_then(|node| node.sequence);
-        match (new, self.base.dir(found.ino)?) {
+        let staged_sequence = staged.node(found.ino).and_then(|node| node.sequence);
+        match (staged_sequence, self.base.dir(found.ino)?) {
             (Some(sequence), _) => Ok(sequence),
             (None, Some(dir)) => Ok(dir.bucket.sequence()),
             (None, None) => Ok(0),
@@ -120,12 +120,13 @@ impl Vfs {
         };
         let is_key_metadata =
             names.is_some_and(|names| name.starts_with(names.attributes.as_bytes()));
-        let is_ours = name == KEY || is_key_metadata;
-        if is_ours && let Some(current) = self.current_xattr(ino, name) {
-            // `mv` from another file system, `cp -a`, `rsync -X` and `tar --xattrs` set what they
-            // found on the original, rsync before the file has its name.
+        let describes_key = name == KEY || is_key_metadata;
+        if describes_key && let Some(current_value) = self.current_xattr(ino, name) {
+            // `mv` from another file system, `cp -a`, `rsync -X` and `tar --xattrs` copy these
+            // attributes from the original. rsync does so while the file has a temporary name. So a
+            // new node accepts any value, and only a lease takes effect.
             let is_new = self.node_of(&self.read_staged(), ino)?.is_staged();
-            if current == value {
+            if current_value == value {
                 return Ok(());
             }
             if !is_new {
@@ -137,8 +138,8 @@ impl Vfs {
             return Ok(());
         }
 
-        let is_bucket = name == SEQUENCE && self.getxattr(ino, SEQUENCE).is_ok();
-        if !is_bucket {
+        let is_bucket_sequence = name == SEQUENCE && self.getxattr(ino, SEQUENCE).is_ok();
+        if !is_bucket_sequence {
             return Err(Error::NotSupported);
         }
         if how == SetXattr::Create {

@@ -12,13 +12,13 @@ impl Whiteouts {
         for (first, block) in &self.blocks {
             let keys: Vec<_> = block.keys(first).collect();
             assert_eq!(keys[0], **first);
-            assert_eq!(keys.last(), Some(&block.last));
+            assert_eq!(keys.last(), Some(&block.last_key));
             assert_eq!(keys.len(), block.count);
             assert!(block.count <= MAX_KEYS);
             assert!(keys.is_sorted_by(|a, b| a < b));
             assert!(previous_last.is_none_or(|last| last < keys[0]));
-            previous_last = Some(block.last.clone());
-            let own = first.len() + block.rest.capacity() + block.last.capacity();
+            previous_last = Some(block.last_key.clone());
+            let own = first.len() + block.rest.capacity() + block.last_key.capacity();
             bytes += own + size_of::<(Box<[u8]>, Block)>();
         }
         bytes

@@ -19,37 +19,38 @@ fn is_emptying(op: &Op<'_>) -> bool {
 /// a file of the base had, if known. Returns `None` if the journal has only a part of the content,
 /// or it cannot be decrypted or held in memory.
 ///
-/// `earlier` gets the contents that may be a copy of another value, which was edited afterwards:
-/// those after the first write and before each truncation.
+/// A file may have been copied from another value and edited afterwards. To let the caller detect
+/// that, `on_version` gets the content after the first write and before each truncation.
 pub fn rebuild(
     vfs: &Vfs,
     dir: Ino,
     node: &NetNode<'_>,
     base: Option<&[u8]>,
-    earlier: &mut dyn FnMut(&[u8]),
+    on_version: &mut dyn FnMut(&[u8]),
 ) -> Option<Vec<u8>> {
-    let start = match (node.origin, base) {
+    let first_edit = match (node.origin, base) {
+        // The initial content is unknown, so start where the file was first emptied.
         (Some(_), None) => node.edits.iter().position(is_emptying)?,
         _ => 0,
     };
     let mut content = base.unwrap_or_default().to_vec();
-    for op in node.edits.iter().skip(start) {
+    for op in node.edits.iter().skip(first_edit) {
         match op {
             Op::Write { offset, data, .. } => {
                 let data = vfs.decrypt_from_journal(dir, data).ok()?;
-                let is_first = content.is_empty();
+                let is_first_write = content.is_empty();
                 let end = offset.checked_add(data.len() as u64)?;
                 let len = end.max(content.len() as u64);
                 resize(&mut content, len)?;
                 let range = usize::try_from(*offset).ok()?..usize::try_from(end).ok()?;
                 content.get_mut(range)?.copy_from_slice(&data);
-                if is_first {
-                    earlier(&content);
+                if is_first_write {
+                    on_version(&content);
                 }
             }
             Op::Resize { size, .. } => {
                 if !content.is_empty() {
-                    earlier(&content);
+                    on_version(&content);
                 }
                 resize(&mut content, *size)?;
             }
@@ -64,8 +65,8 @@ fn resize(content: &mut Vec<u8>, len: u64) -> Option<()> {
         return None;
     }
     let len = usize::try_from(len).ok()?;
-    let more = len.saturating_sub(content.len());
-    content.try_reserve(more).ok()?;
+    let extra_len = len.saturating_sub(content.len());
+    content.try_reserve(extra_len).ok()?;
     content.resize(len, 0);
     Some(())
 }

@@ -25,8 +25,8 @@ pub struct Database<'m> {
     vfs: &'m Vfs,
     net: &'m NetResult<'m>,
     /// An empty tree, so that lookups never see the edits of a trial.
-    unedited: Staged,
-    /// The counterpart of each node that is a bucket.
+    empty_staged: Staged,
+    /// The counterpart of each node that is a bucket, indexed by [`NodeId`].
     pub buckets: Vec<StoredBucket>,
 }
 
@@ -36,7 +36,7 @@ impl<'m> Database<'m> {
         let mut database = Database {
             vfs,
             net,
-            unedited: Staged::default(),
+            empty_staged: Staged::default(),
             buckets: vec![StoredBucket::New; net.nodes.len()],
         };
         database.buckets[ROOT] = StoredBucket::At(Ino::ROOT);
@@ -70,7 +70,7 @@ impl<'m> Database<'m> {
     }
 
     fn find(&self, dir: Ino, key: &[u8]) -> Result<Option<FoundNode<'_>>> {
-        let tree = self.vfs.merged(&self.unedited);
+        let tree = self.vfs.merged(&self.empty_staged);
         if dir.is_in_key_tree() {
             return walk(tree, dir, &steps_to(tree, dir, key)?);
         }
@@ -80,7 +80,7 @@ impl<'m> Database<'m> {
 
     /// Returns the `slots` at which the database has an empty bucket.
     pub fn empty_buckets(&self, slots: &[SlotId]) -> Vec<SlotId> {
-        let tree = self.vfs.merged(&self.unedited);
+        let tree = self.vfs.merged(&self.empty_staged);
         let is_empty_bucket = |&slot: &SlotId| match self.entry(slot) {
             Ok(Some(found)) if found.kind == NodeKind::Directory => tree
                 .list(found.ino, Position::Start)
@@ -107,11 +107,12 @@ impl<'m> Database<'m> {
         }
         let origin = node.origin?;
         let stored = self.entry(origin).ok().flatten()?;
-        let lease = self.vfs.merged(&self.unedited).lease(stored.ino);
+        let lease = self.vfs.merged(&self.empty_staged).lease(stored.ino);
         Some(lease.cast_unsigned())
     }
 
-    /// Returns true if the base had each key that the database has in the bucket `node`.
+    /// Returns true if the bucket `node` has gained no key: the journal knows each of its current
+    /// keys as an entry of the base.
     ///
     /// # Errors
     /// The bucket is damaged.
@@ -120,7 +121,8 @@ impl<'m> Database<'m> {
             return Ok(false);
         };
         let slots = &self.net.nodes[node].slots;
-        for entry in self.vfs.merged(&self.unedited).list(dir, Position::Start)? {
+        let tree = self.vfs.merged(&self.empty_staged);
+        for entry in tree.list(dir, Position::Start)? {
             let slot = slots.get(entry?.key);
             if slot.is_none_or(|&slot| self.net.slots[slot].before.is_none()) {
                 return Ok(false);
@@ -160,32 +162,33 @@ impl<'m> Database<'m> {
 
     fn steps(&self, tree: NodeId, key: &[u8]) -> Vec<Vec<u8>> {
         let current = match self.buckets[tree] {
-            StoredBucket::At(root) => steps_to(self.vfs.merged(&self.unedited), root, key).ok(),
+            StoredBucket::At(root) => steps_to(self.vfs.merged(&self.empty_staged), root, key).ok(),
             _ => None,
         };
         current.unwrap_or_else(|| step::to_key(key, KeyKind::Leaf, self.vfs.options.view.names))
     }
 }
 
-/// Returns the steps from `root` to the file that `key` has in a key tree, or would get.
+/// Returns the steps from `root` to the file that `key` has in a key tree, or would get. The file
+/// is named `p`, or `p%` if a directory `p` exists.
 ///
 /// # Errors
 /// Damage on the way.
 pub fn steps_to(tree: Merged<'_>, root: Ino, key: &[u8]) -> Result<Vec<Vec<u8>>> {
     let style = tree.base.view().names;
-    let alone = step::to_key(key, KeyKind::Leaf, style);
-    if walk(tree, root, &alone)?.is_some() {
-        return Ok(alone);
+    let leaf_steps = step::to_key(key, KeyKind::Leaf, style);
+    if walk(tree, root, &leaf_steps)?.is_some() {
+        return Ok(leaf_steps);
     }
-    let beside = step::to_key(key, KeyKind::Prefix, style);
-    let mut directory = alone.clone();
-    if let Some(last) = directory.last_mut() {
+    let prefix_steps = step::to_key(key, KeyKind::Prefix, style);
+    let mut directory_steps = leaf_steps.clone();
+    if let Some(last) = directory_steps.last_mut() {
         last.push(b'/');
     }
-    if walk(tree, root, &directory)?.is_some() || walk(tree, root, &beside)?.is_some() {
-        return Ok(beside);
+    if walk(tree, root, &directory_steps)?.is_some() || walk(tree, root, &prefix_steps)?.is_some() {
+        return Ok(prefix_steps);
     }
-    Ok(alone)
+    Ok(leaf_steps)
 }
 
 /// Follows `steps` from `root`. Returns `None` if one of them is missing.

@@ -1,8 +1,8 @@
 //! Decides which changes of a journal's net result are recovered.
 //!
-//! [`three_way::decide`] judges each place by itself. A skipped change then takes others with it,
-//! to keep this invariant: a value of the database disappears only if it is the value that the user
-//! has deleted or overwritten, and no move or copy of it is skipped.
+//! [`three_way::decide`] judges each place by itself. The changes that depend on a skipped change
+//! are then skipped too. This keeps an invariant: a value of the database disappears only if the
+//! user has deleted or overwritten that same value, and no move or copy of it is skipped.
 
 use super::content;
 use super::database::{Database, StoredBucket};
@@ -61,16 +61,16 @@ pub struct Merge<'m, 'a> {
     pub net: &'m NetResult<'a>,
     /// The database as it is now (theirs).
     pub database: Database<'m>,
-    /// The decision for each slot.
-    pub verdicts: Vec<MergeDecision>,
+    /// The decision for each slot, indexed by [`SlotId`].
+    pub decisions: Vec<MergeDecision>,
     /// The buckets in which no change is recovered.
-    pub blocked: HashSet<NodeId>,
+    pub blocked_buckets: HashSet<NodeId>,
     /// True if the database is known to be the base.
-    is_base: bool,
+    database_is_base: bool,
     /// The recovered changes by the content that they destroy. Built when a write is skipped.
     originals: Option<HashMap<Fingerprint, Vec<SlotId>>>,
-    /// The files whose originals are already kept.
-    copies: HashSet<NodeId>,
+    /// The files that [`keep_originals`](Self::keep_originals) has already examined.
+    handled_copies: HashSet<NodeId>,
     /// The skipped slots whose dependents are not skipped yet.
     todo: Vec<SlotId>,
 }
@@ -79,23 +79,25 @@ impl<'m, 'a> Merge<'m, 'a> {
     /// Merges `net` with the database of `vfs`.
     pub fn new(vfs: &'m Vfs, net: &'m NetResult<'a>, base: JournalBase) -> Merge<'m, 'a> {
         // A journal of format 1 has no fingerprints. Only the meta page vouches for its base.
-        let is_base = base == JournalBase::Same && net.nodes.iter().all(|node| node.mark.is_none());
+        let database_is_base =
+            base == JournalBase::Same && net.nodes.iter().all(|node| node.mark.is_none());
         let mut merge = Merge {
             vfs,
             net,
             database: Database::new(vfs, net),
-            verdicts: vec![MergeDecision::Unchanged; net.slots.len()],
-            blocked: HashSet::new(),
-            is_base,
+            decisions: vec![MergeDecision::Unchanged; net.slots.len()],
+            blocked_buckets: HashSet::new(),
+            database_is_base,
             originals: None,
-            copies: HashSet::new(),
+            handled_copies: HashSet::new(),
             todo: Vec::new(),
         };
-        let removed = (0..net.slots.len()).filter(|&at| net.is_removed_bucket(net.slots[at].dir));
-        let slots = net.top_down.iter().copied().chain(removed);
+        let slots_in_removed_buckets =
+            (0..net.slots.len()).filter(|&at| net.is_removed_bucket(net.slots[at].dir));
+        let slots = net.top_down.iter().copied().chain(slots_in_removed_buckets);
         for slot in slots.filter(|&slot| net.is_changed(slot)) {
-            merge.verdicts[slot] = merge.decide(slot).unwrap_or_else(MergeDecision::Skip);
-            if matches!(merge.verdicts[slot], MergeDecision::Skip(_)) {
+            merge.decisions[slot] = merge.decide(slot).unwrap_or_else(MergeDecision::Skip);
+            if matches!(merge.decisions[slot], MergeDecision::Skip(_)) {
                 merge.todo.push(slot);
             }
         }
@@ -111,17 +113,17 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Lists the skipped changes. A move is listed once, at its destination.
     pub fn skipped(&self) -> Vec<Skipped> {
-        let slots = 0..self.verdicts.len();
+        let slots = 0..self.decisions.len();
         slots.filter_map(|at| self.skipped_at(at)).collect()
     }
 
     /// Describes the change at `at`, if it is skipped and is not the source of a skipped move.
     fn skipped_at(&self, at: SlotId) -> Option<Skipped> {
-        let MergeDecision::Skip(reason) = &self.verdicts[at] else {
+        let MergeDecision::Skip(reason) = &self.decisions[at] else {
             return None;
         };
         let net = self.net;
-        let is_skipped = |slot: SlotId| matches!(self.verdicts[slot], MergeDecision::Skip(_));
+        let is_skipped = |slot: SlotId| matches!(self.decisions[slot], MergeDecision::Skip(_));
         let slot = &net.slots[at];
         let node = slot.after.or(slot.before)?;
         let is_key = net.nodes[node].kind == NodeKind::File;
@@ -145,7 +147,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         let slots = self.net.top_down.iter().copied();
         let moved = slots.filter(|&at| {
             let is_bucket = self.net.moved_from(at).is_some() && self.file_at(at).is_none();
-            is_bucket && self.verdicts[at] == MergeDecision::Recover
+            is_bucket && self.decisions[at] == MergeDecision::Recover
         });
         moved.map(|at| self.database.path(at)).collect()
     }
@@ -176,6 +178,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         Ok(match outcome {
             MergeOutcome::Ours => MergeDecision::Recover,
             MergeOutcome::Theirs => {
+                // Both sides have created the bucket. The user's entries go into the existing one.
                 if let (UserEdit::CreateBucket, Some(node), Some(ino)) =
                     (edit, slot.after, their_ino)
                 {
@@ -192,13 +195,13 @@ impl<'m, 'a> Merge<'m, 'a> {
     /// Returns the most specific reason for a conflict.
     fn conflict_reason(&self, at: SlotId, change: MergeChange, conflict: Conflict) -> SkipReason {
         let net = self.net;
-        let compared = match conflict {
+        let compared_node = match conflict {
             Conflict::BothChanged => net.slots[at].before,
             Conflict::SourceChanged => net.slots[at].after,
             Conflict::BucketGone => None,
         };
         let is_bucket = change.theirs == Some(NodeKind::Directory);
-        match compared.map(|node| (node, &net.nodes[node])) {
+        match compared_node.map(|node| (node, &net.nodes[node])) {
             Some((id, _)) if is_bucket && net.is_removed_bucket(id) => SkipReason::NotEmpty,
             Some((_, node)) if node.kind == NodeKind::File && node.mark.is_none() => {
                 SkipReason::Unproved
@@ -211,7 +214,7 @@ impl<'m, 'a> Merge<'m, 'a> {
     /// compared at their own places. A bucket that is moved takes all new keys along.
     fn is_base_at(&self, at: SlotId) -> Result<bool, SkipReason> {
         let theirs = self.database.entry(at)?;
-        if self.is_base {
+        if self.database_is_base {
             return Ok(true);
         }
         let (before, theirs) = match (self.net.slots[at].before, theirs) {
@@ -227,6 +230,7 @@ impl<'m, 'a> Merge<'m, 'a> {
                 node.mark.is_some() && node.mark == stored_value(theirs).map(journal::mark)
             }
             NodeKind::Directory => {
+                // A bucket that the user has removed must not have gained keys.
                 node.place.is_some() || self.database.has_only_known_keys(before)?
             }
         })
@@ -304,13 +308,13 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Skips a recovered change, and queues it for [`skip_dependents`](Self::skip_dependents).
     fn skip_later(&mut self, slot: SlotId, reason: SkipReason) {
-        if self.verdicts[slot] == MergeDecision::Recover {
-            self.verdicts[slot] = MergeDecision::Skip(reason);
+        if self.decisions[slot] == MergeDecision::Recover {
+            self.decisions[slot] = MergeDecision::Skip(reason);
             self.todo.push(slot);
         }
     }
 
-    /// Skips all changes that depend on those in `todo`. Each slot gets there at most once.
+    /// Skips all changes that depend on those in `todo`. A slot is queued at most once.
     fn skip_dependents(&mut self) {
         let net = self.net;
         while let Some(at) = self.todo.pop() {
@@ -320,12 +324,13 @@ impl<'m, 'a> Merge<'m, 'a> {
             }
             if let Some(after) = slot.after {
                 self.block_subtree(after);
-                // The old bucket keeps its keys, since its replacement does not come.
+                // The replacement of the old bucket is skipped, so that bucket keeps its keys.
                 if let Some(old) = slot.before.filter(|&old| net.is_removed_bucket(old)) {
                     self.block_subtree(old);
                 }
                 self.keep_originals(at);
             }
+            // The entry stays in the database, so its bucket cannot be removed.
             if net.is_removed_bucket(slot.dir)
                 && let Some(bucket) = net.nodes[slot.dir].origin
                 && !matches!(self.database.entry(at), Ok(None))
@@ -340,7 +345,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         let net = self.net;
         let mut nodes = vec![node];
         while let Some(node) = nodes.pop() {
-            if net.nodes[node].kind == NodeKind::File || !self.blocked.insert(node) {
+            if net.nodes[node].kind == NodeKind::File || !self.blocked_buckets.insert(node) {
                 continue;
             }
             for &at in net.nodes[node].slots.values() {
@@ -364,30 +369,32 @@ impl<'m, 'a> Merge<'m, 'a> {
         let net = self.net;
         let dir = self.directory_of(at);
         let slot = &net.slots[at];
-        let mut contents = Vec::new();
+        let mut fingerprints = Vec::new();
         for &node in &slot.history {
-            if net.nodes[node].kind == NodeKind::Directory || !self.copies.insert(node) {
+            if net.nodes[node].kind == NodeKind::Directory || !self.handled_copies.insert(node) {
                 continue;
             }
-            // The copy of a value that came back to its own place endangers no other value.
+            // Content that equals this key's own old value is not a copy of another key.
             let mut note = |content: &[u8]| {
                 if !self.is_base_content(at, content) {
-                    contents.push(Fingerprint::of(&slot.key, content));
+                    fingerprints.push(Fingerprint::of(&slot.key, content));
                 }
             };
-            if let Some(last) = content::rebuild(self.vfs, dir, &net.nodes[node], None, &mut note) {
-                note(&last);
+            if let Some(final_content) =
+                content::rebuild(self.vfs, dir, &net.nodes[node], None, &mut note)
+            {
+                note(&final_content);
             }
         }
-        if contents.is_empty() {
+        if fingerprints.is_empty() {
             return;
         }
         let mut originals = self
             .originals
             .take()
             .unwrap_or_else(|| self.index_originals());
-        for content in &contents {
-            for original in originals.remove(content).unwrap_or_default() {
+        for fingerprint in &fingerprints {
+            for original in originals.remove(fingerprint).unwrap_or_default() {
                 self.skip_later(original, SkipReason::CopySkipped);
             }
         }
@@ -404,7 +411,7 @@ impl<'m, 'a> Merge<'m, 'a> {
                 .before
                 .is_some_and(|node| !net.nodes[node].edits.is_empty());
             let survives = net.moved_to(at).is_some() && !is_edited;
-            if self.verdicts[at] != MergeDecision::Recover
+            if self.decisions[at] != MergeDecision::Recover
                 || survives
                 || self.is_ours(at) == Some(true)
             {
@@ -416,17 +423,19 @@ impl<'m, 'a> Merge<'m, 'a> {
             let dir = self.directory_of(at);
             let shown = self.vfs.form(dir).shown(value);
             let mut note = |content: &[u8]| {
-                let content = Fingerprint::of(&slot.key, content);
-                originals.entry(content).or_default().push(at);
+                let fingerprint = Fingerprint::of(&slot.key, content);
+                originals.entry(fingerprint).or_default().push(at);
             };
             note(&shown);
             // A file that is still in the result needs no copy.
-            let is_gone = |node: &&NodeId| net.nodes[**node].place.is_none();
-            for &node in slot.history.iter().filter(is_gone).collect::<HashSet<_>>() {
+            let is_removed = |node: &&NodeId| net.nodes[**node].place.is_none();
+            let removed_nodes: HashSet<_> = slot.history.iter().filter(is_removed).collect();
+            for &node in removed_nodes {
                 let base = (slot.before == Some(node)).then_some(&*shown);
-                let last = content::rebuild(self.vfs, dir, &net.nodes[node], base, &mut |_| {});
-                if let Some(last) = last {
-                    note(&last);
+                let final_content =
+                    content::rebuild(self.vfs, dir, &net.nodes[node], base, &mut |_| {});
+                if let Some(final_content) = final_content {
+                    note(&final_content);
                 }
             }
         }

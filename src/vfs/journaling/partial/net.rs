@@ -10,7 +10,7 @@ use crate::overlay::NodeKind;
 use std::collections::{BTreeMap, HashMap};
 use std::mem;
 
-/// An index into [`NetResult::nodes`]. A node of the base has a higher one than its bucket.
+/// An index into [`NetResult::nodes`]. A node of the base has a higher index than its bucket.
 pub type NodeId = usize;
 /// An index into [`NetResult::slots`].
 pub type SlotId = usize;
@@ -32,7 +32,8 @@ pub struct NetNode<'a> {
     pub edits: Vec<Op<'a>>,
     /// The new sequence of a bucket, or the lease of a key in a key tree.
     pub sequence: Option<u64>,
-    /// The replaced files of a key tree. A file without a lease inherits the first of theirs.
+    /// The files of a key tree that this file has replaced. If it has no lease, it inherits the
+    /// first lease among them.
     pub lease_donors: Vec<NodeId>,
     /// The touched places of a bucket.
     pub slots: BTreeMap<Vec<u8>, SlotId>,
@@ -53,7 +54,7 @@ pub struct Slot {
 }
 
 /// A directory that has a number in the journal.
-enum Numbered {
+enum NumberedDir {
     Bucket(NodeId),
     InTree { prefix: Vec<u8>, level: Level },
 }
@@ -69,30 +70,30 @@ pub struct NetResult<'a> {
     /// The root of the key tree.
     pub tree: Option<NodeId>,
     /// The number of operations that contradict the ones before them.
-    pub invalid: u64,
+    pub invalid_ops: u64,
     /// The untouched places to which a bucket was renamed. A journal does not record whether that
     /// has replaced an empty bucket of the base.
     pub maybe_replaced: Vec<SlotId>,
-    numbered: HashMap<u64, Numbered>,
+    dirs_by_number: HashMap<u64, NumberedDir>,
 }
 
 impl<'a> NetResult<'a> {
-    /// Reduces the operations of `journal`. `tree` is the name of the database's key tree.
+    /// Reduces the operations of `journal`. `tree_name` is the name of the database's key tree.
     /// [`finish`](Self::finish) completes the result.
-    pub fn from_journal(journal: Reader<'a>, tree: Option<&[u8]>) -> NetResult<'a> {
+    pub fn from_journal(journal: Reader<'a>, tree_name: Option<&[u8]>) -> NetResult<'a> {
         let mut net = NetResult {
             nodes: Vec::new(),
             slots: Vec::new(),
             top_down: Vec::new(),
             tree: None,
-            invalid: 0,
+            invalid_ops: 0,
             maybe_replaced: Vec::new(),
-            numbered: HashMap::from([(journal::ROOT, Numbered::Bucket(ROOT))]),
+            dirs_by_number: HashMap::from([(journal::ROOT, NumberedDir::Bucket(ROOT))]),
         };
         net.add_node(NodeKind::Directory, None);
         for op in journal {
-            if net.apply(op, tree).is_none() {
-                net.invalid += 1;
+            if net.apply(op, tree_name).is_none() {
+                net.invalid_ops += 1;
             }
         }
         net
@@ -132,12 +133,13 @@ impl<'a> NetResult<'a> {
     }
 
     /// Applies one operation. Returns `None` if it contradicts the ones before it.
-    fn apply(&mut self, op: Op<'a>, tree: Option<&[u8]>) -> Option<()> {
+    fn apply(&mut self, op: Op<'a>, tree_name: Option<&[u8]>) -> Option<()> {
         match &op {
             Op::Directory { at, number } => {
-                let numbered = self.resolve_directory(at, tree)?;
-                self.numbered.insert(*number, numbered);
+                let dir = self.resolve_directory(at, tree_name)?;
+                self.dirs_by_number.insert(*number, dir);
             }
+            // The directories of a key tree are not stored.
             Op::Mkdir { at } | Op::Rmdir { at } if self.is_in_key_tree(at) => {}
             Op::Create { at } => self.create(at, NodeKind::File)?,
             Op::Mkdir { at } => self.create(at, NodeKind::Directory)?,
@@ -149,8 +151,8 @@ impl<'a> NetResult<'a> {
                 self.slots[slot].after = None;
             }
             Op::Rename { from, to, exchange } => {
-                let (from, moved) = self.resolve_entry(from)?;
-                let other = if *exchange {
+                let (from, moved_node) = self.resolve_entry(from)?;
+                let exchanged_node = if *exchange {
                     let (_, node) = self.resolve_entry(to)?;
                     Some(node)
                 } else {
@@ -158,14 +160,14 @@ impl<'a> NetResult<'a> {
                 };
                 let to = self.resolve_slot(to)?;
                 if !exchange && from != to {
-                    self.inherit_lease(moved, to);
-                    let is_bucket = self.nodes[moved].kind == NodeKind::Directory;
+                    self.inherit_lease(moved_node, to);
+                    let is_bucket = self.nodes[moved_node].kind == NodeKind::Directory;
                     if is_bucket && self.slots[to].history.is_empty() {
                         self.maybe_replaced.push(to);
                     }
                 }
-                self.set_entry(from, other);
-                self.set_entry(to, Some(moved));
+                self.set_entry(from, exchanged_node);
+                self.set_entry(to, Some(moved_node));
             }
             Op::Write { at, .. } | Op::Resize { at, .. } => self.resolve_file(at)?.edits.push(op),
             Op::Sequence { at, sequence } => {
@@ -182,33 +184,40 @@ impl<'a> NetResult<'a> {
     }
 
     /// Resolves the directory at `at`, which an operation gives a number.
-    fn resolve_directory(&mut self, at: &DirKey<'_>, tree: Option<&[u8]>) -> Option<Numbered> {
-        if let Numbered::InTree { prefix, level } = self.numbered.get(&at.dir)? {
-            return Some(Numbered::InTree {
+    fn resolve_directory(
+        &mut self,
+        at: &DirKey<'_>,
+        tree_name: Option<&[u8]>,
+    ) -> Option<NumberedDir> {
+        if let NumberedDir::InTree { prefix, level } = self.dirs_by_number.get(&at.dir)? {
+            return Some(NumberedDir::InTree {
                 prefix: step::target(prefix, &at.key, *level)?.key,
                 level: level.after(&at.key),
             });
         }
         let (_, node) = self.resolve_entry(at)?;
-        if at.dir == journal::ROOT && tree == Some(&*at.key) {
+        if at.dir == journal::ROOT && tree_name == Some(&*at.key) {
             self.tree = Some(node);
-            return Some(Numbered::InTree {
+            return Some(NumberedDir::InTree {
                 prefix: Vec::new(),
                 level: Level::Root,
             });
         }
-        Some(Numbered::Bucket(node))
+        Some(NumberedDir::Bucket(node))
     }
 
     fn is_in_key_tree(&self, at: &DirKey<'_>) -> bool {
-        matches!(self.numbered.get(&at.dir), Some(Numbered::InTree { .. }))
+        matches!(
+            self.dirs_by_number.get(&at.dir),
+            Some(NumberedDir::InTree { .. })
+        )
     }
 
     /// Returns the slot of `at`. Both names of a key in a key tree (`p`, `p%`) have the same one.
     fn resolve_slot(&mut self, at: &DirKey<'_>) -> Option<SlotId> {
-        let (dir, key) = match self.numbered.get(&at.dir)? {
-            Numbered::Bucket(dir) => (*dir, at.key.to_vec()),
-            Numbered::InTree { prefix, level } => {
+        let (dir, key) = match self.dirs_by_number.get(&at.dir)? {
+            NumberedDir::Bucket(dir) => (*dir, at.key.to_vec()),
+            NumberedDir::InTree { prefix, level } => {
                 let target = step::target(prefix, &at.key, *level)?;
                 if target.is_directory {
                     return None;
@@ -249,7 +258,7 @@ impl<'a> NetResult<'a> {
         self.slots[slot].after.map(|node| (slot, node))
     }
 
-    /// Returns the node at `at`, which the operation shows to be a key.
+    /// Returns the node at `at` for an operation that applies only to files, and marks it as one.
     fn resolve_file(&mut self, at: &DirKey<'_>) -> Option<&mut NetNode<'a>> {
         let (_, node) = self.resolve_entry(at)?;
         let node = &mut self.nodes[node];
@@ -276,12 +285,12 @@ impl<'a> NetResult<'a> {
         };
         let replaced = &mut self.nodes[old];
         let may_have_lease = replaced.origin.is_some() || replaced.sequence.is_some();
-        let earlier = mem::take(&mut replaced.lease_donors);
+        let earlier_donors = mem::take(&mut replaced.lease_donors);
         let donors = &mut self.nodes[node].lease_donors;
         if may_have_lease {
             donors.push(old);
         }
-        donors.extend(earlier);
+        donors.extend(earlier_donors);
     }
 
     fn add_node(&mut self, kind: NodeKind, origin: Option<SlotId>) -> NodeId {
@@ -346,14 +355,14 @@ impl<'a> NetResult<'a> {
     /// Moves the entries of the new bucket `from` to the emptied bucket `to`.
     fn move_entries(&mut self, from: NodeId, to: NodeId) {
         for (key, slot) in mem::take(&mut self.nodes[from].slots) {
-            let joined = *self.nodes[to].slots.entry(key).or_insert(slot);
+            let joined_slot = *self.nodes[to].slots.entry(key).or_insert(slot);
             let after = self.slots[slot].after.take();
             let history = mem::take(&mut self.slots[slot].history);
-            self.slots[joined].dir = to;
-            self.slots[joined].after = after;
-            self.slots[joined].history.extend(history);
+            self.slots[joined_slot].dir = to;
+            self.slots[joined_slot].after = after;
+            self.slots[joined_slot].history.extend(history);
             if let Some(node) = after {
-                self.nodes[node].place = Some(joined);
+                self.nodes[node].place = Some(joined_slot);
             }
         }
     }

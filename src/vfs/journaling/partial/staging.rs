@@ -20,10 +20,10 @@ use std::collections::{BTreeSet, HashMap};
 /// The outcome of staging the recovered changes.
 #[derive(Default)]
 pub struct Trial<'a> {
-    /// The records that were replayed. They are valid only if nothing was `refused`.
+    /// The records that were replayed. They are valid only if no change was refused.
     pub records: Vec<Vec<Op<'a>>>,
     /// The changes that the file system has refused.
-    pub refused: Vec<(SlotId, SkipReason)>,
+    pub refused_changes: Vec<(SlotId, SkipReason)>,
     /// The sequences that were not set. No other change depends on a sequence.
     pub skipped_sequences: Vec<Skipped>,
 }
@@ -35,15 +35,15 @@ struct Staging<'m, 'a> {
     trial: Trial<'a>,
     replayed: ReplayedJournal,
     /// The number of each directory in the new journal.
-    numbers: HashMap<Ino, u64>,
+    dir_numbers: HashMap<Ino, u64>,
     /// The buckets that were created.
-    created: HashMap<NodeId, Ino>,
+    created_buckets: HashMap<NodeId, Ino>,
     /// The temporary place of each moved node.
-    parked: HashMap<NodeId, DirKey<'a>>,
+    temporary_places: HashMap<NodeId, DirKey<'a>>,
     /// The temporary bucket for moved entries of buckets.
-    parking: Option<DirKey<'a>>,
+    temporary_bucket: Option<DirKey<'a>>,
     /// The directories of a key tree that have lost a file.
-    vacated: BTreeSet<Ino>,
+    vacated_dirs: BTreeSet<Ino>,
 }
 
 /// Stages the changes that `merge` recovers in `vfs`, which has nothing staged.
@@ -53,26 +53,26 @@ pub fn stage<'m, 'a>(vfs: &'m Vfs, merge: &'m Merge<'m, 'a>) -> Trial<'a> {
         merge,
         trial: Trial::default(),
         replayed: ReplayedJournal::default(),
-        numbers: HashMap::from([(Ino::ROOT, journal::ROOT)]),
-        created: HashMap::new(),
-        parked: HashMap::new(),
-        parking: None,
-        vacated: BTreeSet::new(),
+        dir_numbers: HashMap::from([(Ino::ROOT, journal::ROOT)]),
+        created_buckets: HashMap::new(),
+        temporary_places: HashMap::new(),
+        temporary_bucket: None,
+        vacated_dirs: BTreeSet::new(),
     };
     let net = merge.net;
-    let is_recovered = |slot: &SlotId| merge.verdicts[*slot] == MergeDecision::Recover;
+    let is_recovered = |slot: &SlotId| merge.decisions[*slot] == MergeDecision::Recover;
     // A node of the base has a higher index than its bucket, so the reverse order is bottom-up.
     let origins = net.nodes.iter().rev().filter_map(|node| node.origin);
     for slot in origins.filter(is_recovered) {
         if let Err(e) = staging.vacate(slot) {
-            staging.trial.refused.push((slot, e.into()));
+            staging.trial.refused_changes.push((slot, e.into()));
         }
     }
     for slot in net.top_down.iter().copied() {
         if is_recovered(&slot)
             && let Err(e) = staging.fill(slot)
         {
-            staging.trial.refused.push((slot, e.into()));
+            staging.trial.refused_changes.push((slot, e.into()));
         }
         staging.merge_sequence(slot);
     }
@@ -81,7 +81,8 @@ pub fn stage<'m, 'a>(vfs: &'m Vfs, merge: &'m Merge<'m, 'a>) -> Trial<'a> {
 }
 
 impl<'a> Staging<'_, 'a> {
-    /// Removes or parks the old entry at `slot`, unless it is edited in place.
+    /// Removes the old entry at `slot`, or gives it a temporary name if it is moved. An entry that
+    /// is edited in place stays.
     fn vacate(&mut self, slot: SlotId) -> Result<()> {
         let net = self.merge.net;
         let before = net.slots[slot].before;
@@ -95,15 +96,15 @@ impl<'a> Staging<'_, 'a> {
         let at = self.place_of_slot(slot)?;
         let dir = self.replayed.dir(&at)?;
         if dir.is_in_key_tree() {
-            self.vacated.insert(dir);
+            self.vacated_dirs.insert(dir);
         }
-        let destination = net.moved_to(slot).map(|to| &self.merge.verdicts[to]);
-        if destination != Some(&MergeDecision::Recover) {
+        let destination_decision = net.moved_to(slot).map(|to| &self.merge.decisions[to]);
+        if destination_decision != Some(&MergeDecision::Recover) {
             return self.remove(at);
         }
-        let to = self.parking_place(node)?;
+        let to = self.temporary_place(node)?;
         self.rename(at, to.clone())?;
-        self.parked.insert(node, to);
+        self.temporary_places.insert(node, to);
         Ok(())
     }
 
@@ -116,15 +117,15 @@ impl<'a> Staging<'_, 'a> {
         let node = &net.nodes[id];
         let at = self.place_of_slot(slot)?;
         if net.moved_from(slot).is_some() {
-            let from = self.parked.remove(&id).ok_or(Error::NotFound)?;
+            let from = self.temporary_places.remove(&id).ok_or(Error::NotFound)?;
             self.rename(from, at.clone())?;
         } else if node.origin.is_none() {
             // A journal of format 1 does not record that a rename has replaced an entry.
             self.remove(at.clone())?;
             if node.kind == NodeKind::Directory {
                 self.replay_and_record(Op::Mkdir { at: at.clone() })?;
-                let made = self.vfs.align_and_find(&at, &self.replayed)?;
-                self.created.insert(id, made);
+                let ino = self.vfs.align_and_find(&at, &self.replayed)?;
+                self.created_buckets.insert(id, ino);
             } else {
                 self.replay_and_record(Op::Create { at: at.clone() })?;
             }
@@ -166,7 +167,7 @@ impl<'a> Staging<'_, 'a> {
         node: NodeId,
         sequence: u64,
     ) -> Result<(), SkipReason> {
-        if self.merge.blocked.contains(&node) {
+        if self.merge.blocked_buckets.contains(&node) {
             return Err(SkipReason::InSkippedBucket);
         }
         match &self.merge.database.buckets[node] {
@@ -181,8 +182,8 @@ impl<'a> Staging<'_, 'a> {
             theirs: Some(NodeKind::Directory),
             is_bucket_gone: false,
         };
-        // A journal does not record the old sequence. A higher one overwrites nothing, whereas a
-        // lower one would make the application hand out IDs again.
+        // A journal does not record the old sequence, so any lower sequence counts as the base.
+        // Raising a sequence loses nothing. Lowering it would make the application reuse IDs.
         let outcome = three_way::decide(change, |comparison| {
             Ok::<_, SkipReason>(match comparison {
                 MergeFact::TheirsIsBase => theirs < sequence,
@@ -203,25 +204,25 @@ impl<'a> Staging<'_, 'a> {
 
     /// Removes the temporary bucket, and the directories of a key tree that have become empty.
     fn clean_up(&mut self) {
-        if let Some(at) = self.parking.take() {
+        if let Some(at) = self.temporary_bucket.take() {
             // The bucket is empty unless a change was refused, and then this trial is void.
             let _ = self.replay_and_record(Op::Rmdir { at });
         }
-        while let Some(dir) = self.vacated.pop_first() {
+        while let Some(dir) = self.vacated_dirs.pop_first() {
             if dir.tree().is_none()
                 && !self.vfs.read_staged().is_removed(dir)
                 && let Ok((parent, key)) = self.parent_of(dir)
                 && let Ok(at) = self.dir_key(parent, key)
                 && self.replay_and_record(Op::Rmdir { at }).is_ok()
             {
-                self.vacated.insert(parent);
+                self.vacated_dirs.insert(parent);
             }
         }
     }
 
     /// Returns the temporary place for the moved `node`: in the root of its key tree, which it
     /// cannot leave, or else in a new bucket.
-    fn parking_place(&mut self, node: NodeId) -> Result<DirKey<'a>> {
+    fn temporary_place(&mut self, node: NodeId) -> Result<DirKey<'a>> {
         let net = self.merge.net;
         let dir = net.nodes[node].origin.map(|slot| net.slots[slot].dir);
         if let Some(tree) = net.tree
@@ -229,16 +230,16 @@ impl<'a> Staging<'_, 'a> {
         {
             return self.unused_place(tree, format!("/boltfs-recovery-{node}"));
         }
-        let parking = match self.parking.clone() {
-            Some(parking) => parking,
+        let temporary_bucket = match self.temporary_bucket.clone() {
+            Some(temporary_bucket) => temporary_bucket,
             None => {
                 let at = self.unused_place(ROOT, "boltfs-recovery".to_owned())?;
                 self.replay_and_record(Op::Mkdir { at: at.clone() })?;
-                self.parking.insert(at).clone()
+                self.temporary_bucket.insert(at).clone()
             }
         };
-        let parking = self.vfs.align_and_find(&parking, &self.replayed)?;
-        self.dir_key(parking, node.to_string().into_bytes())
+        let bucket_ino = self.vfs.align_and_find(&temporary_bucket, &self.replayed)?;
+        self.dir_key(bucket_ino, node.to_string().into_bytes())
     }
 
     /// Returns a place in `dir` that neither the database nor the journal uses.
@@ -258,7 +259,11 @@ impl<'a> Staging<'_, 'a> {
     fn directory(&self, node: NodeId) -> Result<Ino> {
         match self.merge.database.buckets[node] {
             StoredBucket::At(ino) => Ok(ino),
-            _ => self.created.get(&node).copied().ok_or(Error::NotFound),
+            _ => self
+                .created_buckets
+                .get(&node)
+                .copied()
+                .ok_or(Error::NotFound),
         }
     }
 
@@ -286,7 +291,7 @@ impl<'a> Staging<'_, 'a> {
         let mut unnumbered = Vec::new();
         let mut ino = dir;
         let mut number = loop {
-            if let Some(&number) = self.numbers.get(&ino) {
+            if let Some(&number) = self.dir_numbers.get(&ino) {
                 break number;
             }
             let (parent, key) = self.parent_of(ino)?;
@@ -295,9 +300,10 @@ impl<'a> Staging<'_, 'a> {
         };
         for (ino, key) in unnumbered.into_iter().rev() {
             let at = DirKey { dir: number, key };
-            number = self.numbers.len() as u64;
+            // Numbers are consecutive, and the map includes the root with the number 0.
+            number = self.dir_numbers.len() as u64;
             self.replay_and_record(Op::Directory { at, number })?;
-            self.numbers.insert(ino, number);
+            self.dir_numbers.insert(ino, number);
         }
         let key = Cow::Owned(key);
         Ok(DirKey { dir: number, key })

@@ -53,14 +53,14 @@ impl Vfs {
     }
 
     /// Lists one bucket of each of two file systems, in key order, and leaves out the keys whose
-    /// stored values are equal in both. Nested buckets are always listed. `compared` is called with
-    /// the stored size in bytes of each entry of the second bucket.
+    /// stored values are equal in both. Nested buckets are always listed. `on_progress` is called
+    /// with the stored size in bytes of each entry of the second bucket.
     ///
     /// Returns `None` if the buckets have to be listed with [`readdir`](Self::readdir): one of them
     /// is a root, is in a key tree, has staged edits, or is damaged.
     pub fn list_unequal(
         pair: [(&Vfs, Ino); 2],
-        compared: &mut dyn FnMut(u64),
+        on_progress: &mut dyn FnMut(u64),
     ) -> Option<[Vec<NamedAttr>; 2]> {
         let [(old, old_ino), (new, new_ino)] = pair;
         let losses = || pair.map(|(vfs, _)| vfs.snapshot().map().losses());
@@ -80,8 +80,8 @@ impl Vfs {
         let mut new_elements = new_dir.bucket.iter();
         let mut old_next = old_elements.next().transpose().ok()?;
         let mut new_next = new_elements.next().transpose().ok()?;
-        let mut in_old = Vec::new();
-        let mut in_new = Vec::new();
+        let mut old_entries = Vec::new();
+        let mut new_entries = Vec::new();
         loop {
             let (order, is_equal) = match (&old_next, &new_next) {
                 (None, None) => break,
@@ -98,7 +98,7 @@ impl Vfs {
             {
                 if !is_equal {
                     let ino = old_dir.ino(&element).ok()?;
-                    in_old.push(old.named_attr(old_ino, element.key, ino)?);
+                    old_entries.push(old.named_attr(old_ino, element.key, ino)?);
                 }
                 old_next = old_elements.next().transpose().ok()?;
             }
@@ -107,9 +107,9 @@ impl Vfs {
             {
                 if !is_equal {
                     let ino = new_dir.ino(&element).ok()?;
-                    in_new.push(new.named_attr(new_ino, element.key, ino)?);
+                    new_entries.push(new.named_attr(new_ino, element.key, ino)?);
                 }
-                compared((HEADER + element.key.len() + element.value.len()) as u64);
+                on_progress((HEADER + element.key.len() + element.value.len()) as u64);
                 new_next = new_elements.next().transpose().ok()?;
             }
         }
@@ -117,7 +117,7 @@ impl Vfs {
         let is_sound = !old_elements.is_disordered()
             && !new_elements.is_disordered()
             && losses() == losses_before;
-        is_sound.then_some([in_old, in_new])
+        is_sound.then_some([old_entries, new_entries])
     }
 
     /// Replaces `out` by the contents of the unedited files `inos`, one after the other. Returns
