@@ -7,26 +7,26 @@ use std::ops::Range;
 use rustix::fs::SeekFrom;
 use rustix::io::Errno;
 
-/// Returns the next range of `file` between `at` and `len` that is not a hole (`SEEK_DATA`).
+/// Returns the next range of `file` in `offset..limit` that is not a hole (`SEEK_DATA`).
 ///
 /// # Errors
 /// Any I/O error.
-pub fn next_data(file: &File, at: u64, len: u64) -> io::Result<Option<Range<u64>>> {
-    if at >= len {
+pub fn next_data(file: &File, offset: u64, limit: u64) -> io::Result<Option<Range<u64>>> {
+    if offset >= limit {
         return Ok(None);
     }
-    let start = match rustix::fs::seek(file, SeekFrom::Data(at)) {
+    let start = match rustix::fs::seek(file, SeekFrom::Data(offset)) {
         Ok(start) => start,
         // Nothing but a hole is left.
         Err(Errno::NXIO) => return Ok(None),
         // The file system does not report holes. A disk error shows up in the read.
-        Err(_) => return Ok(Some(at..len)),
+        Err(_) => return Ok(Some(offset..limit)),
     };
     let end = rustix::fs::seek(file, SeekFrom::Hole(start))?;
-    Ok((start < len).then_some(start..end.min(len)))
+    Ok((start < limit).then_some(start..end.min(limit)))
 }
 
-/// Copies the bytes from `start` to before `end` to the same place.
+/// Copies the bytes `start..end` of one file to the same offsets in the other.
 pub(super) fn copy_range(mut from: &File, mut to: &File, start: u64, end: u64) -> io::Result<()> {
     from.seek(io::SeekFrom::Start(start))?;
     to.seek(io::SeekFrom::Start(start))?;

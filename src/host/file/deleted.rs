@@ -70,18 +70,21 @@ impl Place {
         })
     }
 
-    /// Returns the path at which the process `pid` sees `existing`, if its `database` lies at this
-    /// place. A container can have the directory at another path, or another directory at this one.
-    fn seen_by<'d>(&self, pid: u32, database: &'d Path) -> Option<&'d Path> {
-        let own = fs::metadata(&self.existing).ok()?;
-        let is_same = |path: &Path| match fs::metadata(procfs::path_in_root(pid, path)) {
-            Ok(theirs) if (theirs.dev(), theirs.ino()) == (own.dev(), own.ino()) => true,
+    /// Translates `existing` into the mount namespace of the process `pid`. Returns `None` unless
+    /// `database`, a path in that namespace, is at or below this place.
+    ///
+    /// A container can mount the directory at another path, or another directory at the same path.
+    fn path_in_namespace<'d>(&self, pid: u32, database: &'d Path) -> Option<&'d Path> {
+        let ours = fs::metadata(&self.existing).ok()?;
+        let is_same_directory = |path: &Path| match fs::metadata(procfs::path_in_root(pid, path)) {
+            Ok(theirs) if (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()) => true,
             // The directory that is mounted into the container was deleted, and perhaps made anew.
             _ => path == self.existing && !self.is_reachable(pid, path),
         };
         database.ancestors().find(|&ancestor| {
             let below = database.strip_prefix(ancestor.join(&self.missing));
-            below.is_ok_and(|below| below.components().count() <= MAX_DEPTH) && is_same(ancestor)
+            below.is_ok_and(|below| below.components().count() <= MAX_DEPTH)
+                && is_same_directory(ancestor)
         })
     }
 
@@ -108,10 +111,10 @@ fn open_files(pid: u32) -> Vec<OpenFile> {
             continue;
         };
         let bytes = target.as_os_str().as_bytes();
-        let deleted = bytes.strip_suffix(b" (deleted)");
+        let former_path = bytes.strip_suffix(b" (deleted)");
         files.push(OpenFile {
-            path: OsStr::from_bytes(deleted.unwrap_or(bytes)).into(),
-            is_deleted: deleted.is_some(),
+            path: OsStr::from_bytes(former_path.unwrap_or(bytes)).into(),
+            is_deleted: former_path.is_some(),
             descriptor,
         });
     }
@@ -134,23 +137,25 @@ impl Rescue {
         if procfs::name(pid) == "boltfs" {
             return None;
         }
-        let open = open_files(pid);
-        let mut databases = open.iter().filter(|file| file.path.ends_with(DATABASE));
-        let (database, seen) = databases.find_map(|file| {
-            let seen = place.seen_by(pid, &file.path)?;
-            Some((&file.path, seen))
+        let their_files = open_files(pid);
+        let mut databases = their_files
+            .iter()
+            .filter(|file| file.path.ends_with(DATABASE));
+        let (database, their_directory) = databases.find_map(|file| {
+            let their_directory = place.path_in_namespace(pid, &file.path)?;
+            Some((&file.path, their_directory))
         })?;
-        let own_path = |theirs: &Path| match theirs.strip_prefix(seen) {
+        let to_our_path = |their_path: &Path| match their_path.strip_prefix(their_directory) {
             Ok(below) => place.existing.join(below).components().collect(),
-            Err(_) if procfs::shares_mounts(pid) => theirs.to_owned(),
-            Err(_) => procfs::path_in_root(pid, theirs),
+            Err(_) if procfs::shares_mounts(pid) => their_path.to_owned(),
+            Err(_) => procfs::path_in_root(pid, their_path),
         };
 
         let mut files = BTreeMap::new();
-        for file in &open {
+        for file in &their_files {
             let is_needed = file.path == *database || file.path.extension() == Some("wal".as_ref());
             if file.is_deleted && is_needed {
-                files.insert(own_path(&file.path), file.descriptor.clone());
+                files.insert(to_our_path(&file.path), file.descriptor.clone());
             }
         }
         if files.is_empty() {
@@ -158,14 +163,18 @@ impl Rescue {
         }
         Some(Rescue {
             pid,
-            database: own_path(database),
+            database: to_our_path(database),
             files,
         })
     }
 
     fn failure(&self) -> Failure {
         let has_database = self.files.contains_key(&self.database);
-        let segments = self.files.len() - usize::from(has_database);
+        let segments = self
+            .files
+            .keys()
+            .filter(|path| **path != self.database)
+            .count();
         let mut deleted = Vec::new();
         if has_database {
             deleted.push("the database".to_owned());
@@ -197,12 +206,12 @@ impl Rescue {
         let pid = self.pid;
         let mut steps = vec![format!("kill -STOP {pid}")];
         let parents = self.files.keys().flat_map(|path| path.ancestors().skip(1));
-        let missing: BTreeSet<_> = parents.filter(|parent| !parent.exists()).collect();
+        let missing_directories: BTreeSet<_> = parents.filter(|parent| !parent.exists()).collect();
         let owner = self.files.values().find_map(|file| fs::metadata(file).ok());
         if let Some(owner) = owner
-            && !missing.is_empty()
+            && !missing_directories.is_empty()
         {
-            let quoted: Vec<_> = missing
+            let quoted: Vec<_> = missing_directories
                 .iter()
                 .map(|path| path.maybe_quote().to_string())
                 .collect();

@@ -57,23 +57,30 @@ pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<()> {
         }
         let waited = start.elapsed();
         if waited >= timeout {
-            match grace_period(file) {
-                Some(grace) if waited < limit.max(grace) => limit = limit.max(grace),
-                _ => {
-                    // The holder may have released the lock while it was being examined.
-                    if matches!(file.try_lock(), Ok(true)) {
-                        return Ok(());
-                    }
-                    deleted::refuse(file.path())?;
-                    return Err(in_use_failure(file, timeout).with_kind(FailureKind::InUse));
-                }
+            // A grace period only extends the limit. Without one, the wait ends at once.
+            let Some(grace) = grace_period(file) else {
+                return try_last_time(file, timeout);
+            };
+            limit = limit.max(grace);
+            if waited >= limit {
+                return try_last_time(file, timeout);
             }
         }
         std::thread::sleep(RETRY_INTERVAL);
     }
 }
 
-/// The commands that hold a lock no longer than they need.
+/// Takes the lock if its holder has released it while it was being examined. Otherwise returns the
+/// failure that names the holder.
+fn try_last_time(file: &dyn Lockable, timeout: Duration) -> Result<()> {
+    if matches!(file.try_lock(), Ok(true)) {
+        return Ok(());
+    }
+    deleted::refuse(file.path())?;
+    Err(in_use_failure(file, timeout).with_kind(FailureKind::InUse))
+}
+
+/// The boltfs commands that usually hold a lock only briefly.
 const SHORT_COMMANDS: [&str; 10] = [
     "ls", "cat", "dump", "load", "put", "mv", "rm", "apply", "status", "diff",
 ];
@@ -81,22 +88,22 @@ const SHORT_COMMANDS: [&str; 10] = [
 /// Returns how long to wait for the lock on `file` without `--wait`; `None` if its holder may keep
 /// it indefinitely.
 fn grace_period(file: &dyn Lockable) -> Option<Duration> {
-    let (ending, mut others): (Vec<_>, Vec<_>) = locking_pids(file.file())
+    let (exiting_pids, mut running_pids): (Vec<_>, Vec<_>) = locking_pids(file.file())
         .into_iter()
         .partition(|&pid| procfs::is_ending(pid));
     // Checked last: a holder may have exited in the meantime.
-    others.retain(|&pid| procfs::is_alive(pid));
-    let is_short = |&pid: &u32| {
-        let word = procfs::argument(pid, 1).unwrap_or_default();
-        procfs::name(pid) == "boltfs" && SHORT_COMMANDS.contains(&&*word)
+    running_pids.retain(|&pid| procfs::is_alive(pid));
+    let is_short_command = |&pid: &u32| {
+        let subcommand = procfs::argument(pid, 1).unwrap_or_default();
+        procfs::name(pid) == "boltfs" && SHORT_COMMANDS.contains(&&*subcommand)
     };
-    if !others.iter().all(is_short) {
+    if !running_pids.iter().all(is_short_command) {
         return is_unmounted(file).then_some(Duration::from_secs(10));
     }
-    let seconds = if !ending.is_empty() {
+    let seconds = if !exiting_pids.is_empty() {
         // The kernel is still flushing the memory of a killed process.
         30
-    } else if !others.is_empty() {
+    } else if !running_pids.is_empty() {
         // A command that prints into `less` may take any time.
         10
     } else {
@@ -111,8 +118,8 @@ fn grace_period(file: &dyn Lockable) -> Option<Duration> {
 fn is_unmounted(file: &dyn Lockable) -> bool {
     let locked = LockedFile::identify(file);
     match timeout::within(SEARCH_TIMEOUT, move || find_owner(&locked)) {
-        Some(LockOwner::Held(held)) => {
-            !held.is_empty() && held.iter().all(|p| p.is_detached_daemon)
+        Some(LockOwner::Held(processes)) => {
+            !processes.is_empty() && processes.iter().all(|p| p.is_detached_daemon)
         }
         _ => false,
     }
@@ -169,7 +176,7 @@ fn in_use_failure(file: &dyn Lockable, waited: Duration) -> Failure {
         LockOwner::Held(processes) => processes,
     };
     // Rounded up: the caller has already spent a fraction of `--wait`.
-    let wait = match waited.as_millis().div_ceil(1000) {
+    let wait_note = match waited.as_millis().div_ceil(1000) {
         0 => "(--wait SECONDS waits for the lock.)".to_owned(),
         1 => "It still has the lock after 1 second.".to_owned(),
         n => format!("It still has the lock after {n} seconds."),
@@ -178,7 +185,7 @@ fn in_use_failure(file: &dyn Lockable, waited: Duration) -> Failure {
     if processes.iter().any(|process| process.is_detached_daemon) {
         let next = format!(
             "It was unmounted. Its daemon commits and exits as soon as no process uses the mount \
-             any more. {wait}"
+             any more. {wait_note}"
         );
         return Failure::new(what, next);
     }
@@ -187,9 +194,9 @@ fn in_use_failure(file: &dyn Lockable, waited: Duration) -> Failure {
         return Failure::new(what, next);
     }
     let next = if processes.iter().any(|process| process.name == "etcd") {
-        format!("Stop etcd first, or edit a copy: boltfs snapshot {shown} COPY. {wait}")
+        format!("Stop etcd first, or edit a copy: boltfs snapshot {shown} COPY. {wait_note}")
     } else {
-        format!("Stop that process first. {wait}")
+        format!("Stop that process first. {wait_note}")
     };
     let alternative = format!("To look meanwhile: boltfs -r --snapshot {shown} MOUNTPOINT");
     Failure::new(what, next).with_alternative(alternative)
@@ -289,14 +296,14 @@ fn lock_id(file: &File) -> Option<String> {
 fn find_owner(locked: &LockedFile) -> LockOwner {
     let table = mountinfo::table().unwrap_or_default();
     let holders = holders(&locked.lock_id);
-    // A mount of a copy has no lock: then another program has it.
+    // A mount of a copy takes no lock, so a mount is not to blame if another program holds it.
     let is_boltfs = |holder: &Holder| procfs::name(holder.pid) == "boltfs";
     if holders.iter().all(is_boltfs)
         && let Some(point) = mounted_at(&table, &locked.path)
     {
         return LockOwner::Mounted { point };
     }
-    let mut held = Vec::new();
+    let mut processes = Vec::new();
     for Holder { pid, path } in holders {
         let name = procfs::name(pid);
         if name == "boltfs"
@@ -306,24 +313,24 @@ fn find_owner(locked: &LockedFile) -> LockOwner {
             if let Some(point) = mounted_at(&table, path) {
                 return LockOwner::Mounted { point };
             }
-            let theirs = mountinfo::of_process(pid).unwrap_or_default();
-            if let Some(point) = mounted_at(&theirs, path) {
+            let their_table = mountinfo::of_process(pid).unwrap_or_default();
+            if let Some(point) = mounted_at(&their_table, path) {
                 return LockOwner::Elsewhere { point, pid };
             }
         }
-        held.push(Process {
+        processes.push(Process {
             pid,
             is_detached_daemon: name == "boltfs" && procfs::serves_fuse(pid),
             name,
         });
     }
-    LockOwner::Held(held)
+    LockOwner::Held(processes)
 }
 
 /// Returns the mount point of the database at `path`, if boltfs has it mounted.
 fn mounted_at(table: &[Mount], path: &Path) -> Option<String> {
     let ours = table.iter().filter(|m| m.is_ours() && m.source == path);
-    // Besides the mount that has the lock there may be read-only mounts of copies.
+    // Prefer the writable mount, which has the lock, to read-only mounts of copies.
     let mount = ours.max_by_key(|m| m.super_options.split(',').any(|option| option == "rw"))?;
     Some(mount.point.maybe_quote().to_string())
 }

@@ -72,18 +72,18 @@ impl NewFile {
         &self.file
     }
 
-    /// Copies the content of `source`, by reflink where possible. Holes stay holes. `each` gets the
-    /// number of bytes copied, and the total.
+    /// Copies the content of `source`, by reflink where possible. Holes stay holes. `on_progress`
+    /// gets the number of bytes copied, and the total.
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn fill(&self, source: &File, each: &mut dyn FnMut(u64, u64)) -> io::Result<()> {
+    pub fn fill(&self, source: &File, on_progress: &mut dyn FnMut(u64, u64)) -> io::Result<()> {
         if share_blocks(&self.file, source) {
             return Ok(());
         }
         let len = source.metadata()?.len();
         self.file.set_len(len)?;
-        self.take(source, 0..len, each)
+        self.take(source, 0..len, on_progress)
     }
 
     /// As [`fill`](Self::fill), for one range of bytes.
@@ -94,14 +94,14 @@ impl NewFile {
         &self,
         source: &File,
         range: Range<u64>,
-        each: &mut dyn FnMut(u64, u64),
+        on_progress: &mut dyn FnMut(u64, u64),
     ) -> io::Result<()> {
         let from = reopen(source)?;
-        let mut at = range.start;
-        while let Some(Range { start, end }) = next_data(&from, at, range.end)? {
-            at = end.min(start.saturating_add(PROGRESS_STEP));
-            copy_range(&from, &self.file, start, at)?;
-            each(at, range.end);
+        let mut offset = range.start;
+        while let Some(Range { start, end }) = next_data(&from, offset, range.end)? {
+            offset = end.min(start.saturating_add(PROGRESS_STEP));
+            copy_range(&from, &self.file, start, offset)?;
+            on_progress(offset, range.end);
         }
         Ok(())
     }
@@ -112,25 +112,26 @@ impl NewFile {
     /// # Errors
     /// Any I/O error.
     pub fn copy_permissions_from(&self, model: &File) -> io::Result<()> {
-        let target = model.metadata()?;
-        let mut mode = target.mode() & 0o777;
-        let current = self.file.metadata()?;
-        if (current.uid(), current.gid()) != (target.uid(), target.gid()) {
-            let owner = fchown(&self.file, Some(target.uid()), Some(target.gid()));
-            if owner.is_err() && fchown(&self.file, None, Some(target.gid())).is_err() {
+        let model_stat = model.metadata()?;
+        let mut mode = model_stat.mode() & 0o777;
+        let own_stat = self.file.metadata()?;
+        if (own_stat.uid(), own_stat.gid()) != (model_stat.uid(), model_stat.gid()) {
+            let chown_result = fchown(&self.file, Some(model_stat.uid()), Some(model_stat.gid()));
+            if chown_result.is_err() && fchown(&self.file, None, Some(model_stat.gid())).is_err() {
                 // The file has another group, which gets no access. The members of the model's
                 // group now count as others, so others get no more than that group had.
-                let group = (mode >> 3) & 0o7;
-                mode &= 0o700 | group;
+                let group_bits = (mode >> 3) & 0o7;
+                mode &= 0o700 | group_bits;
             }
         }
         // The file may have inherited a default ACL from its directory.
-        let copied = match xattr::read(model, POSIX_ACL) {
-            Ok(Some(list)) => xattr::write(&self.file, POSIX_ACL, &list),
+        let acl_result = match xattr::read(model, POSIX_ACL) {
+            Ok(Some(acl)) => xattr::write(&self.file, POSIX_ACL, &acl),
             Err(e) if !xattr::is_unsupported(e) => Err(e),
             _ => xattr::remove(&self.file, POSIX_ACL),
         };
-        if copied.is_err() {
+        if acl_result.is_err() {
+            // The ACL may grant more than that of the model, so only the owner keeps access.
             mode &= 0o700;
         }
         self.file.set_permissions(fs::Permissions::from_mode(mode))
@@ -202,10 +203,10 @@ impl NewFile {
 
     /// Links the unnamed file to `name`, which must not exist.
     fn link_as(&self, name: &Path) -> io::Result<()> {
-        let own = path_of_descriptor(&self.file);
+        let proc_path = path_of_descriptor(&self.file);
         Ok(rustix::fs::linkat(
             CWD,
-            own,
+            proc_path,
             CWD,
             name,
             AtFlags::SYMLINK_FOLLOW,
@@ -236,7 +237,8 @@ fn replace(old: &File, destination: &Path, new: &Path) -> io::Result<()> {
     let old_id = file_id(&old.metadata()?);
     let is_exchanged = try_rename(new, destination, RenameFlags::EXCHANGE)?;
     let replaced = if is_exchanged { new } else { destination };
-    // An error means that `destination` is unchanged, so it must wait until the exchange is undone.
+    // The caller takes an error to mean that `destination` is unchanged. So a failure of this call
+    // is returned only after the exchange is undone.
     let replaced_id = fs::metadata(replaced).map(|metadata| file_id(&metadata));
     if replaced_id.as_ref().is_ok_and(|id| *id == old_id) {
         if !is_exchanged {
@@ -314,7 +316,7 @@ fn create_unnamed(_directory: &Path) -> io::Result<Option<File>> {
 #[cfg(target_os = "linux")]
 fn reopen(file: &File) -> io::Result<File> {
     match File::open(path_of_descriptor(file)) {
-        // Without /proc they share the position, which only one thread uses here.
+        // Without /proc, duplicate the descriptor. Only one thread uses the shared offset.
         Err(e) if e.kind() == io::ErrorKind::NotFound => file.try_clone(),
         opened => opened,
     }
@@ -356,7 +358,7 @@ fn lock(file: &File, hidden: &Path) -> io::Result<bool> {
         Ok(()) => {}
     }
     match fs::symlink_metadata(hidden) {
-        Ok(there) => Ok(file_id(&there) == file_id(&file.metadata()?)),
+        Ok(at_path) => Ok(file_id(&at_path) == file_id(&file.metadata()?)),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(e) => Err(e),
     }
@@ -400,7 +402,8 @@ fn parent_directory(destination: &Path) -> &Path {
     }
 }
 
-/// Returns the name that a new file for `destination`, and then the replaced file, has briefly.
+/// Returns the temporary name of a new file for `destination`. After an exchange, the replaced file
+/// has this name until it is removed.
 pub fn hidden_name(destination: &Path) -> io::Result<PathBuf> {
     let name = destination.file_name().ok_or(io::ErrorKind::InvalidInput)?;
     let hidden = side_file::name(".", name, ".boltfs-new");

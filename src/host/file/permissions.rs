@@ -38,8 +38,10 @@ pub fn mode(file: &File) -> io::Result<u32> {
 fn restrict_to_acl(mode: u32, acl: &[u8]) -> u32 {
     let mut group = (mode >> 3) & 0o7;
     let mut other = mode & 0o7;
+    // With an ACL, the group bits of the mode are its mask.
     let mask = group;
     let Some((&ACL_HEADER, entries)) = acl.split_first_chunk() else {
+        // An ACL of an unknown version may deny anything, so only the owner keeps access.
         return mode & !0o077;
     };
     for entry in entries.chunks_exact(ENTRY_LEN) {

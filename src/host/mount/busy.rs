@@ -53,8 +53,9 @@ fn describe_usage(pid: u32, mount: &Mount) -> Option<String> {
     ] {
         let link = format!("/proc/{pid}/{link}");
         // Compare the path first: opening it could block on another file system.
-        let below = fs::read_link(&link).is_ok_and(|place| place.starts_with(&mount.point));
-        if below && mount_behind(&link) == Some(mount.id) {
+        let is_below_mount =
+            fs::read_link(&link).is_ok_and(|place| place.starts_with(&mount.point));
+        if is_below_mount && mount_behind(&link) == Some(mount.id) {
             return Some(usage.to_owned());
         }
     }
@@ -63,8 +64,8 @@ fn describe_usage(pid: u32, mount: &Mount) -> Option<String> {
             continue;
         };
         if info.mount_id == mount.id && !is_inspection(pid, info) {
-            let open = fs::read_link(path).unwrap_or_else(|_| mount.point.clone());
-            return Some(format!("has {} open", open.maybe_quote()));
+            let open_path = fs::read_link(path).unwrap_or_else(|_| mount.point.clone());
+            return Some(format!("has {} open", open_path.maybe_quote()));
         }
     }
     let is_mapped = !mapped_by(pid, mount.device).is_empty();

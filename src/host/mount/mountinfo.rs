@@ -109,13 +109,13 @@ pub fn at(point: &Path) -> io::Result<Option<Mount>> {
 /// # Errors
 /// The mount table cannot be read.
 pub fn find(mount: &Mount) -> io::Result<Option<Mount>> {
-    let same = |now: &Mount| {
-        now.id == mount.id
-            && now.device == mount.device
-            && now.fstype == mount.fstype
-            && now.source == mount.source
+    let is_same_mount = |entry: &Mount| {
+        entry.id == mount.id
+            && entry.device == mount.device
+            && entry.fstype == mount.fstype
+            && entry.source == mount.source
     };
-    Ok(table()?.into_iter().find(same))
+    Ok(table()?.into_iter().find(is_same_mount))
 }
 
 /// Returns true if `mount` is still in the table, or if the table cannot be read.
@@ -230,43 +230,43 @@ pub fn locate(path: &Path, table: &[Mount]) -> io::Result<PathLocation> {
     } else {
         std::env::current_dir()?
     };
-    let owned = |part: Component<'_>| part.as_os_str().to_owned();
+    let to_os_string = |part: Component<'_>| part.as_os_str().to_owned();
     // A stack of the components that remain to be resolved: the next one is last.
-    let mut ahead: Vec<OsString> = path.components().rev().map(owned).collect();
-    ahead.extend(start.components().rev().map(owned));
-    let mut at = PathBuf::from("/");
-    let mut links = 0;
-    while let Some(part) = ahead.pop() {
+    let mut remaining_parts: Vec<OsString> = path.components().rev().map(to_os_string).collect();
+    remaining_parts.extend(start.components().rev().map(to_os_string));
+    let mut current_path = PathBuf::from("/");
+    let mut link_count = 0;
+    while let Some(part) = remaining_parts.pop() {
         match Path::new(&part).components().next() {
-            Some(Component::Normal(name)) => at.push(name),
+            Some(Component::Normal(name)) => current_path.push(name),
             Some(Component::ParentDir) => {
-                at.pop();
+                current_path.pop();
             }
-            Some(Component::RootDir) => at = PathBuf::from("/"),
+            Some(Component::RootDir) => current_path = PathBuf::from("/"),
             _ => continue,
         }
-        if innermost(&at, table).is_some_and(Mount::is_ours) {
+        if innermost(&current_path, table).is_some_and(Mount::is_ours) {
             continue;
         }
-        match fs::read_link(&at) {
+        match fs::read_link(&current_path) {
             Ok(target) => {
-                links += 1;
-                if links > MAX_SYMLINKS {
+                link_count += 1;
+                if link_count > MAX_SYMLINKS {
                     return Err(Errno::LOOP.into());
                 }
-                at.pop();
-                ahead.extend(target.components().rev().map(owned));
+                current_path.pop();
+                remaining_parts.extend(target.components().rev().map(to_os_string));
             }
             // Not a symbolic link.
             Err(e) if Errno::from_io_error(&e) == Some(Errno::INVAL) => {}
             // The last component need not exist: the mount table decides.
-            Err(e) if e.kind() == io::ErrorKind::NotFound && ahead.is_empty() => {}
+            Err(e) if e.kind() == io::ErrorKind::NotFound && remaining_parts.is_empty() => {}
             Err(e) => return Err(e),
         }
     }
-    match innermost(&at, table) {
+    match innermost(&current_path, table) {
         Some(mount) if mount.is_ours() => Ok(PathLocation::Ours(Box::new(mount.clone()))),
-        _ => Ok(PathLocation::Elsewhere(at)),
+        _ => Ok(PathLocation::Elsewhere(current_path)),
     }
 }
 

@@ -25,11 +25,11 @@ use crate::host::process::procfs::path_of_descriptor;
 pub fn check(requested: &Path, database: &Path) -> Result<MountPoint> {
     let shown = requested.maybe_quote();
     let point = mountinfo::resolve(requested).map_err(|e| unusable_failure(requested, &e))?;
-    let held = MountPoint::hold(&point).map_err(|e| unusable_failure(requested, &e))?;
+    let mount_point = MountPoint::hold(&point).map_err(|e| unusable_failure(requested, &e))?;
     verify_free(requested, &point)?;
     // Use the descriptor: the path may lead elsewhere by now.
-    let stat =
-        rustix::fs::fstat(&held.directory).map_err(|e| unusable_failure(requested, &e.into()))?;
+    let stat = rustix::fs::fstat(&mount_point.directory)
+        .map_err(|e| unusable_failure(requested, &e.into()))?;
     if !FileType::from_raw_mode(stat.st_mode).is_dir() {
         return Err(Failure::new(
             format!("{shown} is not a directory"),
@@ -45,8 +45,8 @@ pub fn check(requested: &Path, database: &Path) -> Result<MountPoint> {
             "The mount would hide it: mount on another directory, such as an empty one next to it.",
         ));
     }
-    warn_if_not_empty(&held);
-    Ok(held)
+    warn_if_not_empty(&mount_point);
+    Ok(mount_point)
 }
 
 /// Verifies that nothing is mounted on `point`, the resolved form of `requested`.
@@ -248,15 +248,15 @@ pub fn unmount_command(point: &Path) -> String {
 /// Returns true if the daemon of the mount at `point` is gone. The kernel then fails requests with
 /// ENOTCONN (ECONNREFUSED before `INIT`), but still answers from its caches.
 pub fn is_dead(point: &Path) -> bool {
-    let gone = [Errno::NOTCONN, Errno::CONNREFUSED, Errno::CONNABORTED];
-    rustix::fs::statvfs(point).is_err_and(|e| gone.contains(&e))
+    let disconnect_errors = [Errno::NOTCONN, Errno::CONNREFUSED, Errno::CONNABORTED];
+    rustix::fs::statvfs(point).is_err_and(|e| disconnect_errors.contains(&e))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn refused(requested: &str) -> String {
+    fn refusal_for(requested: &str) -> String {
         check(Path::new(requested), Path::new("/proc/self/db"))
             .unwrap_err()
             .to_string()
@@ -265,12 +265,12 @@ mod tests {
     #[test]
     fn each_refusal_says_what_to_do() {
         assert_eq!(
-            refused("/no/such/dir"),
+            refusal_for("/no/such/dir"),
             "the mount point /no/such/dir does not exist. Create it: mkdir /no/such/dir"
         );
-        assert!(refused("/proc").starts_with("/proc is a mount point already (type proc"));
-        assert!(refused("/etc/passwd").starts_with("/etc/passwd is not a directory. Give"));
-        assert!(refused("/etc/passwd/x").starts_with("a component of /etc/passwd/x is not"));
+        assert!(refusal_for("/proc").starts_with("/proc is a mount point already (type proc"));
+        assert!(refusal_for("/etc/passwd").starts_with("/etc/passwd is not a directory. Give"));
+        assert!(refusal_for("/etc/passwd/x").starts_with("a component of /etc/passwd/x is not"));
         assert!(
             check(Path::new("/proc/sys"), Path::new("/proc/sys/db"))
                 .unwrap_err()

@@ -74,16 +74,16 @@ impl OwnMount {
     /// Opens `place` with `O_PATH`, and verifies that it is our mount. While the descriptor is
     /// open, neither mount ID nor device number can be reused, and only a lazy unmount succeeds.
     fn open_verified(&self, place: &Mount) -> Result<OwnedFd, Hidden> {
-        let other = |e: rustix::io::Errno| Hidden::Other(io::Error::from(e).to_string());
+        let to_hidden = |e: rustix::io::Errno| Hidden::Other(io::Error::from(e).to_string());
         let root = rustix::fs::open(
             &place.point,
             OFlags::PATH | OFlags::CLOEXEC | OFlags::NOFOLLOW,
             Mode::empty(),
         )
-        .map_err(other)?;
+        .map_err(to_hidden)?;
         let flags = AtFlags::EMPTY_PATH | AtFlags::STATX_DONT_SYNC;
-        let stat = rustix::fs::statx(&root, "", flags, StatxFlags::TYPE).map_err(other)?;
-        let id = procfs::mount_of(&root);
+        let stat = rustix::fs::statx(&root, "", flags, StatxFlags::TYPE).map_err(to_hidden)?;
+        let mount_id = procfs::mount_of(&root);
         let device = Device {
             major: stat.stx_dev_major,
             minor: stat.stx_dev_minor,
@@ -91,10 +91,10 @@ impl OwnMount {
         if !self.is_alive() {
             return Err(Hidden::Ended);
         }
-        if device == self.device && id.is_none_or(|id| id == place.id) {
+        if device == self.device && mount_id.is_none_or(|mount_id| mount_id == place.id) {
             Ok(root)
         } else {
-            Err(Hidden::Behind(id))
+            Err(Hidden::Behind(mount_id))
         }
     }
 

@@ -61,7 +61,7 @@ const FUSERMOUNT: &str = "fusermount3";
 /// # Errors
 /// The mount failed; nothing is left mounted.
 pub fn mount(plan: &MountPlan) -> Result<(OwnedFd, Mount)> {
-    let before = mountinfo::table().map_err(|e| no_table(&e))?;
+    let old_table = mountinfo::table().map_err(|e| no_table(&e))?;
     let device = if rustix::process::geteuid().is_root() {
         match mount_directly(plan) {
             // Root without the right to mount (in a container): the setuid helper may have it.
@@ -71,16 +71,17 @@ pub fn mount(plan: &MountPlan) -> Result<(OwnedFd, Mount)> {
     } else {
         mount_with_fusermount(plan)?
     };
-    let mount = find_new_mount(plan, &before)?;
+    let mount = find_new_mount(plan, &old_table)?;
     Ok((device, mount))
 }
 
 /// Finds the new mount, and verifies that it is on the checked directory: `fusermount3` resolves
 /// the path again, and the directory may have been moved. A mount elsewhere is removed.
-fn find_new_mount(plan: &MountPlan, before: &[Mount]) -> Result<Mount> {
+fn find_new_mount(plan: &MountPlan, old_table: &[Mount]) -> Result<Mount> {
     let table = mountinfo::table().map_err(|e| no_table(&e))?;
-    let is_new =
-        |mount: &&Mount| mount.is_ours() && mount.source == plan.source && !before.contains(mount);
+    let is_new = |mount: &&Mount| {
+        mount.is_ours() && mount.source == plan.source && !old_table.contains(mount)
+    };
     let is_unmoved = plan
         .point
         .path_now()
@@ -90,17 +91,20 @@ fn find_new_mount(plan: &MountPlan, before: &[Mount]) -> Result<Mount> {
         return Ok(mount.clone());
     }
     let shown = plan.point.path().maybe_quote();
-    let mut left = Vec::new();
+    let mut remaining_points = Vec::new();
     for mount in table.iter().filter(is_new) {
-        let refused = unmount(&mount.point, UnmountMode::Lazy).is_err();
-        if refused || mountinfo::is_there(mount) {
-            left.push(mount.point.maybe_quote().to_string());
+        let is_refused = unmount(&mount.point, UnmountMode::Lazy).is_err();
+        if is_refused || mountinfo::is_there(mount) {
+            remaining_points.push(mount.point.maybe_quote().to_string());
         }
     }
-    let next = if left.is_empty() {
+    let next = if remaining_points.is_empty() {
         "Nothing is left mounted. Mount on a directory that nobody else can change.".to_owned()
     } else {
-        format!("Unmount what was mounted: umount {}", left.join(" "))
+        format!(
+            "Unmount what was mounted: umount {}",
+            remaining_points.join(" ")
+        )
     };
     Err(Failure::new(
         format!("something else was put in the place of {shown} while it was being mounted on"),
@@ -114,7 +118,7 @@ fn find_new_mount(plan: &MountPlan, before: &[Mount]) -> Result<Mount> {
 /// Must be called after the reply to `INIT`, which resets the value.
 pub fn read_ahead(device: Device, max_bytes: u32) {
     let setting = format!("/sys/class/bdi/{device}/read_ahead_kb");
-    let kib = max_bytes >> 10;
+    let kib = max_bytes / 1024;
     if let Err(e) = std::fs::write(&setting, kib.to_string()) {
         log::debug!("{setting}: {e}");
     }
@@ -223,7 +227,12 @@ fn mount_with_fusermount(plan: &MountPlan) -> Result<OwnedFd> {
         .map_err(|e| to_failure(e.into()))?;
     // The path may lead elsewhere by now, so fusermount3 starts in the open directory.
     let args = [OsString::from("-o"), options, "--".into(), ".".into()];
-    let output = run_fusermount(&args, Some((&theirs, &plan.point)))?;
+    let output = run_fusermount(|command| {
+        command
+            .args(&args)
+            .env("_FUSE_COMMFD", theirs.as_raw_fd().to_string())
+            .current_dir(plan.point.handle());
+    })?;
     drop(theirs);
     if !output.status.success() {
         return Err(fusermount_failure(plan, &output));
@@ -243,20 +252,12 @@ fn escape(value: &OsStr) -> OsString {
     OsString::from_vec(escaped)
 }
 
-/// Runs `fusermount3`. To mount it needs a socket for the connection, and is started in the mount
-/// point.
-fn run_fusermount(
-    args: &[OsString],
-    to_mount: Option<(&UnixStream, &MountPoint)>,
-) -> Result<Output> {
+/// Runs `fusermount3`, with the arguments and settings that `configure` adds.
+fn run_fusermount(configure: impl Fn(&mut Command)) -> Result<Output> {
     let run = |program: &str| {
         let mut command = Command::new(program);
-        command.args(args).env("LC_ALL", "C").stdin(Stdio::null());
-        if let Some((socket, point)) = to_mount {
-            let socket = socket.as_raw_fd().to_string();
-            command.env("_FUSE_COMMFD", socket);
-            command.current_dir(point.handle());
-        }
+        command.env("LC_ALL", "C").stdin(Stdio::null());
+        configure(&mut command);
         command.output()
     };
     run(FUSERMOUNT)
@@ -284,9 +285,9 @@ fn run_fusermount(
 fn fusermount_failure(plan: &MountPlan, output: &Output) -> Failure {
     let message = fusermount_message(output);
     if message.contains("could not determine username") {
-        let me = rustix::process::getuid().as_raw();
+        let uid = rustix::process::getuid().as_raw();
         return Failure::new(
-            format!("user id {me} is not in /etc/passwd, which fusermount3 needs"),
+            format!("user id {uid} is not in /etc/passwd, which fusermount3 needs"),
             "Run boltfs as root, or add the user.",
         );
     }
@@ -405,8 +406,10 @@ pub fn unmount(point: &Path, mode: UnmountMode) -> Result<(), Refused> {
     }
     args.push(OsString::from("--"));
     args.push(point.as_os_str().to_owned());
-    let output =
-        run_fusermount(&args, None).map_err(|failure| Refused::Other(failure.to_string()))?;
+    let output = run_fusermount(|command| {
+        command.args(&args);
+    })
+    .map_err(|failure| Refused::Other(failure.to_string()))?;
     if output.status.success() {
         return Ok(());
     }

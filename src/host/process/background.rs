@@ -31,7 +31,7 @@ const LIVE: &[u8] = b"live\n";
 /// There is no live mount, and no error was printed yet.
 pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
     root_fs::check()?;
-    let before = mountinfo::table().unwrap_or_default();
+    let old_table = mountinfo::table().unwrap_or_default();
     let to_failure = |e: io::Error| {
         Failure::new(
             format!("cannot start the mount daemon: {e}"),
@@ -56,7 +56,7 @@ pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
         match reader.read(&mut buffer) {
             Ok(0) => {
                 let status = child.wait().map_err(to_failure)?;
-                return report_failed_start(status, remove_stale_mount(point, &before));
+                return report_failed_start(status, remove_stale_mount(point, &old_table));
             }
             Ok(n) => received.extend_from_slice(buffer.get(..n).unwrap_or_default()),
             Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
@@ -68,12 +68,12 @@ pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
 
 /// Removes a stale mount that a failed daemon may have left on `point`. The error is the advice if
 /// one remains.
-fn remove_stale_mount(point: Option<&Path>, before: &[Mount]) -> Result<(), String> {
-    let left = point
+fn remove_stale_mount(point: Option<&Path>, old_table: &[Mount]) -> Result<(), String> {
+    let new_mount = point
         .and_then(|point| mountinfo::resolve(point).ok())
         .and_then(|point| mountinfo::at(&point).ok().flatten())
-        .filter(|mount| mount.is_ours() && !before.contains(mount));
-    let Some(mount) = left else {
+        .filter(|mount| mount.is_ours() && !old_table.contains(mount));
+    let Some(mount) = new_mount else {
         return Ok(());
     };
     // Another daemon was faster, and serves this mount.
@@ -99,7 +99,10 @@ fn report_failed_start(status: ExitStatus, cleanup: Result<(), String>) -> Resul
     }
     if let Some(code) = status.code() {
         // Without a live mount the exit status is never 0.
-        return Ok(u8::try_from(code).unwrap_or(1).max(1));
+        return Ok(match u8::try_from(code) {
+            Ok(0) | Err(_) => 1,
+            Ok(code) => code,
+        });
     }
     let signal = status.signal().unwrap_or_default();
     let state = if cleanup.is_ok() {

@@ -64,27 +64,27 @@ pub struct Running {
 }
 
 impl Running {
-    /// Starts `command` with the mount point in `BOLTFS_MOUNT`. Calls `ended` when it exits.
+    /// Starts `command` with the mount point in `BOLTFS_MOUNT`. Calls `on_exit` when it exits.
     ///
     /// # Errors
     /// No process can be started. A command that cannot be run ends with 126 or 127, as in env(1).
     pub fn start(
         command: &[OsString],
         directory: &Path,
-        ended: impl FnOnce(ExitStatus) + Send + 'static,
+        on_exit: impl FnOnce(ExitStatus) + Send + 'static,
     ) -> io::Result<Running> {
-        Running::start_with(command, &[(MOUNT, Some(directory.as_os_str()))], ended)
+        Running::start_with(command, &[(MOUNT, Some(directory.as_os_str()))], on_exit)
     }
 
     /// Starts `command` with these environment variables set, or removed if their value is `None`.
-    /// Calls `ended` when it exits.
+    /// Calls `on_exit` when it exits.
     ///
     /// # Errors
     /// As for [`start`](Self::start).
     pub fn start_with(
         command: &[OsString],
         environment: &[(&str, Option<&OsStr>)],
-        ended: impl FnOnce(ExitStatus) + Send + 'static,
+        on_exit: impl FnOnce(ExitStatus) + Send + 'static,
     ) -> io::Result<Running> {
         // Started through `execute`: a direct child would inherit our blocked signals.
         let mut child = Command::new(own_program()?);
@@ -100,11 +100,11 @@ impl Running {
 
         // A raw wait status has the exit code in its second byte.
         let not_found = ExitStatus::from_raw(i32::from(NOT_FOUND) << 8);
-        let wait = move || ended(child.wait().unwrap_or(not_found));
-        let waiting = thread::Builder::new()
+        let wait = move || on_exit(child.wait().unwrap_or(not_found));
+        let waiter = thread::Builder::new()
             .name("command".to_owned())
             .spawn(wait);
-        if let Err(e) = waiting {
+        if let Err(e) = waiter {
             // The mount or the server is about to end, so the command must not continue.
             let _ = kill_process(pid, rustix::process::Signal::KILL);
             let _ = waitpid(Some(pid), WaitOptions::empty());

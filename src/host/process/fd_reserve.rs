@@ -21,7 +21,7 @@ pub struct Reserve(Mutex<State>);
 struct State {
     files: Vec<File>,
     /// Number of current borrowers.
-    lent: usize,
+    borrowers: usize,
 }
 
 /// A guard during which the reserved descriptors are free for other uses.
@@ -44,7 +44,7 @@ impl Reserve {
     /// Frees the descriptors until the guard is dropped.
     pub fn lend(&self) -> Lent<'_> {
         let mut state = self.0.lock();
-        state.lent += 1;
+        state.borrowers += 1;
         state.files.clear();
         Lent { reserve: self }
     }
@@ -56,8 +56,8 @@ impl Reserve {
 }
 
 impl State {
-    fn fill(&mut self, files: usize) -> io::Result<()> {
-        while self.files.len() < files {
+    fn fill(&mut self, count: usize) -> io::Result<()> {
+        while self.files.len() < count {
             self.files.push(File::open("/dev/null")?);
         }
         Ok(())
@@ -67,8 +67,8 @@ impl State {
 impl Drop for Lent<'_> {
     fn drop(&mut self) {
         let mut state = self.reserve.0.lock();
-        state.lent -= 1;
-        if state.lent == 0 {
+        state.borrowers -= 1;
+        if state.borrowers == 0 {
             // If the reserve cannot be refilled now, the next attempt may succeed.
             let _ = state.fill(UNMOUNT_FDS);
         }

@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_micros(200);
 /// Paused processes. They resume on drop.
 pub struct Frozen {
     threads: Vec<Stopped>,
-    since: Instant,
+    paused_at: Instant,
     /// SIGTSTP (Ctrl-Z) was not blocked before.
     unblock_on_drop: bool,
     /// Only the tracing thread can resume them.
@@ -49,11 +49,11 @@ impl Frozen {
     pub fn new(pids: &[u32]) -> io::Result<Frozen> {
         // If Ctrl-Z stopped this process, the others would stay paused as well.
         let stop = SigSet::from(Signal::SIGTSTP);
-        let before = stop.thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+        let old_mask = stop.thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
         let mut frozen = Frozen {
             threads: Vec::new(),
-            since: Instant::now(),
-            unblock_on_drop: !before.contains(Signal::SIGTSTP),
+            paused_at: Instant::now(),
+            unblock_on_drop: !old_mask.contains(Signal::SIGTSTP),
             _same_thread: PhantomData,
         };
         for &pid in pids {
@@ -64,32 +64,32 @@ impl Frozen {
 
     /// Returns how long the processes have been paused.
     pub fn elapsed(&self) -> Duration {
-        self.since.elapsed()
+        self.paused_at.elapsed()
     }
 
     fn stop(&mut self, pid: u32) -> io::Result<()> {
         let deadline = Instant::now() + STOP_TIMEOUT;
-        let mut requested = Vec::new();
+        let mut known_threads = Vec::new();
         loop {
             // A thread that still runs can start another one.
-            let new: Vec<_> = threads(pid)
-                .filter(|thread| !requested.contains(thread))
+            let new_threads: Vec<_> = threads(pid)
+                .filter(|thread| !known_threads.contains(thread))
                 .collect();
-            if new.is_empty() {
+            if new_threads.is_empty() {
                 return Ok(());
             }
-            let mut stopping = Vec::new();
-            for &thread in &new {
+            let mut stopping_threads = Vec::new();
+            for &thread in &new_threads {
                 if request_stop(thread)? {
-                    stopping.push(thread);
+                    stopping_threads.push(thread);
                 }
             }
-            for thread in stopping {
+            for thread in stopping_threads {
                 if let Some(stopped) = await_stop(pid, thread, deadline)? {
                     self.threads.push(stopped);
                 }
             }
-            requested.extend(new);
+            known_threads.extend(new_threads);
         }
     }
 }

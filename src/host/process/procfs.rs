@@ -43,13 +43,15 @@ pub fn is_stopped(pid: u32) -> bool {
 
 /// Returns true if the process was killed or is exiting, and still holds resources.
 pub fn is_ending(pid: u32) -> bool {
+    // The numbers of the fields of `stat`, as in proc(5).
+    const STATE_FIELD: usize = 3;
+    const FLAGS_FIELD: usize = 9;
     const PF_EXITING: u64 = 0x4;
     const SIGKILL_BIT: u64 = 1 << (Signal::KILL.as_raw() - 1);
     let fields = read_stat(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // proc(5): the state is field 3, the flags are field 9.
     let flags = fields
         .split_whitespace()
-        .nth(9 - 3)
+        .nth(FLAGS_FIELD - STATE_FIELD)
         .and_then(|flags| flags.parse::<u64>().ok());
     if flags.is_some_and(|flags| flags & PF_EXITING != 0) {
         return true;
@@ -159,17 +161,17 @@ pub struct Holder {
 /// `fdinfo` lists the locks of an open file, whichever process took them, and reading it touches no
 /// file.
 pub fn holders(pids: impl IntoIterator<Item = u32>, lock_id: &str) -> Vec<Holder> {
-    let locks = |pid, descriptor: &str| {
+    let has_lock = |pid, descriptor: &str| {
         let info = fs::read_to_string(format!("/proc/{pid}/fdinfo/{descriptor}"));
         info.is_ok_and(|info| info.lines().any(|line| is_lock(line, lock_id)))
     };
-    let holder = |pid| {
-        let mut open = descriptors(pid).into_iter();
-        let (_, link) = open.find(|(descriptor, _)| locks(pid, descriptor))?;
+    let find_holder = |pid| {
+        let mut open_files = descriptors(pid).into_iter();
+        let (_, link) = open_files.find(|(descriptor, _)| has_lock(pid, descriptor))?;
         let path = fs::read_link(link).ok();
         Some(Holder { pid, path })
     };
-    pids.into_iter().filter_map(holder).collect()
+    pids.into_iter().filter_map(find_holder).collect()
 }
 
 /// Lists the other processes that have taken an exclusive flock(2) on any file. A line of
@@ -272,9 +274,9 @@ mod tests {
         let path = directory.path().join("db");
         let file = fs::File::create(&path).unwrap();
         file.lock().unwrap();
-        let own = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd())).unwrap();
-        let lock = own.lines().find(|line| line.contains("FLOCK")).unwrap();
-        let number = lock.split_whitespace().nth(6).unwrap();
+        let fdinfo = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd())).unwrap();
+        let lock = fdinfo.lines().find(|line| line.contains("FLOCK")).unwrap();
+        let lock_id = lock.split_whitespace().nth(6).unwrap();
         // The child inherits the lock that this process took.
         let mut child = Command::new("sleep")
             .arg("60")
@@ -282,7 +284,7 @@ mod tests {
             .spawn()
             .unwrap();
         // A process that another test is starting has all our files open for a moment.
-        let mut holders = holders(other_pids(), number);
+        let mut holders = holders(other_pids(), lock_id);
         holders.retain(|holder| holder.pid == child.id());
         let none = super::holders(other_pids(), "00:00:1");
         child.kill().unwrap();

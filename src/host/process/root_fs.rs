@@ -11,7 +11,7 @@ use crate::host::failure::{Failure, FailureKind, Result};
 /// # Errors
 /// Something is missing; the message says how to add it.
 pub fn check() -> Result<()> {
-    let is_device = |at| fs::metadata(at).is_ok_and(|at| at.file_type().is_char_device());
+    let is_device = |path| fs::metadata(path).is_ok_and(|stat| stat.file_type().is_char_device());
     let mut missing = Vec::new();
     if !Path::new("/proc/self").exists() {
         missing.push("/proc");

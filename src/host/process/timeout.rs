@@ -88,22 +88,22 @@ impl SlowNotice {
 
 /// Prints the progress, and the notices that become due, until the channel is closed.
 fn print_notices(receiver: &Receiver<Event>) {
-    let mut waiting: Option<Message> = None;
+    let mut pending_notice: Option<Message> = None;
     let mut line: Option<ProgressLine> = None;
     loop {
-        let timeout = if waiting.is_some() {
+        let timeout = if pending_notice.is_some() {
             NOTICE_DELAY
         } else {
             Duration::MAX
         };
         match receiver.recv_timeout(timeout) {
-            Ok(Event::Waiting(message)) => waiting = Some(message),
+            Ok(Event::Waiting(message)) => pending_notice = Some(message),
             Ok(Event::Progress(path, phase, percent)) => line
                 .get_or_insert_with(|| ProgressLine::new(&path))
                 .show(phase, percent),
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {
-                if let Some(message) = waiting.take().and_then(|message| message()) {
+                if let Some(message) = pending_notice.take().and_then(|build| build()) {
                     say(&message);
                 }
             }

@@ -101,11 +101,11 @@ impl Progress {
     /// Returns a callback that takes the completed and the total amount of work. Each percentage is
     /// reported once.
     pub fn of(&self, phase: Phase) -> impl FnMut(u64, u64) + '_ {
-        let mut reported = None;
+        let mut last_percent = None;
         move |done, total| {
             let percent = percent(done, total);
-            if reported != Some(percent) {
-                reported = Some(percent);
+            if last_percent != Some(percent) {
+                last_percent = Some(percent);
                 let listener = self.0.lock().clone();
                 if let Some(listener) = listener {
                     listener(phase, percent);
@@ -162,7 +162,7 @@ pub(in crate::host) struct ProgressLine<W: Write = Stderr> {
     out: W,
     name: String,
     /// The time of the next update; `None` without a terminal.
-    next: Option<Instant>,
+    next_update: Option<Instant>,
     shown: &'static Shown,
 }
 
@@ -170,18 +170,23 @@ impl ProgressLine {
     /// Creates the line for the database at `path`, on standard error if that is a terminal.
     pub(in crate::host) fn new(path: &Path) -> ProgressLine {
         let on_terminal = io::stderr().is_terminal();
-        let first = on_terminal.then(|| Instant::now() + INITIAL_DELAY);
-        ProgressLine::with_output(path, io::stderr(), first, &SHOWN)
+        let first_update = on_terminal.then(|| Instant::now() + INITIAL_DELAY);
+        ProgressLine::with_output(path, io::stderr(), first_update, &SHOWN)
     }
 }
 
 impl<W: Write> ProgressLine<W> {
-    fn with_output(path: &Path, out: W, next: Option<Instant>, shown: &'static Shown) -> Self {
+    fn with_output(
+        path: &Path,
+        out: W,
+        next_update: Option<Instant>,
+        shown: &'static Shown,
+    ) -> Self {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         ProgressLine {
             out,
             name: name.chars().filter(|c| !c.is_control()).collect(),
-            next,
+            next_update,
             shown,
         }
     }
@@ -189,8 +194,8 @@ impl<W: Write> ProgressLine<W> {
     /// Updates the line.
     pub(in crate::host) fn show(&mut self, phase: Phase, percent: u8) {
         let now = Instant::now();
-        if self.next.is_some_and(|next| next <= now) {
-            self.next = Some(now + REFRESH_INTERVAL);
+        if self.next_update.is_some_and(|time| time <= now) {
+            self.next_update = Some(now + REFRESH_INTERVAL);
             let phase = phase.word();
             let mut shown = self.shown.lock();
             *shown = true;
@@ -202,7 +207,7 @@ impl<W: Write> ProgressLine<W> {
 
 impl<W: Write> Drop for ProgressLine<W> {
     fn drop(&mut self) {
-        if self.next.is_some() {
+        if self.next_update.is_some() {
             erase_from(&mut self.out, &mut self.shown.lock());
         }
     }
@@ -254,9 +259,10 @@ mod tests {
         assert_eq!(out, b"\r\x1b[Kchecking a[2Jb: 42 %");
         assert_eq!(message, b"\r\x1b[K");
 
-        for next in [None, Some(Instant::now() + REFRESH_INTERVAL * 100)] {
+        for next_update in [None, Some(Instant::now() + REFRESH_INTERVAL * 100)] {
             let mut out = Vec::new();
-            ProgressLine::with_output(path, &mut out, next, &SHOWN).show(Phase::Checking, 42);
+            ProgressLine::with_output(path, &mut out, next_update, &SHOWN)
+                .show(Phase::Checking, 42);
             assert!(out.is_empty());
         }
     }

@@ -17,8 +17,8 @@ pub fn is_possible() -> bool {
     io::stderr().is_terminal() && unistd::tcgetpgrp(io::stdin()) == Ok(unistd::getpgrp())
 }
 
-/// Connects standard input to the terminal, if there is one. For a command that has read its data
-/// from standard input, which therefore says nothing about the presence of a user.
+/// Connects standard input to the terminal, if there is one. A command calls this after reading its
+/// data from standard input, so that [`is_possible`] can still find the user.
 pub fn reattach_stdin() {
     if let Ok(terminal) = File::open(TERMINAL) {
         // Without a terminal on standard input, the command does not ask.
