@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use super::remaining_values;
+use super::remaining_values::{self, Scope};
 use crate::bolt::check::Report;
 use crate::bolt::compact::{compact, compact_in_place};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Snapshot};
@@ -101,8 +101,13 @@ impl Compaction {
             fill: self.fill,
         };
         // These notes read the old file, which a compaction in place overwrites or replaces.
-        let remaining = remaining_values::notes(&path, base, in_place.then_some(&options.wal));
-        let other_names = if in_place && snapshot_hash::is_snapshot(base) {
+        let scope = if in_place {
+            Scope::DataDir(&options.wal)
+        } else {
+            Scope::Database
+        };
+        let remaining_notes = remaining_values::notes(&path, base, scope);
+        let hard_links_note = if in_place && snapshot_hash::is_snapshot(base) {
             copy::note_other_names(file.file(), &path)
         } else {
             None
@@ -110,8 +115,8 @@ impl Compaction {
         let mut notes = Vec::new();
         let size_after = job.write(&progress, &mut notes)?;
         notes.extend(opened.note_on_copy());
-        notes.extend(other_names);
-        notes.extend(remaining);
+        notes.extend(hard_links_note);
+        notes.extend(remaining_notes);
         let is_older = !in_place && damaged_newer_meta(base).is_some();
         Ok(Compacted {
             database: file.path().to_owned(),
@@ -206,8 +211,9 @@ impl Job<'_> {
 
     /// Compacts the file in place, so that a process waiting for its lock sees the new content.
     fn rewrite(&self, progress: &Progress) -> std::result::Result<u64, CommitError> {
-        let verify = |_: &Snapshot, now: &Report| self.verify_same(now);
+        let verify = |_: &Snapshot, new_report: &Report| self.verify_same(new_report);
         let disk = VerifyingDisk::over(self.file, self.base, self.report, &verify, progress);
+        // The tree is written twice: after the pages in use, and then at the start of the file.
         let tick = progress.each(Phase::Compacting, 2 * self.element_count());
         let meta = compact_in_place(&disk, self.base, self.fill, &mut || tick());
         disk.explain_refusal(meta)?;
@@ -222,7 +228,7 @@ impl Job<'_> {
         progress: &Progress,
     ) -> std::result::Result<u64, CommitError> {
         let new = copy::start_empty(self.target)?;
-        let verify = |_: &Snapshot, now: &Report| self.verify_same(now);
+        let verify = |_: &Snapshot, new_report: &Report| self.verify_same(new_report);
         let disk = VerifyingDisk::empty(&new.file, &verify, progress);
         let tick = progress.each(Phase::Compacting, self.element_count());
         let meta = compact(self.base, &disk, self.fill, &mut || tick());
@@ -248,13 +254,13 @@ impl Job<'_> {
     }
 
     /// Checks that the new state has as many keys and buckets as the old one.
-    fn verify_same(&self, now: &Report) -> std::result::Result<(), String> {
-        let counted = |report: &Report| {
+    fn verify_same(&self, new_report: &Report) -> std::result::Result<(), String> {
+        let keys_and_buckets = |report: &Report| {
             let counts = report.counts;
             (counts.keys, counts.buckets + counts.inline_buckets)
         };
-        let (keys, buckets) = counted(now);
-        if (keys, buckets) != counted(self.report) {
+        let (keys, buckets) = keys_and_buckets(new_report);
+        if (keys, buckets) != keys_and_buckets(self.report) {
             return Err(format!("it has {keys} keys and {buckets} buckets"));
         }
         Ok(())

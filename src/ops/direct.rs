@@ -168,13 +168,13 @@ pub type SelectTxid<'f> = dyn Fn() -> Option<u64> + 'f;
 
 /// Returns the snapshot of the other meta page if that has transaction `txid`, else `snapshot`.
 fn select_transaction(snapshot: Snapshot, txid: Option<u64>) -> Snapshot {
-    let other = 1 - snapshot.slot().min(1);
-    let other_matches = snapshot.metas().get(other).map(|meta| meta.txid) == txid;
+    let other_slot = if snapshot.slot() == 0 { 1 } else { 0 };
+    let other_matches = snapshot.metas().get(other_slot).map(|meta| meta.txid) == txid;
     if txid.is_none() || txid == Some(snapshot.meta().txid) || !other_matches {
         return snapshot;
     }
     let options = OpenOptions {
-        meta: Some(other),
+        meta: Some(other_slot),
         allow_truncated: false,
     };
     Snapshot::open(snapshot.map().clone(), options).unwrap_or(snapshot)

@@ -116,9 +116,12 @@ fn low_sequence_failure(low: &LowSequence) -> Failure {
         format!(
             "{} has IDs up to {} but {}, so the application would assign them again",
             low.path.maybe_quote(),
-            low.highest,
+            low.highest_id,
             sequence.as_deref().unwrap_or("no sequence")
         ),
-        format!("To raise it, {}", sequence_advice(&low.path, low.highest)),
+        format!(
+            "To raise it, {}",
+            sequence_advice(&low.path, low.highest_id)
+        ),
     )
 }

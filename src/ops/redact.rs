@@ -103,7 +103,7 @@ impl RedactRequest {
             context: RedactionContext { keys, api },
             undecoded: RefCell::default(),
             remaining: RefCell::default(),
-            all: self.all,
+            redacts_all: self.all,
             paths: &self.paths,
             has_matched: self.paths.iter().map(|_| Cell::default()).collect(),
             replaced: Cell::new(0),
@@ -122,13 +122,13 @@ fn write_copy(
     let base = &opened.snapshot;
     let shown = path.maybe_quote();
     let progress = Progress::shown(path);
-    let failed = |e: CommitError| {
+    let to_failure = |e: CommitError| {
         Failure::new(
             format!("cannot create {}: {e}", target.maybe_quote()),
             format!("See whether {shown} is damaged: boltfs check {shown}"),
         )
     };
-    let new = copy::start_empty(target).map_err(failed)?;
+    let new = copy::start_empty(target).map_err(to_failure)?;
     let shape = Shape {
         page_size: base.metas().page_size,
         txid: base.meta().txid,
@@ -140,14 +140,14 @@ fn write_copy(
     let meta = write_whole(&disk, shape, content, &mut || tick());
     let meta = disk
         .explain_refusal(meta.map_err(CommitError::from))
-        .map_err(failed)?;
+        .map_err(to_failure)?;
     redaction.verify(&shown.to_string())?;
     if base.map().has_lost_since(0) {
-        return Err(failed(Error::lost().into()));
+        return Err(to_failure(Error::lost().into()));
     }
     let hash = snapshot_hash::of(base, &progress);
     new.finish(file.file(), &meta, hash, Placement::NewName, &progress)
-        .map_err(failed)?;
+        .map_err(to_failure)?;
     Ok(())
 }
 
@@ -167,18 +167,28 @@ struct Place<'a> {
     depth: u64,
     /// The name, if this is a bucket of the root.
     top_level: Option<&'a [u8]>,
-    /// The index of each given path that leads through here, and its remaining names; `None` if it
-    /// ends here or above.
-    paths: Vec<(usize, Option<&'a str>)>,
+    /// The given paths that lead to this place, through it, or to a bucket around it.
+    paths: Vec<PathMatch<'a>>,
+}
+
+/// A path that the user gave, matched down to a [`Place`].
+struct PathMatch<'a> {
+    /// The index in [`Redaction::paths`].
+    index: usize,
+    /// The names below the place; `None` if the path ends there or above.
+    rest: Option<&'a str>,
 }
 
 impl<'a> Place<'a> {
-    fn root(given: &'a [String]) -> Place<'a> {
-        let paths = given.iter().map(|path| Some(path.trim_end_matches('/')));
+    fn root(paths: &'a [String]) -> Place<'a> {
+        let paths = paths.iter().enumerate().map(|(index, path)| PathMatch {
+            index,
+            rest: Some(path.trim_end_matches('/')),
+        });
         Place {
             depth: 0,
             top_level: None,
-            paths: paths.enumerate().collect(),
+            paths: paths.collect(),
         }
     }
 
@@ -187,9 +197,9 @@ impl<'a> Place<'a> {
         let is_root = self.depth == 0;
         let name = LazyCell::new(|| name::encode(key, Parent::root_if(is_root)));
         let mut paths = Vec::new();
-        for &(index, rest) in &self.paths {
+        for &PathMatch { index, rest } in &self.paths {
             let Some(rest) = rest else {
-                paths.push((index, None));
+                paths.push(PathMatch { index, rest: None });
                 continue;
             };
             let (first, below) = match rest.split_once('/') {
@@ -197,7 +207,7 @@ impl<'a> Place<'a> {
                 None => (rest, None),
             };
             if first.as_bytes() == &name[..] {
-                paths.push((index, below));
+                paths.push(PathMatch { index, rest: below });
             }
         }
         Place {
@@ -211,8 +221,8 @@ impl<'a> Place<'a> {
     fn matched_paths(&self) -> impl Iterator<Item = usize> {
         self.paths
             .iter()
-            .filter(|(_, rest)| rest.is_none())
-            .map(|&(index, _)| index)
+            .filter(|path| path.rest.is_none())
+            .map(|path| path.index)
     }
 }
 
@@ -222,9 +232,9 @@ struct Redaction<'p> {
     context: RedactionContext,
     undecoded: RefCell<Undecoded>,
     remaining: RefCell<Remaining>,
-    all: bool,
+    redacts_all: bool,
     paths: &'p [String],
-    /// For each path, true once it has matched.
+    /// One flag for each of `paths`, at the same index: true once that path has matched.
     has_matched: Vec<Cell<bool>>,
     /// Number of replaced values.
     replaced: Cell<u64>,
@@ -250,16 +260,17 @@ impl Redaction<'_> {
         element: &Element<'a>,
         place: &Place<'a>,
     ) -> bolt::Result<Edit<'a>> {
-        let below = bucket.sub_bucket(element)?;
+        let child = bucket.sub_bucket(element)?;
         // Each level has a page of its own, apart from inline buckets, which cannot form a cycle.
-        let root = below.at().root;
+        // So a depth above the number of pages proves a cycle. An inline bucket has the root 0.
+        let root = child.at().root;
         if root != 0 && place.depth > bucket.snapshot().meta().hwm {
             return Err(Error::page(root, Damage::BucketCycle));
         }
         Ok(Edit::Bucket(BucketEdit {
             source: Source::New,
-            sequence: Some(below.sequence()),
-            edits: self.redact_content(below, place.child(element.key)),
+            sequence: Some(child.sequence()),
+            edits: self.redact_content(child, place.child(element.key)),
         }))
     }
 
@@ -269,14 +280,14 @@ impl Redaction<'_> {
             Some(bucket) if self.is_etcd && bucket == KEY_BUCKET => self.redact_record(element),
             Some(USERS_BUCKET) if self.is_etcd => Some(redact::redact_user(element.value)),
             // etcd could not start without its other buckets.
-            _ if self.is_etcd && self.all => self.redact_stray(element),
+            _ if self.is_etcd && self.redacts_all => self.redact_stray(element),
             _ => {
-                let mut is_named = self.all;
+                let mut is_selected = self.redacts_all;
                 for index in place.child(element.key).matched_paths() {
                     self.has_matched[index].set(true);
-                    is_named = true;
+                    is_selected = true;
                 }
-                if is_named {
+                if is_selected {
                     Some(redact::filler(element.value))
                 } else {
                     self.redact_stray(element)
@@ -336,17 +347,17 @@ impl Redaction<'_> {
         Some(kv.to_bytes())
     }
 
-    /// Marks the given paths that the etcd key `key` begins with as found. Returns true if there is
-    /// one, or if all values are redacted.
+    /// Marks each given path that is a prefix of the etcd key `key` as matched. Returns true if
+    /// there is one, or if all values are redacted.
     fn mark_matching_paths(&self, key: &str) -> bool {
-        let mut is_named = self.all;
-        for (given, has_matched) in self.paths.iter().zip(&self.has_matched) {
-            if key.starts_with(given.trim_end_matches('/')) {
+        let mut is_selected = self.redacts_all;
+        for (path, has_matched) in self.paths.iter().zip(&self.has_matched) {
+            if key.starts_with(path.trim_end_matches('/')) {
                 has_matched.set(true);
-                is_named = true;
+                is_selected = true;
             }
         }
-        is_named
+        is_selected
     }
 
     /// Counts a value that could not be decoded.

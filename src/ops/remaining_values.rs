@@ -11,9 +11,18 @@ use crate::etcd::mvcc::compact::plan;
 use crate::keyspace::wal::WalOptions;
 use crate::view::plural;
 
-/// Names the old MVCC records in the database at `path` and, with `wal`, the other files of its
-/// data directory. Returns nothing for a database that is not etcd's.
-pub fn notes(path: &Path, snapshot: &Snapshot, wal: Option<&WalOptions>) -> Vec<String> {
+/// The files that the notes cover.
+#[derive(Clone, Copy)]
+pub enum Scope<'a> {
+    /// The database alone.
+    Database,
+    /// The database, and the other files of its data directory.
+    DataDir(&'a WalOptions),
+}
+
+/// Names the old MVCC records in the database at `path`, and the other files in `scope` that have
+/// deleted values. Returns nothing for a database that is not etcd's.
+pub fn notes(path: &Path, snapshot: &Snapshot, scope: Scope<'_>) -> Vec<String> {
     let Ok(plan) = plan(snapshot, None) else {
         return Vec::new();
     };
@@ -26,7 +35,7 @@ pub fn notes(path: &Path, snapshot: &Snapshot, wal: Option<&WalOptions>) -> Vec<
             plural::count(plan.dropped, "old record")
         ));
     }
-    if let Some(wal) = wal
+    if let Scope::DataDir(wal) = scope
         && let Some(note) = data_dir_note(path, wal)
     {
         notes.push(note);

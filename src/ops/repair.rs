@@ -355,15 +355,15 @@ impl Repair {
         diagnosis: &Diagnosis,
         progress: &Progress,
     ) -> Result<()> {
-        let Some(first) = self.from.first() else {
+        let Some(first_input) = self.from.first() else {
             return Ok(());
         };
         let shown = self.database.maybe_quote();
         let what = format!(
             "{shown} is not damaged, so {} is not used",
-            first.maybe_quote()
+            first_input.maybe_quote()
         );
-        if let Some(old) = backups_of(files.directory.member()).pop() {
+        if let Some(old_member) = backups_of(files.directory.member()).pop() {
             let from: String = self
                 .from
                 .iter()
@@ -371,7 +371,7 @@ impl Repair {
                 .collect();
             let next = format!(
                 "To repeat an earlier repair with it: boltfs repair {} {from}--output NEWDIR",
-                old.maybe_quote()
+                old_member.maybe_quote()
             );
             return Err(Failure::new(what, next));
         }
@@ -391,57 +391,60 @@ impl Repair {
             log::warn!("{what}");
             return Ok(());
         }
-        let other = match &plan.source {
+        let input = match &plan.source {
             StateSource::Input(path) | StateSource::Backup(path) => path,
-            _ => first,
+            _ => first_input,
         };
-        Err(self.explain_contradiction(&plan_with(&[])?, &plan, other, &files.directory))
+        Err(self.explain_contradiction(&plan_with(&[])?, &plan, input, &files.directory))
     }
 
-    /// Explains that the input `other` contradicts an undamaged directory. `alone` is the plan
-    /// without the inputs.
+    /// Explains that `input` contradicts the undamaged `directory`.
     fn explain_contradiction(
         &self,
-        alone: &Plan,
+        plan_without_inputs: &Plan,
         plan: &Plan,
-        other: &Path,
-        own: &DataDir,
+        input: &Path,
+        directory: &DataDir,
     ) -> Failure {
         let shown = self.database.maybe_quote();
-        let other = other.maybe_quote();
-        let restore = format!("boltfs etcd restore {other} {}", own.arguments());
+        let input = input.maybe_quote();
+        let restore = format!("boltfs etcd restore {input} {}", directory.arguments());
         let keep = format!("--force keeps {shown} as it is.");
-        let behind = plan.highest_revision.saturating_sub(alone.revision);
-        if behind > 0 {
-            let revisions = count(behind.unsigned_abs(), "revision");
+        let revisions_behind = plan
+            .highest_revision
+            .saturating_sub(plan_without_inputs.revision);
+        if revisions_behind > 0 {
+            let revisions = count(revisions_behind.unsigned_abs(), "revision");
             return not_repaired(&[
                 format!(
-                    "{shown} is not damaged, but lacks writes: {other} is {revisions} ahead. {keep}"
+                    "{shown} is not damaged, but lacks writes: {input} is {revisions} ahead. {keep}"
                 ),
-                format!("To continue with {other}: {restore}"),
+                format!("To continue with {input}: {restore}"),
             ]);
         }
         let mut lines = vec![format!(
-            "{shown} and {other} differ in writes that both have: data has changed on the disk, or \
+            "{shown} and {input} differ in writes that both have: data has changed on the disk, or \
              they are of different histories. {keep}"
         )];
         lines.extend(plan.findings(1, "--json"));
         lines.push(match plan.source {
             StateSource::Backup(_) => format!(
-                "To continue with {other} and all later writes of the WAL: {restore} --wal {}",
-                own.root().maybe_quote()
+                "To continue with {input} and all later writes of the WAL: {restore} --wal {}",
+                directory.root().maybe_quote()
             ),
-            StateSource::Input(_) => format!("To continue with {other}: {restore}"),
-            _ => format!("To read a key as {other} has it: boltfs etcd get {other} KEY"),
+            StateSource::Input(_) => format!("To continue with {input}: {restore}"),
+            _ => format!("To read a key as {input} has it: boltfs etcd get {input} KEY"),
         });
         not_repaired(&lines)
     }
 
     /// Opens the inputs, and refuses a damaged snapshot.
-    fn open_inputs(&self, own: &DataDir) -> Result<Vec<Input>> {
+    fn open_inputs(&self, directory: &DataDir) -> Result<Vec<Input>> {
         let mut paths = self.from.clone();
         // The directory is an input anyway, and is locked.
-        paths.retain(|path| DataDir::find(path).is_none_or(|dir| dir.member() != own.member()));
+        paths.retain(|path| {
+            DataDir::find(path).is_none_or(|dir| dir.member() != directory.member())
+        });
         let inputs = open::inputs(&paths, &self.options)?;
         for input in inputs.iter().filter(|input| input.member.is_none()) {
             let progress = Progress::shown(&input.path);

@@ -94,8 +94,8 @@ impl SalvageRequest {
     /// # Errors
     /// The database cannot be read at all, or the new file or the report cannot be written.
     pub fn run(&self) -> Result<SalvageOutcome> {
-        let around = open::directory_with_wal(&self.database, &self.options);
-        let source = around.as_ref().unwrap_or(&self.database);
+        let data_dir = open::directory_with_wal(&self.database, &self.options);
+        let source = data_dir.as_ref().unwrap_or(&self.database);
         // A meta page or a root page selects a state of the file, so the WAL has no part in it.
         let selects_state = self.state.meta.is_some() || self.state.root.is_some();
         if !selects_state && let Some(directory) = self.salvage_directory(source)? {
@@ -133,9 +133,9 @@ impl SalvageRequest {
         let progress = Progress::shown(source);
         let checksum = Some(recovered.checksum);
         save(&recovered.file, checksum, model, &target, &progress)?;
-        if let Some(place) = &report {
+        if let Some(report_path) = &report {
             let content = report::of_directory(recovered, &database, &target);
-            report::write(place, &content, model, &target)?;
+            report::write(report_path, &content, model, &target)?;
         }
         if self.state.likely {
             log::warn!("--likely changes nothing: probable keys are kept, and listed as doubtful");
@@ -171,9 +171,9 @@ impl SalvageRequest {
                 &Progress::default(),
             )
             .map_err(|e| copy::failed(&target, &e))?;
-        if let Some(place) = &report {
+        if let Some(report_path) = &report {
             let content = report::of_file(source.path(), &target, meta.txid, start.root, &lost);
-            report::write(place, &content, &source, &target)?;
+            report::write(report_path, &content, &source, &target)?;
         }
         Ok(SalvagedFile {
             database: source.path().to_owned(),

@@ -111,13 +111,14 @@ impl SnapshotRequest {
     }
 
     fn copy_committed(&self, path: &Path, target: &Path) -> Result<CommittedCopy> {
-        let (taken, note) = open::snapshot(path, target, self.wait, self.freeze, &self.wal)?;
+        let (verified_copy, note) =
+            open::snapshot(path, target, self.wait, self.freeze, &self.wal)?;
         let VerifiedCopy {
             source,
             copied,
             how,
             trailer,
-        } = taken;
+        } = verified_copy;
         let LiveCopy { new, meta, .. } = copied;
         let progress = Progress::shown(path);
         let copy = new

@@ -128,7 +128,7 @@ impl Rebuilt {
 }
 
 /// A backup or an old member. Its file stays locked while it is read.
-struct Older {
+struct OlderSource {
     rebuilt: Rebuilt,
     opened: Opened,
 }
@@ -198,18 +198,18 @@ impl Undelete<'_> {
         verify_etcd(&self.source.database, &opened.snapshot)?;
         let backup = self.from.map(|from| self.open_backup(from)).transpose()?;
         let backup = backup.as_ref().map(|backup| &backup.rebuilt);
-        let own = Rebuilt::take(opened)?;
-        let members = self.open_old_members(&own, backup);
+        let database = Rebuilt::take(opened)?;
+        let members = self.open_old_members(&database, backup);
         let members: Vec<_> = members.iter().map(|old| &old.rebuilt).collect();
         let live = &opened.snapshot;
         let check = self.source.view.wal.command("check", &self.source.database);
         let index = Index::latest(live).map_err(|e| Failure::new(e.to_string(), &check))?;
         let keys = read_keys_for(&self.source.database, &self.source.view.key_files)?;
         let index = index.with_keys(live, &keys);
-        let older = || members.iter().copied().chain(backup);
+        let older_databases = || members.iter().copied().chain(backup);
         if let Some(revision) = self.revision
-            && let Err(failure) = own.verify(revision)
-            && !older().any(|source| source.verify(revision).is_ok())
+            && let Err(failure) = database.verify(revision)
+            && !older_databases().any(|source| source.verify(revision).is_ok())
         {
             return Err(failure);
         }
@@ -220,12 +220,12 @@ impl Undelete<'_> {
             index: &index,
         };
         let sources = HistorySources {
-            own: own.past(),
+            own: database.past(),
             old_members: members.iter().map(|old| old.past()).collect(),
             backup: backup.map(Rebuilt::past),
         };
-        let maps: Vec<_> = older()
-            .chain([&own])
+        let maps: Vec<_> = older_databases()
+            .chain([&database])
             .map(|source| source.snapshot.map())
             .map(|map| (map, map.losses()))
             .collect();
@@ -246,7 +246,7 @@ impl Undelete<'_> {
         }
     }
 
-    fn open_backup(&self, from: &Path) -> Result<Older> {
+    fn open_backup(&self, from: &Path) -> Result<OlderSource> {
         let path = database::find(from)?;
         if database::find(&self.source.database)? == path {
             let what = "--from names the database that is edited";
@@ -255,7 +255,7 @@ impl Undelete<'_> {
         self.open_older(&path, Access::Read)
     }
 
-    fn open_older(&self, path: &Path, access: Access) -> Result<Older> {
+    fn open_older(&self, path: &Path, access: Access) -> Result<OlderSource> {
         let mut options = open::Options {
             wait: self.source.wait,
             ..open::Options::default()
@@ -264,18 +264,22 @@ impl Undelete<'_> {
         let mut opened = open::open(path, access, WalMode::Replay, &options)?;
         verify_etcd(path, &opened.snapshot)?;
         let rebuilt = Rebuilt::take(&mut opened)?;
-        Ok(Older { rebuilt, opened })
+        Ok(OlderSource { rebuilt, opened })
     }
 
     /// Opens the old members that extend the history, newest first: a commit starts a new WAL, and
     /// leaves the previous one there. After a gap, an old member only counts if it is newer than
     /// the backup. One that cannot be read ends the history, as a purged WAL segment does.
-    fn open_old_members(&self, own: &Rebuilt, backup: Option<&Rebuilt>) -> Vec<Older> {
-        let mut members: Vec<Older> = Vec::new();
+    fn open_old_members(&self, database: &Rebuilt, backup: Option<&Rebuilt>) -> Vec<OlderSource> {
+        let mut members: Vec<OlderSource> = Vec::new();
         let paths = old_members(&self.source.database).into_iter().rev();
         for path in paths.take(MAX_OLD_MEMBERS) {
-            let newer = members.last().map_or(own, |newer| &newer.rebuilt).past();
-            if newer.oldest() == 0 || self.source.view.wal.ignore {
+            let newer = members
+                .last()
+                .map_or(database, |newer| &newer.rebuilt)
+                .past();
+            let has_whole_history = newer.oldest() == 0;
+            if has_whole_history || self.source.view.wal.ignore {
                 break;
             }
             let old =
@@ -341,11 +345,12 @@ impl Undelete<'_> {
             return None;
         }
         // A commit to a data directory has moved the WAL into a new `member.old-DATE`.
-        let moved = old_member(database).filter(|newest| !history.old_members.contains(newest));
-        let other = match location.origin {
+        let moved_member =
+            old_member(database).filter(|newest| !history.old_members.contains(newest));
+        let other_source = match location.origin {
             HistoryOrigin::Database => None,
-            HistoryOrigin::Wal if moved.is_some() && wal.dir.is_some() => return None,
-            HistoryOrigin::Wal => moved.as_deref(),
+            HistoryOrigin::Wal if moved_member.is_some() && wal.dir.is_some() => return None,
+            HistoryOrigin::Wal => moved_member.as_deref(),
             HistoryOrigin::OldMember(age) => {
                 Some(history.old_members.iter().rev().nth(age)?.as_path())
             }
@@ -355,7 +360,7 @@ impl Undelete<'_> {
             Some(revision) => ("etcd get", format!("--revision {revision}")),
             None => ("etcd log", "-p".to_owned()),
         };
-        let line = match other {
+        let line = match other_source {
             Some(path) => format!("boltfs {name} {}", path.maybe_quote()),
             None => wal.command(name, database),
         };
@@ -474,10 +479,10 @@ impl HistorySource for Planned {
     }
 
     fn own_ciphertexts<'k>(&self, values: &HashMap<&'k [u8], &[u8]>) -> HashSet<&'k [u8]> {
-        let own = values.iter().filter(|&(&key, &value)| {
+        let ciphertexts = values.iter().filter(|&(&key, &value)| {
             value.starts_with(ENCRYPTED)
                 && self.0.puts.get(key).is_some_and(|put| put.value == value)
         });
-        own.map(|(&key, _)| key).collect()
+        ciphertexts.map(|(&key, _)| key).collect()
     }
 }

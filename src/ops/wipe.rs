@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
-use super::remaining_values;
+use super::remaining_values::{self, Scope};
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::wipe::{Unused, overwrite, renew};
 use crate::bolt::{Disk, Error, Snapshot};
@@ -107,7 +107,7 @@ impl Wipe {
         };
         let len = base.file_len().saturating_sub(hash_len);
         let mut advance = transaction.progress.of(Phase::Reading);
-        let mut tick = |done| advance(done, len);
+        let mut tick = |bytes_done| advance(bytes_done, len);
         let unused = Unused::find(transaction.file(), base, report, len, &mut tick)
             .map_err(|e| read_failure(path, &e))?;
         if base.map().has_lost_since(0) {
@@ -125,7 +125,11 @@ impl Wipe {
             }
             commit_and_overwrite(&transaction, &unused, &mut notes)?
         };
-        notes.extend(remaining_values::notes(path, base, Some(&self.wal)));
+        notes.extend(remaining_values::notes(
+            path,
+            base,
+            Scope::DataDir(&self.wal),
+        ));
         Ok(Wiped {
             database: path.to_owned(),
             effect,
@@ -144,24 +148,24 @@ fn commit_and_overwrite(
     let base = &transaction.base;
     let report = &transaction.report;
     // A failure to overwrite comes after the commit, so it must not be reported as a failed commit.
-    let overwritten = RefCell::new(Ok(0));
+    let overwrite_result = RefCell::new(Ok(0));
     let write = |disk: &dyn Disk| {
         let committed = renew(disk, base, report)?;
         let mut advance = transaction.progress.of(Phase::Wiping);
-        let mut tick = |done| advance(done, unused.free);
-        *overwritten.borrow_mut() = overwrite(disk, base, report, &committed, &mut tick);
+        let mut tick = |bytes_done| advance(bytes_done, unused.free);
+        *overwrite_result.borrow_mut() = overwrite(disk, base, report, &committed, &mut tick);
         Ok(committed)
     };
-    let has_all_keys = |_: &Snapshot, now: &Report| {
-        let keys = now.counts.keys;
-        let before = report.counts.keys;
-        if keys != before {
-            return Err(format!("it has {keys} keys, {before} before"));
+    let has_all_keys = |_: &Snapshot, new_report: &Report| {
+        let keys = new_report.counts.keys;
+        let old_keys = report.counts.keys;
+        if keys != old_keys {
+            return Err(format!("it has {keys} keys, {old_keys} before"));
         }
         Ok(())
     };
     let result = transaction.commit(write, &has_all_keys)?;
-    let bytes = overwritten
+    let bytes = overwrite_result
         .into_inner()
         .map_err(|e| overwrite_failure(transaction.path(), &e))?;
     notes.extend(result.notes);
@@ -212,15 +216,15 @@ fn damage_refusal(path: &Path, report: &Report) -> Failure {
 }
 
 /// Refuses an etcd snapshot with hard links, which would keep the deleted data.
-fn refuse_other_names(path: &Path, others: u64) -> Result<()> {
-    if others == 0 {
+fn refuse_other_names(path: &Path, other_links: u64) -> Result<()> {
+    if other_links == 0 {
         return Ok(());
     }
     let shown = path.maybe_quote();
     Err(Failure::new(
         format!(
             "{shown} has {} (hard links), which would keep the deleted data",
-            count(others, "other name")
+            count(other_links, "other name")
         ),
         format!(
             "Nothing was written. Find them with `find / -samefile {shown}`, and remove them first."

@@ -79,7 +79,7 @@ impl DatabaseDiff<'_> {
 
 /// Prints etcd's keys, if both stores have them, and then the other buckets.
 fn print_differences(stores: &[Store; 2], view: &ViewOptions, mut printer: Printer) -> Result<u8> {
-    let damaged = |e: vfs::Error| {
+    let to_failure = |e: vfs::Error| {
         let old = stores[0].path().maybe_quote();
         let new = stores[1].path().maybe_quote();
         Failure::new(
@@ -90,19 +90,19 @@ fn print_differences(stores: &[Store; 2], view: &ViewOptions, mut printer: Print
     let [old, new] = stores.each_ref().map(Store::vfs);
 
     let progress = Progress::shown(stores[1].path());
-    let mut compared = progress_counter(&progress, &new);
+    let mut on_compared = progress_counter(&progress, &new);
     let trees = stores.each_ref().map(|store| object_view(store, view));
     let trees = trees.each_ref();
     let names = programs::of(new.snapshot()).map(|program| program.names());
     let find_key_tree = |vfs| names.map_or(Ok(None), |names| lookup(vfs, names.tree.as_ref()));
     let [old_keys, new_keys] = trees.map(find_key_tree);
-    let keys = [old_keys.map_err(damaged)?, new_keys.map_err(damaged)?];
+    let keys = [old_keys.map_err(to_failure)?, new_keys.map_err(to_failure)?];
     let has_keys = keys.iter().all(Option::is_some);
     if has_keys {
-        print_keys(trees, keys, &mut compared, &mut printer).map_err(damaged)?;
+        print_keys(trees, keys, &mut on_compared, &mut printer).map_err(to_failure)?;
     }
     // The MVCC records are not listed again as a bucket if they were compared as keys.
-    let records = match names {
+    let records_bucket = match names {
         Some(names) if has_keys => Some(names.records.as_bytes()),
         _ => None,
     };
@@ -110,17 +110,17 @@ fn print_differences(stores: &[Store; 2], view: &ViewOptions, mut printer: Print
     for (side, vfs) in [&old, &new].into_iter().enumerate() {
         let root = root(&stores[side])?;
         let listed = for_each_child(vfs, &root, &mut |entry| {
-            if records != Some(&entry.name[..])
+            if records_bucket != Some(&entry.name[..])
                 && let Some(slot) = buckets.entry(entry.name.clone()).or_default().get_mut(side)
             {
                 *slot = Some(entry);
             }
             true
         });
-        listed.map_err(damaged)?;
+        listed.map_err(to_failure)?;
     }
     for pair in buckets.into_values() {
-        print_bucket([&old, &new], pair, &mut compared, &mut printer).map_err(damaged)?;
+        print_bucket([&old, &new], pair, &mut on_compared, &mut printer).map_err(to_failure)?;
     }
     // Clear the progress line before the rest of the output is flushed.
     drop(progress::erase());
@@ -141,11 +141,11 @@ fn stored_view(view: &ViewOptions) -> ViewOptions {
 /// total is an estimate: it includes free pages and the unused parts of pages.
 fn progress_counter<'p>(progress: &'p Progress, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
     let total = vfs.snapshot().meta().bytes_in_use().unwrap_or(u64::MAX);
-    let mut done = 0u64;
+    let mut compared_bytes = 0u64;
     let mut report = progress.of(Phase::Comparing);
     move |bytes| {
-        done = done.saturating_add(bytes);
-        report(done, total);
+        compared_bytes = compared_bytes.saturating_add(bytes);
+        report(compared_bytes, total);
     }
 }
 
@@ -161,14 +161,15 @@ fn object_view(store: &Store, view: &ViewOptions) -> Vfs {
 fn print_keys(
     trees: [&Vfs; 2],
     pair: [Option<PathEntry>; 2],
-    compared: &mut dyn FnMut(u64),
+    on_compared: &mut dyn FnMut(u64),
     printer: &mut Printer,
 ) -> vfs::Result<()> {
     let mut stack = vec![pair];
     while let Some(pair) = stack.pop()
         && !printer.has_failed()
     {
-        for_each_difference_with_progress(trees, pair, compared, &mut |a, b| match (a, b) {
+        for_each_difference_with_progress(trees, pair, on_compared, &mut |a, b| match (a, b) {
+            // The comparison descends into an added directory, but not into a deleted one.
             (Some(a), None) if a.is_bucket() => {
                 stack.push([Some(a.clone()), None]);
                 Ok(true)
@@ -184,7 +185,7 @@ fn print_keys(
 fn print_bucket(
     trees: [&Vfs; 2],
     pair: [Option<PathEntry>; 2],
-    compared: &mut dyn FnMut(u64),
+    on_compared: &mut dyn FnMut(u64),
     printer: &mut Printer,
 ) -> vfs::Result<()> {
     let [a, b] = pair.each_ref().map(Option::as_ref);
@@ -195,7 +196,7 @@ fn print_bucket(
     if b.is_none() {
         return Ok(());
     }
-    for_each_difference_with_progress(trees, pair, compared, &mut |a, b| {
+    for_each_difference_with_progress(trees, pair, on_compared, &mut |a, b| {
         print_difference(trees, [a, b], printer)
     })
 }

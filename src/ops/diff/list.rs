@@ -8,15 +8,15 @@ pub const MAX_LISTED: usize = 20;
 
 /// Lists the first of `total` pending changes, and refers to `full_list` for the rest.
 pub fn format_pending(changes: &[ShownChange], total: u64, full_list: &str) -> String {
-    let first = changes.get(..MAX_LISTED).unwrap_or(changes);
+    let listed_changes = changes.get(..MAX_LISTED).unwrap_or(changes);
     let mut text = format!(
         "{} pending:\n{}",
         subject(total, "change"),
-        format_rows(first)
+        format_rows(listed_changes)
     );
-    let more = total.saturating_sub(first.len() as u64);
-    if more > 0 {
-        text.push_str(&format!("  … and {more} more: see {full_list}\n"));
+    let unlisted_count = total.saturating_sub(listed_changes.len() as u64);
+    if unlisted_count > 0 {
+        text.push_str(&format!("  … and {unlisted_count} more: see {full_list}\n"));
     }
     text
 }

@@ -19,8 +19,8 @@ const MAX_WIDTH: usize = 60;
 pub struct Stat {
     /// Path and description of each change.
     rows: Vec<(String, String)>,
-    added: usize,
-    removed: usize,
+    added_lines: usize,
+    removed_lines: usize,
 }
 
 impl Stat {
@@ -49,8 +49,8 @@ impl Stat {
         let count_tagged = |tag| diff.iter_all_changes().filter(|c| c.tag() == tag).count();
         let added = count_tagged(ChangeTag::Insert);
         let removed = count_tagged(ChangeTag::Delete);
-        self.added += added;
-        self.removed += removed;
+        self.added_lines += added;
+        self.removed_lines += removed;
         Some(format!("+{added} -{removed}"))
     }
 }
@@ -84,15 +84,15 @@ impl fmt::Display for Stat {
         }
         let widths = self.rows.iter().map(|(path, _)| path.chars().count());
         let width = widths.max().unwrap_or(0).min(MAX_WIDTH);
-        for (path, words) in &self.rows {
-            writeln!(f, " {path:<width$} | {words}")?;
+        for (path, description) in &self.rows {
+            writeln!(f, " {path:<width$} | {description}")?;
         }
-        let rows = count(self.rows.len() as u64, "change");
-        let added = self.added as u64;
-        let removed = self.removed as u64;
+        let changes = count(self.rows.len() as u64, "change");
+        let added = self.added_lines as u64;
+        let removed = self.removed_lines as u64;
         writeln!(
             f,
-            " {rows}, {} added, {} removed",
+            " {changes}, {} added, {} removed",
             count(added, "line"),
             count(removed, "line")
         )

@@ -30,10 +30,10 @@ pub fn edit_and_commit(
     };
     let store = source.open_to_edit(destination)?;
     damage::check_before_mount(&store);
-    let waiting = SlowNotice::new();
-    let listener = waiting.listener(store.path());
+    let slow_notice = SlowNotice::new();
+    let listener = slow_notice.listener(store.path());
     store.progress.during(listener, || stage(&store))?;
-    drop(waiting);
+    drop(slow_notice);
     commit(&store, policy)
 }
 
@@ -60,15 +60,15 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> Result<CommitReport> {
     {
         log::warn!("--force overrides this refusal: {}", refusal.what());
     }
-    let waiting = SlowNotice::new();
+    let slow_notice = SlowNotice::new();
     let target = store.target().to_owned();
     let reads_all = damage::first_commit_reads_all(store);
-    waiting.wait_for(move || Some(timeout::slow_commit_notice(&target, reads_all)));
-    let listener = waiting.listener(store.target());
+    slow_notice.wait_for(move || Some(timeout::slow_commit_notice(&target, reads_all)));
+    let listener = slow_notice.listener(store.target());
     let report = store.progress.during(listener, || {
         finish::finish(store, FinalAction::Once(policy))
     });
-    drop(waiting);
+    drop(slow_notice);
     Ok(report)
 }
 

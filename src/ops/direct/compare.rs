@@ -33,20 +33,20 @@ pub fn for_each_difference(
     for_each_difference_with_progress(trees, pair, &mut |_| {}, each)
 }
 
-/// Like [`for_each_difference`]. Calls `compared` with the size in bytes of each entry of the new
-/// tree.
+/// Like [`for_each_difference`]. Calls `on_compared` with the size in bytes of each entry of the
+/// new tree.
 ///
 /// # Errors
 /// As [`for_each_difference`].
 pub fn for_each_difference_with_progress(
     [old, new]: [&Vfs; 2],
     pair: [Option<PathEntry>; 2],
-    compared: &mut dyn FnMut(u64),
+    on_compared: &mut dyn FnMut(u64),
     each: &mut OnDifference<'_>,
 ) -> vfs::Result<()> {
     let mut buckets = vec![pair];
     while let Some(pair) = buckets.pop() {
-        let listings = list_candidates([old, new], &pair, compared)?;
+        let listings = list_candidates([old, new], &pair, on_compared)?;
         let [mut olds, mut news] = listings.map(|mut entries| {
             entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
             entries.into_iter().peekable()
@@ -90,39 +90,39 @@ pub fn is_same_entry([old, new]: [&Vfs; 2], pair: [Option<&PathEntry>; 2]) -> vf
 }
 
 /// Lists the entries of a pair of buckets that may differ. Where possible the stored bytes are
-/// compared first, so that equal keys get no name and take no memory.
+/// compared first, so that no entry is built for a key that is equal in both.
 fn list_candidates(
     [old, new]: [&Vfs; 2],
     pair: &[Option<PathEntry>; 2],
-    compared: &mut dyn FnMut(u64),
+    on_compared: &mut dyn FnMut(u64),
 ) -> vfs::Result<[Vec<PathEntry>; 2]> {
     if let [Some(a), Some(b)] = pair
         && let Some([in_a, in_b]) =
-            Vfs::list_unequal([(old, a.attr.ino), (new, b.attr.ino)], compared)
+            Vfs::list_unequal([(old, a.attr.ino), (new, b.attr.ino)], on_compared)
     {
-        let entries = |bucket: &PathEntry, listed: Vec<(Vec<u8>, Attr)>| {
-            let entry = |(name, attr): (Vec<u8>, Attr)| bucket.child(&name, attr);
-            listed.into_iter().map(entry).collect()
+        let to_entries = |bucket: &PathEntry, listed: Vec<(Vec<u8>, Attr)>| {
+            let to_entry = |(name, attr): (Vec<u8>, Attr)| bucket.child(&name, attr);
+            listed.into_iter().map(to_entry).collect()
         };
-        return Ok([entries(a, in_a), entries(b, in_b)]);
+        return Ok([to_entries(a, in_a), to_entries(b, in_b)]);
     }
     let [a, b] = pair.each_ref().map(Option::as_ref);
     Ok([
         list_bucket(old, a, &mut |_| {})?,
-        list_bucket(new, b, compared)?,
+        list_bucket(new, b, on_compared)?,
     ])
 }
 
-/// Lists a bucket. Calls `listed` with the size in bytes of each entry.
+/// Lists a bucket. Calls `on_listed` with the size in bytes of each entry.
 fn list_bucket(
     vfs: &Vfs,
     bucket: Option<&PathEntry>,
-    listed: &mut dyn FnMut(u64),
+    on_listed: &mut dyn FnMut(u64),
 ) -> vfs::Result<Vec<PathEntry>> {
     let mut entries = Vec::new();
     if let Some(bucket) = bucket {
         for_each_child(vfs, bucket, &mut |entry| {
-            listed(entry.name.len() as u64 + entry.attr.size);
+            on_listed(entry.name.len() as u64 + entry.attr.size);
             entries.push(entry);
             true
         })?;

@@ -38,26 +38,25 @@ pub struct RemoveOptions {
 ///
 /// # Errors
 /// A bucket is missing or damaged, or `path` cannot be the path of a key.
-pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, missing: MissingBucket) -> Result<()> {
+pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucket) -> Result<()> {
     let vfs = store.vfs();
     let path = resolve_etcd_key(store, path);
     let shown = path.to_string_lossy();
     let to_failure = |e: Error| creation_failure(store, &shown, &e);
     let names = path_components(&path);
-    let missing = if is_in_key_tree(store, &names) {
+    let if_missing = if is_in_key_tree(store, &names) {
         MissingBucket::Create
     } else {
-        missing
+        if_missing
     };
     let Some((name, parents)) = names.split_last() else {
         return Err(to_failure(Error::IsDirectory));
     };
-    let bucket = walk_to_bucket(store, parents, missing).map_err(|failure| {
-        match encoded_name_advice(store, &path) {
-            Some(next) => Failure::new(failure.what(), next),
-            None => failure,
-        }
-    })?;
+    let with_name_advice = |failure: Failure| match encoded_name_advice(store, &path) {
+        Some(next) => Failure::new(failure.what(), next),
+        None => failure,
+    };
+    let bucket = walk_to_bucket(store, parents, if_missing).map_err(with_name_advice)?;
     store_value(&vfs, bucket.attr.ino, name, Arc::new(value.into())).map_err(to_failure)
 }
 
@@ -67,13 +66,13 @@ fn is_in_key_tree(store: &Store, names: &[&[u8]]) -> bool {
 }
 
 /// Returns the bucket at this path.
-fn walk_to_bucket(store: &Store, names: &[&[u8]], missing: MissingBucket) -> Result<PathEntry> {
+fn walk_to_bucket(store: &Store, names: &[&[u8]], if_missing: MissingBucket) -> Result<PathEntry> {
     let vfs = store.vfs();
     let mut bucket = root(store)?;
     for name in names {
         let parent = bucket.attr.ino;
         let found = match vfs.lookup(parent, name) {
-            Err(Error::NotFound) if missing == MissingBucket::Create => {
+            Err(Error::NotFound) if if_missing == MissingBucket::Create => {
                 make_bucket(&vfs, parent, name)
             }
             found => found,
@@ -83,7 +82,7 @@ fn walk_to_bucket(store: &Store, names: &[&[u8]], missing: MissingBucket) -> Res
             Ok(attr) => bucket.child(name, attr),
             Err(Error::NotFound) => {
                 let what = format!("there is no bucket {}", line(&shown));
-                let next = match missing {
+                let next = match if_missing {
                     MissingBucket::Create | MissingBucket::SuggestParents => {
                         "Create it with the option --parents.".to_owned()
                     }
@@ -113,18 +112,18 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
     // Move into an existing bucket, as mv(1) does.
     let (bucket, name) = match names.split_last() {
         None => (root(store)?, &entry.name[..]),
-        Some((name, above)) => {
-            let missing = if is_in_key_tree(store, &names) {
+        Some((name, parents)) => {
+            let if_missing = if is_in_key_tree(store, &names) {
                 MissingBucket::Create
             } else {
                 MissingBucket::Refuse
             };
-            let above = walk_to_bucket(store, above, missing)?;
-            match vfs.lookup(above.attr.ino, name) {
-                Ok(attr) if above.child(name, attr).is_bucket() => {
-                    (above.child(name, attr), &entry.name[..])
+            let parent = walk_to_bucket(store, parents, if_missing)?;
+            match vfs.lookup(parent.attr.ino, name) {
+                Ok(attr) if parent.child(name, attr).is_bucket() => {
+                    (parent.child(name, attr), &entry.name[..])
                 }
-                Ok(_) | Err(Error::NotFound) => (above, *name),
+                Ok(_) | Err(Error::NotFound) => (parent, *name),
                 Err(e) => return Err(to_failure(e)),
             }
         }
@@ -150,15 +149,15 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
 /// # Errors
 /// A path matches nothing, the root, damaged content, or a bucket without `recursive`.
 pub fn remove(store: &Store, paths: &[OsString], options: RemoveOptions) -> Result<()> {
-    let mut found: Vec<PathEntry> = Vec::new();
+    let mut entries: Vec<PathEntry> = Vec::new();
     for path in paths {
-        found.extend(if options.ignore_missing {
+        entries.extend(if options.ignore_missing {
             find_matches(store, path)?
         } else {
             find(store, path)?
         });
     }
-    for entry in found {
+    for entry in entries {
         let shown = entry.display_path();
         let shown = line(&shown);
         if entry.name.is_empty() {

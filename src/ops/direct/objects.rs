@@ -38,21 +38,22 @@ impl Manifest {
     /// # Errors
     /// The file has no object, or something that kube-apiserver could not decode.
     pub fn parse_all(file: &str, content: &[u8]) -> Result<Vec<Manifest>> {
-        let invalid = |why: &dyn std::fmt::Display| {
+        let to_failure = |why: &dyn std::fmt::Display| {
             let what = line(&format!("{file}: {why}")).into_owned();
             Failure::new(what, "Nothing was changed. Correct the file.")
         };
-        let documents = documents::read(content).map_err(|e| invalid(&e))?;
+        let documents = documents::read(content).map_err(|e| to_failure(&e))?;
         if documents.is_empty() {
-            return Err(invalid(&"there is no object"));
+            return Err(to_failure(&"there is no object"));
         }
         let parse = |document: &Node| {
-            let value = object::encode(Schema::get(), document, None).map_err(|e| invalid(&e))?;
+            let value =
+                object::encode(Schema::get(), document, None).map_err(|e| to_failure(&e))?;
             let start = document.line;
             let no_object = format!("line {start}: an object must name its kind and apiVersion");
             Ok(Manifest {
                 origin: format!("{file}: line {start}"),
-                object: object::read(&value).ok_or_else(|| invalid(&no_object))?,
+                object: object::read(&value).ok_or_else(|| to_failure(&no_object))?,
                 value,
             })
         };
@@ -103,7 +104,7 @@ pub struct KeyOptions<'a> {
 pub fn put_objects(
     store: &Store,
     manifests: Vec<Manifest>,
-    target: &KeyOptions<'_>,
+    options: &KeyOptions<'_>,
     keys: &Arc<EncryptionKeys>,
 ) -> Result<()> {
     let vfs = store.vfs();
@@ -113,7 +114,7 @@ pub fn put_objects(
         .map_err(|e| Failure::new(e.to_string(), "Look for damage: boltfs check DB"))?
         .with_keys(snapshot, keys);
     let mut layout = KeyLayout::new(snapshot, &index, Vec::new());
-    let root = cluster_prefix(&mut layout, target.prefix)?;
+    let root = cluster_prefix(&mut layout, options.prefix)?;
     verify_cluster(&mut layout, &root, &manifests)?;
     // A custom resource may precede its definition.
     for Manifest { object, value, .. } in &manifests {
@@ -126,7 +127,7 @@ pub fn put_objects(
     }
     let mut origins = HashMap::new();
     for mut manifest in manifests {
-        let key = assign_key(&mut manifest, &mut layout, &root, target.namespace)?;
+        let key = assign_key(&mut manifest, &mut layout, &root, options.namespace)?;
         if let Some(first) = origins.insert(key.clone(), manifest.origin.clone()) {
             let why = format!("{key} is already defined in {first}");
             return Err(manifest.refusal(&why, "Remove one of the two objects."));
@@ -159,18 +160,20 @@ fn cluster_prefix(layout: &mut KeyLayout<'_>, prefix: Option<&str>) -> Result<St
 }
 
 /// Fails if the database has clusters, but `root` is neither one of them nor about to become one.
+/// A manifest of the namespace `kube-system` starts a new cluster.
 fn verify_cluster(layout: &mut KeyLayout<'_>, root: &str, manifests: &[Manifest]) -> Result<()> {
-    let is_marker = |manifest: &Manifest| {
+    let is_kube_system = |manifest: &Manifest| {
         let Identity { kind, name, .. } = Identity::of(&manifest.object);
         (kind, name) == ("Namespace", "kube-system")
     };
-    if layout.is_cluster(root) || manifests.iter().any(is_marker) || layout.roots().is_empty() {
+    if layout.is_cluster(root) || manifests.iter().any(is_kube_system) || layout.roots().is_empty()
+    {
         return Ok(());
     }
-    let known = layout.roots().join(", ");
+    let prefixes = layout.roots().join(", ");
     Err(Failure::new(
         format!("there is no cluster below {}", line(root)),
-        format!("Nothing was changed. The prefixes are: {}", line(&known)),
+        format!("Nothing was changed. The prefixes are: {}", line(&prefixes)),
     ))
 }
 

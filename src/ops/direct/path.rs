@@ -201,17 +201,18 @@ fn for_each_match(
     let mut result = Ok(());
     let mut should_continue = true;
     for (depth, name) in names.iter().enumerate() {
+        let is_last_component = depth + 1 == names.len();
         for parent in std::mem::take(&mut buckets) {
-            let stepped = match_component(&vfs, &parent, name, &mut |entry| {
-                if depth + 1 == names.len() {
+            let search_result = match_component(&vfs, &parent, name, &mut |entry| {
+                if is_last_component {
                     should_continue = each(entry);
                 } else if entry.is_bucket() {
                     buckets.push(entry);
                 }
                 should_continue
             });
-            result =
-                result.and(stepped.map_err(|e| vfs_failure(store, &parent.display_path(), &e)));
+            result = result
+                .and(search_result.map_err(|e| vfs_failure(store, &parent.display_path(), &e)));
             if !should_continue {
                 return result;
             }
@@ -285,10 +286,10 @@ fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
     // Without quotes, final dots would be taken for the end of the sentence.
     let shown = path.maybe_quote().force(path.ends_with('.'));
     let what = format!("{database} has no {shown}");
-    let below = path.trim_start_matches('/');
+    let relative_path = path.trim_start_matches('/');
     if let Some(tree) = tree_name(store)
-        && !below.starts_with(tree)
-        && let in_tree = format!("{tree}/{below}")
+        && !relative_path.starts_with(tree)
+        && let in_tree = format!("{tree}/{relative_path}")
         && find_matches(store, in_tree.as_ref()).is_ok_and(|matches| !matches.is_empty())
     {
         return Failure::new(

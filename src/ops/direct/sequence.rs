@@ -36,8 +36,8 @@ pub fn get(store: &Store, bucket: &PathEntry) -> Result<u64> {
 /// # Errors
 /// As [`get`]. Without `force`, also if the application would assign an ID twice.
 pub fn set(store: &Store, bucket: &PathEntry, number: u64, force: bool) -> Result<()> {
-    let current = get(store, bucket)?;
-    if !force && let Err(reuse) = refuse_reuse(store, bucket, current, number) {
+    let old_sequence = get(store, bucket)?;
+    if !force && let Err(reuse) = refuse_reuse(store, bucket, old_sequence, number) {
         // --force overrides both refusals, so the user must see both before adding it.
         if let Err(lost_commit) = store.refuse_overwriting_lost_commit() {
             say(&reuse);
@@ -57,24 +57,26 @@ pub fn set(store: &Store, bucket: &PathEntry, number: u64, force: bool) -> Resul
 }
 
 /// Refuses a new sequence `number` from which the application would assign an ID a second time.
-fn refuse_reuse(store: &Store, bucket: &PathEntry, current: u64, number: u64) -> Result<()> {
-    let mut highest = current;
+fn refuse_reuse(store: &Store, bucket: &PathEntry, old_sequence: u64, number: u64) -> Result<()> {
+    let mut highest_id = old_sequence;
     let listed = for_each_child(&store.vfs(), bucket, &mut |entry| {
-        if let Some(key) = store.vfs().key_of(entry.attr.ino) {
-            highest = highest.max(ids::ahead_of(number, &key).unwrap_or(0));
+        if let Some(key) = store.vfs().key_of(entry.attr.ino)
+            && let Some(id) = ids::ahead_of(number, &key)
+        {
+            highest_id = highest_id.max(id);
         }
         true
     });
     listed.map_err(|e| vfs_failure(store, &bucket.display_path(), &e))?;
-    if highest <= number {
+    if highest_id <= number {
         return Ok(());
     }
     Err(Failure::new(
         format!(
-            "{} has used IDs up to {highest}: from {number} the application would assign them \
+            "{} has used IDs up to {highest_id}: from {number} the application would assign them \
              again",
             bucket.display_path().maybe_quote()
         ),
-        format!("Give {highest}, or add --force."),
+        format!("Give {highest_id}, or add --force."),
     ))
 }

@@ -51,12 +51,12 @@ pub enum EditStep {
 }
 
 impl EditStep {
-    /// Stages the edit in `store`. Values come from `first`, where the step was first staged,
+    /// Stages the edit in `store`. Values come from `base_copy`, where the step was first staged,
     /// because a file may have been saved again since it was read.
     ///
     /// # Errors
     /// The VFS refuses the edit.
-    pub fn perform(&self, store: &Store, first: &Store) -> Result<()> {
+    pub fn perform(&self, store: &Store, base_copy: &Store) -> Result<()> {
         let vfs = store.vfs();
         match self {
             EditStep::MakeBucket(path) => {
@@ -67,10 +67,10 @@ impl EditStep {
                 }
             }
             EditStep::Store(path) => {
-                let entry = find_exact(first, path.as_os_str())?;
+                let entry = find_exact(base_copy, path.as_os_str())?;
                 let value = entry
-                    .and_then(|entry| first.vfs().staged_content(entry.attr.ino))
-                    .ok_or_else(|| edit_failure(first, path, &Error::NotFound))?;
+                    .and_then(|entry| base_copy.vfs().staged_content(entry.attr.ino))
+                    .ok_or_else(|| edit_failure(base_copy, path, &Error::NotFound))?;
                 store_at(store, path, value)
             }
             EditStep::Remove(path) => match find_exact(store, path.as_os_str())? {
@@ -120,8 +120,8 @@ fn edit_failure(store: &Store, path: &Path, e: &Error) -> Failure {
 
 /// Returns the parent bucket and the last component of `path`.
 fn parent_and_name<'p>(store: &Store, path: &'p Path) -> Result<(Ino, &'p [u8])> {
-    let above = path.parent().map_or(OsStr::new(""), Path::as_os_str);
-    let bucket: Option<PathEntry> = find_exact(store, above)?;
+    let parent_path = path.parent().map_or(OsStr::new(""), Path::as_os_str);
+    let bucket: Option<PathEntry> = find_exact(store, parent_path)?;
     let name = path_components(path.as_os_str()).pop();
     match (bucket, name) {
         (Some(bucket), Some(name)) => Ok((bucket.attr.ino, name)),
@@ -185,6 +185,7 @@ pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
     /// Maximum number of entries in one listing.
     const BATCH_LEN: usize = 10_000;
     let vfs = &*store.vfs();
+    // A bucket stays on the stack below its children, and is listed again until it is empty.
     let mut stack = vec![entry];
     while let Some(entry) = stack.last().cloned() {
         if !entry.is_bucket() {
@@ -198,12 +199,12 @@ pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
             stack.pop();
             continue;
         }
-        let before = stack.len();
+        let len_before = stack.len();
         for_each_child(vfs, &entry, &mut |child| {
             stack.push(child);
-            stack.len() - before < BATCH_LEN
+            stack.len() - len_before < BATCH_LEN
         })?;
-        if stack.len() == before {
+        if stack.len() == len_before {
             vfs.rmdir(entry.dir, &entry.name)?;
             stack.pop();
         }

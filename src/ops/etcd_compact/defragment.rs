@@ -39,7 +39,7 @@ impl Defragmentation<'_> {
         progress: &Progress,
     ) -> Result<u64, CommitError> {
         let new = copy::start_empty(output.unwrap_or(self.file.path()))?;
-        let verify = |now: &Snapshot, _: &_| verify_same(self.base, now);
+        let verify = |new_state: &Snapshot, _: &_| verify_same(self.base, new_state);
         let disk = VerifyingDisk::empty(&new.file, &verify, progress);
         let tick = progress.each(Phase::Compacting, self.plan.kept);
         let meta = self.write_to(&disk, &mut || tick());
@@ -73,16 +73,18 @@ impl Defragmentation<'_> {
 }
 
 /// Verifies that a compaction has changed no live key, and not the revision.
-fn verify_same(before: &Snapshot, now: &Snapshot) -> Result<(), String> {
+fn verify_same(old_state: &Snapshot, new_state: &Snapshot) -> Result<(), String> {
     let read = |snapshot| Index::latest(snapshot).map_err(|e| e.to_string());
-    let old = read(before)?;
-    let new = read(now)?;
-    if old.revision() != new.revision() {
-        let old = old.revision();
-        let new = new.revision();
-        return Err(format!("it is at revision {new}, not {old}"));
+    let old_index = read(old_state)?;
+    let new_index = read(new_state)?;
+    let old_revision = old_index.revision();
+    let new_revision = new_index.revision();
+    if old_revision != new_revision {
+        return Err(format!(
+            "it is at revision {new_revision}, not {old_revision}"
+        ));
     }
-    if !old.iter(before).eq(new.iter(now)) {
+    if !old_index.iter(old_state).eq(new_index.iter(new_state)) {
         return Err("not all live keys are what they were".to_owned());
     }
     Ok(())

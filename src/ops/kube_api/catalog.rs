@@ -75,10 +75,10 @@ enum Conversion {
 
 /// Returns the built-in resources, the custom resources, and any other resource that has objects.
 pub fn read(objects: &Objects) -> Vec<ServedResource> {
-    let mut served = Discovery::default();
+    let mut discovery = Discovery::default();
     for position in objects.range(&objects.prefix("apiregistration.k8s.io/apiservices")) {
         if let Ok(kv) = objects.stored(position) {
-            served.add(kv.key, kv.value);
+            discovery.add(kv.key, kv.value);
         }
     }
     let mut resources = Resource::built_in().to_vec();
@@ -90,7 +90,7 @@ pub fn read(objects: &Objects) -> Vec<ServedResource> {
     }
     let mut entries: Vec<ServedResource> = resources
         .into_iter()
-        .map(|resource| built_in_entry(objects, resource, &served))
+        .map(|resource| built_in_entry(objects, resource, &discovery))
         .collect();
     let definitions = objects.prefix("apiextensions.k8s.io/customresourcedefinitions");
     for position in objects.range(&definitions) {
@@ -155,32 +155,44 @@ impl ServedResource {
         Ok(object)
     }
 
-    /// Chooses the versions to offer, from those that the cluster `served` and from `samples`, one
+    /// Chooses the versions to offer, from the cluster's `served_versions` and from `samples`, one
     /// object for each stored version.
-    fn choose_versions(&self, mut served: Vec<String>, samples: &[Node]) -> Vec<String> {
+    fn choose_versions(&self, mut served_versions: Vec<String>, samples: &[Node]) -> Vec<String> {
         let group = &self.resource.group;
-        let fits = |sample: &Node, version: &str| {
+        let can_convert = |sample: &Node, version: &str| {
             self.convert(sample.clone(), &join_api_version(group, version))
                 .is_ok()
         };
-        served.sort_by_key(|version| Reverse(version_priority(version)));
-        let is_usable = |version: &String| samples.iter().any(|sample| fits(sample, version));
+        served_versions.sort_by_key(|version| Reverse(version_priority(version)));
+        let is_usable =
+            |version: &String| samples.iter().any(|sample| can_convert(sample, version));
         // Skip the preferred versions to which no stored object can be converted.
         let first_usable = if samples.is_empty() {
             0
         } else {
-            served.iter().position(is_usable).unwrap_or(served.len())
+            served_versions
+                .iter()
+                .position(is_usable)
+                .unwrap_or(served_versions.len())
         };
-        let mut offered = served.split_off(first_usable);
+        let mut offered_versions = served_versions.split_off(first_usable);
         // An object that does not fit the best version is offered in its stored one.
         for sample in samples {
-            let (stored_group, stored) = split_api_version(sample.text_at(&["apiVersion"]));
-            if stored_group == group && !offered.first().is_some_and(|best| fits(sample, best)) {
-                offered.push(stored.to_owned());
+            let (stored_group, stored_version) = split_api_version(sample.text_at(&["apiVersion"]));
+            if stored_group == group
+                && !offered_versions
+                    .first()
+                    .is_some_and(|best| can_convert(sample, best))
+            {
+                offered_versions.push(stored_version.to_owned());
             }
         }
         // Objects of another group, such as `extensions`, are still listed as they are stored.
-        if offered.is_empty() { served } else { offered }
+        if offered_versions.is_empty() {
+            served_versions
+        } else {
+            offered_versions
+        }
     }
 }
 
@@ -221,18 +233,22 @@ fn built_in_entry(objects: &Objects, resource: Resource, discovery: &Discovery) 
                 .kind(&join_api_version(group, version), kind)
                 .is_some()
     };
-    let served = discovery.served(group, kind).unwrap_or_else(|| vec!["v1"]);
-    let served = served
+    let served_versions = discovery.served(group, kind).unwrap_or_else(|| vec!["v1"]);
+    let served_versions = served_versions
         .into_iter()
         .filter(has_kind)
         .map(str::to_owned)
         .collect();
-    let mut offered = entry.choose_versions(served, &sample_objects(objects, &entry.prefix));
+    let mut offered_versions =
+        entry.choose_versions(served_versions, &sample_objects(objects, &entry.prefix));
     // Objects that cannot be read must give an error, not an unknown resource.
-    if offered.is_empty() && !objects.range(&entry.prefix).is_empty() && group != EVENTS_GROUP {
-        offered.push("v1".to_owned());
+    if offered_versions.is_empty()
+        && !objects.range(&entry.prefix).is_empty()
+        && group != EVENTS_GROUP
+    {
+        offered_versions.push("v1".to_owned());
     }
-    let versions = offered
+    let versions = offered_versions
         .into_iter()
         .map(|version| (version, Columns::built_in(kind)));
     entry.versions = versions.collect();
@@ -279,20 +295,22 @@ fn custom_entry(objects: &Objects, definition: &Node) -> Option<ServedResource> 
     let is_served = |version: &&Node| {
         version
             .get("served")
-            .is_some_and(|served| served.value == Value::Bool(true))
+            .is_some_and(|flag| flag.value == Value::Bool(true))
     };
-    let served = versions
+    let served_versions = versions
         .iter()
         .filter(is_served)
         .map(version_name)
         .collect();
-    for offered in entry.choose_versions(served, &sample_objects(objects, &entry.prefix)) {
+    for offered_version in
+        entry.choose_versions(served_versions, &sample_objects(objects, &entry.prefix))
+    {
         let version = versions
             .iter()
-            .find(|version| version_name(version) == offered);
+            .find(|version| version_name(version) == offered_version);
         let columns = version.map(|version| version.items_at(&["additionalPrinterColumns"]));
         let columns = Columns::custom(columns.unwrap_or_default());
-        entry.versions.insert(offered, columns);
+        entry.versions.insert(offered_version, columns);
     }
     Some(entry)
 }

@@ -19,6 +19,7 @@ pub fn document(entries: &[Arc<ServedResource>], path: &[&str]) -> Option<Value>
         ["apis"] => {
             // The order resolves ambiguous names: built-in groups come first.
             let mut names: Vec<&str> = entries.iter().map(|entry| &*entry.resource.group).collect();
+            // The core group, whose name is empty, is listed under `/api` instead.
             let mut seen = HashSet::from([""]);
             names.retain(|name| seen.insert(name));
             let groups: Value = names
@@ -52,10 +53,10 @@ fn group_document(entries: &[Arc<ServedResource>], name: &str) -> Option<Value> 
 }
 
 fn resource_list(entries: &[Arc<ServedResource>], group: &str, version: &str) -> Option<Value> {
-    let is_in = |entry: &&Arc<ServedResource>| {
+    let is_in_version = |entry: &&Arc<ServedResource>| {
         entry.resource.group == group && entry.versions.contains_key(version)
     };
-    let resources = entries.iter().filter(is_in).map(|entry| {
+    let resources = entries.iter().filter(is_in_version).map(|entry| {
         json!({"name": entry.resource.name, "singularName": entry.singular,
                "namespaced": entry.is_namespaced, "kind": entry.resource.kind,
                "verbs": ["get", "list", "watch"], "shortNames": entry.resource.short,

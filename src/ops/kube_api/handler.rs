@@ -38,11 +38,11 @@ pub(super) struct Reply {
     /// Messages for the `Warning` header, which kubectl prints.
     pub warnings: Vec<String>,
     /// The body, or its first chunk.
-    pub start: String,
+    pub first_chunk: String,
     /// The source of the other chunks.
-    pub rest: Option<Box<ListResponse>>,
+    pub later_chunks: Option<Box<ListResponse>>,
     /// For a watch, the time for which the response stays open after the last chunk.
-    pub idle: Option<Duration>,
+    pub idle_time: Option<Duration>,
 }
 
 impl Reply {
@@ -51,22 +51,22 @@ impl Reply {
             code,
             content_type: "application/json",
             warnings: Vec::new(),
-            start: body.to_string(),
-            rest: None,
-            idle: None,
+            first_chunk: body.to_string(),
+            later_chunks: None,
+            idle_time: None,
         }
     }
 
     /// Starts the response with the first chunk of `listing`.
     fn from_listing(mut listing: ListResponse) -> Result<Reply, Status> {
         let mut reply = Reply::new(StatusCode::OK, "");
-        reply.start = listing.next_chunk()?;
+        reply.first_chunk = listing.next_chunk()?;
         if let Some(stored) = &listing.unconverted {
             reply.warnings.push(format!(
                 "some objects are served as {stored}, as stored: boltfs cannot convert them"
             ));
         }
-        reply.rest = (!listing.is_finished()).then(|| Box::new(listing));
+        reply.later_chunks = (!listing.is_finished()).then(|| Box::new(listing));
         Ok(reply)
     }
 }
@@ -205,7 +205,7 @@ impl Api {
         target: &ResourcePath<'_>,
         key: &str,
         query: &Query,
-        table: Option<&'static str>,
+        table_version: Option<&'static str>,
     ) -> Result<Reply, Status> {
         let objects = &self.objects;
         let name = target.name.unwrap_or_default();
@@ -217,22 +217,22 @@ impl Api {
                 Status::new(StatusCode::NOT_FOUND, message)
             })?;
         let stored = objects.read(position)?;
-        if table.is_some() {
-            let one = position..position + 1;
+        if table_version.is_some() {
+            let positions = position..position + 1;
             let listing = ListResponse::new(
                 objects,
                 entry,
                 target.version,
-                one,
+                positions,
                 query,
                 ResponseShape::List,
-                table,
+                table_version,
             )?;
             return Reply::from_listing(listing);
         }
         // A typed client would read another version as an empty object, so this is an error.
-        let requested = join_api_version(target.group, target.version);
-        let object = entry.convert(stored, &requested).map_err(|stored| {
+        let requested_version = join_api_version(target.group, target.version);
+        let object = entry.convert(stored, &requested_version).map_err(|stored| {
             let api_version = stored.text_at(&["apiVersion"]);
             let (group, version) = split_api_version(api_version);
             let scope = target
@@ -255,8 +255,8 @@ impl Api {
         })?;
         objects.verify_intact()?;
         let mut reply = Reply::new(StatusCode::OK, "");
-        write(&mut reply.start, &object);
-        reply.start.push('\n');
+        write(&mut reply.first_chunk, &object);
+        reply.first_chunk.push('\n');
         Ok(reply)
     }
 
@@ -267,11 +267,11 @@ impl Api {
         target: &ResourcePath<'_>,
         prefix: &str,
         query: &Query,
-        table: Option<&'static str>,
+        table_version: Option<&'static str>,
     ) -> Result<Reply, Status> {
         let revision = self.objects.index.revision();
-        let asked = query.number("resourceVersion")?;
-        if query.text("resourceVersionMatch") == "Exact" && asked != Some(revision) {
+        let requested_revision = query.number("resourceVersion")?;
+        if query.text("resourceVersionMatch") == "Exact" && requested_revision != Some(revision) {
             let message = format!("only revision {revision} is served. For another: --revision");
             return Err(Status::new(StatusCode::GONE, message));
         }
@@ -286,7 +286,8 @@ impl Api {
             ResponseShape::List
         };
         // Without a revision to continue from, a watch starts with the existing objects.
-        let continues_watch = shape == ResponseShape::Events && !matches!(asked, None | Some(0));
+        let continues_watch =
+            shape == ResponseShape::Events && !matches!(requested_revision, None | Some(0));
         let positions = if continues_watch {
             0..0
         } else {
@@ -302,11 +303,11 @@ impl Api {
             positions,
             query,
             shape,
-            table,
+            table_version,
         )?;
         let mut reply = Reply::from_listing(listing)?;
         if shape == ResponseShape::Events {
-            reply.idle = Some(timeout.map_or(Duration::MAX, Duration::from_secs));
+            reply.idle_time = Some(timeout.map_or(Duration::MAX, Duration::from_secs));
         }
         Ok(reply)
     }
@@ -314,12 +315,12 @@ impl Api {
 
 /// Answers a SelfSubjectAccessReview, which k9s and `kubectl auth can-i` send: reads are allowed.
 fn answer_access_review(body: &[u8]) -> Result<Reply, Status> {
-    let invalid = || Status::bad_request("the body is not a SelfSubjectAccessReview");
-    let review = object::read(body).ok_or_else(invalid)?;
+    let invalid_body_error = || Status::bad_request("the body is not a SelfSubjectAccessReview");
+    let review = object::read(body).ok_or_else(invalid_body_error)?;
     let attributes = review
         .at(&["spec", "resourceAttributes"])
         .or_else(|| review.at(&["spec", "nonResourceAttributes"]))
-        .ok_or_else(invalid)?;
+        .ok_or_else(invalid_body_error)?;
     let is_allowed = matches!(attributes.text_at(&["verb"]), "get" | "list" | "watch")
         && !LIVE_SUBRESOURCES.contains(&attributes.text_at(&["subresource"]));
     let answer = json!({"kind": "SelfSubjectAccessReview", "apiVersion": "authorization.k8s.io/v1",

@@ -127,14 +127,14 @@ async fn read_body(mut body: Incoming, is_needed: bool) -> Result<Vec<u8>, Statu
     } else {
         MAX_DISCARDED
     };
-    let too_large = || {
+    let too_large_error = || {
         let message = format!("the request body is larger than {limit} bytes");
         Status::new(StatusCode::PAYLOAD_TOO_LARGE, message)
     };
     if body.size_hint().lower() > limit as u64 {
-        return Err(too_large());
+        return Err(too_large_error());
     }
-    let mut kept = Vec::new();
+    let mut content = Vec::new();
     let mut len = 0;
     while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
         let data = frame
@@ -143,20 +143,20 @@ async fn read_body(mut body: Incoming, is_needed: bool) -> Result<Vec<u8>, Statu
             .unwrap_or_default();
         len += data.len();
         if len > limit {
-            return Err(too_large());
+            return Err(too_large_error());
         }
         if is_needed {
-            kept.extend_from_slice(&data);
+            content.extend_from_slice(&data);
         }
     }
-    Ok(kept)
+    Ok(content)
 }
 
 fn build_response(reply: Reply) -> Response<Chunks> {
     let mut response = Response::new(Chunks {
-        start: reply.start.into(),
-        rest: reply.rest,
-        idle: reply.idle.map(|time| Box::pin(sleep(time))),
+        first_chunk: reply.first_chunk.into(),
+        later_chunks: reply.later_chunks,
+        idle_timer: reply.idle_time.map(|time| Box::pin(sleep(time))),
     });
     *response.status_mut() = reply.code;
     let headers = response.headers_mut();
@@ -174,9 +174,9 @@ fn build_response(reply: Reply) -> Response<Chunks> {
 
 /// The body of a [`Reply`]. A chunk is computed only when the client has taken the one before.
 struct Chunks {
-    start: Bytes,
-    rest: Option<Box<ListResponse>>,
-    idle: Option<Pin<Box<Sleep>>>,
+    first_chunk: Bytes,
+    later_chunks: Option<Box<ListResponse>>,
+    idle_timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl Body for Chunks {
@@ -187,25 +187,29 @@ impl Body for Chunks {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        if !self.start.is_empty() {
-            return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut self.start)))));
+        if !self.first_chunk.is_empty() {
+            return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut self.first_chunk)))));
         }
-        if let Some(listing) = self.rest.as_mut().filter(|rest| !rest.is_finished()) {
+        if let Some(listing) = self
+            .later_chunks
+            .as_mut()
+            .filter(|listing| !listing.is_finished())
+        {
             // The status is sent already, so an error can only break the connection.
             let chunk = listing
                 .next_chunk()
                 .inspect_err(|e| log::error!("a list was cut off: {e}"));
             return Poll::Ready(Some(chunk.map(|chunk| Frame::data(chunk.into()))));
         }
-        if let Some(idle) = &mut self.idle {
-            ready!(idle.as_mut().poll(context));
+        if let Some(idle_timer) = &mut self.idle_timer {
+            ready!(idle_timer.as_mut().poll(context));
         }
         Poll::Ready(None)
     }
 
     fn size_hint(&self) -> SizeHint {
-        match (&self.rest, &self.idle) {
-            (None, None) => SizeHint::with_exact(self.start.len() as u64),
+        match (&self.later_chunks, &self.idle_timer) {
+            (None, None) => SizeHint::with_exact(self.first_chunk.len() as u64),
             _ => SizeHint::default(),
         }
     }

@@ -115,6 +115,7 @@ impl Launch {
             "sudo" | "doas" | "su" | "runuser" | "tmux" | "screen" | "csh" | "tcsh" | "nu" => {
                 launch.guard = Guard::Unsure;
             }
+            // The program is `$SHELL`, but not a known shell.
             _ if command.is_empty() => launch.guard = Guard::Unsure,
             _ => launch.guard = Guard::Environment,
         }
@@ -141,7 +142,8 @@ impl Launch {
         self.command.splice(1..1, [option.into(), value]);
     }
 
-    /// Points the variable that locates the startup files at ours, which get its former value.
+    /// Sets the variable `name`, which locates a shell's startup files, to `path`. Our startup
+    /// files find its former value in `BOLTFS_SHELL_RC`.
     fn redirect_startup_files(&mut self, name: &'static str, path: &Path) {
         let former = env::var_os(name).unwrap_or_default();
         self.variables

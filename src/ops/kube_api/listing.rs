@@ -44,7 +44,7 @@ pub struct ListResponse {
     positions: Range<usize>,
     /// The maximum number of objects in this page.
     limit: Option<usize>,
-    written: usize,
+    objects_written: usize,
     is_finished: bool,
     /// The apiVersion of an object that was written as it is stored, not as it was requested.
     pub unconverted: Option<String>,
@@ -61,7 +61,7 @@ struct Table {
 
 impl ListResponse {
     /// Prepares the response for the objects at `positions`, in `version` of their resource.
-    /// `table` is the apiVersion of the `Table`, if the client asks for one.
+    /// `table_version` is the apiVersion of the `Table`, if the client asks for one.
     ///
     /// # Errors
     /// A parameter of `query` is invalid.
@@ -72,7 +72,7 @@ impl ListResponse {
         mut positions: Range<usize>,
         query: &Query,
         shape: ResponseShape,
-        table: Option<&'static str>,
+        table_version: Option<&'static str>,
     ) -> Result<ListResponse, Status> {
         let api_version = join_api_version(&entry.resource.group, version);
         // The index never changes, so a position serves as the token of the next page.
@@ -87,7 +87,7 @@ impl ListResponse {
         let labels = LabelSelector::parse(query.text("labelSelector"));
         let fields = query.text("fieldSelector");
         let fields = FieldSelector::parse(fields, &api_version, &entry.resource.kind);
-        let table = table.zip(entry.versions.get(version));
+        let table = table_version.zip(entry.versions.get(version));
         let limit = query.number("limit")?;
         Ok(ListResponse {
             objects: Arc::clone(objects),
@@ -104,7 +104,7 @@ impl ListResponse {
             fields: fields.map_err(Status::bad_request)?,
             positions,
             limit: limit.filter(|&limit| limit > 0 && shape == ResponseShape::List),
-            written: 0,
+            objects_written: 0,
             is_finished: false,
             unconverted: None,
         })
@@ -121,11 +121,12 @@ impl ListResponse {
     /// An object that the selectors may match cannot be read. A shorter list would hide that.
     pub fn next_chunk(&mut self) -> Result<String, Status> {
         let mut out = String::new();
-        if self.shape == ResponseShape::List && self.written == 0 {
+        if self.shape == ResponseShape::List && self.objects_written == 0 {
             self.write_head(&mut out);
         }
-        while out.len() < CHUNK || self.written == 0 {
-            if self.limit == Some(self.written) {
+        // The first chunk takes at least one object, so the head is never written twice.
+        while out.len() < CHUNK || self.objects_written == 0 {
+            if self.limit == Some(self.objects_written) {
                 break;
             }
             let Some(position) = self.positions.next() else {
@@ -134,6 +135,7 @@ impl ListResponse {
             self.write_if_selected(&mut out, position)?;
         }
         self.objects.verify_intact()?;
+        // A page is a single chunk. The client asks for the rest with the continue token.
         self.is_finished = self.positions.is_empty() || self.limit.is_some();
         if self.is_finished && self.shape == ResponseShape::List {
             let mut metadata =
@@ -193,7 +195,7 @@ impl ListResponse {
             return Ok(());
         }
         match self.shape {
-            ResponseShape::List if self.written > 0 => out.push(','),
+            ResponseShape::List if self.objects_written > 0 => out.push(','),
             ResponseShape::List => {}
             ResponseShape::Events => out.push_str(r#"{"type":"ADDED","object":"#),
         }
@@ -212,7 +214,7 @@ impl ListResponse {
         if self.shape == ResponseShape::Events {
             out.push_str("}\n");
         }
-        self.written += 1;
+        self.objects_written += 1;
         Ok(())
     }
 }

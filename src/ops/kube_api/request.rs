@@ -27,6 +27,7 @@ impl<'a> ResourcePath<'a> {
             _ => return None,
         };
         let (namespace, rest) = match rest {
+            // These are subresources of the Namespace itself, not resources in it.
             ["namespaces", _, "status" | "finalize"] => (None, rest),
             ["namespaces", namespace, rest @ ..] if !rest.is_empty() => (Some(*namespace), rest),
             _ => (None, rest),

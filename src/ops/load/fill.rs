@@ -50,11 +50,13 @@ impl<E: Into<vfs::Error>> From<E> for Refusal {
 pub fn stage(store: &Store, spool: Spool) -> Result<()> {
     let vfs = store.vfs();
     store.set_edited_by_load();
-    // The commit must see each key of an application that boltfs knows, and IDs above a sequence.
-    let streams = programs::of(vfs.snapshot()).is_none() && spool.summary.low_sequence.is_none();
+    // The commit does not validate streamed keys. So every key is staged if boltfs knows the
+    // application, or if the input has an ID above the sequence of its bucket.
+    let streams_new_buckets =
+        programs::of(vfs.snapshot()).is_none() && spool.summary.low_sequence.is_none();
     let mut stager = Stager {
         vfs: &vfs,
-        streams,
+        streams_new_buckets,
         kept_sequences: 0,
     };
     let mut stack = vec![Level {
@@ -70,7 +72,7 @@ pub fn stage(store: &Store, spool: Spool) -> Result<()> {
         };
         let record = record.map_err(|e| spool_failure(&e))?;
         match stager.stage_record(level, record) {
-            Ok(Some(below)) => stack.push(below),
+            Ok(Some(child_level)) => stack.push(child_level),
             Ok(None) => {}
             Err(refusal) => return Err(staging_failure(store, &spool, &stack, record, refusal)),
         }
@@ -82,7 +84,7 @@ pub fn stage(store: &Store, spool: Spool) -> Result<()> {
             stager.kept_sequences
         );
     }
-    if streams {
+    if streams_new_buckets {
         vfs.set_bulk_content(Box::new(spool));
     }
     Ok(())
@@ -95,8 +97,8 @@ fn staging_failure(
     record: SpoolRecord<'_>,
     refusal: Refusal,
 ) -> Failure {
-    let above = stack.iter().skip(1).map(|level| level.key);
-    let keys: Vec<_> = above.chain([record.key]).collect();
+    let ancestor_keys = stack.iter().skip(1).map(|level| level.key);
+    let keys: Vec<_> = ancestor_keys.chain([record.key]).collect();
     let path = name::path(keys.into_iter());
     match refusal {
         Refusal::Conflict(why) => {
@@ -113,7 +115,7 @@ fn staging_failure(
 struct Stager<'a> {
     vfs: &'a Vfs,
     /// The content of new buckets is left to the commit.
-    streams: bool,
+    streams_new_buckets: bool,
     /// The number of buckets for which the input has a lower sequence than the database.
     kept_sequences: u64,
 }
@@ -140,6 +142,7 @@ impl<'a> Stager<'a> {
                 vfs.put_key(level.ino, key, Arc::new(record.body.to_vec().into()))?;
                 return Ok(None);
             }
+            // From here on, the record is a bucket.
             (_, Some(old)) if !old.is_bucket() => {
                 return Err(Refusal::Conflict("is a key in the database, not a bucket"));
             }
@@ -155,16 +158,16 @@ impl<'a> Stager<'a> {
             (_, None) => None,
         };
         let ino = vfs.bucket_by_key(level.ino, key)?;
-        let current = base.map_or(0, |base| base.sequence());
+        let old_sequence = base.map_or(0, |base| base.sequence());
         match record.kind.sequence() {
             // A new bucket gets even the sequence 0, so that the commit does not report it as lost.
-            Some(sequence) if sequence > current || base.is_none() => {
+            Some(sequence) if sequence > old_sequence || base.is_none() => {
                 vfs.set_sequence(ino, sequence)?;
             }
-            Some(sequence) if sequence < current => self.kept_sequences += 1,
+            Some(sequence) if sequence < old_sequence => self.kept_sequences += 1,
             _ => {}
         }
-        if self.streams && base.is_none() {
+        if self.streams_new_buckets && base.is_none() {
             return Ok(None);
         }
         Ok(Some(Level {

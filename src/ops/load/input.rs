@@ -26,7 +26,7 @@ pub fn read(input: impl BufRead, name: &str, near: &Path) -> Result<Spool> {
         input,
         name,
         buffer: Vec::new(),
-        number: 0,
+        line_number: 0,
         is_empty: true,
         unfinished_dumps: 0,
     };
@@ -87,10 +87,11 @@ struct Lines<'a, R> {
     /// The current line.
     buffer: Vec<u8>,
     /// The number of the current line, from 1.
-    number: u64,
+    line_number: u64,
     /// All lines so far were blank.
     is_empty: bool,
-    /// First lines of dumps minus last lines. A count, because dumps may be joined and sorted.
+    /// The number of [`Line::Start`] lines minus that of [`Line::End`] lines. It is a signed count,
+    /// because several dumps may be concatenated and sorted.
     unfinished_dumps: i64,
 }
 
@@ -105,7 +106,7 @@ impl<R: BufRead> Lines<'_, R> {
                 Line::Start => self.unfinished_dumps += 1,
                 Line::End => self.unfinished_dumps -= 1,
                 Line::Entry(entry) => {
-                    let line = self.number;
+                    let line = self.line_number;
                     return Ok(Some(Numbered { line, entry }));
                 }
             }
@@ -116,7 +117,7 @@ impl<R: BufRead> Lines<'_, R> {
     /// Reads the next line into the buffer. Returns false at the end of the input.
     fn read_line(&mut self) -> Result<bool> {
         self.buffer.clear();
-        self.number += 1;
+        self.line_number += 1;
         while self.read_piece()? == PIECE_LEN && !self.buffer.ends_with(b"\n") {
             let start = self.buffer.get(..PIECE_LEN as usize).unwrap_or_default();
             verify_start(start).map_err(|why| self.refusal(&why))?;
@@ -140,13 +141,14 @@ impl<R: BufRead> Lines<'_, R> {
     fn refusal(&self, why: &LineError) -> Failure {
         let is_last = !self.buffer.ends_with(b"\n");
         if *why == LineError::Unfinished && is_last && self.unfinished_dumps > 0 {
-            return self.truncated(self.number);
+            return self.truncated(self.line_number);
         }
-        // After a blank first line, the zero byte is the second half of its line feed.
-        if *why == LineError::Utf16("UTF-16BE") && self.is_empty && self.number == 2 {
-            return bad_line(self.name, self.number, &LineError::Utf16("UTF-16LE"));
+        // A line feed in UTF-16LE is `0a 00`. After a blank first line, the second line therefore
+        // starts with a zero byte, and only looks like UTF-16BE.
+        if *why == LineError::Utf16("UTF-16BE") && self.is_empty && self.line_number == 2 {
+            return bad_line(self.name, self.line_number, &LineError::Utf16("UTF-16LE"));
         }
-        bad_line(self.name, self.number, why)
+        bad_line(self.name, self.line_number, why)
     }
 
     fn truncated(&self, line: u64) -> Failure {
@@ -169,7 +171,8 @@ impl<R: BufRead> Lines<'_, R> {
             ));
         }
         if self.unfinished_dumps > 0 {
-            return Err(self.truncated(self.number - 1));
+            // The read that found the end of the input was counted as a line.
+            return Err(self.truncated(self.line_number - 1));
         }
         Ok(())
     }

@@ -80,7 +80,7 @@ pub struct LowSequence {
     /// The bucket's path, for a message.
     pub path: String,
     /// The highest ID in the bucket.
-    pub highest: u64,
+    pub highest_id: u64,
     /// The sequence in the input.
     pub sequence: Option<u64>,
 }

@@ -21,7 +21,7 @@ use crate::view::ids::IdSurvey;
 use crate::view::{name, side_file};
 
 /// The buffer is written to the file when it has this many bytes.
-const BUFFER: usize = 256 << 10;
+const BUFFER_LEN: usize = 256 << 10;
 
 /// An entry, and the number of its line.
 pub(super) struct Numbered {
@@ -33,8 +33,8 @@ pub(super) struct Numbered {
 struct OpenBucket {
     kind: SpoolKind,
     /// The file offsets of the record, and of its body.
-    start: u64,
-    body: u64,
+    record_offset: u64,
+    body_offset: u64,
     /// `None` if the input gives the sequence 0, which says that the application does not use it.
     ids: Option<IdSurvey>,
 }
@@ -43,11 +43,12 @@ struct OpenBucket {
 pub(super) struct SpoolWriter {
     file: NewFile,
     name: String,
-    /// The bytes after the first `written` ones. A header is never split across a flush.
+    /// The bytes that are not in the file yet. A header is never split across a flush.
     buffer: Vec<u8>,
-    written: u64,
-    /// The buckets along `last_path`, from the root down.
-    open: Vec<OpenBucket>,
+    flushed_len: u64,
+    /// The buckets along `last_path`, from the root down. If the last entry is a key, the path has
+    /// one more element than this list; otherwise both have the same length.
+    open_buckets: Vec<OpenBucket>,
     last_path: Vec<Vec<u8>>,
     last_line: u64,
     summary: InputSummary,
@@ -63,8 +64,8 @@ impl SpoolWriter {
             file: file.map_err(|e| spool_failure(&e))?,
             name: name.to_owned(),
             buffer: Vec::new(),
-            written: 0,
-            open: Vec::new(),
+            flushed_len: 0,
+            open_buckets: Vec::new(),
             last_path: Vec::new(),
             last_line: 0,
             summary: InputSummary::default(),
@@ -79,18 +80,18 @@ impl SpoolWriter {
     /// Appends an entry for which [`can_append`](Self::can_append) is true.
     pub fn push(&mut self, numbered: Numbered) -> Result<()> {
         let Numbered { line, entry } = numbered;
-        let shared = entry
+        let shared_depth = entry
             .path
             .iter()
             .zip(&self.last_path)
             .take_while(|(new, last)| new == last)
             .count();
-        self.verify(line, entry.path.len(), shared)?;
-        self.close_below(shared)?;
-        let Some((key, above)) = entry.path.split_last() else {
+        self.verify(line, entry.path.len(), shared_depth)?;
+        self.close_below(shared_depth)?;
+        let Some((key, ancestors)) = entry.path.split_last() else {
             return Ok(());
         };
-        for bucket in above.iter().skip(shared) {
+        for bucket in ancestors.iter().skip(shared_depth) {
             self.open_bucket(SpoolKind::Implied, line, bucket)?;
         }
         match &entry.content {
@@ -108,19 +109,21 @@ impl SpoolWriter {
     }
 
     /// Refuses a path of `depth` keys that contradicts the last one, with which it has the first
-    /// `shared` keys in common.
-    fn verify(&self, line: u64, depth: usize, shared: usize) -> Result<()> {
-        let last_is_key = self.open.len() < self.last_path.len();
-        if shared < self.last_path.len() || (depth > shared && !last_is_key) {
+    /// `shared_depth` keys in common.
+    fn verify(&self, line: u64, depth: usize, shared_depth: usize) -> Result<()> {
+        let last_is_key = self.open_buckets.len() < self.last_path.len();
+        let leaves_last_path = shared_depth < self.last_path.len();
+        let is_in_last_bucket = depth > shared_depth && !last_is_key;
+        if leaves_last_path || is_in_last_bucket {
             return Ok(());
         }
-        let path = self.last_path_prefix(shared);
-        let other = self.last_line;
+        let path = self.last_path_prefix(shared_depth);
+        let last_line = self.last_line;
         let path = path.maybe_quote();
-        let why = if depth == shared {
-            format!("{path} is on line {other} already")
+        let why = if depth == shared_depth {
+            format!("{path} is on line {last_line} already")
         } else {
-            format!("{path} is a bucket here, but a key on line {other}")
+            format!("{path} is a bucket here, but a key on line {last_line}")
         };
         Err(bad_line(&self.name, line, &why))
     }
@@ -131,14 +134,14 @@ impl SpoolWriter {
     }
 
     fn open_bucket(&mut self, kind: SpoolKind, line: u64, key: &[u8]) -> Result<()> {
-        let start = self.len();
+        let record_offset = self.len();
         let sequence = kind.sequence();
         self.write_record(kind, line, key, &[])?;
         self.summary.buckets += 1;
-        self.open.push(OpenBucket {
+        self.open_buckets.push(OpenBucket {
             kind,
-            start,
-            body: start + (HEADER_LEN + key.len()) as u64,
+            record_offset,
+            body_offset: record_offset + (HEADER_LEN + key.len()) as u64,
             ids: (sequence != Some(0)).then(|| IdSurvey::new(sequence.unwrap_or(0))),
         });
         Ok(())
@@ -146,22 +149,22 @@ impl SpoolWriter {
 
     /// Ends all open buckets but the first `depth`, and fills in their lengths.
     fn close_below(&mut self, depth: usize) -> Result<()> {
-        while self.open.len() > depth
-            && let Some(bucket) = self.open.pop()
+        while self.open_buckets.len() > depth
+            && let Some(bucket) = self.open_buckets.pop()
         {
             if self.summary.low_sequence.is_none()
-                && let Some(highest) = bucket.ids.and_then(|ids| ids.highest_unreached())
+                && let Some(highest_id) = bucket.ids.and_then(|ids| ids.highest_unreached())
             {
                 self.summary.low_sequence = Some(LowSequence {
-                    path: self.last_path_prefix(self.open.len() + 1),
-                    highest,
+                    path: self.last_path_prefix(self.open_buckets.len() + 1),
+                    highest_id,
                     sequence: bucket.kind.sequence(),
                 });
             }
-            let len = (self.len() - bucket.body).to_le_bytes();
-            let offset = bucket.start + BODY_LEN_OFFSET as u64;
+            let len = (self.len() - bucket.body_offset).to_le_bytes();
+            let offset = bucket.record_offset + BODY_LEN_OFFSET as u64;
             // The header is either wholly in the buffer, or wholly in the file.
-            if let Some(in_buffer) = offset.checked_sub(self.written)
+            if let Some(in_buffer) = offset.checked_sub(self.flushed_len)
                 && let Some(rest) = self.buffer.get_mut(in_buffer as usize..)
                 && let Some(field) = rest.first_chunk_mut()
             {
@@ -174,29 +177,33 @@ impl SpoolWriter {
     }
 
     fn write_record(&mut self, kind: SpoolKind, line: u64, key: &[u8], body: &[u8]) -> Result<()> {
-        if let Some(ids) = self.open.last_mut().and_then(|bucket| bucket.ids.as_mut()) {
+        if let Some(ids) = self
+            .open_buckets
+            .last_mut()
+            .and_then(|bucket| bucket.ids.as_mut())
+        {
             ids.add(key);
         }
         let header = kind.header(line, key.len(), body.len());
         self.buffer.extend_from_slice(header.as_flattened());
         self.buffer.extend_from_slice(key);
-        if self.buffer.len() + body.len() < BUFFER {
+        if self.buffer.len() + body.len() < BUFFER_LEN {
             self.buffer.extend_from_slice(body);
             return Ok(());
         }
         self.flush()?;
-        self.write_at(body, self.written)?;
-        self.written += body.len() as u64;
+        self.write_at(body, self.flushed_len)?;
+        self.flushed_len += body.len() as u64;
         Ok(())
     }
 
     fn len(&self) -> u64 {
-        self.written + self.buffer.len() as u64
+        self.flushed_len + self.buffer.len() as u64
     }
 
     fn flush(&mut self) -> Result<()> {
-        self.write_at(&self.buffer, self.written)?;
-        self.written = self.len();
+        self.write_at(&self.buffer, self.flushed_len)?;
+        self.flushed_len = self.len();
         self.buffer.clear();
         Ok(())
     }

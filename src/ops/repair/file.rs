@@ -42,7 +42,7 @@ pub struct RepairedFile {
 pub struct RepairCommit {
     /// The steps.
     pub plan: Plan,
-    /// The change of state, if there is one.
+    /// The rollback to another state of the file, if there is one.
     pub rollback: Option<Box<Rollback>>,
     /// The transaction whose content is kept.
     pub old_txid: u64,
@@ -89,7 +89,7 @@ struct FileRepair {
     transaction: Transaction,
     /// The steps. An empty plan means that there is nothing to repair.
     plan: Plan,
-    /// The change of state, if there is one.
+    /// The rollback to another state of the file, if there is one.
     rollback: Option<Box<Rollback>>,
     /// How far the result can be trusted.
     trust: Trust,
@@ -136,7 +136,7 @@ impl FileRepair {
         let examination =
             lost_writes::examine_checked(base, transaction.report.duplicate(), progress);
         let mut is_damaged = has_findings(&examination);
-        let structure = Plan::of(base, &transaction.report);
+        let structure_plan = Plan::of(base, &transaction.report);
         let mut trust = trust_in(&examination);
         let mut rollback = None;
         match lost_writes::cure(base, &examination, request.meta, progress) {
@@ -145,8 +145,10 @@ impl FileRepair {
                 trust = Trust::Unverified;
                 rollback = Some(other);
             }
-            Cure::Salvage(None) if force && structure.is_some() => trust = Trust::Stale,
-            Cure::Salvage(None) => return Err(damage_refusal(&examination, structure.is_some())),
+            Cure::Salvage(None) if force && structure_plan.is_some() => trust = Trust::Stale,
+            Cure::Salvage(None) => {
+                return Err(damage_refusal(&examination, structure_plan.is_some()));
+            }
         }
 
         // With a newer state in the file, keeping `base` is itself a rollback.
@@ -189,9 +191,12 @@ impl FileRepair {
             notes.push(note);
         }
         let keys = report.counts.keys;
-        let has_all_keys = |_: &Snapshot, now: &Report| {
-            if now.counts.keys != keys {
-                return Err(format!("it has {} keys, {keys} before", now.counts.keys));
+        let has_all_keys = |_: &Snapshot, new_report: &Report| {
+            if new_report.counts.keys != keys {
+                return Err(format!(
+                    "it has {} keys, {keys} before",
+                    new_report.counts.keys
+                ));
             }
             Ok(())
         };
@@ -222,11 +227,11 @@ impl FileRepair {
         if !self.is_damaged || !self.transaction.loses_original() {
             return Ok(None);
         }
-        let place = backup_name(self.transaction.path());
-        match self.transaction.back_up(&place) {
+        let backup_path = backup_name(self.transaction.path());
+        match self.transaction.back_up(&backup_path) {
             Ok(()) => Ok(Some(format!(
                 "the database as it was before is kept in {}",
-                place.maybe_quote()
+                backup_path.maybe_quote()
             ))),
             Err(why) if request.force => {
                 Ok(Some(format!("the original is not kept: {}", why.what())))
@@ -269,7 +274,7 @@ fn newer_state(base: &Snapshot) -> Option<Snapshot> {
 
 fn explain_refusal(path: &Path, refusal: &Refusal) -> Failure {
     let shown = path.maybe_quote();
-    let (what, force) = match refusal {
+    let (what, force_effect) = match refusal {
         Refusal::Damaged {
             first,
             errors,
@@ -293,12 +298,12 @@ fn explain_refusal(path: &Path, refusal: &Refusal) -> Failure {
             (what, Some("rolls back"))
         }
     };
-    let force = force.map_or(String::new(), |effect| format!("; --force {effect}"));
+    let force_hint = force_effect.map_or(String::new(), |effect| format!("; --force {effect}"));
     Failure::new(
         what,
         format!(
-            "Nothing was written{force}. Save what can be read in a new database: boltfs salvage \
-             {shown} OUT"
+            "Nothing was written{force_hint}. Save what can be read in a new database: boltfs \
+             salvage {shown} OUT"
         ),
     )
 }

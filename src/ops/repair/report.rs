@@ -70,9 +70,9 @@ impl Reporter<'_> {
         let way_back = notices::way_back(layout, kept);
         let head = format!("Repaired: {}", self.plan.outcome());
         let steps = self.next_steps();
-        let place = self.report_path();
-        let written = write_report_file(&place, &self.report_text(&head, &steps), &layout.member);
-        let shown = place.maybe_quote();
+        let path = self.report_path();
+        let written = write_report_file(&path, &self.report_text(&head, &steps), &layout.member);
+        let shown = path.maybe_quote();
         let mut tail = self.installed.warnings.clone();
         tail.push(match (&written, &way_back) {
             (Ok(()), Some(_)) => format!("The details, and how to go back: {shown}"),
@@ -87,18 +87,19 @@ impl Reporter<'_> {
         RepairReport {
             summary: self.summary(head, tail, "the details"),
             notes: self.notes(),
-            file: written.ok().map(|()| place),
+            file: written.ok().map(|()| path),
             old_member: kept.member.clone(),
             way_back,
         }
     }
 
-    /// Puts as many findings between `head` and `tail` as fit on the screen.
-    fn summary(&self, head: String, tail: Vec<String>, rest: &str) -> Vec<String> {
+    /// Puts as many findings between `head` and `tail` as fit on the screen. `full_list` names
+    /// the place that has all of them.
+    fn summary(&self, head: String, tail: Vec<String>, full_list: &str) -> Vec<String> {
         /// One line for `head`, and one for a warning that a lower module may have logged.
         const RESERVED_LINES: usize = 2;
         let free_lines = MAX_LINES.saturating_sub(tail.len() + RESERVED_LINES);
-        [vec![head], self.plan.findings(free_lines, rest), tail].concat()
+        [vec![head], self.plan.findings(free_lines, full_list), tail].concat()
     }
 
     fn notes(&self) -> Vec<String> {
@@ -139,10 +140,10 @@ impl Reporter<'_> {
     fn repeat_command(&self, option: &str) -> String {
         let mut invocation = self.invocation.clone();
         let mut wal = self.invocation.wal.clone();
-        if let Some(old) = &self.installed.kept.member {
+        if let Some(old_member) = &self.installed.kept.member {
             // The old `member` links to its own WAL.
             wal.dir = None;
-            invocation.directory = old;
+            invocation.directory = old_member;
             invocation.wal = &wal;
         }
         invocation.files.clear();
@@ -154,13 +155,13 @@ impl Reporter<'_> {
     /// `member.old-*`, with which scripts find the old directory.
     fn report_path(&self) -> PathBuf {
         let member = &self.installed.layout.member;
-        let old = self
+        let old_member = self
             .installed
             .kept
             .member
             .clone()
             .unwrap_or_else(|| backup_name(member));
-        let name = old.file_name().unwrap_or_default().to_string_lossy();
+        let name = old_member.file_name().unwrap_or_default().to_string_lossy();
         let date = name.rsplit(".old-").next().unwrap_or_default();
         let names = (1..).map(|number| match number {
             1 => format!("repair-{date}.txt"),
@@ -168,7 +169,7 @@ impl Reporter<'_> {
         });
         names
             .map(|name| member.with_file_name(name))
-            .find(|place| place.symlink_metadata().is_err())
+            .find(|path| path.symlink_metadata().is_err())
             .unwrap_or_default()
     }
 
@@ -212,12 +213,12 @@ fn rejoin_step(others: &[Member]) -> Option<String> {
 }
 
 /// Writes a new file. The report names keys, so only the owner of `member` can read it.
-fn write_report_file(place: &Path, text: &str, member: &Path) -> io::Result<()> {
-    let new = NewFile::start(place)?;
+fn write_report_file(path: &Path, text: &str, member: &Path) -> io::Result<()> {
+    let new = NewFile::start(path)?;
     new.file().write_all(text.as_bytes())?;
     let owner = fs::metadata(member)?;
     if let Err(e) = fchown(new.file(), Some(owner.uid()), Some(owner.gid())) {
-        log::debug!("{} keeps its owner: {e}", place.maybe_quote());
+        log::debug!("{} keeps its owner: {e}", path.maybe_quote());
     }
     new.put(Replace::Nothing).map_err(|e| match e {
         PutError::NotNamed(e) | PutError::NotDurable(e) => e,

@@ -45,8 +45,8 @@ pub struct ApplyRequest {
 /// The directory was not exported or contains something that a database cannot hold, or the
 /// database was changed meanwhile. Nothing was committed.
 pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
-    let writes = request.destination.writes_database();
-    let mode = if writes {
+    let writes_database = request.destination.writes_database();
+    let mode = if writes_database {
         OpenMode::Write
     } else {
         OpenMode::Read
@@ -61,21 +61,22 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     let store = source.open_to_edit(&request.destination)?;
     let exported = recover_interrupted_apply(exported, &store, mode, request.wait)?;
     let staged = exported.stage()?;
-    let is_whole = exported.origin.buckets.is_empty() && exported.origin.is_current(&store);
-    let database = if is_whole {
-        Compared::default()
+    let is_unchanged_whole_export =
+        exported.origin.buckets.is_empty() && exported.origin.is_current(&store);
+    let comparison = if is_unchanged_whole_export {
+        Comparison::default()
     } else {
         compare_with_database(&exported, &store, request.merge)?
     };
     // An apply that was killed after its commit has left nothing to do.
-    if !database.has_all {
+    if !comparison.is_already_applied {
         for step in &staged.steps {
             step.perform(&store, &exported.base)?;
         }
         store.add_damage(git::lost_bucket_warnings(&exported, &staged.steps)?);
     }
 
-    let intent = if writes {
+    let intent = if writes_database {
         Some(CommitIntent::prepare(&exported, &store, &staged.buckets)?)
     } else {
         None
@@ -83,7 +84,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     let report = commit(&store, request.policy)?;
     match intent {
         Some(intent) if report.failed => intent.record_failure(),
-        Some(intent) => intent.record_success(&store, database.is_changed),
+        Some(intent) => intent.record_success(&store, comparison.is_changed),
         None => {}
     }
     say(&report.message);
@@ -95,16 +96,16 @@ fn find_database(exported: &Worktree, request: &ApplyRequest) -> Result<PathBuf>
     if let Some(database) = &request.database {
         return database::find(database);
     }
-    let known = exported.origin.database();
+    let recorded_path = exported.origin.database();
     let directory = exported.directory.maybe_quote();
-    if known
+    if recorded_path
         .symlink_metadata()
         .is_err_and(|e| e.kind() == io::ErrorKind::NotFound)
     {
         return Err(Failure::new(
             format!(
                 "{directory} was exported from {}, which no longer exists",
-                known.maybe_quote()
+                recorded_path.maybe_quote()
             ),
             format!(
                 "Nothing was changed. If it was renamed, give its path: boltfs apply --database \
@@ -112,45 +113,49 @@ fn find_database(exported: &Worktree, request: &ApplyRequest) -> Result<PathBuf>
             ),
         ));
     }
-    Ok(known.to_owned())
+    Ok(recorded_path.to_owned())
 }
 
 /// The result of comparing the database with the export.
 #[derive(Debug, Clone, Copy, Default)]
-struct Compared {
+struct Comparison {
     /// The exported buckets were changed in the database.
     is_changed: bool,
     /// The database already has all changes of the directory.
-    has_all: bool,
+    is_already_applied: bool,
 }
 
 /// Compares the database with the directory.
 ///
 /// # Errors
-/// The database was changed and `merge` is false, the changes conflict, or the outcome of the last
-/// apply is unknown.
-fn compare_with_database(exported: &Worktree, store: &Store, merge: bool) -> Result<Compared> {
-    let compared = Merge::new(exported, store)?;
-    let changed = compared.changed_in_database()?;
+/// The database was changed and `may_merge` is false, the changes conflict, or the outcome of the
+/// last apply is unknown.
+fn compare_with_database(
+    exported: &Worktree,
+    store: &Store,
+    may_merge: bool,
+) -> Result<Comparison> {
+    let merge = Merge::new(exported, store)?;
+    let their_changes = merge.changed_in_database()?;
     let directory = exported.directory.maybe_quote();
-    let doubtful = compared.doubtful_paths()?;
+    let doubtful = merge.doubtful_paths()?;
     if !doubtful.is_empty() {
         return Err(unknown_outcome(exported, store, &doubtful));
     }
-    let result = Compared {
-        is_changed: !changed.is_empty(),
-        has_all: compared.is_already_applied()?,
+    let result = Comparison {
+        is_changed: !their_changes.is_empty(),
+        is_already_applied: merge.is_already_applied()?,
     };
-    if result.has_all {
+    if result.is_already_applied {
         return Ok(result);
     }
-    let conflicts = compared.conflicts()?;
-    if !changed.is_empty() && !merge {
+    let conflicts = merge.conflicts()?;
+    if !their_changes.is_empty() && !may_merge {
         let database = store.path().maybe_quote();
         return Err(Failure::new(
             format!(
                 "{database} was changed since the export: {}",
-                plural::names(&changed)
+                plural::names(&their_changes)
             ),
             format!(
                 "Nothing was committed. To merge your changes with these: boltfs apply --merge \

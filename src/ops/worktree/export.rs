@@ -64,14 +64,14 @@ pub fn export_to(
         source,
         interrupt: &interrupt,
     };
-    let done = write_export(&store, &options, &wanted, &partial).and_then(|counts| {
+    let result = write_export(&store, &options, &wanted, &partial).and_then(|counts| {
         interrupt
             .check()
             .and_then(|()| fs::rename(&partial, directory))
             .map_err(|e| write_failure(directory, &e))?;
         Ok(counts)
     });
-    match done {
+    match result {
         Ok(Counts { buckets, keys }) => Ok(Exported {
             buckets,
             keys,
@@ -79,14 +79,14 @@ pub fn export_to(
             interrupt,
         }),
         Err(failure) => {
-            let left = match fs::remove_dir_all(&partial) {
+            let advice = match fs::remove_dir_all(&partial) {
                 Ok(()) => "Nothing is left",
                 Err(_) => "Remove what is left",
             };
             Err(match interrupt.check() {
                 Err(e) => Failure::new(
                     format!("{} was not created: {e}", directory.maybe_quote()),
-                    format!("{left} of {}.", partial.maybe_quote()),
+                    format!("{advice} of {}.", partial.maybe_quote()),
                 ),
                 Ok(()) => failure,
             })
@@ -173,6 +173,7 @@ fn write_export(
         .and_then(|()| MetadataDir::open(partial))
         .map_err(|e| write_failure(partial, &e))?;
     let keys: Vec<_> = match wanted {
+        // The empty path selects the root, and so the whole database.
         [] => vec![Vec::new()],
         wanted => wanted.iter().map(|bucket| bucket.keys.clone()).collect(),
     };
@@ -187,13 +188,13 @@ fn write_export(
     base.view.wal = Default::default();
     let base = base.open_to_read()?;
     let progress = Progress::shown(store.path());
-    let written = progress.each(Phase::Exporting, elements);
+    let on_written = progress.each(Phase::Exporting, elements);
     let mut export = Export {
         store: &base,
         vfs: &base.vfs(),
         stamps: StatCache::default(),
         counts: Counts::default(),
-        written: &written,
+        on_written: &on_written,
         options,
     };
     export.write_tree(partial)?;
@@ -245,14 +246,20 @@ fn write_base(
 /// The new copy cannot be written. The old one is then unchanged.
 pub fn renew_base(store: &Store, metadata_dir: &MetadataDir) -> Result<()> {
     const NEW: &str = "base.new";
-    let root_only = [Vec::new()];
+    let whole_database = [Vec::new()];
     metadata_dir.remove(NEW);
-    let written =
-        write_base(store, metadata_dir, NEW, &root_only, &Interrupt::default()).and_then(|_| {
-            metadata_dir
-                .rename(NEW, BASE)
-                .map_err(|e| write_failure(&metadata_dir.path().join(BASE), &e))
-        });
+    let written = write_base(
+        store,
+        metadata_dir,
+        NEW,
+        &whole_database,
+        &Interrupt::default(),
+    )
+    .and_then(|_| {
+        metadata_dir
+            .rename(NEW, BASE)
+            .map_err(|e| write_failure(&metadata_dir.path().join(BASE), &e))
+    });
     if written.is_err() {
         metadata_dir.remove(NEW);
     }
@@ -280,7 +287,7 @@ struct Export<'a> {
     stamps: StatCache,
     counts: Counts,
     /// Progress callback, called for each bucket and key.
-    written: &'a dyn Fn(),
+    on_written: &'a dyn Fn(),
     options: &'a ExportOptions<'a>,
 }
 
@@ -288,8 +295,8 @@ impl Export<'_> {
     fn write_tree(&mut self, directory: &Path) -> Result<()> {
         let mut buckets = vec![(root(self.store)?, directory.to_owned())];
         while let Some((bucket, directory)) = buckets.pop() {
-            let opened = self.create_directory(&bucket, &directory)?;
-            let mut failed = None;
+            let directory_file = self.create_directory(&bucket, &directory)?;
+            let mut write_error = None;
             let listed = for_each_child(self.vfs, &bucket, &mut |entry| {
                 if entry.is_bucket() {
                     self.counts.buckets += 1;
@@ -297,12 +304,12 @@ impl Export<'_> {
                     buckets.push((entry, path));
                 } else {
                     self.counts.keys += 1;
-                    failed = self.write_key(&entry, &opened, &directory).err();
+                    write_error = self.write_key(&entry, &directory_file, &directory).err();
                 }
-                (self.written)();
-                failed.is_none()
+                (self.on_written)();
+                write_error.is_none()
             });
-            if let Some(failure) = failed {
+            if let Some(failure) = write_error {
                 return Err(failure);
             }
             listed.map_err(|e| vfs_failure(self.store, &bucket.display_path(), &e))?;
@@ -339,15 +346,15 @@ impl Export<'_> {
             entry.attr.attrs.mode & 0o777 | 0o600
         };
         let name = OsStr::from_bytes(&entry.name);
-        let failed = |e: io::Error| write_failure(&path.join(name), &e);
-        self.options.interrupt.check().map_err(failed)?;
+        let to_failure = |e: io::Error| write_failure(&path.join(name), &e);
+        self.options.interrupt.check().map_err(to_failure)?;
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         let file = openat(directory, name, flags, Mode::from_raw_mode(mode.into()));
-        let mut file = File::from(file.map_err(|e| failed(e.into()))?);
+        let mut file = File::from(file.map_err(|e| to_failure(e.into()))?);
         let metadata = for_each_piece(self.vfs, entry, &mut |piece| file.write_all(piece))
             .map_err(|e| vfs_failure(self.store, &entry.display_path(), &e))?
             .and_then(|()| file.metadata())
-            .map_err(failed)?;
+            .map_err(to_failure)?;
         self.stamps.add_file(&metadata);
         Ok(())
     }

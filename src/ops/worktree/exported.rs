@@ -28,7 +28,7 @@ pub struct Worktree {
     /// The base copy. The changes of the directory are staged in it.
     pub base: Store,
     /// Paths that either an interrupted apply or another program may have changed in the database.
-    pub doubtful: Vec<String>,
+    pub doubtful_paths: Vec<String>,
 }
 
 impl Worktree {
@@ -87,7 +87,7 @@ impl Worktree {
             OpenMode::Write => Destination::Database { backup: None },
             OpenMode::Read => Destination::DryRun,
         };
-        let select_txid = || ExportOrigin::read(&metadata_dir).ok()?.base;
+        let select_txid = || ExportOrigin::read(&metadata_dir).ok()?.base_txid;
         let base = source.open_state_to_edit(&destination, &select_txid)?;
         // Another apply may have ended while this one waited.
         let origin = read_origin(&metadata_dir, directory)?;
@@ -105,7 +105,7 @@ impl Worktree {
             metadata_dir,
             origin,
             base,
-            doubtful: Vec::new(),
+            doubtful_paths: Vec::new(),
         })
     }
 
@@ -136,9 +136,9 @@ impl Worktree {
     /// # Errors
     /// etcd's keys cannot be read.
     pub fn view_of(&self, state: Snapshot) -> Result<Vfs> {
-        let before = Vfs::new(state, self.base.vfs().options().clone());
+        let vfs = Vfs::new(state, self.base.vfs().options().clone());
         if self.origin.view.keys_only {
-            before.open_keys().map_err(|e| {
+            vfs.open_keys().map_err(|e| {
                 let what = format!(
                     "{}: etcd's keys cannot be read: {e}",
                     self.directory.maybe_quote()
@@ -146,7 +146,7 @@ impl Worktree {
                 Failure::new(what, "Export it again.")
             })?;
         }
-        Ok(before)
+        Ok(vfs)
     }
 }
 

@@ -22,7 +22,7 @@ use crate::vfs::Vfs;
 /// # Errors
 /// The exported content cannot be read.
 pub fn lost_bucket_warnings(exported: &Worktree, steps: &[EditStep]) -> Result<Vec<String>> {
-    let removed: Vec<_> = steps
+    let removed_paths: Vec<_> = steps
         .iter()
         .filter_map(|step| match step {
             EditStep::Remove(path) => Some(path),
@@ -30,16 +30,19 @@ pub fn lost_bucket_warnings(exported: &Worktree, steps: &[EditStep]) -> Result<V
         })
         .collect();
     // A tree of etcd's keys has no buckets.
-    if removed.is_empty() || exported.origin.view.keys_only || !is_managed(&exported.directory) {
+    if removed_paths.is_empty()
+        || exported.origin.view.keys_only
+        || !is_managed(&exported.directory)
+    {
         return Ok(Vec::new());
     }
-    let before = exported.exported_view()?;
+    let exported_view = exported.exported_view()?;
     let mut warnings = Vec::new();
-    for path in removed {
+    for path in removed_paths {
         if exported.directory.join(path).symlink_metadata().is_ok() {
             continue;
         }
-        for bucket in innermost_empty_buckets(&before, path).unwrap_or_default() {
+        for bucket in innermost_empty_buckets(&exported_view, path).unwrap_or_default() {
             warnings.push(format!(
                 "{}/: this empty bucket is missing, and Git drops empty directories; to keep the \
                  bucket: mkdir -p {}",

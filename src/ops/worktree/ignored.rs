@@ -31,10 +31,10 @@ const FILES: [&str; 11] = [
 
 /// Returns true if `name` in `directory` belongs to a version control system.
 pub fn is_vcs_dir(directory: &Path, name: &[u8]) -> bool {
-    let kind = VCS_DIRS.iter().find(|(kind, _)| kind.as_bytes() == name);
-    kind.is_some_and(|(kind, inside)| {
-        let inside = directory.join(kind).join(inside);
-        inside.symlink_metadata().is_ok()
+    let vcs = VCS_DIRS.iter().find(|(dir, _)| dir.as_bytes() == name);
+    vcs.is_some_and(|(dir, marker)| {
+        let marker_path = directory.join(dir).join(marker);
+        marker_path.symlink_metadata().is_ok()
     })
 }
 
@@ -43,7 +43,8 @@ pub fn is_known(name: &[u8]) -> bool {
     FILES.iter().any(|known| known.as_bytes() == name)
 }
 
-/// Returns true if a top-level file is ignored. Other files, unless hidden, may be meant as keys.
+/// Returns true if a top-level file is hidden or well-known. Any other file may be meant as a key,
+/// and is not ignored.
 pub fn is_ignored(name: &[u8]) -> bool {
     name.starts_with(b".") || is_known(name)
 }

@@ -39,21 +39,21 @@ impl<'a> CommitIntent<'a> {
     ) -> Result<CommitIntent<'a>> {
         let mut origin = exported.origin.clone();
         let metadata_dir = &exported.metadata_dir;
-        let before = exported.base.vfs().snapshot().meta().txid;
-        if origin.base != Some(before) {
+        let old_txid = exported.base.vfs().snapshot().meta().txid;
+        if origin.base_txid != Some(old_txid) {
             origin = if origin.is_current(store) {
                 origin.with_state_of(store)
             } else {
                 origin.with_unknown_state()
             };
-            origin = origin.with_base(Some(before));
+            origin = origin.with_base(Some(old_txid));
             origin.write(metadata_dir)?;
         }
         let base_error = exported.base.commit(CommitPolicy::FORCE).err();
         if base_error.is_some() {
             origin.marked_behind().write(metadata_dir)?;
         } else if let Err(e) =
-            write_buckets(buckets, metadata_dir, before, last_base_txid(exported))
+            write_buckets(buckets, metadata_dir, old_txid, last_base_txid(exported))
         {
             log::warn!("{}: {e}", metadata_dir.path().maybe_quote());
         }
@@ -73,14 +73,14 @@ impl<'a> CommitIntent<'a> {
         }
     }
 
-    /// Records that `store` has the changes. `has_more` is true if it also has changes of its own.
-    /// Warns if that cannot be recorded.
-    pub fn record_success(self, store: &Store, has_more: bool) {
+    /// Records that `store` has the changes. `has_other_changes` is true if it also has changes
+    /// that the directory lacks. Warns if that cannot be recorded.
+    pub fn record_success(self, store: &Store, has_other_changes: bool) {
         let origin = &self.origin;
         let metadata_dir = &self.exported.metadata_dir;
         let Some(why) = self.base_error else {
             let origin = origin.with_base(Some(last_base_txid(self.exported)));
-            let origin = if has_more {
+            let origin = if has_other_changes {
                 origin.with_unknown_state()
             } else {
                 origin.with_state_of(store)
@@ -93,14 +93,14 @@ impl<'a> CommitIntent<'a> {
         };
         // The base copy of a partial export cannot be rebuilt: the database does not record which
         // buckets were moved into the export or are new in it.
-        let can_renew = !has_more && origin.buckets.is_empty();
-        let next = if can_renew
+        let can_renew = !has_other_changes && origin.buckets.is_empty();
+        let is_renewal_recorded = can_renew
             && origin
                 .marked_behind()
                 .with_state_of(store)
                 .write(metadata_dir)
-                .is_ok()
-        {
+                .is_ok();
+        let next = if is_renewal_recorded {
             "Make room on its disk before the next boltfs apply"
         } else {
             "Export it again before you change more"

@@ -43,9 +43,9 @@ pub fn recover_interrupted_apply(
     } else {
         match determine_outcome(&exported, store)? {
             Outcome::NotCommitted => return Ok(exported),
-            Outcome::Unknown(doubtful) => {
+            Outcome::Unknown(doubtful_paths) => {
                 return Ok(Worktree {
-                    doubtful,
+                    doubtful_paths,
                     ..exported
                 });
             }
@@ -88,45 +88,46 @@ enum Outcome {
 /// The database or the base copy is damaged.
 fn determine_outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
     let base = exported.base.vfs();
-    let last = base.snapshot();
+    let valid_state = base.snapshot();
     let is_behind = exported.origin.is_behind;
-    let was_interrupted = last.newer().is_some() || is_behind;
+    let was_interrupted = valid_state.newer().is_some() || is_behind;
     if exported.origin.is_current(store) || !was_interrupted {
         return Ok(Outcome::NotCommitted);
     }
-    let now = store.vfs();
-    let before = exported.exported_view()?;
-    let last = Snapshot::open(last.map().clone(), OpenOptions::default())
+    let database = store.vfs();
+    let old_base = exported.exported_view()?;
+    let newest_state = Snapshot::open(valid_state.map().clone(), OpenOptions::default())
         .map_err(|e| vfs_failure(&exported.base, "/", &e.into()))?;
-    let after = exported.view_of(last)?;
-    let mut has_all = true;
-    let mut has_none = true;
-    let mut doubtful = Vec::new();
+    let new_base = exported.view_of(newest_state)?;
+    let mut has_all_changes = true;
+    let mut has_no_change = true;
+    let mut doubtful_paths = Vec::new();
     let mut compare = || -> vfs::Result<()> {
         // Without the second state, any difference may come from the apply or another program.
-        let other = if is_behind { &now } else { &after };
+        let new_tree = if is_behind { &database } else { &new_base };
         let root = |vfs| lookup(vfs, "".as_ref());
-        let trees = [&before, other];
-        for_each_difference(trees, [root(&before)?, root(other)?], &mut |old, new| {
+        let trees = [&old_base, new_tree];
+        let roots = [root(&old_base)?, root(new_tree)?];
+        for_each_difference(trees, roots, &mut |old, new| {
             let path = old.or(new).map_or("", |entry| &entry.path);
             // A key that has replaced a bucket is reported as two differences.
             let find = |vfs| lookup(vfs, path.as_ref());
-            let old = find(&before)?;
-            let new = find(other)?;
-            let current = find(&now)?;
+            let old = find(&old_base)?;
+            let new = find(new_tree)?;
+            let current = find(&database)?;
             let current = current.as_ref();
-            has_all &= is_same_entry([other, &now], [new.as_ref(), current])?;
-            has_none &= is_same_entry([&before, &now], [old.as_ref(), current])?;
-            doubtful.push(path.to_owned());
+            has_all_changes &= is_same_entry([new_tree, &database], [new.as_ref(), current])?;
+            has_no_change &= is_same_entry([&old_base, &database], [old.as_ref(), current])?;
+            doubtful_paths.push(path.to_owned());
             Ok(true)
         })
     };
     compare().map_err(|e| vfs_failure(store, "/", &e))?;
-    Ok(if has_none {
+    Ok(if has_no_change {
         Outcome::NotCommitted
-    } else if has_all && !is_behind {
+    } else if has_all_changes && !is_behind {
         Outcome::Committed
     } else {
-        Outcome::Unknown(doubtful)
+        Outcome::Unknown(doubtful_paths)
     })
 }

@@ -38,7 +38,7 @@ pub struct Merge<'a> {
     /// Ours: the base copy, with the changes of the directory staged.
     exported: &'a Worktree,
     /// The common ancestor: the state that was exported.
-    before: Vfs,
+    merge_base: Vfs,
     /// Theirs: the current database.
     store: &'a Store,
 }
@@ -47,7 +47,7 @@ impl<'a> Merge<'a> {
     pub fn new(exported: &'a Worktree, store: &'a Store) -> Result<Merge<'a>> {
         Ok(Merge {
             exported,
-            before: exported.exported_view()?,
+            merge_base: exported.exported_view()?,
             store,
         })
     }
@@ -58,14 +58,14 @@ impl<'a> Merge<'a> {
     /// # Errors
     /// The database or the base copy is damaged.
     pub fn changed_in_database(&self) -> Result<Vec<String>> {
-        let now = self.store.vfs();
+        let theirs = self.store.vfs();
         let mut changed = Vec::new();
         let mut compare = |path: &str| -> vfs::Result<()> {
             let pair = [
-                lookup(&self.before, path.as_ref())?,
-                lookup(&now, path.as_ref())?,
+                lookup(&self.merge_base, path.as_ref())?,
+                lookup(&theirs, path.as_ref())?,
             ];
-            for_each_difference([&self.before, &now], pair, &mut |old, new| {
+            for_each_difference([&self.merge_base, &theirs], pair, &mut |old, new| {
                 let word = match (old, new) {
                     (None, _) => "added",
                     (_, None) => "deleted",
@@ -95,20 +95,21 @@ impl<'a> Merge<'a> {
     /// The database or the base copy is damaged.
     pub fn is_already_applied(&self) -> Result<bool> {
         let ours = self.exported.base.vfs();
-        let now = self.store.vfs();
-        let mut is_done = true;
+        let theirs = self.store.vfs();
+        let mut are_all_applied = true;
         let changes = self.changes()?;
-        let places = changes
+        let paths = changes
             .iter()
             .flat_map(|change| [Some(&change.path), change.from.as_ref()]);
-        for path in places.flatten().map(String::as_ref) {
+        for path in paths.flatten().map(String::as_ref) {
             let is_applied = || -> vfs::Result<bool> {
-                let pair = [lookup(&ours, path)?, lookup(&now, path)?];
-                is_same([&ours, &now], pair.each_ref().map(Option::as_ref))
+                let pair = [lookup(&ours, path)?, lookup(&theirs, path)?];
+                is_same([&ours, &theirs], pair.each_ref().map(Option::as_ref))
             };
-            is_done &= is_applied().map_err(|e| vfs_failure(self.store, "the changes", &e))?;
+            are_all_applied &=
+                is_applied().map_err(|e| vfs_failure(self.store, "the changes", &e))?;
         }
-        Ok(is_done)
+        Ok(are_all_applied)
     }
 
     /// Lists the changes in the directory.
@@ -143,31 +144,31 @@ impl<'a> Merge<'a> {
             let is_made = matches!(change.kind, ChangeKind::Added | ChangeKind::Moved);
             change.is_bucket && is_made
         };
-        let new: HashSet<&str> = changes
+        let new_buckets: HashSet<&str> = changes
             .iter()
             .filter(is_new)
             .map(|change| change.path.trim_end_matches('/'))
             .collect();
         let mut conflicts = Vec::new();
-        let mut reported = HashSet::new();
+        let mut reported_paths = HashSet::new();
         for change in &changes {
-            let damaged = |e| vfs_failure(self.store, &change.path, &e);
-            let gone = match change.kind {
+            let to_failure = |e| vfs_failure(self.store, &change.path, &e);
+            let deleted_ancestor = match change.kind {
                 ChangeKind::Deleted => None,
                 _ => self
-                    .find_deleted_ancestor(&change.path, &new)
-                    .map_err(damaged)?,
+                    .find_deleted_ancestor(&change.path, &new_buckets)
+                    .map_err(to_failure)?,
             };
-            let outcome = self.decide(&ours, change, gone.is_some());
-            if !matches!(outcome.map_err(damaged)?, MergeOutcome::Conflict(_)) {
+            let outcome = self.decide(&ours, change, deleted_ancestor.is_some());
+            if !matches!(outcome.map_err(to_failure)?, MergeOutcome::Conflict(_)) {
                 continue;
             }
-            let (path, moved_to) = match (gone, &change.from) {
-                (Some(gone), _) => (gone, None),
+            let (path, moved_to) = match (deleted_ancestor, &change.from) {
+                (Some(deleted_ancestor), _) => (deleted_ancestor, None),
                 (None, Some(from)) => (format!("{from}/"), Some(change.path.clone())),
                 (None, None) => (change.path.clone(), None),
             };
-            if reported.insert(path.clone()) {
+            if reported_paths.insert(path.clone()) {
                 conflicts.push(PathConflict { path, moved_to });
             }
         }
@@ -181,16 +182,19 @@ impl<'a> Merge<'a> {
     /// The database or the base copy is damaged.
     pub fn doubtful_paths(&self) -> Result<Vec<String>> {
         let ours = self.exported.base.vfs();
-        let now = self.store.vfs();
+        let theirs = self.store.vfs();
         let differs = |path: &str| -> vfs::Result<bool> {
-            let pair = [lookup(&ours, path.as_ref())?, lookup(&now, path.as_ref())?];
+            let pair = [
+                lookup(&ours, path.as_ref())?,
+                lookup(&theirs, path.as_ref())?,
+            ];
             Ok(!is_same_entry(
-                [&*ours, &*now],
+                [&*ours, &*theirs],
                 pair.each_ref().map(Option::as_ref),
             )?)
         };
         let mut doubtful = Vec::new();
-        for path in &self.exported.doubtful {
+        for path in &self.exported.doubtful_paths {
             if differs(path).map_err(|e| vfs_failure(self.store, path, &e))? {
                 doubtful.push(line(path).into_owned());
             }
@@ -199,21 +203,21 @@ impl<'a> Merge<'a> {
     }
 
     /// Returns the first ancestor of `path` that was deleted in the database, unless the directory
-    /// has a `new` bucket there.
+    /// has one of its `new_buckets` there.
     fn find_deleted_ancestor(
         &self,
         path: &str,
-        new: &HashSet<&str>,
+        new_buckets: &HashSet<&str>,
     ) -> vfs::Result<Option<String>> {
-        let now = self.store.vfs();
+        let theirs = self.store.vfs();
         let inner = path.trim_end_matches('/');
         for (end, _) in inner.match_indices('/') {
             let bucket = inner.get(..end).unwrap_or_default();
-            if new.contains(bucket) {
+            if new_buckets.contains(bucket) {
                 return Ok(None);
             }
-            let is_there = lookup(&now, bucket.as_ref())?.is_some_and(|there| there.is_bucket());
-            if !is_there && lookup(&self.before, bucket.as_ref())?.is_some() {
+            let is_there = lookup(&theirs, bucket.as_ref())?.is_some_and(|there| there.is_bucket());
+            if !is_there && lookup(&self.merge_base, bucket.as_ref())?.is_some() {
                 return Ok(Some(format!("{bucket}/")));
             }
         }
@@ -238,30 +242,34 @@ impl<'a> Merge<'a> {
             ChangeKind::Changed if change.is_bucket => UserEdit::SetSequence,
             ChangeKind::Added | ChangeKind::Changed => UserEdit::Store,
         };
-        let now = self.store.vfs();
-        let is_theirs = |other: &Vfs, path: &str| {
-            let pair = [lookup(other, path.as_ref())?, lookup(&now, path.as_ref())?];
+        let theirs = self.store.vfs();
+        let equals_theirs = |other: &Vfs, path: &str| {
+            let pair = [
+                lookup(other, path.as_ref())?,
+                lookup(&theirs, path.as_ref())?,
+            ];
             let pair = pair.each_ref().map(Option::as_ref);
             if edit == UserEdit::SetSequence {
-                is_same_entry([other, &now], pair)
+                is_same_entry([other, &theirs], pair)
             } else {
-                is_same([other, &now], pair)
+                is_same([other, &theirs], pair)
             }
         };
         let merged = three_way::MergeChange {
             edit,
-            theirs: lookup(&now, change.path.as_ref())?.map(|entry| entry.attr.kind),
+            theirs: lookup(&theirs, change.path.as_ref())?.map(|entry| entry.attr.kind),
             is_bucket_gone,
         };
         three_way::decide(merged, |comparison| match (comparison, &change.from) {
-            (MergeFact::TheirsIsBase, _) => is_theirs(&self.before, &change.path),
-            (MergeFact::TheirsIsOurs, _) => is_theirs(ours, &change.path),
+            (MergeFact::TheirsIsBase, _) => equals_theirs(&self.merge_base, &change.path),
+            (MergeFact::TheirsIsOurs, _) => equals_theirs(ours, &change.path),
             // Edits that cancel each other out are not pending.
             (MergeFact::OursIsBase, _) => Ok(false),
             (MergeFact::SourceIsBase, None) => Ok(true),
             // No other comparison covers the bucket at its old path.
             (MergeFact::SourceIsBase, Some(from)) => {
-                Ok(lookup(&now, from.as_ref())?.is_some() && is_theirs(&self.before, from)?)
+                Ok(lookup(&theirs, from.as_ref())?.is_some()
+                    && equals_theirs(&self.merge_base, from)?)
             }
         })
     }
@@ -270,28 +278,28 @@ impl<'a> Merge<'a> {
 /// Returns the failure for `conflicts`, with advice on the first one.
 pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[PathConflict]) -> Failure {
     let database = store.path().maybe_quote();
-    let first = conflicts.first();
-    let moved_to = first.and_then(|first| first.moved_to.as_ref());
-    let first = first.map_or("", |first| &first.path);
-    let places: Vec<_> = conflicts
+    let conflict = conflicts.first();
+    let moved_to = conflict.and_then(|conflict| conflict.moved_to.as_ref());
+    let path = conflict.map_or("", |conflict| &conflict.path);
+    let paths: Vec<_> = conflicts
         .iter()
         .map(|conflict| conflict.path.clone())
         .collect();
     let keys_only = store.vfs().options().view.keys_only;
     let shown = match tree_name(store) {
-        Some(tree) if keys_only => format!("{tree}/{first}"),
-        _ => first.to_owned(),
+        Some(tree) if keys_only => format!("{tree}/{path}"),
+        _ => path.to_owned(),
     };
     let shown = shown.maybe_quote();
-    let is_there = lookup(&store.vfs(), first.as_ref()).is_ok_and(|found| found.is_some());
-    let see = if !first.ends_with('/') {
+    let is_in_database = lookup(&store.vfs(), path.as_ref()).is_ok_and(|found| found.is_some());
+    let show_command = if !path.ends_with('/') {
         format!("boltfs cat {database} {shown}")
     } else if keys_only {
         format!("boltfs export --etcd {database} NEW")
     } else {
         format!("boltfs export {database} NEW {shown}")
     };
-    let ours = directory.join(first);
+    let ours = directory.join(path);
     let ours = ours.maybe_quote();
     let next = match moved_to {
         // A moved bucket can never match the database, so the move must be undone.
@@ -300,8 +308,10 @@ pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[PathConfli
              {database} NEW",
             directory.join(to).maybe_quote()
         ),
-        None if is_there => {
-            format!("Make {ours} match the database (see {see}), apply, and then edit it again")
+        None if is_in_database => {
+            format!(
+                "Make {ours} match the database (see {show_command}), apply, and then edit it again"
+            )
         }
         None => format!(
             "Move {ours} out of the directory, as it was deleted in the database, apply, and put \
@@ -312,7 +322,7 @@ pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[PathConfli
         format!(
             "{database} and {} have conflicting changes: {}",
             directory.maybe_quote(),
-            line(&plural::names(&places))
+            line(&plural::names(&paths))
         ),
         format!("Nothing was changed. {next}."),
     )

@@ -97,16 +97,18 @@ impl MetadataDir {
         let Err(e) = self.replace(name, bytes) else {
             return Ok(());
         };
-        let len = self.open_file(name)?.metadata()?.len();
-        let len = usize::try_from(len).map_err(io::Error::other)?;
-        if bytes.len() > len.next_multiple_of(BLOCK) {
+        let old_len = self.open_file(name)?.metadata()?.len();
+        let old_len = usize::try_from(old_len).map_err(io::Error::other)?;
+        if bytes.len() > old_len.next_multiple_of(BLOCK) {
             return Err(e);
         }
         let flags = OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = File::from(openat(&self.fd, name, flags, Mode::empty())?);
         // One write, so that a signal cannot leave half of it. The padding is JSON white space.
         let mut bytes = bytes.to_vec();
-        bytes.resize(bytes.len().max(len), b'\n');
+        if bytes.len() < old_len {
+            bytes.resize(old_len, b'\n');
+        }
         file.write_all_at(&bytes, 0)
     }
 
@@ -136,24 +138,25 @@ impl MetadataDir {
     /// # Errors
     /// Another user owns the directory, `origin` or the base copy.
     pub fn verify_owner(&self) -> Result<()> {
-        let me = rustix::process::geteuid().as_raw();
+        const ROOT_UID: u32 = 0;
+        let own_uid = rustix::process::geteuid().as_raw();
         let files = [ORIGIN, BASE].map(|name| self.open_file(name));
-        let this = self.fd.try_clone().map(File::from);
+        let directory = self.fd.try_clone().map(File::from);
         let mut owners = files
             .into_iter()
-            .chain([this])
+            .chain([directory])
             .flatten()
             .filter_map(|file| Some(file.metadata().ok()?.uid()));
-        let Some(other) = owners.find(|&owner| owner != me && owner != 0) else {
+        let Some(other_uid) = owners.find(|&owner| owner != own_uid && owner != ROOT_UID) else {
             return Ok(());
         };
         Err(Failure::new(
             format!(
-                "{} was exported by user {other}, who decides which database it changes",
+                "{} was exported by user {other_uid}, who decides which database it changes",
                 self.path.maybe_quote()
             ),
             format!(
-                "Apply it as that user, or read {} and take it over: chown -R {me} {}",
+                "Apply it as that user, or read {} and take it over: chown -R {own_uid} {}",
                 self.path.join(ORIGIN).maybe_quote(),
                 self.path.maybe_quote()
             ),

@@ -31,20 +31,23 @@ const FORMAT: u64 = 2;
 /// The format version of an export with view options that format 2 cannot record.
 const FORMAT_WITH_VIEW: u64 = 3;
 
+/// The checksum that is recorded if the database may have changes that the directory lacks.
+const UNKNOWN_STATE: u64 = 0;
+
 /// The exported state of a database, and the view options of the export.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExportOrigin {
     database: PathBuf,
     txid: u64,
-    /// Checksum of the meta page. 0: the database has changes that the directory lacks.
+    /// Checksum of the meta page, or [`UNKNOWN_STATE`].
     checksum: u64,
     /// The last write to the database file, if that could be recorded.
-    written: Option<LastWrite>,
+    last_write: Option<LastWrite>,
     /// Format 1 records only the meta page.
     is_first_format: bool,
     /// The transaction of the base copy that matches the directory. An interrupted `boltfs apply`
     /// can leave a newer one.
-    pub base: Option<u64>,
+    pub base_txid: Option<u64>,
     /// The view options of the export.
     pub view: ViewOptions,
     /// Paths of the exported buckets; empty for the whole database.
@@ -54,22 +57,22 @@ pub struct ExportOrigin {
 }
 
 impl ExportOrigin {
-    /// Returns the origin of an export of `buckets` from `store`. `base` is the transaction of the
-    /// base copy.
+    /// Returns the origin of an export of `buckets` from `store`. `base_txid` is the transaction of
+    /// the base copy.
     pub fn new(
         store: &Store,
         source: &DatabaseSource,
         buckets: &[String],
-        base: u64,
+        base_txid: u64,
     ) -> ExportOrigin {
         let meta = *store.vfs().snapshot().meta();
         ExportOrigin {
             database: store.path().to_owned(),
             txid: meta.txid,
             checksum: meta.checksum(),
-            written: LastWrite::settled(store.file()),
+            last_write: LastWrite::settled(store.file()),
             is_first_format: false,
-            base: Some(base),
+            base_txid: Some(base_txid),
             view: ViewOptions {
                 key_files: absolute(&source.view.key_files),
                 ..source.view.clone()
@@ -86,7 +89,8 @@ impl ExportOrigin {
         // Two histories can lead to the same meta page, and the writes of a WAL are not in the
         // file.
         let is_without_wal = store.base().layer().is_none();
-        let is_same_file = self.written.is_some() && self.written == LastWrite::of(store.file());
+        let is_same_file =
+            self.last_write.is_some() && self.last_write == LastWrite::of(store.file());
         is_same_meta && (self.is_first_format || (is_without_wal && is_same_file))
     }
 
@@ -105,7 +109,7 @@ impl ExportOrigin {
         ExportOrigin {
             txid: meta.txid,
             checksum: meta.checksum(),
-            written: file.and_then(|file| LastWrite::settled(&file)),
+            last_write: file.and_then(|file| LastWrite::settled(&file)),
             is_first_format: false,
             ..self.clone()
         }
@@ -114,16 +118,16 @@ impl ExportOrigin {
     /// Returns this origin for a directory that matches no known state of the database.
     pub fn with_unknown_state(&self) -> ExportOrigin {
         ExportOrigin {
-            checksum: 0,
+            checksum: UNKNOWN_STATE,
             is_first_format: false,
             ..self.clone()
         }
     }
 
-    /// Returns this origin with transaction `base` of the base copy; `None` selects its last one.
-    pub fn with_base(&self, base: Option<u64>) -> ExportOrigin {
+    /// Returns this origin with another transaction of the base copy; `None` selects its last one.
+    pub fn with_base(&self, base_txid: Option<u64>) -> ExportOrigin {
         ExportOrigin {
-            base,
+            base_txid,
             is_behind: false,
             ..self.clone()
         }
@@ -206,8 +210,8 @@ impl ExportOrigin {
             "encryption-config": key_files.collect::<Vec<_>>(),
             "buckets": self.buckets,
             "behind": self.is_behind,
-            "base": self.base,
-            "written": self.written.map(|written| written.to_string()),
+            "base": self.base_txid,
+            "written": self.last_write.map(|last_write| last_write.to_string()),
         });
         if let Some(names) = names {
             origin["names"] = names.into();
@@ -246,8 +250,8 @@ impl ExportOrigin {
                 .map(|bucket| bucket.as_str().map(str::to_owned))
                 .collect::<Option<_>>()?,
             is_behind: value["behind"].as_bool().unwrap_or(false),
-            base: value["base"].as_u64(),
-            written: value["written"].as_str().and_then(|text| text.parse().ok()),
+            base_txid: value["base"].as_u64(),
+            last_write: value["written"].as_str().and_then(|text| text.parse().ok()),
             is_first_format: format == 1,
         })
     }

@@ -80,7 +80,7 @@ pub fn run_command(request: &CommandRequest) -> Result<CommandOutcome> {
         set_modes(&export.directory, 0o500).map_err(to_failure)?;
     }
 
-    let (sender, ended) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     let on_exit = move |status| {
         let _ = sender.send(status);
     };
@@ -88,7 +88,9 @@ pub fn run_command(request: &CommandRequest) -> Result<CommandOutcome> {
         Running::start(&request.command, &export.directory, on_exit).map_err(to_failure)?;
     // Ctrl-C ends the command, not boltfs.
     interrupt.set_handler(move |signal| running.signal(signal));
-    let status = ended.recv().map_err(|e| to_failure(io::Error::other(e)))?;
+    let status = receiver
+        .recv()
+        .map_err(|e| to_failure(io::Error::other(e)))?;
     let Exit { status, hung_up } = Exit::of(status);
 
     if request.source.view.read_only {
@@ -143,7 +145,8 @@ const DIRECTORY_PREFIX: &str = "boltfs-files-";
 
 /// A private temporary directory. It is removed on drop, unless [`TempExport::keep`] is called.
 struct TempExport {
-    private: PathBuf,
+    private_dir: PathBuf,
+    /// The export, inside `private_dir`.
     directory: PathBuf,
     /// Held by boltfs and inherited by the command, which may outlive it.
     _lock: File,
@@ -151,15 +154,15 @@ struct TempExport {
 
 impl TempExport {
     fn new(database: &Path) -> Result<TempExport> {
-        let temporary = std::env::temp_dir();
-        clean_up_stale(&temporary);
-        let (private, lock) = create_private_directory(&temporary).map_err(|e| {
+        let temp_dir = std::env::temp_dir();
+        clean_up_stale(&temp_dir);
+        let (private_dir, lock) = create_private_directory(&temp_dir).map_err(|e| {
             let what = format!("cannot create a temporary directory: {}", e.desc());
             Failure::new(what, "Choose another location: TMPDIR=DIRECTORY boltfs …")
         })?;
         Ok(TempExport {
-            directory: private.join(database.file_name().unwrap_or_default()),
-            private,
+            directory: private_dir.join(database.file_name().unwrap_or_default()),
+            private_dir,
             _lock: lock,
         })
     }
@@ -183,11 +186,11 @@ impl TempExport {
 
     /// Keeps the directory, and prints its path.
     fn keep(self) {
-        let private = self.private.maybe_quote();
+        let private_dir = self.private_dir.maybe_quote();
         let directory = self.directory.maybe_quote();
         say(&format!(
             "the command's edits are in {directory}: boltfs apply {directory} commits them, rm -r \
-             {private} drops them"
+             {private_dir} drops them"
         ));
         std::mem::forget(self);
     }
@@ -195,7 +198,7 @@ impl TempExport {
 
 impl Drop for TempExport {
     fn drop(&mut self) {
-        remove_directory(&self.private);
+        remove_directory(&self.private_dir);
     }
 }
 
@@ -206,32 +209,32 @@ fn describe_edits(directory: &Path) -> Result<String> {
     Ok(list_pending(&exported.base))
 }
 
-/// Creates a directory in `temporary`. Returns its path and its lock.
-fn create_private_directory(temporary: &Path) -> nix::Result<(PathBuf, File)> {
+/// Creates a directory in `temp_dir`. Returns its path and its lock.
+fn create_private_directory(temp_dir: &Path) -> nix::Result<(PathBuf, File)> {
     /// After so many failures, the cause is the file system and not a race.
     const LOCK_ATTEMPTS: usize = 20;
-    let template = temporary.join(format!("{DIRECTORY_PREFIX}XXXXXX"));
+    let template = temp_dir.join(format!("{DIRECTORY_PREFIX}XXXXXX"));
     // Until the directory is locked, another boltfs may take it for stale, and lock and remove it.
     // Each attempt uses a new name.
     for _ in 0..LOCK_ATTEMPTS {
-        let private = nix::unistd::mkdtemp(&template)?;
-        if let Some(lock) = try_lock_directory(&private)
-            && private.exists()
+        let private_dir = nix::unistd::mkdtemp(&template)?;
+        if let Some(lock) = try_lock_directory(&private_dir)
+            && private_dir.exists()
         {
             // Clear close-on-exec, so that the command inherits the lock. Only an invalid
             // descriptor makes this call fail.
             fcntl_setfd(&lock, FdFlags::empty()).map_err(|_| nix::errno::Errno::EBADF)?;
-            return Ok((private, lock));
+            return Ok((private_dir, lock));
         }
-        let _ = fs::remove_dir(&private);
+        let _ = fs::remove_dir(&private_dir);
     }
     Err(nix::errno::Errno::ENOLCK)
 }
 
 /// Locks a directory, if this user owns it and no other process holds its lock.
-fn try_lock_directory(private: &Path) -> Option<File> {
+fn try_lock_directory(private_dir: &Path) -> Option<File> {
     let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::open(private, flags, Mode::empty()).ok()?);
+    let file = File::from(rustix::fs::open(private_dir, flags, Mode::empty()).ok()?);
     let is_mine = file.metadata().ok()?.uid() == rustix::process::geteuid().as_raw();
     let locked = flock(&file, FlockOperation::NonBlockingLockExclusive);
     (is_mine && locked.is_ok()).then_some(file)
@@ -239,9 +242,9 @@ fn try_lock_directory(private: &Path) -> Option<File> {
 
 /// Removes the temporary directories of killed boltfs processes. A directory with edits is reported
 /// and kept.
-fn clean_up_stale(temporary: &Path) {
-    for entry in fs::read_dir(temporary).into_iter().flatten().flatten() {
-        let private = entry.path();
+fn clean_up_stale(temp_dir: &Path) {
+    for entry in fs::read_dir(temp_dir).into_iter().flatten().flatten() {
+        let private_dir = entry.path();
         let is_ours = entry
             .file_name()
             .as_encoded_bytes()
@@ -249,12 +252,12 @@ fn clean_up_stale(temporary: &Path) {
         if !is_ours {
             continue;
         }
-        let Some(_lock) = try_lock_directory(&private) else {
+        let Some(_lock) = try_lock_directory(&private_dir) else {
             continue;
         };
-        let inside = fs::read_dir(&private).into_iter().flatten().flatten();
-        let exported = inside
-            .map(|inside| inside.path())
+        let entries = fs::read_dir(&private_dir).into_iter().flatten().flatten();
+        let exported = entries
+            .map(|entry| entry.path())
             .find(|path| is_exported(path));
         let has_edits = |directory: &PathBuf| {
             has_unknown_files(directory)
@@ -262,25 +265,25 @@ fn clean_up_stale(temporary: &Path) {
         };
         match exported.filter(has_edits) {
             Some(directory) => {
-                let private = private.maybe_quote();
+                let private_dir = private_dir.maybe_quote();
                 let directory = directory.maybe_quote();
                 say(&format!(
                     "note: a command that was killed has left its edits in {directory}: boltfs \
-                     apply {directory} commits them, rm -r {private} drops them"
+                     apply {directory} commits them, rm -r {private_dir} drops them"
                 ));
             }
-            None => remove_directory(&private),
+            None => remove_directory(&private_dir),
         }
     }
 }
 
-fn remove_directory(private: &Path) {
-    let removed = fs::remove_dir_all(private).or_else(|_| {
-        set_modes(private, 0o700)?;
-        fs::remove_dir_all(private)
+fn remove_directory(private_dir: &Path) {
+    let removed = fs::remove_dir_all(private_dir).or_else(|_| {
+        set_modes(private_dir, 0o700)?;
+        fs::remove_dir_all(private_dir)
     });
     if let Err(e) = removed {
-        log::warn!("{}: {e}: remove it yourself", private.maybe_quote());
+        log::warn!("{}: {e}: remove it yourself", private_dir.maybe_quote());
     }
 }
 

@@ -41,12 +41,12 @@ pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Scan
         store,
         vfs: &store.vfs(),
         stamps,
-        places: stamps
+        recorded_paths: stamps
             .buckets
             .iter()
             .map(|(identity, path)| (*identity, &**path))
             .collect(),
-        moved: HashMap::new(),
+        interim_names: HashMap::new(),
         staged: ScanResult {
             steps: Vec::new(),
             buckets: Vec::new(),
@@ -54,7 +54,7 @@ pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Scan
     };
     scanner.set_aside_moved(directory)?;
     scanner.scan(directory)?;
-    if scanner.moved.is_empty() {
+    if scanner.interim_names.is_empty() {
         return Ok(scanner.staged);
     }
     Err(Failure::new(
@@ -68,10 +68,10 @@ struct Scanner<'a> {
     vfs: &'a Vfs,
     stamps: &'a StatCache,
     /// The recorded path of each bucket's directory.
-    places: HashMap<DirectoryId, &'a Path>,
+    recorded_paths: HashMap<DirectoryId, &'a Path>,
     /// Moved buckets, with the temporary names that they have until the scan reaches their new
     /// path.
-    moved: HashMap<DirectoryId, String>,
+    interim_names: HashMap<DirectoryId, String>,
     staged: ScanResult,
 }
 
@@ -83,7 +83,7 @@ struct Pair {
     old_path: Option<PathBuf>,
     /// The directory was exported for this bucket. The files of another directory can be unmodified
     /// and still have other values.
-    is_own: bool,
+    is_original_directory: bool,
 }
 
 /// The entries of a directory, sorted by name. Lookups mostly come in that order, so a cursor beats
@@ -115,7 +115,7 @@ impl Listing {
 /// A file or subdirectory of an exported directory.
 struct DirEntry {
     /// The database has an entry of the same name and kind.
-    is_known: bool,
+    is_in_database: bool,
     is_directory: bool,
     /// The entry is a file that has not been modified since the export.
     is_untouched: bool,
@@ -170,7 +170,7 @@ impl<'a> Scanner<'a> {
                 from: path.to_owned(),
                 to: name.clone().into(),
             })?;
-            self.moved.insert(identity, name);
+            self.interim_names.insert(identity, name);
         }
         Ok(())
     }
@@ -181,25 +181,26 @@ impl<'a> Scanner<'a> {
     fn find_moved(&self, directory: &Path) -> Result<Vec<(DirectoryId, &'a Path)>> {
         let mut by_path = HashMap::from([(Path::new(""), DirectoryId::default())]);
         by_path.extend(
-            self.places
+            self.recorded_paths
                 .iter()
                 .map(|(identity, path)| (*path, *identity)),
         );
         let mut moved = Vec::new();
         let mut directories = vec![(directory.to_owned(), DirectoryId::default())];
-        while let Some((at, bucket)) = directories.pop() {
-            for (name, on_disk) in self.list(&at, at == directory, None)?.entries {
+        while let Some((parent_path, parent_id)) = directories.pop() {
+            let is_top_level = parent_path == directory;
+            for (name, on_disk) in self.list(&parent_path, is_top_level, None)?.entries {
                 let name = OsStr::from_bytes(&name);
                 if on_disk.identity.is_unique()
-                    && let Some(&old_path) = self.places.get(&on_disk.identity)
+                    && let Some(&old_path) = self.recorded_paths.get(&on_disk.identity)
                 {
                     let old_parent = old_path.parent().and_then(|parent| by_path.get(parent));
-                    if old_path.file_name() != Some(name) || old_parent != Some(&bucket) {
+                    if old_path.file_name() != Some(name) || old_parent != Some(&parent_id) {
                         moved.push((on_disk.identity, old_path));
                     }
                 }
                 if on_disk.is_directory {
-                    directories.push((at.join(name), on_disk.identity));
+                    directories.push((parent_path.join(name), on_disk.identity));
                 }
             }
         }
@@ -211,18 +212,18 @@ impl<'a> Scanner<'a> {
             bucket: root(self.store)?,
             directory: directory.to_owned(),
             old_path: Some(PathBuf::new()),
-            is_own: true,
+            is_original_directory: true,
         }];
         while let Some(pair) = pairs.pop() {
             let is_root = pair.bucket.name.is_empty();
-            let mut names = self.list(&pair.directory, is_root, Some(&pair.bucket))?;
-            if !pair.is_own {
-                for (_, on_disk) in &mut names.entries {
+            let mut listing = self.list(&pair.directory, is_root, Some(&pair.bucket))?;
+            if !pair.is_original_directory {
+                for (_, on_disk) in &mut listing.entries {
                     on_disk.is_untouched = false;
                 }
             }
-            self.compare_existing(&pair, &mut names, &mut pairs)?;
-            self.stage_added(&pair, names, &mut pairs)?;
+            self.compare_existing(&pair, &mut listing, &mut pairs)?;
+            self.stage_added(&pair, listing, &mut pairs)?;
         }
         Ok(())
     }
@@ -232,27 +233,29 @@ impl<'a> Scanner<'a> {
     fn compare_existing(
         &mut self,
         pair: &Pair,
-        names: &mut Listing,
+        listing: &mut Listing,
         pairs: &mut Vec<Pair>,
     ) -> Result<()> {
         let is_root = pair.bucket.name.is_empty();
-        let mut touched = self.collect_touched(&pair.bucket, names)?;
+        let mut touched = self.collect_touched(&pair.bucket, listing)?;
         if is_root {
-            let interim: HashSet<&[u8]> = self.moved.values().map(String::as_bytes).collect();
+            let interim: HashSet<&[u8]> =
+                self.interim_names.values().map(String::as_bytes).collect();
             touched.retain(|entry| !interim.contains(&entry.name[..]));
         }
         for entry in touched {
             let path = pair.directory.join(OsStr::from_bytes(&entry.name));
-            let on_disk = names.get(&entry.name).filter(|on_disk| {
+            let on_disk = listing.get(&entry.name).filter(|on_disk| {
                 // Another bucket may have been moved to this path.
-                let is_other = on_disk.is_directory && self.moved.contains_key(&on_disk.identity);
-                on_disk.is_directory == entry.is_bucket() && !is_other
+                let is_other_bucket =
+                    on_disk.is_directory && self.interim_names.contains_key(&on_disk.identity);
+                on_disk.is_directory == entry.is_bucket() && !is_other_bucket
             });
             let Some(on_disk) = on_disk else {
                 self.perform(EditStep::Remove(entry.path.into()))?;
                 continue;
             };
-            on_disk.is_known = true;
+            on_disk.is_in_database = true;
             if entry.is_bucket() {
                 let name = OsStr::from_bytes(&entry.name);
                 let old_path = pair.old_path.as_ref().map(|parent| parent.join(name));
@@ -265,12 +268,12 @@ impl<'a> Scanner<'a> {
     }
 
     /// Stages the entries that only the directory has.
-    fn stage_added(&mut self, pair: &Pair, names: Listing, pairs: &mut Vec<Pair>) -> Result<()> {
-        let new = names
+    fn stage_added(&mut self, pair: &Pair, listing: Listing, pairs: &mut Vec<Pair>) -> Result<()> {
+        let added_entries = listing
             .entries
             .into_iter()
-            .filter(|(_, on_disk)| !on_disk.is_known);
-        for (name, on_disk) in new {
+            .filter(|(_, on_disk)| !on_disk.is_in_database);
+        for (name, on_disk) in added_entries {
             let name = OsStr::from_bytes(&name);
             let path = Path::new(&pair.bucket.path).join(name);
             let file = pair.directory.join(name);
@@ -278,20 +281,20 @@ impl<'a> Scanner<'a> {
                 self.store_file(path, &file)?;
                 continue;
             }
-            let moved = self.moved.remove(&on_disk.identity);
-            let old_path = match self.places.get(&on_disk.identity) {
-                Some(old_path) if moved.is_some() => Some(old_path.to_path_buf()),
+            let interim_name = self.interim_names.remove(&on_disk.identity);
+            let old_path = match self.recorded_paths.get(&on_disk.identity) {
+                Some(old_path) if interim_name.is_some() => Some(old_path.to_path_buf()),
                 _ => None,
             };
-            self.perform(match moved {
+            self.perform(match interim_name {
                 Some(from) => EditStep::Move {
                     from: from.into(),
                     to: path.clone(),
                 },
                 None => EditStep::MakeBucket(path.clone()),
             })?;
-            if let Some(made) = find_exact(self.store, path.as_os_str())? {
-                self.push_pair(made, file, old_path, on_disk.identity, pairs)?;
+            if let Some(bucket) = find_exact(self.store, path.as_os_str())? {
+                self.push_pair(bucket, file, old_path, on_disk.identity, pairs)?;
             }
         }
         Ok(())
@@ -309,11 +312,11 @@ impl<'a> Scanner<'a> {
         self.stage_sequence(&bucket, &directory)?;
         let buckets = &mut self.staged.buckets;
         buckets.push((identity, bucket.path.clone().into()));
-        let place = self.places.get(&identity).copied();
+        let recorded_path = self.recorded_paths.get(&identity).copied();
         pairs.push(Pair {
             bucket,
             directory,
-            is_own: place.is_some() && place == old_path.as_deref(),
+            is_original_directory: recorded_path.is_some() && recorded_path == old_path.as_deref(),
             old_path,
         });
         Ok(())
@@ -335,16 +338,16 @@ impl<'a> Scanner<'a> {
     }
 
     /// Lists a directory without the ignored entries. `bucket` is the bucket that it is compared
-    /// with, if known.
+    /// with. It is `None` during the search for moved buckets, which prints no notes.
     fn list(
         &self,
         directory: &Path,
         is_top_level: bool,
         bucket: Option<&PathEntry>,
     ) -> Result<Listing> {
-        let mut names = read_directory(directory, is_top_level, self.stamps)?;
+        let mut listing = read_directory(directory, is_top_level, self.stamps)?;
         let holds_buckets = is_top_level && !self.vfs.options().view.keys_only;
-        names.entries.retain(|(name, on_disk)| {
+        listing.entries.retain(|(name, on_disk)| {
             let may_ignore = if on_disk.is_directory {
                 is_vcs_dir(directory, name)
             } else {
@@ -356,9 +359,9 @@ impl<'a> Scanner<'a> {
             // A database may have a bucket of that name.
             let is_in_database = match bucket {
                 Some(bucket) => self.vfs.lookup(bucket.attr.ino, name).is_ok(),
-                None => self.places.contains_key(&on_disk.identity),
+                None => self.recorded_paths.contains_key(&on_disk.identity),
             };
-            if is_in_database || self.moved.contains_key(&on_disk.identity) {
+            if is_in_database || self.interim_names.contains_key(&on_disk.identity) {
                 return true;
             }
             if !on_disk.is_directory && !is_known(name) && bucket.is_some() {
@@ -368,22 +371,22 @@ impl<'a> Scanner<'a> {
             }
             false
         });
-        Ok(names)
+        Ok(listing)
     }
 
     /// Returns the entries of a bucket, except for keys with unmodified files, which are marked in
-    /// `names`. The listing is collected first because the caller edits the bucket.
-    fn collect_touched(&self, bucket: &PathEntry, names: &mut Listing) -> Result<Vec<PathEntry>> {
+    /// `listing`. The entries are collected first because the caller edits the bucket.
+    fn collect_touched(&self, bucket: &PathEntry, listing: &mut Listing) -> Result<Vec<PathEntry>> {
         let mut touched = Vec::new();
         let listed = self.vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
             if entry.name == b"." || entry.name == b".." {
                 return true;
             }
-            if let Some(on_disk) = names.get(entry.name)
+            if let Some(on_disk) = listing.get(entry.name)
                 && on_disk.is_untouched
                 && entry.attr.kind == NodeKind::File
             {
-                on_disk.is_known = true;
+                on_disk.is_in_database = true;
             } else {
                 touched.push(bucket.child(entry.name, entry.attr));
             }
@@ -439,7 +442,7 @@ fn read_directory(directory: &Path, is_top_level: bool, stamps: &StatCache) -> R
             ));
         }
         let on_disk = DirEntry {
-            is_known: false,
+            is_in_database: false,
             is_directory,
             is_untouched: is_file && stamps.is_unmodified(&metadata),
             identity: if is_directory {

@@ -28,10 +28,10 @@ struct Stamp {
 
 /// Returns the stamp of a file. It uses ctime because, unlike mtime, no tool can set that.
 fn stamp(metadata: &Metadata) -> Stamp {
-    let seconds = metadata.ctime().wrapping_mul(1_000_000_000);
+    let nanos = metadata.ctime().wrapping_mul(1_000_000_000);
     Stamp {
         inode: metadata.ino(),
-        ctime: seconds.wrapping_add(metadata.ctime_nsec()),
+        ctime: nanos.wrapping_add(metadata.ctime_nsec()),
     }
 }
 
@@ -40,27 +40,27 @@ fn stamp(metadata: &Metadata) -> Stamp {
 pub struct DirectoryId {
     inode: u64,
     /// The birth time in nanoseconds since the epoch; 0 if the file system records none.
-    born: u64,
+    birth_time: u64,
 }
 
 impl DirectoryId {
     /// Returns the identity of the directory with this `metadata`.
     pub fn of(metadata: &Metadata) -> DirectoryId {
-        let born = metadata
+        let birth_time = metadata
             .created()
             .ok()
             .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
             .and_then(|age| u64::try_from(age.as_nanos()).ok());
         DirectoryId {
             inode: metadata.ino(),
-            born: born.unwrap_or(0),
+            birth_time: birth_time.unwrap_or(0),
         }
     }
 
     /// Returns false without a birth time: a later directory that gets the same inode number then
     /// has the same identity.
     pub fn is_unique(self) -> bool {
-        self.born != 0
+        self.birth_time != 0
     }
 }
 
@@ -115,11 +115,11 @@ impl StatCache {
         }
         let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
         // The clock of a file system advances every few milliseconds.
-        let last = self.files.iter().map(|stamp| stamp.ctime).max();
+        let newest_ctime = self.files.iter().map(|stamp| stamp.ctime).max();
         for _ in 0..MAX_CLOCK_POLLS {
             file.set_modified(std::time::SystemTime::now())?;
             let now = stamp(&file.metadata()?).ctime;
-            if last.is_none_or(|last| now > last) {
+            if newest_ctime.is_none_or(|newest_ctime| now > newest_ctime) {
                 return Ok(());
             }
             thread::sleep(Duration::from_millis(1));
@@ -156,10 +156,10 @@ fn read_buckets(metadata_dir: &MetadataDir, txid: u64) -> Buckets {
     let mut buckets = Vec::new();
     for record in records {
         if let Some(inode) = record[0].as_u64()
-            && let Some(born) = record[1].as_u64()
+            && let Some(birth_time) = record[1].as_u64()
             && let Some(path) = record[2].as_str()
         {
-            buckets.push((DirectoryId { inode, born }, path.into()));
+            buckets.push((DirectoryId { inode, birth_time }, path.into()));
         }
     }
     buckets
@@ -173,26 +173,26 @@ fn buckets_at(file: &Value, txid: u64) -> Option<&Value> {
         .map(|state| &state["buckets"])
 }
 
-/// Atomically records [`StatCache::buckets`] for transaction `now` of the base copy. The record for
-/// transaction `before` is kept.
+/// Atomically records [`StatCache::buckets`] for transaction `new_txid` of the base copy. The
+/// record for transaction `old_txid` is kept.
 ///
 /// # Errors
 /// The file cannot be written.
 pub fn write_buckets(
     buckets: &Buckets,
     metadata_dir: &MetadataDir,
-    before: u64,
-    now: u64,
+    old_txid: u64,
+    new_txid: u64,
 ) -> io::Result<()> {
     let buckets: Vec<Value> = buckets
         .iter()
-        .map(|(id, path)| json!([id.inode, id.born, path.to_str()]))
+        .map(|(id, path)| json!([id.inode, id.birth_time, path.to_str()]))
         .collect();
-    let mut file = json!({ "txid": now, "buckets": buckets });
-    if before != now {
+    let mut file = json!({ "txid": new_txid, "buckets": buckets });
+    if old_txid != new_txid {
         let recorded = metadata_dir.read(BUCKETS).unwrap_or_default();
         let recorded: Value = serde_json::from_slice(&recorded).unwrap_or_default();
-        file["before"] = json!({ "txid": before, "buckets": buckets_at(&recorded, before) });
+        file["before"] = json!({ "txid": old_txid, "buckets": buckets_at(&recorded, old_txid) });
     }
     metadata_dir.replace(BUCKETS, file.to_string().as_bytes())
 }

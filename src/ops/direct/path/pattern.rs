@@ -48,13 +48,16 @@ impl Form {
                 .and_then(hex::decode)
                 .is_some()
         };
-        let is_digit = |c| matches!(c, '0'..='9' | 'a'..='f') || "*?[]!-".contains(c);
+        let is_hex_or_wildcard = |c| matches!(c, '0'..='9' | 'a'..='f') || "*?[]!-".contains(c);
         match typed.strip_prefix("0x") {
             Some(digits) if starts_with_byte(digits) => Form::Hex,
             Some(_) => Form::Name,
+            // The first rule that applies decides. A `%` that is no escape occurs only in a name.
             None if !typed.split('%').skip(1).all(starts_with_byte) => Form::Name,
             None if !typed.contains('[') => Form::Either,
-            None if typed.chars().all(is_digit) && !has_dash_outside_class(typed) => Form::Digits,
+            None if typed.chars().all(is_hex_or_wildcard) && !has_dash_outside_class(typed) => {
+                Form::Digits
+            }
             None => Form::Key,
         }
     }
@@ -102,11 +105,11 @@ impl KeyPattern {
 
     /// Returns true if the pattern selects `key`. `by_name` is true if it matches `name`.
     fn selects(&self, name: &[u8], key: &[u8], by_name: bool) -> bool {
-        let by_hex = || !is_text(key) && self.name.matches(&format!("0x{}", hex::encode(key)));
+        let matches_hex = || !is_text(key) && self.name.matches(&format!("0x{}", hex::encode(key)));
         let has_negated_class = self.name.as_str().contains("[!");
         match self.form {
             Form::Name => by_name,
-            Form::Hex => by_name || by_hex(),
+            Form::Hex => by_name || matches_hex(),
             Form::Either => by_name || self.matches_key(key),
             Form::Digits | Form::Key if self.has_suffix(name, key) => {
                 by_name || (!has_negated_class && self.matches_key(key))

@@ -13,6 +13,7 @@ const MAX_LOOKUPS: usize = 10_000;
 /// Returns the path of an existing entry that `typed` can mean.
 pub fn find_existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
     let typed = typed.strip_prefix(b"/").unwrap_or(typed);
+    // Each item is a directory, its encoded path, and the part of `typed` to look up in it.
     let mut stack = vec![(Ino::ROOT, Vec::new(), typed)];
     let mut lookups = 0;
     while let Some((dir, path, rest)) = stack.pop() {
