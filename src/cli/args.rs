@@ -18,7 +18,7 @@ const AFTER_HELP: &str = "More: boltfs --help, boltfs COMMAND --help, man boltfs
 
 const AFTER_LONG_HELP: &str = "\
 Examples:
-    boltfs db --shell                    edit in a shell; leaving it commits
+    boltfs db --shell                    edit in a shell; exit 0 commits
     boltfs edit db members/dd212e7b59732e04
     boltfs cat db members/dd212e7b59732e04
     boltfs diff db1 db2                  compare two databases
@@ -71,7 +71,7 @@ pub struct Cli {
     )]
     pub run: Vec<OsString>,
 
-    /// Mount and open a shell there; leaving the shell commits
+    /// Mount and open a shell there; commit if the shell exits with 0
     #[arg(long, conflicts_with = "foreground", hide_short_help = true)]
     pub shell: bool,
 
