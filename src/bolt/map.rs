@@ -164,6 +164,11 @@ impl Map {
         }
     }
 
+    /// Returns true if bytes were lost at any time since the file was mapped.
+    pub(crate) fn has_lost_any(&self) -> bool {
+        self.has_lost_since(0)
+    }
+
     /// Returns true if bytes were lost since [`losses`](Self::losses) returned `losses`. Data read
     /// since then may be zeros. Makes a system call for the file's length.
     pub fn has_lost_since(&self, losses: usize) -> bool {

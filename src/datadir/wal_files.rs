@@ -150,7 +150,7 @@ impl WalFiles {
     /// # Errors
     /// The disk failed, or a program truncated a segment.
     pub fn verify(&self) -> Result<()> {
-        let lost = self.files.iter().find(|file| file.map.has_lost_since(0));
+        let lost = self.files.iter().find(|file| file.map.has_lost_any());
         match lost {
             None => Ok(()),
             Some(file) => Err(Failure::new(

@@ -328,7 +328,7 @@ impl ExpectedJournal {
         let is_whole = is_whole(&map, self.len);
         // A truncated file also makes the map lose bytes.
         let was_cut = self.disk.size()? < self.len;
-        if map.has_lost_since(0) && !was_cut {
+        if map.has_lost_any() && !was_cut {
             Err(io::Error::other("part of the journal cannot be read"))
         } else {
             Ok(is_whole)

@@ -132,7 +132,7 @@ impl Compaction {
     /// Checks `base`, and refuses it if the result would lack content.
     fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<Report> {
         let report = snapshot_hash::check(base, progress);
-        if base.map().has_lost_since(0) {
+        if base.map().has_lost_any() {
             return Err(write_failure(path, &Error::lost().into()));
         }
         if report.free.is_none() {
@@ -233,7 +233,7 @@ impl Job<'_> {
         let tick = progress.each(Phase::Compacting, self.element_count());
         let meta = compact(self.base, &disk, self.fill, &mut || tick());
         let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
-        if self.base.map().has_lost_since(0) {
+        if self.base.map().has_lost_any() {
             return Err(Error::lost().into());
         }
         let source = self.file.file();

@@ -110,7 +110,7 @@ pub fn dump(state: &Snapshot, out: &mut impl Write) -> std::result::Result<(), D
             write::key(out, &path, element.value)?;
         }
         // Bytes that another program has cut off read as zeros.
-        if state.map().has_lost_since(0) {
+        if state.map().has_lost_any() {
             return Err(bolt::Error::lost().into());
         }
     }

@@ -215,7 +215,7 @@ fn len_without_hash(base: &Snapshot) -> u64 {
 
 fn refuse_damaged(path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
     let report = snapshot_hash::check(base, progress);
-    if report.findings.count(Severity::Error) == 0 && !base.map().has_lost_since(0) {
+    if report.findings.count(Severity::Error) == 0 && !base.map().has_lost_any() {
         return Ok(());
     }
     let shown = path.maybe_quote();

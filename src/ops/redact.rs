@@ -142,7 +142,7 @@ fn write_copy(
         .explain_refusal(meta.map_err(CommitError::from))
         .map_err(to_failure)?;
     redaction.verify(&shown.to_string())?;
-    if base.map().has_lost_since(0) {
+    if base.map().has_lost_any() {
         return Err(to_failure(Error::lost().into()));
     }
     let hash = snapshot_hash::of(base, &progress);

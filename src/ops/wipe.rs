@@ -110,7 +110,7 @@ impl Wipe {
         let mut tick = |bytes_done| advance(bytes_done, len);
         let unused = Unused::find(transaction.file(), base, report, len, &mut tick)
             .map_err(|e| read_failure(path, &e))?;
-        if base.map().has_lost_since(0) {
+        if base.map().has_lost_any() {
             return Err(read_failure(path, &Error::lost()));
         }
         let mut notes = Vec::new();

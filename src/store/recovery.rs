@@ -124,7 +124,7 @@ fn recover_or_drop(
     let bytes = map_journal(path, &file)?;
     let (relation, damage) = relation_of(&bytes, store.vfs().snapshot());
     let damage = damage.as_ref();
-    if bytes.has_lost_since(0) {
+    if bytes.has_lost_any() {
         return Err(refusals::unreadable(path));
     }
     let is_discard = decision == Some(Decision::Discard);

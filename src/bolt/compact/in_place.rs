@@ -156,7 +156,7 @@ fn verify_unchanged(
     let map = disk.map().map_err(|e| Error::io("map the file", e))?;
     let is_same = Metas::find(&map).is_ok_and(|metas| metas == *source.metas());
     // The loss count starts at 0, so this covers every loss since the file was mapped.
-    let mut is_truncated = source.map().has_lost_since(0);
+    let mut is_truncated = source.map().has_lost_any();
     for probe in probes {
         is_truncated |= !probe.is_intact(disk)?;
     }

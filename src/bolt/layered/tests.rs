@@ -123,7 +123,7 @@ fn truncation_below_the_layer_is_detected() {
     };
     let sum = now.map().steady(sum_value_lengths).unwrap();
     assert!(sum > 4_000_000, "{sum}");
-    assert!(!now.map().has_lost_since(0));
+    assert!(!now.map().has_lost_any());
     File::options()
         .write(true)
         .open(&path)

@@ -67,9 +67,9 @@ fn an_unreadable_page_counts_as_a_loss_on_all_maps_of_the_file() {
         panic!("a non-empty file is mapped");
     };
     assert!(mapped.watch.record_unreadable(4096));
-    assert!(maps.iter().all(|map| map.has_lost_since(0)));
+    assert!(maps.iter().all(|map| map.has_lost_any()));
     assert!(maps[0].has_lost(4096..4097) && !maps[1].has_lost(0..8192));
-    assert!(!other.has_lost_since(0));
+    assert!(!other.has_lost_any());
 }
 
 #[test]

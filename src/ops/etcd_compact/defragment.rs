@@ -44,7 +44,7 @@ impl Defragmentation<'_> {
         let tick = progress.each(Phase::Compacting, self.plan.kept);
         let meta = self.write_to(&disk, &mut || tick());
         let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
-        if self.base.map().has_lost_since(0) {
+        if self.base.map().has_lost_any() {
             return Err(Error::lost().into());
         }
         let placement = match output {

@@ -133,7 +133,7 @@ impl Objects {
 
     /// Fails if the file has lost bytes since it was opened: the memory map shows zeros there.
     pub(super) fn verify_intact(&self) -> Result<(), Status> {
-        if self.snapshot.map().has_lost_since(0) {
+        if self.snapshot.map().has_lost_any() {
             return Err(file_lost_error());
         }
         Ok(())

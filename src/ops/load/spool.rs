@@ -189,7 +189,7 @@ impl<'a> Iterator for SpoolRecords<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         let unreadable = || Error::other("the temporary copy of the input cannot be read");
-        if self.map.has_lost_since(0) {
+        if self.map.has_lost_any() {
             return Some(Err(unreadable()));
         }
         if self.rest.is_empty() {

@@ -45,7 +45,7 @@ impl OpenTree {
         };
         // Called for its side effect: the map learns the file's current length. The result is not
         // needed, since the mounted snapshot maps the same file and reports any loss from here on.
-        state.map().has_lost_since(0);
+        state.map().has_lost_any();
         state
     }
 }

@@ -112,7 +112,7 @@ impl Transaction {
 
         let progress = Progress::shown(&path);
         let report = snapshot_hash::check(&base, &progress);
-        if base.map().has_lost_since(0) {
+        if base.map().has_lost_any() {
             return Err(commit_failure(
                 &path,
                 &CommitError::NotCommitted(Error::lost()),

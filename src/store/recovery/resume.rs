@@ -104,7 +104,7 @@ pub fn recover_partial(
     let origin = vfs.origin(vfs.snapshot().meta());
     let mut write = |disk: &dyn Disk| {
         Journal::write_all(disk, origin, &merged.records)?;
-        if bytes.has_lost_since(0) {
+        if bytes.has_lost_any() {
             Err(io::Error::other("the old journal cannot be read"))
         } else {
             Ok(())

@@ -115,7 +115,7 @@ fn needed_recovery(journal: &Path, snapshot: Option<&Snapshot>) -> Recovery {
     };
     let (relation, _) = relation_of(&bytes, snapshot);
     // After a read error, the relation is unreliable.
-    if bytes.has_lost_since(0) {
+    if bytes.has_lost_any() {
         return Recovery::Whole;
     }
     match relation {

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::ops::Bound;
 
 use super::EntryRef;
-use crate::bolt::page::HEADER;
+use crate::bolt::page::ELEMENT_SIZE;
 use crate::overlay::{Entry, FoundNode, Ino, NodeKind, Staged};
 use crate::vfs::control_dir::nodes;
 use crate::vfs::{Attr, Result, Vfs};
@@ -109,7 +109,7 @@ impl Vfs {
                     let ino = new_dir.ino(&element).ok()?;
                     new_entries.push(new.named_attr(new_ino, element.key, ino)?);
                 }
-                on_progress((HEADER + element.key.len() + element.value.len()) as u64);
+                on_progress((ELEMENT_SIZE + element.key.len() + element.value.len()) as u64);
                 new_next = new_elements.next().transpose().ok()?;
             }
         }
