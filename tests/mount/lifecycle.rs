@@ -422,21 +422,22 @@ fn root_cannot_execute_a_file_without_execute_bits() {
 
 #[test]
 fn small_files_are_prefetched_unless_noprefetch() {
-    let cases: [(&[&str], bool); 3] =
-        [(&[], true), (&["-r"], true), (&["-o", "noprefetch"], false)];
-    for (options, prefetches) in cases {
+    for option in ["rw", "ro", "noprefetch"] {
         let case = Case::new();
-        case.boltfs(&[options, &["db", "mnt"]].concat())
-            .expect_success();
+        case.boltfs(&["-o", option, "db", "mnt"]).expect_success();
+        let status = case.sh_ok("boltfs status mnt").text();
+        let is_disabled = option == "noprefetch";
+        assert_eq!(status.contains("-o noprefetch"), is_disabled, "{status}");
+
+        // On a kernel outside the allowlist, only a read-only mount prefetches.
+        let is_unverified = option == "rw" && status.contains("not tried with Linux");
         let threads = fs::read_dir(format!("/proc/{}/task", case.daemon())).unwrap();
-        let mut names =
-            threads.map(|thread| fs::read_to_string(thread.unwrap().path().join("comm")).unwrap());
-        assert_eq!(names.any(|name| name == "prefetch\n"), prefetches);
-        let status = case.boltfs(&["status", "mnt"]).expect_success().text();
-        assert_eq!(
-            !status.contains("not read ahead: -o noprefetch"),
-            prefetches
-        );
+        let has_thread = threads
+            .flatten()
+            .filter_map(|thread| fs::read_to_string(thread.path().join("comm")).ok())
+            .any(|name| name == "prefetch\n");
+        assert_eq!(has_thread, !is_disabled && !is_unverified, "{status}");
+
         assert_eq!(case.sh("cat mnt/b/k").text(), "value");
         case.boltfs(&["umount", "mnt"]).expect_success();
     }

@@ -6,7 +6,8 @@ use crate::common::case::Case;
 use crate::common::process::{Output, needs_root};
 
 /// Makes /dev/fuse accessible to everyone, as on an ordinary system. Defines `user COMMAND`, which
-/// runs a command as the owner of the directory `user`, with `db` and `mnt` in it.
+/// runs a command as the owner of the directory `user`, with `db` and `mnt` in it. A background
+/// job uses `$user COMMAND`, so that `$!` is the PID of the command and not of a subshell.
 const WITH_USER: &str = r#"
 mknod fuse c 10 229
 chmod 666 fuse
@@ -239,13 +240,12 @@ fn a_reader_of_the_database_can_edit_a_copy_as_root() {
             user sh -c 'cd user/mnt; echo new > b/k; mkdir c; echo x > c/x; mv b/k c'
             user ./boltfs umount user/mnt 2>&1
         done
-        stat -c '%u %a' user/out
+        stat -c 'output: %u %a' user/out
         user ./boltfs -r user/out user/mnt
-        user cat user/mnt/c/k
-        echo
+        echo "value: $(user cat user/mnt/c/k)"
         user ./boltfs umount user/mnt
         user ./boltfs --dry-run -o umask=277 user/db user/mnt
-        user stat -c '%u %a' user/mnt/b/k
+        user stat -c 'with umask: %u %a' user/mnt/b/k
         not user sh -c 'echo new > user/mnt/b/k' 2> /dev/null
         user ./boltfs umount user/mnt
         "#,
@@ -262,7 +262,8 @@ fn a_reader_of_the_database_can_edit_a_copy_as_root() {
         "{output}"
     );
     // The user cannot give the copy the group of the database.
-    assert!(text.ends_with("\n65534 404\nnew\n65534 400\n"), "{output}");
+    let last_lines = "\noutput: 65534 404\nvalue: new\nwith umask: 65534 400\n";
+    assert!(text.ends_with(last_lines), "{output}");
 }
 
 #[test]
@@ -322,5 +323,5 @@ fn the_file_mode_restricts_other_users_as_root() {
         text.contains("Permission denied") && text.ends_with("value"),
         "{output}"
     );
-    assert!(case.db().exists());
+    assert_eq!(case.value("b", "k").as_deref(), Some("value"));
 }

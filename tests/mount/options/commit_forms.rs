@@ -7,44 +7,111 @@ use crate::common::case::Case;
 use crate::common::process::Output;
 use crate::help::listed_commands;
 
-/// Scripts that each commit the file `value` as the key `$KEY`, with the options `$OPTIONS`.
-const FORMS: &[&str] = &[
-    "boltfs $OPTIONS db mnt; cp value mnt/$KEY; boltfs umount mnt",
-    r#"boltfs -o "$(echo $OPTIONS | tr -d - | tr ' ' ,)" db mnt
-       cp value mnt/$KEY
-       boltfs commit mnt"#,
-    "boltfs db mnt; cp value mnt/$KEY; boltfs umount $OPTIONS mnt",
-    "boltfs db mnt; cp value mnt/$KEY; boltfs commit $OPTIONS mnt",
-    CONTROL_FILE,
-    "(
-         until [ -e mnt/.boltfs ]; do sleep 0.02; done
-         cp value mnt/$KEY
-         kill -INT $(jq .pid mnt/.boltfs/info)
-     ) &
-     env --default-signal=INT boltfs -f $OPTIONS db mnt",
-    "boltfs $OPTIONS db -- sh -c 'cp value \"$BOLTFS_MOUNT\"/$KEY'",
+/// A way to commit.
+struct Form {
+    /// Commits the file `value` as the key `$KEY`, with the options `$OPTIONS`.
+    script: &'static str,
+    prompt: Prompt,
+}
+
+/// The question that a form asks at a terminal before it commits damage.
+#[derive(Clone, Copy)]
+enum Prompt {
+    YesOrNo,
+    /// A mount that has ended also offers to keep the edits.
+    CommitDiscardOrKeep,
+    /// A write to the control file cannot prompt.
+    None,
+}
+
+const FORMS: &[Form] = &[
+    Form {
+        script: "boltfs $OPTIONS db mnt; cp value mnt/$KEY; boltfs umount mnt",
+        prompt: Prompt::YesOrNo,
+    },
+    Form {
+        script: r#"
+            boltfs -o "$(echo $OPTIONS | tr -d - | tr ' ' ,)" db mnt
+            cp value mnt/$KEY
+            boltfs commit mnt"#,
+        prompt: Prompt::YesOrNo,
+    },
+    Form {
+        script: "boltfs db mnt; cp value mnt/$KEY; boltfs umount $OPTIONS mnt",
+        prompt: Prompt::YesOrNo,
+    },
+    Form {
+        script: "boltfs db mnt; cp value mnt/$KEY; boltfs commit $OPTIONS mnt",
+        prompt: Prompt::YesOrNo,
+    },
+    Form {
+        script: "
+            boltfs db mnt
+            cp value mnt/$KEY
+            status=0
+            echo commit $OPTIONS >mnt/.boltfs/control || status=1
+            cat mnt/.boltfs/control >&2
+            exit $status",
+        prompt: Prompt::None,
+    },
+    Form {
+        script: "
+            (
+                until [ -e mnt/.boltfs ]; do sleep 0.02; done
+                cp value mnt/$KEY
+                kill -INT $(jq .pid mnt/.boltfs/info)
+            ) &
+            env --default-signal=INT boltfs -f $OPTIONS db mnt",
+        prompt: Prompt::CommitDiscardOrKeep,
+    },
+    Form {
+        script: r#"boltfs $OPTIONS db -- sh -c 'cp value "$BOLTFS_MOUNT"/$KEY'"#,
+        prompt: Prompt::CommitDiscardOrKeep,
+    },
     // Without the right to mount, the command works on exported files.
-    "drop=--no-new-privs
-     [ $(id -u) != 0 ] || drop='--bounding-set=-sys_admin --inh-caps=-sys_admin'
-     TMPDIR=$PWD setpriv $drop boltfs $OPTIONS db -- sh -c 'cp value \"$BOLTFS_MOUNT\"/$KEY'",
-    "printf '#!/bin/sh\\ncp %s/value $KEY\\n' \"$PWD\" >shell; chmod +x shell
-     SHELL=$PWD/shell boltfs $OPTIONS db --shell",
-    "EDITOR='cp value' boltfs edit $OPTIONS db $KEY",
-    "boltfs put $OPTIONS db $KEY value",
-    "cat value | boltfs put $OPTIONS db $KEY",
+    Form {
+        script: r#"
+            drop=--no-new-privs
+            [ $(id -u) != 0 ] || drop='--bounding-set=-sys_admin --inh-caps=-sys_admin'
+            export TMPDIR=$PWD
+            setpriv $drop boltfs $OPTIONS db -- sh -c 'cp value "$BOLTFS_MOUNT"/$KEY'"#,
+        prompt: Prompt::YesOrNo,
+    },
+    Form {
+        script: r#"
+            printf '#!/bin/sh\ncp %s/value $KEY\n' "$PWD" >shell
+            chmod +x shell
+            SHELL=$PWD/shell boltfs $OPTIONS db --shell"#,
+        prompt: Prompt::CommitDiscardOrKeep,
+    },
+    Form {
+        script: "EDITOR='cp value' boltfs edit $OPTIONS db $KEY",
+        prompt: Prompt::CommitDiscardOrKeep,
+    },
+    Form {
+        script: "boltfs put $OPTIONS db $KEY value",
+        prompt: Prompt::YesOrNo,
+    },
+    Form {
+        script: "cat value | boltfs put $OPTIONS db $KEY",
+        prompt: Prompt::YesOrNo,
+    },
     // A line gives the exact value, so it must not have the final newline of the file.
-    "jq -cR '{path: env.KEY, text: .}' value | boltfs load $OPTIONS db",
-    "boltfs export db files; cp value files/$KEY; boltfs apply $OPTIONS files",
+    Form {
+        script: "jq -cR '{path: env.KEY, text: .}' value | boltfs load $OPTIONS db",
+        prompt: Prompt::YesOrNo,
+    },
+    Form {
+        script: "boltfs export db files; cp value files/$KEY; boltfs apply $OPTIONS files",
+        prompt: Prompt::YesOrNo,
+    },
 ];
 
-/// The only form that cannot prompt, because it commits by a write to a file.
-const CONTROL_FILE: &str = "
-boltfs db mnt
-cp value mnt/$KEY
-status=0
-echo commit $OPTIONS >mnt/.boltfs/control || status=1
-cat mnt/.boltfs/control >&2
-exit $status";
+fn form_scripts() -> impl Iterator<Item = &'static str> {
+    FORMS.iter().map(|form| form.script)
+}
+
+const NO_OPTIONS: &str = "";
 
 /// Commands that make edits of their own, each with an edit that only `--force` commits. All of
 /// these edits are damage.
@@ -104,6 +171,11 @@ impl Sample {
         self.case.sh("bash form")
     }
 
+    /// Runs one of [`FORCED`], which take no key and no value.
+    fn run_own_edit(&self, form: &str, options: &str) -> Output {
+        self.run(form, options, "unused", "unused")
+    }
+
     /// Runs the prepared form on a terminal, with `typed` as its input.
     fn run_at_a_terminal(&self, typed: &str) -> Output {
         let line = format!("printf '{typed}' | script -qec 'bash form' /dev/null");
@@ -131,6 +203,7 @@ impl Sample {
     #[track_caller]
     fn assert_undone_by(&self, form: &str, output: &Output) {
         assert!(output.is_success(), "{form}: {output}");
+        // `boltfs sequence` prints the new sequence after the report.
         let last = output
             .stderr
             .lines()
@@ -154,7 +227,7 @@ const ROUNDED: &str = r#"{"id":1234567890123456800}"#;
 #[test]
 fn strict_refuses_damage_and_commits_notes() {
     let sample = Sample::new();
-    for form in FORMS {
+    for form in form_scripts() {
         for options in ["--strict", "--strict --force"] {
             let output = sample.run(form, options, "app/json", ROUNDED);
             sample.assert_refused(form, &output);
@@ -165,7 +238,7 @@ fn strict_refuses_damage_and_commits_notes() {
         assert!(!output.stderr.contains("undo"), "{form}: {output}");
     }
     for form in FORCED {
-        let output = sample.run(form, "--strict --force", "", "");
+        let output = sample.run_own_edit(form, "--strict --force");
         sample.assert_refused(form, &output);
         assert!(output.stderr.contains("no damage"), "{form}: {output}");
     }
@@ -181,23 +254,23 @@ fn strict_refuses_an_object_that_loses_its_uid() {
     let output = sample.run(form, "--strict", key, "");
     sample.assert_refused(form, &output);
     assert!(output.stderr.contains("metadata.uid"), "{output}");
-    sample.assert_undone_by(form, &sample.run(form, "", key, ""));
+    sample.assert_undone_by(form, &sample.run(form, NO_OPTIONS, key, ""));
 }
 
 // Proves C13, T42.
 #[test]
 fn force_commits_what_is_refused() {
     let sample = Sample::new();
-    for form in FORMS {
-        let output = sample.run(form, "", MEMBER, "no member");
+    for form in form_scripts() {
+        let output = sample.run(form, NO_OPTIONS, MEMBER, "no member");
         sample.assert_refused(form, &output);
         assert!(output.stderr.contains("--force"), "{form}: {output}");
         let output = sample.run(form, "--force", MEMBER, "no member");
         sample.assert_stored(form, &output, MEMBER, "no member");
     }
     for form in FORCED {
-        sample.assert_refused(form, &sample.run(form, "", "", ""));
-        sample.assert_undone_by(form, &sample.run(form, "--force", "", ""));
+        sample.assert_refused(form, &sample.run_own_edit(form, NO_OPTIONS));
+        sample.assert_undone_by(form, &sample.run_own_edit(form, "--force"));
     }
 }
 
@@ -205,8 +278,8 @@ fn force_commits_what_is_refused() {
 #[test]
 fn a_script_commits_damage_and_gets_the_undo_command() {
     let sample = Sample::new();
-    for form in FORMS {
-        let output = sample.run(form, "", "app/json", ROUNDED);
+    for form in form_scripts() {
+        let output = sample.run(form, NO_OPTIONS, "app/json", ROUNDED);
         assert!(output.stderr.contains("warning: app/json"), "{output}");
         sample.assert_undone_by(form, &output);
     }
@@ -234,7 +307,9 @@ fn the_undo_command_works_for_every_destination() {
         ),
     ] {
         let form = format!("{before}; {damage}");
-        let output = sample.run(&form, "", "", ROUNDED).expect_success();
+        let output = sample
+            .run(&form, NO_OPTIONS, "app/json", ROUNDED)
+            .expect_success();
         let (_, undo) = output.stderr.trim_end().rsplit_once(": ").unwrap();
         let after = sample
             .case
@@ -247,27 +322,28 @@ fn the_undo_command_works_for_every_destination() {
 #[test]
 fn a_terminal_gets_a_prompt_only_for_damage() {
     let sample = Sample::new();
-    for form in FORMS.iter().filter(|form| **form != CONTROL_FILE) {
-        // A mount that has ended also offers to keep the edits, so its prompt takes other answers.
-        let ends_itself = ["boltfs -f", " db --", "boltfs edit"];
-        let has_ended = ends_itself.iter().any(|text| form.contains(text));
-        let (yes, no) = if has_ended && !form.contains("setpriv") {
-            (r"c\n", r"d\n")
-        } else {
-            (r"y\n", r"n\n")
+    for &Form {
+        script: form,
+        prompt,
+    } in FORMS
+    {
+        let (yes, no) = match prompt {
+            Prompt::YesOrNo => (r"y\n", r"n\n"),
+            Prompt::CommitDiscardOrKeep => (r"c\n", r"d\n"),
+            Prompt::None => continue,
         };
-        sample.prepare(form, "", "app/json", ROUNDED);
+        sample.prepare(form, NO_OPTIONS, "app/json", ROUNDED);
         let output = sample.run_at_a_terminal(no);
         sample.assert_refused(form, &output);
         assert!(output.text().contains("1 change would damage"), "{output}");
         assert!(output.text().contains("was rounded"), "{output}");
 
-        sample.prepare(form, "", "app/json", ROUNDED);
+        sample.prepare(form, NO_OPTIONS, "app/json", ROUNDED);
         sample.assert_stored(form, &sample.run_at_a_terminal(yes), "app/json", ROUNDED);
         // An unanswered prompt would commit nothing.
         sample.prepare(form, "--force", "app/json", ROUNDED);
         sample.assert_stored(form, &sample.run_at_a_terminal(""), "app/json", ROUNDED);
-        sample.prepare(form, "", "app/text", "new\n");
+        sample.prepare(form, NO_OPTIONS, "app/text", "new\n");
         sample.assert_stored(form, &sample.run_at_a_terminal(""), "app/text", "new");
     }
 }
@@ -300,7 +376,7 @@ fn the_tables_have_every_command_that_commits_edits() {
         .filter(|name| *name != "etcd undelete")
     {
         let call = format!("boltfs {command} $OPTIONS");
-        let mut forms = FORMS.iter().chain(FORCED);
+        let mut forms = form_scripts().chain(FORCED.iter().copied());
         assert!(forms.any(|form| form.contains(&call)), "{command}");
     }
 }
