@@ -10,6 +10,7 @@ use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::OnceLock;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -139,19 +140,24 @@ fn send_probes(point: &Path, mount_id: &str) -> io::Result<()> {
     if procfs::mount_of(&place).map(|id| id.to_string()).as_deref() != Some(mount_id) {
         return Err(io::Error::other("another mount was put over it"));
     }
+    // No request is answered until all have arrived, and a process cannot exit while the daemon
+    // holds one of its requests. So no thread sends its request before all threads have started.
+    let all_started: OnceLock<bool> = OnceLock::new();
+    let send_request = || -> io::Result<()> {
+        if *all_started.wait() {
+            rustix::fs::fstatfs(&place)?;
+        }
+        Ok(())
+    };
     thread::scope(|scope| {
-        let spawn_request = || {
-            let ask = || rustix::fs::fstatfs(&place).map(drop);
-            thread::Builder::new().spawn_scoped(scope, ask)
-        };
-        // This thread sends the last request, and only if all other threads have started. No
-        // request is answered until all have arrived, so it would otherwise block.
-        let requests = (1..EVENT_LOOPS)
-            .map(|_| spawn_request())
-            .collect::<io::Result<Vec<_>>>()?;
-        rustix::fs::fstatfs(&place)?;
-        for request in requests {
-            request
+        let threads: io::Result<Vec<_>> = (1..EVENT_LOOPS)
+            .map(|_| thread::Builder::new().spawn_scoped(scope, send_request))
+            .collect();
+        all_started.get_or_init(|| threads.is_ok());
+        let threads = threads?;
+        send_request()?;
+        for thread in threads {
+            thread
                 .join()
                 .map_err(|_| io::Error::other("a thread has failed"))??;
         }

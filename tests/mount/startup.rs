@@ -114,6 +114,8 @@ fn under_a_thread_limit_a_mount_works_or_fails_cleanly_as_root() {
         if !is_mounted {
             failed += 1;
             assert!(!output.stderr.is_empty(), "no error message: {output}");
+            let has_timed_out = output.stderr.contains("not all FUSE threads");
+            assert!(!has_timed_out, "{output}");
             continue;
         }
         mounted += 1;
