@@ -151,6 +151,6 @@ fn a_temporary_directory_without_locks_is_refused() {
          export TMPDIR=$PWD/tmp
          no_mount strace -o trace -e inject=flock:error=ENOLCK:when=3+ boltfs db -- true"
     ));
-    assert_failed(&output, 1, "TMPDIR=");
+    assert_failed(&output, 125, "TMPDIR=");
     assert_eq!(count_leftovers(&case), 0);
 }

@@ -30,7 +30,7 @@ static PAGES: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
 /// Panics if man(1) has a warning.
 fn render(file: &Path) -> String {
     let output = run(Command::new("man")
-        .args(["--warnings=w", "-l"])
+        .args(["--warnings=w", "--no-hyphenation", "-l"])
         .arg(file)
         .env("MANWIDTH", "80")
         .env("MAN_KEEP_FORMATTING", "")
