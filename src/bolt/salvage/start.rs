@@ -339,26 +339,32 @@ pub(in crate::bolt) fn page_size(map: &Map) -> Option<u32> {
     let sizes = (0..)
         .map(|i| MIN_PAGE_SIZE << i)
         .take_while(|&size| size <= MAX_PAGE_SIZE);
-    let counted = sizes.map(|size| {
-        let end = (map.len() as u64 / u64::from(size)).min(SAMPLE);
-        let has_own_id = |&pgid: &u64| {
-            let start = (pgid * u64::from(size)) as usize;
-            let header = map.get(start..).and_then(Header::read);
-            let kinds = [LEAF, BRANCH, FREELIST];
-            header.is_some_and(|header| header.id == pgid && kinds.contains(&header.flags))
-        };
-        ((FIRST_DATA_PAGE..end).filter(has_own_id).count(), size)
-    });
+    let counted = sizes.map(|size| (count_pages_with_own_id(map, size), size));
     let (count, size) = counted.max()?;
     (count > 0).then_some(size)
+}
+
+/// Counts the pages among the first [`SAMPLE`] whose header has their own ID and a known type.
+fn count_pages_with_own_id(map: &Map, page_size: u32) -> usize {
+    let end = (map.len() as u64 / u64::from(page_size)).min(SAMPLE);
+    let has_own_id = |&pgid: &u64| {
+        let start = (pgid * u64::from(page_size)) as usize;
+        let header = map.get(start..).and_then(Header::read);
+        let kinds = [LEAF, BRANCH, FREELIST];
+        header.is_some_and(|header| header.id == pgid && kinds.contains(&header.flags))
+    };
+    (FIRST_DATA_PAGE..end).filter(has_own_id).count()
 }
 
 /// Returns candidate root pages, best first: trees with at least half the elements of the largest,
 /// among these the ones that a freelist accounts for, and then the ones with the fewest holes.
 fn find_candidates(pages: &Pages<'_>) -> Vec<Candidate> {
-    let roots = roots::find(&Catalog::of(*pages, &|| ()), &[]);
+    let no_progress = || ();
+    let no_metas = [];
+    let roots = roots::find(&Catalog::of(*pages, &no_progress), &no_metas);
     let candidates = roots.iter().take(MAX_CANDIDATES).map(|root| {
-        let survey = Survey::of(*pages, root.page, None, &|| ());
+        let no_page_versions = None;
+        let survey = Survey::of(*pages, root.page, no_page_versions, &no_progress);
         Candidate {
             page: root.page,
             elements: survey.elements,

@@ -116,6 +116,9 @@ impl<'a> Builder<'a> {
         mut level: usize,
         mut child: OldChild<'a>,
     ) -> Result<()> {
+        // Only in a damaged tree does a subtree begin at or before a key that was already fed. It
+        // is then kept under the key that its old parent had for it, so none of its content is
+        // lost or moved. `link` fails if that key is out of order too.
         if child.key <= &self.last_key[..] {
             child = child.as_claimed();
         }
@@ -154,7 +157,7 @@ impl<'a> Builder<'a> {
         old_child: Option<OldChild<'a>>,
     ) -> Result<()> {
         // Empty the levels up to the entry's own. Absorbing a neighbour refills lower levels, so
-        // the loop then starts over.
+        // the loop then starts over. `absorb_left` explains why that cannot go on forever.
         let mut current = 0;
         while current <= level {
             if self.is_underfull(current) && !self.is_empty(current) {
@@ -206,6 +209,12 @@ impl<'a> Builder<'a> {
     }
 
     /// Absorbs the left neighbour of the underfull content pending at `level`.
+    ///
+    /// Callers repeat this while the content is underfull. That terminates: each success replaces
+    /// the nearest entry to the left with the content of its page, which is one level lower. An old
+    /// page is freed by that, and so is absorbed only once. A new page is replaced with children
+    /// that existed before it. So the content grows until it is no longer underfull, or until no
+    /// neighbour is left to absorb.
     fn absorb_left(&mut self, tx: &mut Transaction<'a>, level: usize) -> Result<Neighbour> {
         let Some(above) =
             (level + 1..=self.branches.len()).find(|&current| !self.is_empty(current))
@@ -385,6 +394,7 @@ impl<'a> Builder<'a> {
             if !is_top && self.is_underfull(level) {
                 match self.absorb_left(tx, level)? {
                     Neighbour::Absorbed => {
+                        // Lower levels may have content again. See `absorb_left` for termination.
                         level = 0;
                         continue;
                     }
@@ -407,8 +417,8 @@ impl<'a> Builder<'a> {
                 && self.is_lone(level)
                 && let Some(entry) = self.branches[level - 1].pop()
             {
-                // The only page cannot be read. If it were the root, the bucket could not be opened
-                // at all. A branch above it keeps its key and number.
+                // The only page normally becomes the root. If it is unreadable, the bucket could
+                // then not be opened at all, so a branch above it keeps its key and number.
                 let is_damaged = entry.old && tx.base().page(entry.pgid).is_err();
                 let root = if is_damaged {
                     tx.write_branch(vec![entry])?.pgid
