@@ -18,8 +18,8 @@ use crate::etcd::wal::timeline::EMPTY_REVISION;
 /// With more live keys, a gap of the B+tree is taken for a lost branch page, not for lost leaves.
 const MAX_KEYS_OF_LEAVES: usize = 32;
 
-/// The inputs and the result of a join.
-pub struct Account<'r, 'p, 'a> {
+/// Fills in a report from the inputs and the result of a join.
+pub struct ReportBuilder<'r, 'p, 'a> {
     pub inputs: &'r Inputs<'p, 'a>,
     pub anchors: &'r Anchors<'a>,
     pub joined: &'r Joined<'p, 'a>,
@@ -30,7 +30,7 @@ pub struct Account<'r, 'p, 'a> {
     pub may_lack_leases: bool,
 }
 
-impl<'a> Account<'_, '_, 'a> {
+impl<'a> ReportBuilder<'_, '_, 'a> {
     /// Returns the records of the live keys, in revision order, and accounts for each key.
     pub fn live_records(&self, leases: &Leases<'_>, report: &mut RebuildReport) -> Vec<Record<'a>> {
         let mut live = Vec::new();

@@ -292,7 +292,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             return;
         }
         let after = put.map_or(KeyState::Absent, |put| {
-            KeyState::present(self.known.after_put(&put, revision))
+            KeyState::from_fields(self.known.after_put(&put, revision))
         });
         let is_certain = change.is_executed == Answer::Yes;
         // A lost tombstone matters only if a record could take its place.

@@ -7,10 +7,20 @@
 //! Each pass is a whole join with its own report, so no guess of one becomes a fact of the next.
 //! A later pass takes only its limits from the previous one. A pass with a graft, and a state that
 //! stops before a hole, always report that as a doubt.
+//!
+//! Terms:
+//!
+//! - *gap*: revisions of which the newest B+tree may lack records. The WAL or a free page may
+//!   still have them.
+//! - *unseen*: requests that the WAL lacks. The pages may still have their records.
+//! - *hole*: revisions after the start of the WAL that neither it nor any page has.
+//! - *cut*: the writes that a state omits because it stops before a hole.
+//! - *fragment*: the last surviving write of a key among those omitted.
+//! - *suspects*: records whose value may have a stale overflow page.
 
 use std::collections::HashMap;
 
-use super::account::Account;
+use super::account::ReportBuilder;
 use super::anchors::Anchors;
 use super::base::BaseState;
 use super::holes::{self, RevisionHole, Suspects};
@@ -149,7 +159,7 @@ impl<'a> Rebuilder<'a> {
         if lacks_most_keys {
             return outcome.rebuilt;
         }
-        with_cut(before_hole, &outcome)
+        report_omitted_writes(before_hole, &outcome)
     }
 
     /// Returns true if `base` and the pages share one history, and the WAL or the pages have
@@ -191,7 +201,7 @@ impl<'a> Rebuilder<'a> {
         };
         let joined = join(&inputs);
 
-        let account = Account {
+        let builder = ReportBuilder {
             inputs: &inputs,
             anchors: &anchors,
             joined: &joined,
@@ -199,17 +209,17 @@ impl<'a> Rebuilder<'a> {
             page_size: self.file.page_size(),
             may_lack_leases: self.applied() > pass.last_index || joined.has_later_records,
         };
-        let records = live_records(&account, &mut buckets, &mut report);
+        let records = live_records(&builder, &mut buckets, &mut report);
         if steps.changes_auth && root.is_some_and(EtcdRoot::has_auth_pages) {
             report.unproved.push(Unproved::AuthPages);
         }
-        let holes = self.find_holes(&account, wal, pass);
-        account.report_missing(&holes, &mut report);
+        let holes = self.find_holes(&builder, wal, pass);
+        builder.report_missing(&holes, &mut report);
         let older_base = pass.base.filter(|base| !base.is_reached_by(wal));
-        account.report_inputs(older_base, &mut report);
-        account.report_general_doubts(&mut report);
+        builder.report_inputs(older_base, &mut report);
+        builder.report_general_doubts(&mut report);
         report.lacks_database =
-            root.is_none() && pass.base.is_none() && account.lacks_most_revisions(&report);
+            root.is_none() && pass.base.is_none() && builder.lacks_most_revisions(&report);
 
         let mut content = RebuiltContent::of_buckets(buckets);
         content.records = records;
@@ -280,11 +290,11 @@ impl<'a> Rebuilder<'a> {
     /// Returns the holes inside the WAL, and between its end and the last record.
     fn find_holes(
         &self,
-        account: &Account<'_, '_, 'a>,
+        builder: &ReportBuilder<'_, '_, 'a>,
         wal: &Wal<'a>,
         pass: Pass<'_, 'a>,
     ) -> Vec<RevisionHole> {
-        let joined = account.joined;
+        let joined = builder.joined;
         let has_wal = wal.last_entry().is_some();
         // Without a WAL, only a root shows from which revision on no record was compacted.
         if !has_wal && self.survey.roots.is_empty() {
@@ -293,7 +303,7 @@ impl<'a> Rebuilder<'a> {
         let (last_explained_revision, suspects) = if has_wal {
             (joined.wal_revision, Suspects::AreLost)
         } else {
-            (account.compacted.max(EMPTY_REVISION), Suspects::AreKept)
+            (builder.compacted.max(EMPTY_REVISION), Suspects::AreKept)
         };
         let mut unseen = joined.unseen.clone();
         if last_explained_revision < joined.revision {
@@ -303,11 +313,11 @@ impl<'a> Rebuilder<'a> {
             });
         }
         // All revisions of a base are accounted for, whether or not it has their records.
-        let accounted_until = account
+        let accounted_until = builder
             .compacted
             .max(pass.base.map_or(0, |base| base.revision));
         holes::find(
-            account.inputs.pages,
+            builder.inputs.pages,
             &unseen,
             accounted_until,
             joined.revision,
@@ -327,13 +337,13 @@ fn lacks_tree(report: &RebuildReport) -> bool {
 
 /// Returns the records of the live keys, and updates bucket `lease` to have all their leases.
 fn live_records<'a>(
-    account: &Account<'_, '_, 'a>,
+    builder: &ReportBuilder<'_, '_, 'a>,
     buckets: &mut SmallBuckets,
     report: &mut RebuildReport,
 ) -> Vec<Record<'a>> {
-    let Inputs { steps, start, .. } = *account.inputs;
-    let mut leases = Leases::update(buckets, &account.joined.lease_requests, steps, start);
-    let records = account.live_records(&leases, report);
+    let Inputs { steps, start, .. } = *builder.inputs;
+    let mut leases = Leases::update(buckets, &builder.joined.lease_requests, steps, start);
+    let records = builder.live_records(&leases, report);
     for record in &records {
         leases.require(record.kv.lease);
     }
@@ -354,7 +364,7 @@ fn read_steps<'a>(wal: &Wal<'a>, pass: Pass<'_, '_>) -> (StartState, Steps<'a>) 
 }
 
 /// Reports in `before_hole` the writes that it leaves out. `full_pass` has not stopped at the hole.
-fn with_cut<'a>(mut before_hole: Rebuilt<'a>, full_pass: &Outcome<'a>) -> Rebuilt<'a> {
+fn report_omitted_writes<'a>(mut before_hole: Rebuilt<'a>, full_pass: &Outcome<'a>) -> Rebuilt<'a> {
     let revision = before_hole.revision;
     let later_holes = full_pass
         .holes
@@ -365,7 +375,7 @@ fn with_cut<'a>(mut before_hole: Rebuilt<'a>, full_pass: &Outcome<'a>) -> Rebuil
     before_hole.report.cut = Some(Cut {
         // The hole itself is at least one write.
         lost_writes: later_revisions.max(1) as u64,
-        holes: Ranges::new(later_holes.collect()).0,
+        holes: Ranges::new(later_holes.collect()).into_vec(),
         fragments: changes_between(&before_hole, &full_pass.rebuilt),
     });
     before_hole
@@ -428,7 +438,7 @@ fn drop_corrupted<'a>(
     let corrupted_records = pages
         .records
         .extract_if(.., |stored| is_corrupted(stored.record));
-    let mut gaps = std::mem::take(&mut pages.gaps.0);
+    let mut gaps = std::mem::take(&mut pages.gaps).into_vec();
     gaps.extend(corrupted_records.map(|stored| RevisionRange::only(stored.revision())));
     pages.gaps = Ranges::new(gaps);
 }

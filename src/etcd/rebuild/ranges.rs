@@ -51,6 +51,11 @@ impl Ranges {
         Ranges(ranges)
     }
 
+    /// Returns the ranges, in order.
+    pub fn into_vec(self) -> Vec<RevisionRange> {
+        self.0
+    }
+
     /// Returns the revisions `first..=last`, which may be none.
     pub fn between(first: i64, last: i64) -> Ranges {
         Ranges::new(vec![RevisionRange::new(first, last)])

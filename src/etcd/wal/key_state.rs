@@ -63,6 +63,14 @@ impl<'a> KeyFields<'a> {
         self.value.is_some() && self.lease.exact().is_some()
     }
 
+    /// Returns true if every field is known.
+    fn is_exact(self) -> bool {
+        self.has_content()
+            && self.create_revision.exact().is_some()
+            && self.mod_revision.exact().is_some()
+            && self.version.exact().is_some()
+    }
+
     /// Evaluates `compare` on a key with these fields.
     pub fn satisfies(self, compare: &Compare<'_>) -> Answer {
         let (field, operand) = match compare.with {
@@ -126,7 +134,7 @@ impl<'a> KeyState<'a> {
     /// Returns true if only one state is possible.
     pub fn is_exact(self) -> bool {
         match self {
-            KeyState::Present(fields) => fields == KeyFields::of(fields.record(&[])),
+            KeyState::Present(fields) => fields.is_exact(),
             other => other.has_content(),
         }
     }
@@ -179,9 +187,10 @@ impl<'a> KeyState<'a> {
         }
     }
 
-    /// Returns the state of a key with `fields`. A key with any lease counts as unknown, because
-    /// the end of a lease that no request has named with it could delete it.
-    pub fn present(fields: KeyFields<'a>) -> KeyState<'a> {
+    /// Returns the state of a key with `fields`. If nothing is known about its lease, the state is
+    /// `Unknown`: the revocation of any lease could delete the key, but is applied only to the keys
+    /// that are recorded as attached to that lease.
+    pub fn from_fields(fields: KeyFields<'a>) -> KeyState<'a> {
         if fields.lease == KeyFields::ANY.lease {
             KeyState::Unknown
         } else {

@@ -387,7 +387,7 @@ impl<'a> Simulation<'a, '_> {
             is_certain: fields.has_content(),
             was_absent: fields.version.exact() == Some(1),
         };
-        (KeyState::present(fields), change)
+        (KeyState::from_fields(fields), change)
     }
 }
 
