@@ -1,6 +1,6 @@
 //! `boltfs diff DB1 DB2`: compares two databases.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,9 +49,10 @@ impl DatabaseDiff<'_> {
     /// # Errors
     /// A database cannot be opened or read.
     pub fn run(&self) -> Result<u8> {
-        let stores = [self.open(self.old)?, self.open(self.new)?];
+        let old = self.open(self.old)?;
+        let new = self.open(self.new)?;
         let printer = Printer::new(self.view.form_in_buckets(), self.stat);
-        print_differences(&stores, self.view, printer)
+        print_differences(&old, &new, self.view, printer)
     }
 
     fn open(&self, database: &Path) -> Result<Store> {
@@ -78,53 +79,69 @@ impl DatabaseDiff<'_> {
 }
 
 /// Prints etcd's keys, if both stores have them, and then the other buckets.
-fn print_differences(stores: &[Store; 2], view: &ViewOptions, mut printer: Printer) -> Result<u8> {
+fn print_differences(
+    old_store: &Store,
+    new_store: &Store,
+    view: &ViewOptions,
+    mut printer: Printer,
+) -> Result<u8> {
     let to_failure = |e: vfs::Error| {
-        let old = stores[0].path().maybe_quote();
-        let new = stores[1].path().maybe_quote();
+        let old = old_store.path().maybe_quote();
+        let new = new_store.path().maybe_quote();
         Failure::new(
             format!("the databases cannot be compared: {e}"),
             format!("See which one is damaged: boltfs check {old}; boltfs check {new}"),
         )
     };
-    let [old, new] = stores.each_ref().map(Store::vfs);
+    let old = old_store.vfs();
+    let new = new_store.vfs();
 
-    let progress = Progress::shown(stores[1].path());
+    let progress = Progress::shown(new_store.path());
     let mut on_compared = progress_counter(&progress, &new);
-    let trees = stores.each_ref().map(|store| object_view(store, view));
-    let trees = trees.each_ref();
-    let names = programs::of(new.snapshot()).map(|program| program.names());
-    let find_key_tree = |vfs| names.map_or(Ok(None), |names| lookup(vfs, names.tree.as_ref()));
-    let [old_keys, new_keys] = trees.map(find_key_tree);
-    let keys = [old_keys.map_err(to_failure)?, new_keys.map_err(to_failure)?];
-    let has_keys = keys.iter().all(Option::is_some);
-    if has_keys {
-        print_keys(trees, keys, &mut on_compared, &mut printer).map_err(to_failure)?;
-    }
+    let old_objects = object_view(old_store, view);
+    let new_objects = object_view(new_store, view);
+
     // The MVCC records are not listed again as a bucket if they were compared as keys.
-    let records_bucket = match names {
-        Some(names) if has_keys => Some(names.records.as_bytes()),
-        _ => None,
-    };
-    let mut buckets: BTreeMap<Vec<u8>, [Option<PathEntry>; 2]> = BTreeMap::new();
-    for (side, vfs) in [&old, &new].into_iter().enumerate() {
-        let root = root(&stores[side])?;
-        let listed = for_each_child(vfs, &root, &mut |entry| {
-            if records_bucket != Some(&entry.name[..])
-                && let Some(slot) = buckets.entry(entry.name.clone()).or_default().get_mut(side)
-            {
-                *slot = Some(entry);
-            }
-            true
-        });
-        listed.map_err(to_failure)?;
+    let mut skipped_bucket = None;
+    if let Some(program) = programs::of(new.snapshot()) {
+        let names = program.names();
+        let old_keys = lookup(&old_objects, names.tree.as_ref());
+        let new_keys = lookup(&new_objects, names.tree.as_ref());
+        let old_keys = old_keys.map_err(to_failure)?;
+        let new_keys = new_keys.map_err(to_failure)?;
+        if old_keys.is_some() && new_keys.is_some() {
+            let trees = [&old_objects, &new_objects];
+            print_keys(trees, [old_keys, new_keys], &mut on_compared, &mut printer)
+                .map_err(to_failure)?;
+            skipped_bucket = Some(names.records.as_bytes());
+        }
     }
-    for pair in buckets.into_values() {
+
+    let mut old_buckets = children_by_name(&old, &root(old_store)?).map_err(to_failure)?;
+    let mut new_buckets = children_by_name(&new, &root(new_store)?).map_err(to_failure)?;
+    let mut names: BTreeSet<_> = old_buckets.keys().cloned().collect();
+    names.extend(new_buckets.keys().cloned());
+    if let Some(name) = skipped_bucket {
+        names.remove(name);
+    }
+    for name in names {
+        let pair = [old_buckets.remove(&name), new_buckets.remove(&name)];
         print_bucket([&old, &new], pair, &mut on_compared, &mut printer).map_err(to_failure)?;
     }
-    // Clear the progress line before the rest of the output is flushed.
+
+    // Clear the progress line before the rest of the output is flushed. The guard only holds back
+    // updates of the line, and none follows.
     drop(progress::erase());
     printer.finish()
+}
+
+fn children_by_name(vfs: &Vfs, parent: &PathEntry) -> vfs::Result<BTreeMap<Vec<u8>, PathEntry>> {
+    let mut children = BTreeMap::new();
+    for_each_child(vfs, parent, &mut |entry| {
+        children.insert(entry.name.clone(), entry);
+        true
+    })?;
+    Ok(children)
 }
 
 /// Returns the view in which values are compared. JSON does not show every byte, so only the
@@ -189,8 +206,11 @@ fn print_bucket(
     printer: &mut Printer,
 ) -> vfs::Result<()> {
     let [a, b] = pair.each_ref().map(Option::as_ref);
-    if !is_same_entry(trees, [a, b])? && !print_difference(trees, [a, b], printer)? {
-        return Ok(());
+    if !is_same_entry(trees, [a, b])? {
+        let is_printed = print_difference(trees, [a, b], printer)?;
+        if !is_printed {
+            return Ok(());
+        }
     }
     // The content of a deleted bucket is not listed.
     if b.is_none() {
