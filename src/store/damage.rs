@@ -251,7 +251,7 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
             ..snapshot_hash::check_options()
         };
         let report = check(&snapshot, options, &mut |_| throttle.pause());
-        let report = lost_writes::before_commit(&snapshot, report);
+        let report = lost_writes::add_stale_page_errors(&snapshot, report);
         // If the file was truncated meanwhile, the findings are worthless.
         if !cancelled.load(Ordering::Relaxed) && snapshot.map().cut().is_none() {
             warn(

@@ -30,8 +30,10 @@ pub fn examine(state: &Snapshot, progress: &Progress) -> Examination {
 /// Like [`examine`], for a state whose check gave `report`.
 pub fn examine_checked(state: &Snapshot, report: Report, progress: &Progress) -> Examination {
     let mut examination = recovery::examine(state, report);
-    // etcd deletes most of its records at every compaction.
-    if programs::of(state).is_none() {
+    // A far larger tree under another root suggests lost writes, unless the application shrinks its
+    // tree regularly. The only known program, etcd, deletes most records at every compaction.
+    let shrinks_regularly = programs::of(state).is_some();
+    if !shrinks_regularly {
         let tick = progress.each(Phase::Searching, state.meta().hwm);
         examination.compare_with_other_roots(state, &tick);
     }
@@ -40,7 +42,7 @@ pub fn examine_checked(state: &Snapshot, report: Report, progress: &Progress) ->
 
 /// Returns `report`, the check of `state`, with an error for each stale page that its warnings
 /// prove. A commit then reuses no page. Reads nothing if there are no warnings.
-pub fn before_commit(state: &Snapshot, report: Report) -> Report {
+pub fn add_stale_page_errors(state: &Snapshot, report: Report) -> Report {
     if report.findings.count(Severity::Warning) == 0 || report.free.is_none() {
         return report;
     }
@@ -49,7 +51,7 @@ pub fn before_commit(state: &Snapshot, report: Report) -> Report {
 
 /// Finds the cure for `state`, given its `examination`. A state that the user has chosen with
 /// `meta` is not exchanged for another one.
-pub fn cure(
+pub fn choose_cure(
     state: &Snapshot,
     examination: &Examination,
     meta: Option<u8>,
@@ -142,7 +144,7 @@ pub fn list_buckets(paths: &[salvage::Path], total: u64) -> String {
 
 /// Returns a sentence for each bucket of `state` with holes in its consecutive IDs. The top-level
 /// bucket `skipped` is left out.
-pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<String> {
+pub fn describe_id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<String> {
     let gaps = recovery::id_gaps(state, skipped);
     let sentences = gaps.iter().map(|gap| {
         format!(

@@ -43,7 +43,7 @@ impl FileCheck {
         warn_of_edits(file.path());
         let progress = Progress::shown(path);
         let examination = lost_writes::examine(&state, &progress);
-        let cure = lost_writes::cure(&state, &examination, options.state.meta, &progress);
+        let cure = lost_writes::choose_cure(&state, &examination, options.state.meta, &progress);
         let losses_at_open = 0;
         if state.map().has_lost_since(losses_at_open) && state.map().cut().is_some() {
             let shown = path.maybe_quote();

@@ -139,7 +139,7 @@ impl FileRepair {
         let structure_plan = Plan::of(base, &transaction.report);
         let mut trust = trust_in(&examination);
         let mut rollback = None;
-        match lost_writes::cure(base, &examination, request.meta, progress) {
+        match lost_writes::choose_cure(base, &examination, request.meta, progress) {
             Cure::Keep => {}
             Cure::RollBack(other) | Cure::Salvage(Some(other)) => {
                 trust = Trust::Unverified;
@@ -209,7 +209,7 @@ impl FileRepair {
             notes.push("there are more errors than one check lists: repair it again".to_owned());
         }
         if self.trust != Trust::Verified {
-            notes.extend(lost_writes::id_gaps(base, &[]));
+            notes.extend(lost_writes::describe_id_gaps(base, &[]));
         }
         Ok(RepairCommit {
             plan: self.plan,

@@ -386,7 +386,7 @@ impl Store {
     pub fn check(&self) -> &check::Report {
         let base = self.vfs.snapshot();
         let report = self.base_check.get_or_init(|| {
-            lost_writes::before_commit(base, snapshot_hash::check(base, &self.progress))
+            lost_writes::add_stale_page_errors(base, snapshot_hash::check(base, &self.progress))
         });
         damage::warn(&self.vfs, self.path(), report);
         report

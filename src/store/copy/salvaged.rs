@@ -218,7 +218,10 @@ impl Job<'_> {
         }
         let damaged_buckets = self.damaged_buckets(&salvage);
         if !self.is_verified {
-            older.extend(lost_writes::id_gaps(&result, &salvage.lost_and_found));
+            older.extend(lost_writes::describe_id_gaps(
+                &result,
+                &salvage.lost_and_found,
+            ));
         }
         let lost = SalvageLosses {
             is_whole: salvage.is_whole() && start.doubt.is_none_or(|doubt| doubt == Doubt::NoMeta),
