@@ -61,9 +61,15 @@ impl Cluster {
         keys.filter(|(key, _)| key != "/tick").collect()
     }
 
+    /// Stops etcd, and runs a script that must succeed.
+    #[track_caller]
+    fn run_offline(&mut self, lines: &str) -> Output {
+        self.run_offline_with_status(0, lines)
+    }
+
     /// Stops etcd, and runs a script that must exit with `status`.
     #[track_caller]
-    fn run_offline(&mut self, status: i32, lines: &str) -> Output {
+    fn run_offline_with_status(&mut self, status: i32, lines: &str) -> Output {
         if let Some(etcd) = self.etcd.take() {
             etcd.stop();
         }
@@ -76,13 +82,13 @@ impl Cluster {
     #[track_caller]
     fn undelete(&mut self, status: i32, arguments: &str) -> String {
         let line = format!("boltfs etcd undelete d {arguments}");
-        self.run_offline(status, &line).stderr
+        self.run_offline_with_status(status, &line).stderr
     }
 
     /// Starts a new WAL, so that all current values are older than the history of the WAL.
     fn start_new_wal(&mut self) -> &mut Cluster {
         self.run_online("put /scratch 1");
-        self.run_offline(0, "boltfs rm d .etcd/scratch");
+        self.run_offline("boltfs rm d .etcd/scratch");
         self
     }
 }

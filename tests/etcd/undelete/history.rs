@@ -21,10 +21,10 @@ fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
         "boltfs etcd log d -p --encryption-config enc.yaml",
         "BOLTFS_ENCRYPTION_CONFIG=enc.yaml boltfs etcd log d -p",
     ] {
-        let diff = cluster.run_offline(0, line).text();
+        let diff = cluster.run_offline(line).text();
         assert_contains_all(&diff, &["\n-  p: YQ==\n+  p: Yg==\n", "\n-  p: Yg==\n"]);
     }
-    let diff = cluster.run_offline(0, "boltfs etcd log d -p").text();
+    let diff = cluster.run_offline("boltfs etcd log d -p").text();
     let notes = diff
         .lines()
         .filter(|line| line.contains("add --encryption-config"));
@@ -55,7 +55,7 @@ fn changes_are_selected_by_kind_name_and_namespace() {
         ("deploy/web", ""),
     ] {
         let line = format!("boltfs etcd log d {arguments} --json | jq .revision | xargs");
-        let listed = cluster.run_offline(0, &line);
+        let listed = cluster.run_offline(&line);
         assert_eq!(listed.text().trim(), revisions, "{arguments}");
         assert_eq!(listed.stderr.contains("no change"), revisions.is_empty());
     }
@@ -73,26 +73,29 @@ fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
          del namespaces/shop
          compact",
     );
-    let hint = cluster.run_offline(1, "boltfs etcd get d /app/a").stderr;
+    let hint = cluster
+        .run_offline_with_status(1, "boltfs etcd get d /app/a")
+        .stderr;
     assert!(!hint.contains("--revision"), "{hint}");
     let (_, command) = hint.split_once("last edit: ").expect("a command");
     let command = command.lines().next().unwrap().replace('…', "/app/a");
-    assert_eq!(cluster.run_offline(0, &command).text(), "value");
+    assert_eq!(cluster.run_offline(&command).text(), "value");
 
     // Only the update that marks the namespace is in the WAL.
-    let hint = cluster.run_offline(1, "boltfs etcd get d ns/shop").stderr;
+    let hint = cluster
+        .run_offline_with_status(1, "boltfs etcd get d ns/shop")
+        .stderr;
     let (_, rest) = hint.split_once("--revision ").expect("a revision");
     let revision = rest.split(' ').next().unwrap();
-    let shown = cluster.run_offline(
-        0,
-        &format!("boltfs etcd get d ns/shop --revision {revision}"),
-    );
+    let shown = cluster.run_offline(&format!("boltfs etcd get d ns/shop --revision {revision}"));
     assert_contains_all(&shown.text(), &["name: shop"]);
 }
 
 /// Returns the keys and values of the writes that `boltfs etcd log` lists as not applied.
 fn unapplied_writes(cluster: &mut Cluster) -> Vec<String> {
-    let listed = cluster.run_offline(1, "boltfs etcd log d --json -p").text();
+    let listed = cluster
+        .run_offline_with_status(1, "boltfs etcd log d --json -p")
+        .text();
     let changes = listed
         .lines()
         .map(|line| line.parse::<Value>().unwrap())
@@ -113,20 +116,16 @@ fn unapplied_writes(cluster: &mut Cluster) -> Vec<String> {
 fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
     let mut cluster = Cluster::new();
     cluster.run_online("put /old/a 1");
-    cluster.run_offline(0, "cp d/member/snap/db old.db");
+    cluster.run_offline("cp d/member/snap/db old.db");
     cluster.run_online(
         r#"put /before 2
         put /spoiled spoiled-value
-        etcdctl get /spoiled -w json >spoiled
         etcdctl endpoint status -w json | jq '.[0].Status.raftIndex' >index
         put /after 3
         printf 'mod("/t") = "0"\n\nput /t 4\n\n\n' | etcdctl txn
         etcdctl del --prefix /old/"#,
     );
-    cluster.run_offline(
-        0,
-        "cp old.db d/member/snap/db; cp -a --sparse=always d intact",
-    );
+    cluster.run_offline("cp old.db d/member/snap/db; cp -a --sparse=always d intact");
     let expected = ["/old/ deleted", "/t 4", "/after 3"];
 
     let segment = "d/member/wal/0000000000000000-0000000000000000.wal";
@@ -138,13 +137,13 @@ fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
     fs::write(cluster.case.join(segment), bytes).unwrap();
     assert_eq!(unapplied_writes(&mut cluster), expected);
     let diff = cluster
-        .run_offline(1, "boltfs etcd log d -p /after /old/a")
+        .run_offline_with_status(1, "boltfs etcd log d -p /after /old/a")
         .text();
     assert_contains_all(&diff, &["~", "not applied", "\n+3\n", "/old/ up to /old0"]);
     assert!(!diff.contains("/t"), "{diff}");
 
     // The segment with the entries after the database's last one was purged.
-    cluster.run_offline(0, "rm -r d; mv intact d");
+    cluster.run_offline("rm -r d; mv intact d");
     let index = fs::read_to_string(cluster.case.join("index")).unwrap();
     purge_wal_before(
         &cluster.case.join("d"),

@@ -15,7 +15,7 @@ impl Cluster {
     /// Returns the entries of the list, newest first.
     #[track_caller]
     pub(super) fn incidents(&mut self, options: &str) -> Vec<String> {
-        let list = self.run_offline(0, &format!("boltfs etcd undelete d {options}"));
+        let list = self.run_offline(&format!("boltfs etcd undelete d {options}"));
         let list = list.text();
         list.split_terminator("\n\n").map(str::to_owned).collect()
     }
@@ -24,7 +24,7 @@ impl Cluster {
     #[track_caller]
     fn run_undo_command(&mut self, status: i32, entry: &str) -> String {
         let (_, command) = entry.split_once("undo:").expect("a command");
-        self.run_offline(status, command).stderr
+        self.run_offline_with_status(status, command).stderr
     }
 }
 
@@ -83,7 +83,7 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
         expected.entry(key).or_insert(value);
     }
     let list = cluster.incidents("");
-    cluster.run_offline(0, "test $(ls d) = member");
+    cluster.run_offline("test $(ls d) = member");
     let [late, sweep, revoked, owner] = &list[..] else {
         panic!("{list:#?}");
     };
@@ -105,7 +105,7 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     assert_eq!(cluster.incidents("").len(), 1);
     assert_contains_all(&cluster.undelete(2, "--incident 2"), &["no incident"]);
     assert_contains_all(&cluster.undelete(2, "--output x"), &["need a NAME"]);
-    cluster.run_offline(0, "boltfs etcd get d cm/c >c; not grep deletion c");
+    cluster.run_offline("boltfs etcd get d cm/c >c; not grep deletion c");
     let mut after = cluster.values();
     for values in [&mut expected, &mut after] {
         values.remove("/registry/configmaps/ci/revoked");
@@ -140,7 +140,7 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
     );
     let mut added = |status, arguments: &str| {
         let line = format!("boltfs etcd undelete {arguments} --dry-run");
-        let output = cluster.run_offline(status, &line);
+        let output = cluster.run_offline_with_status(status, &line);
         let lines = output.text();
         let names = lines.lines().filter_map(|line| line.rsplit('/').next());
         (names.collect::<Vec<_>>().join(" "), output.stderr)
@@ -170,14 +170,14 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
             boltfs etcd undelete twice.db /registry/configmaps/shop
         done
         not boltfs etcd get twice.db cm/earlier";
-    cluster.run_offline(0, line);
+    cluster.run_offline(line);
 
     // Without any trace of the deletion, the backup shows the dependents.
-    cluster.run_offline(0, "boltfs etcd compact late.db");
+    cluster.run_offline("boltfs etcd compact late.db");
     let line = "boltfs etcd undelete late.db thing/db --from backup.db --encryption-config enc.yaml
         boltfs etcd get late.db thing/db cm/child
         not boltfs etcd get late.db cm/earlier";
-    cluster.run_offline(0, line);
+    cluster.run_offline(line);
 }
 
 // Proves K183, K187.
@@ -240,7 +240,7 @@ fn a_backup_supplies_only_the_values_that_the_history_lacks() {
              del configmaps/shop/revoked",
         );
         // The WAL is all that is left.
-        cluster.run_offline(0, "rm -r d/member.old-*");
+        cluster.run_offline("rm -r d/member.old-*");
         let mut before = cluster.values();
         cluster.run_online(
             "terminate shop
@@ -288,7 +288,7 @@ fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
         boltfs etcd undelete d ns/shop --from backup.db || test $? = 1
         boltfs etcd get d cm/kept
         not boltfs etcd get d cm/revoked 2>error";
-    let report = cluster.run_offline(0, line).stderr;
+    let report = cluster.run_offline(line).stderr;
     assert!(!report.contains("shop/revoked"), "{report}");
 }
 
@@ -303,7 +303,7 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
          compact",
     );
     cluster.start_new_wal().run_online("put /app/new 2");
-    cluster.run_offline(0, "rm -r d/member.old-*");
+    cluster.run_offline("rm -r d/member.old-*");
     let before = cluster.values();
     cluster.run_online("etcdctl del --prefix /app/; compact");
     let entry = cluster.incidents("").remove(0);
@@ -333,13 +333,13 @@ fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
          etcdctl del /app/c
          etcdctl snapshot save late.db",
     );
-    let report = cluster.run_offline(1, "boltfs etcd undelete locks.db /lock");
+    let report = cluster.run_offline_with_status(1, "boltfs etcd undelete locks.db /lock");
     assert_contains_all(&report.stderr, &["have ended", "/lock/a"]);
-    let report = cluster.run_offline(1, "boltfs etcd undelete late.db /app --dry-run");
+    let report = cluster.run_offline_with_status(1, "boltfs etcd undelete late.db /app --dry-run");
     assert_contains_all(&report.stderr, &["began before the oldest revision"]);
     let line = "boltfs etcd undelete late.db /app --from backup.db
         boltfs etcd get late.db /app/{a,b,c}";
-    cluster.run_offline(0, line);
+    cluster.run_offline(line);
 }
 
 // Proves K189.
@@ -354,6 +354,6 @@ fn the_member_that_a_restore_has_replaced_is_no_part_of_the_history() {
          etcdctl del /a",
     );
     cluster.run_online("put /c 1; etcdctl del /c");
-    cluster.run_offline(0, "boltfs etcd restore backup.db d");
+    cluster.run_offline("boltfs etcd restore backup.db d");
     assert_eq!(cluster.incidents(""), [""; 0]);
 }

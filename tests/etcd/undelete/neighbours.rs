@@ -71,16 +71,13 @@ fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
     assert_eq!(deleted_per_incident(&mut cluster), expected);
     let report = cluster.undelete(1, "/registry/configmaps/blog");
     assert_contains_all(&report, &["2 keys to bring back", "/blog/old\n"]);
-    cluster.run_offline(
-        0,
-        "boltfs etcd get d cm/b; not boltfs etcd get d cm/old -n blog",
-    );
+    cluster.run_offline("boltfs etcd get d cm/b; not boltfs etcd get d cm/old -n blog");
     let revision = rest_of_line(&report, "add --revision ");
     cluster.undelete(
         0,
         &format!("/registry/configmaps/blog --revision {revision}"),
     );
-    cluster.run_offline(0, "boltfs etcd get d cm/{old,c,x,z} -n blog");
+    cluster.run_offline("boltfs etcd get d cm/{old,c,x,z} -n blog");
 }
 
 // Proves K195.
@@ -128,7 +125,7 @@ fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {
     assert_contains_all(&cluster.undelete(0, "/loop --dry-run"), &["2 keys to"]);
     let report = cluster.undelete(0, "/app");
     assert!(cluster.values().keys().eq(["/app/a", "/app/b"]));
-    cluster.run_offline(0, rest_of_line(&report, "To undo those too: "));
+    cluster.run_offline(rest_of_line(&report, "To undo those too: "));
     assert_eq!(cluster.values(), before);
     let report = cluster.undelete(0, "-n nope");
     assert_contains_all(&report, &["no deletion to undo in namespace nope"]);
@@ -165,8 +162,8 @@ fn the_command_for_a_refused_value_runs_whichever_source_has_the_value() {
         ("d svc/web", "name: web"),
     ] {
         let line = format!("boltfs etcd undelete {arguments}");
-        let report = cluster.run_offline(1, &line).stderr;
-        let shown = cluster.run_offline(0, rest_of_line(&report, "to see an old value: "));
+        let report = cluster.run_offline_with_status(1, &line).stderr;
+        let shown = cluster.run_offline(rest_of_line(&report, "to see an old value: "));
         assert_contains_all(&shown.text(), &[value]);
         assert!(!report.contains("undelete the owners"), "{report}");
         let has_orphan = report.contains("owners cannot be brought back");

@@ -59,9 +59,9 @@ fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
         expected.extend(deleted.clone());
 
         let dry = format!("boltfs etcd undelete d namespace/shop --dry-run {options}");
-        let listed = cluster.run_offline(0, &dry).text();
+        let listed = cluster.run_offline(&dry).text();
         assert_eq!(listed.lines().count(), 3, "{listed}");
-        cluster.run_offline(0, "test $(ls d) = member");
+        cluster.run_offline("test $(ls d) = member");
         let report = cluster.undelete(0, &format!("namespace/shop {options}"));
         assert_contains_all(
             &report,
@@ -95,7 +95,7 @@ fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
         &["exist again", "\n    /registry/configmaps/shop/reborn"],
     );
     let shown = cluster
-        .run_offline(0, "boltfs etcd get d ns/shop cm/held")
+        .run_offline("boltfs etcd get d ns/shop cm/held")
         .text();
     assert!(
         !shown.contains("deletion") && !shown.contains("foreground"),
@@ -169,7 +169,7 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
     assert_contains_all(&report, &["not found", missing, "--from", "member.old-"]);
     // The namespace itself is only in the WAL with its mark.
     let shown = cluster
-        .run_offline(0, "boltfs etcd get d ns/shop cm/new")
+        .run_offline("boltfs etcd get d ns/shop cm/new")
         .text();
     assert!(
         shown.contains("phase: Active") && !shown.contains("deletion"),
@@ -203,14 +203,13 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
          object namespaces/kube-system v1 Namespace 'name: kube-system, uid: other'",
     );
     let report = cluster
-        .run_offline(1, "boltfs etcd undelete late.db ns/shop")
+        .run_offline_with_status(1, "boltfs etcd undelete late.db ns/shop")
         .stderr;
     assert_contains_all(
         &report,
         &["2 keys to bring back", "began before the oldest revision"],
     );
     cluster.run_offline(
-        0,
         "boltfs etcd undelete late.db ns/shop --from backup.db
          boltfs etcd get late.db cm/first cm/second
          boltfs check late.db",
@@ -256,7 +255,7 @@ fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
     ] {
         assert_contains_all(&cluster.undelete(2, arguments), &[words]);
     }
-    cluster.run_offline(0, "test $(ls d) = member");
+    cluster.run_offline("test $(ls d) = member");
     let report = cluster.undelete(1, "cm/app cm/owned svc/web svc/db -n shop");
     assert_contains_all(
         &report,
@@ -321,7 +320,6 @@ fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
     cluster.undelete(0, "ns/shop --revision 3 --output keyless.db");
     cluster.undelete(0, "ns/shop --encryption-config enc.yaml");
     cluster.run_offline(
-        0,
         "boltfs etcd get keyless.db -o raw secret/s >without-key
          boltfs etcd get d -o raw secret/s >with-key
          cmp without-key with-key",
@@ -341,11 +339,11 @@ fn a_ciphertext_is_copied_back_from_a_compacted_revision_to_its_own_key_only() {
              cp .etcd@3/registry/secrets/shop/s .etcd/registry/secrets/shop/{name}'"
         )
     };
-    let refused = cluster.run_offline(
+    let refused = cluster.run_offline_with_status(
         125,
         &format!("cp -a --sparse=always d e; {}", copy("e", "other")),
     );
     assert_contains_all(&refused.stderr, &["never at this key"]);
-    cluster.run_offline(0, &copy("d", "s"));
+    cluster.run_offline(&copy("d", "s"));
     assert_eq!(cluster.values(), before);
 }
