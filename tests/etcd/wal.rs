@@ -14,6 +14,7 @@ pub mod history;
 #[allow(dead_code)]
 #[path = "../fuzz/src/input.rs"]
 mod input;
+mod kills;
 mod layer;
 mod log_command;
 mod malformed_entries;

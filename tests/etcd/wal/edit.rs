@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
+use super::kills;
 use crate::common::etcd::DEFAULT_ELECTION;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
@@ -126,16 +126,9 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
         let (data, peer, keys) = killed_etcd(&dir, rng);
         let mut old_count = 0;
         let mut new_count = 0;
-        for _ in 0..12 {
-            let work = dir.join("work");
-            copy_directory(&data, &work);
-            let mut command = boltfs().command();
-            command.arg("rm").arg(&work).arg(".etcd/registry/a/wrong");
-            let mut child = command.spawn().expect("boltfs starts");
-            // The delay only picks the moment of the kill: the checks hold for every moment.
-            std::thread::sleep(Duration::from_millis(rng.below(400) as u64));
-            let _ = child.kill();
-            let _ = child.wait();
+        let work = dir.join("work");
+        let args = ["rm", work.to_str().unwrap(), ".etcd/registry/a/wrong"];
+        kills::at_each_sync_and_rename(&data, &work, &args, |kill| {
             let found = boltfs()
                 .args(&["etcd", "get", "-o", "keys"])
                 .arg(&work)
@@ -144,7 +137,10 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
                 .text()
                 .lines()
                 .count();
-            assert!([keys.len(), keys.len() - 1].contains(&found), "{found}");
+            assert!(
+                [keys.len(), keys.len() - 1].contains(&found),
+                "{kill}: {found}"
+            );
             let count = if found < keys.len() {
                 &mut new_count
             } else {
@@ -154,11 +150,11 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
             // etcd verifies the first directory of each kind.
             if *count == 1 {
                 let etcd = Etcd::start_existing(&work, "one", &peer);
-                assert_eq!(served_keys(&etcd).len(), found);
+                assert_eq!(served_keys(&etcd).len(), found, "{kill}");
             }
-            fs::remove_dir_all(&work).unwrap();
-        }
-        println!("old {old_count}, new {new_count}");
+        });
+        assert!(old_count > 0, "no kill left the old directory");
+        assert!(new_count > 0, "no kill left the new directory");
     });
 }
 

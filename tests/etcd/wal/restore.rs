@@ -3,17 +3,14 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::thread;
-use std::time::Duration;
 
+use super::kills;
 use crate::common::etcd::DEFAULT_ELECTION;
 use crate::common::mount::boltfs;
 use crate::common::process::{Output, free_url};
 use crate::common::{Etcd, Rng, TempDir};
 use crate::support::add_second_member;
 use crate::support::cluster_state::ClusterState;
-use crate::support::data_dirs::copy_directory;
 use crate::support::keys::{
     save_snapshot, send_random_changes, served_keys, served_revision, served_state,
 };
@@ -255,7 +252,6 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
 #[test]
 fn a_kill_leaves_the_old_directory_or_the_restored_one() {
     let dir = TempDir::new("etcd-restore-kill");
-    let mut rng = Rng::new(9);
     let file = dir.join("snapshot.db");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "a", "1"]);
@@ -263,35 +259,35 @@ fn a_kill_leaves_the_old_directory_or_the_restored_one() {
     etcd.ask(&["put", "b", "1"]);
     let data = etcd.data.clone();
     etcd.kill();
-    for number in 0..12 {
-        let work = dir.join(&format!("work-{number}"));
-        copy_directory(&data, &work);
-        let mut killed = Command::new(env!("CARGO_BIN_EXE_boltfs"))
-            .args(["etcd", "restore"])
-            .args([&file, &work])
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("boltfs runs");
-        // The delay only picks the moment of the kill: the checks hold for every moment.
-        thread::sleep(Duration::from_millis(rng.below(250) as u64));
-        let _ = killed.kill();
-        killed.wait().expect("the process exits");
+
+    let mut old_count = 0;
+    let mut new_count = 0;
+    let work = dir.join("work");
+    let args = [
+        "etcd",
+        "restore",
+        file.to_str().unwrap(),
+        work.to_str().unwrap(),
+    ];
+    kills::at_each_sync_and_rename(&data, &work, &args, |kill| {
         let keys = boltfs()
             .args(&["etcd", "get", "-o", "keys"])
             .arg(&work)
             .run()
             .expect_success()
             .text();
-        assert!(["a\n", "a\nb\n"].contains(&&keys[..]), "{keys}");
+        match keys.as_str() {
+            "a\nb\n" => old_count += 1,
+            "a\n" => new_count += 1,
+            _ => panic!("{kill}: {keys}"),
+        }
         // The next restore removes the temporary files of the killed one.
         restore(&[], &file, &work).expect_success();
         let mut names = fs::read_dir(&work)
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        assert!(
-            names.all(|name| name.starts_with("member")),
-            "{}",
-            work.display()
-        );
-    }
+        assert!(names.all(|name| name.starts_with("member")), "{kill}");
+    });
+    assert!(old_count > 0, "no kill left the old directory");
+    assert!(new_count > 0, "no kill left the new directory");
 }

@@ -1,0 +1,40 @@
+//! Kills boltfs at chosen system calls while it replaces a data directory.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::common::process::run;
+use crate::support::data_dirs::copy_directory;
+
+/// The system calls that separate the stages of a replacement.
+const CALLS: [&str; 3] = ["fdatasync", "fsync", "rename,renameat,renameat2"];
+
+/// Runs boltfs with `args` repeatedly, and kills it at a different sync or rename each time.
+/// Before each run, `work` is a fresh copy of `data`. `check` is called after each kill, with a
+/// description of it for messages.
+pub fn at_each_sync_and_rename(
+    data: &Path,
+    work: &Path,
+    args: &[&str],
+    mut check: impl FnMut(&str),
+) {
+    for call in CALLS {
+        for number in 1.. {
+            assert!(number < 200, "too many calls of {call}");
+            copy_directory(data, work);
+            let output = run(Command::new("strace")
+                .args(["-f", "-e", &format!("trace={call}")])
+                .args(["-e", &format!("inject={call}:signal=KILL:when={number}")])
+                .arg(env!("CARGO_BIN_EXE_boltfs"))
+                .args(args));
+            if output.is_success() {
+                fs::remove_dir_all(work).unwrap();
+                break;
+            }
+            assert!(output.stderr.contains("killed by SIGKILL"), "{output}");
+            check(&format!("killed at {call} {number}"));
+            fs::remove_dir_all(work).unwrap();
+        }
+    }
+}
