@@ -126,7 +126,7 @@ impl<'a> Rebuilder<'a> {
             return outcome.rebuilt;
         }
         // A WAL that begins with the cluster has every write, so a graft would add nothing.
-        let needs_graft = lacks_tree(report) && !wal.begins_with_cluster();
+        let needs_graft = lacks_tree(report) && !wal.starts_from_empty();
         let base = options.base.and_then(BaseState::read);
         let base = base.filter(|base| self.can_start_from(base, wal, options.last));
         if needs_graft {

@@ -254,7 +254,7 @@ impl<'a> Rebuilder<'a> {
                 && buckets.lost.iter().all(|name| name == LEASE_BUCKET)
         };
         let usable = self.survey.roots.iter().map(read).find(is_usable);
-        if usable.is_some() || wal.begins_with_cluster() {
+        if usable.is_some() || wal.starts_from_empty() {
             return usable;
         }
         self.survey.roots.first().map(read)
@@ -270,7 +270,7 @@ impl<'a> Rebuilder<'a> {
         report: &mut RebuildReport,
     ) -> SmallBuckets {
         let chosen = self.choose_buckets(wal);
-        let is_found = chosen.is_some() || wal.begins_with_cluster();
+        let is_found = chosen.is_some() || wal.starts_from_empty();
         let RootBuckets {
             applied,
             intact: mut buckets,

@@ -26,7 +26,7 @@ pub enum StartState {
 
 impl StartState {
     pub fn of(wal: &Wal<'_>) -> StartState {
-        if wal.begins_with_cluster() {
+        if wal.starts_from_empty() {
             StartState::Empty
         } else {
             StartState::Unknown

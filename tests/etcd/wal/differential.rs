@@ -65,6 +65,19 @@ fn an_exact_rebuild_equals_the_replay() {
     assert!(exact * 100 >= damaged * 30, "{exact} of {damaged}");
 }
 
+#[test]
+fn entries_before_a_leader_snapshot_do_not_prove_an_empty_start() {
+    seeded(20, |_, rng| {
+        let member = Member::random(&random_words(rng), rng);
+        let segment = member.wal_with_leader_snapshot(member.last_entry() / 2);
+        let wal = read_wal(&segment);
+        let no_pages = Map::from(vec![0; member.file.len()]);
+        let rebuilder = Rebuilder::new(&no_pages, &wal, &|| {});
+        let rebuilt = rebuilder.join(&wal, JoinOptions::up_to(member.last_entry()));
+        assert!(!rebuilt.report.is_exact(), "{:?}", rebuilt.report);
+    });
+}
+
 // Proves K58.
 #[test]
 fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {

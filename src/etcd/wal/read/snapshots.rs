@@ -70,6 +70,12 @@ impl Wal<'_> {
         }
     }
 
+    /// Returns true if the valid entries start from an empty database: the WAL begins with the
+    /// cluster, and no snapshot from the leader has superseded that beginning.
+    pub(in crate::etcd) fn starts_from_empty(&self) -> bool {
+        self.begins_with_cluster() && self.last_superseded() == 0
+    }
+
     /// Returns the last valid entry after `applied`, if a snapshot from the leader has superseded
     /// the later ones. The committed index then covers entries that were never committed.
     pub fn superseded_after(&self, applied: u64) -> Option<u64> {

@@ -135,7 +135,7 @@ impl<'a> Attempts<'a> {
         let superseded = wal.last_superseded();
         let is_first_run = wal.range().is_some_and(|run| run.first == 1);
         let mut attempts = Attempts {
-            starts_empty: wal.begins_with_cluster() && is_first_run && superseded == 0,
+            starts_empty: wal.starts_from_empty() && is_first_run,
             ..Attempts::default()
         };
         for entry in wal.after(superseded) {

@@ -224,6 +224,35 @@ impl Member {
         encode_wal(&self.requests[..last], first)
     }
 
+    /// Returns the WAL of a former leader. Its entries up to `snapshot_index` were never committed,
+    /// and a snapshot from the next leader has superseded them.
+    pub fn wal_with_leader_snapshot(&self, snapshot_index: u64) -> Vec<u8> {
+        const OLD_TERM: u64 = 2;
+        const NEW_TERM: u64 = 3;
+        let mut writer = WalWriter::after(0);
+        for (index, (_, request)) in (1..).zip(&self.requests) {
+            let (term, request) = if index <= snapshot_index {
+                (OLD_TERM, &[][..])
+            } else {
+                (NEW_TERM, &request[..])
+            };
+            let content = EntryData::Request(request);
+            let entry = RaftEntry {
+                index,
+                term,
+                content,
+            };
+            writer.record(RecordType::Entry, &encode::entry(&entry));
+            if index == snapshot_index {
+                writer.record(RecordType::Snapshot, &encode::numbers(&[index, NEW_TERM]));
+            }
+        }
+        let vote = 1;
+        let hard_state = encode::numbers(&[NEW_TERM, vote, self.last_entry()]);
+        writer.record(RecordType::HardState, &hard_state);
+        writer.into_bytes()
+    }
+
     /// Returns the database after the entries that `limit` allows.
     pub fn database_at(&self, limit: ReplayLimit) -> Snapshot {
         let file = write_content(&RebuiltContent::default());
