@@ -4,11 +4,13 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use super::data_dir::is_foreign_member;
+use super::data_dir::{is_foreign_member, peek};
 use super::{Access, Opened, Options, WalMode, open, whole_directory};
 use crate::datadir::key_files::read_keys_for;
 use crate::datadir::target::DataDirTarget;
+use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
+use crate::etcd::meta::Cluster;
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::wal::WalOptions;
 use crate::overlay::ViewOptions;
@@ -129,30 +131,41 @@ pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Tran
     })
 }
 
-/// Refuses to make the older state current if the WAL does not belong to that state. A commit or a
-/// restore writes a new WAL, which has another member ID and starts again at a low raft index.
+/// Refuses to make the older state of a data directory's database current, if the WAL does not
+/// belong to that state.
 fn refuse_rollback_past_wal(opened: &Opened) -> Result<()> {
-    let Some(member) = &opened.member else {
+    let Some(directory) = DataDir::of_database(opened.file.path()) else {
         return Ok(());
     };
-    let state = &opened.snapshot;
-    if state.newer().is_none() {
-        return Ok(());
-    }
-    let is_ahead_of_wal = opened.wal.is_some_and(|wal| wal.applied > wal.last_entry);
-    if !is_ahead_of_wal && !is_foreign_member(state, member.id) {
+    if opened.snapshot.newer().is_none() || !predates_wal(opened) {
         return Ok(());
     }
     Err(Failure::new(
         format!(
-            "the WAL in {} does not belong to transaction {}, so a rollback would damage the data \
+            "the WAL of {} does not belong to transaction {}, so a rollback would damage the data \
              directory",
-            member.directory.wal().maybe_quote(),
-            state.meta().txid
+            directory.member().maybe_quote(),
+            opened.snapshot.meta().txid
         ),
         "Nothing was written; --force rolls back anyway. To undo a commit or a restore by boltfs, \
          put member.old-DATE back with the `mv` command that boltfs printed then.",
     ))
+}
+
+/// Returns true if the WAL was replaced after the opened state. A commit or a restore writes a new
+/// WAL, which has another member ID and starts again at a low raft index.
+fn predates_wal(opened: &Opened) -> bool {
+    let is_unknown = |id| is_foreign_member(&opened.snapshot, id);
+    if let Some(member) = &opened.member {
+        let is_ahead_of_wal = opened.wal.is_some_and(|wal| wal.applied > wal.last_entry);
+        return is_ahead_of_wal || is_unknown(member.id);
+    }
+    // The WAL was not read, as with a separate WAL directory. The current state lists its member.
+    let Some(current) = peek(opened.file.path()) else {
+        return false;
+    };
+    let members = Cluster::read(&current).members;
+    !members.is_empty() && members.iter().all(|member| is_unknown(member.id))
 }
 
 /// Refuses to write the database file of a data directory to `output` if the WAL has more writes.

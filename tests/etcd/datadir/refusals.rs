@@ -191,17 +191,15 @@ fn a_rollback_to_a_state_of_another_wal_needs_force() {
     let commit = dirs.sh("echo v | boltfs put d /new; cp d/member/snap/db committed.db");
     let older_meta = 1 - open(&dirs.case.join("committed.db")).unwrap().slot();
 
-    let refusal = dirs.refused(&format!("boltfs repair d --meta {older_meta}"));
-    dirs.refused(&format!(
-        "boltfs repair d/member/snap/db --meta {older_meta}"
-    ));
-    dirs.refused(&format!("boltfs repair d --ignore-wal --meta {older_meta}"));
+    for database in ["d", "d/member/snap/db", "d --ignore-wal"] {
+        let refusal = dirs.refused(&format!("boltfs repair {database} --meta {older_meta}"));
+        assert_contains(&refusal, "`mv` command");
+    }
     dirs.sh("cmp d/member/snap/db committed.db");
 
     dirs.copy("d", "forced");
     dirs.sh(&format!("boltfs repair forced --meta {older_meta} --force"));
 
-    assert_contains(&refusal, "`mv` command");
     dirs.sh(advised_command(&commit, "stop etcd and run: "));
     assert_eq!(key_names(&dirs.start("d")), ["/old/1", "/old/2"]);
 }
@@ -213,4 +211,20 @@ fn a_rollback_of_a_commit_by_etcd_needs_no_force() {
     let older_meta = 1 - open(&dirs.case.join("d/member/snap/db")).unwrap().slot();
     dirs.sh(&format!("boltfs repair d --meta {older_meta}"));
     assert_eq!(key_names(&dirs.start("d")), ["/old/1", "/old/2"]);
+}
+
+// Proves K277.
+#[test]
+fn a_rollback_needs_force_with_a_separate_wal_directory_too() {
+    let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 2));
+    dirs.sh("mv d/member/wal wal
+         echo v | boltfs put d /new --wal-dir wal
+         cp d/member/snap/db committed.db");
+    let older_meta = 1 - open(&dirs.case.join("committed.db")).unwrap().slot();
+
+    for wal_option in ["--wal-dir wal", ""] {
+        let refusal = dirs.refused(&format!("boltfs repair d {wal_option} --meta {older_meta}"));
+        assert_contains(&refusal, "does not belong to transaction");
+        dirs.sh("cmp d/member/snap/db committed.db");
+    }
 }
