@@ -172,7 +172,10 @@ impl NewDatabase {
         if placement == Placement::OverSource
             && let Err(e) = invalidate_replaced(source, meta.page_size)
         {
-            log::debug!("{place}: the old file: {e}");
+            log::warn!(
+                "{place} is a new file, but the old one cannot be invalidated ({e}). Stop any \
+                 process that was waiting for its lock: that process would use the old content"
+            );
         }
         Ok(file)
     }

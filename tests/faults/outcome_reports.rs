@@ -138,3 +138,18 @@ fn a_state_with_a_lost_write_never_becomes_current() {
         assert!(stderr.contains("new pages"), "{command}: {stderr}");
     }
 }
+
+/// A commit replaces an etcd snapshot. Its last write invalidates the old file.
+#[test]
+fn a_replaced_file_that_stays_valid_is_reported() {
+    let case = Case::new();
+    append_hash(&case);
+    let output = case.sh_ok(
+        "cp db rehearsal
+         strace -f -o trace -e trace=pwrite64 boltfs put rehearsal b/k /dev/null 2>/dev/null
+         last=$(grep -c 'pwrite64(' trace)
+         strace -f -o trace -e inject=pwrite64:error=EIO:when=$last boltfs put db b/k /dev/null",
+    );
+    assert!(output.stderr.contains("cannot be invalidated"), "{output}");
+    assert_eq!(case.value("b", "k").as_deref(), Some(""));
+}
