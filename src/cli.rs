@@ -112,7 +112,7 @@ fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
 /// Turns `--shell` into a COMMAND that starts a shell in the mount.
 fn expand_shell_option(mut cli: Cli) -> Cli {
     if cli.shell {
-        say(&"this shell is in the database; leaving it (exit, Ctrl-D) commits your edits");
+        say(&"this shell is in the database; `exit 0` commits your edits");
         let start = "cd \"$BOLTFS_MOUNT\" && exec \"${SHELL:-/bin/sh}\"";
         cli.run = ["/bin/sh", "-c", start].map(OsString::from).to_vec();
     }

@@ -10,7 +10,7 @@ pub const EDIT_HELP: &str = "\
 Edit one value in $EDITOR (default: vi)
 
 Mounts DB, opens the key as a mount shows it, and commits when the editor exits with 0. Takes the
-flags of a mount, such as --dry-run, --raw and --strict.
+flags of a mount, such as --dry-run, --raw and --strict. Give a value as --flag=VALUE.
 
 Usage: boltfs edit [FLAGS] <DB> <PATH>
 
