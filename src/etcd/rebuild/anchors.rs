@@ -63,7 +63,7 @@ impl<'a> Anchors<'a> {
         // Revisions rise with the steps.
         let anchors = longest_rising(anchors, |anchor| anchor.revision);
         // A step adds at most one revision, so the number of steps that wrote nothing never falls.
-        // It can stay the same: the step number makes such keys rise strictly.
+        // That number can repeat, so the step number breaks the tie for `longest_rising`.
         let idle_steps_before = |anchor: &Anchor<'_>| {
             let max_revisions = steps
                 .steps

@@ -1,5 +1,6 @@
 //! Read-ahead: finds the files that a reader is likely to open next.
 
+use crate::bolt::page::ELEMENT_SIZE;
 use crate::overlay::Ino;
 use crate::overlay::base::listing_order::Elements;
 use crate::vfs::{Result, Vfs};
@@ -21,8 +22,6 @@ impl Vfs {
     pub fn place_of(&self, ino: Ino) -> Option<u64> {
         /// Numbers reserved for the records of one page.
         const RECORDS_PER_PAGE: u64 = 64;
-        /// Size in bytes of a leaf element header.
-        const ELEMENT_SIZE: u64 = 16;
         if ino.undecoded().is_some() {
             return None;
         }
@@ -33,7 +32,7 @@ impl Vfs {
         }
         let meta = self.snapshot().meta();
         let offset_in_page = offset % u64::from(meta.page_size.max(1));
-        let record_index = offset_in_page / ELEMENT_SIZE % RECORDS_PER_PAGE;
+        let record_index = offset_in_page / ELEMENT_SIZE as u64 % RECORDS_PER_PAGE;
         let first_place_of_page = meta
             .hwm
             .saturating_add(page.saturating_mul(RECORDS_PER_PAGE));

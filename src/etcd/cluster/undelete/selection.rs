@@ -158,7 +158,7 @@ impl<'a> Planner<'_, 'a> {
     }
 
     /// Returns true if the deletions at `parts` look like one deletion of the prefix `target`.
-    /// They then share a revision, and affect several entries of that directory.
+    /// Such deletions share a revision, and affect several entries of the prefix's directory.
     fn is_one_request(&self, target: &Target, parts: &[usize]) -> bool {
         let deletions = &self.incidents.deletions.all;
         let parts = || parts.iter().map(|&part| &deletions[part]);
