@@ -21,18 +21,12 @@ mod suggestions;
 mod without_fuse;
 mod worktree;
 
-use std::fs;
-
 use common::case::{Case, assert_failed};
 
 /// Runs `boltfs` with the words of `command`. Asserts that it exits with 1, that its message
 /// contains `reason`, and that the database is unchanged.
 #[track_caller]
 fn assert_refused(case: &Case, command: &str, reason: &str) {
-    let before = fs::read(case.db()).unwrap();
     let words: Vec<_> = command.split(' ').collect();
-    let output = case.boltfs(&words);
-    assert_failed(&output, 1, reason);
-    let after = fs::read(case.db()).unwrap();
-    assert!(after == before, "the database was changed: {output}");
+    assert_failed(&case.refuses(&words), 1, reason);
 }

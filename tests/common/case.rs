@@ -112,12 +112,13 @@ impl Case {
     /// Runs `boltfs`, and asserts that it exits with 1 and leaves the database unchanged.
     /// `tests/messages` checks the message.
     #[track_caller]
-    pub fn refuses(&self, args: &[&str]) {
+    pub fn refuses(&self, args: &[&str]) -> Output {
         let before = fs::read(self.db()).unwrap();
         let output = self.boltfs(args);
         assert_eq!(output.code(), Some(1), "{output}");
         let now = fs::read(self.db()).unwrap();
         assert!(now == before, "the database was changed: {output}");
+        output
     }
 
     /// Runs a bash script in the directory. The script stops at the first failing command.

@@ -28,14 +28,18 @@ fn await_call(case: &Case, name: &str) {
 
 /// Starts a simple shell command, and waits until it is blocked or has exited.
 fn start_until_blocked(case: &Case, command: &str) -> Running {
+    /// A short wait for the disk during `exec` must not count as blocked.
+    const QUIET_POLLS: u32 = 40;
     let process = case.start(&format!("bash -c '{command}'"));
     let mut previous = String::new();
+    let mut quiet_polls = 0;
     wait_until("the command is blocked", WAIT_LIMIT, || {
         // The status counts context switches, so it changes whenever the process wakes up.
         let status = fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap();
-        let is_blocked = status == previous && !status.contains("(running)");
+        let is_quiet = status == previous && !status.contains("(running)");
+        quiet_polls = if is_quiet { quiet_polls + 1 } else { 0 };
         previous = status;
-        is_blocked
+        quiet_polls == QUIET_POLLS
     });
     process
 }
@@ -186,8 +190,8 @@ fn cached_reads_do_not_wait_for_blocked_ones() {
     let blocked_readers: Vec<_> = (1..=8)
         .map(|n| start_until_blocked(&case, &format!("cmp mnt/b/large{n} large{n}")))
         .collect();
-    let others = case.sh("timeout 300 ls -lR mnt | cmp - listed
-         timeout 300 cat mnt/b/text mnt/.boltfs/pending");
+    let others = case.sh("timeout 20 ls -lR mnt | cmp - listed
+         timeout 20 cat mnt/b/text mnt/.boltfs/pending");
     signal("CONT", &outer_daemon);
     assert_eq!(others.expect_success().text(), "text\n");
     for reader in blocked_readers {

@@ -324,7 +324,7 @@ fn a_kernel_without_fuse_device_cloning_works_as_root() {
     let case = Case::with(create_database);
     let output = case.sh(
         r"strace -f -qq -o trace -e trace=ioctl -e inject=ioctl:error=ENOTTY boltfs -f db mnt &
-          until [ -e mnt/b/k ]; do sleep 0.02; done
+          until [ -e mnt/b/k ]; do kill -0 $!; sleep 0.02; done
           echo new > mnt/b/k
           cat mnt/b/k
           boltfs umount mnt

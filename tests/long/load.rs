@@ -314,6 +314,17 @@ fn await_idle(mount: &Mount) {
     });
 }
 
+/// Returns the CPU time that the daemon has used, in ticks of 10 ms.
+fn cpu_ticks(mount: &Mount) -> u64 {
+    let pid = mount.processes()[0];
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("the daemon runs");
+    let (_, fields) = stat.rsplit_once(") ").unwrap();
+    let user_and_system = fields.split(' ').skip(11).take(2);
+    user_and_system
+        .map(|ticks| ticks.parse::<u64>().unwrap())
+        .sum()
+}
+
 #[test]
 fn an_idle_daemon_stops_busy_polling() {
     let dir = TempDir::new("idle");
@@ -336,7 +347,12 @@ fn an_idle_daemon_stops_busy_polling() {
             });
         }
     });
+    let ticks_before = cpu_ticks(&mount);
     await_idle(&mount);
+    // The daemon must stay idle. The bound is on CPU time, which a busy machine does not raise.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    let ticks = cpu_ticks(&mount) - ticks_before;
+    assert!(ticks < 30, "the idle daemon has used {ticks} ticks");
     assert_eq!(fs::read_dir(mount.path().join("b")).unwrap().count(), 2_000);
     mount.umount();
 }

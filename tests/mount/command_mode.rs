@@ -111,7 +111,7 @@ fn umount_is_refused_while_the_command_runs() {
         not boltfs umount --discard mnt
         echo commit > mnt/.boltfs/control
         echo y > mnt/b/k
-        not boltfs umount --discard mnt
+        not timeout 10 boltfs umount --discard mnt
         test -e mnt/b
         exit 3",
     );

@@ -10,11 +10,14 @@ pub fn listed_commands() -> BTreeSet<String> {
     let help = boltfs().arg("--help").run().expect_success().text();
     let (_, groups) = help.split_once("\nLook:\n").unwrap();
     let (groups, _) = groups.split_once("\nUsage:").unwrap();
-    groups
+    let names = groups
         .lines()
-        .filter_map(|line| line.strip_prefix("  ")?.split("  ").next())
-        .map(str::to_owned)
-        .collect()
+        .filter_map(|line| line.strip_prefix("  ")?.split("  ").next());
+    let mut commands = BTreeSet::new();
+    for name in names {
+        assert!(commands.insert(name.to_owned()), "{name} is listed twice");
+    }
+    commands
 }
 
 /// Runs each example on a copy of `examples/cluster.db`, mounted if the example needs a mount.

@@ -422,21 +422,23 @@ fn root_cannot_execute_a_file_without_execute_bits() {
 
 #[test]
 fn small_files_are_prefetched_unless_noprefetch() {
-    for option in ["rw", "ro", "noprefetch"] {
+    for option in ["", "-r", "-o noprefetch"] {
         let case = Case::new();
-        case.boltfs(&["-o", option, "db", "mnt"]).expect_success();
+        case.sh_ok(&format!("boltfs {option} db mnt"));
         let status = case.sh_ok("boltfs status mnt").text();
-        let is_disabled = option == "noprefetch";
-        assert_eq!(status.contains("-o noprefetch"), is_disabled, "{status}");
+        let is_disabled = option == "-o noprefetch";
+        assert_eq!(
+            status.contains("not read ahead: -o noprefetch"),
+            is_disabled,
+            "{status}"
+        );
 
-        // On a kernel outside the allowlist, only a read-only mount prefetches.
-        let is_unverified = option == "rw" && status.contains("not tried with Linux");
         let threads = fs::read_dir(format!("/proc/{}/task", case.daemon())).unwrap();
         let has_thread = threads
             .flatten()
             .filter_map(|thread| fs::read_to_string(thread.path().join("comm")).ok())
             .any(|name| name == "prefetch\n");
-        assert_eq!(has_thread, !is_disabled && !is_unverified, "{status}");
+        assert_eq!(has_thread, !is_disabled, "{status}");
 
         assert_eq!(case.sh("cat mnt/b/k").text(), "value");
         case.boltfs(&["umount", "mnt"]).expect_success();

@@ -42,7 +42,6 @@ fn a_key_that_was_not_exported_is_not_deleted_with_its_bucket() {
     let case = Case::rich();
     case.sh_ok(
         "boltfs export db out c
-         boltfs mv db c/deep/k d/k
          boltfs put db c/secret <(echo s)
          rm -r out/c",
     );

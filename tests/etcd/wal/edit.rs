@@ -128,7 +128,7 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
         let mut new_count = 0;
         let work = dir.join("work");
         let args = ["rm", work.to_str().unwrap(), ".etcd/registry/a/wrong"];
-        kills::at_each_sync_and_rename(&data, &work, &args, |kill| {
+        kills::at_each_call(&data, &work, &args, |kill| {
             let found = boltfs()
                 .args(&["etcd", "get", "-o", "keys"])
                 .arg(&work)

@@ -7,18 +7,19 @@ use std::process::Command;
 use crate::common::process::run;
 use crate::support::data_dirs::copy_directory;
 
-/// The system calls that separate the stages of a replacement.
-const CALLS: [&str; 3] = ["fdatasync", "fsync", "rename,renameat,renameat2"];
+/// The system calls with which a replacement changes the disk.
+const CALLS: [&str; 5] = [
+    "pwrite64",
+    "?unlink,unlinkat",
+    "fdatasync",
+    "fsync",
+    "rename,renameat,renameat2",
+];
 
-/// Runs boltfs with `args` repeatedly, and kills it at a different sync or rename each time.
+/// Runs boltfs with `args` repeatedly, and kills it at a different system call each time.
 /// Before each run, `work` is a fresh copy of `data`. `check` is called after each kill, with a
 /// description of it for messages.
-pub fn at_each_sync_and_rename(
-    data: &Path,
-    work: &Path,
-    args: &[&str],
-    mut check: impl FnMut(&str),
-) {
+pub fn at_each_call(data: &Path, work: &Path, args: &[&str], mut check: impl FnMut(&str)) {
     for call in CALLS {
         for number in 1.. {
             assert!(number < 200, "too many calls of {call}");

@@ -269,7 +269,7 @@ fn a_kill_leaves_the_old_directory_or_the_restored_one() {
         file.to_str().unwrap(),
         work.to_str().unwrap(),
     ];
-    kills::at_each_sync_and_rename(&data, &work, &args, |kill| {
+    kills::at_each_call(&data, &work, &args, |kill| {
         let keys = boltfs()
             .args(&["etcd", "get", "-o", "keys"])
             .arg(&work)

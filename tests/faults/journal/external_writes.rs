@@ -175,7 +175,7 @@ fn each_lost_key_is_named_once_as_root() {
         let case = Case::with(create_database);
         let output = case.sh(&format!(
             r"boltfs -f db mnt 2> log &
-              until mountpoint -q mnt; do sleep 0.01; done
+              until mountpoint -q mnt; do kill -0 $!; sleep 0.01; done
               echo short > mnt/b/k
               for key in one two; do
                   head -c 10000 /dev/zero | tr '\0' x > mnt/b/$key

@@ -55,7 +55,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("cat", "boltfs cat d .etcd/k15", Shows("value-15")),
     (
         "diff",
-        "boltfs diff d intact >changes
+        "boltfs diff d intact >changes || [ $? = 1 ] || exit
          grep k15 changes || echo 'k15 is the same'",
         Shows("k15 is the same"),
     ),
