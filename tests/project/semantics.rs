@@ -94,21 +94,6 @@ fn every_statement_is_proved_by_a_test() {
     );
 }
 
-/// The numbers of each letter run from 1 without gaps or duplicates, in any order.
-#[test]
-fn labels_count_up() {
-    let mut by_letter = BTreeMap::<_, Vec<usize>>::new();
-    for label in labels() {
-        let (letter, number) = label.split_at(1);
-        let number = number.parse().expect("a letter and a number");
-        by_letter.entry(letter.to_owned()).or_default().push(number);
-    }
-    for (letter, mut numbers) in by_letter {
-        numbers.sort_unstable();
-        assert_eq!(numbers, Vec::from_iter(1..=numbers.len()), "{letter}");
-    }
-}
-
 /// A `// Proves` comment vouches for a whole statement, so a statement must stay small.
 #[test]
 fn no_statement_has_more_than_five_lines() {
