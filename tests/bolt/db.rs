@@ -8,7 +8,7 @@ use boltfs::bolt::{Bucket, BucketMut, CommitError, Db, Error, empty_database};
 use rustix::process::{Resource, Rlimit, setrlimit};
 
 use crate::common::process::run;
-use crate::common::rng::{Rng, seeded_from};
+use crate::common::rng::{Rng, seeded};
 use crate::common::tree::{Edit, Node, Tree};
 use crate::common::{Options, Oracle, TempDir};
 
@@ -140,7 +140,7 @@ fn first_edits() -> Vec<Edit> {
 #[test]
 fn db_and_bbolt_edit_the_same_file_in_turn() {
     let oracle = Oracle::shared();
-    seeded_from(0xbf56_ff5f_ed3f, 12, |_, rng| {
+    seeded(0xbf56_ff5f_ed3f, 12, |_, rng| {
         let dir = TempDir::new("db");
         let path = dir.join("db");
         let options = Options {

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::common::oracle::Failure;
-use crate::common::rng::seeded_from;
+use crate::common::rng::seeded;
 use crate::common::{Bulk, Edit, Node, Options, Oracle, Rng, TempDir, Tree};
 
 #[test]
@@ -89,7 +89,7 @@ fn errors_and_panics_are_reported() {
 #[test]
 fn the_model_agrees_with_bbolt() {
     let oracle = Oracle::new();
-    seeded_from(0xd9a4_5b17_c26c, 60, |seed, rng| {
+    seeded(0xd9a4_5b17_c26c, 60, |seed, rng| {
         let dir = TempDir::new("map");
         let file = dir.join("db");
         let options = Options {

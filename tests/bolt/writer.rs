@@ -25,7 +25,7 @@ fn empty_db(page_size: usize) -> Db {
 
 #[test]
 fn random_commits() {
-    seeded(600, |_, rng| {
+    seeded(0xe79b_bd90_da16, 600, |_, rng| {
         let mut db = empty_db(*rng.pick(&PAGE_SIZES));
         for _ in 0..rng.range(2, 14) {
             db.mount(rng);
@@ -58,7 +58,7 @@ fn deep_db(rng: &mut Rng, keys: usize) -> Db {
 /// The deletions leave branches with one child: at either end, at the root, and on several levels.
 #[test]
 fn a_deep_tree_shrinks() {
-    seeded(40, |_, rng| {
+    seeded(0x0585_c03a_2d13, 40, |_, rng| {
         let keys = rng.range(200, 3000);
         let db = deep_db(rng, keys);
         let names: Vec<_> = match &db.tree.nodes[&b"b"[..]] {

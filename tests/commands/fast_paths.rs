@@ -54,7 +54,7 @@ fn cat_prints_values_and_messages_in_order() {
 // Proves U7.
 #[test]
 fn diff_names_exactly_the_keys_that_differ() {
-    seeded(10, |_, rng| {
+    seeded(0x9c07_fe53_e97a, 10, |_, rng| {
         let mut old = Tree::default();
         let mut new = Tree::default();
         let mut expected = Vec::new();

@@ -21,6 +21,7 @@ pub mod round_trip;
 pub mod staged;
 pub mod steps;
 pub mod temp;
+pub mod tier;
 pub mod tree;
 
 pub use etcd::Etcd;

@@ -244,8 +244,13 @@ pub fn again_as_root(inside: &str) {
     let (test, _) = test.expect("the test is in a module");
     assert_says_as_root(test);
     let test_binary = std::env::current_exe().unwrap();
-    let mut command = as_root(&test_binary);
-    command.args(["--exact", test, "--nocapture"]);
+    // sudo clears the environment.
+    let mut command = as_root("env");
+    if super::tier::is_full() {
+        command.arg("BOLTFS_TIER=full");
+    }
+    command.arg(test_binary);
+    command.args(["--exact", test, "--include-ignored", "--nocapture"]);
     let output = run_within(WAIT_LIMIT, &mut command);
     assert!(
         output.is_success() && output.text().contains("\ntest result: ok. 1 passed;"),

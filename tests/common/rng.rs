@@ -1,7 +1,8 @@
 //! Reproducible random numbers.
 
-use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
+
+use super::tier;
 
 /// A SplitMix64 generator.
 #[derive(Clone, Debug)]
@@ -70,17 +71,10 @@ impl Drop for SeedGuard {
     }
 }
 
-/// Runs `case` with `cases` different seeds. The seeds derive from the name of the test, so every
-/// run uses the same ones. `BOLTFS_SEED=random` tries new seeds, `BOLTFS_SEED=n` runs only seed
-/// `n`, and `BOLTFS_CASES=n` overrides the number of cases.
-pub fn seeded(cases: usize, case: impl FnMut(u64, &mut Rng)) {
-    let mix = |seed, byte: u8| Rng::new(seed ^ u64::from(byte)).next();
-    let name = thread::current().name().unwrap_or_default().to_owned();
-    seeded_from(name.bytes().fold(0, mix) >> 16, cases, case);
-}
-
-/// Like [`seeded`], but counts from `first_seed`, so the cases are independent of the test's name.
-pub fn seeded_from(first_seed: u64, cases: usize, mut case: impl FnMut(u64, &mut Rng)) {
+/// Runs `case` with the seeds from `first_seed` on: `cases` of them in the full tier, and a tenth in
+/// the quick tier. For a new test, any `first_seed` will do. `BOLTFS_SEED=random` tries new seeds,
+/// `BOLTFS_SEED=n` runs only seed `n`, and `BOLTFS_CASES=n` overrides the number of cases.
+pub fn seeded(first_seed: u64, cases: usize, mut case: impl FnMut(u64, &mut Rng)) {
     let mut run = |seed| {
         let _guard = SeedGuard(seed);
         case(seed, &mut Rng::new(seed));
@@ -96,11 +90,19 @@ pub fn seeded_from(first_seed: u64, cases: usize, mut case: impl FnMut(u64, &mut
         }
         Ok(seed) => return run(parse_variable("BOLTFS_SEED", seed)),
     };
+    let cases = tier::scaled(cases);
     let cases =
         std::env::var("BOLTFS_CASES").map_or(cases as u64, |n| parse_variable("BOLTFS_CASES", &n));
     for n in 0..cases {
         run(base + n);
     }
+}
+
+/// Returns true if [`seeded`] runs the number of cases that the test names. A floor for a count
+/// over all cases means nothing otherwise.
+pub fn runs_all_cases() -> bool {
+    let is_one_seed = std::env::var("BOLTFS_SEED").is_ok_and(|seed| seed != "random");
+    tier::is_full() && !is_one_seed && std::env::var_os("BOLTFS_CASES").is_none()
 }
 
 fn parse_variable(name: &str, text: &str) -> u64 {

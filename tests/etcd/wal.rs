@@ -28,7 +28,7 @@ mod undelete;
 
 #[test]
 fn reading_arbitrary_bytes_as_a_wal_never_panics() {
-    common::rng::seeded(300, |_, rng| {
+    common::rng::seeded(0x882b_7271_876d, 300, |_, rng| {
         let length = rng.range(1, 2000);
         fuzzed::run(&rng.bytes(length));
     });

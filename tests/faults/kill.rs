@@ -171,7 +171,7 @@ impl Killed {
 fn acknowledged_edits_survive_a_kill() {
     let mut kills = 0;
     let mut operations = 0;
-    seeded(200, |seed, rng| {
+    seeded(0x6588_b9bf_ee3a, 200, |seed, rng| {
         let killed = run_until_killed(seed, rng, Fsync::Never);
         let found = killed.recover();
         if found != *killed.script.last_state() {
@@ -189,7 +189,7 @@ fn acknowledged_edits_survive_a_kill() {
 fn edits_before_fsync_survive_a_power_cut() {
     let mut cuts = 0;
     let mut lost = 0;
-    seeded(40, |seed, rng| {
+    seeded(0x0857_e9b7_3b84, 40, |seed, rng| {
         let killed = run_until_killed(seed, rng, Fsync::Sometimes);
         let synced_state = killed.script.synced_state;
         let journal = fs::read(&killed.journal).unwrap_or_default();

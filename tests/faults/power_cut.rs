@@ -18,7 +18,7 @@ use boltfs::bolt::{
 
 use crate::common::commits::{findings, pages};
 use crate::common::disk::{MemDisk, Op};
-use crate::common::rng::{Rng, seeded, seeded_from};
+use crate::common::rng::{Rng, runs_all_cases, seeded};
 use crate::common::staged::{Item, Staged};
 use crate::common::{Options, Oracle, TempDir, Tree};
 use states::State;
@@ -292,7 +292,7 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
     };
     let mut counters = Counters::default();
     // With this many cases, the thresholds at the end hold for any seed.
-    seeded(900, |_, rng| {
+    seeded(0x9a2e_3bf0_63b4, 900, |_, rng| {
         let mut case = Case::random(rng);
         let base = case.disk.snapshot();
         let free_pages = case.free_pages();
@@ -329,8 +329,7 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
         case.tree = old;
     });
     println!("{counters:?}");
-    // The counts mean nothing if BOLTFS_SEED or BOLTFS_CASES selects fewer cases.
-    if counters.commits > 500 {
+    if runs_all_cases() {
         assert!(counters.states >= 20_000, "{counters:?}");
         assert!(counters.old > 1000 && counters.new > 1000, "{counters:?}");
         assert!(
@@ -367,7 +366,7 @@ fn a_writer_without_syncs_is_detected() {
     for (what, sabotage) in writers {
         let mut detected = 0;
         let mut commits = 0;
-        seeded(12, |_, rng| {
+        seeded(0x966a_5c57_be93, 12, |_, rng| {
             let case = Case::random(rng);
             let before = case.disk.bytes();
             let base = case.disk.snapshot();
@@ -420,7 +419,7 @@ fn options_reusing(free: Option<&FreePages>) -> CommitOptions<'_> {
 fn a_commit_on_the_older_state_survives_power_cuts() {
     let mut states = 0;
     let mut commits = 0;
-    seeded_from(0xf024_ad69_0a5d, 150, |_, rng| {
+    seeded(0xf024_ad69_0a5d, 150, |_, rng| {
         let case = Case::random(rng);
         let older = case.disk.snapshot();
         let mut staged = Staged::new(&case.tree, vec![]);
@@ -485,5 +484,5 @@ fn a_commit_on_the_older_state_survives_power_cuts() {
         }
     });
     println!("{commits} commits over an older state, {states} states");
-    assert!(commits < 300 || states > 3000);
+    assert!(commits > 0 && states > 10 * commits);
 }

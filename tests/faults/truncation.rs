@@ -16,7 +16,7 @@ use boltfs::vfs::{Vfs, VfsOptions};
 
 use crate::common::build::{Build, paged, plain};
 use crate::common::commits::findings;
-use crate::common::rng::{Rng, seeded_from};
+use crate::common::rng::{Rng, runs_all_cases, seeded};
 use crate::common::staged::{Item, Staged};
 use crate::common::{TempDir, Tree};
 
@@ -121,7 +121,7 @@ fn truncated_pages_are_never_committed() {
     let mut refused = 0;
     let mut committed = 0;
     let mut unknown = 0;
-    seeded_from(0x1500_41d4_e936, 250, |seed, rng| {
+    seeded(0x1500_41d4_e936, 250, |seed, rng| {
         let path = dir.join(&format!("{seed}.db"));
         let page_size = *rng.pick(&[512, 1024, 4096]);
         let tree = create_random_database(rng, &path, page_size);
@@ -176,8 +176,7 @@ fn truncated_pages_are_never_committed() {
         fs::remove_file(&path).unwrap();
     });
     println!("{refused} refused, {committed} committed, {unknown} not known");
-    // The counts mean nothing if BOLTFS_SEED or BOLTFS_CASES selects fewer cases.
-    if refused + committed + unknown >= 250 {
+    if runs_all_cases() {
         assert!(refused > 50 && committed > 30 && unknown > 5);
     }
 }
@@ -221,7 +220,7 @@ fn walk(vfs: &Vfs) -> (Vec<(String, Vec<u8>)>, usize) {
 #[test]
 fn the_rest_of_a_shrinking_file_is_served() {
     let dir = TempDir::new("shrink");
-    seeded_from(0xccbc_adba_8e0a, 6, |seed, rng| {
+    seeded(0xccbc_adba_8e0a, 6, |seed, rng| {
         let path = dir.join(&format!("{seed}.db"));
         create_random_database(rng, &path, 4096);
         let (file, base) = open_writable(&path);

@@ -9,7 +9,7 @@ use crate::common::build::{Build, paged, plain};
 use crate::common::commits::{Db, findings};
 use crate::common::disk::MemDisk;
 use crate::common::read::{Reading, read, show};
-use crate::common::rng::{Rng, seeded_from};
+use crate::common::rng::{Rng, seeded};
 use crate::common::staged::{Item, Staged};
 use crate::common::{Fixture, Node, Oracle, TempDir, Tree};
 use boltfs::bolt::check::{Kind, Report};
@@ -287,7 +287,7 @@ fn mutations_lose_nothing() {
     let mut committed = 0;
     let mut refused = 0;
     let mut unopened = 0;
-    seeded_from(0x9d30_9164_c251, 150, |_, rng| {
+    seeded(0x9d30_9164_c251, 150, |_, rng| {
         let page_size = *rng.pick(&[512, 512, 1024]);
         let mut db = Db {
             disk: MemDisk::new(empty_database(page_size as u32)),

@@ -12,7 +12,7 @@ fn mutated_values_and_edits_round_trip_or_are_refused() {
     let read = |entry: std::io::Result<fs::DirEntry>| fs::read(entry.unwrap().path()).unwrap();
     let mut inputs: Vec<_> = fs::read_dir(corpus).unwrap().map(read).collect();
     inputs.sort();
-    seeded(5000, |_, rng| {
+    seeded(0xdb70_d55f_a33c, 5000, |_, rng| {
         let mut input = rng.pick(&inputs).clone();
         for _ in 0..rng.range(1, 3) {
             let at = rng.below(input.len());

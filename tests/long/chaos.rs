@@ -83,7 +83,7 @@ struct Worker {
 #[test]
 fn acknowledged_edits_survive_every_end_of_a_mount() {
     // One seed determines all mounts, so that BOLTFS_SEED repeats the whole run.
-    seeded(1, |seed, _| {
+    seeded(0xf3c1_c2e4_e8fd, 1, |seed, _| {
         thread::scope(|scope| {
             for worker in 0..MOUNTS {
                 let rng = Rng::new(seed.wrapping_add(worker as u64 * 7919));

@@ -106,7 +106,7 @@ fn run_random_operation(
 fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
     const OPERATIONS: usize = 1_000_000;
     const MAX_SIZE: usize = 256 << 10;
-    seeded(1, |_, rng| {
+    seeded(0x4698_c0e7_a066, 1, |_, rng| {
         let dir = TempDir::new("fsx");
         let database = create_database(&dir, &one_bucket(&[("value", b"")]));
         let mount = Mount::new(&database, &["--raw"]);
@@ -140,7 +140,7 @@ const WORKER: &str = include_str!("load/worker.py");
 
 #[test]
 fn sixteen_processes_in_the_same_buckets() {
-    seeded(1, |seed, _| {
+    seeded(0xf3a3_e249_e1ce, 1, |seed, _| {
         let dir = TempDir::new("processes");
         let mut tree = Tree::default();
         for bucket in 0..4 {

@@ -165,7 +165,7 @@ fn nothing_readable_is_lost_by_50_000_mutations_of_sound_databases() {
     let work = |thread: usize| {
         let mut stats = Stats::default();
         let cases = MUTATIONS / THREADS;
-        crate::common::rng::seeded_from((thread * cases) as u64, cases, |seed, rng| {
+        crate::common::rng::seeded((thread * cases) as u64, cases, |seed, rng| {
             let among = if rng.one_in(LARGE_INTERVAL) {
                 &large
             } else {

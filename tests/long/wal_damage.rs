@@ -14,7 +14,7 @@ const SIZE: usize = 16 << 20;
 
 #[test]
 fn random_damage_invents_no_entry_and_hides_no_intact_one() {
-    seeded(10_000, |_, rng| {
+    seeded(0x521d_05cb_0c88, 10_000, |_, rng| {
         let len = rng.range(20, 300);
         targets::wal_damage::run(&rng.bytes(len));
     });

@@ -361,8 +361,8 @@ fn stored_files(snapshot: &Snapshot, place: Place) -> HashMap<Vec<u8>, Vec<u8>> 
     values.collect()
 }
 
-fn run_stress_test(place: Place) {
-    crate::common::rng::seeded(1, |_, rng| {
+fn run_stress_test(first_seed: u64, place: Place) {
+    crate::common::rng::seeded(first_seed, 1, |_, rng| {
         let directory = TempDir::new("prefetch");
         let path = directory.join("db");
         let mut contents = create_database(&path, place, rng);
@@ -387,10 +387,10 @@ fn run_stress_test(place: Place) {
 
 #[test]
 fn no_stale_read_or_lost_write_in_a_bucket() {
-    run_stress_test(Place::Bucket);
+    run_stress_test(0xca90_39ef_520b, Place::Bucket);
 }
 
 #[test]
 fn no_stale_read_or_lost_write_in_the_etcd_tree() {
-    run_stress_test(Place::Tree);
+    run_stress_test(0x6100_44ad_d3aa, Place::Tree);
 }

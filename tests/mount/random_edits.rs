@@ -267,7 +267,7 @@ fn random_tree(rng: &mut Rng) -> Tree {
 #[test]
 fn bbolt_finds_what_was_edited_in_a_mount() {
     let oracle = Oracle::new();
-    seeded(15, |seed, rng| {
+    seeded(0x4425_e855_ae09, 15, |seed, rng| {
         let dir = TempDir::new("edits");
         let file = dir.join("db");
         let options = Options {

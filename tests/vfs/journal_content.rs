@@ -4,7 +4,7 @@ use boltfs::bolt::{self, Disk};
 use boltfs::vfs::Error;
 
 use crate::common::fs::{Fs, bucket, tree, value};
-use crate::common::rng::{Rng, seeded_from};
+use crate::common::rng::{Rng, seeded};
 use crate::common::tree::Tree;
 
 fn journaled_fs() -> Fs {
@@ -27,7 +27,7 @@ fn random_bytes(rng: &mut Rng, len: usize) -> Vec<u8> {
 // Proves T23.
 #[test]
 fn a_file_has_what_was_written_after_any_operations() {
-    seeded_from(0x9eb3_fe10_4308, 300, |_, rng| {
+    seeded(0x9eb3_fe10_4308, 300, |_, rng| {
         let mut fs = journaled_fs();
         let mut model: Vec<u8> = b"value".to_vec();
         let ino = fs.at("b/k").unwrap();

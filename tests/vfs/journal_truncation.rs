@@ -8,7 +8,7 @@ use boltfs::overlay::Ino;
 use boltfs::vfs::{RenameMode, SetXattr, VfsOptions};
 
 use crate::common::fs::{Fs, bucket, database, options, tree, value};
-use crate::common::rng::{Rng, seeded_from};
+use crate::common::rng::{Rng, seeded};
 
 /// The content of each path. That of a directory is its sequence number.
 type View = BTreeMap<String, Vec<u8>>;
@@ -167,7 +167,7 @@ fn sample_database() -> Vec<u8> {
 // Proves T36.
 #[test]
 fn any_prefix_of_a_journal_gives_the_acknowledged_state() {
-    seeded_from(0x4117_a5f4_7985, 30, |_, rng| {
+    seeded(0x4117_a5f4_7985, 30, |_, rng| {
         let mut recorder = Recorder::new(Fs::over(sample_database(), raw_options()), "");
         let mut open = Vec::new();
         for _ in 0..3 {
@@ -197,7 +197,7 @@ fn any_prefix_of_a_journal_gives_the_acknowledged_state() {
 fn any_prefix_of_a_journal_gives_the_acknowledged_etcd_keys() {
     const TOP: &str = ".etcd/cut";
     let sample = include_bytes!("../fixtures/etcd-sample.db");
-    seeded_from(0x82cd_02e6_aaea, 6, |_, rng| {
+    seeded(0x82cd_02e6_aaea, 6, |_, rng| {
         let mut fs = Fs::over(sample.to_vec(), options());
         fs.mkdir(TOP).unwrap();
         for path in ["p", "q"].map(|dir| format!("{TOP}/{dir}")) {

@@ -9,7 +9,7 @@ use boltfs::vfs::{JournalBase, SetXattr, Skipped};
 
 use crate::common::disk::MemDisk;
 use crate::common::fs::{Fs, bucket, tree, value};
-use crate::common::rng::{Rng, seeded_from};
+use crate::common::rng::{Rng, seeded};
 use crate::common::tree::{Node, Tree};
 
 /// Merges the journal of `killed` with the database of `fs`, and stages the result. Returns the
@@ -75,7 +75,7 @@ fn edit(fs: &Fs, path: &str, content: Option<&str>, rng: &mut Rng) {
 // Proves T101.
 #[test]
 fn the_application_wins_each_conflict() {
-    seeded_from(0x78e3_c9a8_3bf8, 200, |_, rng| {
+    seeded(0x78e3_c9a8_3bf8, 200, |_, rng| {
         let names: Vec<_> = (0..8).map(|n| format!("k{n}")).collect();
         let old: BTreeMap<_, _> = names
             .iter()

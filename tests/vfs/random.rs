@@ -5,7 +5,7 @@ mod etcd;
 mod model;
 
 use crate::common::fs::{Fs, database, options};
-use crate::common::rng::{Rng, seeded_from};
+use crate::common::rng::{Rng, seeded};
 use crate::common::tree::{Node, Tree};
 
 use model::{Driver, PAGE_SIZES, View};
@@ -58,7 +58,7 @@ fn random_tree(rng: &mut Rng, view: View, depth: usize) -> Tree {
 fn compare_with_model(first_seed: u64, view: View) {
     let mut options = options();
     std::sync::Arc::make_mut(&mut options.view).raw = view == View::Raw;
-    seeded_from(first_seed, 150, |_, rng| {
+    seeded(first_seed, 150, |_, rng| {
         let base = random_tree(rng, view, ROOT_DEPTH);
         let page_size = *rng.pick(&PAGE_SIZES);
         let fs = Fs::over(database(&base, page_size), options.clone());

@@ -2,7 +2,7 @@
 
 use crate::common::commits::{Db, findings};
 use crate::common::disk::MemDisk;
-use crate::common::rng::seeded_from;
+use crate::common::rng::seeded;
 use crate::common::staged::Staged;
 use crate::common::tree::Tree;
 use boltfs::bolt::check::{Severity, check_changed, check_changed_since};
@@ -14,7 +14,7 @@ const PAGE: usize = 512;
 // Proves T65.
 #[test]
 fn corruption_in_new_pages_is_found() {
-    seeded_from(0xd4e1_1237_773f, 150, |_, rng| {
+    seeded(0xd4e1_1237_773f, 150, |_, rng| {
         let mut db = Db {
             disk: MemDisk::new(empty_database(PAGE as u32)),
             tree: Tree::default(),

@@ -7,7 +7,7 @@ use boltfs::bolt::check::Severity;
 use boltfs::bolt::{Bucket, Cursor, Snapshot};
 
 use super::{check_consistently, findings_text, open, read};
-use crate::common::rng::seeded_from;
+use crate::common::rng::{runs_all_cases, seeded};
 use crate::common::{Fixture, Oracle, Rng, TempDir};
 
 /// The total number of mutated files.
@@ -142,7 +142,7 @@ fn the_check_finds_every_error_that_bbolt_finds() {
     let directory = TempDir::new("check");
     let mut checked_by_bbolt = 0;
     let mut verdicts = HashMap::new();
-    seeded_from(0xc3e3_8d42_a287, ROUNDS, |_, rng| {
+    seeded(0xc3e3_8d42_a287, ROUNDS, |_, rng| {
         let (name, page_size, bytes) = rng.pick(&originals);
         let mut file = bytes.clone();
         let mut description = format!("{name}: {}", mutate(rng, &mut file, *page_size));
@@ -181,7 +181,7 @@ fn the_check_finds_every_error_that_bbolt_finds() {
         }
     });
     println!("{verdicts:?}, {checked_by_bbolt} also checked by bbolt");
-    if verdicts.values().sum::<i32>() > ROUNDS as i32 / 2 {
+    if runs_all_cases() {
         for verdict in ["refused", "errors", "warnings", "sound"] {
             assert!(
                 verdicts.contains_key(verdict),

@@ -8,7 +8,7 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
 use super::workloads::{Commit, PAGE, Workload, distance, record};
 use super::{advised_command, boltfs};
-use crate::common::rng::seeded_from;
+use crate::common::rng::seeded;
 use crate::common::{Options, Oracle, Rng, TempDir, Tree};
 
 const COMMITS: usize = 130;
@@ -115,7 +115,7 @@ impl Tally {
 // Proves D21, D22, R12.
 #[test]
 fn no_advice_vouches_for_a_state_that_never_existed() {
-    seeded_from(0xa7ea_debe_38f1, 1, |_, rng| {
+    seeded(0xa7ea_debe_38f1, 1, |_, rng| {
         let mut tally = Tally::default();
         for history in record_histories(rng) {
             for _ in 0..60 {
@@ -141,7 +141,7 @@ fn no_advice_vouches_for_a_state_that_never_existed() {
 // Proves D38.
 #[test]
 fn healthy_files_and_interrupted_commits_are_sound() {
-    seeded_from(0x27db_8590_6950, 1, |_, rng| {
+    seeded(0x27db_8590_6950, 1, |_, rng| {
         let directory = TempDir::new("honest");
         for history in record_histories(rng) {
             for (number, pair) in history.windows(2).enumerate() {

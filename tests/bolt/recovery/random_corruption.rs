@@ -4,7 +4,7 @@ use std::fs;
 
 use super::boltfs;
 use super::workloads::{PAGE, Workload, record};
-use crate::common::rng::seeded_from;
+use crate::common::rng::seeded;
 use crate::common::{Options, Oracle, Rng, TempDir};
 
 fn scramble(file: &mut [u8], rng: &mut Rng) {
@@ -26,7 +26,7 @@ fn scramble(file: &mut [u8], rng: &mut Rng) {
 // Proves R3.
 #[test]
 fn every_scrambled_file_gives_a_database_that_bbolt_can_check() {
-    seeded_from(0x01ce_eead_0130, 3, |seed, rng| {
+    seeded(0x01ce_eead_0130, 3, |seed, rng| {
         let workloads = [Workload::Objects, Workload::RaftLog, Workload::Documents];
         let options = Options {
             no_freelist_sync: rng.one_in(2),

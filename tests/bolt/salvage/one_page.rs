@@ -12,7 +12,7 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use super::{Content, Salvaged, elements};
 use crate::common::disk::MemDisk;
 use crate::common::read::read;
-use crate::common::rng::seeded_from;
+use crate::common::rng::seeded;
 use crate::common::tree::Edit;
 use crate::common::{Options, Oracle, Rng, TempDir, Tree};
 
@@ -311,7 +311,7 @@ fn assert_salvaged(
 fn one_lost_page_loses_only_its_own_keys() {
     let directory = TempDir::new("one-page");
     let mut damaged = BTreeMap::<_, usize>::new();
-    seeded_from(0x2cd7_d7e5_f137, 60, |seed, rng| {
+    seeded(0x2cd7_d7e5_f137, 60, |seed, rng| {
         let path = directory.join(&format!("{seed}.db"));
         let options = Options {
             page_size: Some(*rng.pick(&[1024, 4096])),

@@ -5,7 +5,7 @@ use std::fs;
 
 use crate::common::commits::{Db, Leaks, assert_content};
 use crate::common::disk::MemDisk;
-use crate::common::rng::{Rng, seeded_from};
+use crate::common::rng::{Rng, seeded};
 use crate::common::staged::{Item, Staged};
 use crate::common::{Options, Oracle, TempDir, Tree};
 use boltfs::bolt::empty_database;
@@ -29,7 +29,7 @@ fn random_options(rng: &mut Rng) -> Options {
 fn our_writer_and_bbolt_commit_in_turn() {
     let oracle = Oracle::shared();
     let dir = TempDir::new("writer");
-    seeded_from(0x7a4b_cbde_63b2, 200, |seed, rng| {
+    seeded(0x7a4b_cbde_63b2, 200, |seed, rng| {
         let page_size = *rng.pick(&PAGE_SIZES);
         let file = dir.join(&format!("{seed}.db"));
         let mut db = Db {

@@ -4,7 +4,7 @@
 use crate::common::build::{Build, Item as Element, paged, plain};
 use crate::common::commits::{Leaks, assert_content, findings};
 use crate::common::disk::MemDisk;
-use crate::common::rng::{Rng, seeded_from};
+use crate::common::rng::{Rng, seeded};
 use crate::common::staged::{Item, Staged};
 use crate::common::tree::{Node, Tree};
 use boltfs::bolt::{CommitOptions, commit};
@@ -73,7 +73,7 @@ fn random_database(rng: &mut Rng) -> (Vec<u8>, Tree) {
 
 #[test]
 fn any_sound_tree_can_be_edited() {
-    seeded_from(0xf885_b589_6e21, 200, |_, rng| {
+    seeded(0xf885_b589_6e21, 200, |_, rng| {
         let (file, tree) = random_database(rng);
         let base = MemDisk::new(file.clone()).snapshot();
         assert_content(&base, &tree, Leaks::Forbidden);

@@ -54,7 +54,7 @@ fn random_json(rng: &mut Rng, depth: usize, space: &str) -> String {
 // Proves U11.
 #[test]
 fn any_key_and_value_round_trip_through_a_dump_line() {
-    seeded(3000, |_, rng| {
+    seeded(0x97bd_c4c3_2191, 3000, |_, rng| {
         let depth = rng.below(4);
         let space = *rng.pick(&["", "", " ", "\n"]);
         let value = random_json(rng, depth, space) + *rng.pick(&["", "", "\n", " ", "\r\n"]);
@@ -69,7 +69,7 @@ fn any_key_and_value_round_trip_through_a_dump_line() {
 
 #[test]
 fn a_mutated_line_is_refused_or_valid() {
-    seeded(5000, |_, rng| {
+    seeded(0x4614_7117_37a5, 5000, |_, rng| {
         let value = random_json(rng, 2, " ");
         let mut line = format!(r#"{{"path":"b/0x00ff","json":{value}}}"#).into_bytes();
         for _ in 0..rng.below(3) {

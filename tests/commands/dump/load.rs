@@ -47,7 +47,7 @@ fn line_endings_and_blank_lines_do_not_affect_a_load() {
 fn the_order_of_the_lines_does_not_matter() {
     let case = Case::rich();
     let dump = case.sh_ok("boltfs sequence db c 9; boltfs dump db").text();
-    seeded(12, |seed, rng| {
+    seeded(0xe857_c581_c6fd, 12, |seed, rng| {
         let mut lines: Vec<_> = dump.lines().collect();
         for _ in 0..rng.range(1, 6) {
             let a = rng.below(lines.len());

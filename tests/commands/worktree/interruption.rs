@@ -100,7 +100,7 @@ fn an_edit_reverted_after_an_interrupted_apply_is_committed() {
 fn random_round_trips_lose_nothing() {
     let mut total_killed = 0;
     let mut total_refused = 0;
-    seeded(8, |_, rng| {
+    seeded(0xe5c7_0487_4847, 8, |_, rng| {
         let [killed, refused] = round_trip(rng, 3);
         total_killed += killed;
         total_refused += refused;

@@ -215,7 +215,7 @@ fn each_format_yields_the_same_bytes_and_leaves_no_file() {
 fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
     let case = case_with_backups();
     let database = fs::read(case.db()).unwrap();
-    seeded(8, |_, rng| {
+    seeded(0xc23f_9825_1651, 8, |_, rng| {
         for name in ["db.gz", "db.zst", "db.tar.gz", "rke1.zip", "stored.zip"] {
             let mut bytes = fs::read(case.join(name)).unwrap();
             // The checksums and directories are at the end.

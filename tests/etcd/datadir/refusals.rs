@@ -33,7 +33,7 @@ fn count_keys(node: &Value) -> u64 {
 // Proves K35, K214.
 #[test]
 fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
-    seeded(1, |_, rng| {
+    seeded(0x39da_ea11_a46a, 1, |_, rng| {
         let mut count = 0;
         // Some keys are in a raft snapshot, and some only in the WAL.
         let dirs = DataDirs::stopped_after(&["--enable-v2", "--snapshot-count=70"], |etcd| {

@@ -253,7 +253,7 @@ fn random_node(rng: &mut Rng, depth: usize) -> Node {
 #[test]
 fn any_value_round_trips_through_cbor_and_damage_never_panics() {
     let gadgets: Vec<Vec<u8>> = gadgets().into_values().collect();
-    seeded(500, |_, rng| {
+    seeded(0x4611_fca8_e309, 500, |_, rng| {
         let node = random_node(rng, 0);
         let stored = cbor::write(&node).unwrap();
         let back = cbor::read(&stored).unwrap();

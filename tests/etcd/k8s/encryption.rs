@@ -285,7 +285,7 @@ fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
 fn decryption_never_panics_and_detects_changes_to_authenticated_ciphertext() {
     let keys = read_key_file("providers.keys.yaml");
     let stored = recorded_values("damaged");
-    seeded(5000, |_, rng| {
+    seeded(0x3b6b_7ac6_4d2e, 5000, |_, rng| {
         let value = &stored[rng.below(stored.len())];
         let mut bytes = value.stored.clone();
         for _ in 0..rng.range(1, 3) {

@@ -47,7 +47,7 @@ const VALUES: [&str; 6] = ["", "web", "in", "7", "10", "a-b_c.d"];
 
 #[test]
 fn a_label_selector_matches_if_all_of_its_requirements_do() {
-    seeded(3000, |_, rng| {
+    seeded(0x305c_e065_dce9, 3000, |_, rng| {
         let mut labels = Map::new();
         for key in KEYS {
             if !rng.one_in(3) {
@@ -76,7 +76,7 @@ fn a_label_selector_matches_if_all_of_its_requirements_do() {
 #[test]
 fn a_field_selector_matches_if_all_of_its_terms_do() {
     const TEXTS: [&str; 7] = ["", "a", "a,b", "a=b", "a\\", "!ü", "true"];
-    seeded(3000, |_, rng| {
+    seeded(0x21b0_8f24_f106, 3000, |_, rng| {
         let name = *rng.pick(&TEXTS);
         let host = *rng.pick(&TEXTS);
         let is_set = rng.one_in(2);
@@ -157,7 +157,7 @@ fn wrap(rng: &mut Rng, inner: Value) -> (Value, String) {
 
 #[test]
 fn a_json_path_finds_the_value_that_it_was_built_for() {
-    seeded(2000, |_, rng| {
+    seeded(0x6dab_8b01_a504, 2000, |_, rng| {
         let mut value = json!("found");
         let mut path = String::new();
         for _ in 0..rng.range(1, 5) {
@@ -180,7 +180,7 @@ fn no_text_makes_a_parser_panic() {
     let pieces = "a|ü| |\u{a0}|,|=|!|<|(|)|in|\\|.|[|]|[?(|)]|@|'|\"|*|:|-|1|-9223372036854775808";
     let pieces: Vec<&str> = pieces.split('|').collect();
     let object = to_node(&json!({"metadata": {"labels": {"a": "1"}}, "a": [{"a": [1]}, 2]}));
-    seeded(20_000, |_, rng| {
+    seeded(0x1e1e_e21e_9217, 20_000, |_, rng| {
         let text: String = (0..rng.below(10)).map(|_| *rng.pick(&pieces)).collect();
         let _ = LabelSelector::parse(&text).map(|selector| selector.matches(&object));
         let _ = FieldSelector::parse(&text, "a/v1", "A").map(|selector| selector.matches(&object));

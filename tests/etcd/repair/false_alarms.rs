@@ -67,7 +67,7 @@ fn end_under_load(etcd: Etcd, rng: &mut Rng, end: fn(Etcd)) {
 // Proves K41.
 #[test]
 fn an_etcd_that_is_killed_or_stopped_under_load_is_healthy() {
-    seeded(3, |_, rng| {
+    seeded(0xb099_8460_fd04, 3, |_, rng| {
         let dirs = DataDirs::new();
         for _ in 0..6 {
             let snapshots = *rng.pick(&["--snapshot-count=30", "--snapshot-count=100000"]);
@@ -82,7 +82,7 @@ fn an_etcd_that_is_killed_or_stopped_under_load_is_healthy() {
 
 #[test]
 fn a_database_that_lags_behind_the_wal_is_healthy() {
-    seeded(1, |_, rng| {
+    seeded(0xad5a_f967_14ac, 1, |_, rng| {
         let dirs = DataDirs::new();
         let source = Load::new(rng).with_whole_wal(&dirs);
         // Without raft snapshots, etcd replays the WAL from its start.

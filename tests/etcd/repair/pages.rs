@@ -9,7 +9,7 @@ use boltfs::etcd::rebuild::{JoinOptions, Rebuilder};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
 use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN};
-use crate::common::rng::seeded;
+use crate::common::rng::{runs_all_cases, seeded};
 use crate::support::data_dirs::DataDirs;
 
 /// Returns the database and the WAL of an etcd whose last put is `last`, to the key `/last`.
@@ -36,7 +36,7 @@ fn write_database_and_wal(last: &str) -> (Vec<u8>, Vec<u8>) {
 fn arbitrary_damage_never_makes_a_rebuild_panic() {
     let (database, wal) = write_database_and_wal("value");
     let mut with_keys = 0;
-    seeded(600, |_, rng| {
+    seeded(0x8347_4c8d_c48a, 600, |_, rng| {
         let mut database = database.clone();
         let mut bytes = wal.clone();
         for _ in 0..rng.range(1, 12) {
@@ -73,7 +73,9 @@ fn arbitrary_damage_never_makes_a_rebuild_panic() {
         );
         with_keys += usize::from(!content.records.is_empty());
     });
-    assert!(with_keys > 300, "{with_keys}");
+    if runs_all_cases() {
+        assert!(with_keys > 300, "{with_keys}");
+    }
 }
 
 #[test]

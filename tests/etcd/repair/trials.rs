@@ -10,7 +10,7 @@ use super::damage::{LostPage, MemberFiles, PAGE, contains, flip, overwrite, remo
 use super::load::{Load, Source};
 use super::{assert_exact, assert_healthy, boltfs, exits_unchanged, quoted, wrong_values};
 use crate::common::Rng;
-use crate::common::rng::seeded_from;
+use crate::common::rng::seeded;
 use crate::support::data_dirs::{DataDirs, WalSpan};
 
 /// A copy of a [`Source`], in the directory `d`.
@@ -262,7 +262,7 @@ fn try_kinds(dirs: &DataDirs, source: &Source, wal: WalSpan) {
 // Proves K40, K42, K43.
 #[test]
 fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
-    seeded_from(0x9ff8_e70a_4f8c, 1, |_, rng| {
+    seeded(0x9ff8_e70a_4f8c, 1, |_, rng| {
         let dirs = DataDirs::new();
         try_kinds(&dirs, &Load::new(rng).with_whole_wal(&dirs), WalSpan::Whole);
     });
@@ -271,7 +271,7 @@ fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
 // Proves K40, K42, K43, K238.
 #[test]
 fn each_kind_of_damage_is_found_and_repaired_with_a_recent_wal() {
-    seeded_from(0x6e98_6fe6_6ebe, 1, |_, rng| {
+    seeded(0x6e98_6fe6_6ebe, 1, |_, rng| {
         let dirs = DataDirs::new();
         try_kinds(
             &dirs,
@@ -308,7 +308,7 @@ struct Counts {
 #[test]
 fn after_power_failures_no_loss_is_silent_and_most_repairs_keep_all_values() {
     const CUTS: usize = 40;
-    seeded_from(0x0311_1c64_e89a, 1, |seed, rng| {
+    seeded(0x0311_1c64_e89a, 1, |seed, rng| {
         let dirs = DataDirs::new();
         let source = Source::saved_with_recent_wal(&dirs, rng.next());
         assert_healthy(&dirs.case, source.name);

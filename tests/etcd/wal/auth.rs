@@ -93,7 +93,7 @@ fn assert_same_state(found: &Path, expected: &Path) {
 // Proves K30, K211.
 #[test]
 fn replay_enforces_the_permissions_of_changing_roles() {
-    seeded(2, |_, rng| {
+    seeded(0x5576_d729_f76f, 2, |_, rng| {
         let dir = TempDir::new("etcd-wal-auth");
         let etcd = Etcd::start_new_with(&dir.join("data"), "one", FAST);
         let backup = save_backup(&dir, &etcd, "backup.db", &[]);

@@ -101,7 +101,7 @@ fn a_backup_from_before_the_first_write_of_a_generation_is_continued() {
 // Proves K31.
 #[test]
 fn every_backup_is_continued_by_its_own_wal() {
-    seeded(2, |_, rng| {
+    seeded(0x7eea_070c_6069, 2, |_, rng| {
         let dir = TempDir::new("etcd-wal-backups");
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let mut clients = Random::new(Gateway::new(&etcd), rng);

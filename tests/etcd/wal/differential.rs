@@ -13,7 +13,7 @@ use boltfs::etcd::wal::replay::ReplayLimit;
 use self::member::{Member, PAGE, State, read_wal, write_content};
 use super::history::clients::Words;
 use crate::common::Rng;
-use crate::common::rng::seeded;
+use crate::common::rng::{runs_all_cases, seeded};
 
 fn random_words(rng: &mut Rng) -> Words {
     let mut words = Words::new();
@@ -36,7 +36,7 @@ fn with_zeroed_pages(member: &Member, rng: &mut Rng) -> Map {
 fn an_exact_rebuild_equals_the_replay() {
     let mut damaged = 0;
     let mut exact = 0;
-    seeded(150, |_, rng| {
+    seeded(0xc587_bca1_b2c2, 150, |_, rng| {
         let words = random_words(rng);
         let member = Member::random(&words, rng);
         for _ in 0..8 {
@@ -62,12 +62,14 @@ fn an_exact_rebuild_equals_the_replay() {
         }
     });
     println!("{exact} of {damaged} damaged databases are rebuilt exactly");
-    assert!(exact * 100 >= damaged * 30, "{exact} of {damaged}");
+    if runs_all_cases() {
+        assert!(exact * 100 >= damaged * 30, "{exact} of {damaged}");
+    }
 }
 
 #[test]
 fn entries_before_a_leader_snapshot_do_not_prove_an_empty_start() {
-    seeded(20, |_, rng| {
+    seeded(0xbabf_93e1_51da, 20, |_, rng| {
         let member = Member::random(&random_words(rng), rng);
         let segment = member.wal_with_leader_snapshot(member.last_entry() / 2);
         let wal = read_wal(&segment);
@@ -83,7 +85,7 @@ fn entries_before_a_leader_snapshot_do_not_prove_an_empty_start() {
 fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
     let mut changed = 0;
     let mut found = 0;
-    seeded(100, |_, rng| {
+    seeded(0x0e6f_1c55_30a0, 100, |_, rng| {
         let words = random_words(rng);
         let member = Member::random(&words, rng);
         for _ in 0..8 {
@@ -115,14 +117,16 @@ fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
         }
     });
     println!("{found} of {changed} changed values are found with a WAL that lacks its start");
-    assert!(found * 100 >= changed * 80, "{found} of {changed}");
+    if runs_all_cases() {
+        assert!(found * 100 >= changed * 80, "{found} of {changed}");
+    }
 }
 
 #[test]
 fn a_state_without_doubtful_keys_is_one_that_the_member_had() {
     let mut cuts = 0;
     let mut with_base = 0;
-    seeded(150, |_, rng| {
+    seeded(0x2f90_70d9_e8a1, 150, |_, rng| {
         let words = random_words(rng);
         let member = Member::random(&words, rng);
         let database_at = |entry, revision| member.database_at(ReplayLimit { entry, revision });
@@ -154,5 +158,7 @@ fn a_state_without_doubtful_keys_is_one_that_the_member_had() {
         }
     });
     println!("{cuts} states stop before a hole, and {with_base} start from a snapshot");
-    assert!(cuts >= 30 && with_base >= 30, "{cuts}, {with_base}");
+    if runs_all_cases() {
+        assert!(cuts >= 30 && with_base >= 30, "{cuts}, {with_base}");
+    }
 }

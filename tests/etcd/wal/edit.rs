@@ -41,7 +41,7 @@ fn backups(data: &Path) -> Vec<PathBuf> {
 // Proves K19, K215.
 #[test]
 fn etcd_serves_the_edits_of_a_mounted_data_directory() {
-    seeded(1, |_, rng| {
+    seeded(0x1849_a4c8_ae57, 1, |_, rng| {
         let dir = TempDir::new("etcd-wal-edited");
         let (data, peer, mut keys) = killed_etcd(&dir, rng);
         let mount = Mount::new(&data, &[]);
@@ -121,7 +121,7 @@ fn commands_without_a_mount_accept_a_data_directory() {
 // Proves K215.
 #[test]
 fn a_kill_leaves_the_old_directory_or_the_new_one() {
-    seeded(1, |_, rng| {
+    seeded(0x343b_69b2_4ac0, 1, |_, rng| {
         let dir = TempDir::new("etcd-wal-kill");
         let (data, peer, keys) = killed_etcd(&dir, rng);
         let mut old_count = 0;

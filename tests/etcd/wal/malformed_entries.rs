@@ -87,7 +87,7 @@ fn arbitrary_entries_are_applied_refused_or_reported() {
     let cluster = Cluster::read(&base);
     let applied = cluster.consistent_index.unwrap();
     let mut completed = 0;
-    seeded(3000, |_, rng| {
+    seeded(0x167d_24de_fd09, 3000, |_, rng| {
         let mut writer = WalWriter::after(0);
         let metadata = encode::numbers(&[cluster.members[0].id]);
         writer.record(RecordType::Metadata, &metadata);

@@ -11,7 +11,7 @@ use crate::support::traffic::{Random, Writers};
 // Proves K18.
 #[test]
 fn replay_of_random_requests_matches_etcd() {
-    seeded(2, |_, rng| {
+    seeded(0xaeeb_0296_16d7, 2, |_, rng| {
         let dir = TempDir::new("etcd-wal-requests");
         let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARE_COMMITS);
         Random::new(Gateway::new(&etcd), rng)
@@ -24,7 +24,7 @@ fn replay_of_random_requests_matches_etcd() {
 // Proves K18, K273.
 #[test]
 fn no_confirmed_write_is_missing_after_a_kill() {
-    seeded(1, |seed, _| {
+    seeded(0x52b3_1bef_591c, 1, |seed, _| {
         let dir = TempDir::new("etcd-wal-load");
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         let gateway = Gateway::new(&etcd);

@@ -6,7 +6,7 @@ use rustix::io::Errno;
 use super::{Allowed, Bbolt, Case, Counters, PowerCuts, verify_content};
 use crate::common::commits::findings;
 use crate::common::disk::{Fail, MemDisk};
-use crate::common::rng::seeded_from;
+use crate::common::rng::{runs_all_cases, seeded};
 use crate::common::{Oracle, TempDir};
 
 // Proves R24.
@@ -18,7 +18,7 @@ fn a_compaction_in_place_has_all_content_at_any_moment() {
         directory: directory.path(),
     };
     let mut counters = Counters::default();
-    seeded_from(0xa9cd_bbaa_b7de, 150, |_, rng| {
+    seeded(0xa9cd_bbaa_b7de, 150, |_, rng| {
         let case = Case::random(rng);
         let base = case.disk.snapshot();
         let before = case.disk.bytes();
@@ -58,8 +58,7 @@ fn a_compaction_in_place_has_all_content_at_any_moment() {
         }
     });
     println!("{counters:?}");
-    assert!(
-        counters.states > 2000 || counters.failures < 100,
-        "{counters:?}"
-    );
+    if runs_all_cases() {
+        assert!(counters.states > 2000, "{counters:?}");
+    }
 }

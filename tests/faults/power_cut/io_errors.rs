@@ -34,7 +34,7 @@ fn failing_writes_and_syncs_leave_the_old_content() {
         oracle: Oracle::shared(),
         directory: directory.path(),
     };
-    seeded_from(0x640a_48e6_ce68, 60, |_, rng| {
+    seeded(0x640a_48e6_ce68, 60, |_, rng| {
         let case = Case::random(rng);
         let before = case.disk.bytes();
         let free_pages = case.free_pages();

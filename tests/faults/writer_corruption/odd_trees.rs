@@ -10,7 +10,7 @@ use crate::common::build::{Build, paged, plain};
 use crate::common::commits::findings;
 use crate::common::disk::MemDisk;
 use crate::common::read::read;
-use crate::common::rng::{Rng, seeded_from};
+use crate::common::rng::{Rng, seeded};
 use crate::common::staged::{Item, Staged};
 use crate::common::{Fixture, Options, Oracle, TempDir};
 
@@ -115,7 +115,7 @@ fn build_odd_tree(
 
 #[test]
 fn random_odd_trees_are_normalized() {
-    seeded_from(0x6464_f9c6_d03e, 300, |_, rng| {
+    seeded(0x6464_f9c6_d03e, 300, |_, rng| {
         let mut build = Build::new(*rng.pick(&[512, 1024]));
         let keys: Vec<_> = (0..rng.range(1, 300))
             .map(|n| format!("{n:04}{}", "k".repeat(rng.below(30))).into_bytes())

@@ -225,7 +225,7 @@ fn field_name(number: u64, format: Format) -> String {
 // Proves V19, V32, V33.
 #[test]
 fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
-    seeded(1000, |_, rng| {
+    seeded(0x174a_d45e_cb28, 1000, |_, rng| {
         let format = *rng.pick(&[Format::Protobuf, Format::OldMessagePack]);
         let mut model = random_map(rng, 0);
         for _ in 0..3 {
@@ -249,7 +249,7 @@ fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
 #[test]
 fn random_bytes_are_almost_never_taken_for_a_structure() {
     let mut count = 0;
-    seeded(200, |_, rng| {
+    seeded(0xb698_096a_569a, 200, |_, rng| {
         for _ in 0..100 {
             let len = rng.range(8, 64);
             count += usize::from(shown(&rng.bytes(len)).is_some());

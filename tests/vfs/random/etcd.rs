@@ -9,7 +9,7 @@ use boltfs::vfs::{Error, RenameMode, SetXattr};
 
 use super::model::View;
 use crate::common::fs::{Fs, bucket, tree, value};
-use crate::common::rng::{Rng, seeded_from};
+use crate::common::rng::{Rng, runs_all_cases, seeded};
 use crate::common::tree::{Node, Tree};
 use crate::partial_recovery::merge_into;
 
@@ -249,7 +249,7 @@ fn a_key_stays_if_its_copy_is_not_recovered() {
 #[test]
 fn a_recovered_mount_matches_the_live_one() {
     let mut removed_objects = 0;
-    seeded_from(0x52a7_e919_722d, 40, |_, rng| {
+    seeded(0x52a7_e919_722d, 40, |_, rng| {
         let mut fs = Fs::new(&random_database(rng));
         fs.keep_journal();
         for _ in 0..rng.range(1, 100) {
@@ -272,11 +272,9 @@ fn a_recovered_mount_matches_the_live_one() {
         kill_and_compare(&fs);
         fs.recover().commit();
     });
-    let is_one_case = std::env::var_os("BOLTFS_SEED").is_some();
-    assert!(
-        removed_objects > 0 || is_one_case,
-        "no commit removed an object"
-    );
+    if runs_all_cases() {
+        assert!(removed_objects > 0, "no commit removed an object");
+    }
 }
 
 /// The first key after a missing prefix can have the same segment at the same offset.

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use boltfs::k8s::encryption::{EncryptionKeys, KeyFileError};
 
 use super::{read_fixture, read_key_file};
-use crate::common::rng::seeded;
+use crate::common::rng::{runs_all_cases, seeded};
 use crate::support::assert_contains;
 
 // Secrets of the fixtures `providers.keys.yaml` and `talos.keys.yaml`, which hold them in base64.
@@ -193,7 +193,7 @@ fn a_damaged_key_file_never_causes_a_panic() {
     const YAML_SYNTAX: &[u8] = b":-{}[]\"' \n#&*!|>%@";
     let files = ["providers.keys.yaml", "k3s.keys.json", "kms.keys.yaml"].map(read_fixture);
     let mut accepted = 0;
-    seeded(1000, |_, rng| {
+    seeded(0x4cde_e790_b900, 1000, |_, rng| {
         let mut file = files[rng.below(files.len())].clone();
         for _ in 0..rng.range(1, 4) {
             let at = rng.below(file.len());
@@ -208,5 +208,7 @@ fn a_damaged_key_file_never_causes_a_panic() {
         }
         accepted += usize::from(EncryptionKeys::read(&file).is_ok());
     });
-    assert!(accepted > 10, "{accepted}");
+    if runs_all_cases() {
+        assert!(accepted > 10, "{accepted}");
+    }
 }

@@ -10,7 +10,7 @@ use boltfs::etcd::wal::request::{KeyRange, Operation};
 use super::clients::{Clients, Words};
 use super::model::{Model, single_key, state_at};
 use crate::common::Rng;
-use crate::common::rng::seeded;
+use crate::common::rng::{runs_all_cases, seeded};
 use crate::support::data_dirs::WalSpan::{self, Recent, Whole};
 
 /// Counts compacted revisions in the WAL, and those of them that were rebuilt as certain.
@@ -24,7 +24,9 @@ impl Share {
     #[track_caller]
     fn assert_percent_at_least(&self, least: usize) {
         println!("{} of {} revisions are certain", self.certain, self.all);
-        assert!(self.certain * 100 >= self.all * least, "{self:?}");
+        if runs_all_cases() {
+            assert!(self.certain * 100 >= self.all * least, "{self:?}");
+        }
     }
 }
 
@@ -127,10 +129,16 @@ fn is_consistent(rebuilt: &KeyValue<'_>, real: &KeyValue<'_>) -> bool {
 }
 
 /// Runs `act` `length` times for each seed, and checks a few WAL starts and compactions.
-fn run_cases(cases: usize, length: usize, wal: WalSpan, act: fn(&mut Clients<'_, '_>)) -> Share {
+fn run_cases(
+    first_seed: u64,
+    cases: usize,
+    length: usize,
+    wal: WalSpan,
+    act: fn(&mut Clients<'_, '_>),
+) -> Share {
     let words = Words::new();
     let mut share = Share::default();
-    seeded(cases, |_, rng| {
+    seeded(first_seed, cases, |_, rng| {
         let model = Model::new();
         let words = &words;
         let mut clients = Clients { model, rng, words };
@@ -162,26 +170,38 @@ fn send_any_request(clients: &mut Clients<'_, '_>) {
 // Proves K110, K115.
 #[test]
 fn kubernetes_history_is_mostly_certain() {
-    run_cases(30, 600, Recent, |clients| clients.act_as_apiserver()).assert_percent_at_least(85);
+    run_cases(0x115c_3ed5_2b74, 30, 600, Recent, |clients| {
+        clients.act_as_apiserver()
+    })
+    .assert_percent_at_least(85);
 }
 
 #[test]
 fn a_whole_wal_makes_most_revisions_certain() {
-    run_cases(10, 400, Whole, |clients| clients.act_as_apiserver()).assert_percent_at_least(100);
-    run_cases(100, 100, Whole, |clients| clients.send_random()).assert_percent_at_least(80);
+    run_cases(0xfa39_887b_f449, 10, 400, Whole, |clients| {
+        clients.act_as_apiserver()
+    })
+    .assert_percent_at_least(100);
+    run_cases(0xfa39_887b_f449, 100, 100, Whole, |clients| {
+        clients.send_random()
+    })
+    .assert_percent_at_least(80);
 }
 
 // Proves K110, K115.
 #[test]
 fn random_requests_are_never_certain_and_wrong() {
-    run_cases(800, 40, Recent, |clients| clients.send_random()).assert_percent_at_least(55);
+    run_cases(0xf1a6_001c_31f8, 800, 40, Recent, |clients| {
+        clients.send_random()
+    })
+    .assert_percent_at_least(55);
 }
 
 // Proves K110.
 #[test]
 fn alarms_and_denied_requests_are_never_certain_and_wrong() {
-    run_cases(60, 300, Recent, send_any_request).assert_percent_at_least(50);
-    run_cases(40, 300, Whole, send_any_request).assert_percent_at_least(55);
+    run_cases(0x4188_fdce_db6f, 60, 300, Recent, send_any_request).assert_percent_at_least(50);
+    run_cases(0x4188_fdce_db6f, 40, 300, Whole, send_any_request).assert_percent_at_least(55);
 }
 
 // Proves K110.
@@ -190,7 +210,7 @@ fn a_deleted_namespace_is_rebuilt_from_a_wal_that_begins_later() {
     let words = Words::new();
     let mut restored = 0;
     let mut objects = 0;
-    seeded(40, |_, rng| {
+    seeded(0x15a8_1fc8_aee2, 40, |_, rng| {
         let model = Model::new();
         let words = &words;
         let mut clients = Clients { model, rng, words };
@@ -218,13 +238,15 @@ fn a_deleted_namespace_is_rebuilt_from_a_wal_that_begins_later() {
         }
     });
     println!("{restored} of {objects} objects are certain");
-    assert!(restored * 100 >= objects * 97, "{restored} of {objects}");
+    if runs_all_cases() {
+        assert!(restored * 100 >= objects * 97, "{restored} of {objects}");
+    }
 }
 
 #[test]
 fn a_wal_of_another_database_is_only_guessed() {
     let words = Words::new();
-    seeded(20, |_, rng| {
+    seeded(0x5d23_5951_e6bb, 20, |_, rng| {
         let [wal, other] = [(); 2].map(|()| {
             let model = Model::new();
             let words = &words;
