@@ -9,6 +9,7 @@ pub mod damage;
 pub mod database;
 pub mod directory;
 pub mod discover;
+pub mod doubt;
 pub mod file_type;
 pub mod last_write;
 pub mod lost_writes;

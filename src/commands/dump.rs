@@ -12,7 +12,8 @@ use super::source_args::SnapshotArgs;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
 use crate::open::{self, Access, WalMode};
-use crate::ops::dump::{DumpDoubt, DumpError, damage_failure, dump, examine};
+use crate::ops::dump::{DumpError, damage_failure, dump, examine};
+use crate::store::doubt::Doubt;
 use crate::store::recovery::warn_of_edits;
 
 /// Size of the output buffer in bytes: the capacity of a pipe.
@@ -53,26 +54,21 @@ impl DumpArgs {
             .snapshot
             .open(&path, Access::Copy, WalMode::Replay, &options)?;
         warn_of_edits(&path);
-        let doubt = examine(&self.database, &opened)?;
+        examine(&self.database, &opened)?;
         let mut out = BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock());
         match dump(&opened.snapshot, &mut out) {
             Ok(()) => {}
             Err(DumpError::Write(e)) => printed(Err(e))?,
             Err(DumpError::Read(e)) => return Err(damage_failure(&self.database, &e.to_string())),
         }
-        match doubt {
+        match opened.doubt() {
             Some(doubt) => Err(self.doubt_failure(doubt)),
             None => Ok(SUCCESS),
         }
     }
 
-    fn doubt_failure(&self, doubt: DumpDoubt) -> Failure {
-        let why = match doubt {
-            DumpDoubt::DataDirectory => "the data directory is damaged",
-            DumpDoubt::LostCommit => "the meta page of the last commit is damaged",
-            DumpDoubt::LostWrite => "the freelist does not match the B+tree",
-            DumpDoubt::SnapshotHash => "the SHA-256 of the etcd snapshot is wrong",
-        };
+    fn doubt_failure(&self, doubt: Doubt) -> Failure {
+        let why = doubt.cause();
         Failure::new(
             format!("the dump was written, but may lack writes: {why}"),
             format!("Details: boltfs check {}", self.database.maybe_quote()),

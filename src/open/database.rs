@@ -9,11 +9,13 @@ use super::untested::{refuse_untested, warn_if_untested};
 use crate::datadir::plan::StateSource;
 use crate::datadir::running;
 use crate::host::failure::Result;
+use crate::host::terminal::progress::Progress;
 use crate::store::commit::lost_commit;
 use crate::store::database;
+use crate::store::doubt::{self, Doubts};
 
 /// Opens and locks the database at `path`, as [`find`](super::find) returns it, and diagnoses its
-/// data directory.
+/// data directory. Reports the [doubts](doubt) that are quick to find.
 ///
 /// # Errors
 /// The database cannot be opened, locked or read; a WAL that is needed cannot be replayed; the
@@ -22,6 +24,10 @@ use crate::store::database;
 pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
     let mut opened = open_state(path, access, wal, options)?;
     warn_if_untested(&opened.snapshot);
+    // Every other command goes on to check the database, whatever its size.
+    if access.only_shows() && doubt::is_small(&opened.snapshot) {
+        opened.check(&Progress::default());
+    }
     if access.writes() && !options.force {
         refuse_untested(path, &opened.snapshot)?;
     } else if access == Access::EditCopy && !options.force {
@@ -49,16 +55,17 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
             .map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?,
     };
     let snapshot = database::read(&file, options.state)?;
+    let doubts = Doubts::about(path);
+    doubts.add_from_metas(&snapshot);
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
     if access == Access::Rewrite && !options.overwrite_lost_commit {
         lost_commit::refuse_overwriting(path, &snapshot)?;
-    } else if matches!(access, Access::Copy | Access::EditCopy) {
-        lost_commit::warn_of_copy(path, &snapshot);
     }
     let source = plan.as_ref().map(|plan| &plan.source);
     let opened = Opened {
         lacks_recovered_keys: source.is_some_and(|source| *source != StateSource::Database),
         plan,
+        doubts,
         ..Opened::alone(file, snapshot)
     };
     opened.with_wal(parsed_wal, access, wal, options)

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
+use crate::bolt::check::Report;
 use crate::bolt::{DbFile, Snapshot};
 use crate::datadir::history::WalHistory;
 use crate::datadir::plan::{Plan, StateSource};
@@ -17,10 +18,12 @@ use crate::etcd::meta::Cluster;
 use crate::etcd::wal::replay::Replayed;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
+use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
 use crate::store::advice::unusable;
 use crate::store::copy::StandIn;
 use crate::store::database::{self, OpenDatabase, OpenMode};
+use crate::store::doubt::{Doubt, Doubts};
 use crate::view::plural;
 
 use super::data_dir::{
@@ -47,6 +50,8 @@ pub struct Opened {
     pub plan: Option<Plan>,
     /// The state was read from the damaged files, although a repair would use another source.
     pub lacks_recovered_keys: bool,
+    /// The doubts about the database file.
+    pub doubts: Doubts,
     /// The reason not to commit to a copy of this state. A dry run only warns of it.
     pub refusal: Option<Failure>,
 }
@@ -77,6 +82,7 @@ impl Opened {
     /// Wraps a database without a data directory.
     pub fn alone(file: DbFile, snapshot: Snapshot) -> Opened {
         Opened {
+            doubts: Doubts::about(file.path()),
             file,
             snapshot,
             original: None,
@@ -91,11 +97,29 @@ impl Opened {
 
     /// Wraps a temporary copy of a database, without its data directory.
     pub(super) fn from_stand_in(stand_in: StandIn) -> Opened {
-        let StandIn { original, copy } = stand_in;
+        let StandIn {
+            original,
+            copy,
+            doubts,
+        } = stand_in;
         Opened {
             original: Some(original),
+            doubts,
             ..Opened::alone(copy.file, copy.snapshot)
         }
+    }
+
+    /// Checks the whole state, and reports the doubts that the check raises.
+    pub fn check(&self, progress: &Progress) -> Report {
+        self.doubts.check(&self.snapshot, progress)
+    }
+
+    /// Returns a reason why the state may not be the one that was last written, if one is known.
+    pub fn doubt(&self) -> Option<Doubt> {
+        if self.is_inexact() {
+            return Some(Doubt::DamagedDirectory);
+        }
+        self.doubts.first()
     }
 
     /// Returns true if the state is that of a damaged data directory, and may lack writes.
@@ -180,6 +204,7 @@ impl Opened {
             OpenMode::Read
         };
         let mut received = database::open(path, mode, options.state, options.wait)?;
+        Doubts::about(path).add_from_metas(&received.snapshot);
         if wal != WalMode::Leave {
             // Commits and their journal belong to the path of the database.
             let duplicate = received.file.file().try_clone().map_err(|e| {

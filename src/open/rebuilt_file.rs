@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::options::Options;
 use crate::bolt::salvage::{Kind, Missing, Options as SalvageOptions, Start, Stray};
 use crate::bolt::writer::{Shape, write_whole};
-use crate::bolt::{CommitError, Disk, Snapshot};
+use crate::bolt::{CommitError, Disk, OpenOptions, Snapshot};
 use crate::datadir::layer::state_of;
 use crate::etcd::buckets::KEY_BUCKET;
 use crate::etcd::directory::DataDir;
@@ -19,6 +19,7 @@ use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy;
 use crate::store::copy::salvaged::{self, SalvageLosses, Salvaged};
 use crate::store::database::{self, OpenMode};
+use crate::store::doubt::Doubts;
 use crate::store::proof::{VerifyingDisk, accept_all};
 use crate::view::{plural, visible};
 
@@ -85,6 +86,11 @@ fn rebuild_records(
     let Some(records) = map.steady(|| rebuild::salvage::salvage(&map, likely, &tick)) else {
         return Ok(None);
     };
+    if let Ok(state) = Snapshot::open(map.clone(), OpenOptions::default()) {
+        let doubts = Doubts::about_salvaged(path);
+        doubts.add_from_metas(&state);
+        doubts.check(&state, progress);
+    }
     let start = map.steady(|| Start::find(&map, SalvageOptions::default()));
     let write = || -> std::result::Result<_, CommitError> {
         let new = copy::start_empty(place)?;

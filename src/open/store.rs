@@ -79,6 +79,7 @@ impl Opened {
                 file: self.file,
                 snapshot: self.snapshot,
             },
+            self.doubts,
             commit_target,
         )?;
         store.keep_original(self.original);
@@ -117,17 +118,17 @@ pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Tran
         }
         if let Some(output) = &request.output {
             refuse_copy_without_wal(request, output, &opened, &options)?;
-            lost_commit::warn_of_copy(path, &opened.snapshot);
         } else if request.dry_run
             && !options.overwrite_lost_commit
             && let Err(failure) = lost_commit::refuse_overwriting(path, &opened.snapshot)
         {
             log::warn!("without --dry-run this is refused: {failure}");
         }
-        Ok(OpenDatabase {
+        let database = OpenDatabase {
             file: opened.file,
             snapshot: opened.snapshot,
-        })
+        };
+        Ok((database, opened.doubts))
     })
 }
 

@@ -91,7 +91,7 @@ impl Compaction {
         }
 
         let progress = Progress::shown(&path);
-        let report = self.check(&path, base, &progress)?;
+        let report = self.check(&path, &opened, &progress)?;
         let job = Job {
             file,
             base,
@@ -130,8 +130,9 @@ impl Compaction {
     }
 
     /// Checks `base`, and refuses it if the result would lack content.
-    fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<Report> {
-        let report = snapshot_hash::check(base, progress);
+    fn check(&self, path: &Path, opened: &open::Opened, progress: &Progress) -> Result<Report> {
+        let base = &opened.snapshot;
+        let report = opened.check(progress);
         if base.map().has_lost_any() {
             return Err(write_failure(path, &Error::lost().into()));
         }

@@ -20,6 +20,7 @@ use os_display::Quotable;
 
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::Progress;
 use crate::open::{self, Access, Opened, WalMode};
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
@@ -59,21 +60,20 @@ impl DatabaseSource {
     /// # Errors
     /// The database cannot be opened, locked or read.
     pub fn open_to_read(&self) -> Result<Store> {
-        self.open_to_copy().map(|(store, _)| store)
+        let (opened, view) = self.lock(Intent::Read)?;
+        read_only_store(opened, view)
     }
 
-    /// Like [`Self::open_to_read`]. Also returns true if the state is that of a damaged data
-    /// directory, and may lack writes.
+    /// Like [`Self::open_to_read`], and checks a database of any size for doubts. Also returns true
+    /// if the state is that of a damaged data directory, and may lack writes.
     ///
     /// # Errors
     /// As [`DatabaseSource::open_to_read`].
     pub fn open_to_copy(&self) -> Result<(Store, bool)> {
         let (opened, view) = self.lock(Intent::Read)?;
+        opened.check(&Progress::shown(opened.file.path()));
         let is_inexact = opened.is_inexact();
-        let store = opened.into_store(view, Destination::DryRun, Path::new(""))?;
-        // Warns if a journal has uncommitted edits, which are not shown.
-        recovery::prepare(&store, None)?;
-        Ok((store, is_inexact))
+        Ok((read_only_store(opened, view)?, is_inexact))
     }
 
     /// Opens the database for edits that go to `destination`.
@@ -161,6 +161,13 @@ impl DatabaseSource {
         };
         Ok((opened, view))
     }
+}
+
+fn read_only_store(opened: Opened, view: ViewOptions) -> Result<Store> {
+    let store = opened.into_store(view, Destination::DryRun, Path::new(""))?;
+    // Warns if a journal has uncommitted edits, which are not shown.
+    recovery::prepare(&store, None)?;
+    Ok(store)
 }
 
 /// A callback that selects the transaction to open; `None` selects the last one.

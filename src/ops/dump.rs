@@ -6,28 +6,13 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use crate::bolt::check::Kind;
 use crate::bolt::{self, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
 use crate::open::Opened;
-use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::store::lost_writes;
 use crate::view::dump::{path, write};
 use crate::view::name::Parent;
-
-/// A reason why a state that is readable in full may not be the one that was last written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DumpDoubt {
-    /// The state was taken from a damaged etcd data directory.
-    DataDirectory,
-    /// The meta page of a newer commit is damaged.
-    LostCommit,
-    /// The freelist does not match the B+tree, so a page of the tree may be stale.
-    LostWrite,
-    /// The SHA-256 at the end of an etcd snapshot is wrong.
-    SnapshotHash,
-}
 
 /// The reason why a dump ended before its last line.
 #[derive(Debug, thiserror::Error)]
@@ -44,8 +29,10 @@ pub enum DumpError {
 ///
 /// # Errors
 /// Content is damaged.
-pub fn examine(path: &Path, opened: &Opened) -> Result<Option<DumpDoubt>> {
-    let examination = lost_writes::examine(&opened.snapshot, &Progress::shown(path));
+pub fn examine(path: &Path, opened: &Opened) -> Result<()> {
+    let progress = Progress::shown(path);
+    let examination =
+        lost_writes::examine_checked(&opened.snapshot, opened.check(&progress), &progress);
     if examination.is_tree_damaged() {
         let first = examination.report.findings.iter().next();
         let first = first.map(|first| format!("{}: {}", first.place, first.text));
@@ -58,19 +45,7 @@ pub fn examine(path: &Path, opened: &Opened) -> Result<Option<DumpDoubt>> {
         let text = &hint.text;
         log::warn!("{place}: {text}. Details: boltfs check {shown}");
     }
-    Ok(if opened.is_inexact() {
-        Some(DumpDoubt::DataDirectory)
-    } else if damaged_newer_meta(&opened.snapshot).is_some() {
-        Some(DumpDoubt::LostCommit)
-    } else if examination.has(Kind::SnapshotHash) {
-        Some(DumpDoubt::SnapshotHash)
-    } else if examination.is_freelist_lost()
-        || (examination.hints.is_empty() && !examination.is_verified())
-    {
-        Some(DumpDoubt::LostWrite)
-    } else {
-        None
-    })
+    Ok(())
 }
 
 /// Returns the failure for a database whose content cannot be read in full.

@@ -118,6 +118,7 @@ impl SnapshotRequest {
             copied,
             how,
             trailer,
+            ..
         } = verified_copy;
         let LiveCopy { new, meta, .. } = copied;
         let progress = Progress::shown(path);

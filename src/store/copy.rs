@@ -28,6 +28,7 @@ use crate::store::commit::destination::NewFileOption;
 use crate::store::commit::errors::{kind_of, space_advice};
 use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::store::database::OpenDatabase;
+use crate::store::doubt::Doubts;
 use crate::view::plural;
 
 /// Returns a function that turns an I/O error into "could not DOING, and nothing was committed".
@@ -50,6 +51,8 @@ pub struct StandIn {
     pub original: DbFile,
     /// The copy, under the path of the database.
     pub copy: OpenDatabase,
+    /// The doubts about the database, which the copy does not show.
+    pub doubts: Doubts,
 }
 
 /// The way in which a new database gets its name.

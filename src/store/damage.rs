@@ -26,22 +26,13 @@ use crate::store::commit::destination::Destination;
 use crate::store::commit::lost_commit::{refuse_overwriting, refuse_overwriting_mounted};
 use crate::store::copy::salvaged::SalvageLosses;
 use crate::store::copy::snapshot_hash;
+use crate::store::doubt;
 use crate::store::lost_writes;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
-/// Largest database that is checked before the mount, in bytes. That takes no noticeable time.
-const MAX_BEFORE_MOUNT: u64 = 16 << 20;
 /// Largest database that is checked in the background, in bytes.
 const MAX_IN_BACKGROUND: u64 = 1 << 30;
-
-fn bytes_to_read(snapshot: &Snapshot) -> u64 {
-    snapshot
-        .meta()
-        .bytes_in_use()
-        .unwrap_or(u64::MAX)
-        .min(snapshot.file_len())
-}
 
 /// Returns true if the next commit first reads the whole database, and that may take a noticeable
 /// time.
@@ -49,7 +40,7 @@ pub fn first_commit_reads_all(store: &Store) -> bool {
     let vfs = store.vfs();
     vfs.committed_txid().is_none()
         && store.staged_count() != Some(0)
-        && bytes_to_read(vfs.snapshot()) > MAX_BEFORE_MOUNT
+        && !doubt::is_small(vfs.snapshot())
 }
 
 impl Store {
@@ -103,7 +94,7 @@ pub fn check_before_mount(store: &Store) {
     {
         log::warn!("a commit will be refused: {refusal}");
     }
-    if bytes_to_read(base) <= MAX_BEFORE_MOUNT {
+    if doubt::is_small(base) {
         store.check();
     }
 }
@@ -225,7 +216,7 @@ impl Drop for BackgroundCheck {
 pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
     let vfs = store.vfs();
     let base = vfs.snapshot();
-    let is_medium = (MAX_BEFORE_MOUNT + 1..=MAX_IN_BACKGROUND).contains(&bytes_to_read(base));
+    let is_medium = !doubt::is_small(base) && doubt::bytes_to_check(base) <= MAX_IN_BACKGROUND;
     if !is_medium || vfs.is_checked() {
         return None;
     }
@@ -254,6 +245,7 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
         let report = lost_writes::add_stale_page_errors(&snapshot, report);
         // If the file was truncated meanwhile, the findings are worthless.
         if !cancelled.load(Ordering::Relaxed) && snapshot.map().cut().is_none() {
+            store.doubts.add_from_check(&snapshot, &report);
             warn(
                 &store.vfs,
                 store.path(),

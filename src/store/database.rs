@@ -16,6 +16,7 @@ use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::programs;
 use crate::store::advice::unusable;
 use crate::store::archive::{self, ArchiveFormat, openshift};
+use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::store::directory::{self, no_permission};
 
 impl Lockable for DbFile {
@@ -195,7 +196,10 @@ pub fn read(file: &DbFile, options: OpenOptions) -> Result<Snapshot> {
     let map = map(file)?;
     let snapshot =
         Snapshot::open(map.clone(), options).map_err(|e| unusable(path, &map, options.meta, &e))?;
-    if let Some(slot) = snapshot.metas().slots.iter().position(|slot| slot.is_err()) {
+    // A damaged newer meta page is a doubt, which the caller reports.
+    if let Some(slot) = snapshot.metas().slots.iter().position(|slot| slot.is_err())
+        && damaged_newer_meta(&snapshot).is_none()
+    {
         log::warn!(
             "meta page {slot} of {shown} is damaged; using transaction {} of the other meta page",
             snapshot.meta().txid

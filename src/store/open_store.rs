@@ -21,9 +21,10 @@ use crate::overlay::{Owner, ViewOptions};
 use crate::store::commit::destination::Destination;
 use crate::store::commit::output_lock::{self, OutputLock};
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
+use crate::store::copy::snapshot_hash::{self, SnapshotHash};
 use crate::store::database::{OpenDatabase, OpenMode};
 use crate::store::directory::verify_writable;
+use crate::store::doubt::Doubts;
 use crate::vfs::{self, Committing, StagedSnapshot, Vfs};
 use crate::view::info::{Mode, MountInfo};
 use crate::view::plural;
@@ -45,6 +46,8 @@ pub struct Store {
     pub(super) written: Mutex<CommitState>,
     /// The findings of the check of the mounted state, once it has run.
     pub(super) base_check: OnceLock<check::Report>,
+    /// The doubts about the database. The check adds to them.
+    pub(super) doubts: Doubts,
     /// Warnings about damage that the staged edits alone do not show.
     pub(super) known_damage: Mutex<Vec<String>>,
     /// Reserves the output file for this mount.
@@ -113,6 +116,7 @@ impl Store {
         destination: Destination,
         point: &Path,
         database: OpenDatabase,
+        doubts: Doubts,
         commit_target: Option<Box<dyn CommitTarget>>,
     ) -> Result<Store> {
         let OpenDatabase { file, snapshot } = database;
@@ -148,6 +152,7 @@ impl Store {
                 unknown: None,
             }),
             base_check: OnceLock::new(),
+            doubts,
             known_damage: Mutex::default(),
             is_load: AtomicBool::default(),
             trailer: OnceLock::new(),
@@ -239,7 +244,7 @@ impl Store {
         }
         // The hash of a huge file is verified by the first commit.
         if check::is_quick(base) && self.trailer() == SnapshotHash::Wrong {
-            log::warn!("{shown}: {WRONG_HASH}; a commit leaves it out");
+            self.doubts.add_wrong_hash();
         }
         Ok(())
     }

@@ -55,12 +55,21 @@ pub fn prove(
     let report = check(now, Default::default(), &mut |position| {
         show_progress(position.done, position.pages);
     });
-    let worst = report.findings.iter().next();
-    if let Some(error) = worst.filter(|found| found.severity() == Severity::Error) {
-        return Err(unproved(format!("{}: {}", error.place, error.text)));
-    }
+    require_sound(&report)?;
     extra_check(now, &report).map_err(unproved)?;
     Ok(report)
+}
+
+/// Fails with the worst error in `report`, the check of a new state.
+///
+/// # Errors
+/// The state is damaged.
+pub fn require_sound(report: &Report) -> Result<(), Error> {
+    let worst = report.findings.iter().next();
+    match worst.filter(|found| found.severity() == Severity::Error) {
+        Some(error) => Err(unproved(format!("{}: {}", error.place, error.text))),
+        None => Ok(()),
+    }
 }
 
 /// The operation that an error of this module names: "cannot rely on the new pages: CAUSE".

@@ -25,6 +25,7 @@ use crate::keyspace::wal::WalOptions;
 use crate::open::{self, Access, Depth, Opened, WalMode, verify_etcd};
 use crate::store::copy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash};
+use crate::store::doubt::Doubts;
 use crate::store::recovery::warn_of_edits;
 use crate::view::{plural, visible};
 
@@ -203,7 +204,7 @@ impl Restore {
                  one as it is: --skip-hash-check",
             ));
         }
-        let report = snapshot_hash::check(base, progress);
+        let report = Doubts::about(path).check(base, progress);
         match report.findings.count(Severity::Error) {
             0 if self.force => Ok(()),
             0 => refuse_unusable_records(path, base),

@@ -89,19 +89,6 @@ fn is_previous_meta(record: &[u8; META_LEN], txid: u64) -> bool {
     checksum_fits(previous_txid) || (claims_previous && !checksum_fits(txid.wrapping_add(1)))
 }
 
-/// Warns if a copy of `base` may lack the last commit of the database at `path`.
-pub fn warn_of_copy(path: &Path, base: &Snapshot) {
-    if let Some(slot) = damaged_newer_meta(base) {
-        let shown = path.maybe_quote();
-        log::warn!(
-            "the last commit may be missing: meta page {slot} of {shown} is damaged, so \
-             transaction {} is used. Keep {shown}, and recover that commit with: boltfs salvage \
-             {shown} OUT",
-            base.meta().txid
-        );
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

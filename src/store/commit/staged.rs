@@ -41,7 +41,6 @@ use crate::store::commit::dry_run::DryRunDisk;
 use crate::store::commit::errors::replaced_failure;
 use crate::store::commit::notes::{self, CommitNotes};
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::copy::snapshot_hash;
 use crate::store::copy::{self, Placement};
 use crate::store::damage;
 use crate::store::lost_writes;
@@ -340,6 +339,8 @@ impl Store {
         let committing = self.vfs.begin_commit();
         let written = self.written.lock();
         self.verify_undisturbed(&written)?;
+        // The copy inherits the doubts.
+        self.check();
         if self.vfs.snapshot().newer().is_none() {
             return copy::unchanged(
                 &self.base,
@@ -386,7 +387,7 @@ impl Store {
     pub fn check(&self) -> &check::Report {
         let base = self.vfs.snapshot();
         let report = self.base_check.get_or_init(|| {
-            lost_writes::add_stale_page_errors(base, snapshot_hash::check(base, &self.progress))
+            lost_writes::add_stale_page_errors(base, self.doubts.check(base, &self.progress))
         });
         damage::warn(&self.vfs, self.path(), report);
         report

@@ -22,6 +22,7 @@ use crate::store::commit::output_lock;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::copy::{self, Placement};
 use crate::store::database::{self, OpenDatabase, OpenMode};
+use crate::store::doubt::Doubts;
 use crate::store::proof::{ExtraCheck, VerifyingDisk};
 use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
 
@@ -75,7 +76,7 @@ impl Transaction {
     /// The database cannot be used, or a requested file cannot be created.
     pub fn open(
         request: &TransactionRequest,
-        open: impl FnOnce(&Path, OpenMode, OpenOptions) -> Result<OpenDatabase>,
+        open: impl FnOnce(&Path, OpenMode, OpenOptions) -> Result<(OpenDatabase, Doubts)>,
     ) -> Result<Transaction> {
         signals::survive_limits();
         let path = database::find(&request.database)?;
@@ -99,10 +100,13 @@ impl Transaction {
             meta: request.meta,
             allow_truncated: true,
         };
-        let OpenDatabase {
-            file,
-            snapshot: base,
-        } = open(&path, mode, options)?;
+        let (
+            OpenDatabase {
+                file,
+                snapshot: base,
+            },
+            doubts,
+        ) = open(&path, mode, options)?;
         if !request.dry_run {
             refuse_if_journal_exists(output.as_deref().unwrap_or(&path))?;
         }
@@ -111,7 +115,7 @@ impl Transaction {
         }
 
         let progress = Progress::shown(&path);
-        let report = snapshot_hash::check(&base, &progress);
+        let report = doubts.check(&base, &progress);
         if base.map().has_lost_any() {
             return Err(commit_failure(
                 &path,

@@ -14,11 +14,11 @@ use crate::host::process::freeze::Frozen;
 use crate::host::process::procfs;
 use crate::host::terminal::progress::Progress;
 use crate::store::advice::unusable;
-use crate::store::commit::lost_commit;
 use crate::store::copy::live::{self, CopyError, LiveCopy};
 use crate::store::copy::snapshot_hash::{self, SnapshotHash};
 use crate::store::copy::{self, StandIn};
 use crate::store::database::{self, OpenDatabase, OpenMode};
+use crate::store::doubt::Doubts;
 
 /// Delay between two checks for the holder of a lock.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
@@ -50,6 +50,8 @@ pub struct VerifiedCopy {
     pub how: String,
     /// The result of [`snapshot_hash::of`] for the database.
     pub trailer: SnapshotHash,
+    /// The doubts about the database.
+    pub doubts: Doubts,
 }
 
 /// Copies the database at `path` to an unnamed file for `place`. Retries for `patience` if commits
@@ -83,14 +85,18 @@ pub fn take(
         .map_err(|e| cannot_use(e.into()))?
         .page_size;
     let progress = Progress::shown(path);
+    let doubts = Doubts::about(path);
     let trailer = if is_idle {
         let base = open_snapshot(&map).map_err(cannot_use)?;
         // With a writer, an invalid meta page may only be in the middle of its write.
-        lost_commit::warn_of_copy(path, &base);
+        doubts.add_from_metas(&base);
         snapshot_hash::of(&base, &progress)
     } else {
         SnapshotHash::None
     };
+    if trailer == SnapshotHash::Wrong {
+        doubts.add_wrong_hash();
+    }
 
     let frozen_holders = match lock {
         Lock::Taken => None,
@@ -106,7 +112,9 @@ pub fn take(
         let what = format!("{} was replaced while it was copied", path.maybe_quote());
         return Err(Failure::new(what, "There is no copy. Try again."));
     }
-    copied.verify().map_err(|e| damaged_failure(path, &e))?;
+    copied
+        .verify(&doubts)
+        .map_err(|e| damaged_failure(path, &e))?;
     let how = if is_idle {
         "nobody was writing to it".to_owned()
     } else {
@@ -117,6 +125,7 @@ pub fn take(
         copied,
         how,
         trailer,
+        doubts,
     })
 }
 
@@ -223,6 +232,7 @@ pub fn open_copy(path: &Path, patience: Duration) -> Result<StandIn> {
             file: copy,
             snapshot,
         },
+        doubts: verified.doubts,
     })
 }
 

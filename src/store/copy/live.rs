@@ -24,7 +24,8 @@ use crate::bolt::{
 use crate::host::file::blocks;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy::{self, NewDatabase};
-use crate::store::proof::{accept_all, prove};
+use crate::store::doubt::Doubts;
+use crate::store::proof::require_sound;
 
 /// Default time limit for retries.
 pub const WAIT_LIMIT: Duration = Duration::from_secs(10);
@@ -237,11 +238,11 @@ fn read_metas(file: &DbFile, page_size: u32) -> io::Result<RawMetas> {
 }
 
 impl LiveCopy {
-    /// Checks the copy for damage before it gets a name.
+    /// Checks the copy for damage before it gets a name, and adds to the `doubts` about its source.
     ///
     /// # Errors
     /// The copy cannot be accessed, or is damaged. In the latter case so is the database.
-    pub fn verify(&self) -> Result<(), Error> {
+    pub fn verify(&self, doubts: &Doubts) -> Result<(), Error> {
         let copy = &self.new.file;
         let open = || {
             let map = copy.map().map_err(|e| Error::io("map the copy", e))?;
@@ -252,6 +253,6 @@ impl LiveCopy {
         let len = copy.size().map_err(|e| Error::io("read the copy", e))?;
         copy.set_len(len.max(MIN_FILE))
             .map_err(|e| Error::io("write the copy", e))?;
-        prove(&open()?, &accept_all, &Progress::default()).map(drop)
+        require_sound(&doubts.check(&open()?, &Progress::default()))
     }
 }

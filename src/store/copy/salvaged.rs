@@ -19,6 +19,7 @@ use crate::programs;
 use crate::store::advice::unusable;
 use crate::store::copy::{NewDatabase, StandIn};
 use crate::store::database::{self, OpenDatabase, OpenMode};
+use crate::store::doubt::Doubts;
 use crate::store::proof::{VerifyingDisk, accept_all};
 use crate::store::{copy, lost_writes};
 
@@ -131,9 +132,11 @@ pub fn salvage(
     let tick = progress.each(Phase::Searching, pages.saturating_mul(4));
     // Only a state that a meta page names can be examined for lost writes.
     let meta_state = start.slot.and_then(|slot| open_slot(&map, slot));
-    let examination = meta_state
-        .as_ref()
-        .map(|state| lost_writes::examine(state, progress));
+    let examination = meta_state.as_ref().map(|state| {
+        let doubts = Doubts::about_salvaged(path);
+        doubts.add_from_metas(state);
+        lost_writes::examine_checked(state, doubts.check(state, progress), progress)
+    });
     let has_lost_root = matches!(start.doubt, Some(Doubt::Older(_) | Doubt::NoRoot));
     let mut job = Job {
         place,
@@ -283,7 +286,16 @@ pub fn open_copy(
     let copy = open().map_err(|e| copy::failed(place, &e))?;
     // Reopened without the lock: the mount does not depend on the original.
     let original = database::open_file(path, OpenMode::Read)?;
-    Ok((StandIn { original, copy }, salvaged.lost))
+    // The salvage has reported its doubts.
+    let doubts = Doubts::about(path);
+    Ok((
+        StandIn {
+            original,
+            copy,
+            doubts,
+        },
+        salvaged.lost,
+    ))
 }
 
 /// Returns the error for a file without a state to salvage.
