@@ -4,8 +4,7 @@ use std::cmp::Ordering;
 
 use super::path::{PathEntry, for_each_child};
 use super::value::{PIECE_LEN, for_each_piece};
-use crate::ops::worktree::sequence_xattr::SEQUENCE;
-use crate::vfs::{self, Attr, Error, Vfs};
+use crate::vfs::{self, Attr, Vfs};
 
 /// A callback that takes the old and the new entry at one path, and returns true to continue.
 pub type OnDifference<'f> =
@@ -13,11 +12,7 @@ pub type OnDifference<'f> =
 
 /// Returns the sequence of a bucket; `None` for an entry that has none.
 pub fn sequence(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<u64>> {
-    match vfs.getxattr(entry.attr.ino, SEQUENCE.as_bytes()) {
-        Ok(digits) => Ok(String::from_utf8_lossy(&digits).parse().ok()),
-        Err(Error::NoAttribute) => Ok(None),
-        Err(e) => Err(e),
-    }
+    vfs.sequence(entry.attr.ino)
 }
 
 /// Calls `each` for every key and bucket that differs below `pair`, a bucket that one of the trees

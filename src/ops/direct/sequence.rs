@@ -6,9 +6,7 @@ use super::path::{PathEntry, for_each_child};
 use super::vfs_failure;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
-use crate::ops::worktree::sequence_xattr::SEQUENCE;
 use crate::store::open_store::Store;
-use crate::vfs::{Error, SetXattr};
 use crate::view::ids;
 
 /// Returns the sequence of `bucket`.
@@ -16,19 +14,16 @@ use crate::view::ids;
 /// # Errors
 /// The entry is a key, the root, or damaged.
 pub fn get(store: &Store, bucket: &PathEntry) -> Result<u64> {
-    let digits = store.vfs().getxattr(bucket.attr.ino, SEQUENCE.as_bytes());
-    let number = digits.and_then(|digits| {
-        String::from_utf8_lossy(&digits)
-            .parse()
-            .map_err(|_| Error::Invalid)
-    });
-    number.map_err(|e| match e {
-        Error::NoAttribute => Failure::new(
-            format!("{} has no sequence", bucket.display_path().maybe_quote()),
-            "Name a bucket other than the root.",
-        ),
-        e => vfs_failure(store, &bucket.display_path(), &e),
-    })
+    let path = bucket.display_path();
+    let sequence = store.vfs().sequence(bucket.attr.ino);
+    sequence
+        .map_err(|e| vfs_failure(store, &path, &e))?
+        .ok_or_else(|| {
+            Failure::new(
+                format!("{} has no sequence", path.maybe_quote()),
+                "Name a bucket other than the root.",
+            )
+        })
 }
 
 /// Stages `number` as the sequence of `bucket`.
@@ -45,15 +40,10 @@ pub fn set(store: &Store, bucket: &PathEntry, number: u64, force: bool) -> Resul
         }
         return Err(reuse);
     }
-    let digits = number.to_string();
-    let vfs = store.vfs();
-    vfs.setxattr(
-        bucket.attr.ino,
-        SEQUENCE.as_bytes(),
-        digits.as_bytes(),
-        SetXattr::Any,
-    )
-    .map_err(|e| vfs_failure(store, &bucket.display_path(), &e))
+    store
+        .vfs()
+        .set_sequence(bucket.attr.ino, number)
+        .map_err(|e| vfs_failure(store, &bucket.display_path(), &e))
 }
 
 /// Refuses a new sequence `number` from which the application would assign an ID a second time.

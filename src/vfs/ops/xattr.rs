@@ -3,7 +3,7 @@
 
 use crate::codec::hex;
 use crate::journal::Op;
-use crate::overlay::{FoundNode, Ino, NodeKind, Staged};
+use crate::overlay::{Ino, NodeKind};
 use crate::vfs::control_dir::nodes;
 use crate::vfs::{Error, Result, Vfs};
 
@@ -13,7 +13,7 @@ use crate::vfs::{Error, Result, Vfs};
 const KEY: &[u8] = b"user.bbolt.key";
 /// A bucket's sequence number in decimal; on every bucket but the root, whose number bbolt never
 /// stores.
-pub(in crate::vfs) const SEQUENCE: &[u8] = b"user.bbolt.sequence";
+const SEQUENCE: &[u8] = b"user.bbolt.sequence";
 
 /// The flags of setxattr(2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,31 +53,45 @@ impl Vfs {
                 .map(|(_, value)| value)
                 .ok_or(Error::NoAttribute);
         }
-        let staged = self.read_staged();
-        let tree = self.merged(&staged);
         match name {
             KEY => {
-                let (_, key) = tree.place(ino).ok_or(Error::Stale)?;
+                let staged = self.read_staged();
+                let (_, key) = self.merged(&staged).place(ino).ok_or(Error::Stale)?;
                 Ok(hex::encode(&key).into_bytes())
             }
             SEQUENCE => {
-                let found = tree.node(ino)?.ok_or(Error::Stale)?;
-                if found.kind != NodeKind::Directory {
-                    return Err(Error::NoAttribute);
-                }
-                Ok(self.sequence(&staged, &found)?.to_string().into_bytes())
+                let sequence = self.read_sequence(ino)?.ok_or(Error::NoAttribute)?;
+                Ok(sequence.to_string().into_bytes())
             }
             _ => Err(Error::NoAttribute),
         }
     }
 
-    fn sequence(&self, staged: &Staged, found: &FoundNode<'_>) -> Result<u64> {
-        let staged_sequence = staged.node(found.ino).and_then(|node| node.sequence);
-        match (staged_sequence, self.base.dir(found.ino)?) {
-            (Some(sequence), _) => Ok(sequence),
-            (None, Some(dir)) => Ok(dir.bucket.sequence()),
-            (None, None) => Ok(0),
+    /// Returns the sequence of the bucket `ino`; `None` for the root, and for anything but a bucket.
+    ///
+    /// # Errors
+    /// [`Error::Stale`], or the bucket is damaged.
+    pub fn sequence(&self, ino: Ino) -> Result<Option<u64>> {
+        let ino = ino.undecoded().unwrap_or(ino);
+        if nodes::is_fixed(ino) || ino.is_root() || ino.is_in_key_tree() {
+            return Ok(None);
         }
+        let ino = self.node_of(&self.read_staged(), ino)?;
+        self.steady(|| self.read_sequence(ino))
+    }
+
+    fn read_sequence(&self, ino: Ino) -> Result<Option<u64>> {
+        let staged = self.read_staged();
+        let found = self.merged(&staged).node(ino)?.ok_or(Error::Stale)?;
+        if found.kind != NodeKind::Directory {
+            return Ok(None);
+        }
+        let staged_sequence = staged.node(found.ino).and_then(|node| node.sequence);
+        Ok(Some(match (staged_sequence, self.base.dir(found.ino)?) {
+            (Some(sequence), _) => sequence,
+            (None, Some(dir)) => dir.bucket.sequence(),
+            (None, None) => 0,
+        }))
     }
 
     /// Returns the names of the extended attributes, each NUL-terminated.
@@ -138,7 +152,7 @@ impl Vfs {
             return Ok(());
         }
 
-        let is_bucket_sequence = name == SEQUENCE && self.getxattr(ino, SEQUENCE).is_ok();
+        let is_bucket_sequence = name == SEQUENCE && matches!(self.sequence(ino), Ok(Some(_)));
         if !is_bucket_sequence {
             return Err(Error::NotSupported);
         }

@@ -12,7 +12,6 @@ use super::skipped::{SkipReason, Skipped, SkippedEdit};
 use crate::journal::{self, DirKey, Op};
 use crate::overlay::three_way::{self, Conflict, MergeChange, MergeFact, MergeOutcome, UserEdit};
 use crate::overlay::{Ino, NodeKind};
-use crate::vfs::ops::xattr::SEQUENCE;
 use crate::vfs::{Error, ReplayedJournal, Result, Vfs};
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
@@ -175,8 +174,8 @@ impl<'a> Staging<'_, 'a> {
             StoredBucket::Unreadable(reason) => return Err(reason.clone()),
             StoredBucket::At(_) | StoredBucket::New => {}
         }
-        let digits = self.vfs.getxattr(self.directory(node)?, SEQUENCE)?;
-        let theirs = String::from_utf8_lossy(&digits).parse().unwrap_or(u64::MAX);
+        let theirs = self.vfs.sequence(self.directory(node)?)?;
+        let theirs = theirs.ok_or(Error::NoAttribute)?;
         let change = MergeChange {
             edit: UserEdit::SetSequence,
             theirs: Some(NodeKind::Directory),
