@@ -55,6 +55,24 @@ impl Naming {
     }
 }
 
+/// Returns the path that a mount has for `keys`, from the root of the database down. Unlike the
+/// path in a message, it is never shortened. No name in it is `..` or empty.
+pub fn full_path(keys: &[Vec<u8>], style: NameStyle) -> Vec<u8> {
+    let names: Vec<Vec<u8>> = match keys {
+        [root, steps @ ..] if programs::is_tree(root) => {
+            vec![
+                root.clone(),
+                step::path(steps.iter().map(Vec::as_slice), style),
+            ]
+        }
+        _ => (0..)
+            .zip(keys)
+            .map(|(depth, key)| style.encode(key, Parent::at_depth(depth)))
+            .collect(),
+    };
+    names.join(&b'/')
+}
+
 /// Formats `keys`, from the root of the database down, as a path for a message. The limits of
 /// [`NameStyle::path`] apply.
 pub fn path(keys: &[impl AsRef<[u8]>], style: NameStyle) -> String {
@@ -77,7 +95,16 @@ pub fn path(keys: &[impl AsRef<[u8]>], style: NameStyle) -> String {
 
 /// Like [`path`], but relative to the mount's root, which with `keys_only` is the key tree.
 pub fn shown_path(keys: &[impl AsRef<[u8]>], view: &ViewOptions) -> String {
-    let path = path(keys, view.names);
+    below_mount_root(path(keys, view.names), keys, view)
+}
+
+/// Like [`full_path`], but relative to the mount's root.
+pub fn path_in_mount(keys: &[Vec<u8>], view: &ViewOptions) -> String {
+    let path = String::from_utf8_lossy(&full_path(keys, view.names)).into_owned();
+    below_mount_root(path, keys, view)
+}
+
+fn below_mount_root(path: String, keys: &[impl AsRef<[u8]>], view: &ViewOptions) -> String {
     match keys.first() {
         Some(root) if view.keys_only && programs::is_tree(root.as_ref()) => {
             let prefix_len = root.as_ref().len() + "/".len();

@@ -118,14 +118,13 @@ impl<'a> Merge<'a> {
         let ours = self.exported.base.vfs();
         let listed = ours.pending(Selection::All, &mut |change| {
             let pending = &change.pending;
+            let path_of = |keys: &[Vec<u8>]| naming::path_in_mount(keys, pending.view);
+            let slash = if pending.bucket { "/" } else { "" };
             changes.push(Change {
                 kind: pending.kind,
                 is_bucket: pending.bucket,
-                path: pending.shown_path(),
-                from: pending
-                    .from
-                    .as_ref()
-                    .map(|keys| naming::path(keys, pending.view.names)),
+                path: path_of(&pending.path) + slash,
+                from: pending.from.as_deref().map(path_of),
             });
         });
         listed.map_err(|e| vfs_failure(self.store, "the changes", &e.into()))?;
@@ -231,10 +230,6 @@ impl<'a> Merge<'a> {
         change: &Change,
         is_bucket_gone: bool,
     ) -> vfs::Result<MergeOutcome> {
-        // The path is so long that it was shortened, and cannot be looked up.
-        if change.path.starts_with('…') {
-            return Ok(MergeOutcome::Conflict(three_way::Conflict::BothChanged));
-        }
         let edit = match change.kind {
             ChangeKind::Deleted => UserEdit::Delete,
             ChangeKind::Moved => UserEdit::MoveBucket,

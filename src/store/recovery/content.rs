@@ -6,7 +6,7 @@ use std::fs::{DirBuilder, OpenOptions};
 use std::io;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use os_display::Quotable;
 
@@ -14,9 +14,10 @@ use crate::host::failure::{Failure, Result};
 use crate::journal::{DirKey, Op, Reader};
 use crate::keyspace::keyring::Keyring;
 use crate::keyspace::step;
+use crate::overlay::naming;
 use crate::programs;
 use crate::store::recovery::operations::OperationPrinter;
-use crate::view::name::{NameStyle, Parent};
+use crate::view::name::NameStyle;
 
 /// The directory for files of which the journal has only the changed bytes. No bucket is shown
 /// under the name `.boltfs`.
@@ -68,7 +69,10 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
         } else {
             to.join(PARTIAL)
         };
-        let path = top.join(path_in_mount(&keys));
+        let path = top.join(OsString::from_vec(naming::full_path(
+            &keys,
+            NameStyle::default(),
+        )));
         let keyring = if is_in_key_tree(&keys) { keyring } else { None };
         write_file(&path, &edits, keyring).map_err(|e| {
             let what = format!("cannot save {}: {e}", path.maybe_quote());
@@ -123,24 +127,6 @@ fn apply_op<'a>(files: &mut Files<'a>, op: Op<'a>, printer: &OperationPrinter) {
 
 fn is_in_key_tree(keys: &[Vec<u8>]) -> bool {
     keys.first().is_some_and(|root| programs::is_tree(root))
-}
-
-/// Returns the relative path that a mount shows for these keys. No name in it is `..` or empty.
-fn path_in_mount(keys: &[Vec<u8>]) -> PathBuf {
-    let style = NameStyle::default();
-    let names: Vec<Vec<u8>> = match keys {
-        [root, steps @ ..] if programs::is_tree(root) => {
-            vec![
-                root.clone(),
-                step::path(steps.iter().map(Vec::as_slice), style),
-            ]
-        }
-        _ => (0..)
-            .zip(keys)
-            .map(|(depth, key)| style.encode(key, Parent::at_depth(depth)))
-            .collect(),
-    };
-    OsString::from_vec(names.join(&b'/')).into()
 }
 
 fn write_file(path: &Path, edits: &Edits<'_>, keyring: Option<&dyn Keyring>) -> io::Result<()> {

@@ -82,3 +82,18 @@ fn a_restored_database_with_the_same_txid_is_detected() {
     let printed = "was changed since the export: changed b/text";
     assert_eq!(output.stderr.matches(printed).count(), 2, "{output}");
 }
+
+/// A message shortens a long path to `…/END`. A bucket with such a name is no conflict.
+// Proves U37.
+#[test]
+fn a_merge_does_not_depend_on_how_messages_show_a_path() {
+    let case = Case::rich();
+    case.sh_ok(
+        "printf old | boltfs put -p db …more/k
+         boltfs export db out
+         printf new >out/…more/k
+         printf theirs | boltfs put db b/text
+         boltfs apply --merge out",
+    );
+    assert_eq!(case.value("…more", "k").as_deref(), Some("new"));
+}
