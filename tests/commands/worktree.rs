@@ -2,11 +2,13 @@
 
 mod concurrent_saves;
 mod directory_replacement;
+mod durability;
 mod foreign_files;
 mod full_disk;
 mod interruption;
 mod merge;
 mod partial_export;
+mod refusals;
 mod sequence;
 mod status;
 

@@ -45,15 +45,33 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> Result<CommitReport> {
     if *store.destination() == Destination::DryRun {
         print_changes(store)?;
     }
-    if policy.needs_confirmation()
-        && prompt::is_possible()
-        && let Some(damage) = store.damage_to_confirm()
-        && !prompt::confirm_damage(&damage)
-    {
-        return Ok(CommitReport::failed(
-            "NOT COMMITTED. Nothing was changed.".to_owned(),
-        ));
+    Ok(declined(store, policy).unwrap_or_else(|| write(store, policy)))
+}
+
+/// Returns the report of a commit that would be refused, or that the user declines.
+pub fn refused(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
+    let refusal = store.refusal(&store.vfs().staged_snapshot(), policy);
+    match refusal {
+        // Without changes there is no commit to refuse.
+        Some(refusal) if store.staged_count() != Some(0) => Some(CommitReport::failed(format!(
+            "NOT COMMITTED: {refusal} Nothing was changed."
+        ))),
+        _ => declined(store, policy),
     }
+}
+
+/// At a terminal, asks whether to commit damage. Returns the report if the answer is no.
+fn declined(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
+    let is_declined = policy.needs_confirmation()
+        && prompt::is_possible()
+        && store
+            .damage_to_confirm()
+            .is_some_and(|damage| !prompt::confirm_damage(&damage));
+    is_declined.then(|| CommitReport::failed("NOT COMMITTED. Nothing was changed.".to_owned()))
+}
+
+/// Commits the staged edits without asking.
+pub fn write(store: &Store, policy: CommitPolicy) -> CommitReport {
     // The user may have given --force for another reason.
     if policy.force
         && let Err(refusal) = store.refuse_overwriting_lost_commit()
@@ -69,7 +87,7 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> Result<CommitReport> {
         finish::finish(store, FinalAction::Once(policy))
     });
     drop(slow_notice);
-    Ok(report)
+    report
 }
 
 /// Prints what a dry run would change.

@@ -14,7 +14,7 @@ use super::merge::{Merge, conflict_failure};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::keyspace::wal::WalOptions;
-use crate::ops::direct::commit::commit;
+use crate::ops::direct::commit::{self, commit};
 use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
 use crate::store::database::{self, OpenMode};
@@ -76,17 +76,20 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
         store.add_damage(git::lost_bucket_warnings(&exported, &staged.steps)?);
     }
 
-    let intent = if writes_database {
-        Some(CommitIntent::prepare(&exported, &store, &staged.buckets)?)
+    let report = if !writes_database {
+        commit(&store, request.policy)?
+    } else if let Some(refusal) = commit::refused(&store, request.policy) {
+        refusal
     } else {
-        None
+        let intent = CommitIntent::prepare(&exported, &store, &staged.buckets)?;
+        let report = commit::write(&store, request.policy);
+        if report.failed {
+            intent.record_failure(&store);
+        } else {
+            intent.record_success(&store, comparison.is_changed);
+        }
+        report
     };
-    let report = commit(&store, request.policy)?;
-    match intent {
-        Some(intent) if report.failed => intent.record_failure(),
-        Some(intent) => intent.record_success(&store, comparison.is_changed),
-        None => {}
-    }
     say(&report.message);
     Ok(report.exit_status())
 }

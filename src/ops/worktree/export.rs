@@ -16,7 +16,6 @@ use super::sequence_xattr::write_sequence;
 use super::stat_cache::StatCache;
 use crate::bolt::compact::compact_some;
 use crate::bolt::{DbFile, Error};
-use crate::codec::hex;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::create_locked_directory;
 use crate::host::process::signals::Interrupt;
@@ -69,6 +68,11 @@ pub fn export_to(
             .check()
             .and_then(|()| fs::rename(&partial, directory))
             .map_err(|e| write_failure(directory, &e))?;
+        let parent = File::open(directory.join(".."));
+        if let Err(e) = parent.and_then(|parent| parent.sync_all()) {
+            let directory = directory.maybe_quote();
+            log::warn!("a power cut may undo the creation of {directory}: {e}");
+        }
         Ok(counts)
     });
     match result {
@@ -133,8 +137,9 @@ fn resolve_buckets(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBuck
     for pattern in buckets {
         for entry in find(store, pattern)? {
             let shown = entry.display_path();
+            let is_bucket = entry.is_bucket() && !entry.attr.ino.is_in_key_tree();
             let path = entry.path;
-            if !shown.ends_with('/') || path.is_empty() {
+            if !is_bucket || path.is_empty() {
                 return Err(Failure::new(
                     format!("{} is not a bucket", line(&shown)),
                     "Name buckets; without any, everything is exported.",
@@ -154,8 +159,7 @@ fn keys_along(vfs: &Vfs, path: &str) -> vfs::Result<Vec<Vec<u8>>> {
     for end in slashes.chain([path.len()]) {
         let ancestor = path.get(..end).unwrap_or_default();
         let bucket = lookup(vfs, ancestor.as_ref())?.ok_or(vfs::Error::NotFound)?;
-        let digits = vfs.getxattr(bucket.attr.ino, b"user.bbolt.key")?;
-        keys.push(hex::decode(digits).ok_or(vfs::Error::Invalid)?);
+        keys.push(vfs.key_of(bucket.attr.ino).ok_or(vfs::Error::NotFound)?);
     }
     Ok(keys)
 }
@@ -206,6 +210,10 @@ fn write_export(
     let buckets: Vec<_> = wanted.iter().map(|bucket| bucket.path.clone()).collect();
     let counts = export.counts;
     ExportOrigin::new(store, options.source, &buckets, txid).write(&metadata_dir)?;
+    // `apply` would take a file that a power cut has lost or emptied for an edit.
+    metadata_dir
+        .sync_file_system()
+        .map_err(|e| write_failure(partial, &e))?;
     Ok(counts)
 }
 

@@ -5,15 +5,22 @@
 //! 2. The changes are committed to the database.
 //! 3. `origin` is updated to name the new transaction of the base copy.
 //!
-//! If step 1 fails, as on a full disk, `origin` records that before step 2.
+//! Each step is on disk before the next one begins, and the edited files are before the first. A
+//! refusal comes before step 1. If step 1 fails, as on a full disk, `origin` records that before
+//! step 2. If step 2 is known to have failed, step 1 is undone.
+
+use std::io;
+use std::os::unix::fs::FileExt;
 
 use os_display::Quotable;
 
 use super::exported::Worktree;
 use super::origin::ExportOrigin;
 use super::stat_cache::{Buckets, write_buckets};
+use crate::bolt::Meta;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
+use crate::store::commit::finish::is_outcome_unknown;
 use crate::store::commit::policy::CommitPolicy;
 use crate::store::open_store::Store;
 
@@ -39,6 +46,10 @@ impl<'a> CommitIntent<'a> {
     ) -> Result<CommitIntent<'a>> {
         let mut origin = exported.origin.clone();
         let metadata_dir = &exported.metadata_dir;
+        // A file that a power cut sets back would look like an edit of the committed value.
+        if let Err(e) = metadata_dir.sync_file_system() {
+            log::warn!("cannot sync {}: {e}", exported.directory.maybe_quote());
+        }
         let old_txid = exported.base.vfs().snapshot().meta().txid;
         if origin.base_txid != Some(old_txid) {
             origin = if origin.is_current(store) {
@@ -64,12 +75,19 @@ impl<'a> CommitIntent<'a> {
         })
     }
 
-    /// Records that nothing was committed.
-    pub fn record_failure(self) {
-        if self.base_error.is_some()
-            && let Err(e) = self.origin.write(&self.exported.metadata_dir)
-        {
-            log::warn!("{}", e.what());
+    /// Records that the commit to `store` has failed. If its outcome is unknown, the next apply
+    /// has to find it out, as after a crash.
+    pub fn record_failure(self, store: &Store) {
+        if is_outcome_unknown(store) {
+            return;
+        }
+        let metadata_dir = &self.exported.metadata_dir;
+        if self.base_error.is_some() {
+            if let Err(e) = self.origin.write(metadata_dir) {
+                log::warn!("{}", e.what());
+            }
+        } else if let Err(e) = undo_base_commit(&self.exported.base) {
+            log::warn!("{}: {e}", metadata_dir.path().maybe_quote());
         }
     }
 
@@ -111,6 +129,24 @@ impl<'a> CommitIntent<'a> {
             why.what()
         ));
     }
+}
+
+/// Makes the valid transaction of the base copy its newest one again.
+fn undo_base_commit(base: &Store) -> io::Result<()> {
+    let vfs = base.vfs();
+    let valid = vfs.snapshot();
+    // The doubt about an earlier, interrupted apply must remain.
+    if base.last_commit().is_none() || valid.newer().is_some() {
+        return Ok(());
+    }
+    let older = Meta {
+        txid: valid.meta().txid.saturating_sub(1),
+        ..*valid.meta()
+    };
+    let slot = valid.slot() ^ 1;
+    let offset = u64::from(slot) * valid.page_size() as u64;
+    base.file().write_all_at(&older.to_page(slot), offset)?;
+    base.file().sync_data()
 }
 
 /// Returns the last transaction of the base copy.

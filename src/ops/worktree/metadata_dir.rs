@@ -70,7 +70,7 @@ impl MetadataDir {
         Ok(File::from(openat(&self.fd, name, flags, mode)?))
     }
 
-    /// Atomically replaces the content of a file.
+    /// Atomically and durably replaces the content of a file.
     ///
     /// # Errors
     /// The new file cannot be written or renamed.
@@ -78,7 +78,10 @@ impl MetadataDir {
         let new = format!("{name}.new");
         self.remove(&new);
         // The file is closed before it is renamed.
-        let written = self.create(&new)?.write_all(bytes);
+        let written = self.create(&new).and_then(|mut file| {
+            file.write_all(bytes)?;
+            file.sync_data()
+        });
         let replaced = written.and_then(|()| self.rename(&new, name));
         if replaced.is_err() {
             self.remove(&new);
@@ -109,15 +112,29 @@ impl MetadataDir {
         if bytes.len() < old_len {
             bytes.resize(old_len, b'\n');
         }
-        file.write_all_at(&bytes, 0)
+        file.write_all_at(&bytes, 0)?;
+        file.sync_data()
     }
 
-    /// Renames `from` over `to`.
+    /// Durably renames `from` over `to`.
     ///
     /// # Errors
-    /// The rename fails.
+    /// The rename or the sync fails.
     pub fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        Ok(renameat(&self.fd, from, &self.fd, to)?)
+        renameat(&self.fd, from, &self.fd, to)?;
+        Ok(rustix::fs::fsync(&self.fd)?)
+    }
+
+    /// Writes all files of the export to disk. One sync for each file would take far longer.
+    ///
+    /// # Errors
+    /// The file system has failed to write a file.
+    pub fn sync_file_system(&self) -> io::Result<()> {
+        #[cfg(target_os = "linux")]
+        rustix::fs::syncfs(&self.fd)?;
+        #[cfg(not(target_os = "linux"))]
+        rustix::fs::sync();
+        Ok(())
     }
 
     /// Removes a file, if it exists.

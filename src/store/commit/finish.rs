@@ -52,7 +52,7 @@ pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
         FinalAction::Once(policy) => {
             let mut report = commit_or_copy(store, policy);
             // Promised only if certain: a rerun of the command must not apply its edits twice.
-            if report.failed && store.written.lock().unknown.is_none() {
+            if report.failed && !is_outcome_unknown(store) {
                 report.message.text.push_str(" Nothing was changed.");
             }
             report
@@ -68,6 +68,11 @@ pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
     };
     store.release();
     report
+}
+
+/// Returns true if a failed commit may have changed the database.
+pub fn is_outcome_unknown(store: &Store) -> bool {
+    store.written.lock().unknown.is_some()
 }
 
 /// Commits the staged edits. The file of `--output` is created even if there are none.
