@@ -35,7 +35,7 @@ pub mod three_way;
 pub use base::Base;
 pub use commit::changes::changes;
 pub use commit::last_commit::LastCommit;
-pub use commit::stored_value::{FileSet, StoreRules, value_to_store};
+pub use commit::stored_value::{FileSet, StoreRules, stored_file, value_to_store};
 pub use diff::compare::compare;
 pub use diff::count::count;
 pub use diff::pending::{Change, ChangeKind, Pending, Selection};

@@ -119,6 +119,9 @@ pub enum Op<'a> {
     },
     /// A fingerprint of bytes that the preceding commit wrote. Two histories of a database can have
     /// the same meta page, but not the same fingerprints as well.
+    ///
+    /// Before the first edit of a journal, the bytes are the root page of the mounted state, which
+    /// an earlier commit of the same mount has superseded. Earlier versions ignore that operation.
     Bytes {
         /// The byte offset in the database file.
         offset: u64,

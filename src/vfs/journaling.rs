@@ -5,5 +5,6 @@ pub mod baseline;
 pub mod encrypted;
 pub mod journal_file;
 pub mod lifecycle;
+pub mod mounted_state;
 pub mod partial;
 pub mod replay;

@@ -11,13 +11,13 @@ use super::patterns::Patterns;
 use crate::bolt::writer::Committed;
 use crate::bolt::{BucketRef, Disk, Error, OpenOptions, PageSet, Result, Snapshot};
 use crate::decoded::editable::{Lookup, PatternQuery};
-use crate::keyspace::tree::Appended;
+use crate::keyspace::tree::{Appended, Tree};
 use crate::overlay::base::Base;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
 use crate::overlay::staged::content::Content;
 use crate::overlay::staged::{Entry, NodeKind, Staged};
-use crate::view::text::is_text;
+use crate::view::text::{Stored, is_text};
 use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -36,6 +36,16 @@ pub struct LastCommit {
     /// have the directory.
     buckets: Mutex<HashMap<Ino, Option<BucketRef>>>,
     patterns: Patterns,
+    /// During a recovery, the state that the killed mount had mounted before it committed the base.
+    earlier: Option<Base>,
+    /// After a recovery, the values that were derived from that state.
+    recovered: HashMap<Ino, RecoveredValue>,
+}
+
+/// The value that a file stands for while it has this content.
+struct RecoveredValue {
+    content: Arc<Content>,
+    value: Stored<'static>,
 }
 
 /// The state of a key after the last commit.
@@ -93,9 +103,34 @@ impl LastCommit {
                 snapshot: Arc::new(snapshot),
                 _pages: Arc::clone(committed.pages()),
             },
-            buckets: Mutex::default(),
-            patterns: Patterns::default(),
+            ..LastCommit::default()
         })
+    }
+
+    /// Represents the commit with which a killed mount of the state `earlier` has written the base.
+    pub fn after(earlier: Base) -> LastCommit {
+        LastCommit {
+            earlier: Some(earlier),
+            ..LastCommit::default()
+        }
+    }
+
+    /// Records that the file `ino` stands for `value` until its `content` is written to.
+    pub fn keep_value(&mut self, ino: Ino, content: &Arc<Content>, value: Stored<'_>) {
+        let value = Stored {
+            bytes: Cow::Owned(value.bytes.into_owned()),
+            note: value.note,
+            binary: value.binary,
+        };
+        let content = Arc::clone(content);
+        self.recovered
+            .insert(ino, RecoveredValue { content, value });
+    }
+
+    /// Returns the value that was [kept](Self::keep_value) for the file `ino` with this `content`.
+    pub fn kept_value(&self, ino: Ino, content: &Arc<Content>) -> Option<&Stored<'static>> {
+        let kept = self.recovered.get(&ino)?;
+        Arc::ptr_eq(&kept.content, content).then_some(&kept.value)
     }
 
     /// Represents a commit of `staged` that cannot be read back. No edit may follow.
@@ -114,14 +149,16 @@ impl LastCommit {
             staged,
             state: self.state.clone(),
             appended: self.appended.clone(),
-            buckets: Mutex::default(),
-            patterns: Patterns::default(),
+            ..LastCommit::default()
         }
     }
 
-    /// Returns true if no commit has written a state that can be read.
-    pub fn is_none(&self) -> bool {
-        !matches!(self.state, State::Written { .. })
+    /// Returns the mounted state, if a commit has superseded it.
+    pub fn superseded<'a>(&'a self, base: &'a Base) -> Option<&'a Base> {
+        match self.state {
+            State::Written { .. } => Some(base),
+            State::Mounted | State::Unreadable => self.earlier.as_ref(),
+        }
     }
 
     /// Returns the records that all commits of this mount have appended for a key tree.
@@ -230,16 +267,20 @@ impl LastCommit {
         key: &[u8],
         query: PatternQuery<'_>,
     ) -> Lookup<Vec<u8>> {
-        let mounted = base.snapshot();
-        if let Some((_, tree)) = base.latest_tree()
-            && dir.is_in_key_tree()
-        {
+        let superseded = self.superseded(base);
+        if dir.is_in_key_tree() {
+            let mounted = superseded.unwrap_or(base);
+            let Some(tree) = open_key_tree(mounted) else {
+                return Lookup::Unknown;
+            };
             let key = self.tree(base).key_of(dir, key);
-            return self.patterns.in_key_tree(tree, mounted, &key, query);
+            return self
+                .patterns
+                .in_key_tree(tree, mounted.snapshot(), &key, query);
         }
-        let states: &[&Snapshot] = match &self.state {
-            State::Written { snapshot, .. } => &[mounted, snapshot],
-            State::Mounted | State::Unreadable => &[mounted],
+        let states: &[&Snapshot] = match superseded {
+            Some(mounted) => &[mounted.snapshot(), self.snapshot(base)],
+            None => &[base.snapshot()],
         };
         let path = self.tree(base).path(dir);
         self.patterns
@@ -290,6 +331,16 @@ impl LastCommit {
             None => Ok(None),
         }
     }
+}
+
+/// Returns the key tree of `state`. Only the state of a killed mount has not opened it yet.
+fn open_key_tree(state: &Base) -> Option<&dyn Tree> {
+    if state.latest_tree().is_none() {
+        state
+            .open_tree(Ino::ROOT, state.names()?.tree.as_bytes())
+            .ok()?;
+    }
+    state.latest_tree().map(|(_, tree)| tree)
 }
 
 /// Finds the bucket at `path`.

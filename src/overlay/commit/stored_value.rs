@@ -11,7 +11,8 @@
 //!    encoded over that earlier value, or over the value that it was copied from (`patterns`).
 //!
 //! "The database" is the state after this mount's last commit, or the mounted state before the
-//! first commit.
+//! first commit. A recovery applies the same rules to the same two states
+//! (`vfs/journaling/mounted_state.rs`).
 
 use super::last_commit::{CommittedValue, LastCommit, find_bucket, find_value};
 use crate::bolt::{BucketRef, Element, Error, Result};
@@ -232,6 +233,9 @@ impl<'a> StagedDir<'a> {
         {
             return Ok(unchanged(Cow::Owned(value)));
         }
+        if let Some(value) = last_commit.kept_value(file.ino, content) {
+            return Ok(value.clone());
+        }
         let content = tree.read_content(file.ino, content)?;
         // Rule 2: the content is what the mount showed after the last commit, or at mounting.
         if last_commit.had_content(self.dir, file.key, &content)
@@ -265,10 +269,13 @@ impl<'a> StagedDir<'a> {
         file: &File<'_, 'a>,
         form: Form,
     ) -> Result<Option<Cow<'a, [u8]>>> {
-        if !matches!(form, Form::Json(_)) || file.base_of_file == file.base_at_key {
+        if !matches!(form, Form::Json(_)) {
             return Ok(None);
         }
         let value = self.value_of_file(file)?;
+        if value.is_none() || value == self.value_at_key(file)? {
+            return Ok(None);
+        }
         Ok(value.filter(|value| editable::shown(value).is_some()))
     }
 
@@ -310,16 +317,19 @@ impl<'a> StagedDir<'a> {
 
     /// Returns the mounted state's value at the same path, if there was a commit since.
     fn value_in_mounted_state(&self, key: &[u8]) -> Option<Vec<u8>> {
-        let base = self.tree.base;
-        let last_commit = self.rules.last_commit;
-        if last_commit.is_none() || self.dir.is_in_key_tree() {
+        let mounted = self
+            .rules
+            .last_commit
+            .superseded(self.tree.base)?
+            .snapshot();
+        if self.dir.is_in_key_tree() {
             return None;
         }
         let bucket = self.mounted_bucket.get_or_init(|| {
             let path = self.tree.path(self.dir)?;
-            find_bucket(base.snapshot(), &path).ok().flatten()
+            find_bucket(mounted, &path).ok().flatten()
         });
-        bucket.and_then(|bucket| find_value(base.snapshot(), bucket, key).ok().flatten())
+        bucket.and_then(|bucket| find_value(mounted, bucket, key).ok().flatten())
     }
 
     /// Returns the database's value for a file, at whatever key.
@@ -359,6 +369,18 @@ pub fn value_to_store<'a>(
     ino: Ino,
     rules: StoreRules<'a>,
 ) -> Result<Option<Vec<u8>>> {
+    Ok(stored_file(tree, ino, rules)?.map(|stored| stored.bytes.into_owned()))
+}
+
+/// Like [`value_to_store`], with the rule by which the value was derived.
+///
+/// # Errors
+/// As [`value_to_store`].
+pub fn stored_file<'a>(
+    tree: Merged<'a>,
+    ino: Ino,
+    rules: StoreRules<'a>,
+) -> Result<Option<Stored<'a>>> {
     let Some((dir, key)) = tree.place(ino) else {
         return Ok(None);
     };
@@ -366,7 +388,7 @@ pub fn value_to_store<'a>(
     let entry = tree.staged.entry(dir.dir, &key);
     let base_element = dir.base_element(&key, entry, &mut BaseElement::default())?;
     Ok(match dir.stored_node(&key, ino, base_element)? {
-        StoredEntry::Value(stored) => Some(stored.bytes.into_owned()),
+        StoredEntry::Value(stored) => Some(stored),
         StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
     })
 }

@@ -164,8 +164,10 @@ impl Vfs {
             let number = active.dir_numbers.len() as u64 + 1;
             active.dir_numbers.insert(ino, number);
         }
-        let record: Vec<_> = fingerprints.into_iter().chain(ops).collect();
+        let mounted_root = active.mounted_root.iter().cloned();
+        let record: Vec<_> = mounted_root.chain(fingerprints).chain(ops).collect();
         journal.append_with(&record, need).map_err(Error::Journal)?;
+        active.mounted_root = None;
         if let Some(ino) = completed_file {
             active.unjournaled_files.remove(&ino);
         }

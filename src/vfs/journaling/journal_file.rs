@@ -3,7 +3,7 @@
 use os_display::Quotable;
 
 use crate::bolt::Disk;
-use crate::journal::{Journal, Mover, NewName, Origin};
+use crate::journal::{Journal, Mover, NewName, Op, Origin};
 use crate::overlay::Ino;
 use crate::sync::Mutex;
 use std::collections::{HashMap, HashSet};
@@ -72,6 +72,9 @@ pub(in crate::vfs) struct ActiveJournal {
     pub origin: Option<Origin>,
     /// The last transaction that was committed.
     pub committed_txid: Option<u64>,
+    /// The operation that names the root page of the mounted state, until the journal has it. Set
+    /// only after a commit.
+    pub mounted_root: Option<Op<'static>>,
     /// The number that each directory has in the journal.
     pub dir_numbers: HashMap<Ino, u64>,
     /// Files whose content was staged before this journal began. A replay would render them from

@@ -209,12 +209,15 @@ impl Vfs {
     /// Removes the journal after its edits were committed as the state with `meta`, or dropped.
     /// Later edits start from `staged`.
     pub(in crate::vfs) fn end_journal(&self, meta: Option<&Meta>, staged: &Staged) {
+        let has_committed = meta.is_some() || self.committed_txid().is_some();
+        let mounted_root = has_committed.then(|| self.mounted_root()).flatten();
         let (journal, file) = {
             let mut active = self.journal.lock();
             if let Some(meta) = meta {
                 active.origin = Some(self.origin(meta));
                 active.committed_txid = Some(meta.txid);
             }
+            active.mounted_root = mounted_root;
             active.dir_numbers.clear();
             active.recovered_end = None;
             let files = staged.nodes().filter(|(_, node)| node.content.is_some());

@@ -31,8 +31,17 @@ impl Vfs {
     /// The first operation that fails, with its number. The journal does not fit the database then.
     pub fn replay(&self, journal: &mut Reader<'_>) -> Result<ReplayedJournal, (u64, Error)> {
         let mut replayed = ReplayedJournal::default();
+        let mut earlier_state = None;
         for (number, op) in (1..).zip(journal) {
+            if let Op::Bytes { offset, mark } = op
+                && replayed.count == 0
+            {
+                earlier_state = self.open_earlier_state(offset, mark);
+            }
             self.apply(&op, &mut replayed).map_err(|e| (number, e))?;
+        }
+        if let Some(earlier_state) = earlier_state {
+            self.keep_values_from(earlier_state);
         }
         Ok(replayed)
     }

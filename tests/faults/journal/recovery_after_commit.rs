@@ -175,6 +175,82 @@ fn a_save_is_compared_with_the_last_commit() {
     }
 }
 
+/// The mounted state decides how these edits are stored, although a commit has superseded it.
+// Proves V27, V30.
+#[test]
+fn a_recovery_stores_copies_of_mounted_values_as_the_mount_does() {
+    let case = Case::cluster();
+    case.sh_ok(
+        r#"printf '\b\1\22\3one' | boltfs put -p db b/message
+           printf '\201\241k\5' | boltfs put db b/packed
+           printf '\7{"p":1}' | boltfs put db b/prefixed
+           echo '{"a": 1, "b": [1, 2]}' | boltfs put db b/spaced
+           echo line | boltfs put db b/text
+           printf '\b\2\32\3two' | boltfs put db .etcd/app/key
+           cp db original"#,
+    );
+    let remove = "rm b/*";
+    let overwrite = r#"printf '{"z":1}' >b/spaced; printf other >b/text"#;
+    let values_json = "--values json";
+    for (options, first, then) in [
+        ("", remove, "cp $base/b/* b"),
+        ("", overwrite, "cp $base/b/* b"),
+        (values_json, remove, "cp $base/b/* b"),
+        (
+            values_json,
+            "rm -r b",
+            "mkdir new; cat $base/b/spaced >new/spaced; mv new b",
+        ),
+        (
+            values_json,
+            remove,
+            "cp $base/b/message b/other; cp $base/b/prefixed b/another",
+        ),
+        (
+            values_json,
+            remove,
+            "sed s/one/three/ $base/b/message >b/message",
+        ),
+        (
+            values_json,
+            remove,
+            "touch b/x; echo discard >.boltfs/control; cp $base/b/* b",
+        ),
+        (
+            values_json,
+            "cp b/packed b/one; cp b/prefixed b/two",
+            "mv b/one b/two; sed s/5/6/ b/two >../t; cat ../t >b/two",
+        ),
+        (
+            values_json,
+            "cp .etcd/app/key ../saved; rm .etcd/app/key",
+            "cp ../saved .etcd/app/key",
+        ),
+    ] {
+        let output = case.sh(&format!(
+            "cp original db
+             boltfs {options} db mnt
+             cd mnt
+             base=.boltfs/base
+             {first}
+             echo commit >.boltfs/control
+             {then}
+             cd ..
+             sort mnt/.boltfs/pending >pending
+             cp db killed
+             cp db.boltfs-journal killed.boltfs-journal
+             boltfs umount mnt
+             boltfs --recover {options} killed mnt
+             sort mnt/.boltfs/pending | diff - pending
+             boltfs umount mnt"
+        ));
+        assert!(output.is_success(), "{first}; {then}: {output}");
+        let recovered = Oracle::shared().dump(&case.join("killed")).unwrap();
+        case.content()
+            .assert_same(&recovered, &format!("{first}; {then}"));
+    }
+}
+
 /// A second commit keeps the stored bytes of unedited keys, even if a new save would change them.
 // Proves V29.
 #[test]
