@@ -24,7 +24,7 @@ use std::borrow::Cow;
 
 use crate::view::binary_number::ByteOrder;
 use crate::view::{json, text};
-pub use broken::{Broken, broken, is_emptied_message, is_structure};
+pub use broken::{Broken, broken, is_structure};
 use out::{MAX_DEPTH, MAX_INPUT, Out, hex};
 
 /// Renders `value`: text as in a mount, binary data as its possible readings.

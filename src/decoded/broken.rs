@@ -52,7 +52,7 @@ impl Format {
         match self {
             Format::Gob => gob::is_structure(value),
             Format::MessagePack => msgpack::is_structure(value),
-            Format::Protobuf => value.is_empty() || protobuf::is_message(value),
+            Format::Protobuf => protobuf::is_message(value),
         }
     }
 
@@ -109,12 +109,6 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
 pub fn is_structure(value: &[u8]) -> bool {
     let formats = [Format::Gob, Format::MessagePack, Format::Protobuf];
     value.len() <= MAX_INPUT && formats.iter().any(|format| format.can_parse(value))
-}
-
-/// Returns true if `old` was a protobuf message and `new` is empty, as after `sed s/a/b/ f > f`.
-/// An empty message is valid, so the application would silently read a default for every field.
-pub fn is_emptied_message(old: &[u8], new: &[u8]) -> bool {
-    new.is_empty() && old.len() <= MAX_INPUT && Format::detect(old) == Some(Format::Protobuf)
 }
 
 /// Returns true if one message is the other with whole fields inserted at `changed`. The insertion

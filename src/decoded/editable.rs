@@ -9,6 +9,7 @@
 //! - `part`: a value as a tree of byte ranges; `read` builds it
 //! - `encode`: lays JSON over that tree; `align` finds the patterns of new items and members;
 //!   `pack` and `time` write scalars
+//! - `usage`: the proof that a stored message gives of its fields' types; the rest is a guess
 //! - `catalog`: finds a pattern for JSON that has none at its key, such as a copy
 //! - `fields`: the tree as one line for each field, for `boltfs diff`
 
@@ -20,6 +21,7 @@ mod pack;
 mod part;
 mod read;
 mod time;
+mod usage;
 
 use crate::k8s::display::{self, ObjectForm};
 use crate::k8s::format::json;
@@ -28,6 +30,7 @@ use crate::k8s::text_encoding;
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 use crate::view::text::is_text;
 pub use catalog::{Address, Catalog, Lookup, PatternQuery};
+use encode::Encoded;
 pub use fields::{FieldLine, fields};
 use part::Part;
 
@@ -48,7 +51,7 @@ pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
         text.push(b'\n');
     }
     let encoded = encode::value(&part, &parse(&text).ok()?).ok()?;
-    (encoded == value).then_some(text)
+    (encoded.bytes == value).then_some(text)
 }
 
 /// The meaning of saved content.
@@ -59,6 +62,13 @@ pub enum SaveOutcome {
     /// The content is JSON for these bytes. The encoding was inferred: all stored values with the
     /// same fields use it.
     EncodedAlike(Vec<u8>),
+    /// The content is JSON for protobuf whose encoding the stored value does not prove.
+    Guessed {
+        /// The most likely encoding.
+        bytes: Vec<u8>,
+        /// The first field in doubt, and the guess that was made.
+        doubt: String,
+    },
     /// The content is meant as a binary value, and cannot be encoded for this reason.
     Refused(String),
     /// The content does not stand for a binary value.
@@ -95,15 +105,18 @@ pub fn save(content: &[u8], previous: Option<&[u8]>, search: &Search<'_>) -> Sav
 }
 
 fn save_over_pattern(pattern: &Part<'_>, node: &Node, search: &Search<'_>) -> SaveOutcome {
-    // JSON with other fields may be another value that was copied over this one, with an encoding
+    let outcome = encode_over(pattern, node, SaveOutcome::Encoded);
+    // JSON that does not fit may be another value that was copied over this one, with an encoding
     // of its own.
-    if align::shape(&pattern.node()) != align::shape(node)
+    let may_be_copy = matches!(outcome, SaveOutcome::Guessed { .. })
+        || align::shape(&pattern.node()) != align::shape(node);
+    if may_be_copy
         && let Lookup::Copy(original) = search(PatternQuery(node))
         && let Some(original) = read::value(&original).filter(|part| part.is_same(node))
     {
         return SaveOutcome::Encoded(original.raw.to_vec());
     }
-    encode_over(pattern, node, SaveOutcome::Encoded)
+    outcome
 }
 
 fn save_without_pattern(
@@ -135,7 +148,17 @@ fn encode_over(
     node: &Node,
     outcome: fn(Vec<u8>) -> SaveOutcome,
 ) -> SaveOutcome {
-    encode::value(pattern, node).map_or_else(|e| SaveOutcome::Refused(e.to_string()), outcome)
+    match encode::value(pattern, node) {
+        Ok(Encoded { bytes, doubt: None }) => outcome(bytes),
+        Ok(Encoded {
+            bytes,
+            doubt: Some(doubt),
+        }) => SaveOutcome::Guessed {
+            bytes,
+            doubt: doubt.to_string(),
+        },
+        Err(e) => SaveOutcome::Refused(e.to_string()),
+    }
 }
 
 /// Parses a saved file, which may be UTF-16 or have a byte order mark.

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 
 use super::key_tree::object_cache::ObjectCache;
 use crate::decoded::editable::{self, SaveOutcome, Search};
-use crate::decoded::{broken, decoded, is_emptied_message};
+use crate::decoded::{broken, decoded};
 use crate::keyspace::objects::{ObjectFormat, Saved};
 use crate::programs;
 use crate::view::number;
@@ -18,22 +18,22 @@ use crate::view::warning::{self, Warning};
 /// Like [`warnings`], for a key in a key tree.
 pub(super) fn warnings_on_key(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
     if programs::review(old, &new.bytes) {
-        return Vec::new(); // the review of all changes covers this key
+        // The review of all changes checks the content of this key.
+        return Vec::from_iter(warning::on_emptied(old, &new.bytes));
     }
     warnings(old, new)
 }
 
 /// Returns the warnings about changing a value from `old` (`None` for a new key) to `new`.
 pub(super) fn warnings(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
-    match &new.binary {
-        None => warnings_on_bytes(old, &new.bytes, new.note),
-        Some(Binary::Refused(why)) => vec![Warning::Refused(why.clone())],
-        Some(Binary::EncodedAlike) => vec![Warning::EncodedAlike],
-        Some(Binary::Encoded) if new.bytes.is_empty() => vec![Warning::EmptiedMessage],
-        Some(Binary::Encoded) => match old.and_then(|old| rounding_warning(old, &new.bytes)) {
-            Some(warning) => vec![warning],
-            None => Vec::new(),
-        },
+    match (&new.binary, warning::on_emptied(old, &new.bytes)) {
+        (Some(Binary::Refused(why)), _) => vec![Warning::Refused(why.clone())],
+        (_, Some(emptied)) => vec![emptied],
+        (None, None) => warnings_on_bytes(old, &new.bytes, new.note),
+        (Some(Binary::EncodedAlike), None) => vec![Warning::EncodedAlike],
+        (Some(Binary::Encoded), None) => {
+            Vec::from_iter(old.and_then(|old| rounding_warning(old, &new.bytes)))
+        }
     }
 }
 
@@ -55,9 +55,6 @@ fn warnings_on_bytes(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning>
             place: broken.place,
             lengths: broken.lengths,
         });
-    }
-    if is_emptied_message(old, new) {
-        warnings.push(Warning::EmptiedMessage);
     }
     warnings
 }
@@ -149,7 +146,11 @@ fn stored_of_json<'a>(
         SaveOutcome::Other => return text::stored_of(content, previous),
         SaveOutcome::Encoded(bytes) => (Cow::Owned(bytes), Binary::Encoded),
         SaveOutcome::EncodedAlike(bytes) => (Cow::Owned(bytes), Binary::EncodedAlike),
-        SaveOutcome::Refused(why) => (content, Binary::Refused(why)),
+        SaveOutcome::Guessed { bytes, doubt } => (Cow::Owned(bytes), Binary::Refused(doubt)),
+        SaveOutcome::Refused(why) => {
+            let why = format!("{why} (--force stores the file as written, not encoded)");
+            (content, Binary::Refused(why))
+        }
     };
     let note = if previous.as_ref() == Some(&bytes) {
         Note::Unchanged

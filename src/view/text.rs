@@ -67,7 +67,7 @@ pub enum Binary {
     Encoded,
     /// The value has the encoding of all stored values with the same fields.
     EncodedAlike,
-    /// The content cannot be encoded, for this reason. A forced commit stores it as written.
+    /// The encoding is impossible or a guess. The reason also says what a forced commit stores.
     Refused(String),
 }
 

@@ -31,8 +31,8 @@ pub enum Warning {
         /// The length prefix of that field and its actual length, in bytes.
         lengths: Option<Lengths>,
     },
-    /// The old value was a protobuf message, and the new one is empty.
-    EmptiedMessage,
+    /// The old value had this many bytes, and the new one is empty.
+    Emptied(usize),
     /// The content ended in a newline, which is not stored.
     NewlineLeftOff,
     /// The content was UTF-16 or had a byte order mark, and is stored as plain UTF-8.
@@ -149,7 +149,7 @@ impl Warning {
             | Warning::NoLongerJson
             | Warning::BrokenJson(_)
             | Warning::NoLonger { .. }
-            | Warning::EmptiedMessage
+            | Warning::Emptied(_)
             | Warning::OtherEncoding
             | Warning::BinaryLineEnds
             | Warning::Rounded(_)
@@ -183,7 +183,7 @@ impl Warning {
             Warning::NoLonger { format, place, .. } => {
                 format!("no longer {format}: {place}").into()
             }
-            Warning::EmptiedMessage => "emptied protobuf".into(),
+            Warning::Emptied(_) => "emptied".into(),
             Warning::EncodingKept => "stored as plain UTF-8".into(),
             Warning::LineEndsKept => "line ends as before".into(),
             Warning::OtherEncoding => "not plain UTF-8".into(),
@@ -230,7 +230,11 @@ impl Warning {
                 place,
                 lengths,
             } => broken_format_advice(format, place, *lengths).into(),
-            Warning::EmptiedMessage => "was a protobuf message, and is empty now".into(),
+            Warning::Emptied(len) => format!(
+                "had {}, and is empty now, as after a failed command before > or |",
+                byte_count(*len)
+            )
+            .into(),
             Warning::EncodingKept => Cow::Borrowed(
                 "was saved as UTF-16 or with a byte order mark; it is stored as plain UTF-8, as \
                  before",
@@ -353,6 +357,13 @@ fn number_advice(layout: NumberLayout, typed: Option<&str>) -> String {
         byte_count(layout.width),
         layout.command(typed.unwrap_or("NUMBER"))
     )
+}
+
+/// Returns a warning if a value that had content is empty now, whatever its format. A lone newline
+/// counts as empty: `echo "$(COMMAND)"` writes one if the command fails.
+pub fn on_emptied(old: Option<&[u8]>, new: &[u8]) -> Option<Warning> {
+    let old_len = old?.len();
+    (matches!(new, b"" | b"\n") && old_len > new.len()).then_some(Warning::Emptied(old_len))
 }
 
 /// Returns the warnings about a key whose value changes from `old` (`None` for a new key) to `new`.

@@ -3,3 +3,4 @@
 mod commands;
 mod formats;
 mod model;
+mod schemas;

@@ -145,9 +145,9 @@ fn strict_refuses_damage_and_accepts_harmless_edits() {
             "cp -r outer new; rm -r outer; mv new outer".into(),
             "inner/",
         ),
-        (": >jobs/job-1".into(), "was JSON"),
+        (": >jobs/job-1".into(), "is empty now"),
         ("echo { >other/spaced".into(), "was JSON"),
-        (": >other/message".into(), "was a protobuf message"),
+        (": >other/message".into(), "is empty now"),
         ("sed -i \"s/\\r/\\n/\" other/binary".into(), "line endings"),
         (
             "git init -q".into(),
@@ -170,6 +170,48 @@ fn strict_refuses_damage_and_accepts_harmless_edits() {
             assert!(!output.stderr.contains("warning"), "{edit}: {output}");
         }
     }
+}
+
+// Proves V49.
+#[test]
+fn an_emptied_value_is_damage_in_every_format_and_every_way_to_edit() {
+    let case = Case::cluster();
+    case.sh_ok(
+        r#"printf https://example.org/ | boltfs put -p db b/text
+           printf '"quoted"' | boltfs put db b/string
+           printf '\1\0\0\0\16\335\163\272\100\7\133\315\25\377\377' | boltfs put db b/time
+           head -c 5000000 /dev/zero | tr '\0' '\377' | boltfs put db b/large
+           printf plain | boltfs put db .etcd/app/key
+           boltfs put db b/empty </dev/null"#,
+    );
+    let put = "boltfs put $OPTIONS $DB $KEY </dev/null";
+    let load = r#"echo "{\"path\":\"$KEY\",\"text\":\"\"}" | boltfs load $OPTIONS $DB"#;
+    let [mount, export] = WORKFLOWS;
+    for (key, ways) in [
+        ("b/text", &[mount, export, put, load][..]),
+        ("b/string", &[put]),
+        ("b/time", &[put]),
+        ("b/large", &[mount, put]),
+        (".etcd/app/key", &[mount, put]),
+    ] {
+        for way in ways {
+            let way = format!("KEY={key}; {way}");
+            let refused = edit_copy(&case, &way, "--strict", ": >$KEY");
+            assert_eq!(refused.code(), Some(1), "{way}: {refused}");
+            assert!(refused.stderr.contains("is empty now"), "{way}: {refused}");
+            case.sh_ok("cmp db copy");
+            let stderr = edit_copy(&case, &way, "", ": >$KEY")
+                .expect_success()
+                .stderr;
+            let is_reported = stderr.contains("is empty now") && stderr.contains("to undo");
+            assert!(is_reported, "{way}: {stderr}");
+        }
+    }
+    for edit in ["echo $(false) >b/text", "mv b/text b/new; : >b/new"] {
+        let refused = edit_copy(&case, mount, "--strict", edit);
+        assert!(refused.stderr.contains("is empty now"), "{edit}: {refused}");
+    }
+    edit_copy(&case, mount, "--strict", ": >b/empty; : >b/new").expect_success();
 }
 
 /// Creates a database with JSON in `j`, protobuf in `p`, MessagePack in `m`, and more records in

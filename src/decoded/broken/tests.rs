@@ -216,12 +216,11 @@ fn only_an_edit_that_leaves_the_lengths_breaks_a_value() {
 
 #[test]
 fn other_changes_break_nothing() {
-    let pairs: [(&[u8], &[u8]); 8] = [
+    let pairs: [(&[u8], &[u8]); 7] = [
         // A field is added after a string, or before a similar one.
         (b"\x12\x03abc", b"\x12\x03abc\x1a\x03abd"),
         (b"\x12\x03abc", b"\x12\x03abd\x12\x03abc"),
         (b"\x12\x03abd\x12\x03abc", b"\x12\x03abc"),
-        (b"\x12\x03abc", b""),
         // Neither was a structure.
         (b"\x01\x02\x03\x04", b"\x01\x02\x03"),
         (b"text", b"other"),

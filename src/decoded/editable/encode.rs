@@ -2,8 +2,10 @@
 //!
 //! Each function first compares its JSON with the pattern, and copies the stored bytes if they are
 //! the same. A changed part keeps the encoding of its pattern. A part without a pattern gets the
-//! obvious encoding of its JSON type, and is refused if there is none.
+//! obvious encoding of its JSON type, and is refused if there is none. In protobuf, [`Usage`]
+//! then decides whether the encoding of a changed field was only a guess.
 
+use std::cell::OnceCell;
 use std::collections::HashMap;
 use std::str::FromStr;
 
@@ -12,6 +14,7 @@ use rmp::Marker;
 use super::align::{self, JsonType};
 use super::pack::{self, Dialect};
 use super::part::{Encoding, MapEntry, Part, View, parse_binary};
+use super::usage::Usage;
 use super::{read, time};
 use crate::codec::protobuf::{self, MAX_FIELD_NUMBER};
 use crate::decoded::msgpack::{self, Item};
@@ -27,13 +30,30 @@ type Result<T> = std::result::Result<T, ValidationError>;
 const TIME: &str = "a time such as \"2026-01-31T12:00:00Z\"";
 const HEX: &str = "bytes such as \"0x00ff\"";
 
+/// The result of encoding.
+pub struct Encoded {
+    pub bytes: Vec<u8>,
+    /// The first field whose encoding is a guess.
+    pub doubt: Option<ValidationError>,
+}
+
 /// Encodes `node` over the stored value `pattern`.
 ///
 /// # Errors
 /// A field has a value that its encoding cannot hold, or a new field has no obvious encoding.
-pub fn value(pattern: &Part<'_>, node: &Node) -> Result<Vec<u8>> {
-    let path = &FieldPath::Object;
-    encode_content(pattern, Edited { node, path })
+pub fn value(pattern: &Part<'_>, node: &Node) -> Result<Encoded> {
+    let doubt = OnceCell::new();
+    let at = Edited {
+        node,
+        path: &FieldPath::Object,
+        usage: None,
+        doubt: &doubt,
+    };
+    let bytes = encode_content(pattern, at)?;
+    Ok(Encoded {
+        bytes,
+        doubt: doubt.into_inner(),
+    })
 }
 
 /// A node of the edited JSON, and its path for messages.
@@ -41,9 +61,29 @@ pub fn value(pattern: &Part<'_>, node: &Node) -> Result<Vec<u8>> {
 struct Edited<'a> {
     node: &'a Node,
     path: &'a FieldPath<'a>,
+    /// The stored occurrences of this protobuf field; `None` if there are none, and outside of a
+    /// message.
+    usage: Option<&'a Usage>,
+    /// Receives the first guess.
+    doubt: &'a OnceCell<ValidationError>,
 }
 
 impl<'a> Edited<'a> {
+    /// Records that the encoding of this node is a guess, if there is a `doubt`.
+    fn note_doubt(self, doubt: Option<&'static str>) {
+        if let Some(why) = doubt {
+            self.doubt.get_or_init(|| self.refuse(Reason::Form(why)));
+        }
+    }
+
+    /// Returns this node as the root of a value in another format.
+    fn without_usage(self) -> Edited<'a> {
+        Edited {
+            usage: None,
+            ..self
+        }
+    }
+
     fn refuse(self, reason: Reason) -> ValidationError {
         self.path.refuse(self.node.line, reason)
     }
@@ -122,7 +162,7 @@ impl<'a> Edited<'a> {
         let patterns = align::match_items(stored, items);
         for (index, (node, pattern)) in items.iter().zip(patterns).enumerate() {
             let path = &FieldPath::Item(self.path, index);
-            each(pattern, Edited { node, path })?;
+            each(pattern, Edited { node, path, ..self })?;
         }
         Ok(())
     }
@@ -137,6 +177,8 @@ impl<'a> Edited<'a> {
         each(Edited {
             node: &member.node,
             path,
+            usage: self.usage.and_then(|usage| usage.field(&member.name)),
+            doubt: self.doubt,
         })
     }
 }
@@ -184,9 +226,15 @@ fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
         }
         (Encoding::MessagePack, View::Inner(root)) => {
             require_type_of(root, at)?;
-            put_msgpack_item(&mut out, Some(root), at, Dialect::of(root))?;
+            put_msgpack_item(&mut out, Some(root), at.without_usage(), Dialect::of(root))?;
         }
-        (Encoding::Message, View::Map(entries)) => put_message(&mut out, entries, at)?,
+        (Encoding::Message, View::Map(entries)) if at.usage.is_some() => {
+            put_message(&mut out, entries, at)?;
+        }
+        (Encoding::Message, View::Map(entries)) => {
+            let usage = Some(&Usage::of(pattern));
+            put_message(&mut out, entries, Edited { usage, ..at })?;
+        }
         (Encoding::GoTime, _) => {
             out = at.parse_text(TIME, |text| time::encode_go(text, pattern.raw))?
         }
@@ -196,11 +244,15 @@ fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
     Ok(out)
 }
 
-/// Returns true if `prefix`, or a half of it, is the number `len` in either byte order.
+/// Returns true if `prefix`, or a half of it, is the number `len` in either byte order, or if
+/// `prefix` ends in that number, as the bytes before a protobuf string do.
 fn may_hold_length(prefix: &[u8], len: usize) -> bool {
     let orders = [ByteOrder::BigEndian, ByteOrder::LittleEndian];
     let is_length = |bytes| orders.iter().any(|order| order.read(bytes) == len as u64);
-    prefix.chunks(4).any(is_length)
+    prefix
+        .chunks(4)
+        .chain(prefix.rchunks(1).take(1))
+        .any(is_length)
 }
 
 /// Verifies that an array stays an array, and an object an object.
@@ -224,7 +276,8 @@ fn encode_string_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> 
         }
         // Protobuf is detected by its strings, and an earlier commit may have removed them all.
         Value::Map(_) if pattern.encoding == Encoding::Binary => {
-            encode_content(read::message(pattern.raw).as_ref().unwrap_or(pattern), at)
+            let message = read::message(pattern.raw);
+            encode_content(message.as_ref().unwrap_or(pattern), at.without_usage())
         }
         _ => encode_content(pattern, at),
     }
@@ -302,6 +355,7 @@ fn put_field(
         View::Inner(inner) => Some(&**inner),
         _ => None,
     });
+    let start = out.len();
     match (pattern.map(|pattern| pattern.encoding), &at.node.value) {
         (_, Value::Null) => {
             let why = "protobuf has no null: delete the field instead";
@@ -335,6 +389,11 @@ fn put_field(
             Some(inner) => protobuf::put_bytes(out, number, &encode_string_content(inner, at)?),
             None => protobuf::put_bytes(out, number, at.new_text()?.as_bytes()),
         },
+    }
+    let written = out.get(start..).unwrap_or_default();
+    if let Some(Ok(field)) = protobuf::Fields::new(written).next() {
+        let unused = Usage::default();
+        at.note_doubt(at.usage.unwrap_or(&unused).doubt(at.node, field.payload));
     }
     Ok(())
 }

@@ -43,7 +43,9 @@ pub fn run(input: &[u8]) {
                 assert_eq!(saved(&again, Some(&bytes)), SaveOutcome::Encoded(bytes));
             }
         }
-        SaveOutcome::Refused(why) => assert!(!why.is_empty()),
+        SaveOutcome::Refused(why) | SaveOutcome::Guessed { doubt: why, .. } => {
+            assert!(!why.is_empty())
+        }
         SaveOutcome::Other => assert!(!is_text(&edited) || shown(&edited).is_some()),
         SaveOutcome::EncodedAlike(_) => panic!("the key has a pattern of its own"),
     }

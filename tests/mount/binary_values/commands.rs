@@ -176,12 +176,43 @@ fn put_stores_json_that_cannot_be_encoded_only_with_force() {
     case.sh_ok(
         "printf '{\"1\":[[]]}' >json
          not boltfs put --values json db config/latest_config json
-         boltfs put --values json --force db config/latest_config json",
+         boltfs put --values json --force db config/latest_config json 2>msgs
+         grep 'warning: .*stores the file as written, not encoded' msgs",
     );
     assert_eq!(
         config_value(&case, "latest_config").unwrap(),
         b"{\"1\":[[]]}"
     );
+}
+
+// Proves V48.
+#[test]
+fn a_guessed_encoding_is_stored_only_with_force_and_a_warning() {
+    for way in [
+        "boltfs put --values json $force db $k new",
+        "boltfs --values json $force db -- sh -c \"cp new \\$BOLTFS_MOUNT/$k\"",
+        "rm -rf files; boltfs export --values json db files; cp new files/$k
+         boltfs apply $force files",
+    ] {
+        let case = Case::of_program("vault");
+        let run = |force: &str| case.sh(&format!("k=config/latest_config force={force}\n{way}"));
+        case.sh_ok("boltfs cat --values json db config/latest_config | jq '.\"3\" = 20' >new");
+        let refused = run("");
+        assert!(!refused.is_success(), "{way}");
+        assert!(
+            refused.stderr.contains("3: the stored value lacks"),
+            "{refused}"
+        );
+        assert_eq!(config_value(&case, "latest_config").unwrap(), OLD);
+        case.sh_ok("rm -f db.boltfs-journal");
+        let forced = run("--force").expect_success();
+        assert!(
+            forced.stderr.contains("warning: config/latest_config: "),
+            "{forced}"
+        );
+        let expected = [OLD, b"\x18\x14"].concat();
+        assert_eq!(config_value(&case, "latest_config").unwrap(), expected);
+    }
 }
 
 // Proves V7.

@@ -181,7 +181,7 @@ fn line_endings_and_text_encodings_do_not_change_the_bytes() {
 #[test]
 fn an_edit_that_cannot_be_encoded_is_refused_with_the_field() {
     let map = b"\x82\xa2ID\xa1\xff\xa1n\x01";
-    let rows: [(&[u8], &[u8], &str); 17] = [
+    let rows: [(&[u8], &[u8], &str); 18] = [
         (
             MEMBER,
             br#"{"1":1,"2":{"2":7}}"#,
@@ -211,6 +211,12 @@ fn an_edit_that_cannot_be_encoded_is_refused_with_the_field() {
             br#"{"a":1}"#,
             "may be a length prefix",
         ),
+        // A protobuf message whose only string is too short to identify it.
+        (
+            b"\x08\x01\x10\x01\x18\x01\x22\x02{}",
+            br#"{"a":1}"#,
+            "may be a length prefix",
+        ),
         (map, b"null", "expected an object"),
         (map, br#"{"ID":"ff","n":1}"#, "ID: expected bytes"),
         (
@@ -225,4 +231,58 @@ fn an_edit_that_cannot_be_encoded_is_refused_with_the_field() {
         let is_refused = matches!(&outcome, SaveOutcome::Refused(why) if why.contains(expected));
         assert!(is_refused, "{expected}: {outcome:?}");
     }
+}
+
+// Proves V48.
+#[test]
+fn a_guess_names_the_field_and_has_the_likely_bytes() {
+    let path = "/usr/bin/nvidia-container-runtime";
+    let options = [b"\n\x04runc\x12\x23\x32\x21", path.as_bytes()].concat();
+    let rows: [(&[u8], &str, &str, &[u8]); 5] = [
+        (
+            b"\n\x03abc",
+            r#"{"1":"abc","3":20}"#,
+            "3: the stored value lacks",
+            b"\n\x03abc\x18\x14",
+        ),
+        (
+            b"\n\x03abc\x10\x01",
+            r#"{"2":-1}"#,
+            "2: a negative number",
+            b"\x10\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
+        ),
+        (
+            b"\n\x03abc",
+            r#"{"1":"0x00"}"#,
+            "1: the stored field is shown as text",
+            b"\n\x040x00",
+        ),
+        (
+            &options,
+            r#"{"2":"2!/bin"}"#,
+            "2: the stored bytes may be a nested",
+            b"\x12\x062!/bin",
+        ),
+        (
+            b"\n\x05\n\x03abc\n\x07\n\x03def\x10\x01",
+            r#"{"1":{"1":"abc","2":"x"}}"#,
+            "1.2: this field has another type",
+            b"\n\x08\n\x03abc\x12\x01x",
+        ),
+    ];
+    for (stored, content, message, expected) in rows {
+        let outcome = save_over(content, stored);
+        let is_expected = matches!(&outcome, SaveOutcome::Guessed { bytes, doubt }
+            if doubt.contains(message) && bytes == expected);
+        assert!(is_expected, "{content}: {outcome:?}");
+    }
+    // An edit that keeps the inner length is right for a string and for a message.
+    let renamed = [
+        b"\n\x04runc\x12\x23\x32\x21",
+        path.replace("usr", "opt").as_bytes(),
+    ]
+    .concat();
+    assert_edit(&options, "usr", "opt", &renamed);
+    // This address parses as a message with a fixed64, and has no inner length.
+    assert_edit(b"\n\x09127.0.0.1", "127", "10", b"\n\x0810.0.0.1");
 }
