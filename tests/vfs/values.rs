@@ -251,7 +251,7 @@ fn broken_json_is_stored_as_written() {
         "{\"id\": oops}\n",
         Some("no longer JSON: line 1: expected value"),
     );
-    assert_saves("python", "", "", Some("no longer JSON"));
+    assert_saves("python", "", "", Some("emptied"));
     assert_saves("compact", "3.5.0\n", "3.5.0\n", Some("no longer JSON"));
 }
 

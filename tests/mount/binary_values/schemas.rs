@@ -26,7 +26,7 @@ fn answer(request: &Value) -> Value {
 // Proves V33, V48.
 #[test]
 fn the_application_reads_what_was_typed_or_the_edit_is_refused() {
-    seeded(1, |_, rng| {
+    seeded(0x768a_bf5c_1e40, 1, |_, rng| {
         let mut judge = Command::new("/usr/bin/python3")
             .args([
                 "-c",
