@@ -12,6 +12,7 @@ mod manual;
 mod mount;
 #[cfg(mounts)]
 mod mount_helper;
+mod mount_options;
 #[cfg(mounts)]
 mod mounted;
 mod suggestions;
@@ -32,7 +33,7 @@ use crate::host::process::command::{self, EXECUTE};
 use crate::host::terminal::logging::{self, say};
 use crate::host::terminal::stdout::print;
 use args::{Cli, TopCommand};
-use command_fallback::{NotMounted, Process};
+use command_fallback::Process;
 use help::definition;
 use suggestions::Meaning;
 #[cfg(not(mounts))]
@@ -66,14 +67,13 @@ pub fn run_as_typed(args: &[OsString]) -> u8 {
     }
 }
 
-fn parse(words: impl Iterator<Item = OsString>) -> clap::error::Result<Cli> {
-    Cli::from_arg_matches(&definition().try_get_matches_from(words)?)
+fn parse(args: &[OsString]) -> clap::error::Result<Cli> {
+    Cli::from_arg_matches(&mount_options::parse(definition(), args)?)
 }
 
 /// Runs `boltfs` with these arguments. Returns its exit status.
 fn run_with(args: &[OsString], process: Process) -> u8 {
-    let words = std::iter::once(OsString::from("boltfs")).chain(args.iter().cloned());
-    let cli = match parse(words) {
+    let cli = match parse(args) {
         Ok(cli) => cli,
         Err(e) => return usage(e),
     };
@@ -101,11 +101,7 @@ fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
     match cli.command {
         Some(TopCommand::Command(command)) => command.run(),
         Some(TopCommand::Generate(args)) => args.run(definition()),
-        None => match mounted::mount(expand_shell_option(cli), args, process) {
-            Ok(status) => Ok(status),
-            Err(NotMounted::Usage(e)) => Ok(usage(e)),
-            Err(NotMounted::Failed(failure)) => Err(failure),
-        },
+        None => mounted::mount(expand_shell_option(cli), args, process),
     }
 }
 

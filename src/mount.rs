@@ -11,7 +11,6 @@
 pub mod commit_discard;
 pub mod control_handler;
 pub mod on_command_exit;
-pub mod options;
 pub mod ready;
 pub mod request;
 pub mod serve;

@@ -4,13 +4,29 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{ArgAction, Parser, Subcommand};
+use clap::builder::Resettable;
+use clap::{ArgAction, Args, Parser, Subcommand};
 
 use crate::cli::generate::GenerateArgs;
 use crate::cli::version::VERSION;
 use crate::commands::Command;
 use crate::commands::args::{LockArgs, ViewArgs};
+use crate::host::process::accounts::{group, user};
 use crate::journal::MAX_BUMP;
+use crate::keyspace::objects::ObjectFormat;
+use crate::view::name::NameStyle;
+
+/// The flags whose purpose a read-only mount cannot serve.
+const NEED_EDITS: [&str; 8] = [
+    "create",
+    "backup",
+    "output",
+    "dry_run",
+    "bump_revision",
+    "recover",
+    "recover_partial",
+    "discard",
+];
 
 const USAGE: &str = "boltfs [OPTIONS] DB [MOUNTPOINT] [-- COMMAND...]";
 
@@ -44,6 +60,8 @@ Exit status: 0 success; 1 failure or errors found; 2 wrong usage; or COMMAND's";
     disable_help_subcommand = true,
     max_term_width = 100,
     mut_arg("raw", |raw| raw.hide_short_help(true)),
+    // In a mount, `raw` overrides `values`.
+    mut_arg("values", |values| values.conflicts_with(Resettable::Reset)),
     mut_arg("wait", |wait| wait.hide_short_help(true))
 )]
 pub struct Cli {
@@ -80,7 +98,7 @@ pub struct Cli {
     pub foreground: bool,
 
     /// Mount read-only; add --snapshot if DB is in use
-    #[arg(short, long)]
+    #[arg(short, long, conflicts_with_all = NEED_EDITS)]
     pub read_only: bool,
 
     /// With -r: mount a temporary copy (in TMPDIR) of a DB that is in use
@@ -93,7 +111,7 @@ pub struct Cli {
     pub snapshot: bool,
 
     /// Create a new, empty database first
-    #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
+    #[arg(long, hide_short_help = true)]
     pub create: bool,
 
     /// Mount the state of meta page N, 0 or 1 (default: the newer)
@@ -110,23 +128,23 @@ pub struct Cli {
     pub view: ViewArgs,
 
     /// Commit nothing if an edit is damage, such as broken JSON or a lost sequence
-    #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
+    #[arg(long, hide_short_help = true)]
     pub strict: bool,
 
     /// Copy DB to FILE (must not exist) before the commit
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["read_only", "create"])]
+    #[arg(long, value_name = "FILE", conflicts_with = "create")]
     pub backup: Option<PathBuf>,
 
     /// Commit to a copy, FILE (must not exist), not to DB
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["read_only", "create"])]
+    #[arg(long, value_name = "FILE", conflicts_with = "create")]
     pub output: Option<PathBuf>,
 
     /// Show what would be committed; write nothing
-    #[arg(long, conflicts_with_all = ["read_only", "create", "recover", "discard"])]
+    #[arg(long, conflicts_with_all = ["create", "recover", "discard"])]
     pub dry_run: bool,
 
     /// Commit as boltfs umount --force does, and edit a damaged etcd data directory as it is
-    #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
+    #[arg(long, hide_short_help = true)]
     pub force: bool,
 
     /// Mount only etcd's keys, at MOUNTPOINT instead of MOUNTPOINT/.etcd
@@ -139,7 +157,7 @@ pub struct Cli {
         value_name = "N",
         value_parser = clap::value_parser!(i64).range(1..=MAX_BUMP.cast_signed()),
         requires = "mark_compacted",
-        conflicts_with_all = ["read_only", "create"],
+        conflicts_with = "create",
         hide_short_help = true
     )]
     pub bump_revision: Option<i64>,
@@ -152,7 +170,7 @@ pub struct Cli {
     pub lock: LockArgs,
 
     /// Recover uncommitted edits after a crash (default: ask)
-    #[arg(long, conflicts_with_all = ["discard", "read_only"])]
+    #[arg(long, conflicts_with = "discard")]
     pub recover: bool,
 
     /// Merge the uncommitted edits with a database that has changed since
@@ -161,26 +179,96 @@ pub struct Cli {
     /// The whole journal is kept as DB.boltfs-journal.kept.
     #[arg(
         long,
-        conflicts_with_all = ["discard", "read_only", "dry_run"],
+        conflicts_with_all = ["discard", "dry_run"],
         hide_short_help = true
     )]
     pub recover_partial: bool,
 
     /// Discard uncommitted edits after a crash
-    #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
+    #[arg(long, hide_short_help = true)]
     pub discard: bool,
 
+    #[command(flatten)]
+    pub mount_only: MountOnlyArgs,
+
     /// Mount options, comma-separated
-    ///
-    /// ro, rw, allow_other, allow_root, etcd, k8s=FORM, encryption-config=FILE, wal-dir=DIR,
-    /// names=hex, names=text, strict, force, uid=USER, gid=GROUP, umask=OCTAL, raw, salvage,
-    /// values=json, meta=N, backup=FILE, noexec, noprefetch. See MOUNT OPTIONS in the man page.
     #[arg(short = 'o', value_name = "OPTIONS", action = ArgAction::Append, hide_short_help = true)]
     pub options: Vec<OsString>,
 
     /// Print more details (twice: every request)
     #[arg(short, long, action = ArgAction::Count, global = true, hide_short_help = true)]
     pub verbose: u8,
+}
+
+// The options that need a real mount.
+#[derive(Debug, Default, PartialEq, Eq, Args)]
+pub struct MountOnlyArgs {
+    /// Let all users use the mount, as far as the owner and mode of each file permit
+    #[arg(long, overrides_with = "allow_root", hide_short_help = true)]
+    pub allow_other: bool,
+
+    /// Let root use the mount too, and no other user
+    #[arg(long, hide_short_help = true)]
+    pub allow_root: bool,
+
+    /// The owner of the files, by number or name
+    #[arg(long, value_name = "USER", value_parser = parse_user, hide_short_help = true)]
+    pub uid: Option<u32>,
+
+    /// The group of the files, by number or name
+    #[arg(long, value_name = "GROUP", value_parser = parse_group, hide_short_help = true)]
+    pub gid: Option<u32>,
+
+    /// The permission bits to clear on all files
+    #[arg(long, value_name = "OCTAL", value_parser = parse_umask, hide_short_help = true)]
+    pub umask: Option<u16>,
+
+    /// Show Kubernetes objects in .etcd/ as yaml, json, raw or apply
+    #[arg(long, value_name = "FORM", value_parser = parse_object_format, hide_short_help = true)]
+    pub k8s: Option<ObjectFormat>,
+
+    /// Name all binary keys in hex, or all keys as text
+    #[arg(long, value_name = "hex|text", value_parser = parse_name_style, hide_short_help = true)]
+    pub names: Option<NameStyle>,
+
+    /// Mount a read-only copy of the salvageable data of a damaged database
+    #[arg(
+        long,
+        conflicts_with_all = NEED_EDITS,
+        conflicts_with = "snapshot",
+        hide_short_help = true
+    )]
+    pub salvage: bool,
+
+    /// Forbid executing the files of the mount
+    #[arg(long, hide_short_help = true)]
+    pub noexec: bool,
+
+    /// Do not load small files into the kernel's cache before they are read
+    #[arg(long, hide_short_help = true)]
+    pub noprefetch: bool,
+}
+
+fn parse_user(text: &str) -> Result<u32, &'static str> {
+    user(text).ok_or("there is no such user")
+}
+
+fn parse_group(text: &str) -> Result<u32, &'static str> {
+    group(text).ok_or("there is no such group")
+}
+
+fn parse_umask(text: &str) -> Result<u16, &'static str> {
+    let mask = u16::from_str_radix(text, 8).ok();
+    mask.filter(|&mask| mask <= 0o777)
+        .ok_or("give three octal digits, such as 022")
+}
+
+fn parse_object_format(text: &str) -> Result<ObjectFormat, &'static str> {
+    ObjectFormat::of_name(text.as_bytes()).ok_or("give yaml, json, raw or apply")
+}
+
+fn parse_name_style(text: &str) -> Result<NameStyle, &'static str> {
+    NameStyle::of_option(text.as_bytes()).ok_or("give names=hex or names=text")
 }
 
 // The subcommand, if the first operand is not a database. Only one value exists, so its size does

@@ -1,15 +1,14 @@
 //! The fallback for `boltfs DB -- COMMAND` where mounting is not possible, and the types that
 //! builds with and without FUSE share.
 
-use crate::cli::args::Cli;
+use crate::cli::args::{Cli, MountOnlyArgs};
 use crate::commands::args::destination;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
-use crate::host::failure::Failure;
 use crate::host::terminal::logging::say;
 use crate::ops::direct::DatabaseSource;
 use crate::ops::worktree::apply::ApplyRequest;
 use crate::ops::worktree::run_command::{CommandOutcome, CommandRequest, run_command};
-use crate::overlay::ViewOptions;
+use crate::overlay::{Owner, ViewOptions};
 use crate::store::commit::policy::CommitPolicy;
 
 /// The role of this process in a background mount, which has two processes.
@@ -21,21 +20,23 @@ pub enum Process {
     Server,
 }
 
-/// The reason that no mount was created.
-pub enum NotMounted {
-    /// The command line is invalid.
-    Usage(clap::Error),
-    /// Mounting failed.
-    Failed(Failure),
-}
-
-/// Applies the command-line flags to `view`, which holds the `-o` options.
-pub fn view_options(cli: &Cli, mut view: ViewOptions) -> ViewOptions {
-    cli.view.apply_to(&mut view);
-    view.read_only |= cli.read_only;
-    view.keys_only |= cli.etcd;
-    view.bump = cli.bump_revision;
-    view
+/// Returns the view that the options select.
+pub fn view_options(cli: &Cli) -> ViewOptions {
+    let mount = &cli.mount_only;
+    ViewOptions {
+        read_only: cli.read_only || mount.salvage,
+        keys_only: cli.etcd,
+        bump: cli.bump_revision,
+        objects: mount.k8s.unwrap_or_default(),
+        names: mount.names.unwrap_or_default(),
+        owner: Owner {
+            uid: mount.uid,
+            gid: mount.gid,
+            umask: mount.umask,
+        },
+        uncached_attributes: mount.allow_root,
+        ..cli.view.view()
+    }
 }
 
 /// Returns `--force` and `--strict`.
@@ -56,7 +57,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
         || cli.recover_partial
         || cli.discard
         || cli.bump_revision.is_some()
-        || !cli.options.is_empty();
+        || cli.mount_only != MountOnlyArgs::default();
     if cli.run.is_empty() || needs_mount {
         return None;
     }
@@ -64,7 +65,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
     Some(CommandRequest {
         source: DatabaseSource {
             database: cli.database.clone()?,
-            view: view_options(cli, ViewOptions::default()),
+            view: view_options(cli),
             wait,
             force: cli.force,
             snapshot: false,

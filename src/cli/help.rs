@@ -4,6 +4,7 @@
 use clap::{Command, CommandFactory};
 
 use super::args::Cli;
+use super::mount_options;
 use crate::commands;
 
 /// The introduction of `-h`, which must fit on one screen.
@@ -47,7 +48,13 @@ pub fn definition() -> Command {
             long_list.push_str(&format!("\n  {name:13}  {about}"));
         }
     }
+    let options_help = format!(
+        "Mount options, comma-separated\n\n{}. Each is the same as its flag. See MOUNT OPTIONS in \
+         the man page.",
+        mount_options::list(&boltfs)
+    );
     boltfs
+        .mut_arg("options", |options| options.long_help(options_help))
         .before_help(format!("{SHORT_INTRO}\n{short_list}"))
         .before_long_help(format!("{LONG_INTRO}{long_list}"))
 }

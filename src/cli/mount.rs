@@ -1,18 +1,15 @@
-//! `boltfs DB MOUNTPOINT`: validates the mount options and turns them into a mount request.
+//! `boltfs DB MOUNTPOINT`: turns the command line into a mount request.
 
 use std::ffi::OsString;
 
-use clap::CommandFactory;
-use clap::error::ErrorKind;
-
 use crate::cli::args::Cli;
-use crate::cli::command_fallback::{self, NotMounted, Process};
+use crate::cli::command_fallback::{self, Process};
 use crate::commands::args::destination;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
-use crate::host::failure::{Failure, FailureKind};
+use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::mount::syscall::Allow;
 use crate::host::process::background;
 use crate::host::terminal::logging::say;
-use crate::mount::options::MountOptions;
 use crate::mount::request::{self, MountRequest};
 use crate::mount::serve::ServeMode;
 use crate::store::recovery::prompt::Decision;
@@ -20,9 +17,8 @@ use crate::store::recovery::prompt::Decision;
 /// Mounts a database and returns the exit status. `cli` was parsed from `args`.
 ///
 /// # Errors
-/// The options are invalid, or mounting failed. The error has not been printed yet.
-pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMounted> {
-    let options = parse_mount_options(&cli)?;
+/// Mounting failed. The error has not been printed yet.
+pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
     let mode = if !cli.run.is_empty() {
         ServeMode::Command(cli.run.clone())
     } else if process == Process::Server {
@@ -30,18 +26,18 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMou
     } else if cli.foreground {
         ServeMode::Foreground
     } else {
-        return background::start(args, cli.point.as_deref()).map_err(NotMounted::Failed);
+        return background::start(args, cli.point.as_deref());
     };
     let has_command = matches!(mode, ServeMode::Command(_));
     let fallback = command_fallback::request(&cli);
-    let request = build_request(cli, options, mode).map_err(NotMounted::Failed)?;
+    let request = build_request(cli, mode)?;
     let failure = match request::run(&request) {
         Ok(outcome) if has_command && outcome.report.failed => return Ok(FAILURE_WITH_COMMAND),
         Ok(outcome) => return Ok(outcome.command.unwrap_or(outcome.report.exit_status())),
         Err(failure) => failure,
     };
     if !has_command {
-        return Err(NotMounted::Failed(failure));
+        return Err(failure);
     }
 
     // Without FUSE, COMMAND can still run on exported files.
@@ -55,62 +51,16 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMou
     Ok(FAILURE_WITH_COMMAND)
 }
 
-/// Parses the `-o` options, and refuses those that conflict with other options.
-fn parse_mount_options(cli: &Cli) -> Result<MountOptions, NotMounted> {
-    let usage_error =
-        |kind, e: &dyn std::fmt::Display| NotMounted::Usage(Cli::command().error(kind, e));
-    let mut options = MountOptions::default();
-    for list in &cli.options {
-        options
-            .add(list)
-            .map_err(|e| usage_error(ErrorKind::InvalidValue, &e))?;
-    }
-    match find_conflict(cli, &options) {
-        Some(e) => Err(usage_error(ErrorKind::ArgumentConflict, &e)),
-        None => Ok(options),
-    }
-}
-
-/// Returns a message for a conflict between options that clap cannot detect.
-fn find_conflict(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
-    let meta = options.meta;
-    let backup = &options.backup;
-    if cli.meta.is_some() && meta.is_some() && cli.meta != meta {
-        return Some("--meta and -o meta=N name different meta pages");
-    }
-    if cli.backup.is_some() && backup.is_some() && cli.backup != *backup {
-        return Some("--backup and -o backup=FILE name different files");
-    }
-    let makes_copy = cli.output.is_some() || backup.is_some() || cli.backup.is_some();
-    let asks_for_edits =
-        makes_copy || cli.create || cli.dry_run || cli.recover || cli.recover_partial;
-    if options.salvage && asks_for_edits {
-        return Some(
-            "nothing can be edited with -o salvage: run `boltfs salvage DB OUT` and edit OUT",
-        );
-    }
-    if options.salvage && cli.snapshot {
-        return Some(
-            "--snapshot is for an intact database that is in use, -o salvage for a damaged one: \
-             give one of them",
-        );
-    }
-    if cli.create && meta.is_some() {
-        return Some(
-            "a new database has no older state: --create and -o meta=N exclude each other",
-        );
-    }
-    None
-}
-
-fn build_request(
-    cli: Cli,
-    options: MountOptions,
-    mode: ServeMode,
-) -> Result<MountRequest, Failure> {
-    let mut view = command_fallback::view_options(&cli, options.view);
-    view.read_only |= options.salvage;
-    let policy = command_fallback::commit_policy(&cli).union(options.policy);
+fn build_request(cli: Cli, mode: ServeMode) -> Result<MountRequest> {
+    let view = command_fallback::view_options(&cli);
+    let policy = command_fallback::commit_policy(&cli);
+    let allow = if cli.mount_only.allow_root {
+        Allow::Root
+    } else if cli.mount_only.allow_other {
+        Allow::Other
+    } else {
+        Allow::Owner
+    };
     let earlier_edits = if cli.recover_partial {
         Some(Decision::RecoverPartial)
     } else if cli.recover {
@@ -120,22 +70,21 @@ fn build_request(
     } else {
         None
     };
-    let backup = cli.backup.or(options.backup);
     Ok(MountRequest {
         database: cli
             .database
             .ok_or_else(|| Failure::new("no database given", "See boltfs --help"))?,
         point: cli.point,
-        meta: cli.meta.or(options.meta),
+        meta: cli.meta,
         view,
         create: cli.create,
         policy,
         snapshot: cli.snapshot,
-        salvage: options.salvage,
-        destination: destination(cli.output, backup, cli.dry_run),
-        no_exec: options.no_exec,
-        allow: options.allow,
-        prefetch: !options.no_prefetch,
+        salvage: cli.mount_only.salvage,
+        destination: destination(cli.output, cli.backup, cli.dry_run),
+        no_exec: cli.mount_only.noexec,
+        allow,
+        prefetch: !cli.mount_only.noprefetch,
         wait: cli.lock.wait,
         earlier_edits,
         mode,

@@ -16,9 +16,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use crate::cli::generate::HELPERS;
+use crate::cli::help::definition;
+use crate::cli::mount_options;
 use crate::commands::exit;
 use crate::control::client::Unmount;
-use crate::mount::options::MountOptions;
 use crate::store::commit::policy::CommitPolicy;
 
 /// Success.
@@ -118,18 +119,12 @@ pub fn mount_args(
     let [database, point] = &request.operands[..] else {
         return Err("usage: mount.fuse.boltfs DB MOUNTPOINT [-sfnv] [-o OPTIONS]".to_owned());
     };
+    let boltfs = definition();
     let mut lists = request.options;
     if request.sloppy {
         for list in &mut lists {
-            *list = MountOptions::without_unknown(list);
+            *list = mount_options::without_unknown(&boltfs, list);
         }
-    }
-    let mut options = MountOptions::default();
-    for list in &lists {
-        options.add(list).map_err(|e| e.to_string())?;
-    }
-    if request.fake {
-        return Ok(None);
     }
     // So that a name such as `-r` or `umount` is not taken for an option or a command.
     let as_path = |path: &OsString| Path::new(".").join(path).into_os_string();
@@ -140,7 +135,13 @@ pub fn mount_args(
     if request.verbose {
         words.push(OsString::from("-v"));
     }
-    Ok(Some(words))
+    if let Err(e) = mount_options::parse(boltfs, &words) {
+        // The rest of clap's text is about the command line of `boltfs`.
+        let text = e.to_string();
+        let message = text.split("\n\n").next().unwrap_or_default();
+        return Err(message.trim_start_matches("error: ").to_owned());
+    }
+    Ok((!request.fake).then_some(words))
 }
 
 /// Returns the mount point and the unmount options from the unmount helper's arguments.

@@ -31,7 +31,8 @@ fn help_fits_a_screen() {
 }
 
 fn parse(args: &str) -> Cli {
-    super::parse(args.split(' ').map(OsString::from)).unwrap()
+    let args: Vec<_> = args.split(' ').skip(1).map(OsString::from).collect();
+    super::parse(&args).unwrap()
 }
 
 #[test]

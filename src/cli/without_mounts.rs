@@ -4,8 +4,9 @@
 use std::ffi::{OsStr, OsString};
 
 use crate::cli::args::Cli;
-use crate::cli::command_fallback::{NotMounted, Process, request, run};
+use crate::cli::command_fallback::{Process, request, run};
 use crate::commands::without_mounts::cannot_mount;
+use crate::host::failure::Result;
 
 /// Returns `None`: this build has no mount subprocesses or helpers.
 pub fn run_special(_name: &OsStr, _args: &[OsString]) -> Option<u8> {
@@ -16,9 +17,9 @@ pub fn run_special(_name: &OsStr, _args: &[OsString]) -> Option<u8> {
 ///
 /// # Errors
 /// There is no command.
-pub fn mount(cli: Cli, _args: &[OsString], _process: Process) -> Result<u8, NotMounted> {
+pub fn mount(cli: Cli, _args: &[OsString], _process: Process) -> Result<u8> {
     match request(&cli) {
         Some(request) => Ok(run(&request)),
-        None => Err(NotMounted::Failed(cannot_mount())),
+        None => Err(cannot_mount()),
     }
 }

@@ -45,23 +45,15 @@ pub struct ViewArgs {
 }
 
 impl ViewArgs {
-    /// Adds these options to `view`.
-    pub fn apply_to(&self, view: &mut ViewOptions) {
-        view.raw |= self.raw;
-        view.values = self.values.unwrap_or(view.values);
-        view.key_files.extend(self.keys.key_files.iter().cloned());
-        let dir = self.wal.wal_dir.clone().or(view.wal.dir.take());
-        view.wal = WalOptions {
-            dir,
-            ..self.wal.options()
-        };
-    }
-
     /// Returns the default view with these options applied.
     pub fn view(&self) -> ViewOptions {
-        let mut view = ViewOptions::default();
-        self.apply_to(&mut view);
-        view
+        ViewOptions {
+            raw: self.raw,
+            values: self.values.unwrap_or_default(),
+            key_files: self.keys.key_files.clone(),
+            wal: self.wal.options(),
+            ..ViewOptions::default()
+        }
     }
 }
 

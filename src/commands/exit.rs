@@ -39,7 +39,9 @@ pub fn reported(report: CommitReport) -> u8 {
 /// Prints clap's usage error, help or version, and returns the exit status.
 pub fn usage(mut e: clap::Error) -> u8 {
     // Drop clap's tip "To pass it as a value, use --": in boltfs, `--` introduces a command.
-    e.remove(ContextKind::Suggested);
+    if e.kind() != ErrorKind::ArgumentConflict {
+        e.remove(ContextKind::Suggested);
+    }
     let _ = e.print();
     match e.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => SUCCESS,

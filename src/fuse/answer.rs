@@ -20,7 +20,7 @@ pub(super) fn empty(vfs: &Vfs, at: INodeNo, result: Result<()>, reply: ReplyEmpt
 pub(super) fn entry(vfs: &Vfs, at: INodeNo, result: Result<Attr>, reply: ReplyEntry) {
     match result {
         Ok(attr) => {
-            reply.entry(&ttl(&attr), &file_attr(&attr), GENERATION);
+            reply.entry(&ttl(vfs, &attr), &file_attr(&attr), GENERATION);
         }
         Err(e) => reply.error(log_and_convert(vfs, at, e)),
     }
@@ -28,7 +28,7 @@ pub(super) fn entry(vfs: &Vfs, at: INodeNo, result: Result<Attr>, reply: ReplyEn
 
 pub(super) fn attr(vfs: &Vfs, at: INodeNo, result: Result<Attr>, reply: ReplyAttr) {
     match result {
-        Ok(attr) => reply.attr(&ttl(&attr), &file_attr(&attr)),
+        Ok(attr) => reply.attr(&ttl(vfs, &attr), &file_attr(&attr)),
         Err(e) => reply.error(log_and_convert(vfs, at, e)),
     }
 }

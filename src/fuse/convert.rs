@@ -1,7 +1,7 @@
 //! Converts between our types and the kernel's.
 
 use crate::overlay::{Ino, NodeKind};
-use crate::vfs::{Attr, Error, SetTime};
+use crate::vfs::{Attr, Error, SetTime, Vfs};
 use fuser::{Errno, FileAttr, FileType, Generation, INodeNo, TimeOrNow};
 use rustix::io::Errno as OsErrno;
 use std::time::Duration;
@@ -83,8 +83,9 @@ pub(super) fn file_attr(attr: &Attr) -> FileAttr {
     }
 }
 
-pub(super) fn ttl(attr: &Attr) -> Duration {
-    if attr.volatile {
+/// Returns how long the kernel may cache `attr`.
+pub(super) fn ttl(vfs: &Vfs, attr: &Attr) -> Duration {
+    if attr.volatile || vfs.options().view.uncached_attributes {
         Duration::ZERO
     } else {
         FOREVER

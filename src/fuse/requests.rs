@@ -337,7 +337,14 @@ impl Filesystem for Fuse {
             let listed = vfs.readdir(ino(node), offset, &mut |e| {
                 let name = OsStr::from_bytes(e.name);
                 let attr = file_attr(&e.attr);
-                let full = reply.add(attr.ino, e.cookie, name, &ttl(&e.attr), &attr, GENERATION);
+                let full = reply.add(
+                    attr.ino,
+                    e.cookie,
+                    name,
+                    &ttl(vfs, &e.attr),
+                    &attr,
+                    GENERATION,
+                );
                 has_entries |= !full;
                 !full
             });

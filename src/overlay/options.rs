@@ -38,6 +38,11 @@ pub struct ViewOptions {
     pub lost_and_found: Option<Vec<u8>>,
     /// Owner and permissions of keys and buckets.
     pub owner: Owner,
+    /// The kernel may cache no attributes, so that it asks the mount daemon at every permission
+    /// check. This is for `allow_root`: the kernel admits every user then, and the daemon refuses
+    /// the requests of all but two. A file is opened, and read from the page cache, without any
+    /// other request.
+    pub uncached_attributes: bool,
 }
 
 impl ViewOptions {

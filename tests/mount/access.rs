@@ -4,6 +4,7 @@
 
 mod hostile_names;
 mod new_files;
+mod options;
 mod other_users;
 mod planted_files;
 

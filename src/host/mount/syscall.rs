@@ -30,7 +30,8 @@ pub enum Allow {
     /// Nobody, not even root: FUSE's default.
     #[default]
     Owner,
-    /// Root (`-o allow_root`).
+    /// Root (`-o allow_root`). The kernel has no such option: it admits every user, and must ask
+    /// the daemon at each access (`ViewOptions::uncached_attributes`).
     Root,
     /// Every user whom the owner and mode of the database file permit (`-o allow_other`).
     Other,
@@ -297,7 +298,7 @@ fn fusermount_failure(plan: &MountPlan, output: &Output) -> Failure {
     );
     if message.contains("user_allow_other") {
         let next = "Ask root to put a line `user_allow_other` into /etc/fuse.conf, or mount \
-                    without -o allow_other.";
+                    without -o allow_other and -o allow_root.";
         return Failure::new(what, next);
     }
     if message.contains("no write access") || message.contains("not owned") {

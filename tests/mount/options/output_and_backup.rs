@@ -102,7 +102,7 @@ fn an_existing_file_is_never_replaced() {
             assert_failed(&case.boltfs(&[option, file, "db", "mnt"]), 1, "exists");
             assert!(case.mount_entry().is_none() && !case.is_locked());
         }
-        for other in ["--read-only", "--create"] {
+        for other in ["--read-only", "-oro", "--create"] {
             let output = case.boltfs(&[option, "new", other, "db", "mnt"]);
             assert_eq!(output.code(), Some(2), "{output}");
         }
