@@ -57,7 +57,6 @@ mod shared_tree;
 mod state;
 
 pub use cache::invalidation::Invalidations;
-pub use cache::read_ahead::Sibling;
 pub use commit::{Committing, StagedSnapshot};
 pub use control_dir::nodes::{is_control, is_fixed};
 pub use discard::Leftover;

@@ -1,5 +1,6 @@
 //! Wraps each request: a panic does not end the mount, and no edit blocks an event loop.
 
+use super::convert::ino;
 use super::panics::guarded;
 use super::{BusyPoll, Fuse, Prefetch, ReadyBarrier};
 use crate::vfs;
@@ -40,11 +41,11 @@ impl Guarded {
 /// Bytes that are copied in about the time that it takes to wake a thread.
 const MAX_QUICK_TRANSFER: usize = 32 << 10;
 
-/// Forwards requests to `Fuse`. The expression after `long` says whether the request may take long.
+/// Forwards requests to `Fuse`. The closure after `long` says whether the request may take long.
 macro_rules! guard {
     ($($request:ident($($arg:ident: $type:ty),*) $(long $long:expr)?;)*) => {$(
         fn $request(&self, req: &Request, $($arg: $type),*) {
-            $(if $long {
+            $(if $long(&self.fuse) {
                 self.poll.wake_idle_threads();
             })?
             let answer = || self.fuse.$request(req, $($arg),*);
@@ -101,13 +102,15 @@ impl Filesystem for Guarded {
         read(
             node: INodeNo, fh: FileHandle, offset: u64, size: u32, flags: OpenFlags,
             owner: Option<LockOwner>, reply: ReplyData
-        ) long size as usize > MAX_QUICK_TRANSFER;
+        ) long |fuse: &Fuse| {
+            size as usize > MAX_QUICK_TRANSFER || fuse.prefetch.is_listed(ino(node))
+        };
         write(
             node: INodeNo, fh: FileHandle, offset: u64, data: &[u8], how: WriteFlags,
             flags: OpenFlags, owner: Option<LockOwner>, reply: ReplyWrite
-        ) long data.len() > MAX_QUICK_TRANSFER;
-        fsync(node: INodeNo, fh: FileHandle, datasync: bool, reply: ReplyEmpty) long true;
-        fsyncdir(node: INodeNo, fh: FileHandle, datasync: bool, reply: ReplyEmpty) long true;
+        ) long |_| data.len() > MAX_QUICK_TRANSFER;
+        fsync(node: INodeNo, fh: FileHandle, datasync: bool, reply: ReplyEmpty) long |_| true;
+        fsyncdir(node: INodeNo, fh: FileHandle, datasync: bool, reply: ReplyEmpty) long |_| true;
         readdir(node: INodeNo, fh: FileHandle, offset: u64, reply: ReplyDirectory);
         readdirplus(node: INodeNo, fh: FileHandle, offset: u64, reply: ReplyDirectoryPlus);
         access(node: INodeNo, mask: AccessFlags, reply: ReplyEmpty);

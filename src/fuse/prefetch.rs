@@ -1,8 +1,10 @@
 //! Puts small files into the kernel's page cache before a program asks for them.
 //!
-//! A program that reads one small file of a bucket (`grep -r`, `tar`) mostly reads the next ones
-//! too, and each costs a round trip. So after the first READ on a leaf page, a thread of its own
-//! hands the kernel the files that follow (`FUSE_NOTIFY_STORE`).
+//! A program that lists a directory and reads one small file of it (`grep -r`, `rg`, `tar`) mostly
+//! reads the others too, and each costs a round trip. So after the READ of a listed file, a thread
+//! of its own hands the kernel a window of the nearest listed files that it lacks, before and after
+//! that file (`FUSE_NOTIFY_STORE`). This serves every order of reading. The READ is answered after
+//! the first batch of the window, so that the reader cannot overtake the stores.
 //!
 //! # Why stale bytes are never read or written back
 //!
@@ -16,9 +18,8 @@
 //! **No store touches a folio that may be valid, or has been filled by a writer.** A folio becomes
 //! valid by a store, by a READ, or by a write of a whole page; and
 //!
-//! 1. a file is stored at most once in the life of a mount. One bit a page of the database says
-//!    that the files on it were stored or must not be ([`State::spent`]). In a tree of keys each
-//!    [record](Vfs::place_of) counts as a page;
+//! 1. a file is stored at most once in the life of a mount. One bit for each file says that it was
+//!    stored or must not be ([`State::spent`]);
 //! 2. READ, WRITE, SETATTR of the length and FALLOCATE come to us while the folio is not valid or
 //!    locked, or while it is valid by (1). Each *strikes* its file before it is answered: if it has
 //!    not been stored by then it will never be;
@@ -39,19 +40,24 @@
 //!
 //! # Why it cannot deadlock
 //!
-//! The storing thread answers no request and holds none of our locks while it stores. The event
-//! loops never wait for it: a resize (5) waits on a thread of its own. So a READ or WRITE of the
-//! same file, for which the store may be waiting, is answered meanwhile.
+//! The storing thread answers no request and holds none of our locks while it stores. A store may
+//! wait for a READ or WRITE of the same file, and these never wait for the store: a resize (5)
+//! waits on a thread of its own. The READ of another file waits as a
+//! [reader](super::readers) waits for a disk, which leaves event loops free, and at most for
+//! [`MAX_WAIT`].
+
+mod listed;
 
 use super::kernel_allowlist::{self, Version};
 use super::notify;
-use crate::bolt::{Map, PageSet};
-use crate::overlay::Ino;
-use crate::vfs::Vfs;
+use crate::bolt::Map;
+use crate::overlay::{Ino, NodeKind};
+use crate::vfs::{Attr, Vfs};
+use listed::{Directory, Listed, MAX_RUN_LEN, Nearest, Position, STRIDE};
 use parking_lot::{Condvar, Mutex};
 use rustix::fs::MemfdFlags;
 use rustix::io::Errno;
-use std::collections::{HashSet, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -59,43 +65,61 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::sync::{Arc, OnceLock};
 use std::thread;
+use std::time::Duration;
 
 /// Longest file that is stored, in bytes: its content must lie in one folio.
 const MAX_FILE_LEN: usize = 4096;
-/// The initial window: the number of files that are stored for a reader at once. It doubles as long
-/// as the reader continues where the last files ended. So for a reader that stops, at most about as
-/// many files were stored as it has read, each in one page of the kernel's cache.
+/// The number of files after which a batch takes no further run.
+const BATCH_FILES: usize = 256;
+/// The maximum size of a batch, in bytes.
+const MAX_BATCH_BYTES: usize = (BATCH_FILES + MAX_RUN_LEN as usize) * MAX_FILE_LEN;
+/// The window of the first READ in a directory: the number of files that are stored for it, each in
+/// one page of the kernel's cache. The window doubles with each further READ there.
 const MIN_WINDOW: usize = 64;
 /// The largest window, in files.
-const MAX_WINDOW: usize = 8192;
-/// The number of files after which a batch takes no further page.
-const MAX_BATCH_FILES: usize = 1024;
-/// The maximum size of a batch, in bytes.
-const MAX_BATCH_BYTES: usize = 512 << 10;
-/// The maximum number of queued jobs. The files of further pages are not stored.
+const MAX_WINDOW: usize = 2048;
+/// The number of directories whose window is remembered.
+const MAX_DIRECTORIES: usize = 8;
+/// The maximum number of jobs in each queue.
 const MAX_JOBS: usize = 16;
-/// After this many files in a row that the kernel does not know, the rest of the job is dropped.
-const MAX_UNKNOWN: usize = 8;
-/// The number of struck files above which the queued jobs are dropped.
-const MAX_STRUCK: usize = 4096;
-/// The number of concurrent readers whose position is remembered.
-const MAX_READERS: usize = 8;
+/// The longest time that a READ waits for a batch, which may need a slow or failing disk.
+const MAX_WAIT: Duration = Duration::from_millis(500);
 
-/// The kind of access to a file.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Touch {
-    /// A read.
-    Read,
-    /// A write, or the request that precedes one.
-    Write,
+/// The files that remain to be stored for one READ.
+struct Job {
+    /// The position of the file that was read.
+    around: Position,
+    files_left: usize,
 }
 
-/// A file from which storing starts or continues.
-#[derive(Clone, Copy)]
-struct Start {
-    ino: Ino,
-    /// The file's [page](Vfs::place_of).
-    page: u64,
+/// The number of a job, for a READ that waits for the job's first batch.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Ticket(u64);
+
+/// A set of files of the base, with one word for 64 neighbours on a page.
+#[derive(Default)]
+struct FileBits(HashMap<u64, u64>);
+
+impl FileBits {
+    /// Returns the key of the word for `ino`, and the bit in that word.
+    fn locate(ino: Ino) -> (u64, u64) {
+        let index = ino.0 / STRIDE;
+        (index / 64, 1 << (index % 64))
+    }
+
+    fn contains(&self, ino: Ino) -> bool {
+        let (key, bit) = FileBits::locate(ino);
+        self.0.get(&key).is_some_and(|word| word & bit != 0)
+    }
+
+    /// Adds `ino`. Returns true if the set lacked it.
+    fn insert(&mut self, ino: Ino) -> bool {
+        let (key, bit) = FileBits::locate(ino);
+        let word = self.0.entry(key).or_default();
+        let is_new = *word & bit == 0;
+        *word |= bit;
+        is_new
+    }
 }
 
 /// The prefetch thread, and the state that it shares with the event loops.
@@ -106,6 +130,8 @@ pub struct Prefetch {
     wake: Condvar,
     /// A store is over.
     store_done: Condvar,
+    /// The first batch of a job is over.
+    job_begun: Condvar,
     /// The version of the protocol that the kernel speaks.
     protocol: OnceLock<Version>,
     memory: OnceLock<Memory>,
@@ -115,18 +141,42 @@ pub struct Prefetch {
 struct State {
     /// The thread runs.
     is_running: bool,
-    /// Pages of the database whose files were stored already, or must not be stored.
-    spent: PageSet,
-    /// Files that were read first on their page.
-    jobs: VecDeque<Start>,
-    /// A job is being worked on.
-    busy: bool,
-    /// Files that were read or written while a job was queued or running. They are not stored.
-    struck: HashSet<Ino>,
+    /// Files that were stored already, or were struck.
+    spent: FileBits,
+    /// The candidates for a store. Safety does not depend on them.
+    listed: Listed,
+    /// The last window of the directories that were read last.
+    windows: VecDeque<(Directory, usize)>,
+    /// Jobs whose first batch a READ waits for. They come before `begun_jobs`.
+    new_jobs: VecDeque<(Ticket, Job)>,
+    /// Jobs that take turns with their further batches.
+    begun_jobs: VecDeque<Job>,
+    /// The latest job.
+    last_queued: Ticket,
+    /// The latest job whose first batch is over.
+    last_begun: Ticket,
+    /// A READ has waited in vain, so no other waits until the current batch is over.
+    is_stalled: bool,
     /// The file that is being stored.
     storing: Option<Ino>,
     /// The store was made to fail.
     aborted: bool,
+}
+
+impl State {
+    /// Queues a job for a READ at `around`.
+    fn queue_job(&mut self, around: Position) -> Ticket {
+        let directory = around.directory;
+        let index = self.windows.iter().position(|&(at, _)| at == directory);
+        let last = index.and_then(|index| self.windows.remove(index));
+        let files_left = last.map_or(MIN_WINDOW, |(_, files)| (files * 2).min(MAX_WINDOW));
+        self.windows.push_front((directory, files_left));
+        self.windows.truncate(MAX_DIRECTORIES);
+        self.last_queued.0 += 1;
+        let job = Job { around, files_left };
+        self.new_jobs.push_back((self.last_queued, job));
+        self.last_queued
+    }
 }
 
 /// Bytes that can be taken away from the kernel while it waits to copy them.
@@ -162,8 +212,6 @@ struct Batch {
     /// The files, each with the range of its content in `bytes`.
     files: Vec<(Ino, Range<usize>)>,
     bytes: Vec<u8>,
-    /// The file after the last one.
-    next: Option<Start>,
 }
 
 impl Prefetch {
@@ -174,6 +222,7 @@ impl Prefetch {
             state: Mutex::default(),
             wake: Condvar::new(),
             store_done: Condvar::new(),
+            job_begun: Condvar::new(),
             protocol: OnceLock::new(),
             memory: OnceLock::new(),
         }
@@ -210,31 +259,61 @@ impl Prefetch {
     pub(super) fn stop(&self) {
         self.state.lock().is_running = false;
         self.wake.notify_all();
+        self.job_begun.notify_all();
     }
 
-    /// Strikes `ino`, and queues a job if this is the first read on its page. Must be called before
-    /// a request on `ino` is answered.
-    pub(super) fn touch(&self, ino: Ino, how: Touch) {
-        let Some(page) = self.vfs.place_of(ino) else {
-            return;
-        };
+    /// Returns true if the entry of a listing with these attributes may be stored.
+    pub(super) fn is_candidate(attr: &Attr) -> bool {
+        attr.kind == NodeKind::File && (1..=MAX_FILE_LEN as u64).contains(&attr.size)
+    }
+
+    /// Notes the [candidates](Self::is_candidate) in one reply to a listing of `dir`. The kernel
+    /// accepts a store only for an inode that it knows.
+    pub(super) fn note_listed(&self, dir: Ino, files: Vec<Ino>) {
+        let state = &mut *self.state.lock();
+        if state.is_running {
+            let unspent = files.into_iter().filter(|&ino| !state.spent.contains(ino));
+            state.listed.add_reply(dir, unspent);
+        }
+    }
+
+    /// Returns true if a READ of `ino` may wait for a batch.
+    pub(super) fn is_listed(&self, ino: Ino) -> bool {
+        self.state.lock().listed.position(ino).is_some()
+    }
+
+    /// Strikes `ino`. Must be called before a write, or the request that precedes one, is answered.
+    pub(super) fn before_write(&self, ino: Ino) {
+        self.strike(&mut self.state.lock(), ino);
+    }
+
+    /// Strikes `ino`, and queues a job if this is the first READ of a listed file. Must be called
+    /// before a READ is answered, which should [wait](Self::wait_for) for the returned ticket.
+    pub(super) fn before_read(&self, ino: Ino) -> Option<Ticket> {
         let mut state = self.state.lock();
-        if !state.is_running && state.storing.is_none() {
-            return;
+        // The file that is being stored is spent, so its READ never waits.
+        if !self.strike(&mut state, ino) || state.new_jobs.len() == MAX_JOBS {
+            return None;
         }
-        let is_first = state.spent.insert(page);
-        if is_first && how == Touch::Read && state.jobs.len() < MAX_JOBS {
-            state.jobs.push_back(Start { ino, page });
-            self.wake.notify_one();
-        }
-        if state.busy || !state.jobs.is_empty() {
-            state.struck.insert(ino);
-            if state.struck.len() > MAX_STRUCK {
-                // Drop the queued jobs. `struck` is cleared when the thread next runs out of jobs.
-                state.jobs.clear();
-            }
-        }
-        self.abort_store(&mut state, ino);
+        let around = state.listed.position(ino)?;
+        self.wake.notify_one();
+        Some(state.queue_job(around))
+    }
+
+    /// Waits until the first batch of a job is over.
+    pub(super) fn wait_for(&self, ticket: Ticket) {
+        let is_pending =
+            |state: &mut State| state.is_running && !state.is_stalled && state.last_begun < ticket;
+        let mut state = self.state.lock();
+        self.job_begun
+            .wait_while_for(&mut state, is_pending, MAX_WAIT);
+        state.is_stalled |= is_pending(&mut state);
+    }
+
+    /// Keeps `ino` from being stored. Returns true if the file was not spent before.
+    fn strike(&self, state: &mut State, ino: Ino) -> bool {
+        self.abort_store(state, ino);
+        state.is_running && Directory::of(ino).is_some() && state.spent.insert(ino)
     }
 
     /// Makes the store of `ino` fail, if one is under way (rule 4 in the module documentation).
@@ -258,7 +337,7 @@ impl Prefetch {
         ino: Ino,
         change: impl FnOnce() + Send + 'static,
     ) {
-        self.touch(ino, Touch::Write);
+        self.before_write(ino);
         if self.state.lock().storing != Some(ino) {
             return change();
         }
@@ -277,143 +356,78 @@ impl Prefetch {
     }
 
     fn run(&self, device: &OwnedFd) {
-        // Where readers are expected to continue, and how many files were stored for them last.
-        let mut readers: VecDeque<(Ino, usize)> = VecDeque::new();
-        while let Some(job) = self.next_job() {
-            let index = readers.iter().position(|&(next, _)| next == job.ino);
-            let reader = index.and_then(|at| readers.remove(at));
-            let window = reader.map_or(MIN_WINDOW, |(_, files)| (files * 2).min(MAX_WINDOW));
-            let (next, stored) = self.run_job(device, job, window);
-            if let Some(next) = next {
-                readers.push_front((next, window));
-                readers.truncate(MAX_READERS);
-            }
-            if let Err(e) = stored {
+        while let Some((ticket, mut job)) = self.next_job() {
+            let count = job.files_left.min(BATCH_FILES);
+            let nearest = self.state.lock().listed.nearest(job.around, count);
+            if let Err(e) = self.store(device, &self.collect_batch(&nearest)) {
                 // This happens after an unmount. In any other case the thread can end as well,
                 // since nothing depends on it.
                 log::debug!("the prefetch ends: {e}");
                 return self.stop();
             }
-        }
-    }
-
-    /// Stores `window` files, starting at `job`, or fewer if another job waits. Returns the file at
-    /// which storing would continue, and the result of the last batch.
-    fn run_job(
-        &self,
-        device: &OwnedFd,
-        job: Start,
-        window: usize,
-    ) -> (Option<Ino>, io::Result<()>) {
-        let mut at = job;
-        let mut files_left = window;
-        loop {
-            let batch = self.collect_batch(at, files_left.min(MAX_BATCH_FILES));
-            let stored = self.store(device, &batch);
-            files_left = files_left.saturating_sub(batch.files.len());
-            match batch.next {
-                Some(next)
-                    if files_left > 0
-                        && matches!(stored, Ok(true))
-                        && self.reserve_next_page(next.page) =>
-                {
-                    at = next;
-                }
-                next => return (next.map(|next| next.ino), stored.map(drop)),
+            let mut state = self.state.lock();
+            // Only now, so that a READ that has caught up with the batch finds its position.
+            state.listed.remove(&nearest);
+            state.is_stalled = false;
+            if let Some(ticket) = ticket {
+                state.last_begun = ticket;
+                self.job_begun.notify_all();
+            }
+            job.files_left = job.files_left.saturating_sub(nearest.files.len());
+            let has_more = job.files_left > 0 && nearest.files.len() >= count;
+            if has_more && state.begun_jobs.len() < MAX_JOBS {
+                state.begun_jobs.push_back(job);
             }
         }
     }
 
-    /// Reserves `page` for the current job, unless the page is spent or another job waits.
-    fn reserve_next_page(&self, page: u64) -> bool {
+    /// Waits for a job, which has a ticket if it is new. Returns `None` once the thread must end.
+    fn next_job(&self) -> Option<(Option<Ticket>, Job)> {
         let mut state = self.state.lock();
-        let is_alone = state.jobs.is_empty() && state.struck.len() <= MAX_STRUCK;
-        state.is_running && is_alone && state.spent.insert(page)
-    }
-
-    /// Waits for a job. Returns `None` once the thread must end.
-    fn next_job(&self) -> Option<Start> {
-        let mut state = self.state.lock();
-        state.busy = false;
-        loop {
-            if !state.is_running {
-                return None;
+        while state.is_running {
+            if let Some((ticket, job)) = state.new_jobs.pop_front() {
+                return Some((Some(ticket), job));
             }
-            if let Some(job) = state.jobs.pop_front() {
-                state.busy = true;
-                return Some(job);
+            if let Some(job) = state.begun_jobs.pop_front() {
+                return Some((None, job));
             }
-            state.struck.clear();
             self.wake.wait(&mut state);
         }
+        None
     }
 
-    /// Collects the files from `first` on that may be stored: on its page, which is reserved for
-    /// this job, and on following pages that no request has touched.
-    fn collect_batch(&self, first: Start, window: usize) -> Batch {
+    /// Reads the content of the files that are unedited.
+    fn collect_batch(&self, nearest: &Nearest) -> Batch {
         let mut batch = Batch::default();
-        let mut page = first.page;
         let map = self.vfs.snapshot().map();
         let losses = map.losses();
-        let listed = self.vfs.siblings(first.ino, MAX_FILE_LEN, &mut |file| {
-            let is_full = batch.bytes.len() + file.content.len() > MAX_BATCH_BYTES;
-            if file.place != page {
-                // A batch has whole pages, since the rest of a page that was begun would never be
-                // stored.
-                if is_full
-                    || batch.files.len() >= window
-                    || !self.state.lock().spent.insert(file.place)
-                {
-                    batch.next = Some(Start {
-                        ino: file.ino,
-                        page: file.place,
-                    });
-                    return false;
-                }
-                page = file.place;
-            }
-            if is_full {
-                return false;
-            }
+        for &ino in &nearest.files {
             let start = batch.bytes.len();
-            batch.bytes.extend_from_slice(file.content);
-            batch.files.push((file.ino, start..batch.bytes.len()));
-            true
-        });
-        match listed {
-            // Bytes that the database has lost were read as zeros.
-            Ok(()) if map.has_lost_since(losses) => Batch::default(),
-            Ok(()) => batch,
-            Err(e) => {
-                log::debug!("nothing to prefetch: {e}");
-                Batch::default()
+            self.vfs.read_ahead(ino, MAX_FILE_LEN, &mut batch.bytes);
+            if batch.bytes.len() > start {
+                batch.files.push((ino, start..batch.bytes.len()));
             }
         }
+        // Bytes that the database has lost were read as zeros.
+        if map.has_lost_since(losses) {
+            return Batch::default();
+        }
+        batch
     }
 
-    /// Stores the files that were not struck. Returns whether the following files may be stored
-    /// too.
-    fn store(&self, device: &OwnedFd, batch: &Batch) -> io::Result<bool> {
-        if batch.files.is_empty() {
-            return Ok(false);
-        }
+    /// Stores the files that are not spent.
+    fn store(&self, device: &OwnedFd, batch: &Batch) -> io::Result<()> {
         let Some(memory) = self.memory.get() else {
-            return Ok(false);
+            return Ok(());
         };
         memory.fill(&batch.bytes)?;
-        let mut unknown_in_a_row = 0;
-        let mut lead = Lead::default();
         for (ino, range) in &batch.files {
             {
                 let mut state = self.state.lock();
                 if !state.is_running {
-                    return Ok(false);
+                    return Ok(());
                 }
-                if state.struck.contains(ino) {
-                    lead.note_reader_first();
-                    continue;
-                }
-                if lead.skip_next() {
+                if !state.spent.insert(*ino) {
                     continue;
                 }
                 state.storing = Some(*ino);
@@ -427,67 +441,15 @@ impl Prefetch {
             };
             self.store_done.notify_all();
             if aborted {
-                lead.note_reader_first();
                 memory.fill(&batch.bytes)?;
-            } else {
-                lead.note_store_first();
             }
             match stored {
-                Ok(()) => unknown_in_a_row = 0,
-                Err(Errno::NOENT) => unknown_in_a_row += 1,
-                Err(Errno::NODEV) => return Ok(false),
-                Err(Errno::FAULT | Errno::INTR | Errno::AGAIN | Errno::NOMEM) => {}
+                // ENOENT: the kernel has forgotten the inode.
+                Ok(())
+                | Err(Errno::NOENT | Errno::FAULT | Errno::INTR | Errno::AGAIN | Errno::NOMEM) => {}
                 Err(e) => return Err(e.into()),
             }
-            if unknown_in_a_row == MAX_UNKNOWN {
-                return Ok(false);
-            }
         }
-        Ok(true)
-    }
-}
-
-/// Keeps the stores ahead of the reader. If both are at the same file, they obstruct each other
-/// there and at every following file. So the stores skip some files to get ahead again.
-#[derive(Default)]
-struct Lead {
-    /// Number of files that remain to be skipped.
-    files_to_skip: usize,
-    /// Number of files in the last skip.
-    last_skip: usize,
-    /// Number of files stored since the reader last came first.
-    stores_in_a_row: usize,
-}
-
-impl Lead {
-    /// The number of files that are skipped the first time. It doubles with each further time.
-    const MIN_SKIP: usize = 2;
-    /// The maximum number of files that are skipped at once.
-    const MAX_SKIP: usize = 64;
-    /// The number of undisturbed stores after which skipping starts from `MIN_SKIP` again.
-    const RESET_AFTER: usize = 32;
-
-    /// Records that the reader reached this file first.
-    fn note_reader_first(&mut self) {
-        if self.files_to_skip == 0 {
-            self.last_skip = (self.last_skip * 2).clamp(Self::MIN_SKIP, Self::MAX_SKIP);
-            self.files_to_skip = self.last_skip;
-        }
-        self.stores_in_a_row = 0;
-    }
-
-    /// Records that the store reached this file first.
-    fn note_store_first(&mut self) {
-        self.stores_in_a_row += 1;
-        if self.stores_in_a_row == Self::RESET_AFTER {
-            self.last_skip = 0;
-        }
-    }
-
-    /// Returns true if the next file is to be left out, and counts it.
-    fn skip_next(&mut self) -> bool {
-        let behind = self.files_to_skip > 0;
-        self.files_to_skip = self.files_to_skip.saturating_sub(1);
-        behind
+        Ok(())
     }
 }

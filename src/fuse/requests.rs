@@ -5,7 +5,7 @@ use super::answer;
 use super::convert::{GENERATION, errno, file_attr, file_type, ino, set_time, ttl};
 use super::handler::{Fuse, negotiate_capabilities};
 use super::panics::guarded;
-use super::prefetch::Touch;
+use super::prefetch::Prefetch;
 use crate::host::mount::SECRET_XATTR;
 use crate::vfs::{Error, RenameMode, SetAttr, SetIdBits, SetXattr, Vfs, may_open_tree};
 use fuser::{
@@ -220,8 +220,12 @@ impl Filesystem for Fuse {
         _lock_owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        self.prefetch.touch(ino(node), Touch::Read);
+        let ticket = self.prefetch.before_read(ino(node));
+        let prefetch = self.prefetch();
         self.read_node(node, move |vfs| {
+            if let Some(ticket) = ticket {
+                prefetch.wait_for(ticket);
+            }
             let mut reply = Some(reply);
             let read = vfs.read(ino(node), offset, size as usize, |bytes| {
                 if let Some(reply) = reply.take() {
@@ -249,7 +253,7 @@ impl Filesystem for Fuse {
         if crate::vfs::is_control(ino(node)) {
             return self.run_command(data.to_vec(), reply);
         }
-        self.prefetch.touch(ino(node), Touch::Write);
+        self.prefetch.before_write(ino(node));
         let set_ids = if write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             SetIdBits::Clear
         } else {
@@ -332,7 +336,9 @@ impl Filesystem for Fuse {
         offset: u64,
         mut reply: ReplyDirectoryPlus,
     ) {
+        let prefetch = self.prefetch();
         self.read_directory(node, move |vfs| {
+            let mut small_files = Vec::new();
             let mut has_entries = false;
             let listed = vfs.readdir(ino(node), offset, &mut |e| {
                 let name = OsStr::from_bytes(e.name);
@@ -346,8 +352,12 @@ impl Filesystem for Fuse {
                     GENERATION,
                 );
                 has_entries |= !full;
+                if !full && Prefetch::is_candidate(&e.attr) {
+                    small_files.push(e.attr.ino);
+                }
                 !full
             });
+            prefetch.note_listed(ino(node), small_files);
             match answer::listing_result(vfs, node, listed, has_entries) {
                 Ok(()) => reply.ok(),
                 Err(errno) => reply.error(errno),
@@ -386,7 +396,7 @@ impl Filesystem for Fuse {
     /// write to an inode, and `prefetch` relies on that request.
     fn getxattr(&self, req: &Request, node: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
         if name == "security.capability" {
-            self.prefetch.touch(ino(node), Touch::Write);
+            self.prefetch.before_write(ino(node));
         }
         let value = if name == SECRET_XATTR && node == INodeNo::ROOT {
             req.uid()
@@ -442,7 +452,7 @@ impl Filesystem for Fuse {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        self.prefetch.touch(ino(node), Touch::Write);
+        self.prefetch.before_write(ino(node));
         self.edit_empty(
             node,
             move |vfs| vfs.fallocate(ino(node), offset, length, mode),

@@ -3,6 +3,7 @@
 //! completed write, no write may be lost, and nothing may hang.
 
 mod file_io;
+mod requests;
 
 use std::borrow::Cow;
 use std::collections::HashMap;

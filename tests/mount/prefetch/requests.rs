@@ -1,0 +1,67 @@
+//! The number of READ requests that searches send, and the number of files that one read loads.
+
+use std::fs;
+
+use crate::common::case::Case;
+
+const FILES: usize = 10_000;
+
+/// Returns a case whose bucket `b` has many small files.
+fn many_files() -> Case {
+    let case = Case::with(|_| {});
+    let lines = (0..FILES).map(|n| format!(r#"{{"path":"b/{n:05}","text":"{n:0200}"}}"#) + "\n");
+    fs::write(case.join("dump"), lines.collect::<String>()).unwrap();
+    case.sh_ok("boltfs load db < dump");
+    case
+}
+
+/// Runs `command` in a new mount. Returns its output, and the number of READ requests.
+fn count_reads(case: &Case, options: &str, command: &str) -> (String, usize) {
+    fs::write(case.join("command"), command).unwrap();
+    // The mount is read-only, since only then is prefetching on with every kernel.
+    let line = format!("boltfs -r -vv {options} db mnt -- bash -euo pipefail command 2> log");
+    let output = case.sh_ok(&line).text();
+    let log = fs::read_to_string(case.join("log")).unwrap();
+    (output, log.matches(" READ fh ").count())
+}
+
+#[test]
+fn few_files_are_read_by_request_in_any_order() {
+    let case = many_files();
+    let values: Vec<_> = (0..FILES).map(|n| format!("{n:0200}")).collect();
+    let search = |options, command| {
+        let (output, reads) = count_reads(&case, options, command);
+        let mut lines: Vec<_> = output.lines().collect();
+        lines.sort_unstable();
+        assert!(lines == values, "{command} printed other values");
+        println!("{command} {options}: {reads} READ requests");
+        reads
+    };
+    assert_eq!(search("-o noprefetch", "grep -rh . mnt"), FILES);
+    for command in [
+        "grep -rh . mnt",
+        "rg --no-config -IN . mnt",
+        "rg --no-config -IN -j1 . mnt",
+        "rg --no-config -IN -j8 . mnt",
+        "rg --no-config -IN --sortr path . mnt",
+        "find mnt -type f | shuf --random-source dump | xargs grep -h .",
+    ] {
+        let reads = search("", command);
+        assert!(reads < FILES / 20, "{command}: {reads} READ requests");
+    }
+}
+
+#[test]
+fn reading_one_file_loads_only_its_neighbours() {
+    let case = many_files();
+    // The READ is answered after the whole first window.
+    let command = "ls mnt/b > /dev/null
+                   cat mnt/b/05000 > /dev/null
+                   fincore --noheadings --raw --output pages,file mnt/b/* | grep ^1";
+    let (output, _) = count_reads(&case, "", command);
+    let cached: Vec<_> = output.lines().collect();
+    assert!(cached.len() <= 128, "{output}");
+    for neighbour in ["1 mnt/b/04990", "1 mnt/b/05010"] {
+        assert!(cached.contains(&neighbour), "{output}");
+    }
+}
