@@ -4,9 +4,27 @@ use super::commits::update;
 use super::data::Place;
 use super::measure::{sh, time};
 use super::mount::{BOLTFS, run};
+use super::mounts::NOWHERE;
 use super::runner::{Runner, text, thousand};
 use std::fs;
 use std::process::Command;
+
+/// `boltfs grep` of a bucket with many keys.
+pub fn searching(place: &Place, runner: &mut Runner<'_>) {
+    let name = format!("boltfs grep of {} keys", thousand(place.many));
+    if !runner.wants(&[&name]) {
+        return;
+    }
+    let database = place.large();
+    let grep = format!("{BOLTFS} grep {} {NOWHERE}", text(&database));
+    let files = text(&place.files(&database));
+    let rg = format!("rg --no-config --binary {NOWHERE} {files}");
+    runner.row(
+        &name,
+        &mut || time(None, || sh(&grep)),
+        Some(("rg on tmpfs", &mut || time(None, || sh(&rg)))),
+    );
+}
 
 /// `rm -r`, `cat` and `diff` of a bucket with many keys.
 pub fn whole_buckets(place: &Place, runner: &mut Runner<'_>) {

@@ -23,6 +23,7 @@ use std::time::Instant;
 /// Groups of rows that share their data.
 const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     mounts::searching,
+    mounts::ripgrep,
     mounts::listing,
     mounts::looking,
     mounts::removing,
@@ -36,6 +37,7 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     commits::sparse,
     commits::checking,
     commits::copying,
+    commands::searching,
     commands::whole_buckets,
     commands::dump_and_load,
     commands::applying,

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// A word that no value has.
-const NOWHERE: &str = "no-such-text";
+pub const NOWHERE: &str = "no-such-text";
 
 pub fn searching(place: &Place, runner: &mut Runner<'_>) {
     let keys = thousand(place.keys);
@@ -44,6 +44,27 @@ pub fn searching(place: &Place, runner: &mut Runner<'_>) {
         &mut || time(Some(mount.pid), || grep(&bucket)),
         Some(("tmpfs", &mut || time(None, || grep(&files)))),
     );
+}
+
+pub fn ripgrep(place: &Place, runner: &mut Runner<'_>) {
+    for command in ["rg", "rg -j1"] {
+        let name = format!("{command} of {} keys, cold mount", thousand(place.keys));
+        if !runner.wants(&[&name]) {
+            continue;
+        }
+        let database = place.usual();
+        let files = text(&place.files(&database));
+        // With --binary, rg searches to the end of a value that has a NUL byte, as grep does.
+        let rg = |dir: &str| sh(&format!("{command} --no-config --binary {NOWHERE} {dir}"));
+        runner.row(
+            &name,
+            &mut || {
+                let mount = Mount::new(&database, &[]);
+                time(Some(mount.pid), || rg(&text(&mount.bucket())))
+            },
+            Some(("tmpfs", &mut || time(None, || rg(&files)))),
+        );
+    }
 }
 
 pub fn listing(place: &Place, runner: &mut Runner<'_>) {
