@@ -16,3 +16,4 @@ pub mod lost_writes;
 pub mod open_store;
 pub mod proof;
 pub mod recovery;
+pub mod write;

@@ -192,7 +192,7 @@ impl CommitError {
     }
 
     /// Marks this error as having occurred after transaction `txid` became durable.
-    pub(in crate::bolt) fn after_commit(self, txid: u64) -> CommitError {
+    pub(crate) fn after_commit(self, txid: u64) -> CommitError {
         if self.is_committed() {
             return self;
         }

@@ -15,10 +15,9 @@
 //!    the file that it holds invalid, before the exchange and again after it.
 //!
 //! Before the first exchange, a failure removes the new directories. After it they are needed, and
-//! a failure to sync or to put the WAL in place is reported as [`CommitError::Unknown`]. A failure
-//! of the second attempt in step 4 is only a warning, so the invariant does not cover a process
-//! that opens the old database between the first attempt and the exchange, if that file cannot be
-//! invalidated.
+//! a failure to sync or to put the WAL in place is reported as [`CommitError::Unknown`]. So is
+//! a failure of the second attempt in step 4: the invariant then does not cover a process that has
+//! opened the old database between the first attempt and the exchange, and the message names it.
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Write};
@@ -150,12 +149,12 @@ impl NewMember {
             wal.keep_on_drop = true;
         }
         // A process may have opened the old database since the first `replace_if_open`.
-        if let (Some(old), Some(kept_member)) = (old_copy.as_ref().or(old), &kept_member)
-            && let Err(CommitError::NotCommitted(e)) =
-                waiters::replace_if_open(old, &kept_member.join("snap/db"), meta)
-        {
-            log::warn!("{e}");
-        }
+        let invalidated = match (old_copy.as_ref().or(old), &kept_member) {
+            (Some(old), Some(kept_member)) => {
+                waiters::replace_if_open(old, &kept_member.join("snap/db"), meta).map(drop)
+            }
+            _ => Ok(()),
+        };
         sync_parent(&place).map_err(unknown_outcome)?;
         let kept_wal = match wal {
             Some(wal) => wal
@@ -163,6 +162,7 @@ impl NewMember {
                 .map_err(unknown_outcome)?,
             None => None,
         };
+        invalidated.map_err(|e| e.after_commit(meta.txid))?;
         Ok(Kept {
             member: kept_member,
             wal: kept_wal,

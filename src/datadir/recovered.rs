@@ -8,9 +8,9 @@ use crate::bolt::{CommitError, DbFile, Error, Snapshot};
 use crate::etcd::audit::LiveKeys;
 use crate::host::failure::Failure;
 use crate::host::terminal::progress::Progress;
-use crate::store::copy::snapshot_hash::SnapshotHash;
-use crate::store::copy::{self, Placement};
+use crate::store::copy::{self, Model};
 use crate::store::proof::prove;
+use crate::store::write::{Target, write};
 
 /// A recovered state.
 pub struct Recovered {
@@ -54,25 +54,20 @@ pub fn save(
     target: &Path,
     progress: &Progress,
 ) -> Result<(), Failure> {
-    let write = || {
+    let save = || {
         let checksum = match checksum {
             Some(checksum) => checksum,
             None => checksum_of(&state_of(file)?)?,
         };
         let min_len = 0;
         let new = copy::start(file, target, min_len, progress)?;
-        let written = state_of(&new.file)?;
-        read_back(&written, checksum, progress)?;
-        new.finish(
-            model.file(),
-            written.meta(),
-            SnapshotHash::None,
-            Placement::NewName,
-            progress,
-        )?;
-        Ok(())
+        write(Target::Copy(new, Model::plain(model)), progress, |copy| {
+            let written = state_of(copy)?;
+            read_back(&written, checksum, progress)?;
+            Ok((*written.meta(), ()))
+        })
     };
-    write().map_err(|e| copy::failed(target, &e))
+    save().map(drop).map_err(|e| copy::failed(target, &e))
 }
 
 /// Returns the checksum of the live keys of `state`.

@@ -13,15 +13,15 @@ use os_display::Quotable;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
 use crate::host::file::{new_file, openers};
 use crate::host::terminal::progress::Progress;
-use crate::store::copy::snapshot_hash::SnapshotHash;
-use crate::store::copy::{self, Placement};
+use crate::store::copy::{self, Model, Placement};
+use crate::store::write::{Target, write};
 
 /// If another process has the locked database `old` open, replaces the file at `path` by an
 /// identical copy, and invalidates the original. Returns the copy, locked. `new_meta` is the new
 /// database's meta page.
 ///
 /// # Errors
-/// The copy cannot be made. The message names the process.
+/// The copy cannot be made, or the original cannot be invalidated. The message names the process.
 pub fn replace_if_open(
     old: &DbFile,
     path: &Path,
@@ -43,7 +43,7 @@ pub fn replace_if_open(
     }
     let file = old.file().try_clone().map_err(|e| to_error(&e))?;
     let old = DbFile::from_file(file, path);
-    // `finish` invalidates both meta pages of the old file, and locates the second one by this page
+    // `write` invalidates both meta pages of the old file, and locates the second one by this page
     // size. The old and the new database can have different page sizes.
     let old_metas = old.map().ok().and_then(|map| Metas::find(&map).ok());
     let meta = Meta {
@@ -54,13 +54,11 @@ pub fn replace_if_open(
     let replace = || -> Result<_, CommitError> {
         let min_len = 0;
         let new = copy::start(&old, path, min_len, &no_progress)?;
-        let locked_copy = new.finish(
-            old.file(),
-            &meta,
-            SnapshotHash::None,
-            Placement::OverSource,
-            &no_progress,
-        )?;
+        let model = Model {
+            placement: Placement::OverSource,
+            ..Model::plain(&old)
+        };
+        let (locked_copy, ()) = write(Target::Copy(new, model), &no_progress, |_| Ok((meta, ())))?;
         Ok(Some(locked_copy))
     };
     replace().map_err(|e| match e {

@@ -29,6 +29,8 @@ pub enum FailureKind {
     NoFuse,
     /// The disk that a result is written to is full.
     DiskFull,
+    /// A commit is durable, or boltfs has lost track of it, and the message says which.
+    AfterCommit,
     /// Any other cause.
     Other,
 }
@@ -42,7 +44,7 @@ impl FailureKind {
             FailureKind::PermissionDenied => "permission_denied",
             FailureKind::NoFuse => "no_fuse",
             // Scripts know a full disk by this name.
-            FailureKind::DiskFull | FailureKind::Other => "other",
+            FailureKind::DiskFull | FailureKind::AfterCommit | FailureKind::Other => "other",
         }
     }
 }

@@ -13,9 +13,10 @@ use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::output_lock;
 use crate::store::copy::in_use::VerifiedCopy;
 use crate::store::copy::live::LiveCopy;
-use crate::store::copy::snapshot_hash::{SnapshotHash, WRONG_HASH};
-use crate::store::copy::{self, Placement};
+use crate::store::copy::snapshot_hash::SnapshotHash;
+use crate::store::copy::{self, HASH_LEFT_OUT, Model};
 use crate::store::recovery::warn_of_edits;
+use crate::store::write::{Target, write};
 
 /// The parameters of a snapshot.
 #[derive(Debug, Clone)]
@@ -122,15 +123,15 @@ impl SnapshotRequest {
         } = verified_copy;
         let LiveCopy { new, meta, .. } = copied;
         let progress = Progress::shown(path);
-        let copy = new
-            .finish(source.file(), &meta, trailer, Placement::NewName, &progress)
+        let model = Model {
+            trailer,
+            ..Model::plain(&source)
+        };
+        let (copy, ()) = write(Target::Copy(new, model), &progress, |_| Ok((meta, ())))
             .map_err(|e| copy::failed(target, &e))?;
-        let mut notes = Vec::new();
-        if let Some(note) = note {
-            notes.push(note);
-        }
+        let mut notes = Vec::from_iter(note);
         if trailer == SnapshotHash::Wrong {
-            notes.push(format!("{WRONG_HASH}, and is left out"));
+            notes.push(HASH_LEFT_OUT.to_owned());
         }
         Ok(CommittedCopy {
             txid: meta.txid,

@@ -25,7 +25,7 @@ use crate::host::file::new_file::{self, NewFile, PutError, Replace};
 use crate::host::file::xattr;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::commit::destination::NewFileOption;
-use crate::store::commit::errors::{kind_of, space_advice};
+use crate::store::commit::errors::{kind_of, may_be_written, space_advice};
 use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::store::database::OpenDatabase;
 use crate::store::doubt::Doubts;
@@ -64,7 +64,33 @@ pub enum Placement {
     OverSource,
 }
 
-/// Creates a locked, empty file that [`NewDatabase::finish`] will name `path`.
+/// The file that a new one stands for.
+#[derive(Clone, Copy)]
+pub struct Model<'a> {
+    /// The file whose owner and permissions the new one gets.
+    pub file: &'a File,
+    /// The result of [`snapshot_hash::of`] for that file.
+    pub trailer: SnapshotHash,
+    /// The way in which the new file gets its name.
+    pub placement: Placement,
+}
+
+impl Model<'_> {
+    /// Returns the model for a copy of `file` that gets a free name, and no hash.
+    pub fn plain(file: &DbFile) -> Model<'_> {
+        Model {
+            file: file.file(),
+            trailer: SnapshotHash::None,
+            placement: Placement::NewName,
+        }
+    }
+}
+
+/// The note on a new file whose source had a wrong hash.
+pub const HASH_LEFT_OUT: &str = "the SHA-256 at the end of the etcd snapshot does not match its \
+    content, and is left out: restore needs --skip-hash-check";
+
+/// Creates a locked, empty file that [`write`](super::write::write) will name `path`.
 ///
 /// # Errors
 /// The file cannot be created or locked.
@@ -82,7 +108,7 @@ pub fn start_empty(path: &Path) -> Result<NewDatabase, CommitError> {
     }
 }
 
-/// Creates a locked copy of `source`, at least `min_len` bytes long, that [`NewDatabase::finish`]
+/// Creates a locked copy of `source`, at least `min_len` bytes long, that [`write`](super::write::write)
 /// will name `path`.
 ///
 /// # Errors
@@ -128,39 +154,58 @@ fn copy_content(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Resu
 }
 
 impl NewDatabase {
-    /// Gives the file its name, with the owner and permissions of `source`. `meta` describes the
-    /// new state, and `trailer` is the result of [`snapshot_hash::of`] for `source`. Returns the
-    /// file, which stays locked while it is open.
+    /// Publishes a file that is already written.
     ///
     /// # Errors
-    /// [`CommitError::Unknown`] if the file has its name and may lose it in a power cut. After any
-    /// other error it has no name.
+    /// As [`publish`](Self::publish).
     pub fn finish(
         self,
-        source: &File,
+        file: &File,
         meta: &Meta,
         trailer: SnapshotHash,
         placement: Placement,
         progress: &Progress,
     ) -> Result<DbFile, CommitError> {
+        self.publish(
+            Some(Model {
+                file,
+                trailer,
+                placement,
+            }),
+            meta,
+            progress,
+        )
+    }
+
+    /// Gives the file its name, with the attributes of `model`. `meta` describes the new state.
+    /// Returns the file, which stays locked while it is open.
+    ///
+    /// # Errors
+    /// [`CommitError::Unknown`] if the file has its name. After any other error it has none.
+    pub(super) fn publish(
+        self,
+        model: Option<Model<'_>>,
+        meta: &Meta,
+        progress: &Progress,
+    ) -> Result<DbFile, CommitError> {
         let NewDatabase { file, unnamed } = self;
         let place = file.path().maybe_quote();
-        renew_trailer(&file, meta, trailer, progress)
-            .map_err(cannot("put the hash at the end of the new file"))?;
-        unnamed
-            .copy_permissions_from(source)
-            .map_err(cannot("give the new file its owner and permissions"))?;
-        let replace = match placement {
-            Placement::NewName => Replace::Nothing,
-            Placement::OverSource => {
-                for (name, e) in xattr::copy_others(source, unnamed.file()) {
+        let mut replace = Replace::Nothing;
+        if let Some(model) = model {
+            renew_trailer(&file, meta, model.trailer, progress)
+                .map_err(cannot("put the hash at the end of the new file"))?;
+            unnamed
+                .copy_permissions_from(model.file)
+                .map_err(cannot("give the new file its owner and permissions"))?;
+            if model.placement == Placement::OverSource {
+                for (name, e) in xattr::copy_others(model.file, unnamed.file()) {
                     log::warn!(
                         "{place} is a new file, which cannot keep the attribute {name}: {e}"
                     );
                 }
-                Replace::This(source)
+                replace = Replace::This(model.file);
             }
-        };
+        }
         unnamed.put(replace).map_err(|e| {
             let doing = format!("put the new file in its place, {place}");
             match e {
@@ -172,13 +217,14 @@ impl NewDatabase {
                 },
             }
         })?;
-        if placement == Placement::OverSource
-            && let Err(e) = invalidate_replaced(source, meta.page_size)
+        if let Replace::This(old) = replace
+            && let Err(e) = invalidate_replaced(old, meta.page_size)
         {
-            log::warn!(
-                "{place} is a new file, but the old one cannot be invalidated ({e}). Stop any \
-                 process that was waiting for its lock: that process would use the old content"
-            );
+            let why = io::Error::other(format!(
+                "it cannot be invalidated ({e}). Stop any process that was waiting for its lock: \
+                 that process would use the old content"
+            ));
+            return Err(cannot("retire the replaced file")(why).after_commit(meta.txid));
         }
         Ok(file)
     }
@@ -266,7 +312,7 @@ pub fn temporary() -> PathBuf {
 pub fn failed(place: &Path, e: &CommitError) -> Failure {
     let shown = place.maybe_quote();
     let CommitError::NotCommitted(why) = e else {
-        return Failure::new(format!("{shown}: {e}"), "Create it again.");
+        return may_be_written(place, e);
     };
     let advice = match why {
         Error::Io { source, .. } => space_advice(source),
@@ -300,6 +346,16 @@ fn renew_trailer(
         copy.write_all_at(&hash, len)?;
     }
     Ok(())
+}
+
+/// Copies the database in `source` to the new file `path`. Returns a note on the copy.
+///
+/// # Errors
+/// As [`unchanged`].
+pub fn back_up(source: &DbFile, path: &Path, progress: &Progress) -> failure::Result<String> {
+    unchanged(source, path, NewFileOption::Backup, progress)?;
+    let shown = path.maybe_quote();
+    Ok(format!("the database as it was before is kept in {shown}"))
 }
 
 /// Creates the file that `option` names: an unedited copy of the database in `source`.

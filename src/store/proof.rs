@@ -1,10 +1,9 @@
 //! Verifies that a new state of a database is sound before it becomes visible.
 //!
-//! Every commit to an existing database goes through [`VerifyingDisk`], as do most writes to a file
-//! that will replace one. The disk sees only offsets and bytes, so it does not depend on the
-//! writer's own account of which pages are free. Some new files, such as those of
-//! `ops/restore/write.rs` and `ops/load/create.rs`, are written directly, and pass [`prove`] before
-//! they are put in place.
+//! Every commit of the program to an existing database goes through [`VerifyingDisk`], as do most
+//! writes to a new file. The disk sees only offsets and bytes, so it does not depend on the
+//! writer's own account of which pages are free. Some new files, such as that of
+//! `ops/restore/write.rs`, are written directly, and pass [`prove`] before they are put in place.
 //!
 //! # Invariant
 //!

@@ -5,13 +5,13 @@ use std::path::Path;
 use super::spool::Spool;
 use crate::bolt::check::Report;
 use crate::bolt::writer::{Shape, write_whole};
-use crate::bolt::{CommitError, Disk, Error, OpenOptions, Snapshot};
+use crate::bolt::{CommitError, Snapshot};
 use crate::host::failure::Result;
-use crate::host::file::new_file::{PutError, Replace};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy;
-use crate::store::proof::prove;
+use crate::store::proof::VerifyingDisk;
 use crate::store::recovery::refuse_if_journal_exists;
+use crate::store::write::{Target, write};
 
 /// Creates the database `path` with the content of `spool`. An existing file is never replaced.
 ///
@@ -34,12 +34,6 @@ fn write_database(path: &Path, spool: &Spool) -> std::result::Result<(), CommitE
     let keys = spool.summary.keys;
     let progress = Progress::shown(path);
     let mut tick = progress.each(Phase::Writing, buckets + keys);
-    write_whole(&new.file, shape, spool.root().edits(), &mut tick)?;
-
-    let map = new
-        .file
-        .map()
-        .map_err(|e| Error::io("map the new file", e))?;
     let verify_counts = |_: &Snapshot, report: &Report| {
         let counts = &report.counts;
         if (counts.buckets + counts.inline_buckets, counts.keys) == (buckets, keys) {
@@ -47,10 +41,10 @@ fn write_database(path: &Path, spool: &Spool) -> std::result::Result<(), CommitE
         }
         Err("the numbers of keys and buckets differ from the input".to_owned())
     };
-    let written = Snapshot::open(map, OpenOptions::default())?;
-    prove(&written, &verify_counts, &progress)?;
-    new.unnamed.put(Replace::Nothing).map_err(|e| {
-        let (PutError::NotNamed(e) | PutError::NotDurable(e)) = e;
-        Error::io("give the new file its name", e).into()
+    write(Target::New(new), &progress, |file| {
+        let disk = VerifyingDisk::empty(file, &verify_counts, &progress);
+        let meta = write_whole(&disk, shape, spool.root().edits(), &mut tick);
+        Ok((disk.explain_refusal(meta.map_err(CommitError::from))?, ()))
     })
+    .map(drop)
 }

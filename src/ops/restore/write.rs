@@ -59,6 +59,10 @@ pub fn write_member(
 /// Explains an error of [`write_member`].
 pub fn explain(e: CommitError) -> Failure {
     match &e {
+        CommitError::Unknown { why, .. } if e.is_committed() => Failure::new(
+            format!("the new member is in place, but a later step failed: {why}"),
+            "Stop that process before you start etcd.",
+        ),
         CommitError::Unknown { why, .. } => Failure::new(
             why.to_string(),
             "The restore may not survive a power cut. Check the disk, and run the restore again \

@@ -26,17 +26,7 @@ impl Store {
                     self.vfs.snapshot().meta().txid
                 ),
             ),
-            CommitError::Unknown { why, .. } => {
-                let advice = match why {
-                    Error::Io { source, .. } => space_advice(source),
-                    _ => None,
-                };
-                let first = advice.unwrap_or("Its disk fails: copy the file to another one.");
-                Failure::new(
-                    format!("{target}: {e}"),
-                    format!("{first} See what it holds now: `boltfs check {target}`."),
-                )
-            }
+            CommitError::Unknown { .. } => may_be_written(self.target(), e),
         }
     }
 
@@ -99,6 +89,30 @@ const AVOID_DAMAGE: &str = "That bucket is damaged, and it or a nested bucket wa
                             readable keys to a new bucket (cp -r BUCKET/* NEW/) and remove it \
                             (rm -r, then rmdir), or undo the edits in it (see .boltfs/base). Then \
                             commit again.";
+
+/// The operation that the error for a panic names: "cannot finish the write: internal error …".
+pub(in crate::store) const FINISH_WRITE: &str = "finish the write";
+
+/// Explains `e`, after which the file at `path` has the transaction, or may have it.
+pub fn may_be_written(path: &Path, e: &CommitError) -> Failure {
+    let shown = path.maybe_quote();
+    let (is_panic, space) = match e {
+        CommitError::Unknown {
+            why: Error::Io { doing, source },
+            ..
+        } => (doing == FINISH_WRITE, space_advice(source)),
+        _ => (false, None),
+    };
+    let (first, kind) = if e.is_committed() || is_panic {
+        (space, FailureKind::AfterCommit)
+    } else {
+        let disk_fails = "Its disk fails: copy the file to another one.";
+        (space.or(Some(disk_fails)), FailureKind::Other)
+    };
+    let first = first.map_or(String::new(), |advice| format!("{advice} "));
+    let next = format!("{first}See what it holds now: `boltfs check {shown}`.");
+    Failure::new(format!("{shown}: {e}"), next).with_kind(kind)
+}
 
 /// Returns the error for a database that is no longer at its path.
 pub(in crate::store) fn replaced_failure(path: &Path) -> Failure {

@@ -4,7 +4,8 @@ use os_display::Quotable;
 
 use crate::bolt::{Committed, Disk, OpenOptions, Snapshot};
 use crate::store::commit::notes::{self, CommitNotes, NoteCollector};
-use crate::store::copy::snapshot_hash::{SnapshotHash, WRONG_HASH};
+use crate::store::copy::HASH_LEFT_OUT;
+use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::store::open_store::{CommitState, Store};
 use crate::vfs::StagedSnapshot;
 
@@ -39,10 +40,7 @@ impl Store {
             notes.push(note);
         }
         if self.writes_new_file() && self.trailer() == SnapshotHash::Wrong {
-            notes.push(format!(
-                "{WRONG_HASH}, and is left out: restore needs --skip-hash-check, and `boltfs \
-                 check` or a comparison must show whether the values are right"
-            ));
+            notes.push(HASH_LEFT_OUT.to_owned());
         }
         notes
     }

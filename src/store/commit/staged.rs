@@ -32,7 +32,7 @@ use os_display::Quotable;
 
 use crate::bolt::writer::Stats;
 use crate::bolt::{CommitError, CommitOptions, Committed, DbFile, Error, Meta, check, writer};
-use crate::host::failure::{Failure, Result};
+use crate::host::failure::{Failure, FailureKind, Result};
 use crate::keyspace::tree::KeyStats;
 use crate::overlay::FileSet;
 use crate::panic_message;
@@ -41,11 +41,12 @@ use crate::store::commit::dry_run::DryRunDisk;
 use crate::store::commit::errors::replaced_failure;
 use crate::store::commit::notes::{self, CommitNotes};
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::copy::{self, Placement};
+use crate::store::copy::{self, Model, Placement};
 use crate::store::damage;
 use crate::store::lost_writes;
 use crate::store::open_store::{CommitState, FileStamp, Store};
 use crate::store::proof::VerifyingDisk;
+use crate::store::write::{Target, catch_panic, write};
 use crate::vfs::Committing;
 
 /// The result of a commit.
@@ -100,11 +101,34 @@ impl Store {
             return Err(refusal);
         }
 
+        // The edit lock is still held when a panic is handled, so no edit can slip in.
+        catch_panic(|| self.write_and_survey(&committing))
+            .unwrap_or_else(|panic| Err(self.handle_panic(&panic, &committing)))
+            .map(Some)
+    }
+
+    /// Explains a panic that may have come after the meta page, and stops all further edits.
+    fn handle_panic(&self, panic: &str, committing: &Committing<'_>) -> Failure {
+        if self.destination == Destination::DryRun {
+            return Failure::new(panic, "Nothing was written.");
+        }
+        let shown = self.target().maybe_quote();
+        let failure = Failure::new(
+            format!("it is not known whether {shown} has the commit: {panic}"),
+            format!("See what it holds now: `boltfs check {shown}`."),
+        )
+        .with_kind(FailureKind::AfterCommit);
+        committing.stop_edits();
+        self.written.lock().unknown = Some(failure.clone());
+        failure
+    }
+
+    fn write_and_survey(&self, committing: &Committing<'_>) -> Result<CommitOutcome> {
         // The survey is only for the report, so it runs in parallel with the writer.
         let survey = || self.survey(committing.snapshot());
         thread::scope(|scope| {
             let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
-            let outcome = self.write(&committing);
+            let outcome = self.write(committing);
             let CommitNotes {
                 notes,
                 has_damage,
@@ -130,7 +154,7 @@ impl Store {
                     ..since_last_commit
                 };
             }
-            Ok(Some(outcome))
+            Ok(outcome)
         })
     }
 
@@ -145,12 +169,8 @@ impl Store {
         if let Some(file) = self.destination.backup()
             && !written.backed_up
         {
-            copy::unchanged(&self.base, file, NewFileOption::Backup, &self.progress)?;
+            notes.push(copy::back_up(&self.base, file, &self.progress)?);
             written.backed_up = true;
-            notes.push(format!(
-                "the database as it was before is kept in {}",
-                file.maybe_quote()
-            ));
         }
 
         let result = self.write_to_destination(&mut written, committing);
@@ -266,9 +286,21 @@ impl Store {
                 ..options
             };
             committing.commit(disk, |disk, base, changes| {
-                writer::commit(disk, base, prior, changes, &options)
+                self.publish(Target::InPlace(&self.base), || {
+                    writer::commit(disk, base, prior, changes, &options)
+                })
             })
         })
+    }
+
+    /// Runs `commit`, which writes to the file of `target`, and publishes the result.
+    fn publish(
+        &self,
+        target: Target<'_>,
+        commit: impl FnOnce() -> Result<Committed, CommitError>,
+    ) -> Result<Committed, CommitError> {
+        let transaction = |_: &DbFile| commit().map(|committed| (committed.meta, committed));
+        write(target, &self.progress, transaction).map(|(_, committed)| committed)
     }
 
     /// Runs all steps of a commit without modifying the file.
@@ -293,23 +325,18 @@ impl Store {
         let mounted_len = self.vfs.snapshot().file_len();
         let new = copy::start(source, path, mounted_len, &self.progress)?;
         let copy = new.file.clone();
-        let finish = |committed: Committed| {
-            let trailer = self.trailer();
-            new.finish(
-                source.file(),
-                &committed.meta,
-                trailer,
-                placement,
-                &self.progress,
-            )?;
-            Ok(committed)
+        let model = Model {
+            file: source.file(),
+            trailer: self.trailer(),
+            placement,
         };
+        let target = Target::Copy(new, model);
         let prior = written.prior.as_ref();
         let committed = self.write_verified(&copy, prior, |disk, options| match edits {
             EditsInCopy::Commit(committing) => committing.commit(disk, |disk, base, changes| {
-                writer::commit(disk, base, prior, changes, &options)
-                    .map_err(copy::abandoned)
-                    .and_then(finish)
+                self.publish(target, || {
+                    writer::commit(disk, base, prior, changes, &options)
+                })
             }),
             EditsInCopy::Rescue(lost) => {
                 let options = CommitOptions {
@@ -317,9 +344,9 @@ impl Store {
                     ..options
                 };
                 self.vfs.copy(disk, Some(lost), |disk, base, changes| {
-                    writer::commit(disk, base, prior, changes, &options)
-                        .map_err(copy::abandoned)
-                        .and_then(finish)
+                    self.publish(target, || {
+                        writer::commit(disk, base, prior, changes, &options)
+                    })
                 })
             }
         })?;
@@ -426,5 +453,69 @@ impl Store {
             return Ok(());
         };
         Err(self.not_committed(&CommitError::Changed { what }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bolt::OpenOptions;
+    use crate::overlay::{Ino, ViewOptions};
+    use crate::store::commit::finish::{FinalAction, finish};
+    use crate::store::database;
+    use crate::store::doubt::Doubts;
+    use crate::store::open_store::CommitTarget;
+    use crate::vfs::{StagedSnapshot, Vfs};
+
+    /// Commits in place, and then panics.
+    struct PanicsAfterCommit;
+
+    impl CommitTarget for PanicsAfterCommit {
+        fn refusal(&self, _: &Vfs, _: &StagedSnapshot) -> Option<Failure> {
+            None
+        }
+
+        fn write(
+            &self,
+            store: &Store,
+            written: &CommitState,
+            committing: &Committing<'_>,
+        ) -> Result<(Committed, DbFile), CommitError> {
+            store.write_in_place(written, committing)?;
+            panic!("after the meta page")
+        }
+
+        fn notes(&self) -> Vec<String> {
+            Vec::new()
+        }
+
+        fn undo(&self) -> Option<String> {
+            None
+        }
+    }
+
+    #[test]
+    fn a_panic_after_the_meta_page_is_an_unknown_outcome() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("db");
+        let created = database::create(&path).unwrap();
+        let open = || created.open(&path, OpenOptions::default()).unwrap();
+        let store = Store::new(
+            ViewOptions::default(),
+            Destination::Database { backup: None },
+            Path::new(""),
+            open(),
+            Doubts::about(&path),
+            Some(Box::new(PanicsAfterCommit)),
+        )
+        .unwrap();
+        store.vfs().bucket_by_key(Ino::ROOT, b"new").unwrap();
+
+        let report = finish(&store, FinalAction::Once(CommitPolicy::default()));
+        assert!(open().snapshot.root().get(b"new").unwrap().is_some());
+        let text = report.message.text;
+        assert!(report.failed, "{text}");
+        assert!(text.starts_with("it is not known whether"), "{text}");
+        assert!(!text.contains("Nothing was changed"), "{text}");
     }
 }
