@@ -34,7 +34,8 @@ Example: boltfs dump db | boltfs load copy.db"#;
 ///
 /// Reads the output of boltfs dump, or lines with a path and a value in any order, and stores them
 /// in one transaction. Missing buckets are created. In an existing database, other keys are kept
-/// and no sequence is lowered. Exit status: 0 done; 1 nothing was written.
+/// and no sequence is lowered; etcd's MVCC records (bucket key) need --force there. Exit status: 0
+/// done; 1 nothing was written.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct LoadArgs {

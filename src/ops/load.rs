@@ -79,7 +79,7 @@ impl Load {
             snapshot: false,
         };
         let report = edit_and_commit(&source, &self.destination, self.policy, |store| {
-            fill::stage(store, spool)
+            fill::stage(store, spool, self.policy.force)
         })?;
         Ok(Loaded::Filled(report))
     }

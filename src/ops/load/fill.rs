@@ -11,6 +11,8 @@ use super::spool::{Spool, SpoolKind, SpoolRecord, SpoolRecords, bad_line};
 use super::spool_writer::spool_failure;
 use crate::bolt::limits::MAX_KEY;
 use crate::bolt::{self, Bucket, Edit, Edits, Source};
+use crate::etcd::buckets::KEY_BUCKET;
+use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
 use crate::ops::direct::vfs_failure;
 use crate::overlay::Ino;
@@ -33,6 +35,8 @@ struct Level<'a> {
 enum Refusal {
     /// The line contradicts the database. The text follows the path in the message.
     Conflict(&'static str),
+    /// The line would add or replace an MVCC record.
+    MvccRecord,
     Failed(vfs::Error),
 }
 
@@ -46,14 +50,15 @@ impl<E: Into<vfs::Error>> From<E> for Refusal {
 ///
 /// # Errors
 /// A line has a key where the database has a bucket, or the reverse; or the database is damaged
-/// there.
-pub fn stage(store: &Store, spool: Spool) -> Result<()> {
+/// there. Without `force`, also if a line would write an MVCC record of etcd.
+pub fn stage(store: &Store, spool: Spool, force: bool) -> Result<()> {
     let vfs = store.vfs();
     store.set_edited_by_load();
     // The commit does not validate streamed keys. So every key is staged if boltfs knows the
     // application, or if the input has an ID above the sequence of its bucket.
     let streams_new_buckets =
         programs::of(vfs.snapshot()).is_none() && spool.summary.low_sequence.is_none();
+    let guards_records = !force && is_etcd(vfs.snapshot());
     let mut stager = Stager {
         vfs: &vfs,
         streams_new_buckets,
@@ -71,7 +76,12 @@ pub fn stage(store: &Store, spool: Spool) -> Result<()> {
             continue;
         };
         let record = record.map_err(|e| spool_failure(&e))?;
-        match stager.stage_record(level, record) {
+        let staged = match stack.as_slice() {
+            [_, top] if guards_records && top.key == KEY_BUCKET => refuse_change(top, record),
+            [.., level] => stager.stage_record(level, record),
+            [] => break,
+        };
+        match staged {
             Ok(Some(child_level)) => stack.push(child_level),
             Ok(None) => {}
             Err(refusal) => return Err(staging_failure(store, &spool, &stack, record, refusal)),
@@ -90,6 +100,38 @@ pub fn stage(store: &Store, spool: Spool) -> Result<()> {
     Ok(())
 }
 
+/// Refuses `record` unless `records`, etcd's bucket `key`, has it already. A record is named by its
+/// revision, so one of another cluster would replace an unrelated key, or rewrite the history.
+fn refuse_change<'a>(
+    records: &Level<'a>,
+    record: SpoolRecord<'a>,
+) -> std::result::Result<Option<Level<'a>>, Refusal> {
+    let old = records.base.map(|base| base.get(record.key)).transpose()?;
+    match old.flatten() {
+        Some(old) if matches!(record.kind, SpoolKind::Value) && old.value == record.body => {
+            Ok(None)
+        }
+        _ => Err(Refusal::MvccRecord),
+    }
+}
+
+fn mvcc_failure(store: &Store, line: u64, input: &str) -> Failure {
+    let shown = store.path().maybe_quote();
+    let wal = store.vfs().options().view.wal.typed();
+    Failure::new(
+        format!(
+            "line {line} of {input} is an MVCC record. Records are named by revision, so it could \
+             replace an unrelated key of the etcd database {shown}"
+        ),
+        format!(
+            "Nothing was written; --force stores the records as they are. To add the keys of \
+             OTHER.db, the source of the dump, copy them as .etcd/ shows them: boltfs export --etcd \
+             OTHER.db theirs && boltfs export --etcd {wal}{shown} ours && rm -r theirs/.boltfs && \
+             cp -r theirs/. ours && boltfs apply ours"
+        ),
+    )
+}
+
 fn staging_failure(
     store: &Store,
     spool: &Spool,
@@ -105,6 +147,7 @@ fn staging_failure(
             let why = format!("{} {why}", path.maybe_quote());
             bad_line(&spool.name, record.line, &why)
         }
+        Refusal::MvccRecord => mvcc_failure(store, record.line, &spool.name),
         Refusal::Failed(e) => {
             let place = format!("line {} of {}: {path}", record.line, spool.name);
             vfs_failure(store, &place, &e)
