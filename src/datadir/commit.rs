@@ -51,7 +51,10 @@ impl CommitTarget for DataDirTarget {
         }
         let source = written.file_or(store.base());
         let min_len = vfs.snapshot().file_len();
-        let new_member = NewMember::start(&self.layout, source, min_len, &store.progress)?;
+        // The commit needs the check anyway, and the early copy goes on meanwhile.
+        store.check();
+        let early = self.early_copy.lock().take();
+        let new_member = NewMember::start(&self.layout, source, early, min_len, &store.progress)?;
         let database = new_member.database().clone();
 
         let mut replacement = None;

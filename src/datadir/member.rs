@@ -40,6 +40,7 @@ use crate::etcd::membership::new_cluster::{FIRST_SEGMENT, NewCluster, SEGMENT};
 use crate::host::file::new_file::{self, PutError, Replace};
 use crate::host::terminal::progress::Progress;
 use crate::journal;
+use crate::store::copy::early::EarlyCopy;
 use crate::store::copy::{self, NewDatabase};
 
 /// A `member` under construction.
@@ -62,13 +63,14 @@ pub struct Kept {
 
 impl NewMember {
     /// Starts a `member` for `layout`, with a copy of `source` that is at least `min_len` bytes
-    /// long.
+    /// long. `early` is a copy that was begun in the parent directory of `member`.
     ///
     /// # Errors
     /// A directory or the copy cannot be made.
     pub fn start(
         layout: &Layout,
         source: &DbFile,
+        early: Option<EarlyCopy>,
         min_len: u64,
         progress: &Progress,
     ) -> Result<NewMember, CommitError> {
@@ -81,7 +83,7 @@ impl NewMember {
         };
         let snap = member.path.join("snap");
         make_directory(&snap).map_err(|e| cannot_make(&layout.member, e))?;
-        let database = copy::start(source, &snap.join("db"), min_len, progress)?;
+        let database = copy::resume(early, source, &snap.join("db"), min_len, progress)?;
         Ok(NewMember {
             member,
             wal,

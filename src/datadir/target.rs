@@ -17,6 +17,7 @@ use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::Cluster;
 use crate::host::failure::{Failure, Result};
 use crate::overlay::{ChangeKind, Selection};
+use crate::store::copy::early::EarlyCopy;
 use crate::vfs::{StagedSnapshot, Vfs};
 
 /// The facts about an opened data directory, apart from its database.
@@ -44,6 +45,8 @@ pub struct DataDirTarget {
     old_member_count: usize,
     /// The result of the commits so far, if any.
     pub(super) committed: Mutex<Option<Replacement>>,
+    /// The copy of the database for the first commit, if one was begun.
+    pub(super) early_copy: Mutex<Option<EarlyCopy>>,
     /// The note on an alarm that the last commit has left active.
     pub(super) alarm: Mutex<Option<String>>,
 }
@@ -71,7 +74,11 @@ impl DataDirTarget {
     ///
     /// # Errors
     /// No commit could be made.
-    pub fn new(facts: MemberFacts, base: &Snapshot) -> Result<DataDirTarget> {
+    pub fn new(
+        facts: MemberFacts,
+        base: &Snapshot,
+        early_copy: Option<EarlyCopy>,
+    ) -> Result<DataDirTarget> {
         let member = facts.directory.member();
         let Some(new_cluster) = ForceNewCluster::new(base, facts.id, unique_token()) else {
             return Err(Failure::new(
@@ -97,6 +104,7 @@ impl DataDirTarget {
             new_cluster,
             old_member_count,
             committed: Mutex::new(None),
+            early_copy: Mutex::new(early_copy),
             alarm: Mutex::new(None),
         })
     }

@@ -187,7 +187,14 @@ impl Diagnosed {
         place: Option<&Path>,
         options: &Options,
     ) -> Result<Diagnosed> {
-        let mut files = open_without_wal(directory, mode, options)?;
+        Diagnosed::of_locked(open_without_wal(directory, mode, options)?, place, options)
+    }
+
+    fn of_locked(
+        mut files: DirectoryFiles,
+        place: Option<&Path>,
+        options: &Options,
+    ) -> Result<Diagnosed> {
         let database = files.peek();
         match open_wal(&files, options) {
             Ok(wal) => files.wal = wal,
@@ -236,12 +243,13 @@ impl Diagnosed {
     }
 
     /// Diagnoses the data directory of the database at `path`. Returns `None` if there is none, or
-    /// if the command shows or copies the file alone.
+    /// if the command shows or copies the file alone. `on_locked` is called before the diagnosis.
     pub(super) fn of_database(
         path: &Path,
         access: Access,
         mode: WalMode,
         options: &Options,
+        on_locked: impl FnOnce(&DirectoryFiles),
     ) -> Result<Option<Diagnosed>> {
         let is_file_alone = options.wal.ignore && !access.writes();
         let needs_diagnosis = options.depth != Depth::Skip && options.state.meta.is_none();
@@ -253,7 +261,9 @@ impl Diagnosed {
         }
         let directory = directory.with_wal_dir(options.wal.dir.as_deref());
         let place = (!access.writes() && mode == WalMode::Replay).then(copy::temporary);
-        Diagnosed::of(directory, access.open_mode(), place.as_deref(), options).map(Some)
+        let files = open_without_wal(directory, access.open_mode(), options)?;
+        on_locked(&files);
+        Diagnosed::of_locked(files, place.as_deref(), options).map(Some)
     }
 
     /// Takes the recovered state if the command gets it in place of the files. Warns of any damage.
@@ -332,7 +342,7 @@ pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
     }
     let access = Access::Copy;
     let mode = WalMode::Replay;
-    let Some(mut diagnosed) = Diagnosed::of_database(path, access, mode, options)? else {
+    let Some(mut diagnosed) = Diagnosed::of_database(path, access, mode, options, |_| {})? else {
         return Ok(Idle::NoDamage);
     };
     if let Some(opened) = diagnosed.resolve_damage(access, mode, options)? {

@@ -6,11 +6,13 @@ use super::damaged::Diagnosed;
 use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
 use super::untested::{refuse_untested, warn_if_untested};
+use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan::StateSource;
 use crate::datadir::running;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::store::commit::lost_commit;
+use crate::store::copy::early::EarlyCopy;
 use crate::store::database;
 use crate::store::doubt::{self, Doubts};
 
@@ -41,7 +43,17 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
     let mut locked_file = None;
     let mut parsed_wal = None;
     let mut plan = None;
-    if let Some(mut diagnosed) = Diagnosed::of_database(path, access, wal, options)? {
+    let mut early_copy = None;
+    let copy_early = |files: &DirectoryFiles| {
+        if access == Access::Edit
+            && options.commits_at_once
+            && let Some(database) = &files.database
+            && let Some(parent) = files.directory.member().parent()
+        {
+            early_copy = EarlyCopy::start(database, parent);
+        }
+    };
+    if let Some(mut diagnosed) = Diagnosed::of_database(path, access, wal, options, copy_early)? {
         if let Some(recovered) = diagnosed.resolve_damage(access, wal, options)? {
             return Ok(recovered);
         }
@@ -66,6 +78,7 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
         lacks_recovered_keys: source.is_some_and(|source| *source != StateSource::Database),
         plan,
         doubts,
+        early_copy,
         ..Opened::alone(file, snapshot)
     };
     opened.with_wal(parsed_wal, access, wal, options)

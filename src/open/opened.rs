@@ -22,6 +22,7 @@ use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
 use crate::store::advice::unusable;
 use crate::store::copy::StandIn;
+use crate::store::copy::early::EarlyCopy;
 use crate::store::database::{self, OpenDatabase, OpenMode};
 use crate::store::doubt::{Doubt, Doubts};
 use crate::view::plural;
@@ -52,6 +53,8 @@ pub struct Opened {
     pub lacks_recovered_keys: bool,
     /// The doubts about the database file.
     pub doubts: Doubts,
+    /// The copy of the database for a new `member`, if one was begun.
+    pub early_copy: Option<EarlyCopy>,
     /// The reason not to commit to a copy of this state. A dry run only warns of it.
     pub refusal: Option<Failure>,
 }
@@ -91,6 +94,7 @@ impl Opened {
             history: None,
             plan: None,
             lacks_recovered_keys: false,
+            early_copy: None,
             refusal: None,
         }
     }

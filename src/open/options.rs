@@ -79,6 +79,9 @@ pub struct Options {
     /// Lets [`Access::Rewrite`] overwrite a commit whose meta page is damaged: the user has forced
     /// it, or the command keeps the old file. See [`lost_commit`].
     pub overwrite_lost_commit: bool,
+    /// With [`Access::Edit`], the command commits at once. So the database of a data directory is
+    /// copied for the new `member` while it is diagnosed.
+    pub commits_at_once: bool,
     /// The depth of the diagnosis of a data directory.
     pub depth: Depth,
     /// Lets a command write to a damaged data directory, edit an inexact copy of its state, or

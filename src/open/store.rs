@@ -62,7 +62,7 @@ impl Opened {
             !view.read_only && destination.output().is_none() && is_etcd(&self.snapshot);
         let mut commit_target: Option<Box<dyn CommitTarget>> = None;
         if is_edited && let Some(member) = self.member {
-            match DataDirTarget::new(member, &self.snapshot) {
+            match DataDirTarget::new(member, &self.snapshot, self.early_copy) {
                 Ok(target) => commit_target = Some(Box::new(target)),
                 Err(failure) if destination == Destination::DryRun => {
                     log::warn!("without --dry-run this is refused: {failure}");

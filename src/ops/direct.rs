@@ -150,6 +150,7 @@ impl DatabaseSource {
             wait: self.wait,
             wal: view.wal.clone(),
             force: self.force,
+            commits_at_once: true,
             ..open::Options::default()
         };
         let access = Access::of(&view, destination);

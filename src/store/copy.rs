@@ -5,6 +5,7 @@
 //! the old file and be waiting for its lock; it would continue in an unlinked file. So the old file
 //! is left in a state that bbolt refuses to open.
 
+pub mod early;
 pub mod in_use;
 pub mod live;
 pub mod salvaged;
@@ -26,6 +27,7 @@ use crate::host::file::xattr;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::commit::destination::NewFileOption;
 use crate::store::commit::errors::{kind_of, may_be_written, space_advice};
+use crate::store::copy::early::EarlyCopy;
 use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::store::database::OpenDatabase;
 use crate::store::doubt::Doubts;
@@ -95,9 +97,15 @@ pub const HASH_LEFT_OUT: &str = "the SHA-256 at the end of the etcd snapshot doe
 /// # Errors
 /// The file cannot be created or locked.
 pub fn start_empty(path: &Path) -> Result<NewDatabase, CommitError> {
-    let action = format!("create a new file for {}", path.maybe_quote());
-    let unnamed = NewFile::start(path).map_err(cannot(&action))?;
-    let file = unnamed.file().try_clone().map_err(cannot(&action))?;
+    locked(NewFile::start(path).map_err(cannot_create(path))?, path)
+}
+
+fn cannot_create(path: &Path) -> impl Fn(io::Error) -> CommitError + use<> {
+    cannot(&format!("create a new file for {}", path.maybe_quote()))
+}
+
+fn locked(unnamed: NewFile, path: &Path) -> Result<NewDatabase, CommitError> {
+    let file = unnamed.file().try_clone().map_err(cannot_create(path))?;
     let file = DbFile::from_file(file, path);
     // Locked before it has a name: a process that opens it waits until boltfs is done.
     let cannot_lock = cannot("lock the new file");
@@ -119,12 +127,32 @@ pub fn start(
     min_len: u64,
     progress: &Progress,
 ) -> Result<NewDatabase, CommitError> {
-    let new = start_empty(path)?;
-    let action = format!("create a new file for {}", path.maybe_quote());
-    copy_content(&new.unnamed, source, progress).map_err(cannot(&action))?;
-    if new.file.size().map_err(cannot(&action))? < min_len {
+    resume(None, source, path, min_len, progress)
+}
+
+/// Like [`start`], but continues the `early` copy of `source` if that is usable.
+///
+/// # Errors
+/// As [`start`].
+pub fn resume(
+    early: Option<EarlyCopy>,
+    source: &DbFile,
+    path: &Path,
+    min_len: u64,
+    progress: &Progress,
+) -> Result<NewDatabase, CommitError> {
+    let failed = cannot_create(path);
+    let new = if let Some(copied) = early.and_then(|early| early.finish(source.file())) {
+        add_layer(&copied, source, progress).map_err(&failed)?;
+        locked(copied.for_path(path), path)?
+    } else {
+        let new = start_empty(path)?;
+        copy_content(&new.unnamed, source, progress).map_err(&failed)?;
+        new
+    };
+    if new.file.size().map_err(&failed)? < min_len {
         // The last commit may have shortened the file; the pages of the mounted state need more.
-        new.file.set_len(min_len).map_err(cannot(&action))?;
+        new.file.set_len(min_len).map_err(&failed)?;
     }
     Ok(new)
 }
@@ -140,8 +168,13 @@ pub fn abandoned(e: CommitError) -> CommitError {
 
 /// Fills `new` with the content of `source`.
 fn copy_content(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
+    new.fill(source.file(), &mut progress.of(Phase::Copying))?;
+    add_layer(new, source, progress)
+}
+
+/// Adds the writes in the layer of `source` to `new`, a copy of the file below that layer.
+fn add_layer(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
     let mut show_progress = progress.of(Phase::Copying);
-    new.fill(source.file(), &mut show_progress)?;
     let Some((layer, below)) = source.layer() else {
         return Ok(());
     };

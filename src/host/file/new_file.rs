@@ -5,7 +5,10 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::thread;
 
 use os_display::Quotable;
 use rustix::fs::{AtFlags, CWD, OFlags, RenameFlags};
@@ -67,6 +70,26 @@ impl NewFile {
         })
     }
 
+    /// Creates an unnamed file in `directory`, for a destination that [`for_path`](Self::for_path)
+    /// sets later. Returns `None` if the file system has no unnamed files.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn start_unnamed(directory: &Path) -> io::Result<Option<NewFile>> {
+        Ok(create_unnamed(directory)?.map(|file| NewFile {
+            file,
+            destination: PathBuf::new(),
+            hidden: None,
+        }))
+    }
+
+    /// Sets the destination of an unnamed file. It must be on the same file system.
+    #[must_use]
+    pub fn for_path(mut self, destination: &Path) -> NewFile {
+        destination.clone_into(&mut self.destination);
+        self
+    }
+
     /// Returns the open file.
     pub fn file(&self) -> &File {
         &self.file
@@ -83,7 +106,26 @@ impl NewFile {
         }
         let len = source.metadata()?.len();
         self.file.set_len(len)?;
-        self.take(source, 0..len, on_progress)
+        if len <= PROGRESS_STEP {
+            return self.take(source, 0..len, on_progress);
+        }
+        // The disk writes one part while the next is copied, so the last sync has little to do.
+        thread::scope(|scope| {
+            let (part_done, parts) = mpsc::sync_channel(1);
+            let sync_parts = move || parts.iter().try_for_each(|()| self.file.sync_data());
+            let syncer = thread::Builder::new().spawn_scoped(scope, sync_parts);
+            let copied = self.take(source, 0..len, &mut |done, total| {
+                let _ = part_done.try_send(());
+                on_progress(done, total);
+            });
+            drop(part_done);
+            // The kernel reports a failed write to one sync only, so that error must not be lost.
+            let synced = match syncer {
+                Ok(syncer) => syncer.join().unwrap_or_else(|panic| resume_unwind(panic)),
+                Err(_) => Ok(()),
+            };
+            copied.and(synced)
+        })
     }
 
     /// As [`fill`](Self::fill), for one range of bytes.

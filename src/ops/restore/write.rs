@@ -1,6 +1,9 @@
 //! Writes the `member` of a restore or a repair.
 
-use crate::bolt::{CommitError, DbFile, Disk, Error, Snapshot};
+use std::panic::resume_unwind;
+use std::thread;
+
+use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
 use crate::datadir::layer::{commit_to, state_of};
 use crate::datadir::layout::Layout;
 use crate::datadir::member::{Kept, NewMember};
@@ -32,9 +35,33 @@ pub fn write_member(
     cluster: &NewCluster,
     progress: &Progress,
 ) -> Result<Kept, CommitError> {
-    // Everything is written under a hidden name. Until `finish`, the data directory is unchanged.
-    let min_len = 0;
-    let new_member = NewMember::start(layout, state.file, min_len, progress)?;
+    let source = state.snapshot;
+    let audited = state.checksum;
+    let checksum = move || audited.map_or_else(|| checksum_of(source), Ok);
+    // The keys of the source are read while the copy is written.
+    let (written, checksum) = thread::scope(|scope| {
+        let reader = thread::Builder::new().spawn_scoped(scope, checksum);
+        let written = write_database(state, layout, cluster, progress);
+        let checksum = match reader {
+            Ok(reader) => reader.join().unwrap_or_else(|panic| resume_unwind(panic)),
+            Err(_) => checksum(),
+        };
+        (written, checksum)
+    });
+    let (new_member, meta) = written?;
+    read_back(&state_of(new_member.database())?, checksum?, progress)?;
+    new_member.finish(cluster, &meta, replaced_db)
+}
+
+/// Starts a `member` with the database of `cluster`. Everything is written under a hidden name, so
+/// the data directory is unchanged.
+fn write_database(
+    state: &NewState<'_>,
+    layout: &Layout,
+    cluster: &NewCluster,
+    progress: &Progress,
+) -> Result<(NewMember, Meta), CommitError> {
+    let new_member = NewMember::start(layout, state.file, None, 0, progress)?;
     let disk = new_member.database();
     if let Some(len) = state.len_without_hash {
         disk.set_len(len)
@@ -48,12 +75,7 @@ pub fn write_member(
     }
     let base = state_of(disk)?;
     let meta = commit_to(disk, &base, cluster.in_database(&base).edits(&base))?;
-    let checksum = match state.checksum {
-        Some(checksum) => checksum,
-        None => checksum_of(state.snapshot)?,
-    };
-    read_back(&state_of(disk)?, checksum, progress)?;
-    new_member.finish(cluster, &meta, replaced_db)
+    Ok((new_member, meta))
 }
 
 /// Explains an error of [`write_member`].
