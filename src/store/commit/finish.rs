@@ -1,21 +1,20 @@
 //! The final action of a mount (commit, discard or keep the staged edits), and the commit report.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use os_display::Quotable;
 
-use crate::host::failure::Failure;
+use crate::host::failure::{Failure, FailureKind};
 use crate::host::terminal::message::Message;
 use crate::keyspace::tree::KeyStats;
 use crate::overlay::{Change, Pending, Selection};
-use crate::panic_message;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
 use crate::store::commit::report::CommitReport;
 use crate::store::commit::rescue::Rescued;
 use crate::store::commit::staged::CommitOutcome;
 use crate::store::open_store::Store;
+use crate::store::write::catch_panic;
 use crate::vfs::JournalState;
 use crate::view::plural;
 
@@ -167,7 +166,12 @@ fn locate_edits(store: &Store) -> String {
         Ok(None) | Err(_) => None,
     };
     let Some(journal) = journal else {
-        return rescued.unwrap_or_else(|| "The staged edits are lost with this mount.".to_owned());
+        let lost = if store.written.lock().unknown.is_some() {
+            "Any edits that the database lacks are lost with this mount."
+        } else {
+            "The staged edits are lost with this mount."
+        };
+        return rescued.unwrap_or_else(|| lost.to_owned());
     };
 
     let lead_in = match (rescued, state) {
@@ -252,16 +256,12 @@ fn discard(store: &Store) -> CommitReport {
     CommitReport::done(message)
 }
 
-/// Runs `step`, and converts a panic into an error, so that waiting commands get an outcome.
-fn catch_panic<T>(step: impl FnOnce() -> T) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(step)).map_err(|panic| panic_message::of(&*panic).to_owned())
-}
-
 /// Commits the staged edits, and reports.
 pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
+    // `Store::commit` handles a panic itself once it has begun to write.
     let result = catch_panic(|| store.commit(policy)).unwrap_or_else(|panic| {
         Err(Failure::new(
-            format!("internal error in boltfs ({panic}); please report this"),
+            panic,
             "The state before the commit is intact.",
         ))
     });
@@ -283,6 +283,9 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
             undo = outcome.undo;
             notes.retain(|note| Some(note) != undo.as_ref());
             CommitReport::done(Message { text, notes })
+        }
+        Err(failure) if failure.kind() == FailureKind::AfterCommit => {
+            return CommitReport::failed(failure.to_string());
         }
         Err(failure) => return CommitReport::failed(format!("NOT COMMITTED: {failure}")),
     };
@@ -380,19 +383,6 @@ fn describe_outcome(outcome: &CommitOutcome, target: &Path, database: &Path) -> 
 mod tests {
     use super::*;
     use crate::bolt::writer::Stats;
-
-    #[test]
-    fn a_panic_is_an_outcome() {
-        assert_eq!(catch_panic(|| 7), Ok(7));
-        assert_eq!(
-            catch_panic(|| panic!("at {}", 7)),
-            Err::<(), _>("at 7".to_owned())
-        );
-        assert_eq!(
-            catch_panic(|| panic!("plain")),
-            Err::<(), _>("plain".to_owned())
-        );
-    }
 
     #[test]
     fn the_report_leaves_out_counts_of_zero() {
