@@ -87,7 +87,7 @@ fn rebuild_records(
         return Ok(None);
     };
     if let Ok(state) = Snapshot::open(map.clone(), OpenOptions::default()) {
-        let doubts = Doubts::about_salvaged(path);
+        let doubts = Doubts::without_advice(path);
         doubts.add_from_metas(&state);
         doubts.check(&state, progress);
     }

@@ -61,7 +61,6 @@ impl Doubt {
 /// and only once.
 pub struct Doubts {
     path: PathBuf,
-    /// False for a salvage, which is itself the next step.
     gives_advice: bool,
     found: Mutex<Vec<Doubt>>,
 }
@@ -76,8 +75,9 @@ impl Doubts {
         }
     }
 
-    /// Like [`about`](Self::about), for a database that is being salvaged.
-    pub fn about_salvaged(path: &Path) -> Doubts {
+    /// Like [`about`](Self::about), for a command that salvages or writes the database. Such a
+    /// command names the next step itself.
+    pub fn without_advice(path: &Path) -> Doubts {
         Doubts {
             gives_advice: false,
             ..Doubts::about(path)

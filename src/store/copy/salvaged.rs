@@ -133,7 +133,7 @@ pub fn salvage(
     // Only a state that a meta page names can be examined for lost writes.
     let meta_state = start.slot.and_then(|slot| open_slot(&map, slot));
     let examination = meta_state.as_ref().map(|state| {
-        let doubts = Doubts::about_salvaged(path);
+        let doubts = Doubts::without_advice(path);
         doubts.add_from_metas(state);
         lost_writes::examine_checked(state, doubts.check(state, progress), progress)
     });
