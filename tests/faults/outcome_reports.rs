@@ -139,17 +139,30 @@ fn a_state_with_a_lost_write_never_becomes_current() {
     }
 }
 
-/// A commit replaces an etcd snapshot. Its last write invalidates the old file.
+/// These commands replace an etcd snapshot. Their last write invalidates the old file.
+// Proves T80.
 #[test]
-fn a_replaced_file_that_stays_valid_is_reported() {
-    let case = Case::new();
-    append_hash(&case);
-    let output = case.sh_ok(
-        "cp db rehearsal
-         strace -f -o trace -e trace=pwrite64 boltfs put rehearsal b/k /dev/null 2>/dev/null
-         last=$(grep -c 'pwrite64(' trace)
-         strace -f -o trace -e inject=pwrite64:error=EIO:when=$last boltfs put db b/k /dev/null",
-    );
-    assert!(output.stderr.contains("cannot be invalidated"), "{output}");
-    assert_eq!(case.value("b", "k").as_deref(), Some(""));
+fn a_replaced_file_that_stays_valid_fails_the_command() {
+    for (command, value) in [
+        ("put db b/k /dev/null", ""),
+        ("compact --in-place db", "value"),
+        ("wipe db", "value"),
+    ] {
+        let case = Case::new();
+        case.sh_ok("seq 1000 | boltfs put db b/secret; boltfs rm db b/secret");
+        append_hash(&case);
+        let output = case.sh(&format!(
+            "cp db before
+             strace -f -o trace -e trace=pwrite64 boltfs {command} 2>/dev/null
+             last=$(grep -c 'pwrite64(' trace)
+             cp before db
+             strace -f -o trace -e inject=pwrite64:error=EIO:when=$last boltfs {command}"
+        ));
+        assert_failed(&output, 1, "is committed, but a later step failed");
+        assert_failed(&output, 1, "cannot be invalidated");
+        for untrue in ["NOT COMMITTED", "Nothing was changed"] {
+            assert!(!output.stderr.contains(untrue), "{output}");
+        }
+        assert_eq!(case.value("b", "k").as_deref(), Some(value));
+    }
 }
