@@ -1,0 +1,33 @@
+//! `load` does not mix the MVCC records of two clusters.
+
+use super::{advised_command, key_names, put_keys};
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
+
+#[test]
+fn the_dump_of_another_cluster_is_refused_and_the_advice_merges_the_keys() {
+    let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/a", 2));
+    let other = dirs.start("other");
+    for key in ["/b/1", "/.hidden", "plain"] {
+        other.ask(&["put", key, "v"]);
+    }
+    let snapshot = dirs.case.join("OTHER.db");
+    other.ask(&["snapshot", "save", snapshot.to_str().unwrap()]);
+    other.stop();
+    dirs.sh("boltfs dump OTHER.db >lines; cp d/member/snap/db before.db");
+
+    dirs.refused("boltfs load d lines --dry-run");
+    dirs.refused("boltfs load before.db lines --output out");
+    let report = dirs.refused("boltfs load d lines");
+    assert_contains(&report, "is an MVCC record");
+    dirs.sh("cmp d/member/snap/db before.db; test ! -e out");
+
+    dirs.sh(advised_command(&report, "shows them: "));
+    assert_eq!(
+        key_names(&dirs.start("d")),
+        ["/.hidden", "/a/1", "/a/2", "/b/1", "plain"]
+    );
+
+    let forced = "boltfs load before.db lines --force 2>err; boltfs etcd get before.db -o keys";
+    assert_contains(&dirs.sh(forced), "/b/1");
+}
