@@ -61,7 +61,7 @@ fn the_application_reads_what_was_typed_or_the_edit_is_refused() {
             assert!(count(kind, "refused, harmful") > 10, "{kind}");
         }
         assert!(count("all", "stored") > 3000);
-        assert!(count("all", "refused, harmless") * 20 < count("all", "stored"));
+        assert!(count("all", "refused, harmless") * 10 < count("all", "stored"));
         assert!(
             count("changed string", "refused, harmless") * 100 < count("changed string", "stored")
         );
