@@ -3,6 +3,7 @@
 mod aliases;
 mod args;
 mod command_fallback;
+mod edit;
 mod generate;
 #[doc(hidden)]
 pub mod guesses;
@@ -101,6 +102,7 @@ fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
     match cli.command {
         Some(TopCommand::Command(command)) => command.run(),
         Some(TopCommand::Generate(args)) => args.run(definition()),
+        None if cli.edit.is_some() => Ok(edit::run(&cli)),
         None => mounted::mount(expand_shell_option(cli), args, process),
     }
 }

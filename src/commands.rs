@@ -12,6 +12,7 @@ mod dump;
 pub mod etcd;
 pub mod exit;
 mod export;
+mod grep;
 mod journal;
 mod load;
 mod ls;
@@ -44,6 +45,7 @@ table::commands!(Command {
     "Look" {
         Ls(ls::LsArgs),
         Cat(cat::CatArgs),
+        Grep(grep::GrepArgs) or_trouble,
         Dump(dump::DumpArgs),
         Diff(diff::DiffArgs) or_trouble,
         Stats(stats::StatsArgs) or_trouble,

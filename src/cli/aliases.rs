@@ -1,6 +1,6 @@
 //! Aliases: unambiguous words that are rewritten to a real command.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::path::Path;
 
 use super::guesses;
@@ -9,8 +9,9 @@ use super::guesses;
 pub const EDIT_HELP: &str = "\
 Edit one value in $EDITOR (default: vi)
 
-Mounts DB, opens the key as a mount shows it, and commits when the editor exits with 0. Takes the
-flags of a mount, such as --dry-run, --raw and --strict. Give a value as --flag=VALUE.
+Opens the value as a mount shows it, and commits when the editor exits with 0. After a typo, offers
+to open the editor again. Needs no mount, and takes the flags of one, such as --dry-run, --raw,
+--values json and --strict.
 
 Usage: boltfs edit [FLAGS] <DB> <PATH>
 
@@ -37,42 +38,28 @@ pub fn expand_generate(args: &[OsString]) -> Option<Vec<OsString>> {
 }
 
 /// Returns the command line that the alias `word` stands for, or `None` if `word` is not an alias
-/// or is ambiguous here. `before` and `rest` are the arguments around `word`.
-pub fn expand(word: &str, before: &[OsString], rest: &[OsString]) -> Option<Vec<OsString>> {
-    let is_option = |arg: &&OsString| arg.as_encoded_bytes().starts_with(b"-");
-    let operands: Vec<_> = rest.iter().filter(|arg| !is_option(arg)).collect();
+/// or is ambiguous here. `args` are the other arguments, and `operands` the indices of their operands.
+pub fn expand(word: &str, args: &[OsString], operands: &[usize]) -> Option<Vec<OsString>> {
     let is_database = operands
         .first()
-        .is_some_and(|file| guesses::is_database(Path::new(file)));
+        .is_some_and(|&at| guesses::is_database(Path::new(&args[at])));
     let surround = |leading: &[&str], trailing: &[&str]| {
         let mut line: Vec<_> = leading.iter().map(OsString::from).collect();
-        line.extend(before.iter().chain(rest).cloned());
+        line.extend(args.iter().cloned());
         line.extend(trailing.iter().map(OsString::from));
         Some(line)
     };
-    match (word, &operands[..]) {
+    match (word, operands) {
         ("mount", []) => surround(&["status"], &[]),
         ("mount" | "open", _) => surround(&[], &[]),
         ("sh" | "shell", [_]) if is_database => surround(&[], &["--shell"]),
         ("backup", [_, _]) if is_database => surround(&["snapshot"], &[]),
-        ("edit" | "vi" | "vim", [database, key]) if is_database => {
-            let editor = "exec ${EDITOR:-vi} \"$BOLTFS_MOUNT/$0\"";
-            let mut line = before.to_vec();
-            line.extend(rest.iter().filter(is_option).cloned());
-            line.push(OsString::from(database));
-            line.extend(["--", "/bin/sh", "-c", editor].map(OsString::from));
-            // The argument after the script is its `$0`.
-            line.push(path_in_mount(key));
+        ("edit" | "vi" | "vim", &[_, key]) if is_database => {
+            let mut line = args.to_vec();
+            line[key] = "--edit=".into();
+            line[key].push(&args[key]);
             Some(line)
         }
         _ => None,
     }
-}
-
-/// Returns the path of `key` in a mount. A key with a leading slash is an etcd key.
-fn path_in_mount(key: &OsStr) -> OsString {
-    let is_etcd_key = key.as_encoded_bytes().starts_with(b"/");
-    let mut path = OsString::from(if is_etcd_key { ".etcd" } else { "" });
-    path.push(key);
-    path
 }

@@ -75,7 +75,7 @@ pub struct Cli {
     /// The directory to mount it on
     #[arg(
         value_name = "MOUNTPOINT",
-        required_unless_present_any = ["run", "shell"],
+        required_unless_present_any = ["run", "shell", "edit"],
         hide = true
     )]
     pub point: Option<PathBuf>,
@@ -92,6 +92,10 @@ pub struct Cli {
     /// Mount and open a shell there; commit if the shell exits with 0
     #[arg(long, conflicts_with = "foreground", hide_short_help = true)]
     pub shell: bool,
+
+    // The PATH of the alias `boltfs edit DB PATH`.
+    #[arg(long, hide = true, conflicts_with_all = ["point", "run", "shell", "create", "salvage"])]
+    pub edit: Option<OsString>,
 
     /// Stay in the foreground; Ctrl-C unmounts and commits
     #[arg(short, long, hide_short_help = true)]

@@ -10,6 +10,7 @@ use crate::ops::worktree::apply::ApplyRequest;
 use crate::ops::worktree::run_command::{CommandOutcome, CommandRequest, run_command};
 use crate::overlay::{Owner, ViewOptions};
 use crate::store::commit::policy::CommitPolicy;
+use crate::store::recovery::prompt::Decision;
 
 /// The role of this process in a background mount, which has two processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +48,30 @@ pub fn commit_policy(cli: &Cli) -> CommitPolicy {
     }
 }
 
+/// Returns the option that decides about the edits of a killed mount.
+pub fn earlier_edits(cli: &Cli) -> Option<Decision> {
+    if cli.recover_partial {
+        Some(Decision::RecoverPartial)
+    } else if cli.recover {
+        Some(Decision::Recover)
+    } else if cli.discard {
+        Some(Decision::Discard)
+    } else {
+        None
+    }
+}
+
+/// Returns the database and the options to open it without a mount.
+pub fn source(cli: &Cli) -> DatabaseSource {
+    DatabaseSource {
+        database: cli.database.clone().unwrap_or_default(),
+        view: view_options(cli),
+        wait: cli.lock.wait,
+        force: cli.force,
+        snapshot: cli.snapshot,
+    }
+}
+
 /// Returns a request to run COMMAND on exported files, or `None` if there is no COMMAND or an
 /// option needs a real mount.
 pub fn request(cli: &Cli) -> Option<CommandRequest> {
@@ -63,13 +88,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
     }
     let wait = cli.lock.wait;
     Some(CommandRequest {
-        source: DatabaseSource {
-            database: cli.database.clone()?,
-            view: view_options(cli),
-            wait,
-            force: cli.force,
-            snapshot: false,
-        },
+        source: source(cli),
         command: cli.run.clone(),
         apply: ApplyRequest {
             destination: destination(cli.output.clone(), cli.backup.clone(), cli.dry_run),

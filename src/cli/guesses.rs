@@ -6,13 +6,15 @@
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::Read;
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use os_display::Quotable;
 
 use crate::open;
+use crate::ops::direct::path::{find_one, store_for_paths};
 use crate::view::dump::parse::verify_start;
-use crate::view::name::{self, Decoded, Parent};
+use crate::view::name::{self, Parent};
 
 /// One form of a guessed command.
 #[derive(Debug, Clone, Copy)]
@@ -50,8 +52,6 @@ const READ: &str = "get read show print";
 const WRITE: &str = "set write";
 const REMOVE: &str = "del delete remove";
 const UNDO: &str = "undo revert rollback";
-const SEARCH: &str = "grep search";
-const GREP: &str = r#"boltfs -r {DB} -- sh -c 'cd "$BOLTFS_MOUNT" && grep -ra -e "$0"' {WORD}"#;
 const COPY: &str =
     r#"boltfs --raw {DB} -- sh -c 'cd "$BOLTFS_MOUNT" && cp -a "./$0" "./$1"' {FROM} {TO}"#;
 const MKDIR: &str = r#"boltfs {DB} -- sh -c 'mkdir -p "$BOLTFS_MOUNT/$0"' {BUCKET}"#;
@@ -67,8 +67,8 @@ pub const GUESSES: &[Guess] = &[
     guess(READ, "DB BUCKET KEY", "read the key", "boltfs cat {DB} {BUCKET}/{KEY}", "cat"),
     guess(READ, "DB PATH OTHER", "read the keys", "boltfs cat {DB} {PATH} {OTHER}", "cat"),
     guess(READ, "DB", "print all keys and values", "boltfs dump {DB}", "cat"),
-    guess(SEARCH, "DB WORD", "search the values", GREP, ""),
-    guess(SEARCH, "WORD DB", "search the values", GREP, ""),
+    guess("search", "DB WORD", "search the values", "boltfs grep {DB} {WORD}", "grep"),
+    guess("search", "WORD DB", "search the values", "boltfs grep {DB} {WORD}", "grep"),
     guess("find", "DB WORD", "search the paths", "boltfs ls -R {DB} | grep -F -e {WORD}", "ls"),
     guess("info stat pages du", "DB", "show the space usage", "boltfs stats {DB}", "stats"),
     guess("pending info stat", "EDITED", "list the edits", "boltfs status {EDITED}", "status"),
@@ -204,34 +204,22 @@ fn names_existing_keys(guess: &Guess, arguments: &[OsString]) -> bool {
     let [database, first, second] = arguments else {
         return true;
     };
-    let first = first.as_encoded_bytes();
-    let second = second.as_encoded_bytes();
-    let has_key = |path: &[u8]| is_key(Path::new(database), path) == Some(true);
+    let has_key = |path: &OsStr| is_key(Path::new(database), path) == Some(true);
     match guess.operands {
-        "DB BUCKET KEY" => has_key(&[first, b"/", &key_name(second)].concat()),
+        "DB BUCKET KEY" => {
+            let key = key_name(second.as_bytes());
+            has_key(OsStr::from_bytes(&[first.as_bytes(), b"/", &key].concat()))
+        }
         "DB PATH OTHER" => has_key(first) && has_key(second),
         _ => true,
     }
 }
 
 /// Returns whether `path` in `database` is a key, not a bucket; `None` if it cannot be found.
-fn is_key(database: &Path, path: &[u8]) -> Option<bool> {
+fn is_key(database: &Path, path: &OsStr) -> Option<bool> {
     let opened = open::to_check(database, &open::Options::default()).ok()?;
-    let names = path.split(|&byte| byte == b'/');
-    let mut keys = Vec::new();
-    for name in names.filter(|name| !name.is_empty()) {
-        let Decoded::Key(key) = name::decode(name, Parent::root_if(keys.is_empty())).ok()? else {
-            return None;
-        };
-        keys.push(key);
-    }
-    let (key, ancestors) = keys.split_last()?;
-    let mut bucket = opened.snapshot.root();
-    for key in ancestors {
-        bucket = bucket.bucket(key).ok().flatten()?;
-    }
-    let element = bucket.get(key).ok().flatten()?;
-    Some(!element.is_bucket())
+    let store = store_for_paths(&opened).ok()?;
+    Some(!find_one(&store, path).ok()?.is_bucket())
 }
 
 /// Returns true if `path` is a file or an etcd data directory.

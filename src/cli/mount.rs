@@ -12,7 +12,6 @@ use crate::host::process::background;
 use crate::host::terminal::logging::say;
 use crate::mount::request::{self, MountRequest};
 use crate::mount::serve::ServeMode;
-use crate::store::recovery::prompt::Decision;
 
 /// Mounts a database and returns the exit status. `cli` was parsed from `args`.
 ///
@@ -61,15 +60,7 @@ fn build_request(cli: Cli, mode: ServeMode) -> Result<MountRequest> {
     } else {
         Allow::Owner
     };
-    let earlier_edits = if cli.recover_partial {
-        Some(Decision::RecoverPartial)
-    } else if cli.recover {
-        Some(Decision::Recover)
-    } else if cli.discard {
-        Some(Decision::Discard)
-    } else {
-        None
-    };
+    let earlier_edits = command_fallback::earlier_edits(&cli);
     Ok(MountRequest {
         database: cli
             .database

@@ -78,10 +78,11 @@ fn detect_missing_operand(args: &[OsString], operands: &[usize]) -> Option<Meani
     };
     let operand = args.get(index)?;
     let path = Path::new(operand);
-    if args
-        .iter()
-        .any(|arg| NEEDS_NO_MOUNT_POINT.iter().any(|word| arg == word))
-    {
+    let needs_no_mount_point = |arg: &OsString| {
+        NEEDS_NO_MOUNT_POINT.iter().any(|word| arg == word)
+            || arg.as_encoded_bytes().starts_with(b"--edit=")
+    };
+    if args.iter().any(needs_no_mount_point) {
         return None;
     }
     let shown = operand.maybe_quote();
@@ -220,13 +221,25 @@ fn move_options_after_command(
         .iter()
         .find(|arg| !is_known_option(arg, command, boltfs))
     {
-        None => Meaning::Run([&[name.into()], before, rest].concat()),
+        None => {
+            let moved: Vec<_> = before.iter().flat_map(spell_out_verbose).collect();
+            Meaning::Run([&[name.into()], &moved[..], rest].concat())
+        }
         // Do not suggest the line without the option: it could do what the option should prevent.
         Some(option) => Meaning::Mistake(format!(
             "`boltfs {name}` has no option {}, which is for a mount. {}",
             option.maybe_quote(),
             see_help(name)
         )),
+    }
+}
+
+/// Replaces `-v` and `-vv` by `--verbose`: after `grep`, `-v` inverts the match.
+fn spell_out_verbose(arg: &OsString) -> Vec<OsString> {
+    match arg.to_str() {
+        Some("-v") => vec!["--verbose".into()],
+        Some("-vv") => vec!["--verbose".into(); 2],
+        _ => vec![arg.clone()],
     }
 }
 
@@ -268,10 +281,10 @@ fn interpret_unknown_word(
         "version" => return Some(Meaning::Run(vec!["--version".into()])),
         _ => {}
     }
-    if let Some(args) = aliases::expand(word, before, rest) {
+    let other_args = [before, rest].concat();
+    if let Some(args) = aliases::expand(word, &other_args, &operand_indices(&other_args, boltfs)) {
         return Some(interpret(&args, boltfs));
     }
-    let other_args = [before, rest].concat();
     let advice = match guesses::suggestion(word, &other_args) {
         Some(suggestion) => suggestion,
         None => {

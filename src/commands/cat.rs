@@ -3,7 +3,6 @@
 use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, Write};
-use std::path::Path;
 
 use clap::Args;
 use os_display::Quotable;
@@ -14,9 +13,10 @@ use crate::decoded::key_line;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
-use crate::keyspace::keyring::Undecryptable;
-use crate::ops::direct::path::{PathEntry, find_each};
-use crate::ops::direct::value::{PIECE_LEN, for_each_piece, read_value};
+use crate::ops::direct::path::{PathEntry, decoded_root, find_each, root};
+use crate::ops::direct::value::{
+    BATCH_BYTES, BATCH_KEYS, PIECE_LEN, for_each_piece, read_value, undecryptable,
+};
 use crate::ops::direct::vfs_failure;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
@@ -27,14 +27,6 @@ use crate::view::visible::line;
 /// Size of the output buffer in bytes: the capacity of a pipe.
 const OUTPUT_BUFFER: usize = 64 << 10;
 
-/// A batch is printed once its values would fill the output buffer.
-const BATCH_BYTES: u64 = OUTPUT_BUFFER as u64;
-/// Maximum number of keys that are read in one batch.
-const BATCH_KEYS: usize = 256;
-
-/// The directory of a mount that has the decoded values.
-const DECODED_DIR: &str = ".boltfs/decoded";
-
 /// Print the values of keys
 ///
 /// Needs no mount, and prints values as a mount shows them. On a terminal, each of several values
@@ -44,18 +36,45 @@ const DECODED_DIR: &str = ".boltfs/decoded";
 #[command(after_help = "Example: boltfs cat db members/dd212e7b59732e04")]
 pub struct CatArgs {
     #[command(flatten)]
+    read: ReadArgs,
+
+    /// Keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
+    #[arg(value_name = "PATH", required = true)]
+    paths: Vec<OsString>,
+}
+
+// The options of the commands that read values.
+#[derive(Debug, Args)]
+pub struct ReadArgs {
+    #[command(flatten)]
     source: SourceArgs,
 
     #[command(flatten)]
     snapshot: SnapshotArgs,
 
-    /// Keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
-    #[arg(value_name = "PATH", required = true)]
-    paths: Vec<OsString>,
-
     /// Decode binary keys and values (a best guess): time, number, protobuf, MessagePack, gzip, …
     #[arg(long, conflicts_with = "raw")]
     decoded: bool,
+}
+
+impl ReadArgs {
+    /// Opens the database. Also returns the root of the tree with the selected form of values.
+    ///
+    /// # Errors
+    /// The database cannot be opened.
+    pub fn open(&self) -> Result<(Store, PathEntry)> {
+        let store = self
+            .snapshot
+            .source(&self.source)
+            .open_to_read()
+            .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
+        let root = if self.decoded {
+            decoded_root(&store)?
+        } else {
+            root(&store)?
+        };
+        Ok((store, root))
+    }
 }
 
 impl CatArgs {
@@ -64,15 +83,11 @@ impl CatArgs {
     /// # Errors
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        let store = self
-            .snapshot
-            .source(&self.source)
-            .open_to_read()
-            .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
+        let (store, root) = self.read.open()?;
         let mut cat = Cat {
             store: &store,
             vfs: &store.vfs(),
-            decoded: self.decoded,
+            decoded: self.read.decoded,
             is_terminal: io::stdout().is_terminal(),
             out: BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock()),
             write_result: Ok(()),
@@ -81,11 +96,7 @@ impl CatArgs {
             has_heading: false,
         };
         for path in &self.paths {
-            let mut path = path.clone();
-            if self.decoded {
-                path = Path::new(DECODED_DIR).join(path).into();
-            }
-            cat.print_matches(&path);
+            cat.print_matches(root.clone(), path);
         }
         printed(cat.write_result.and_then(|()| cat.out.flush()))?;
         Ok(if cat.has_failed { FAILURE } else { SUCCESS })
@@ -112,10 +123,10 @@ struct Cat<'a> {
 impl Cat<'_> {
     /// Prints the values of the keys that `path` matches. Like cat(1), reports each failure and
     /// continues.
-    fn print_matches(&mut self, path: &OsStr) {
+    fn print_matches(&mut self, root: PathEntry, path: &OsStr) {
         let mut batch = Vec::new();
         let mut batch_bytes = 0;
-        let search_result = find_each(self.store, path, &mut |entry| {
+        let search_result = find_each(self.store, root, path, &mut |entry| {
             // A batch is printed only at the next match, so this flag is set before any output.
             self.has_several_keys |= !batch.is_empty();
             if batch_bytes >= BATCH_BYTES || batch.len() == BATCH_KEYS {
@@ -230,11 +241,7 @@ impl Cat<'_> {
         }
         let gap = if self.has_heading { "\n" } else { "" };
         self.has_heading = true;
-        let path = match entry.path.strip_prefix(DECODED_DIR) {
-            Some(below) if self.decoded => below.trim_start_matches('/'),
-            _ => &entry.path,
-        };
-        if let Err(e) = writeln!(self.out, "{gap}==> {} <==", line(path)) {
+        if let Err(e) = writeln!(self.out, "{gap}==> {} <==", line(&entry.path)) {
             return Ok(Err(e));
         }
         let mut last_byte = b'\n';
@@ -260,15 +267,6 @@ fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
     }
     let name = String::from_utf8_lossy(&entry.name);
     Some(format!("{name}: {}", line.trim_end()))
-}
-
-/// Returns why the value `shown` could not be decrypted, if it is still ciphertext.
-fn undecryptable(vfs: &Vfs, shown: &[u8]) -> Option<Undecryptable> {
-    let view = &vfs.options().view;
-    if view.raw {
-        return None;
-    }
-    view.keyring.as_ref()?.undecryptable(shown)
 }
 
 /// Returns true if the whole value is text, and so safe for a terminal.

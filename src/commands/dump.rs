@@ -1,5 +1,6 @@
-//! `boltfs dump`: prints a whole database as JSON Lines.
+//! `boltfs dump`: prints a database, or parts of it, as JSON Lines.
 
+use std::ffi::OsString;
 use std::io::{self, BufWriter};
 use std::path::PathBuf;
 
@@ -12,14 +13,14 @@ use super::source_args::SnapshotArgs;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
 use crate::open::{self, Access, WalMode};
-use crate::ops::dump::{DumpError, damage_failure, dump, examine};
+use crate::ops::dump::{DumpError, damage_failure, dump, examine, select};
 use crate::store::doubt::Doubt;
 use crate::store::recovery::warn_of_edits;
 
 /// Size of the output buffer in bytes: the capacity of a pipe.
 const OUTPUT_BUFFER: usize = 64 << 10;
 
-/// Print all buckets, keys and sequences as JSON Lines
+/// Print buckets, keys and sequences as JSON Lines
 ///
 /// Each line has a path, and a sequence or a value: as JSON, text or base64. boltfs load reads the
 /// lines back byte for byte. Exit status: 0 the dump is complete; 1 the database cannot be read in
@@ -30,6 +31,10 @@ pub struct DumpArgs {
     /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
+
+    /// Only these buckets and keys, with the buckets around them; '*', '?' and '[…]' are wildcards
+    #[arg(value_name = "PATH")]
+    paths: Vec<OsString>,
 
     #[command(flatten)]
     snapshot: SnapshotArgs,
@@ -55,8 +60,9 @@ impl DumpArgs {
             .open(&path, Access::Copy, WalMode::Replay, &options)?;
         warn_of_edits(&path);
         examine(&self.database, &opened)?;
+        let selected = select(&opened, &self.paths)?;
         let mut out = BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock());
-        match dump(&opened.snapshot, &mut out) {
+        match dump(&opened.snapshot, &selected, &mut out) {
             Ok(()) => {}
             Err(DumpError::Write(e)) => printed(Err(e))?,
             Err(DumpError::Read(e)) => return Err(damage_failure(&self.database, &e.to_string())),

@@ -12,6 +12,7 @@ use crate::commands::exit::SUCCESS;
 use crate::decoded::decoded_key;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
+use crate::view::dump::path::printed_key;
 use crate::view::name::{Decoded, Parent};
 use crate::view::plural::count;
 use crate::view::text::is_text;
@@ -210,7 +211,9 @@ impl KeyArgs {
     pub fn run(self) -> Result<u8> {
         let keys = read_inputs(&self.names)?.into_iter().map(|name| {
             let shown = visible::key(&name);
-            match self.style.style().decode(file_name(&name), Parent::Other) {
+            let decoded = self.style.style().decode(file_name(&name), Parent::Other);
+            let printed = printed_key(file_name(&name), Parent::Other);
+            match printed.map_or(decoded, |key| Ok(Decoded::Key(key))) {
                 Ok(Decoded::Key(key)) => self.format_line(&shown, key),
                 Ok(Decoded::Hashed { .. }) if self.decoded => Ok(name),
                 Ok(Decoded::Hashed { .. }) => Err(Failure::new(

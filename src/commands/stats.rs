@@ -1,5 +1,6 @@
 //! `boltfs stats DB [BUCKET]`: shows the space usage of a database by bucket.
 
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -7,8 +8,8 @@ use os_display::Quotable;
 use serde_json::{Value, json};
 
 use super::source_args::SnapshotArgs;
+use crate::bolt::Snapshot;
 use crate::bolt::stats::{Large, Row, Stats, Totals, stats};
-use crate::bolt::{Bucket, Snapshot};
 use crate::commands::args::{LockArgs, WalArgs};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::is_etcd;
@@ -16,11 +17,12 @@ use crate::etcd::mvcc::record::{Record, Revision};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::terminal::stdout::print;
-use crate::open::{self, Access, WalMode};
+use crate::open::{self, Access, Opened, WalMode};
+use crate::ops::direct::path::{find_one, store_for_paths, stored_keys};
 use crate::store::copy::snapshot_hash;
 use crate::store::database;
 use crate::store::recovery::warn_of_edits;
-use crate::view::name::{self, Decoded, Parent};
+use crate::view::name;
 use crate::view::plural::count;
 use crate::view::size::size;
 use crate::view::table::right_aligned;
@@ -47,7 +49,7 @@ pub struct StatsArgs {
 
     /// Only this bucket (its path in a mount)
     #[arg(value_name = "BUCKET")]
-    bucket: Option<PathBuf>,
+    bucket: Option<OsString>,
 
     /// Print JSON
     #[arg(long)]
@@ -76,17 +78,26 @@ impl StatsArgs {
         let opened = self
             .snapshot
             .open(&path, Access::Read, WalMode::Leave, &options)?;
-        let snapshot = opened.snapshot;
         warn_of_edits(&path);
-        let (bucket_keys, bucket) = match &self.bucket {
-            Some(bucket) => find_bucket(&path, &snapshot, bucket)?,
-            None => (Vec::new(), snapshot.root()),
+        let bucket_keys = match &self.bucket {
+            Some(bucket) => find_bucket(&opened, bucket)?,
+            None => Vec::new(),
         };
+        let snapshot = opened.snapshot;
+        let mut bucket = snapshot.root();
+        for key in &bucket_keys {
+            bucket = bucket.bucket(key).ok().flatten().ok_or_else(|| {
+                let shown = path.maybe_quote();
+                Failure::new(
+                    format!("{shown} is damaged on the way to that bucket"),
+                    format!("See what is damaged: boltfs check {shown}"),
+                )
+            })?;
+        }
         let progress = Progress::shown(&path);
         let mut advance = progress.of(Phase::Reading);
         let stats = stats(bucket, &mut |read| advance(read, snapshot.meta().hwm));
-        let losses_at_open = 0;
-        if snapshot.map().has_lost_since(losses_at_open) && snapshot.map().cut().is_some() {
+        if snapshot.map().has_lost_any() && snapshot.map().cut().is_some() {
             let what = format!("{} was truncated by another program", path.maybe_quote());
             return Err(Failure::new(what, "Stop that program, and try again."));
         }
@@ -109,53 +120,18 @@ impl StatsArgs {
     }
 }
 
-/// Finds a bucket by its path in a mount. Also returns the keys along that path.
-fn find_bucket<'a>(
-    database: &Path,
-    snapshot: &'a Snapshot,
-    bucket_path: &Path,
-) -> Result<(Vec<Vec<u8>>, Bucket<'a>)> {
-    let shown = bucket_path.maybe_quote();
-    let advice = format!("See its buckets: boltfs stats {}", database.maybe_quote());
-    let failure =
-        |what: &str| Failure::new(format!("{} {what}", database.maybe_quote()), advice.clone());
-    let damage_failure = |e| failure(&format!("is damaged on the way to {shown}: {e}"));
-    let mut bucket_keys = Vec::new();
-    let mut current = snapshot.root();
-    let bucket_path = bucket_path.as_os_str().as_encoded_bytes();
-    for name in bucket_path
-        .split(|&b| b == b'/')
-        .filter(|name| !name.is_empty())
-    {
-        let missing_failure = || failure(&format!("has no bucket {shown}"));
-        let key = key_of(current, name, Parent::root_if(bucket_keys.is_empty()))
-            .ok_or_else(missing_failure)?;
-        let element = current
-            .get(&key)
-            .map_err(damage_failure)?
-            .ok_or_else(missing_failure)?;
-        if !element.is_bucket() {
-            return Err(failure(&format!(
-                "has a key {shown}, which is not a bucket"
-            )));
-        }
-        current = current.sub_bucket(&element).map_err(damage_failure)?;
-        bucket_keys.push(key);
-    }
-    Ok((bucket_keys, current))
-}
-
-/// Returns the key in `bucket` whose file name is `name`.
-fn key_of(bucket: Bucket<'_>, name: &[u8], parent: Parent) -> Option<Vec<u8>> {
-    match name::decode(name, parent).ok()? {
-        Decoded::Key(key) => Some(key),
-        Decoded::Hashed { prefix, .. } => bucket
-            .iter_from(&prefix)
-            .flatten()
-            .take_while(|element| element.key.starts_with(&prefix))
-            .find(|element| name::encode(element.key, parent) == name)
-            .map(|element| element.key.to_vec()),
-    }
+/// Returns the keys on the path of the bucket `typed`.
+fn find_bucket(opened: &Opened, typed: &OsStr) -> Result<Vec<Vec<u8>>> {
+    let store = store_for_paths(opened)?;
+    let entry = find_one(&store, typed)?;
+    let keys = stored_keys(&store.vfs(), &entry).filter(|_| entry.is_bucket());
+    keys.ok_or_else(|| {
+        let database = store.path().maybe_quote();
+        Failure::new(
+            format!("{} is not a bucket of {database}", entry.path.maybe_quote()),
+            format!("See its buckets: boltfs stats {database}"),
+        )
+    })
 }
 
 /// The statistics of a bucket or a whole database, ready to be formatted.

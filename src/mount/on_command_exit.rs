@@ -1,25 +1,16 @@
 //! Decides whether to commit, discard or keep the edits when the command of a mount exits, or
 //! the user ends a mount in the foreground.
 
-use std::fs::OpenOptions;
-use std::io::{BufRead, BufReader, Write};
-use std::os::fd::AsFd;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, TryRecvError};
-use std::thread;
-use std::time::Duration;
+use std::sync::mpsc::Receiver;
 
-use nix::sys::signal::{SigSet, Signal};
 use os_display::Quotable;
 
 use crate::host::process::command::Exit;
+use crate::host::terminal::prompt;
 use crate::mount::watch::Event;
 use crate::store::commit::finish::{self, FinalAction};
 use crate::store::commit::policy::CommitPolicy;
 use crate::store::open_store::Store;
-use crate::view::visible::visible;
-
-/// Interval at which the prompt checks for an answer.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Chooses the action from the command's exit status. After a failure, prompts the user if
 /// `can_ask` (standard input is a terminal). Returns `None` for an ordinary commit.
@@ -72,54 +63,16 @@ fn prompt_for_action(
     on_discard: FinalAction,
     event_rx: &Receiver<Event>,
 ) -> FinalAction {
-    let Ok(terminal) = OpenOptions::new().read(true).write(true).open("/dev/tty") else {
-        return FinalAction::Keep;
+    let question = "Commit [c], discard [d], or keep the edits in the journal for later [k]?";
+    let choices = vec![
+        ("commit", FinalAction::Commit(CommitPolicy::default())),
+        ("discard", on_discard),
+        ("keep", FinalAction::Keep),
+    ];
+    let is_interrupted = || {
+        event_rx
+            .try_iter()
+            .any(|event| matches!(event, Event::Signal(_)))
     };
-    take_terminal(&terminal);
-    let question = format!(
-        "boltfs: {}\nCommit [c], discard [d], or keep the edits in the journal for later [k]? ",
-        visible(situation)
-    );
-    let (sender, answers) = mpsc::channel();
-    let read_answer = move || {
-        let mut lines = BufReader::new(&terminal).lines();
-        while (&terminal).write_all(question.as_bytes()).is_ok() {
-            let action = match lines.next().and_then(Result::ok).as_deref().map(str::trim) {
-                Some("c" | "C" | "commit") => FinalAction::Commit(CommitPolicy::default()),
-                Some("d" | "D" | "discard") => on_discard,
-                Some("k" | "K" | "keep") | None => FinalAction::Keep,
-                Some(_) => continue,
-            };
-            let _ = sender.send(action);
-            return;
-        }
-    };
-    if thread::Builder::new().spawn(read_answer).is_err() {
-        return FinalAction::Keep;
-    }
-    loop {
-        match answers.try_recv() {
-            Ok(action) => return action,
-            Err(TryRecvError::Disconnected) => return FinalAction::Keep,
-            Err(TryRecvError::Empty) => {}
-        }
-        match event_rx.recv_timeout(POLL_INTERVAL) {
-            Ok(Event::Signal(_)) => return FinalAction::Keep,
-            Ok(_) | Err(RecvTimeoutError::Timeout) => {}
-            // No more events, but the answer may still come.
-            Err(RecvTimeoutError::Disconnected) => thread::sleep(POLL_INTERVAL),
-        }
-    }
-}
-
-/// Makes this process the foreground job of the terminal, so that it can read. A shell that was
-/// killed has not given the terminal back.
-fn take_terminal(terminal: impl AsFd) {
-    let stop = SigSet::from(Signal::SIGTTOU);
-    if stop.thread_block().is_ok() {
-        // If this fails, the read fails and reports the cause.
-        // A process group outside of our PID namespace has the ID 0, which rustix cannot represent.
-        let _ = nix::unistd::tcsetpgrp(terminal, nix::unistd::getpgrp());
-        let _ = stop.thread_unblock();
-    }
+    prompt::choose(situation, question, choices, is_interrupted).unwrap_or(FinalAction::Keep)
 }

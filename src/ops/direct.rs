@@ -2,11 +2,13 @@
 //! `sequence` and `etcd put`. [`crate::ops::worktree`] builds on this.
 //!
 //! The operations call the VFS directly, so paths, values, warnings and reports are the same as in
-//! a mount. There is no journal: a command that fails or is killed has changed nothing.
+//! a mount. Only `boltfs edit` has a journal: any other command that fails or is killed has changed
+//! nothing.
 
 pub mod commit;
 pub mod compare;
 pub mod edit;
+pub mod editor;
 pub mod objects;
 pub mod path;
 pub mod sequence;
@@ -24,8 +26,9 @@ use crate::host::terminal::progress::Progress;
 use crate::open::{self, Access, Opened, WalMode};
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
+use crate::store::damage;
 use crate::store::open_store::Store;
-use crate::store::recovery;
+use crate::store::recovery::{self, prompt::Decision};
 use crate::vfs;
 use crate::view::name::MAX_NAME;
 use crate::view::visible::line;
@@ -115,6 +118,35 @@ impl DatabaseSource {
         Ok((store, result))
     }
 
+    /// Opens the state of the meta page `meta`, or the current one, as a mount does: edits go to a
+    /// journal, and `earlier_edits` decides about those of a killed mount.
+    ///
+    /// # Errors
+    /// As [`Self::open_to_read`] and [`recovery::prepare`].
+    pub fn open_with_journal(
+        &self,
+        destination: &Destination,
+        meta: Option<u8>,
+        earlier_edits: Option<Decision>,
+    ) -> Result<Store> {
+        let read_only = self.view.read_only;
+        let destination = if read_only {
+            Destination::DryRun
+        } else {
+            destination.resolve(&self.find()?, None)?
+        };
+        let intent = if read_only {
+            Intent::Read
+        } else {
+            Intent::Edit(&destination)
+        };
+        let (opened, view) = self.lock_state(intent, meta)?;
+        let store = opened.into_store(view, destination, Path::new(""))?;
+        damage::check_before_mount(&store);
+        recovery::prepare(&store, earlier_edits)?;
+        Ok(store)
+    }
+
     fn find(&self) -> Result<PathBuf> {
         if self.database.is_dir() && open::find(&self.database, &self.view.wal).is_err() {
             return Err(crate::store::directory::refusal(
@@ -133,6 +165,10 @@ impl DatabaseSource {
 
     /// Opens and locks the database. Also returns the view for its file system.
     fn lock(&self, intent: Intent<'_>) -> Result<(Opened, ViewOptions)> {
+        self.lock_state(intent, None)
+    }
+
+    fn lock_state(&self, intent: Intent<'_>, meta: Option<u8>) -> Result<(Opened, ViewOptions)> {
         let read_only = matches!(intent, Intent::Read);
         let destination = match intent {
             Intent::Read => &Destination::DryRun,
@@ -144,7 +180,7 @@ impl DatabaseSource {
         };
         let options = open::Options {
             state: OpenOptions {
-                meta: None,
+                meta,
                 allow_truncated: read_only,
             },
             wait: self.wait,

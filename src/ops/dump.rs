@@ -1,15 +1,18 @@
-//! Writes all content of a database as JSON Lines, in key order. Memory use grows only with the
+//! Writes the content of a database as JSON Lines, in key order. Memory use grows only with the
 //! depth of the buckets.
 
+use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::Path;
 
 use os_display::Quotable;
 
-use crate::bolt::{self, Snapshot};
+use crate::bolt::{self, Bucket, Element, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
 use crate::open::Opened;
+use crate::ops::direct::path::{find, store_for_paths, stored_keys};
 use crate::store::lost_writes;
 use crate::view::dump::{path, write};
 use crate::view::name::Parent;
@@ -24,6 +27,8 @@ pub enum DumpError {
     #[error(transparent)]
     Write(#[from] io::Error),
 }
+
+type DumpResult<T> = std::result::Result<T, DumpError>;
 
 /// Checks the database at `path` before it is dumped. A cursor alone would miss a stale page.
 ///
@@ -57,38 +62,111 @@ pub fn damage_failure(path: &Path, why: &str) -> Failure {
     )
 }
 
-/// Writes the dump of `state`, which has passed [`examine`], and flushes `out`.
+/// The buckets and keys to dump, each as its keys from the root down. The order of the set is that
+/// of a dump.
+pub type Selected = BTreeSet<Vec<Vec<u8>>>;
+
+/// Resolves the paths and patterns `paths`. Without any, selects the root.
+///
+/// # Errors
+/// A path matches nothing, or something that is not stored as a bucket or key.
+pub fn select(opened: &Opened, paths: &[OsString]) -> Result<Selected> {
+    if paths.is_empty() {
+        return Ok([Vec::new()].into());
+    }
+    let store = store_for_paths(opened)?;
+    let mut selected = Selected::new();
+    for path in paths {
+        for entry in find(&store, path)? {
+            selected.insert(stored_keys(&store.vfs(), &entry).ok_or_else(|| {
+                let database = store.path().maybe_quote();
+                let shown = entry.path.maybe_quote();
+                Failure::new(
+                    format!(
+                        "a dump has only stored buckets and keys, and {shown} is a view of them"
+                    ),
+                    format!("Print it as JSON Lines: boltfs ls -R --json {database} {shown}"),
+                )
+            })?);
+        }
+    }
+    Ok(selected)
+}
+
+/// Writes the `selected` parts of `state`, which has passed [`examine`], and flushes `out`. The
+/// buckets around a part get their lines too, so that a load restores their sequences.
 ///
 /// # Errors
 /// A read or a write fails. The dump then lacks its last line.
-pub fn dump(state: &Snapshot, out: &mut impl Write) -> std::result::Result<(), DumpError> {
+pub fn dump(state: &Snapshot, selected: &Selected, out: &mut impl Write) -> DumpResult<()> {
     write::start(out)?;
-    let mut path = Vec::new();
-    // The buckets from the root down, each with its cursor and the length of its path.
-    let mut stack = vec![(state.root().iter(), 0)];
+    let mut previous: Option<&[Vec<u8>]> = None;
+    for keys in selected {
+        if previous.is_some_and(|previous| keys.starts_with(previous)) {
+            continue;
+        }
+        let shared = keys.iter().zip(previous.unwrap_or_default());
+        let written_depth = shared.take_while(|(key, other)| key == other).count();
+        let mut path = Vec::new();
+        let mut bucket = Some(state.root());
+        for (depth, key) in keys.iter().enumerate() {
+            let element = bucket.map(|bucket| bucket.get(key)).transpose()?.flatten();
+            let element = element.ok_or_else(bolt::Error::lost)?;
+            bucket = if depth < written_depth {
+                write_entry(state, &element, &mut path, &mut io::sink())?
+            } else {
+                write_entry(state, &element, &mut path, out)?
+            };
+        }
+        if let Some(bucket) = bucket {
+            write_content(bucket, path, out)?;
+        }
+        previous = Some(keys);
+    }
+    write::end(out)?;
+    Ok(out.flush()?)
+}
+
+/// Writes everything below `bucket`, whose path is `path`.
+fn write_content(bucket: Bucket<'_>, mut path: Vec<u8>, out: &mut impl Write) -> DumpResult<()> {
+    // The buckets from `bucket` down, each with its cursor and the length of its path.
+    let mut stack = vec![(bucket.iter(), path.len())];
     while let Some((cursor, len)) = stack.last_mut() {
         let Some(element) = cursor.next().transpose()? else {
             stack.pop();
             continue;
         };
         path.truncate(*len);
-        let at_root = path.is_empty();
-        if !at_root {
-            path.push(b'/');
-        }
-        path::push_name(&mut path, element.key, Parent::root_if(at_root));
-        if element.is_bucket() {
-            let bucket = state.bucket(state.bucket_ref(&element)?);
-            write::bucket(out, &path, bucket.sequence())?;
-            stack.push((bucket.iter(), path.len()));
-        } else {
-            write::key(out, &path, element.value)?;
-        }
-        // Bytes that another program has cut off read as zeros.
-        if state.map().has_lost_any() {
-            return Err(bolt::Error::lost().into());
+        if let Some(nested) = write_entry(bucket.snapshot(), &element, &mut path, out)? {
+            stack.push((nested.iter(), path.len()));
         }
     }
-    write::end(out)?;
-    Ok(out.flush()?)
+    Ok(())
+}
+
+/// Appends the name of `element` to `path`, and writes its line. Returns its content if it is a
+/// bucket.
+fn write_entry<'a>(
+    state: &'a Snapshot,
+    element: &Element<'a>,
+    path: &mut Vec<u8>,
+    out: &mut impl Write,
+) -> DumpResult<Option<Bucket<'a>>> {
+    let at_root = path.is_empty();
+    if !at_root {
+        path.push(b'/');
+    }
+    path::push_name(path, element.key, Parent::root_if(at_root));
+    let mut nested = None;
+    if element.is_bucket() {
+        let bucket = nested.insert(state.bucket(state.bucket_ref(element)?));
+        write::bucket(out, path, bucket.sequence())?;
+    } else {
+        write::key(out, path, element.value)?;
+    }
+    // Bytes that another program has cut off read as zeros.
+    if state.map().has_lost_any() {
+        return Err(bolt::Error::lost().into());
+    }
+    Ok(nested)
 }

@@ -126,6 +126,12 @@ const BLOCKS: &[Block] = &[
     },
     Block {
         page: "docs/use.md",
+        start: "boltfs grep db",
+        place: Sample,
+        check: "test \"$(boltfs ls db members | wc -l)\" = 1; not boltfs grep db 10.0.0.12 members",
+    },
+    Block {
+        page: "docs/use.md",
         start: "boltfs ls db members",
         place: Sample,
         check: "not boltfs cat db members/dd212e7b59732e04",

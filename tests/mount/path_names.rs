@@ -27,6 +27,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("", "boltfs -o salvage $db $mnt; ls $mnt/members; boltfs umount $mnt"),
     ("ls", "boltfs ls -R --json $db | jq ."),
     ("cat", "boltfs cat --encryption-config $keys $db 'members/*'"),
+    ("grep", "boltfs grep $db 10.0.0 members"),
     ("diff", "cp $db $new; boltfs diff $db $new; mounted; boltfs diff $mnt || [ $? = 1 ]"),
     ("dump", "boltfs dump $db | jq .; boltfs dump --snapshot $db >$new"),
     ("load", r#"boltfs dump $db >$other

@@ -78,16 +78,19 @@ pub fn write(store: &Store, policy: CommitPolicy) -> CommitReport {
     {
         log::warn!("--force overrides this refusal: {}", refusal.what());
     }
+    finish_with_progress(store, FinalAction::Once(policy))
+}
+
+/// Runs [`finish::finish`], and shows its progress if it is slow.
+pub fn finish_with_progress(store: &Store, action: FinalAction) -> CommitReport {
     let slow_notice = SlowNotice::new();
     let target = store.target().to_owned();
     let reads_all = damage::first_commit_reads_all(store);
     slow_notice.wait_for(move || Some(timeout::slow_commit_notice(&target, reads_all)));
     let listener = slow_notice.listener(store.target());
-    let report = store.progress.during(listener, || {
-        finish::finish(store, FinalAction::Once(policy))
-    });
-    drop(slow_notice);
-    report
+    store
+        .progress
+        .during(listener, || finish::finish(store, action))
 }
 
 /// Prints what a dry run would change.

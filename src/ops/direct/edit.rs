@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::path::{
     PathEntry, creation_failure, encoded_name_advice, find, find_matches, find_one, list_advice,
-    path_components, resolve_etcd_key, root, tree_name,
+    lookup_child, path_components, resolve_etcd_key, root, tree_name,
 };
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
 use super::vfs_failure;
@@ -57,6 +57,8 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucke
         None => failure,
     };
     let bucket = walk_to_bucket(store, parents, if_missing).map_err(with_name_advice)?;
+    let existing = lookup_child(&vfs, &bucket, name);
+    let name = existing.as_ref().map_or(*name, |entry| &entry.name);
     store_value(&vfs, bucket.attr.ino, name, Arc::new(value.into())).map_err(to_failure)
 }
 
@@ -70,16 +72,15 @@ fn walk_to_bucket(store: &Store, names: &[&[u8]], if_missing: MissingBucket) -> 
     let vfs = store.vfs();
     let mut bucket = root(store)?;
     for name in names {
-        let parent = bucket.attr.ino;
-        let found = match vfs.lookup(parent, name) {
+        let found = match lookup_child(&vfs, &bucket, name) {
             Err(Error::NotFound) if if_missing == MissingBucket::Create => {
-                make_bucket(&vfs, parent, name)
+                make_bucket(&vfs, bucket.attr.ino, name).map(|attr| bucket.child(name, attr))
             }
             found => found,
         };
         let shown = bucket.path_of(name);
         bucket = match found {
-            Ok(attr) => bucket.child(name, attr),
+            Ok(child) => child,
             Err(Error::NotFound) => {
                 let what = format!("there is no bucket {}", line(&shown));
                 let next = match if_missing {
@@ -111,7 +112,7 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
     let to_failure = |e: Error| creation_failure(store, &to.to_string_lossy(), &e);
     // Move into an existing bucket, as mv(1) does.
     let (bucket, name) = match names.split_last() {
-        None => (root(store)?, &entry.name[..]),
+        None => (root(store)?, entry.name.clone()),
         Some((name, parents)) => {
             let if_missing = if is_in_key_tree(store, &names) {
                 MissingBucket::Create
@@ -119,11 +120,10 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
                 MissingBucket::Refuse
             };
             let parent = walk_to_bucket(store, parents, if_missing)?;
-            match vfs.lookup(parent.attr.ino, name) {
-                Ok(attr) if parent.child(name, attr).is_bucket() => {
-                    (parent.child(name, attr), &entry.name[..])
-                }
-                Ok(_) | Err(Error::NotFound) => (parent, *name),
+            match lookup_child(&vfs, &parent, name) {
+                Ok(existing) if existing.is_bucket() => (existing, entry.name.clone()),
+                Ok(existing) => (parent, existing.name),
+                Err(Error::NotFound) => (parent, name.to_vec()),
                 Err(e) => return Err(to_failure(e)),
             }
         }
@@ -135,9 +135,9 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
         return Err(Failure::new(what, "Give another destination."));
     }
     let dir = bucket.attr.ino;
-    match vfs.rename(entry.dir, &entry.name, dir, name, RenameMode::Replace) {
+    match vfs.rename(entry.dir, &entry.name, dir, &name, RenameMode::Replace) {
         // Copy and delete, as mv(1) does between file systems.
-        Err(Error::OtherTree) => copy_all(&vfs, &entry, dir, name)
+        Err(Error::OtherTree) => copy_all(&vfs, &entry, dir, &name)
             .and_then(|()| remove_all(store, entry))
             .map_err(to_failure),
         renamed => renamed.map_err(to_failure),

@@ -1,19 +1,27 @@
-//! Resolves paths and glob patterns in a database, with the names that a mount shows.
+//! Resolves the paths and glob patterns that commands take. Every command uses this module.
+//!
+//! A path has the names that `ls` or `dump` prints. Empty components and `.` are ignored. A leading
+//! slash marks one of etcd's keys, unless the database has no such keys or has that bucket.
 
 mod pattern;
 mod spelling;
 
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
+use std::path::Path;
 
 use os_display::Quotable;
 
 use super::vfs_failure;
 use crate::host::failure::{Failure, Result};
-use crate::overlay::{Ino, NodeKind};
+use crate::open::Opened;
+use crate::overlay::{Ino, NodeKind, ViewOptions};
 use crate::programs;
+use crate::store::commit::destination::Destination;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Attr, Error, Vfs};
+use crate::view::dump::path::printed_key;
+use crate::view::name::Parent;
 use crate::view::visible::line;
 use pattern::KeyPattern;
 
@@ -31,12 +39,12 @@ pub struct PathEntry {
 }
 
 impl PathEntry {
-    fn root(vfs: &Vfs) -> vfs::Result<PathEntry> {
+    fn root(vfs: &Vfs, ino: Ino) -> vfs::Result<PathEntry> {
         Ok(PathEntry {
-            dir: Ino::ROOT,
+            dir: ino,
             name: Vec::new(),
             path: String::new(),
-            attr: vfs.getattr(Ino::ROOT)?,
+            attr: vfs.getattr(ino)?,
         })
     }
 
@@ -71,12 +79,36 @@ impl PathEntry {
     }
 }
 
+/// Returns a read-only store over `opened`, in which a command that reads pages resolves its paths.
+///
+/// # Errors
+/// As [`Opened::into_store`].
+pub fn store_for_paths(opened: &Opened) -> Result<Store> {
+    let view = ViewOptions {
+        read_only: true,
+        ..ViewOptions::default()
+    };
+    Opened::alone(opened.file.clone(), opened.snapshot.clone()).into_store(
+        view,
+        Destination::DryRun,
+        Path::new(""),
+    )
+}
+
 /// Returns the root of the database.
 ///
 /// # Errors
 /// The root bucket is damaged.
 pub fn root(store: &Store) -> Result<PathEntry> {
-    PathEntry::root(&store.vfs()).map_err(|e| vfs_failure(store, "/", &e))
+    PathEntry::root(&store.vfs(), Ino::ROOT).map_err(|e| vfs_failure(store, "/", &e))
+}
+
+/// Returns the root of the same tree with decoded values, which a mount has at `.boltfs/decoded`.
+///
+/// # Errors
+/// The root bucket is damaged.
+pub fn decoded_root(store: &Store) -> Result<PathEntry> {
+    PathEntry::root(&store.vfs(), Ino::DECODED_ROOT).map_err(|e| vfs_failure(store, "/", &e))
 }
 
 /// Splits a path into its components, without empty ones and `.`.
@@ -95,7 +127,11 @@ pub fn tree_name(store: &Store) -> Option<&'static str> {
 /// Returns `typed`, prefixed with the key tree if it is an etcd key such as `/registry/…`.
 pub fn resolve_etcd_key<'a>(store: &Store, typed: &'a OsStr) -> Cow<'a, OsStr> {
     let vfs = store.vfs();
-    let is_in_root = |name: &[u8]| vfs.lookup(Ino::ROOT, name).is_ok();
+    let is_in_root = |name: &[u8]| {
+        let root = PathEntry::root(&vfs, Ino::ROOT);
+        root.and_then(|root| lookup_child(&vfs, &root, name))
+            .is_ok()
+    };
     let has_slash = typed.as_encoded_bytes().starts_with(b"/");
     match (path_components(typed).first(), tree_name(store)) {
         (Some(first), Some(tree))
@@ -109,19 +145,55 @@ pub fn resolve_etcd_key<'a>(store: &Store, typed: &'a OsStr) -> Cow<'a, OsStr> {
     }
 }
 
+/// Returns the entry `name` of `parent`. The entry has the name that a mount shows, also if `name`
+/// is in another style, or is the whole name of a long key.
+///
+/// # Errors
+/// [`Error::NotFound`], or damage.
+pub fn lookup_child(vfs: &Vfs, parent: &PathEntry, name: &[u8]) -> vfs::Result<PathEntry> {
+    let dir = parent.attr.ino;
+    match vfs.lookup(dir, name) {
+        Err(Error::NotFound | Error::NameTooLong) => {}
+        found => return found.map(|attr| parent.child(name, attr)),
+    }
+    let level = Parent::root_if(dir.undecoded().unwrap_or(dir).is_root());
+    let key = printed_key(name, level).ok_or(Error::NotFound)?;
+    let shown_name = vfs.options().view.names.encode(&key, level);
+    let attr = vfs.lookup(dir, &shown_name)?;
+    // Two long keys can have the same shortened name.
+    if vfs.key_of(attr.ino) != Some(key) {
+        return Err(Error::NotFound);
+    }
+    Ok(parent.child(&shown_name, attr))
+}
+
+/// Returns the keys on the path of `entry`, from the root down. Returns `None` if `entry` is not a
+/// stored key or bucket, as in `.etcd/` and `.boltfs/`.
+pub fn stored_keys(vfs: &Vfs, entry: &PathEntry) -> Option<Vec<Vec<u8>>> {
+    let mut dir = Ino::ROOT;
+    let names = path_components(entry.path.as_ref());
+    names
+        .into_iter()
+        .map(|name| {
+            dir = vfs.lookup(dir, name).ok()?.ino;
+            vfs.key_of(dir).filter(|_| !dir.is_in_key_tree())
+        })
+        .collect()
+}
+
 /// Returns the entry at `path`, if it exists. Patterns are not expanded.
 ///
 /// # Errors
 /// A bucket on the path is damaged.
 pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<PathEntry>> {
-    let mut entry = PathEntry::root(vfs)?;
+    let mut entry = PathEntry::root(vfs, Ino::ROOT)?;
     for name in path_components(path) {
         if !entry.is_bucket() {
             return Ok(None);
         }
-        entry = match vfs.lookup(entry.attr.ino, name) {
-            Ok(attr) => entry.child(name, attr),
-            Err(Error::NotFound | Error::NameTooLong) => return Ok(None),
+        entry = match lookup_child(vfs, &entry, name) {
+            Ok(child) => child,
+            Err(Error::NotFound) => return Ok(None),
             Err(e) => return Err(e),
         };
     }
@@ -155,25 +227,26 @@ pub fn find(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
 /// A bucket on the path is damaged.
 pub fn find_matches(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
     let mut matches = Vec::new();
-    for_each_match(store, typed, &mut |entry| {
+    for_each_match(store, root(store)?, typed, &mut |entry| {
         matches.push(entry);
         true
     })?;
     Ok(matches)
 }
 
-/// Calls `each` with the entries that `typed` matches, until it returns `false`. Unlike [`find`],
-/// this does not keep the matches of the last component in memory.
+/// Calls `each` with the entries below `root` that `typed` matches, until it returns `false`. Unlike
+/// [`find`], this does not keep the matches of the last component in memory.
 ///
 /// # Errors
 /// As [`find`].
 pub fn find_each(
     store: &Store,
+    root: PathEntry,
     typed: &OsStr,
     each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> Result<()> {
     let mut has_match = false;
-    for_each_match(store, typed, &mut |entry| {
+    for_each_match(store, root, typed, &mut |entry| {
         has_match = true;
         each(entry)
     })?;
@@ -185,13 +258,13 @@ pub fn find_each(
 
 fn for_each_match(
     store: &Store,
+    root: PathEntry,
     typed: &OsStr,
     each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> Result<()> {
     let vfs = store.vfs();
     let path = resolve_etcd_key(store, typed);
     let names = path_components(&path);
-    let root = root(store)?;
     if names.is_empty() {
         each(root);
         return Ok(());
@@ -246,11 +319,11 @@ fn match_component(
     name: &[u8],
     each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> vfs::Result<()> {
-    match vfs.lookup(parent.attr.ino, name) {
-        Ok(attr) => {
-            each(parent.child(name, attr));
+    match lookup_child(vfs, parent, name) {
+        Ok(child) => {
+            each(child);
         }
-        Err(Error::NotFound | Error::NameTooLong) => {
+        Err(Error::NotFound) => {
             let Some(pattern) = KeyPattern::new(name, vfs.options().view.names) else {
                 return Ok(());
             };
@@ -280,7 +353,7 @@ pub fn for_each_child(
 }
 
 /// Returns the failure for a path that does not exist.
-fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
+pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
     let path = typed.to_string_lossy();
     let database = store.path().maybe_quote();
     // Without quotes, final dots would be taken for the end of the sentence.

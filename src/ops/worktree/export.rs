@@ -21,12 +21,12 @@ use crate::host::file::new_file::create_locked_directory;
 use crate::host::process::signals::Interrupt;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::ops::direct::compare::sequence;
-use crate::ops::direct::path::{PathEntry, find, for_each_child, lookup, root};
+use crate::ops::direct::path::{PathEntry, find, for_each_child, root, stored_keys};
 use crate::ops::direct::value::for_each_piece;
 use crate::ops::direct::{DatabaseSource, vfs_failure};
 use crate::store::commit::progress_disk::ProgressDisk;
 use crate::store::open_store::Store;
-use crate::vfs::{self, Vfs};
+use crate::vfs::Vfs;
 use crate::view::side_file;
 use crate::view::visible::line;
 
@@ -136,32 +136,20 @@ fn resolve_buckets(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBuck
     let mut wanted = Vec::new();
     for pattern in buckets {
         for entry in find(store, pattern)? {
-            let shown = entry.display_path();
-            let is_bucket = entry.is_bucket() && !entry.attr.ino.is_in_key_tree();
-            let path = entry.path;
-            if !is_bucket || path.is_empty() {
+            let is_bucket = entry.is_bucket() && !entry.path.is_empty();
+            let Some(keys) = stored_keys(&vfs, &entry).filter(|_| is_bucket) else {
                 return Err(Failure::new(
-                    format!("{} is not a bucket", line(&shown)),
+                    format!("{} is not a bucket", line(&entry.display_path())),
                     "Name buckets; without any, everything is exported.",
                 ));
-            }
-            let keys = keys_along(&vfs, &path).map_err(|e| vfs_failure(store, &shown, &e))?;
-            wanted.push(WantedBucket { path, keys });
+            };
+            wanted.push(WantedBucket {
+                path: entry.path,
+                keys,
+            });
         }
     }
     Ok(wanted)
-}
-
-/// Returns the key of each bucket on `path`, from the root down.
-fn keys_along(vfs: &Vfs, path: &str) -> vfs::Result<Vec<Vec<u8>>> {
-    let slashes = path.match_indices('/').map(|(at, _)| at);
-    let mut keys = Vec::new();
-    for end in slashes.chain([path.len()]) {
-        let ancestor = path.get(..end).unwrap_or_default();
-        let bucket = lookup(vfs, ancestor.as_ref())?.ok_or(vfs::Error::NotFound)?;
-        keys.push(vfs.key_of(bucket.attr.ino).ok_or(vfs::Error::NotFound)?);
-    }
-    Ok(keys)
 }
 
 /// Writes everything to `partial`. Returns the numbers of buckets and keys.

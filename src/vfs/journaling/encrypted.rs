@@ -51,7 +51,7 @@ impl Vfs {
 
     /// Returns true if the file `ino` is encrypted in the journal. Such content also stays in
     /// memory.
-    pub(in crate::vfs) fn is_encrypted_in_journal(&self, ino: Ino) -> bool {
+    pub fn is_encrypted_in_journal(&self, ino: Ino) -> bool {
         ino.is_in_key_tree() && self.journal_keyring().is_some()
     }
 

@@ -37,6 +37,17 @@ pub fn push_name(path: &mut Vec<u8>, key: &[u8], parent: Parent) {
     }
 }
 
+/// Returns the key for which a listing in any style, or a dump, prints exactly `name`. Returns
+/// `None` for a shortened name, and for spellings that only `load` takes: a user who types `a%20b`
+/// may mean these five characters.
+pub fn printed_key(name: &[u8], parent: Parent) -> Option<Vec<u8>> {
+    let key = decode_name(str::from_utf8(name).ok()?, parent).ok()?;
+    let mut dumped = Vec::new();
+    push_name(&mut dumped, &key, parent);
+    let is_listed = |style: &NameStyle| style.encode(&key, parent) == name;
+    (dumped == name || [NameStyle::Hex, NameStyle::Text].iter().any(is_listed)).then_some(key)
+}
+
 /// Returns the keys along `path`, from the root down. None of them is empty.
 ///
 /// # Errors

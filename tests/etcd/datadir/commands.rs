@@ -58,6 +58,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
         "boltfs cat d .etcd/new/3 | sed s/v/found/",
         Prints("found"),
     ),
+    ("grep", "boltfs grep d v .etcd/new", Prints("new/3:v")),
     ("diff", "not boltfs diff before.db d", Prints("new/3")),
     ("dump", "boltfs dump d | boltfs load out", Copies("out")),
     (

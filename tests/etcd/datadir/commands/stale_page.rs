@@ -53,6 +53,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("ls", "boltfs ls d .etcd", Shows(".etcd/k15")),
     ("ls", "boltfs ls d/member/snap/db .etcd", Shows(".etcd/k15")),
     ("cat", "boltfs cat d .etcd/k15", Shows("value-15")),
+    ("grep", "boltfs grep d e-15 .etcd", Shows("k15:value-15")),
     (
         "diff",
         "boltfs diff d intact >changes || [ $? = 1 ] || exit
