@@ -159,8 +159,8 @@ pub struct ForceArgs {
 pub struct StrictArgs {
     /// Commit nothing if an edit is damage, such as broken JSON
     ///
-    /// Damage is an edit that the application would misread: a rounded number, broken or emptied
-    /// JSON, a broken binary format, a lost sequence, or a leftover such as .git. Without this
+    /// Damage is an edit that the application would misread: a rounded number, an emptied value,
+    /// broken JSON or binary data, a lost sequence, or a leftover such as .git. Without this
     /// option boltfs asks at a terminal, and otherwise commits and prints the undo command. Not
     /// even --force overrides it.
     #[arg(long)]

@@ -359,11 +359,10 @@ fn number_advice(layout: NumberLayout, typed: Option<&str>) -> String {
     )
 }
 
-/// Returns a warning if a value that had content is empty now, whatever its format. A lone newline
-/// counts as empty: `echo "$(COMMAND)"` writes one if the command fails.
+/// Returns a warning if a value that had content is empty now, whatever its format.
 pub fn on_emptied(old: Option<&[u8]>, new: &[u8]) -> Option<Warning> {
     let old_len = old?.len();
-    (matches!(new, b"" | b"\n") && old_len > new.len()).then_some(Warning::Emptied(old_len))
+    (new.is_empty() && old_len > 0).then_some(Warning::Emptied(old_len))
 }
 
 /// Returns the warnings about a key whose value changes from `old` (`None` for a new key) to `new`.

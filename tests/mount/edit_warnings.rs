@@ -207,10 +207,8 @@ fn an_emptied_value_is_damage_in_every_format_and_every_way_to_edit() {
             assert!(is_reported, "{way}: {stderr}");
         }
     }
-    for edit in ["echo $(false) >b/text", "mv b/text b/new; : >b/new"] {
-        let refused = edit_copy(&case, mount, "--strict", edit);
-        assert!(refused.stderr.contains("is empty now"), "{edit}: {refused}");
-    }
+    let renamed = edit_copy(&case, mount, "--strict", "mv b/text b/new; : >b/new");
+    assert!(renamed.stderr.contains("is empty now"), "{renamed}");
     edit_copy(&case, mount, "--strict", ": >b/empty; : >b/new").expect_success();
 }
 
