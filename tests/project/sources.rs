@@ -15,11 +15,6 @@ pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Returns all Rust files.
-pub fn rust_files() -> Vec<File> {
-    files(&["src", "tests", "benches", "examples"], "rs")
-}
-
 /// Returns the files with `extension` below `directories`. Panics if a directory has none.
 pub fn files(directories: &[&str], extension: &str) -> Vec<File> {
     let mut found = Vec::new();
