@@ -29,6 +29,7 @@ use crate::support::assert_contains;
 use crate::support::data_dirs::{DataDirs, wait_until_serving};
 use crate::support::gateway::{Gateway, number, text};
 use crate::support::keys::{KeyState, Keys, from_base64};
+use crate::support::sparse;
 
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
@@ -151,11 +152,7 @@ fn exits_unchanged(case: &Case, directory: &str, status: i32, arguments: &str) -
 /// Returns the names, modes and checksums of all files in a directory.
 #[track_caller]
 fn fingerprint(case: &Case, directory: &str) -> String {
-    let lines = format!(
-        "find {directory} -printf '%p %m\\n' | sort
-         find {directory} -type f -exec cksum {{}} + | sort"
-    );
-    case.sh_ok(&lines).text()
+    sparse::fingerprint(&case.join(directory))
 }
 
 /// Checks that `check` gives no alarm for a directory, and that `repair` would replace nothing.

@@ -4,6 +4,7 @@ pub mod cluster_state;
 pub mod data_dirs;
 pub mod gateway;
 pub mod keys;
+pub mod sparse;
 pub mod traffic;
 
 use crate::common::etcd::DEFAULT_ELECTION;

@@ -1,6 +1,7 @@
 //! Data directories that a real etcd has written, and the keys that it served from them.
 
 use std::collections::HashMap;
+use std::sync::LazyLock;
 use std::{env, fs};
 
 use serde_json::json;
@@ -8,25 +9,35 @@ use serde_json::json;
 use super::damage::MemberFiles;
 use super::{call, fill, read, save};
 use crate::common::{Etcd, Rng};
-use crate::support::data_dirs::{DataDirs, WalSpan};
+use crate::support::data_dirs::{DataDirs, Packed, WalSpan};
 use crate::support::gateway::{Gateway, number, text};
 use crate::support::keys::Keys;
 
 /// Numbers of steps before the end of a [`Load`] at which its database is copied.
 pub const COPIES: [usize; 4] = [900, 400, 160, 40];
 
-/// Creates `d` with 100 keys in its WAL; see [`Source::small`].
+/// Creates `d` with 100 keys in its WAL; see [`Source::small`]. etcd writes the files once for each
+/// `wal`, so two calls return the same cluster.
 pub fn small_etcd(wal: WalSpan) -> (DataDirs, Source, MemberFiles) {
-    let dirs = DataDirs::new();
-    let source = match wal {
-        WalSpan::Whole => Source::small(&dirs),
-        WalSpan::Recent => Source::small_with_recent_wal(&dirs),
+    static WHOLE: LazyLock<(Packed, Source)> = LazyLock::new(|| build(Source::small));
+    static RECENT: LazyLock<(Packed, Source)> =
+        LazyLock::new(|| build(Source::small_with_recent_wal));
+    fn build(create: fn(&DataDirs) -> Source) -> (Packed, Source) {
+        let dirs = DataDirs::new();
+        let source = create(&dirs);
+        (dirs.pack(), source)
+    }
+    let (packed, source) = match wal {
+        WalSpan::Whole => &*WHOLE,
+        WalSpan::Recent => &*RECENT,
     };
+    let dirs = DataDirs::unpack(packed);
     let d = MemberFiles(dirs.case.join("d"));
-    (dirs, source, d)
+    (dirs, source.clone(), d)
 }
 
 /// The data directory of a killed etcd, whose database has all writes.
+#[derive(Clone)]
 pub struct Source {
     pub name: &'static str,
     pub keys: Keys,

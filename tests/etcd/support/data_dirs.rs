@@ -2,16 +2,16 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
 use super::gateway::{Gateway, text};
+use super::sparse;
 use crate::common::Etcd;
 use crate::common::case::Case;
 use crate::common::etcd::{QUICK_ELECTION, restore};
-use crate::common::process::{free_url, run, wait_until};
+use crate::common::process::{free_url, run_with_input, wait_until};
 
 /// Flags with which etcd rarely commits to its database, so that most writes are only in the WAL.
 pub const RARE_COMMITS: &[&str] = &[
@@ -41,6 +41,12 @@ pub struct DataDirs {
     flags: Vec<String>,
 }
 
+/// The files of a [`DataDirs`], which several tests can unpack.
+pub struct Packed {
+    tar: Vec<u8>,
+    peer: String,
+}
+
 impl DataDirs {
     /// Creates the temporary directory, without a data directory.
     pub fn new() -> DataDirs {
@@ -49,6 +55,25 @@ impl DataDirs {
             peer: free_url(),
             flags: Vec::new(),
         }
+    }
+
+    /// Returns all files as a tar archive.
+    pub fn pack(&self) -> Packed {
+        let tar = self.case.sh_ok("tar --sparse --format=posix -c *");
+        Packed {
+            tar: tar.stdout,
+            peer: self.peer.clone(),
+        }
+    }
+
+    /// Creates a temporary directory with the files of `packed`. The member keeps its peer URL, but
+    /// listens on another port, because other tests run the same member at the same time.
+    pub fn unpack(packed: &Packed) -> DataDirs {
+        let mut dirs = DataDirs::new();
+        run_with_input(dirs.case.command("tar").arg("-xp"), &packed.tar).expect_success();
+        dirs.flags.push(format!("--listen-peer-urls={}", dirs.peer));
+        dirs.peer.clone_from(&packed.peer);
+        dirs
     }
 
     /// Runs `work` on a new etcd in `d`, and stops it. Every later start has `flags` too. `{}` in
@@ -98,7 +123,8 @@ impl DataDirs {
     /// Replaces `to` with a copy of `from`.
     #[track_caller]
     pub fn copy(&self, from: &str, to: &str) {
-        self.sh(&format!("rm -rf {to}; cp -a --sparse=always {from} {to}"));
+        self.sh(&format!("rm -rf {to}"));
+        sparse::copy(&self.case.join(from), &self.case.join(to));
     }
 
     /// Creates a data directory from a snapshot with etcd's own tool. Its WAL lacks the writes
@@ -152,8 +178,5 @@ pub fn wait_until_serving(etcd: &mut Etcd) -> bool {
 /// Copies a data directory with its modes and times.
 #[track_caller]
 pub fn copy_directory(from: &Path, to: &Path) {
-    run(Command::new("cp")
-        .args(["-a", "--sparse=always"])
-        .args([from, to]))
-    .expect_success();
+    sparse::copy(from, to);
 }
