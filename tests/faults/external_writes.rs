@@ -11,10 +11,12 @@ use boltfs::bolt::{CommitOptions, commit, empty_database};
 use rustix::io::Errno;
 
 use super::truncation::open_writable;
+use crate::common::case::{Case, assert_failed, signal};
 use crate::common::commits::findings;
 use crate::common::mount::boltfs;
 use crate::common::process::WAIT_LIMIT;
 use crate::common::staged::{Item, Staged};
+use crate::common::steps::stopped_at;
 use crate::common::{Mount, Node, TempDir, Tree};
 
 /// Creates a database of several megabytes, in which each value names its bucket and key. The
@@ -135,9 +137,24 @@ fn a_mount_outlives_the_truncation_of_its_database() {
         // The base view and the control files also give correct content or EIO.
         let (correct, failed) = read_through(&mount.join(".boltfs/base"), &tree);
         assert!(correct + failed == 6000 && failed > 0, "{correct} {failed}");
-        for command in ["diff", "status"] {
-            let output = boltfs().arg(command).arg(mount.path()).run();
-            assert!(matches!(output.code(), Some(0..=2)), "{output}");
+        let [diff, status] =
+            ["diff", "status"].map(|name| boltfs().arg(name).arg(mount.path()).run());
+        // Both commands need the pages of the edited bucket, which is in the first quarter.
+        if kept_percent > 25 {
+            assert_eq!(
+                (diff.code(), status.code()),
+                (Some(1), Some(0)),
+                "{diff}{status}"
+            );
+            assert!(
+                diff.text().contains("+an edit that is to be kept"),
+                "{diff}"
+            );
+            assert!(status.text().contains("b0/new"), "{status}");
+            assert!(status.text().contains("truncated"), "{status}");
+        } else {
+            assert_failed(&diff, 2, "truncated");
+            assert_failed(&status, 1, "truncated");
         }
         for read in ["pending", "info", "control"] {
             match fs::read(mount.join(".boltfs").join(read)) {
@@ -195,17 +212,26 @@ fn a_check_terminates_while_the_file_shrinks() {
         assert!(snapshot.map().has_lost_since(0));
         assert_eq!(snapshot.map().cut(), Some(len * percent / 100));
     }
-    // Race the truncation against the command, with varying delays.
-    for round in 0..8 {
-        fs::write(&file, &whole).unwrap();
-        let output = std::thread::scope(|scope| {
-            let check = scope.spawn(|| boltfs().arg("check").arg(&file).run());
-            let other = File::options().write(true).open(&file).unwrap();
-            std::thread::sleep(Duration::from_millis(round));
-            other.set_len(whole.len() as u64 / 2).unwrap();
-            check.join().unwrap()
-        });
-        assert!(matches!(output.code(), Some(0..=2)), "{output}");
+}
+
+#[test]
+fn the_check_command_reports_a_file_that_shrinks() {
+    // The command is stopped when it has locked the file, and when it has mapped the file: it then
+    // asks a second time whether stderr is a terminal.
+    for (call, number, expected, words) in
+        [("flock", 1, 1, "cut short"), ("ioctl", 2, 2, "truncated")]
+    {
+        let case = Case::with(|db| drop(create_large(db, 4, 600)));
+        let (check, stopped) = stopped_at(&case, call, number, "check db >report");
+        let other = File::options().write(true).open(case.db()).unwrap();
+        other.set_len(other.metadata().unwrap().len() / 2).unwrap();
+        signal("CONT", &stopped.expect("the command makes this call"));
+        let (status, stderr) = check.end();
+        let report = fs::read_to_string(case.join("report")).unwrap() + &stderr;
+        assert!(
+            status == expected && report.contains(words),
+            "{call}: {status}: {report}"
+        );
     }
 }
 

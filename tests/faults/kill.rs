@@ -12,7 +12,7 @@ use rustix::io::Errno;
 
 use crate::common::case::Case;
 use crate::common::mount::boltfs;
-use crate::common::process::{needs_root, run};
+use crate::common::process::{WAIT_LIMIT, needs_root, run, wait_until};
 use crate::common::rng::seeded;
 use crate::common::{Mount, Node, Options, Oracle, Rng, TempDir, Tree};
 use operation::{Op, random_op};
@@ -113,7 +113,14 @@ struct Killed {
     script: Script,
 }
 
-fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync) -> Killed {
+/// The start of the random delay after which the daemon is killed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum KillAfter {
+    Mount,
+    FirstEdit,
+}
+
+fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync, after: KillAfter) -> Killed {
     let dir = TempDir::new("kill");
     let database = dir.join("db");
     let journal = dir.join("db.boltfs-journal");
@@ -125,6 +132,11 @@ fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync) -> Killed {
     let (done, script) = mpsc::channel();
     let path = journal.clone();
     std::thread::spawn(move || done.send(run_script(seed, tree, &root, &path, fsync)));
+    if after == KillAfter::FirstEdit {
+        wait_until("the journal has an edit", WAIT_LIMIT, || {
+            fs::metadata(&journal).is_ok_and(|m| m.len() > JOURNAL_HEADER)
+        });
+    }
     std::thread::sleep(Duration::from_micros(rng.below(60_000) as u64));
     for pid in mount.processes() {
         run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
@@ -141,13 +153,14 @@ fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync) -> Killed {
     }
 }
 
-/// Like [`run_until_killed`], but retries until the journal has edits: on a busy machine the
-/// kill may come before the first one.
+/// Like [`run_until_killed`], but the journal has edits.
 fn killed_with_edits(seed: u64) -> Killed {
-    (seed..seed + 1000)
-        .map(|seed| run_until_killed(seed, &mut Rng::new(seed), Fsync::Never))
-        .find(|killed| fs::metadata(&killed.journal).is_ok_and(|m| m.len() > JOURNAL_HEADER))
-        .expect("one mount is killed after an edit")
+    run_until_killed(
+        seed,
+        &mut Rng::new(seed),
+        Fsync::Never,
+        KillAfter::FirstEdit,
+    )
 }
 
 impl Killed {
@@ -172,7 +185,7 @@ fn acknowledged_edits_survive_a_kill() {
     let mut kills = 0;
     let mut operations = 0;
     seeded(0x6588_b9bf_ee3a, 200, |seed, rng| {
-        let killed = run_until_killed(seed, rng, Fsync::Never);
+        let killed = run_until_killed(seed, rng, Fsync::Never, KillAfter::Mount);
         let found = killed.recover();
         if found != *killed.script.last_state() {
             let after = killed.script.state_after_interrupted();
@@ -190,7 +203,7 @@ fn edits_before_fsync_survive_a_power_cut() {
     let mut cuts = 0;
     let mut lost = 0;
     seeded(0x0857_e9b7_3b84, 40, |seed, rng| {
-        let killed = run_until_killed(seed, rng, Fsync::Sometimes);
+        let killed = run_until_killed(seed, rng, Fsync::Sometimes, KillAfter::Mount);
         let synced_state = killed.script.synced_state;
         let journal = fs::read(&killed.journal).unwrap_or_default();
         if journal.len() < JOURNAL_HEADER as usize {

@@ -4,7 +4,8 @@ use std::fs;
 
 use super::boltfs;
 use super::workloads::{PAGE, Workload, record};
-use crate::common::rng::seeded;
+use crate::common::rng::{runs_all_cases, seeded};
+use crate::common::tier::scaled;
 use crate::common::{Options, Oracle, Rng, TempDir};
 
 fn scramble(file: &mut [u8], rng: &mut Rng) {
@@ -26,6 +27,8 @@ fn scramble(file: &mut [u8], rng: &mut Rng) {
 // Proves R3.
 #[test]
 fn every_scrambled_file_gives_a_database_that_bbolt_can_check() {
+    let mut repairs = 0;
+    let mut salvages = 0;
     seeded(0x01ce_eead_0130, 3, |seed, rng| {
         let workloads = [Workload::Objects, Workload::RaftLog, Workload::Documents];
         let options = Options {
@@ -33,21 +36,33 @@ fn every_scrambled_file_gives_a_database_that_bbolt_can_check() {
             ..Options::default()
         };
         let history = record(workloads[(seed % 3) as usize], options, 50, rng);
-        for _ in 0..50 {
+        for _ in 0..scaled(50) {
             let directory = TempDir::new("scrambled");
             let mut file = history[rng.range(30, 49)].file.clone();
             scramble(&mut file, rng);
             fs::write(directory.join("db"), file).unwrap();
             let repaired = boltfs(&directory, &["repair", "db", "--output", "repaired"]);
-            assert!(matches!(repaired.code(), Some(0 | 1)), "{repaired}");
-            if directory.join("repaired").exists() && !repaired.stderr.contains("nothing to") {
+            if repaired.stderr.contains("nothing to repair") {
+                assert!(repaired.is_success(), "{repaired}");
+            } else if directory.join("repaired").exists() {
+                assert!(matches!(repaired.code(), Some(0 | 1)), "{repaired}");
                 Oracle::shared().assert_sound(&directory.join("repaired"));
+                repairs += 1;
+            } else {
+                assert_eq!(repaired.code(), Some(1), "{repaired}");
             }
             let salvaged = boltfs(&directory, &["salvage", "db", "salvaged"]);
             if !salvaged.stderr.contains("no page in it can be the root") {
                 assert!(matches!(salvaged.code(), Some(0 | 1)), "{salvaged}");
                 Oracle::shared().assert_sound(&directory.join("salvaged"));
+                salvages += 1;
             }
         }
     });
+    println!("bbolt has checked {repairs} repaired files and {salvages} salvaged ones");
+    assert!(salvages > 0);
+    if runs_all_cases() {
+        // Most of these files have no complete state, so `repair` rightly refuses them.
+        assert!(repairs >= 4 && salvages >= 140);
+    }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::common::case::{Case, signal};
-use crate::common::rng::seeded;
+use crate::common::rng::{runs_all_cases, seeded};
 use crate::common::round_trip::round_trip;
 use crate::common::steps::{at_each_step, stopped_at};
 use crate::common::tree::{Node, Tree};
@@ -106,4 +106,8 @@ fn random_round_trips_lose_nothing() {
         total_refused += refused;
     });
     eprintln!("{total_killed} applies were killed, {total_refused} refused");
+    assert!(total_killed > 0);
+    if runs_all_cases() {
+        assert!(total_killed >= 6 && total_refused < 12);
+    }
 }

@@ -64,8 +64,7 @@ fn writes_that_the_database_counts_as_applied_but_lacks_come_from_the_wal() {
         let served = dirs.keys_if_started("d").expect("etcd starts");
         assert!(served.len() < source.keys.len());
         dirs.rejected("d");
-        let repair = boltfs(&dirs.case, "repair d");
-        assert!(repair.is_success() || wal == Recent, "{repair}");
+        dirs.exits(0, "repair d");
         assert_exact(&source.keys, &dirs.keys_served("d"));
     }
 }

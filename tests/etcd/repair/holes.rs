@@ -250,8 +250,8 @@ fn a_changed_value_is_found_if_the_wal_has_it_before_a_gap() {
     let copies = (0..database.len()).filter(|&at| database[at..].starts_with(b"value040-"));
     copies.for_each(|at| flip(&d.db(), at + 20));
 
-    let output = boltfs(&dirs.case, "repair d");
-    assert!(matches!(output.code(), Some(0 | 1)), "{output}");
+    // The gap could hide another write to the key, so its value from the WAL is not proved.
+    assert_contains(&dirs.exits(1, "repair d"), "doubtful: /app/k040");
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 

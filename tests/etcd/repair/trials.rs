@@ -1,7 +1,7 @@
 //! Each kind of damage, and random power failures, on directories with Kubernetes' write pattern.
 //!
 //! For a longer run with other loads and other damage:
-//! `LIVE=1 BOLTFS_SEED=random BOLTFS_CASES=10 cargo test --test etcd repair::trials`.
+//! `LIVE=1 BOLTFS_SEED=random BOLTFS_CASES=10 scripts/test --all --test etcd repair::trials`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,6 +11,7 @@ use super::load::{Load, Source};
 use super::{assert_exact, assert_healthy, boltfs, exits_unchanged, quoted, wrong_values};
 use crate::common::Rng;
 use crate::common::rng::seeded;
+use crate::common::tier::{is_full, sampled, scaled};
 use crate::support::data_dirs::{DataDirs, WalSpan};
 
 /// A copy of a [`Source`], in the directory `d`.
@@ -90,8 +91,9 @@ enum Outcome {
     Unprovable,
     /// All keys.
     Complete,
-    /// A directory that etcd starts from.
-    Partial,
+    /// At least this share of the keys. It is well below the usual result, because etcd allocates
+    /// other pages in each run.
+    Partial { percent: usize },
     /// Nothing, without `--force`.
     Refused,
 }
@@ -201,7 +203,7 @@ const DATABASE_KINDS: &[Kind] = &[
         damage: |t| truncate(&t.d.db(), 100 * PAGE),
         has_message: false,
         with_whole_wal: Exact,
-        with_recent_wal: Partial,
+        with_recent_wal: Partial { percent: 40 },
     },
     Kind {
         name: "many pages are stale",
@@ -210,7 +212,7 @@ const DATABASE_KINDS: &[Kind] = &[
         },
         has_message: false,
         with_whole_wal: Exact,
-        with_recent_wal: Partial,
+        with_recent_wal: Partial { percent: 70 },
     },
     Kind {
         name: "many pages are zeroed",
@@ -219,14 +221,14 @@ const DATABASE_KINDS: &[Kind] = &[
         },
         has_message: false,
         with_whole_wal: Exact,
-        with_recent_wal: Partial,
+        with_recent_wal: Partial { percent: 70 },
     },
 ];
 
 /// Applies each kind of damage to a copy of `source`, whose WAL covers `wal`, and repairs it.
 fn try_kinds(dirs: &DataDirs, source: &Source, wal: WalSpan) {
     assert_healthy(&dirs.case, source.name);
-    for kind in WAL_KINDS.iter().chain(DATABASE_KINDS) {
+    for kind in sampled(WAL_KINDS.iter().chain(DATABASE_KINDS)) {
         let name = kind.name;
         println!("== {name}");
         let expected = match wal {
@@ -248,7 +250,10 @@ fn try_kinds(dirs: &DataDirs, source: &Source, wal: WalSpan) {
             Exact => result.is_exact,
             Unprovable => is_complete && !result.is_exact,
             Complete => is_complete,
-            Partial | Refused => true,
+            Partial { percent } => {
+                result.wrong_keys.len() * 100 <= source.keys.len() * (100 - percent)
+            }
+            Refused => unreachable!("a refused repair has no result"),
         };
         let wrong = result.wrong_keys;
         let report = result.report;
@@ -313,7 +318,7 @@ fn after_power_failures_no_loss_is_silent_and_most_repairs_keep_all_values() {
         let source = Source::saved_with_recent_wal(&dirs, rng.next());
         assert_healthy(&dirs.case, source.name);
         let mut counts = Counts::default();
-        for number in 0..CUTS {
+        for number in 0..scaled(CUTS) {
             println!("== power failure {number}");
             let trial = Trial::new(&dirs, &source);
             cut_power(&trial, &mut Rng::new(rng.next()));
@@ -342,6 +347,9 @@ fn after_power_failures_no_loss_is_silent_and_most_repairs_keep_all_values() {
             counts.exact += usize::from(repaired.is_exact);
         }
         println!("seed {seed}: {counts:?}");
+        if !is_full() {
+            return;
+        }
         assert!(counts.damaged >= CUTS / 2, "{counts:?}");
         assert!(counts.exact * 2 >= counts.damaged, "{counts:?}");
         assert!(
