@@ -3,3 +3,4 @@
 mod architecture;
 mod semantics;
 mod sources;
+mod tiers;

@@ -1,5 +1,5 @@
 //! Runs common shell tools in a real mount, and verifies the resulting database with bbolt. Each
-//! test runs twice: as the caller (root in CI) and as an ordinary user.
+//! test runs as the caller (root in CI) and, in the full tier, again as an ordinary user.
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -17,7 +17,11 @@ macro_rules! as_everybody {
         }
 
         mod as_an_ordinary_user {
-            $(#[test] fn $name() { super::$name($crate::harness::User::Ordinary) })*
+            $(
+                #[test]
+                #[ignore = "slow: scripts/test --all"]
+                fn $name() { super::$name($crate::harness::User::Ordinary) }
+            )*
         }
     };
 }
