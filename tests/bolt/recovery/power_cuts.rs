@@ -9,6 +9,7 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use super::workloads::{Commit, PAGE, Workload, distance, record};
 use super::{advised_command, boltfs};
 use crate::common::rng::seeded;
+use crate::common::tier::{is_full, scaled};
 use crate::common::{Options, Oracle, Rng, TempDir, Tree};
 
 const COMMITS: usize = 130;
@@ -118,7 +119,7 @@ fn no_advice_vouches_for_a_state_that_never_existed() {
     seeded(0xa7ea_debe_38f1, 1, |_, rng| {
         let mut tally = Tally::default();
         for history in record_histories(rng) {
-            for _ in 0..60 {
+            for _ in 0..scaled(60) {
                 let end = rng.range(COMMITS / 2, COMMITS);
                 let window = *rng.pick(&[1, 1, 2, 3, 10]);
                 let one_lost_in = *rng.pick(&[2, 5, 20]);
@@ -130,6 +131,9 @@ fn no_advice_vouches_for_a_state_that_never_existed() {
         }
         tally.mixtures.sort_unstable();
         println!("{tally:?}");
+        if !is_full() {
+            return;
+        }
         assert!(tally.damaged > 100 && tally.recoverable > 40, "{tally:?}");
         assert!(tally.missed * 100 <= tally.damaged * 10, "{tally:?}");
         assert!(tally.recovered * 100 >= tally.recoverable * 85, "{tally:?}");

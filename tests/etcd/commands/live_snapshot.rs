@@ -7,6 +7,7 @@ use std::process::Command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{KillOnDrop, WAIT_LIMIT, run, wait_until};
 use crate::common::read::read_all;
+use crate::common::tier::scaled;
 use crate::common::{Etcd, Node, Oracle, TempDir};
 
 /// Starts clients that write to `etcd` until the result is dropped.
@@ -44,7 +45,7 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
     let etcd = Etcd::start_new_with(&directory.join("data"), "busy", &often);
     let _clients = start_clients(&etcd);
     let mut last = 0;
-    for round in 0..12 {
+    for round in 0..3 * scaled(4) {
         let mut command = Command::new(BOLTFS);
         command.arg("snapshot").arg(etcd.database()).arg(&copy);
         let is_frozen = round % 3 == 2;

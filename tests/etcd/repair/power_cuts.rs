@@ -4,6 +4,7 @@
 use std::fs;
 
 use super::boltfs;
+use crate::common::tier::sampled;
 use crate::support::data_dirs::DataDirs;
 
 // Proves K78.
@@ -15,7 +16,7 @@ fn each_recorded_directory_is_repaired_to_a_state_that_the_cluster_had() {
     dirs.sh(&format!("tar --no-same-owner -xJf {archive}"));
     let names = dirs.sh("ls cuts");
     assert!(names.lines().count() >= 5, "{names}");
-    for name in names.lines() {
+    for name in sampled(names.lines()) {
         let directory = format!("cuts/{name}/dir");
         dirs.exits(1, &format!("check {directory}"));
         let output = boltfs(&dirs.case, &format!("repair {directory}"));

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use boltfs::keyspace::names::{self, KeyKind};
 use serde_json::Value;
 
+use crate::common::tier::sampled;
 use crate::common::{Etcd, Mount, Rng, TempDir};
 use crate::mvcc::append::{Edits, expected_state, random_edits};
 use crate::support::keys::{
@@ -64,7 +65,7 @@ fn hash_kv(etcd: &Etcd) -> (Value, Value) {
 // Proves K9.
 #[test]
 fn edits_in_a_mount_are_indistinguishable_from_client_writes() {
-    for seed in [17, 18, 19] {
+    for seed in sampled([17, 18, 19]) {
         let dir = TempDir::new("etcd-as-client");
         let mut rng = Rng::new(seed);
         let etcd = Etcd::start_new(&dir.join("data"), "one");

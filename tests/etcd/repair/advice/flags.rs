@@ -1,5 +1,6 @@
 //! A printed command repeats the path and the `--wal-dir` of the command that printed it.
 
+use crate::common::tier::{sampled, scaled};
 use crate::repair::damage::MemberFiles;
 use crate::repair::{fill, put};
 use crate::support::data_dirs::DataDirs;
@@ -65,7 +66,7 @@ fn every_printed_command_names_the_separate_wal() {
     let mut seen = 0;
     let mut wrong = Vec::new();
     for damage in damages {
-        for command in COMMANDS {
+        for command in sampled(COMMANDS) {
             dirs.sh("rm -rf out the*
                  cp -a --sparse=always saved/* .
                  touch 'the wal'/*");
@@ -80,5 +81,5 @@ fn every_printed_command_names_the_separate_wal() {
             }
         }
     }
-    assert!(seen > 20 && wrong.is_empty(), "{seen}: {wrong:#?}");
+    assert!(seen >= scaled(21) && wrong.is_empty(), "{seen}: {wrong:#?}");
 }
