@@ -23,6 +23,7 @@ use crate::etcd::cluster::undelete::{
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::program::Etcd;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::Progress;
 use crate::k8s::object::ENCRYPTED;
 use crate::keyspace::names::{self, Beside, KeyKind};
 use crate::keyspace::{HistorySource, OpenError, Program};
@@ -252,7 +253,10 @@ impl Undelete<'_> {
             let what = "--from names the database that is edited";
             return Err(Failure::new(what, "Omit --from to use its own history."));
         }
-        self.open_older(&path, Access::Read)
+        let backup = self.open_older(&path, Access::Read)?;
+        // Values are copied from the backup, so its doubts count at any size.
+        backup.opened.check(&Progress::shown(&path));
+        Ok(backup)
     }
 
     fn open_older(&self, path: &Path, access: Access) -> Result<OlderSource> {
