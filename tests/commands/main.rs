@@ -9,10 +9,14 @@ mod check_json;
 mod diff;
 mod direct;
 mod dump;
+mod editor;
 mod fast_paths;
+#[cfg(feature = "mount")]
+mod grep;
 #[cfg(feature = "mount")]
 mod messages;
 mod names;
+mod paths;
 mod redact;
 #[path = "../released/program.rs"]
 mod released;

@@ -71,7 +71,7 @@ fn translate(pattern: &str, syntax: Syntax) -> std::result::Result<String, Inval
         match c {
             _ if !is_operator => push_literal(&mut out, c),
             '*' | '+' | '?' | '{' if was_at_start => push_literal(&mut out, c),
-            '^' if is_basic && !was_at_start => push_literal(&mut out, c),
+            '^' if is_basic && (!was_at_start || out.ends_with('^')) => push_literal(&mut out, c),
             '$' if is_basic && !at_end => push_literal(&mut out, c),
             '(' | '|' | '^' => {
                 out.push(c);

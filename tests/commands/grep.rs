@@ -1,0 +1,251 @@
+//! `boltfs grep`, judged by GNU grep in a mount.
+
+use std::process::Command;
+
+use crate::common::case::{Case, assert_failed};
+use crate::common::fs::{bucket, tree, value};
+use crate::common::mount::BOLTFS;
+use crate::common::process::run;
+use crate::common::rng::seeded;
+use crate::common::tree::Node;
+use crate::common::{Options, Oracle, Tree};
+
+/// Returns a case with text, JSON and binary values, nested buckets between keys, and a bucket with
+/// more keys than one batch.
+fn varied() -> Case {
+    let mut many = Tree::default();
+    for n in 0..700 {
+        let record = format!(r#"{{"id":{n},"mail":"user{n}+a@example.org"}}"#);
+        many.nodes
+            .insert(format!("{n:04}").into_bytes(), value(record));
+    }
+    let text = bucket([
+        ("a", value("one\ntwo two\n\nthree (3) [x] a+b a|b\n")),
+        ("b/c", value("no final newline {1} ^a$ a*b \\ aab")),
+        ("crlf", value("one\r\ntwo\r\n")),
+        ("empty", value("")),
+        (
+            "in",
+            bucket([("k", value("Two\n-a-")), ("none", bucket([]))]),
+        ),
+        ("invalid", value(b"two \xff\ntwo ok\nb")),
+        ("long", value("ab ".repeat(40_000) + "two")),
+        ("newline", value("\n")),
+        ("umlaut", value("Ärger\närger\n")),
+        ("zero", value("one\0two\nab\0")),
+    ]);
+    let content = tree([("many", Node::Bucket(many)), ("text", text)]);
+    Case::with(|db| {
+        Oracle::shared()
+            .create(db, &content, Options::default())
+            .unwrap();
+    })
+}
+
+/// Asserts that `boltfs grep VIEW db ARGS` and `grep -r ARGS` in `directory` have the same status
+/// and output, and name the same binary files.
+#[track_caller]
+fn assert_as_gnu(case: &Case, directory: &str, view: &[&str], args: &[&str]) {
+    let mut gnu = Command::new("grep");
+    gnu.env("LC_ALL", "C.UTF-8")
+        .current_dir(case.join(directory));
+    let expected = run(gnu.arg("-r").args(args));
+    let found = run(case
+        .command(BOLTFS)
+        .arg("grep")
+        .args(view)
+        .arg("db")
+        .args(args));
+    assert_eq!(found.code(), expected.code(), "{args:?}: {found}");
+    assert!(
+        found.stdout == expected.stdout,
+        "{args:?}: {found}\nGNU grep: {expected}"
+    );
+    let binary = |stderr: &str| -> Vec<String> {
+        let lines = stderr
+            .lines()
+            .filter(|line| line.ends_with("binary file matches"));
+        lines
+            .map(|line| line.split_once(' ').unwrap().1.to_owned())
+            .collect()
+    };
+    assert_eq!(binary(&found.stderr), binary(&expected.stderr), "{args:?}");
+}
+
+// Proves U61.
+#[test]
+fn options_and_paths_give_the_output_of_gnu_grep() {
+    let case = varied();
+    case.sh_ok("boltfs -r db mnt");
+    for flags in [
+        "-r", "-i", "-F", "-l", "-c", "-v", "-Z", "-lZ", "-cZ", "-lv", "-cv", "-lc",
+    ] {
+        for pattern in ["two", "^two$", "^$", "user69.+a", "ärger", "absent"] {
+            assert_as_gnu(&case, "mnt", &[], &[flags, pattern]);
+        }
+        let operands: [&[&str]; 4] = [
+            &["text/a"],
+            &["text/in"],
+            &["text/in/k", "text/a"],
+            &["text/none", "text/a"],
+        ];
+        for paths in operands {
+            assert_as_gnu(&case, "mnt", &[], &[&[flags, "wo"], paths].concat());
+        }
+    }
+}
+
+// Proves U62.
+#[test]
+fn random_patterns_select_the_lines_of_gnu_grep() {
+    const ATOMS: [&str; 22] = [
+        "a",
+        "b",
+        "two",
+        "o",
+        ".",
+        " ",
+        "ä",
+        r"\.",
+        r"\\",
+        r"\[",
+        r"\*",
+        r"\w",
+        r"\s",
+        "[ab]",
+        "[^a]",
+        "[]x]",
+        "[a-c-]",
+        r"[\]",
+        "[[:upper:]]",
+        "[[:punct:]]",
+        "[[:digit:]x]",
+        "[+&&|]",
+    ];
+    let case = varied();
+    case.sh_ok("boltfs rm db text/long; boltfs -r db mnt");
+    seeded(1, 400, |_, rng| {
+        let (flag, operator, literal) = *rng.pick(&[("-r", "\\", ""), ("-E", "", "\\")]);
+        let mut pattern = String::from(*rng.pick(&["", "", "^", r"\<"]));
+        for _ in 0..rng.range(1, 3) {
+            let (a, b) = (rng.pick(&ATOMS), rng.pick(&ATOMS));
+            pattern += &match rng.below(8) {
+                0 => format!("{operator}({a}{operator}|{b}{operator})"),
+                1 => format!("{literal}{}", rng.pick(&["+", "|", "(", "{", "?"])),
+                _ => (*a).to_owned(),
+            };
+            pattern += &match rng.below(12) {
+                0 => "*".to_owned(),
+                1 => format!("{operator}+"),
+                2 => format!("{operator}+{operator}?"),
+                3 => format!("{operator}{{{}{operator}}}", rng.pick(&["2", ",1", "1,2"])),
+                _ => String::new(),
+            };
+        }
+        pattern += *rng.pick(&["", "", "$", r"\>", "\nthree"]);
+        // Word boundaries and negated classes next to an invalid byte depend on GNU's matcher.
+        let paths = [
+            "text/a",
+            "text/b%2Fc",
+            "text/crlf",
+            "text/in",
+            "text/umlaut",
+            "text/zero",
+        ];
+        assert_as_gnu(
+            &case,
+            "mnt",
+            &[],
+            &[&[flag, "--", &pattern], &paths[..]].concat(),
+        );
+    });
+    for pattern in ["*b", "a^", "$a", "^^a", "a$ ", r"\(^one\|b$\)", "a{1}"] {
+        assert_as_gnu(&case, "mnt", &[], &["-c", pattern, "text"]);
+    }
+}
+
+// Proves U62.
+#[test]
+fn a_pattern_that_would_be_misread_is_refused() {
+    let case = Case::rich();
+    for pattern in [
+        r"\d+",
+        r"\(a\)\1",
+        "[a",
+        r"a\",
+        r"a\{x",
+        r"\(a",
+        "[[:word:]]",
+    ] {
+        assert_failed(&case.boltfs(&["grep", "db", pattern]), 2, "add -F");
+    }
+    assert_eq!(
+        case.boltfs(&["-v", "grep", "db", "some", "b/text"]).text(),
+        "some text\n"
+    );
+}
+
+// Proves U61.
+#[test]
+fn the_forms_of_cat_are_searched() {
+    let case = Case::of_program("containerd");
+    case.sh_ok("boltfs -r --values json db mnt");
+    assert_as_gnu(&case, "mnt", &["--values", "json"], &["2026-12"]);
+    assert_as_gnu(
+        &case,
+        "mnt/.boltfs/decoded",
+        &["--decoded"],
+        &["20[0-9][0-9]-"],
+    );
+    case.sh_ok("boltfs grep --snapshot -l db 2026-12-18 | grep gc.expire");
+
+    let case = Case::cluster();
+    case.sh_ok("boltfs -r db mnt");
+    assert_as_gnu(&case, "mnt", &[], &["10.0.0", ".etcd"]);
+    let found = case.sh_ok("boltfs grep -l db 10.0.0.99 /registry/configmaps");
+    assert_eq!(found.text(), ".etcd/registry/configmaps/shop/app\n");
+}
+
+// Proves U61.
+#[test]
+fn damage_gives_status_2_after_all_readable_matches() {
+    let case = Case::of_fixture("page-zeroed.db");
+    case.sh_ok("boltfs -r db mnt");
+    assert_as_gnu(&case, "mnt", &[], &["-l", ""]);
+    let output = case.boltfs(&["grep", "-l", "db", ""]);
+    assert_failed(&output, 2, "boltfs check");
+    assert!(!output.stdout.is_empty());
+}
+
+// Proves U61.
+#[test]
+fn a_terminal_gets_the_colours_of_gnu_grep_and_no_control_character() {
+    let case = varied();
+    case.sh_ok(
+        r#"printf 'two \033[2J' | boltfs put db many/escape
+           boltfs -r db mnt
+           export TERM=xterm NO_COLOR= GREP_COLORS=
+           script -qec 'boltfs grep db two text/a text/in' /dev/null >ours
+           script -qec 'cd mnt; grep --color -r two text/a text/in' /dev/null >gnu
+           grep -F '[01;31m' gnu
+           cmp ours gnu
+           script -qec 'boltfs grep db two many' /dev/null | grep -F '^[[2J'"#,
+    );
+}
+
+// Proves U61.
+#[test]
+fn rm_deletes_the_listed_records_of_a_real_database() {
+    let case = Case::of_program("containerd");
+    let mut expected = case.content();
+    for path in expected.bucket_paths() {
+        let bucket = expected.bucket_mut(&path).unwrap();
+        bucket
+            .nodes
+            .retain(|key, _| key != b"createdat" && key != b"updatedat");
+    }
+    case.sh_ok("boltfs grep -lZ --values json db 2026-12-17 | xargs -0 boltfs rm db");
+    expected.assert_same(&case.content(), "after rm");
+    let rest = case.boltfs(&["grep", "--values", "json", "db", "2026-12-17"]);
+    assert_eq!(rest.code(), Some(1), "{rest}");
+}
