@@ -26,6 +26,7 @@ fn count_free_pages(file: &Path) -> usize {
 
 // Proves R1.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_readable_fixture_keeps_its_content_and_loses_its_free_pages() {
     let mut compacted = 0;
     for fixture in Fixture::all() {
@@ -146,6 +147,7 @@ fn a_snapshot_that_is_replaced_keeps_its_attributes() {
 /// At 100% fill the result has no more leaves than bbolt's compaction.
 // Proves R1.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn pages_are_filled_to_the_requested_percentage() {
     let directory = TempDir::new("fill");
     let path = directory.join("db");
@@ -269,6 +271,7 @@ fn invalid_input_is_refused_with_a_reason() {
 /// `--in-place` the database has all content at every step.
 // Proves R24, R25.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_interrupted_compaction_leaves_no_partial_file() {
     for (fixture, target) in [
         ("three-levels.db", "made"),

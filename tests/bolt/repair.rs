@@ -175,6 +175,7 @@ fn a_power_cut_leaves_all_content() {
 
 // Proves D41.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_sound_file_is_not_modified() {
     let mut unchanged = 0;
     for fixture in Fixture::all() {

@@ -99,6 +99,7 @@ fn each_copy_holds_one_committed_state() {
 /// Copying 30 MB takes longer than one commit, unless the writer stalls on its disk.
 // Proves R26.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn there_is_no_copy_if_commits_come_too_fast() {
     let directory = TempDir::new("too-fast");
     let path = directory.join("db");
@@ -161,6 +162,7 @@ impl Drop for Disk {
 /// Btrfs and XFS clone a file atomically, whatever the rate of commits.
 // Proves R28.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_file_system_with_reflinks_clones_atomically_as_root() {
     for kind in ["btrfs", "xfs"] {
         let disk = Disk::new(kind);
@@ -203,6 +205,7 @@ fn freeze_stops_the_writer_during_the_copy() {
 /// The writer resumes even if `boltfs` is killed while the writer is stopped.
 // Proves R27.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_writer_resumes_after_a_killed_freeze() {
     let directory = TempDir::new("frozen-killed");
     let path = directory.join("db");

@@ -84,6 +84,7 @@ fn the_counts_of_each_bucket_match_bbolt() {
 /// The predicted size after a compaction is exact.
 // Proves R31.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_predicted_compacted_size_is_exact() {
     let directory = TempDir::new("stats");
     let mut files: Vec<_> = Fixture::of_class("healthy")

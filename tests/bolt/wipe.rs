@@ -115,6 +115,7 @@ fn a_deleted_secret_is_overwritten() {
 
 // Proves R9.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_sound_fixture_keeps_its_content() {
     let mut wiped = 0;
     for fixture in Fixture::of_class("healthy") {
@@ -181,6 +182,7 @@ fn a_power_cut_leaves_all_content() {
 
 // Proves R34, R38.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_kill_or_an_error_leaves_all_content() {
     let directory = TempDir::new("wipe-steps");
     let path = directory.join("db");

@@ -23,6 +23,7 @@ use crate::common::steps::at_each_step;
 // Proves U3.
 #[cfg(feature = "mount")]
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_export_equals_a_mount() {
     let mut exported = 0;
     for fixture in crate::common::Fixture::of_class("healthy") {
@@ -206,6 +207,7 @@ fn a_planted_link_is_not_followed() {
 
 // Proves U3, U31.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_interrupted_export_or_apply_is_atomic() {
     let case = Case::rich();
     let db = case.db();

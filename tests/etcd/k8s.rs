@@ -261,6 +261,7 @@ const FRAGMENTS: &[&str] = &[
 
 // Proves K91.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn any_string_round_trips_through_yaml_and_pyyaml_agrees() {
     let mut rng = Rng::new(17);
     let mut texts: Vec<String> = FRAGMENTS.iter().map(ToString::to_string).collect();
@@ -306,6 +307,7 @@ assert yaml.safe_load(text('/texts.yaml')) == json.load(text('/texts.json'))
 /// change.
 // Proves K91.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn damaged_objects_and_texts_never_panic_and_still_round_trip() {
     let mut rng = Rng::new(23);
     let objects: Vec<Vec<u8>> = protobuf_objects().into_values().collect();

@@ -195,6 +195,7 @@ fn likely_restores_no_record_that_other_pages_show_as_compacted() {
 
 // Proves R19.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn likely_restores_the_records_that_a_compaction_kept() {
     let dir = TempDir::new("etcd-likely");
     let mut rng = Rng::new(7);
@@ -246,6 +247,7 @@ fn likely_restores_the_records_that_a_compaction_kept() {
 
 // Proves R10, R20.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn etcd_serves_a_salvaged_database() {
     let dir = TempDir::new("etcd-salvaged-real");
     let mut rng = Rng::new(5);
@@ -327,6 +329,7 @@ fn likely_restores_the_keys_of_a_truncated_file_without_a_root() {
 
 // Proves R10, R21.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_stale_top_page_loses_no_key_of_a_file_or_a_data_directory() {
     let dir = TempDir::new("salvaged-stale");
     let etcd = Etcd::start_new(&dir.join("data"), "one");

@@ -95,6 +95,7 @@ fn read_through(point: &Path, tree: &Tree) -> (usize, usize) {
 
 // Proves C12, D12, D30.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_mount_outlives_the_truncation_of_its_database() {
     let dir = TempDir::new("truncated");
     let original = dir.join("original");
@@ -175,6 +176,7 @@ fn a_mount_outlives_the_truncation_of_its_database() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_check_terminates_while_the_file_shrinks() {
     let dir = TempDir::new("check-shrinks");
     let file = dir.join("db");

@@ -96,6 +96,7 @@ fn messages_name_lost_content_before_a_wrong_freelist() {
 
 // Proves R34, R38.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_next_wipe_finishes_one_that_was_interrupted() {
     let case = Case::new();
     case.sh_ok("seq -f TOPSECRET%g 1000 | boltfs put db b/secret; boltfs rm db b/secret");

@@ -198,6 +198,7 @@ fn is_harmless(call: &str, number: usize, error: &str) -> bool {
 
 // Proves T5, T21.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_error_at_any_step_keeps_the_edits_as_root() {
     needs_root!();
     let states = States::record();

@@ -118,6 +118,7 @@ fn is_small_enough(reading: &Reading) -> bool {
 
 // Proves D10.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn commits_to_any_fixture_lose_nothing() {
     let dir = TempDir::new("damage");
     let oracle = Oracle::shared();

@@ -267,6 +267,7 @@ fn sample() -> Case {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn each_block_of_commands_works() {
     let mut unmatched: Vec<_> = BLOCKS.iter().collect();
     for name in PAGES {

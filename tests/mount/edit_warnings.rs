@@ -67,6 +67,7 @@ fn sequence(case: &Case, file: &str, path: &str) -> u64 {
 
 // Proves V17, V46, V47.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
     let case = application();
     // These files stand for the bucket of another database.
@@ -104,6 +105,7 @@ fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
 
 // Proves V17, X5.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
     let case = application();
     case.sh_ok("mkdir from; boltfs export db exported; boltfs -r db from");
@@ -130,6 +132,7 @@ fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
 
 // Proves V14, V17, V39, V40, V42, V47.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn strict_refuses_damage_and_accepts_harmless_edits() {
     let case = application();
     let round = "sed -i s/456789}/456800}/\\;s/123456789$/123456800/";
@@ -234,6 +237,7 @@ fn case_with_formats() -> Case {
 
 // Proves V42, V43.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn damage_is_found_in_renamed_and_copied_keys() {
     let case = case_with_formats();
     let protobuf = "no longer valid protobuf";

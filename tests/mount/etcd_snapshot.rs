@@ -93,6 +93,7 @@ fn reading_leaves_a_snapshot_unchanged() {
 
 // Proves T16, T79.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_edited_snapshot_passes_the_hash_check_of_restore() {
     let case = Case::with(save_snapshot);
     assert_valid_hash(&case.db());
@@ -155,6 +156,7 @@ fn an_edited_snapshot_passes_the_hash_check_of_restore() {
 
 // Proves T16.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn output_and_backup_of_a_snapshot_are_snapshots() {
     let case = Case::with(save_snapshot);
     let before = fs::read(case.db()).unwrap();
@@ -181,6 +183,7 @@ fn output_and_backup_of_a_snapshot_are_snapshots() {
 
 // Proves T83.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_commit_removes_a_wrong_hash() {
     let case = Case::with(save_snapshot);
     case.sh_ok("printf X | dd of=db bs=1 seek=$(($(stat -c %s db) - 5)) conv=notrunc");
@@ -208,6 +211,7 @@ fn a_commit_removes_a_wrong_hash() {
 /// snapshot, with a valid hash, and the next mount knows which.
 // Proves T82.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {
     let case = Case::with(save_snapshot);
     let old = content(&case.db());

@@ -166,6 +166,7 @@ fn content_and_mtime(file: &Path) -> (Vec<u8>, std::time::SystemTime) {
 
 // Proves N1, T3, V2.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn readable_fixtures_show_their_content_and_are_not_modified() {
     for class in ["healthy", "quirk", "recoverable"] {
         for fixture in Fixture::of_class(class).filter(|f| f.text("byte_order") != "big") {
@@ -192,6 +193,7 @@ fn readable_fixtures_show_their_content_and_are_not_modified() {
 
 // Proves D1.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn corruption_causes_eio_only_on_the_affected_path() {
     for fixture in Fixture::of_class("corrupt").filter(|f| f.entry["content"].is_object()) {
         let name = fixture.name();

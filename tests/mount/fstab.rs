@@ -101,6 +101,7 @@ fn mount_and_umount_as_root() {
 
 // Proves T10.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn umount_returns_when_the_edits_are_committed_as_root() {
     needs_root!();
     let case = Case::new();

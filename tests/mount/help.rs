@@ -22,6 +22,7 @@ pub fn listed_commands() -> BTreeSet<String> {
 
 /// Runs each example on a copy of `examples/cluster.db`, mounted if the example needs a mount.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_example_of_each_command_succeeds() {
     let commands = listed_commands();
     assert!(commands.len() > 20, "{commands:?}");

@@ -139,6 +139,7 @@ fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
 /// The mount of a command is unmounted from outside, while the command runs.
 // Proves T31.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_unmounted_command_does_not_answer_for_another_mount_as_root() {
     needs_root!();
     let reused = reuse_device_number(
@@ -213,6 +214,7 @@ fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
 /// pending request to discard.
 // Proves T70.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_stopped_umount_blocks_nobody_and_a_cancelled_discard_is_forgotten() {
     let case = Case::new();
     let mut discarded = 0;

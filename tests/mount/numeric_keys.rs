@@ -56,6 +56,7 @@ fn strict_refusal(case: &Case, lines: &str) -> String {
 
 // Proves U10, V45.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
     let case = application();
     let add = "for id in $(seq 4 30); do printf {} >users/$(boltfs name --int $id); done";

@@ -387,6 +387,7 @@ fn run_stress_test(first_seed: u64, place: Place) {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn no_stale_read_or_lost_write_in_a_bucket() {
     run_stress_test(0xca90_39ef_520b, Place::Bucket);
 }

@@ -292,6 +292,7 @@ fn a_misplaced_key_is_never_duplicated() {
 /// No operation on a corrupted fixture panics or hangs.
 // Proves D5.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_damaged_fixture_can_be_walked_and_cleared() {
     fn clear(fs: &Fs, path: &str, depth: usize) {
         let Ok(dir) = fs.at(path) else { return };

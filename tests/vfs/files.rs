@@ -65,6 +65,7 @@ fn writes_and_truncations_work_at_any_offset() {
 
 // Proves F3.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_value_has_less_than_two_gibibytes() {
     let fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();

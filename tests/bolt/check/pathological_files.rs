@@ -21,6 +21,7 @@ fn run_within_limit<T>(work: impl FnOnce() -> T) -> T {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn buckets_20_000_deep() {
     let mut build = Build::new(512);
     let mut below = build.leaf(&[plain(b"k", b"v"), plain(b"j", b"v")]);
@@ -127,6 +128,7 @@ fn many_runs_that_claim_the_rest_of_the_file() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_deep_branch_with_60_000_links_to_an_ancestor() {
     let mut build = Build::new(512);
     let depth = 10_000u64;

@@ -115,6 +115,7 @@ impl Tally {
 
 // Proves D21, D22, R12.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn no_advice_vouches_for_a_state_that_never_existed() {
     seeded(0xa7ea_debe_38f1, 1, |_, rng| {
         let mut tally = Tally::default();

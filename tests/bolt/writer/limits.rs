@@ -368,6 +368,7 @@ fn nested_edits<'a>(depth: usize, origin: Origin) -> Edits<'a> {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn twenty_thousand_nested_buckets() {
     const DEPTH: usize = 20_000;
     let disk = empty_disk(512);
@@ -399,6 +400,7 @@ fn twenty_thousand_nested_buckets() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn twenty_thousand_sibling_buckets() {
     let disk = empty_disk(1024);
     let name = |n: usize| format!("bucket {n:05}");

@@ -8,6 +8,7 @@ use crate::common::{Fixture, Oracle, read};
 
 // Proves U11, U12, U46.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn dump_and_load_give_equal_content_for_every_readable_fixture() {
     let readable = Fixture::all().filter(|fixture| fixture.class() != "corrupt");
     // boltfs does not read databases of another byte order.

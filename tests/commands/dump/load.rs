@@ -157,6 +157,7 @@ fn ids_above_the_sequence_are_reported_and_the_advice_fixes_them() {
 
 // Proves U50.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn dump_and_load_need_less_memory_than_the_data() {
     let case = Case::new();
     let text = "x".repeat(2000);

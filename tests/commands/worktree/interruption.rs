@@ -11,6 +11,7 @@ use crate::common::tree::{Node, Tree};
 /// A partial directory would hold the content of the database without the user's knowledge.
 // Proves U31.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_interrupted_export_leaves_nothing() {
     for (call, name) in [("mkdir", "INT"), ("pwrite64", "TERM"), ("write", "HUP")] {
         for number in 1.. {
@@ -40,6 +41,7 @@ fn an_interrupted_export_leaves_nothing() {
 /// Wherever an apply is killed or fails, the next one commits the current content of the directory.
 // Proves U5.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_edit_reverted_after_an_interrupted_apply_is_committed() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();

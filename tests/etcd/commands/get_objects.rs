@@ -80,6 +80,7 @@ fn printed_names(output: &Output, format: &str) -> Vec<String> {
 
 // Proves K87, K97.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_namespace_narrows_every_selection_in_every_format() {
     let case = shop_case();
     // The arguments, the names that are printed, and the exit status.
@@ -130,6 +131,7 @@ fn a_namespace_narrows_every_selection_in_every_format() {
 
 // Proves K102.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_custom_kind_with_a_built_in_name_is_not_treated_as_built_in() {
     let kinds = "ConfigMap CustomResourceDefinition Deployment Event IPAddress Job Lease Node \
                  PersistentVolume Pod Secret Service";

@@ -81,6 +81,7 @@ fn status_matches_the_running_etcd() {
 
 // Proves K2, K82.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn get_prints_one_value_as_it_is_shown_and_several_with_their_keys() {
     let dir = TempDir::new("etcd-get");
     let file = unpack("k136.snap.db", &dir);

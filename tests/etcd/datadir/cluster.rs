@@ -118,6 +118,7 @@ pub fn run_under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> V
 /// Follows the procedure in docs/etcd.md.
 // Proves K19, K216.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
     let cluster = Cluster::new(&["--snapshot-count=100"]);
     let members = cluster.grow(cluster.start(0));
@@ -191,6 +192,7 @@ fn an_edit_of_a_lagging_follower_repeats_no_revision() {
 
 // Proves K207.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_database_received_from_the_leader_is_the_database() {
     let cluster = Cluster::new(&["--snapshot-count=1000"]);
     let [first, second, lagging] = cluster.grow(cluster.start(0));
@@ -228,6 +230,7 @@ fn a_database_received_from_the_leader_is_the_database() {
 /// An alarm is replicated state: a member without it would apply writes that the others refuse.
 // Proves K175.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
     let cluster = Cluster::new(&[QUOTA]);
     let members = cluster.grow(cluster.start(0));

@@ -204,6 +204,7 @@ fn all_commands(dirs: &DataDirs) -> BTreeSet<String> {
 
 // Proves K18, K205, K235.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_includes_the_wal_or_counts_the_omitted_writes() {
     let dirs = killed_etcd(&[]);
     let listed: BTreeSet<_> = TABLE.iter().map(|(name, ..)| name.to_string()).collect();
@@ -245,6 +246,7 @@ fn a_snapshot_of_a_running_etcd_has_every_acknowledged_write() {
 
 // Proves K205, K217.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
     let dirs = killed_etcd(&[]);
     let segment = dirs

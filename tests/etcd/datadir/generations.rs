@@ -29,6 +29,7 @@ pub fn ids(etcd: &Etcd) -> Ids {
 
 // Proves K19, K267, K269.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn ids_are_new_and_revisions_rise_in_every_generation() {
     let dirs = killed_etcd(&[]);
     let mut used_ids = HashSet::new();
@@ -56,6 +57,7 @@ fn ids_are_new_and_revisions_rise_in_every_generation() {
 
 // Proves K267, K269.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
     let dirs = killed_etcd(&[]);
     let urls = [(); 2].map(|()| free_url());

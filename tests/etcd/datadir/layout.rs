@@ -8,6 +8,7 @@ const WAL_DIR: &[&str] = &["--wal-dir={}/wal"];
 
 // Proves K34, K223.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
     let dirs = killed_etcd(WAL_DIR);
     assert_contains(&dirs.sh("boltfs etcd get d -o keys"), "--wal-dir");
@@ -57,6 +58,7 @@ fn a_restore_to_another_path_also_replaces_the_wal_dir() {
 /// state or the new one, or does not start until the printed command is run.
 // Proves K222.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_kill_between_member_and_wal_dir_never_mixes_them() {
     let dirs = killed_etcd(WAL_DIR);
     dirs.sh("mv d killed; mv wal killed-wal");
@@ -158,6 +160,7 @@ fn a_mount_point_is_refused_before_any_edit_as_root() {
 
 // Proves K34, K215.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_printed_command_goes_back_to_the_previous_state() {
     let link = "mv d/member/wal wal; ln -s ../../wal d/member/wal";
     for (flags, before, option) in [
@@ -186,6 +189,7 @@ fn status_locates_the_wal_of_a_member_that_was_put_back_without_it() {
 
 // Proves K223.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_edit_of_a_copy_leaves_the_linked_wal_of_the_original_alone() {
     let dirs = killed_etcd(&[]);
     dirs.sh("mv d/member/wal wal

@@ -83,6 +83,7 @@ fn compaction_needs_space_only_for_the_result_and_reports_how_much_as_root() {
 
 // Proves K218.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_alarm_that_a_new_cluster_inherits_is_reported() {
     let dirs = DataDirs::stopped_after(&[QUOTA], fill_to_quota);
     for line in ["boltfs etcd restore d new", "boltfs rm d .etcd/large"] {

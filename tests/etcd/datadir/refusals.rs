@@ -32,6 +32,7 @@ fn count_keys(node: &Value) -> u64 {
 
 // Proves K35, K214.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
     seeded(0x39da_ea11_a46a, 1, |_, rng| {
         let mut count = 0;

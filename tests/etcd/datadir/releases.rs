@@ -99,6 +99,7 @@ fn assert_new_member(dirs: &DataDirs, release: &str, keys: &Keys) {
 
 // Proves K69, K82, K263, K264.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn readers_show_what_each_release_served() {
     for release in RELEASES {
         let dirs = unpack(release);
@@ -136,6 +137,7 @@ fn readers_show_what_each_release_served() {
 
 // Proves K69, K262.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn edits_and_restores_make_a_member_for_each_release() {
     for release in RELEASES {
         let dirs = unpack(release);
@@ -152,6 +154,7 @@ fn edits_and_restores_make_a_member_for_each_release() {
 
 // Proves K69, K262.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_lost_or_outdated_database_is_repaired_exactly() {
     for release in RELEASES {
         let dirs = unpack(release);
@@ -171,6 +174,7 @@ fn a_lost_or_outdated_database_is_repaired_exactly() {
 
 // Proves K70, K265.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn only_releases_before_3_7_need_snap_files() {
     for release in RELEASES {
         let dirs = unpack(release);
@@ -194,6 +198,7 @@ fn only_releases_before_3_7_need_snap_files() {
 
 // Proves K69.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_cluster_of_each_release_continues_with_every_acknowledged_write() {
     for release in RELEASES {
         let dirs = unpack(release);

@@ -57,6 +57,7 @@ const WRITE_COMMANDS: [&str; 4] = [
 
 // Proves K38, K158, K160.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_makes_the_same_decision() {
     let job = "spec: {template: {spec: {restartPolicy: Never, containers: [{name: c}]}}}";
     for command in WRITE_COMMANDS {
@@ -115,6 +116,7 @@ fn assert_misplaced(text: &str, wrong_key: &str, correct_key: &str) {
 
 // Proves K38, K107.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_object_at_the_wrong_key_is_refused_with_its_key_and_found_by_check() {
     let config_map = manifest("v1 ConfigMap", "shop/a", "");
     for key in [
@@ -347,6 +349,7 @@ fn a_manifest_keeps_the_binding_and_finalizers_and_an_edit_may_remove_them() {
 
 // Proves K153, K156.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects() {
     let case = Case::with(|_| ());
     let dir = crate::common::TempDir::new("stored-objects");

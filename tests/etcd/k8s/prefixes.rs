@@ -23,6 +23,7 @@ fn case_with_prefix(prefix: &str) -> Case {
 
 // Proves K24.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn objects_are_selected_below_any_prefix() {
     for prefix in PREFIXES {
         let case = case_with_prefix(prefix);
@@ -52,6 +53,7 @@ fn objects_are_selected_below_any_prefix() {
 
 // Proves K183.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_namespace_comes_back_with_its_content_below_any_prefix() {
     for prefix in PREFIXES {
         let case = case_with_prefix(prefix);

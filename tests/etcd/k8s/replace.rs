@@ -129,6 +129,7 @@ fn fields_whose_absence_makes_a_controller_panic_are_required() {
 
 // Proves K165.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_object_above_the_request_limit_of_etcd_needs_force() {
     const REQUEST_LIMIT: usize = 1536 * 1024;
     let case = Case::cluster();

@@ -33,6 +33,7 @@ fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
 
 // Proves K28.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn text_encoding_and_line_endings_do_not_change_an_object() {
     let values = fixture_values("k136.snap.db");
     let mut objects = 0;

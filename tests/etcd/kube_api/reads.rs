@@ -182,6 +182,7 @@ fn an_encrypted_secret_needs_the_key_file_and_fails_its_list_without() {
 
 // Proves K48.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
     let dir = TempDir::new("shell-stream");
     let large = "x".repeat(1 << 20);

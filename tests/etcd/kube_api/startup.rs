@@ -106,6 +106,7 @@ fn run_shell(case: &Case, line: &str) -> ShellRun {
 
 // Proves K73.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn clients_reach_the_database_whatever_the_startup_files_set() {
     let case = case_with_startup_files();
     for line in [

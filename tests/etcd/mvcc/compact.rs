@@ -19,6 +19,7 @@ use crate::support::keys::{
 
 // Proves K5.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn compaction_keeps_the_visible_records_and_drops_the_rest() {
     let dir = TempDir::new("etcd-compact");
     let mut rng = Rng::new(3);
@@ -112,6 +113,7 @@ fn a_compacted_or_future_revision_is_refused() {
 
 // Proves K174.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn compacting_a_snapshot_clears_the_nospace_alarm() {
     const QUOTA: &str = "--quota-backend-bytes=4194304";
     let dir = TempDir::new("etcd-no-space");

@@ -52,6 +52,7 @@ fn a_wal_that_etcd_has_started_beside_the_database_does_not_replace_it() {
 
 // Proves K62.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn keys_from_before_a_new_wal_are_missed_if_their_page_is_lost() {
     let dirs = DataDirs::new();
     write_and_kill(&dirs, "first", 100..120);
@@ -71,6 +72,7 @@ fn keys_from_before_a_new_wal_are_missed_if_their_page_is_lost() {
 
 // Proves K241.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_wal_is_not_applied_twice_to_a_restored_database() {
     let (dirs, source, _) = small_etcd(Whole);
     dirs.restore("d.snapshot", "restored");
@@ -89,6 +91,7 @@ fn the_wal_is_not_applied_twice_to_a_restored_database() {
 
 // Proves K62, K63.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_database_of_another_cluster_never_turns_authentication_off() {
     let dirs = DataDirs::new();
     write_and_kill(&dirs, "other", 100..130);
@@ -109,6 +112,7 @@ fn the_database_of_another_cluster_never_turns_authentication_off() {
 
 // Proves K64, K247.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_snapshot_that_is_newer_than_the_directory_is_used() {
     let dirs = DataDirs::new();
     write_and_kill(&dirs, "live", 0..20);
@@ -147,6 +151,7 @@ fn a_snapshot_shows_a_value_that_has_changed_before_the_wal() {
 
 // Proves K65.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_second_repair_exceeds_the_revisions_served_after_the_first() {
     let (dirs, _, d) = small_etcd(Recent);
     d.zero_pages_with("value110-");
@@ -168,6 +173,7 @@ fn a_second_repair_exceeds_the_revisions_served_after_the_first() {
 
 // Proves K66, K260.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn check_repair_and_salvage_report_one_plan() {
     let (dirs, _, d) = small_etcd(Recent);
     let outcome = |status, arguments: &str| {
@@ -217,6 +223,7 @@ fn restore_salvage_and_repair_agree_that_a_deleted_wal_may_lose_writes() {
 
 // Proves K64, K229, K239.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn other_members_prove_a_repair_and_supply_its_last_writes() {
     let cluster = Cluster::new(&[]);
     let [first, second, third] = cluster.grow(cluster.start(0));

@@ -23,6 +23,7 @@ fn assert_all_healthy(cluster: &Cluster) {
 
 // Proves K41.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
     let cluster = Cluster::new(&["--snapshot-count=500"]);
     let members = cluster.grow(cluster.start(0));
@@ -82,6 +83,7 @@ fn a_learner_does_not_count_for_quorum() {
 
 // Proves K239, K244.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
     let cluster = Cluster::new(&["--snapshot-count=20"]);
     let members = cluster.grow(cluster.start(0));
@@ -121,6 +123,7 @@ fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
 
 // Proves K227.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn quorum_that_was_lost_to_a_member_that_never_started_is_restored() {
     for end in [Etcd::stop, Etcd::kill] {
         let dirs = DataDirs::new();

@@ -66,6 +66,7 @@ fn end_under_load(etcd: Etcd, rng: &mut Rng, end: fn(Etcd)) {
 /// The requests include failed and nested transactions, range deletes, leases and compactions.
 // Proves K41.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_etcd_that_is_killed_or_stopped_under_load_is_healthy() {
     seeded(0xb099_8460_fd04, 3, |_, rng| {
         let dirs = DataDirs::new();
@@ -81,6 +82,7 @@ fn an_etcd_that_is_killed_or_stopped_under_load_is_healthy() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_database_that_lags_behind_the_wal_is_healthy() {
     seeded(0xad5a_f967_14ac, 1, |_, rng| {
         let dirs = DataDirs::new();
@@ -118,6 +120,7 @@ fn raft_snapshots_after_entries_that_write_nothing_are_healthy() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_wal_that_ends_with_duplicate_or_refused_writes_is_healthy() {
     let dirs = DataDirs::new();
     let create = |value| {
@@ -148,6 +151,7 @@ fn a_wal_that_ends_with_duplicate_or_refused_writes_is_healthy() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_compacted_or_defragmented_database_is_healthy() {
     let dirs = DataDirs::new();
     let flags = ["--snapshot-count=20"];
@@ -193,6 +197,7 @@ fn a_directory_with_revoked_and_expired_leases_is_healthy() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn values_that_resemble_corruption_or_etcd_files_are_healthy() {
     assert_stays_healthy(&DataDirs::new(), &[], |etcd, gateway| {
         fill(gateway, 0..20);
@@ -249,6 +254,7 @@ fn a_wal_with_denied_requests_is_healthy() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_wal_with_writes_refused_for_lack_of_space_is_healthy() {
     let quota = ["--quota-backend-bytes=1000000"];
     assert_stays_healthy(&DataDirs::new(), &quota, |etcd, gateway| {
@@ -265,6 +271,7 @@ fn a_wal_with_writes_refused_for_lack_of_space_is_healthy() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_restored_or_edited_directory_is_healthy_before_and_after_its_first_start() {
     let dirs = DataDirs::new();
     Source::small(&dirs);
@@ -319,6 +326,7 @@ fn a_directory_with_a_separate_wal_is_healthy() {
 /// etcd repairs these faults itself, and loses no acknowledged write.
 // Proves K229.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn check_accepts_a_torn_last_record_and_an_unreadable_raft_snapshot() {
     let dirs = DataDirs::new();
     let source = Source::small(&dirs);

@@ -49,6 +49,7 @@ fn check_covers_the_directory_unless_it_is_asked_for_the_file() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn writes_that_the_database_counts_as_applied_but_lacks_come_from_the_wal() {
     for (wal, lost) in [
         (Whole, "value04"),
@@ -82,6 +83,7 @@ fn a_wal_that_etcd_has_recreated_is_replaced() {
 
 /// Operators run `check` after etcd has failed, often many times.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_empty_database_that_a_failed_start_leaves_is_no_source() {
     for wal in [Whole, Recent] {
         let (dirs, source, d) = small_etcd(wal);
@@ -110,6 +112,7 @@ fn a_lost_database_that_etcd_would_not_notice_is_reported() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_database_without_the_bucket_key_or_meta_is_damaged() {
     let (dirs, source, _) = small_etcd(Whole);
     dirs.copy("d", "intact");
@@ -138,6 +141,7 @@ fn a_record_in_the_bucket_lease_is_repaired_and_never_restored() {
 
 // Proves K42.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_database_from_the_leader_is_used_with_the_wal() {
     let (dirs, source, d) = small_etcd(Recent);
     let snap = d.snaps().pop().expect("a raft snapshot");
@@ -154,6 +158,7 @@ fn a_database_from_the_leader_is_used_with_the_wal() {
 
 // Proves K250.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
     let (dirs, source, d) = small_etcd(Whole);
     dirs.copy("d", "gone");
@@ -176,6 +181,7 @@ fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn damage_to_applied_wal_entries_loses_nothing() {
     let (dirs, source, d) = small_etcd(Recent);
     d.corrupt_record("value048-");
@@ -187,6 +193,7 @@ fn damage_to_applied_wal_entries_loses_nothing() {
 
 // Proves K248.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
     let (dirs, source, _) = small_etcd(Whole);
     let faults: [fn(&MemberFiles); 2] = [
@@ -217,6 +224,7 @@ fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
 
 // Proves K45.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn salvage_a_salvage_mount_and_get_show_the_state_that_repair_writes() {
     for wal in [Whole, Recent] {
         let (dirs, source, d) = small_etcd(wal);
@@ -242,6 +250,7 @@ fn salvage_a_salvage_mount_and_get_show_the_state_that_repair_writes() {
 
 // Proves K43, K250.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
     let (dirs, source, d) = small_etcd(Recent);
     // Only the database had this key.
@@ -294,6 +303,7 @@ fn fill_segment(gateway: &Gateway, d: &MemberFiles) {
 
 // Proves K43.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn repair_works_with_several_wal_segments_and_after_a_purge() {
     let (dirs, _, d) = small_etcd(Whole);
     let flags = ["--snapshot-count=20"];

@@ -135,6 +135,7 @@ fn a_backup_supplies_old_keys_although_the_end_of_the_wal_is_lost() {
 
 // Proves K79.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_backup_that_the_wal_does_not_reach_gets_the_newer_values_on_top() {
     let dirs = DataDirs::new();
     let etcd = dirs.start_with("d", &["--snapshot-count=20"]);
@@ -212,6 +213,7 @@ fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditio
 
 // Proves K237.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
     let dirs = DataDirs::new();
     create_restored(&dirs, 300);

@@ -38,6 +38,7 @@ enum Kept {
 
 // Proves K77.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_member_identity_is_recovered_from_any_one_file() {
     let (dirs, source, d) = small_etcd(Whole);
     dirs.copy("d", "intact");

@@ -27,6 +27,7 @@ pub fn enable_authentication(gateway: &Gateway) {
 
 // Proves K234.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn dry_run_and_output_leave_the_directory_unchanged() {
     let (dirs, source, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("early.db"));
@@ -79,6 +80,7 @@ fn the_directory_of_a_running_etcd_is_refused() {
 
 // Proves K240, K246.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_lost_database_with_a_recent_wal_needs_a_snapshot_or_force() {
     let (dirs, source, d) = small_etcd(Recent);
     remove(&d.db());
@@ -110,6 +112,7 @@ fn a_snapshot_that_the_wal_continues_fills_the_gaps_exactly() {
 
 // Proves K236.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_snapshot_of_another_cluster_is_never_merged() {
     let (dirs, _, d) = small_etcd(Recent);
     let other = DataDirs::new();
@@ -130,6 +133,7 @@ fn a_snapshot_of_another_cluster_is_never_merged() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_separate_wal_directory_is_read_and_replaced() {
     let dirs = DataDirs::new();
     let flag = format!("--wal-dir={}", dirs.case.join("wal").display());
@@ -165,6 +169,7 @@ fn assert_protected(dirs: &DataDirs, directory: &str, count: usize) {
 
 // Proves K243.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn authentication_stays_enabled_or_the_repair_is_refused() {
     let dirs = DataDirs::new();
     let write = |directory, numbers| {

@@ -79,6 +79,7 @@ fn arbitrary_damage_never_makes_a_rebuild_panic() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
     let value = "0123456789".repeat(500) + "the-end";
     let (mut database, _) = write_database_and_wal(&value);
@@ -106,6 +107,7 @@ fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_old_leaf_in_place_of_the_root_of_bucket_key_is_found() {
     let dirs = DataDirs::new();
     let etcd = dirs.start("d");

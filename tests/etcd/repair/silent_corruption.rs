@@ -39,6 +39,7 @@ fn zero_wal_from(d: &MemberFiles, text: &str) {
 
 // Proves K226.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_lost_write_is_found_with_authentication_and_after_an_alarm() {
     let with_auth = |gateway: &Gateway| gateway.log_in("root", "pw").expect("root logs in");
     for has_auth in [true, false] {
@@ -86,6 +87,7 @@ fn start_restored(dirs: &DataDirs) -> crate::common::Etcd {
 
 // Proves K226.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_earlier_version_of_the_bucket_lease_is_found_and_repaired() {
     let dirs = DataDirs::new();
     let etcd = start_restored(&dirs);
@@ -118,6 +120,7 @@ fn an_earlier_version_of_the_bucket_lease_is_found_and_repaired() {
 
 // Proves K226.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_key_that_returns_from_before_the_compaction_is_found() {
     let dirs = DataDirs::new();
     let etcd = dirs.start("d");

@@ -266,6 +266,7 @@ fn try_kinds(dirs: &DataDirs, source: &Source, wal: WalSpan) {
 
 // Proves K40, K42, K43.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
     seeded(0x9ff8_e70a_4f8c, 1, |_, rng| {
         let dirs = DataDirs::new();
@@ -275,6 +276,7 @@ fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
 
 // Proves K40, K42, K43, K238.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn each_kind_of_damage_is_found_and_repaired_with_a_recent_wal() {
     seeded(0x6e98_6fe6_6ebe, 1, |_, rng| {
         let dirs = DataDirs::new();

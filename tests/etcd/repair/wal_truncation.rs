@@ -68,6 +68,7 @@ fn discarded_entries_that_the_database_has_are_put_back_without_loss() {
 
 // Proves K51, K251, K252.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
     let (dirs, source) = with_truncated_wal(Database::Lagging, |_| {});
     let commands = [

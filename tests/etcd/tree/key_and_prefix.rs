@@ -52,6 +52,7 @@ fn key_map(expected: &[(&str, &str)]) -> BTreeMap<String, String> {
 
 // Proves K135.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_prefix_is_restored_over_a_live_key() {
     let dir = TempDir::new("etcd-twins-back");
     let file = create_database(&dir);

@@ -13,6 +13,7 @@ use crate::support::keys::{
 
 // Proves K15, K139.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_mount_point_has_the_keys_that_etcd_serves() {
     let dir = TempDir::new("etcd-alone");
     let mut rng = Rng::new(19);

@@ -74,6 +74,7 @@ fn keys_that_are_also_prefixes_are_restored_in_any_order() {
 /// Values with different bytes can be shown as the same text.
 // Proves K145.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn moved_and_restored_keys_keep_their_bytes() {
     let dir = TempDir::new("etcd-mount-bytes");
     let etcd = Etcd::start_new(&dir.join("data"), "one");

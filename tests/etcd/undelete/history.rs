@@ -34,6 +34,7 @@ fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
 
 // Proves K108.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn changes_are_selected_by_kind_name_and_namespace() {
     let mut cluster = Cluster::new();
     // These writes have the revisions 2 to 7.
@@ -113,6 +114,7 @@ fn unapplied_writes(cluster: &mut Cluster) -> Vec<String> {
 
 // Proves K112.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
     let mut cluster = Cluster::new();
     cluster.run_online("put /old/a 1");

@@ -61,6 +61,7 @@ const FOUR_INCIDENTS: &str = r#"
 
 // Proves K50, K179, K183, K184.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     let mut cluster = Cluster::new();
     cluster.run_online_with_objects(
@@ -115,6 +116,7 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
 
 // Proves K185, K195.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_name_selects_from_its_incident_with_its_dependents() {
     let mut cluster = Cluster::new();
     cluster.run_online_with_objects(
@@ -182,6 +184,7 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
 
 // Proves K183, K187.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_helm_release_comes_back_as_deployed() {
     for end in [
         "del secrets/shop/sh.helm.release.v1.web.v{1,2}",
@@ -220,6 +223,7 @@ fn a_helm_release_comes_back_as_deployed() {
 
 // Proves K189, K190.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_backup_supplies_only_the_values_that_the_history_lacks() {
     // Also after a first attempt without the backup, whose commit has started a new WAL.
     for first_attempt in [false, true] {
@@ -266,6 +270,7 @@ fn a_backup_supplies_only_the_values_that_the_history_lacks() {
 
 // Proves K190.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
     let mut cluster = Cluster::new();
     cluster.run_online(
@@ -294,6 +299,7 @@ fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
 
 // Proves K189.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_backup_names_the_keys_of_a_deleted_range() {
     let mut cluster = Cluster::new();
     cluster.run_online(

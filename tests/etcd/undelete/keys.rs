@@ -4,6 +4,7 @@ use super::{Cluster, assert_contains_all};
 
 // Proves K187.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn keys_and_directories_come_back_byte_for_byte() {
     let mut cluster = Cluster::new();
     cluster.run_online(

@@ -33,6 +33,7 @@ fn rest_of_line<'r>(report: &'r str, words: &str) -> &'r str {
 
 // Proves K179, K180, K197.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
     let mut cluster = Cluster::new();
     cluster.run_online(&format!(
@@ -102,6 +103,7 @@ fn an_unreadable_dependent_in_the_next_incident_is_named() {
 
 // Proves K181, K182, K197.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {
     let mut cluster = Cluster::new();
     let before = cluster
@@ -133,6 +135,7 @@ fn a_request_that_deletes_a_range_is_an_incident_of_its_own() {
 
 // Proves K189.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_command_for_a_refused_value_runs_whichever_source_has_the_value() {
     let mut cluster = Cluster::new();
     cluster.run_online(&format!(

@@ -37,6 +37,7 @@ status: {phase: $3}"
 
 // Proves K186, K187.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
     // With the mark that kube-apiserver sets, and as etcdctl deletes; before and after a
     // compaction.
@@ -73,6 +74,7 @@ fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
 
 // Proves K186, K188, K193, K194.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
     let mut cluster = Cluster::new();
     cluster.run_online(
@@ -113,6 +115,7 @@ fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
 
 // Proves K186, K196.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn claims_bring_their_volumes_and_no_others() {
     let mut cluster = Cluster::new();
     cluster.run_online(&format!(
@@ -150,6 +153,7 @@ fn claims_bring_their_volumes_and_no_others() {
 
 // Proves K188, K194.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
     let mut cluster = Cluster::new();
     cluster.run_online(
@@ -185,6 +189,7 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
 
 // Proves K192, K198.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
     let mut cluster = Cluster::new();
     cluster.run_online(
@@ -220,6 +225,7 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
 
 // Proves K185, K196.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
     let mut cluster = Cluster::new();
     cluster.run_online(
@@ -299,6 +305,7 @@ fn a_definition_comes_back_with_its_custom_resources() {
 
 // Proves K187.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
     let mut cluster = Cluster::new();
     cluster.run_online(

@@ -92,6 +92,7 @@ fn assert_same_state(found: &Path, expected: &Path) {
 
 // Proves K30, K211.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn replay_enforces_the_permissions_of_changing_roles() {
     seeded(0x5576_d729_f76f, 2, |_, rng| {
         let dir = TempDir::new("etcd-wal-auth");

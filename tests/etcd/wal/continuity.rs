@@ -38,6 +38,7 @@ fn list_keys(path: &Path) -> String {
 /// A restore by etcdctl with the same peer URL has the old member ID, cluster ID and term.
 // Proves K274.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_wal_of_another_generation_is_refused() {
     let dir = TempDir::new("etcd-wal-generations");
     let heartbeats = |count| vec!["leader".to_owned(); count];
@@ -100,6 +101,7 @@ fn a_backup_from_before_the_first_write_of_a_generation_is_continued() {
 
 // Proves K31.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_backup_is_continued_by_its_own_wal() {
     seeded(0x7eea_070c_6069, 2, |_, rng| {
         let dir = TempDir::new("etcd-wal-backups");

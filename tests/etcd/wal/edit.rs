@@ -40,6 +40,7 @@ fn backups(data: &Path) -> Vec<PathBuf> {
 
 // Proves K19, K215.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn etcd_serves_the_edits_of_a_mounted_data_directory() {
     seeded(0x1849_a4c8_ae57, 1, |_, rng| {
         let dir = TempDir::new("etcd-wal-edited");
@@ -77,6 +78,7 @@ fn etcd_serves_the_edits_of_a_mounted_data_directory() {
 
 // Proves K204.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn commands_without_a_mount_accept_a_data_directory() {
     let dir = TempDir::new("etcd-wal-commands");
     let mut rng = Rng::new(3);
@@ -120,6 +122,7 @@ fn commands_without_a_mount_accept_a_data_directory() {
 
 // Proves K215.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_kill_leaves_the_old_directory_or_the_new_one() {
     seeded(0x343b_69b2_4ac0, 1, |_, rng| {
         let dir = TempDir::new("etcd-wal-kill");

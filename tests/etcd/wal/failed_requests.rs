@@ -165,6 +165,7 @@ fn membership_changes_are_validated() {
 
 // Proves K213.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_members_from_before_a_restore_are_not_counted() {
     let dir = TempDir::new("etcd-wal-former-members");
     let etcd = Etcd::start_new(&dir.join("data"), "former");

@@ -56,6 +56,7 @@ fn truncate(path: &Path, len: u64) {
 
 // Proves K208.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_mount_replays_the_wal_without_copying_the_database() {
     let dir = TempDir::new("etcd-wal-layered");
     let (data, peer) = killed_etcd(&dir);
@@ -105,6 +106,7 @@ fn backups_and_outputs_include_the_replayed_writes() {
 
 // Proves K209.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn truncating_the_database_under_a_replayed_wal_gives_eio() {
     let dir = TempDir::new("etcd-wal-shortened");
     let (data, _) = killed_etcd(&dir);

@@ -29,6 +29,7 @@ fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {
 
 // Proves K29, K114.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn log_lists_every_write_across_compactions() {
     seeded(0x376a_ba9c_b155, 1, |seed, _| {
         let dir = TempDir::new("etcd-wal-listed");
@@ -118,6 +119,7 @@ fn assert_get_and_ls_refuse(data: &Path, revision: i64) {
 
 // Proves K29, K110, K114.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn log_lists_correct_revisions_wherever_the_wal_begins() {
     seeded(0x5830_3d76_7d63, 1, |seed, _| {
         let dir = TempDir::new("etcd-wal-later");

@@ -23,6 +23,7 @@ fn replay_of_random_requests_matches_etcd() {
 
 // Proves K18, K273.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn no_confirmed_write_is_missing_after_a_kill() {
     seeded(0x52b3_1bef_591c, 1, |seed, _| {
         let dir = TempDir::new("etcd-wal-load");

@@ -76,6 +76,7 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
 
 // Proves K20, K206.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn several_members_start_from_one_snapshot() {
     let dir = TempDir::new("etcd-restore-three");
     let mut rng = Rng::new(6);
@@ -250,6 +251,7 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
 
 // Proves K271.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_kill_leaves_the_old_directory_or_the_restored_one() {
     let dir = TempDir::new("etcd-restore-kill");
     let file = dir.join("snapshot.db");

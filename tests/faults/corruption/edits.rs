@@ -312,6 +312,7 @@ fn a_refused_commit_succeeds_after_following_the_advice() {
 
 // Proves D10.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn edits_of_any_corrupted_fixture_lose_nothing() {
     let mut count = 0;
     let mut not_committed = BTreeSet::new();

@@ -81,6 +81,7 @@ fn large_case_with_zeroed_leaf(keys: u32) -> (Case, u64) {
 
 // Proves D7, D26.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_large_database_is_checked_in_the_background() {
     let (case, page) = large_case_with_zeroed_leaf(20_000);
     assert!(fs::metadata(case.db()).unwrap().len() > 20 << 20);

@@ -194,6 +194,7 @@ fn single_change<'a>(key: &'a [u8], edit: Edit<'a>) -> Changes<'a> {
 /// A chain of branches, each with a wrong key or one child, must not overflow the 2 MiB stack of a
 /// test thread.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn deep_branch_chains_are_collapsed_or_refused() {
     let key_of = |n: usize| format!("{n:05}").into_bytes();
     for depth in [1, 20, 60, 70, 200, 300, 5000] {

@@ -108,6 +108,7 @@ fn keys_by_level(dir: &Path, depth: usize) -> Vec<BTreeSet<String>> {
 
 // Proves S5.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn no_name_leads_out_of_the_mount() {
     let case = case();
     case.sh_ok(

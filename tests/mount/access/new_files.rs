@@ -41,6 +41,7 @@ fn expected_output(mode: u32, owner: &str, creator: &str) -> String {
 /// Covers a database, and an etcd snapshot, which a commit replaces by a new file.
 // Proves S3.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn new_files_get_the_owner_and_mode_as_root() {
     needs_root!();
     let case = case();

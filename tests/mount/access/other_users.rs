@@ -107,6 +107,7 @@ may() {
 
 // Proves S1.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn only_readers_of_the_file_read_the_mount_as_root() {
     needs_root!();
     let case = case();
@@ -150,6 +151,7 @@ fn only_readers_of_the_file_read_the_mount_as_root() {
 /// A mount has no ACLs, so its mode must not grant access that the database's ACL denies.
 // Proves S2.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_mount_grants_no_more_than_the_acl_as_root() {
     needs_root!();
     let case = case();

@@ -58,6 +58,7 @@ const SNAPSHOT: &str = concat!(
 
 // Proves S4.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_planted_journal_is_left_alone_as_root() {
     needs_root!();
     for kind in KINDS {
@@ -147,6 +148,7 @@ fn a_journal_of_another_user_is_refused_as_root() {
 /// be retried.
 // Proves S4.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn backup_and_output_follow_no_link_as_root() {
     needs_root!();
     for kind in KINDS {
@@ -187,6 +189,7 @@ fn backup_and_output_follow_no_link_as_root() {
 /// A new file has a temporary name before it replaces the old one.
 // Proves S4.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_planted_temporary_name_is_not_followed_as_root() {
     needs_root!();
     for kind in KINDS {
@@ -231,6 +234,7 @@ fn a_planted_temporary_name_is_not_followed_as_root() {
 
 // Proves S4.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_rescue_file_avoids_a_planted_name_as_root() {
     needs_root!();
     for kind in KINDS {
@@ -259,6 +263,7 @@ fn a_rescue_file_avoids_a_planted_name_as_root() {
 
 // Proves S4.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_new_database_follows_no_link_as_root() {
     needs_root!();
     for kind in KINDS {

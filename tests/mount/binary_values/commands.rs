@@ -17,6 +17,7 @@ fn config_value(case: &Case, key: &str) -> Option<Vec<u8>> {
 
 // Proves U43, V19, V37.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_way_to_edit_stores_protobuf() {
     let ways = [
         "boltfs --values json --strict db mnt; sed -i s/one/vault-1/ mnt/$k; boltfs umount mnt",
@@ -51,6 +52,7 @@ fn every_way_to_edit_stores_protobuf() {
 
 // Proves V18, V21, V31.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn rewriting_and_copying_all_values_changes_no_byte() {
     for (program, bucket, word) in [
         ("consul", "logs", "10.0.0.7"),
@@ -83,6 +85,7 @@ fn rewriting_and_copying_all_values_changes_no_byte() {
 
 // Proves V21, V35.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_copied_or_moved_file_stays_binary() {
     let ways = [
         ("cp $k $new", OLD),
@@ -134,6 +137,7 @@ fn a_copy_keeps_its_own_encoding_and_plain_json_stays_plain() {
 
 // Proves V20, V36.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn json_that_cannot_be_encoded_is_not_committed() {
     let field = "2.2: expected a string";
     let unknown = "no stored value shows how to encode it";
@@ -231,6 +235,7 @@ fn a_number_that_is_rounded_inside_a_binary_value_is_damage() {
 
 // Proves V22.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn recovery_needs_the_same_values_option() {
     for recover in ["--recover", "--recover-partial"] {
         let case = Case::of_program("vault");

@@ -37,6 +37,7 @@ fn normalized(case: &Case, message: &str) -> String {
 
 // Proves T26.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn each_commit_reports_only_its_own_changes() {
     let single_mount = Case::rich();
     let fresh_mounts = Case::rich();

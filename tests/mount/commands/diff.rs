@@ -144,6 +144,7 @@ fn patch_applies_the_diff() {
 
 // Proves T12.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn large_binary_values_are_shown_by_hash() {
     let case = Case::rich();
     case.sh_ok(
@@ -200,6 +201,7 @@ fn control_characters_are_escaped() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_closed_or_stalled_pipe_blocks_nothing() {
     let case = Case::rich();
     case.sh_ok("boltfs db mnt; for i in 1 2 3 4 5 6; do seq 600000 > mnt/b/$i; done");

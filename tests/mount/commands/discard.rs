@@ -104,6 +104,7 @@ fn a_discard_through_the_control_file_keeps_the_mount() {
 /// With or without `--discard`, the refusal names the process and how it uses the mount.
 // Proves T67.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn unmounting_a_busy_mount_is_refused_without_effect() {
     let case = Case::rich();
     case.sh_ok(
@@ -184,6 +185,7 @@ fn parse_unmounts(text: &str) -> [Unmount<'_>; 2] {
 /// exited, an error that nothing is mounted.
 // Proves T66, T69.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_first_of_two_unmounts_decides() {
     let case = Case::rich();
     let mut both_reported = 0;

@@ -99,6 +99,7 @@ fn bash_completes() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn fish_completes() {
     let dir = prepare_home("fish", "boltfs.fish");
     let offers = |line: &str| {
@@ -154,6 +155,7 @@ wait
 
 /// zsh completes only on a terminal, so the test types lines with tabs.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn zsh_completes() {
     let dir = prepare_home("zsh", "_boltfs");
     fs::write(dir.join(".zshrc"), ZSHRC).unwrap();

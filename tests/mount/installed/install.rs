@@ -67,6 +67,7 @@ fn installed_files() -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_system_installation_has_the_mount_helpers() {
     let dir = TempDir::new("install");
     let sbin = fs::canonicalize("/sbin").unwrap();
@@ -126,6 +127,7 @@ fn a_user_installation_has_no_mount_helpers() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_uninstall_keeps_the_helpers_of_another_prefix() {
     let dir = TempDir::new("install");
     install(Some(dir.path()), &["/opt/boltfs"]).expect_success();

@@ -50,6 +50,7 @@ fn render(file: &Path) -> String {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_page_fits_the_terminal_and_names_the_version() {
     let version = format!("boltfs {}", env!("CARGO_PKG_VERSION"));
     for (name, text) in PAGES.iter() {
@@ -68,6 +69,7 @@ fn every_page_fits_the_terminal_and_names_the_version() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_printed_pages_are_the_written_ones() {
     let dir = TempDir::new("man");
     for (kind, name) in [("man", "boltfs.1"), ("semantics", "boltfs-semantics.7")] {
@@ -77,6 +79,7 @@ fn the_printed_pages_are_the_written_ones() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_has_a_page_that_the_overview_names() {
     let commands = listed_commands();
     // The other two pages are the overview and the semantics.
@@ -113,6 +116,7 @@ fn every_command_has_a_page_that_the_overview_names() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_man_page_has_its_sections_and_examples() {
     let text = &PAGES["boltfs.1"];
     let position_of = |heading: &str| {
@@ -172,6 +176,7 @@ fn the_man_page_has_its_sections_and_examples() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_semantics_page_has_every_statement() {
     let text = &PAGES["boltfs-semantics.7"];
     let semantics = concat!(
@@ -209,6 +214,7 @@ fn long_options(text: &str) -> BTreeSet<String> {
 
 /// Each page has every option of its help, and no page has an option that does not exist.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_man_pages_have_every_option() {
     let mut known = BTreeSet::new();
     for command in listed_commands().into_iter().chain([String::new()]) {

@@ -225,6 +225,7 @@ const ROUNDED: &str = r#"{"id":1234567890123456800}"#;
 
 // Proves C13, T34, T44.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn strict_refuses_damage_and_commits_notes() {
     let sample = Sample::new();
     for form in form_scripts() {
@@ -259,6 +260,7 @@ fn strict_refuses_an_object_that_loses_its_uid() {
 
 // Proves C13, T42.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn force_commits_what_is_refused() {
     let sample = Sample::new();
     for form in form_scripts() {
@@ -276,6 +278,7 @@ fn force_commits_what_is_refused() {
 
 // Proves T46.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_script_commits_damage_and_gets_the_undo_command() {
     let sample = Sample::new();
     for form in form_scripts() {
@@ -320,6 +323,7 @@ fn the_undo_command_works_for_every_destination() {
 
 // Proves T43.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_terminal_gets_a_prompt_only_for_damage() {
     let sample = Sample::new();
     for &Form {

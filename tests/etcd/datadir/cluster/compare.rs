@@ -155,6 +155,7 @@ fn cluster_with_lagging_member() -> Cluster {
 
 // Proves K231.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn check_accepts_lag_and_reports_divergence_and_damage() {
     let cluster = cluster_with_lagging_member();
     let (message, report) = cluster.compare("m2 m1/member m0", 0);

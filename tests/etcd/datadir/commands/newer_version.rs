@@ -57,6 +57,7 @@ fn with_storage_version(version: &str) -> DataDirs {
 
 // Proves K72, K276.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_warns_and_only_a_forced_one_writes() {
     let dirs = with_storage_version("3.9.0");
     dirs.sh("mv d killed");

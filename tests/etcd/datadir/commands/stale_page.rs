@@ -229,12 +229,14 @@ fn run_table(wal: WalSpan) {
 
 // Proves K59, K60, K249.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_takes_the_exact_recovered_state_or_refuses() {
     run_table(WalSpan::Whole);
 }
 
 // Proves K59, K60, K249.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn no_command_presents_an_inexact_state_as_complete_or_destroys_its_pages() {
     run_table(WalSpan::Recent);
 }
@@ -259,6 +261,7 @@ fn a_directory_without_its_database_is_shown_and_copied() {
 
 // Proves K61.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_read_only_mount_of_a_large_directory_verifies_its_end() {
     let dirs = with_stale_page(WalSpan::Whole);
     // Only the size of the files makes a directory large.

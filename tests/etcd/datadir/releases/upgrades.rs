@@ -19,6 +19,7 @@ fn blockers(dirs: &DataDirs, directory: &str) -> Vec<Value> {
 
 // Proves K71, K266.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
     let dirs = unpack("upgrades");
     for (name, kind, release, words) in [

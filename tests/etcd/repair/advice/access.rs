@@ -81,6 +81,7 @@ fn commands_on_the_parent_of_a_data_directory_suggest_the_right_path() {
 
 // Proves K254.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_unreadable_directory_is_reported_as_permission_denied() {
     let dirs = debian_layout();
     for closed in ["lib", "lib/default", "lib/default/member"] {
@@ -100,6 +101,7 @@ fn an_unreadable_directory_is_reported_as_permission_denied() {
 
 // Proves K54, K255.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
     needs_root!();
     let dirs = debian_layout();
@@ -135,6 +137,7 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
 
 // Proves K256.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_new_member_belongs_to_etcds_user_as_root() {
     needs_root!();
     let dirs = debian_layout();

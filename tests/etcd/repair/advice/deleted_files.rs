@@ -25,6 +25,7 @@ fn start_restored(dirs: &DataDirs, flags: &[&str]) -> Etcd {
 
 // Proves K253.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_printed_command_saves_every_write() {
     for deletion in [
         "rm member/snap/db",
@@ -73,6 +74,7 @@ fn a_separate_wal_is_saved_to_its_own_directory() {
 
 // Proves K52.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn no_command_advises_to_stop_etcd_or_replaces_its_directory() {
     const COMMANDS: [&str; 17] = [
         "-r d mnt",

@@ -46,6 +46,7 @@ fn run_printed_repair(cluster: &Cluster, report: &str) -> (i32, Keys) {
 
 // Proves K67, K231, K232.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn check_chooses_the_member_with_the_latest_recoverable_state() {
     let (cluster, truth) = cluster_with_stale_member();
     for (damage, directories, status) in [

@@ -46,6 +46,7 @@ fn an_alarm_is_named_even_if_only_the_wal_has_it() {
 
 // Proves K230.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_peers_for_quorum_and_a_removed_member_are_named() {
     let cluster = Cluster::new(&[]);
     let case = &cluster.case;

@@ -21,6 +21,7 @@ fn assert_first_line(report: &str, words: &str) {
 
 // Proves K76.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_first_line_distinguishes_no_loss_from_the_loss_of_most_keys() {
     let (dirs, source, d) = small_etcd(Recent);
     assert_eq!(
@@ -47,6 +48,7 @@ fn the_first_line_distinguishes_no_loss_from_the_loss_of_most_keys() {
 
 // Proves K257.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
     let (dirs, source, d) = small_etcd(Recent);
     dirs.copy("d", "intact");
@@ -74,6 +76,7 @@ fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
 
 // Proves K258, K259.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
     let dirs = DataDirs::new();
     let etcd = dirs.start("other");
@@ -155,6 +158,7 @@ fn many_broken_objects_in_an_undamaged_directory_are_counted() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_backup_from_before_the_last_repair_leads_to_a_restore() {
     let (dirs, _, d) = small_etcd(Whole);
     d.zero_meta_pages();
@@ -171,6 +175,7 @@ fn a_backup_from_before_the_last_repair_leads_to_a_restore() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_changed_value_is_not_called_a_missing_write() {
     let (dirs, source, _) = small_etcd(Recent);
     dirs.sh("LC_ALL=C sed -i s/value110-/VALUE110-/g d/member/snap/db");
@@ -181,6 +186,7 @@ fn a_changed_value_is_not_called_a_missing_write() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn repair_on_a_full_disk_reports_the_needed_space_and_two_remedies_as_root() {
     needs_root!();
     let (dirs, source, d) = small_etcd(Whole);

@@ -104,6 +104,7 @@ fn only_a_change_that_sets_a_timestamp_has_a_manager_and_a_time() {
 
 // Proves K113.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_damaged_page_is_reported() {
     let dir = TempDir::new("etcd-wal-damage");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
