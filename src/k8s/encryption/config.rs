@@ -69,14 +69,6 @@ impl EncryptionKeys {
     /// The file is not a key file, or has an invalid entry.
     pub fn read(file: &[u8]) -> Result<EncryptionKeys> {
         let text = decode_text(file).ok_or(KeyFileError::NotText)?;
-        if let Some((_, path)) = text.split_once(FLAG) {
-            let path = path
-                .lines()
-                .next()
-                .unwrap_or_default()
-                .trim_end_matches(['"', '\'', ',', ' ']);
-            return Err(KeyFileError::Manifest(path.to_owned()));
-        }
         let mut keys = EncryptionKeys::default();
         let mut syntax_error = None;
         let mut has_configuration = false;
@@ -97,10 +89,18 @@ impl EncryptionKeys {
             }
         }
         if !has_configuration {
-            return Err(syntax_error.unwrap_or(KeyFileError::Other));
+            let manifest = key_file_named_in(&text).map(KeyFileError::Manifest);
+            return Err(manifest.or(syntax_error).unwrap_or(KeyFileError::Other));
         }
         Ok(keys)
     }
+}
+
+/// Returns the argument of [`FLAG`] in `text`, outside of comments.
+fn key_file_named_in(text: &str) -> Option<String> {
+    let mut lines = text.lines().filter_map(|line| line.split('#').next());
+    let (_, path) = lines.find_map(|line| line.split_once(FLAG))?;
+    Some(path.trim_end_matches(['"', '\'', ',', ' ']).to_owned())
 }
 
 /// Makes the line of an error relative to the file, in which `before` lines precede the document.

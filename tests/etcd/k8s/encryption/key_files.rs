@@ -154,6 +154,21 @@ spec:
 }
 
 #[test]
+fn the_flag_of_kube_apiserver_in_a_key_file_does_not_make_it_a_manifest() {
+    let flag = "--encryption-provider-config=/etc/kubernetes/enc.yaml";
+    let file = providers_file();
+    let expected = parse_key_names(&file).unwrap();
+    for text in [
+        format!("# Used with {flag}\n{file}"),
+        format!("{file}\n---\nkind: Pod\nargs: [{flag}]\n"),
+    ] {
+        assert_eq!(parse_key_names(&text).as_ref(), Ok(&expected));
+    }
+    let error = parse_key_names(&format!("# Used with {flag}\na: [\n")).unwrap_err();
+    assert_contains(&error, "this is not YAML");
+}
+
+#[test]
 fn a_file_without_keys_is_refused_with_the_cause() {
     for (text, expected) in [
         ("", "not an EncryptionConfiguration"),
