@@ -4,12 +4,14 @@
 //! | --- | --- |
 //! | `stream` | gzip and Zstandard, with their checksums |
 //! | `members` | the files of a tar or zip archive, within the size limit |
+//! | `by_hand` | the command that unpacks an archive which boltfs cannot read |
 //! | `unpack` | the one database of an archive, written to an unnamed file |
 //! | [`openshift`] | the snapshot and the key file of a backup folder |
 //!
 //! The name of a member is only compared and shown, and never opened. An archive is always read to
 //! its end, so that no byte of it is used before every checksum has been verified.
 
+mod by_hand;
 mod members;
 pub mod openshift;
 mod stream;
@@ -74,10 +76,8 @@ pub fn has_archive_name(name: &Path) -> bool {
 #[derive(Debug)]
 enum Problem {
     /// The archive is truncated or corrupted, or cannot be read.
-    Unreadable(io::Error),
-    /// As `Unreadable`, but the start of a database was read. Other tools can unpack that part.
-    PartlyReadable(io::Error),
-    /// A member of a zip archive is encrypted, or compressed with another method than deflate.
+    Damaged(io::Error),
+    /// The archive may be sound, but uses a feature that boltfs lacks: the rest of a sentence.
     Unsupported(String),
     /// The content exceeds [`LIMIT_GIB`].
     TooLarge,
@@ -95,23 +95,12 @@ enum Problem {
 
 impl From<io::Error> for Problem {
     fn from(e: io::Error) -> Problem {
-        Problem::Unreadable(e)
-    }
-}
-
-/// Returns the command that unpacks the archive at `path` into the new directory `unpacked`.
-fn unpack_command(path: &Path, format: ArchiveFormat, is_tar: bool) -> String {
-    let path = path.maybe_quote();
-    let command = if is_tar {
-        format!("tar -xf {path} -C unpacked")
-    } else {
-        match format {
-            ArchiveFormat::Zip => format!("unzip {path} -d unpacked"),
-            ArchiveFormat::Gzip => format!("gzip -dc {path} >unpacked/db"),
-            ArchiveFormat::Zstd => format!("zstd -dc {path} >unpacked/db"),
+        if e.kind() == io::ErrorKind::Unsupported {
+            Problem::Unsupported(e.to_string())
+        } else {
+            Problem::Damaged(e)
         }
-    };
-    format!("mkdir unpacked && {command}")
+    }
 }
 
 impl Problem {
@@ -121,29 +110,16 @@ impl Problem {
         let temp_dir = std::env::temp_dir();
         let temporary = temp_dir.maybe_quote();
         let elsewhere = "Use another directory: TMPDIR=DIRECTORY boltfs …".to_owned();
+        let unreadable = |reason: String| {
+            let next = format!("Unpack what there is, and check the result: {command}");
+            (format!("{shown} {reason}"), next)
+        };
         let (what, next) = match self {
-            Problem::Unreadable(e) => (
-                format!("{shown} is truncated or corrupted: {e}"),
-                "Take another copy of the backup.".to_owned(),
-            ),
-            Problem::PartlyReadable(e) => (
-                format!("{shown} is truncated or corrupted: {e}"),
-                format!(
-                    "Take another copy of the backup. If there is none, unpack the readable part \
-                     for boltfs salvage: {command}"
-                ),
-            ),
-            Problem::Unsupported(name) => (
-                format!(
-                    "{} in {shown} is encrypted, or compressed with another method than deflate",
-                    visible::line(name)
-                ),
-                format!("Unpack it first: {command}"),
-            ),
-            Problem::TooLarge => (
-                format!("{shown} holds more than {LIMIT_GIB} GiB, the most that boltfs unpacks"),
-                format!("Unpack it first: {command}"),
-            ),
+            Problem::Damaged(e) => unreadable(format!("is truncated or corrupted: {e}")),
+            Problem::Unsupported(reason) => unreadable(reason.clone()),
+            Problem::TooLarge => unreadable(format!(
+                "holds more than {LIMIT_GIB} GiB, the most that boltfs unpacks"
+            )),
             Problem::NoSpace { needed, free } => (
                 format!(
                     "the database in {shown} needs {} MiB, and {temporary} has {} MiB free",

@@ -10,6 +10,8 @@ use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
 
 use super::stream::{Gzip, Zstd};
 use super::{ArchiveFormat, LIMIT_GIB, Problem};
+use crate::bolt::{Metas, OpenError};
+use crate::view::visible;
 
 /// The most bytes that an archive may unpack to.
 pub const LIMIT: u64 = LIMIT_GIB << 30;
@@ -38,8 +40,8 @@ pub type Visitor<'v> = dyn FnMut(ArchiveFile<'_>) -> Result<(), Problem> + 'v;
 
 /// An archive that is open for one walk.
 pub struct Archive<'f> {
-    file: &'f File,
-    format: ArchiveFormat,
+    pub file: &'f File,
+    pub format: ArchiveFormat,
     /// The walk has found a tar archive in the stream.
     pub is_tar: bool,
     /// The sum of the sizes that the members so far declare.
@@ -160,13 +162,16 @@ impl<'f> Archive<'f> {
             let entry = archive
                 .get_entry(record.wayfinder())
                 .map_err(io::Error::other)?;
+            let unsupported = |how: &str| {
+                Problem::Unsupported(format!("has {}, which is {how}", visible::line(&name)))
+            };
             if record.flags().is_encrypted() {
-                return Err(Problem::Unsupported(name));
+                return Err(unsupported("encrypted"));
             }
             let decoded: Box<dyn Read> = match record.compression_method() {
                 CompressionMethod::STORE => Box::new(entry.reader()),
                 CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.reader())),
-                _ => return Err(Problem::Unsupported(name)),
+                _ => return Err(unsupported("compressed with another method than deflate")),
             };
             // This reader fails as soon as the content exceeds its declared size.
             let mut content = entry.verifying_reader(decoded);
@@ -181,6 +186,32 @@ impl<'f> Archive<'f> {
             return Err(io::Error::other("files are missing from its directory").into());
         }
         Ok(())
+    }
+}
+
+/// Returns true for a name such as `member/wal/0000000000000000-0000000000000000.wal`.
+pub fn is_wal_segment(name: &str) -> bool {
+    let file = name.rsplit('/').next().unwrap_or_default();
+    file.strip_suffix(".wal")
+        .and_then(|stem| stem.split_once('-'))
+        .is_some_and(|(sequence, index)| sequence.len() == 16 && index.len() == 16)
+}
+
+/// Returns the bytes in use of the database that starts with `head`, which is 0 if its meta pages
+/// are damaged. Returns `None` for another kind of file.
+pub fn database_size(head: &[u8]) -> Option<u64> {
+    match Metas::find(head) {
+        Ok(metas) => {
+            let current = metas.current().and_then(|slot| metas.get(slot));
+            Some(current.and_then(|meta| meta.bytes_in_use()).unwrap_or(0))
+        }
+        Err(
+            OpenError::Empty
+            | OpenError::NotBolt
+            | OpenError::NeverInitialised
+            | OpenError::MetasLost { .. },
+        ) => None,
+        Err(_) => Some(0),
     }
 }
 
@@ -202,7 +233,13 @@ impl<R: Read> Read for Budgeted<'_, R> {
             .bytes_left
             .get()
             .checked_sub(len as u64)
-            .ok_or_else(|| io::Error::other("it has too much data outside of files"))?;
+            .ok_or_else(|| {
+                let reason = format!(
+                    "has more than {} MiB outside of its files, the most that boltfs skips",
+                    MAX_TAR_HEADERS >> 20
+                );
+                io::Error::new(io::ErrorKind::Unsupported, reason)
+            })?;
         self.bytes_left.set(bytes_left);
         Ok(len)
     }

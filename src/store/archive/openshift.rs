@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use super::members::Archive;
-use super::{ArchiveFormat, Problem, unpack_command};
+use super::{ArchiveFormat, Problem, by_hand};
 use crate::host::failure::{Failure, Result};
 
 /// The end of the path of kube-apiserver's key file in the archive.
@@ -91,8 +91,12 @@ pub fn key_files(archive: &File, format: ArchiveFormat, path: &Path) -> Result<V
         Ok(())
     });
     walked.map_err(|problem| {
-        let failure = problem.explain(path, &unpack_command(path, format, walker.is_tar));
-        let next = "Take another copy of the backup, or give its snapshot file alone.";
+        let command = by_hand::command(&walker, path, &problem);
+        let failure = problem.explain(path, &command);
+        let next = format!(
+            "Give the snapshot file alone, or unpack what there is and look for the key file: \
+             {command}"
+        );
         Failure::new(failure.what(), next)
     })?;
     // The names differ only in the revision: `kube-apiserver-pod-10` follows `…-pod-9`.

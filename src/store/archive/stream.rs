@@ -86,6 +86,18 @@ impl<R: BufRead> Zstd<R> {
                         return Err(io::ErrorKind::UnexpectedEof.into());
                     }
                 }
+                Err(FrameDecoderError::WindowSizeTooBig { requested, max }) => {
+                    let reason = format!(
+                        "needs a Zstandard window of {} MiB, and boltfs allows {} MiB",
+                        requested >> 20,
+                        max >> 20
+                    );
+                    return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
+                }
+                Err(FrameDecoderError::DictNotProvided { .. }) => {
+                    let reason = "needs a Zstandard dictionary, which zstd takes with -D FILE";
+                    return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
+                }
                 Err(e) => return Err(io::Error::other(e)),
             }
         }

@@ -8,9 +8,8 @@ use std::path::Path;
 use os_display::Quotable;
 use parking_lot::Mutex;
 
-use super::members::{Archive, ArchiveFile, LIMIT};
-use super::{ArchiveFormat, Problem, has_archive_name, unpack_command};
-use crate::bolt::{Metas, OpenError};
+use super::members::{Archive, ArchiveFile, LIMIT, database_size, is_wal_segment};
+use super::{ArchiveFormat, Problem, by_hand, has_archive_name};
 use crate::host::failure::Result;
 use crate::host::file::new_file::NewFile;
 use crate::host::process::signals;
@@ -40,7 +39,7 @@ pub fn unpack(archive: &File, format: ArchiveFormat, path: &Path) -> Result<File
     let database = match cached {
         Some((_, file)) => file,
         None => find_database(&mut walker, path)
-            .map_err(|e| e.explain(path, &unpack_command(path, format, walker.is_tar)))?,
+            .map_err(|e| e.explain(path, &by_hand::command(&walker, path, &e)))?,
     };
     // A mount shows the time of its database.
     if let Ok(time) = archive.metadata().and_then(|metadata| metadata.modified()) {
@@ -55,8 +54,6 @@ pub fn unpack(archive: &File, format: ArchiveFormat, path: &Path) -> Result<File
 struct DatabaseSearch {
     /// The name and the unpacked file of the database.
     extracted: Option<(String, File)>,
-    /// A member begins like a database, even if the rest of it is unreadable.
-    has_database: bool,
     /// The name of the first member that is an archive itself.
     nested_archive: Option<String>,
 }
@@ -68,13 +65,8 @@ impl DatabaseSearch {
         }
 
         let mut head = Vec::new();
-        // A read error waits until the bytes before it have shown whether this is a database.
-        let read_result = member.content.take(CHUNK).read_to_end(&mut head);
-        let bytes_in_use = database_size(&head);
-        self.has_database |= bytes_in_use.is_some();
-        read_result?;
-
-        let Some(bytes_in_use) = bytes_in_use else {
+        member.content.take(CHUNK).read_to_end(&mut head)?;
+        let Some(bytes_in_use) = database_size(&head) else {
             if ArchiveFormat::from_magic(&head).is_some()
                 || has_archive_name(Path::new(&member.name))
             {
@@ -94,12 +86,7 @@ impl DatabaseSearch {
 
 fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem> {
     let mut search = DatabaseSearch::default();
-    let walked = archive.walk(&mut |member| search.visit(member));
-    walked.map_err(|problem| match problem {
-        Problem::Unreadable(e) if search.has_database => Problem::PartlyReadable(e),
-        other => other,
-    })?;
-
+    archive.walk(&mut |member| search.visit(member))?;
     let (name, file) = search.extracted.ok_or(Problem::NoDatabase)?;
     if let Some(nested) = search.nested_archive {
         log::warn!(
@@ -110,32 +97,6 @@ fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem
         );
     }
     Ok(file)
-}
-
-/// Returns true for a name such as `member/wal/0000000000000000-0000000000000000.wal`.
-fn is_wal_segment(name: &str) -> bool {
-    let file = name.rsplit('/').next().unwrap_or_default();
-    file.strip_suffix(".wal")
-        .and_then(|stem| stem.split_once('-'))
-        .is_some_and(|(sequence, index)| sequence.len() == 16 && index.len() == 16)
-}
-
-/// Returns the bytes in use of the database that starts with `head`, which is 0 if its meta pages
-/// are damaged. Returns `None` for another kind of file.
-fn database_size(head: &[u8]) -> Option<u64> {
-    match Metas::find(head) {
-        Ok(metas) => {
-            let current = metas.current().and_then(|slot| metas.get(slot));
-            Some(current.and_then(|meta| meta.bytes_in_use()).unwrap_or(0))
-        }
-        Err(
-            OpenError::Empty
-            | OpenError::NotBolt
-            | OpenError::NeverInitialised
-            | OpenError::MetasLost { .. },
-        ) => None,
-        Err(_) => Some(0),
-    }
 }
 
 /// Writes `chunk` and the rest of `member` to an unnamed file. Chunks of zeros become holes.

@@ -277,27 +277,49 @@ fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
 
 // Proves K128.
 #[test]
-fn a_truncated_archive_gets_a_command_only_if_that_unpacks_something() {
+fn the_command_for_an_unreadable_archive_unpacks_what_there_is() {
     let case = case_with_backups();
-    for (archive, is_readable) in [
-        ("rke1.zip", false),
-        ("db.zst", false),
-        ("db.gz", true),
-        ("db.tar.gz", true),
-    ] {
-        let cut = format!("head -c $(($(wc -c <{archive}) * 3 / 4)) {archive} >cut; boltfs ls cut");
-        let output = case.sh(&cut).expect_failure();
-        assert!(output.stderr.contains("truncated"), "{output}");
-        let advice = output.stderr.split_once("salvage: ");
-        assert_eq!(advice.is_some(), is_readable, "{output}");
-        if let Some((_, command)) = advice {
-            case.sh_ok(&format!(
-                "({command}) || true
-                cmp -n 8192 db $(find unpacked -name db -o -name etcd)
-                rm -r unpacked"
-            ));
-        }
+    // Larger than one block of Zstandard, and not compressible.
+    case.sh_ok(&format!(
+        "head -c 600000 /dev/urandom | boltfs put db cluster/noise
+         rm db.gz db.zst
+         {PACK}
+         tar -cf - db | zstd >db.tar.zst
+         # As k3s writes it: the sizes follow the data.
+         zip -q -fd k3s.zip db
+         mkdir -p d/member/{{snap,wal}}
+         cp db d/member/snap
+         touch d/member/wal/0000000000000000-0000000000000000.wal
+         zip -q directory.zip d/member/wal/* d/member/snap/db"
+    ));
+    let follow_advice = |archive: &str, reason: &str, compared: &str| {
+        let output = case.boltfs(&["salvage", archive, "out"]);
+        assert_failed(&output, 2, reason);
+        let (_, command) = output.stderr.split_once("the result: ").unwrap();
+        // The tool reports the truncation, too.
+        case.sh_ok(&format!(
+            "({command}) || true
+             cmp {compared} db $(find unpacked -name db -o -name etcd)
+             rm -r unpacked"
+        ));
+    };
+    let zips = ["k3s.zip", "rke1.zip", "stored.zip", "directory.zip"];
+    for archive in zips
+        .iter()
+        .chain(&["db.gz", "db.zst", "db.tar.gz", "db.tar.zst"])
+    {
+        case.sh_ok(&format!("head -c 400000 {archive} >cut.{archive}"));
+        follow_advice(&format!("cut.{archive}"), "is truncated", "-n 100000");
     }
+    // Only the directory of the archive is incomplete.
+    for archive in zips {
+        case.sh_ok(&format!("head -c -40 {archive} >cut"));
+        follow_advice("cut", "is truncated", "");
+    }
+    case.sh_ok("cat db | zstd -q --long=28 >long.zst");
+    follow_advice("long.zst", "long.zst needs a Zstandard window of 256", "");
+    case.sh_ok("zip -q -Z bzip2 bzip2.zip db");
+    follow_advice("bzip2.zip", "another method than deflate", "");
 }
 
 #[test]
