@@ -41,6 +41,7 @@ pub(crate) mod file;
 pub(crate) mod layer;
 pub(crate) mod layered;
 pub(crate) mod map;
+pub(crate) mod nesting;
 pub(crate) mod range;
 #[cfg(feature = "cli")]
 pub(crate) mod raw;

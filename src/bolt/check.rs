@@ -38,6 +38,7 @@ pub use report::{
     Counts, DescribeTrailing, Finding, Findings, KEPT, Kind, Place, Severity, show_key, show_pages,
     show_path,
 };
+pub(super) use report::{MAX_NAME_BYTES, path_bytes};
 use walk::{Task, Walker};
 
 /// Runs of pages between two reports of progress.
@@ -386,7 +387,8 @@ fn find_first_users(
     walker.wanted
 }
 
-/// Returns the bucket of each of `pages` that `snapshot` reaches. This takes a walk.
+/// Returns the bucket of each of `pages` that `snapshot` reaches, until the paths take
+/// [`MAX_NAME_BYTES`]. This takes a walk.
 #[cfg(feature = "cli")]
 pub(super) fn places_of(
     snapshot: &Snapshot,

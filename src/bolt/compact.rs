@@ -7,6 +7,7 @@ use super::edit::{BucketEdit, Edit, Edits, Source};
 use super::error::Result;
 use super::file::Disk;
 use super::meta::Meta;
+use super::nesting::Descent;
 use super::page::Element;
 use super::snapshot::{Bucket, Snapshot};
 use super::writer::{Shape, write_whole};
@@ -53,23 +54,29 @@ pub fn compact_some<'a>(
         fill: 100,
     };
     let wanted = wanted.iter().map(|names| &names[..]).collect();
-    write_whole(disk, shape, selected_content(source.root(), wanted), each)
+    let root = Descent::new(source.root());
+    write_whole(disk, shape, selected_content(root, wanted), each)
 }
 
 /// Returns the edits that copy the content of `bucket` into an empty bucket.
 pub(crate) fn content(bucket: Bucket<'_>) -> Edits<'_> {
-    Box::new(bucket.iter().map(move |element| {
+    content_of(Descent::new(bucket))
+}
+
+/// Like [`content`], for a bucket that a walk has reached.
+pub(crate) fn content_of(at: Descent<'_>) -> Edits<'_> {
+    Box::new(at.bucket.iter().map(move |element| {
         let element = element?;
-        Ok((Cow::Borrowed(element.key), edit(bucket, &element, content)?))
+        Ok((Cow::Borrowed(element.key), edit(&at, &element, content_of)?))
     }))
 }
 
-/// Like [`content`], but for the `wanted` sub-buckets only.
-fn selected_content<'a>(bucket: Bucket<'a>, wanted: Vec<&'a [Vec<u8>]>) -> Edits<'a> {
+/// Like [`content_of`], but for the `wanted` sub-buckets only.
+fn selected_content<'a>(at: Descent<'a>, wanted: Vec<&'a [Vec<u8>]>) -> Edits<'a> {
     if wanted.iter().any(|names| names.is_empty()) {
-        return content(bucket);
+        return content_of(at);
     }
-    Box::new(bucket.iter().filter_map(move |element| {
+    Box::new(at.bucket.iter().filter_map(move |element| {
         let element = match element {
             Ok(element) => element,
             Err(e) => return Some(Err(e)),
@@ -84,26 +91,26 @@ fn selected_content<'a>(bucket: Bucket<'a>, wanted: Vec<&'a [Vec<u8>]>) -> Edits
         if below.is_empty() {
             return None;
         }
-        let copy = edit(bucket, &element, |bucket| {
-            selected_content(bucket, below.clone())
+        let copy = edit(&at, &element, |inner| {
+            selected_content(inner, below.clone())
         });
         Some(copy.map(|edit| (Cow::Borrowed(element.key), edit)))
     }))
 }
 
-/// Returns the edit that copies `element` of `bucket`. `content` returns a sub-bucket's edits.
+/// Returns the edit that copies `element` of `parent`. `content` returns a sub-bucket's edits.
 pub(crate) fn edit<'a>(
-    bucket: Bucket<'a>,
+    parent: &Descent<'a>,
     element: &Element<'a>,
-    content: impl Fn(Bucket<'a>) -> Edits<'a>,
+    content: impl Fn(Descent<'a>) -> Edits<'a>,
 ) -> Result<Edit<'a>> {
     if !element.is_bucket() {
         return Ok(Edit::Put(Cow::Borrowed(element.value)));
     }
-    let below = bucket.sub_bucket(element)?;
+    let below = parent.enter(element)?;
     Ok(Edit::Bucket(BucketEdit {
         source: Source::New,
-        sequence: Some(below.sequence()),
+        sequence: Some(below.bucket.sequence()),
         edits: content(below),
     }))
 }

@@ -11,10 +11,9 @@ use std::sync::Arc;
 
 use os_display::Quotable;
 
+use crate::bolt::nesting::Descent;
 use crate::bolt::writer::{Shape, write_whole};
-use crate::bolt::{
-    self, Bucket, BucketEdit, CommitError, Damage, Edit, Edits, Element, Error, Snapshot, Source,
-};
+use crate::bolt::{BucketEdit, CommitError, Edit, Edits, Element, Error, Snapshot, Source};
 use crate::datadir::key_files::read_keys_for;
 use crate::etcd::buckets::{KEY_BUCKET, USERS_BUCKET};
 use crate::etcd::cluster::discovery::Discovery;
@@ -135,7 +134,7 @@ fn write_copy(
         fill: 100,
     };
     let tick = progress.each(Phase::Copying, 0);
-    let content = redaction.redact_content(base.root(), Place::root(redaction.paths));
+    let content = redaction.redact_content(Descent::new(base.root()), Place::root(redaction.paths));
     let disk = VerifyingDisk::empty(&new.file, &accept_all, &progress);
     let meta = write_whole(&disk, shape, content, &mut || tick());
     let meta = disk
@@ -241,36 +240,21 @@ struct Redaction<'p> {
 }
 
 impl Redaction<'_> {
-    /// Returns the edits that rebuild the content of `bucket`, which is at `place`.
-    fn redact_content<'a>(&'a self, bucket: Bucket<'a>, place: Place<'a>) -> Edits<'a> {
-        Box::new(bucket.iter().map(move |element| {
+    /// Returns the edits that rebuild the content of the bucket `at`, which is at `place`.
+    fn redact_content<'a>(&'a self, at: Descent<'a>, place: Place<'a>) -> Edits<'a> {
+        Box::new(at.bucket.iter().map(move |element| {
             let element = element?;
             let edit = if element.is_bucket() {
-                self.redact_bucket(bucket, &element, &place)?
+                let child = at.enter(&element)?;
+                Edit::Bucket(BucketEdit {
+                    source: Source::New,
+                    sequence: Some(child.bucket.sequence()),
+                    edits: self.redact_content(child, place.child(element.key)),
+                })
             } else {
                 Edit::Put(self.redact_value(&element, &place))
             };
             Ok((Cow::Borrowed(element.key), edit))
-        }))
-    }
-
-    fn redact_bucket<'a>(
-        &'a self,
-        bucket: Bucket<'a>,
-        element: &Element<'a>,
-        place: &Place<'a>,
-    ) -> bolt::Result<Edit<'a>> {
-        let child = bucket.sub_bucket(element)?;
-        // Each level has a page of its own, apart from inline buckets, which cannot form a cycle.
-        // So a depth above the number of pages proves a cycle. An inline bucket has the root 0.
-        let root = child.at().root;
-        if root != 0 && place.depth > bucket.snapshot().meta().hwm {
-            return Err(Error::page(root, Damage::BucketCycle));
-        }
-        Ok(Edit::Bucket(BucketEdit {
-            source: Source::New,
-            sequence: Some(child.sequence()),
-            edits: self.redact_content(child, place.child(element.key)),
         }))
     }
 

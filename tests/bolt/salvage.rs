@@ -408,3 +408,28 @@ fn an_interrupted_salvage_leaves_no_partial_file() {
     });
     assert!(steps > 8, "{steps}");
 }
+
+// Proves R14.
+#[test]
+fn a_leaf_with_a_damaged_header_is_saved_at_any_length() {
+    const PAGE: usize = 512;
+    for (pages, is_last) in (1..=9).flat_map(|pages| [(pages, false), (pages, true)]) {
+        let long = vec![b'x'; pages * PAGE - 100];
+        let mut build = Build::new(PAGE);
+        let leaf = 3;
+        build.root = build.leaf(&[paged(b"a", leaf)]);
+        build.leaf(&[plain(b"k", &long)]);
+        if !is_last {
+            build.list(&[]);
+        }
+        // The flags, the count and the number of overflow pages.
+        build.put(leaf, 8, 8, 0);
+        let directory = TempDir::new("salvage");
+        let (database, saved) = (directory.join("db"), directory.join("saved"));
+        fs::write(&database, build.file()).unwrap();
+        let output = salvage(&[&database, &saved]);
+        let content = Salvaged::read(&saved).in_place;
+        let found = content.value(&[b"a".to_vec()], b"k");
+        assert!(found == Some(&long[..]), "{pages} pages: {output}");
+    }
+}

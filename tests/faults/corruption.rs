@@ -1,6 +1,7 @@
 //! Corrupted databases in a real mount. Readable content is served, the rest gives EIO and is
 //! reported once, and edits next to the corruption lose nothing.
 
+mod all_commands;
 mod edits;
 mod failing_disk;
 mod free_pages;

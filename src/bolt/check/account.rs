@@ -1,6 +1,6 @@
 //! Page accounting during a check: which pages are used, which twice, and by which bucket.
 
-use super::report::{Kind, Place, Severity};
+use super::report::{Kind, MAX_NAME_BYTES, Place, Severity, path_bytes};
 use super::walk::{BucketFrame, Walker};
 
 impl Walker<'_, '_> {
@@ -22,8 +22,14 @@ impl Walker<'_, '_> {
                 format!("page {pgid} is also used by the freelist: bbolt's next write frees it")
             });
         }
-        if !self.wanted.is_empty() && self.wanted.contains_key(&pgid) {
+        if !self.wanted.is_empty()
+            && self.wanted_bytes < MAX_NAME_BYTES
+            && self.wanted.contains_key(&pgid)
+        {
             let place = self.place();
+            if let Place::Bucket(path) = &place {
+                self.wanted_bytes += path_bytes(path);
+            }
             self.wanted.insert(pgid, Some(place));
         }
         true

@@ -12,9 +12,9 @@ pub type DescribeTrailing = fn(&Snapshot) -> Option<(Kind, String)>;
 
 /// Maximum number of findings kept per severity. Further findings are only counted.
 pub const KEPT: usize = 1000;
-/// Bytes of bucket names that all kept findings may hold together: 1,000 findings in a bucket
-/// 20,000 levels deep must not take gigabytes.
-const MAX_NAME_BYTES: usize = 16 << 20;
+/// Bytes that the bucket paths in one list of findings or losses may take together: 1,000 findings
+/// in a bucket 20,000 levels deep must not take gigabytes.
+pub(in crate::bolt) const MAX_NAME_BYTES: usize = 16 << 20;
 /// Most bytes of one key that are shown.
 const MAX_KEY_SHOWN: usize = 120;
 
@@ -185,6 +185,13 @@ impl Finding {
     }
 }
 
+/// Returns the memory that `path` takes, for [`MAX_NAME_BYTES`].
+pub(in crate::bolt) fn path_bytes(path: &[Vec<u8>]) -> usize {
+    const MIN_ALLOCATION: usize = 32;
+    let names = path.iter().map(|name| name.len().max(MIN_ALLOCATION));
+    size_of_val(path) + names.sum::<usize>()
+}
+
 /// Formats a bucket path for safe printing: each name as in [`show_key`], without quotes.
 pub fn show_path(path: &[Vec<u8>]) -> String {
     let names: Vec<String> = path.iter().map(|name| format_key(name)).collect();
@@ -270,6 +277,8 @@ pub struct Findings {
     counts: [u64; 3],
     /// Number of findings in `kept`, indexed likewise.
     kept_counts: [usize; 3],
+    /// One bit for each [`Kind`] that was found.
+    seen_kinds: u64,
     condemns_freelist: bool,
     hides_pages: bool,
     shares_pages: bool,
@@ -287,13 +296,18 @@ impl Findings {
         self.condemns_freelist |= kind.condemns_freelist();
         self.hides_pages |= kind.hides_pages();
         self.shares_pages |= kind.shares_pages();
-        if self.is_full(kind.severity()) {
+        // The first finding of a kind is always kept: it may be the cause of all the others.
+        let kind_bit = 1 << kind as u32;
+        if self.is_full(kind.severity()) && self.seen_kinds & kind_bit != 0 {
             return;
+        }
+        self.seen_kinds |= kind_bit;
+        if self.kept_counts[rank] >= KEPT {
+            self.drop_a_repetition(kind.severity());
         }
         let (place, pgid, text) = describe();
         if let Place::Bucket(path) = &place {
-            let bytes = |name: &Vec<u8>| name.len() + size_of::<Vec<u8>>();
-            self.name_bytes += path.iter().map(bytes).sum::<usize>();
+            self.name_bytes += path_bytes(path);
         }
         self.kept_counts[rank] += 1;
         self.kept.push(Finding {
@@ -302,6 +316,18 @@ impl Findings {
             pgid,
             text,
         });
+    }
+
+    /// Drops the last kept finding of this severity that is not the first of its kind.
+    fn drop_a_repetition(&mut self, severity: Severity) {
+        let is_repetition = |&index: &usize| {
+            let kind = self.kept[index].kind;
+            kind.severity() == severity && self.kept[..index].iter().any(|f| f.kind == kind)
+        };
+        if let Some(index) = (0..self.kept.len()).rev().find(is_repetition) {
+            self.kept.remove(index);
+            self.kept_counts[severity as usize] -= 1;
+        }
     }
 
     /// Returns true if further findings of this severity would only be counted.

@@ -101,6 +101,8 @@ pub(super) struct Walker<'g, 'a> {
     pub(super) leaf_levels: HashMap<u64, u32>,
     /// Pages whose first reference is being searched for, and its location once found.
     pub(super) wanted: HashMap<u64, Option<Place>>,
+    /// The memory that the locations in `wanted` take, in bytes.
+    pub(super) wanted_bytes: usize,
     /// Pages past the high-water mark that something refers to, or claims for its run.
     pub(super) dangling: PageSet,
 }
@@ -115,6 +117,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             counts: Counts::default(),
             leaf_levels: HashMap::new(),
             wanted: HashMap::new(),
+            wanted_bytes: 0,
             dangling: PageSet::new(),
         }
     }

@@ -9,6 +9,8 @@ use super::leak::{self, Leak};
 use super::pages::{self, PageSign};
 use crate::bolt::check::{Finding, Kind, Place, Report, Severity, places_of};
 use crate::bolt::meta::{NO_FREELIST, other_slot};
+use crate::bolt::page::Element;
+use crate::bolt::salvage::search::all_roots;
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
 
 /// The result of all tests on one state.
@@ -143,9 +145,9 @@ impl Examination {
         if signs.is_empty() {
             return;
         }
-        let places = places_of(state, signs.iter().map(|(pgid, _)| *pgid));
+        let mut places = places_of(state, signs.iter().map(|(pgid, _)| *pgid));
         for (pgid, sign) in signs {
-            let place = places.get(&pgid).cloned().flatten().unwrap_or(Place::File);
+            let place = places.remove(&pgid).flatten().unwrap_or(Place::File);
             let (kind, text) = match sign {
                 PageSign::LostOverflow(lost) => {
                     let text = format!(
@@ -198,15 +200,13 @@ pub fn examine(state: &Snapshot, report: Report) -> Examination {
     let has_leak = examination.report.counts.leaked > 0 && !examination.is_tree_damaged();
     examination.add_page_signs(state);
 
-    // Plain keys in the root bucket suggest a stale root page, unless everything else is in order
-    // and the other state has a version of the same root page.
+    // bbolt writes plain keys into the root bucket, but few applications ask it to. So the keys
+    // prove a stale root page only together with another sign.
     let is_root_damage = |f: &Finding| f.kind.hides_pages() && f.place == Place::Bucket(Vec::new());
     let has_own_root_keys = examination.has(Kind::RootKey)
         && !has_leak
         && !examination.report.findings.iter().any(is_root_damage)
-        && other
-            .as_ref()
-            .is_some_and(|other| has_related_root(state, other));
+        && is_plausible_root(state, other.as_ref(), examination.is_accounted());
     examination.escalate(|finding| match finding.kind {
         Kind::BranchKey => true,
         Kind::RootKey => !has_own_root_keys,
@@ -246,19 +246,26 @@ fn other_state(state: &Snapshot) -> Option<Snapshot> {
     Snapshot::open(state.map().clone(), options).ok()
 }
 
-/// Returns true if the root page of `state` is a version of that of `other`. An
-/// application can put plain keys into the root bucket through a cursor, and a few do.
-fn has_related_root(state: &Snapshot, other: &Snapshot) -> bool {
+/// Returns true if nothing in the file contradicts the root page of `state`, which has plain keys.
+/// `is_accounted` means that a freelist confirms the tree.
+fn is_plausible_root(state: &Snapshot, other: Option<&Snapshot>, is_accounted: bool) -> bool {
     const MAX_COMPARED: usize = 1000;
-    let elements: Vec<_> = state
-        .root()
-        .iter()
-        .map_while(Result::ok)
-        .take(MAX_COMPARED)
+    let has_names = |other: &&Snapshot| other.root().iter().any(|element| element.is_ok());
+    let meta = state.meta();
+    // A page that the last transaction has appended had no earlier content.
+    let is_appended = |other: &Snapshot| {
+        meta.txid.checked_sub(other.meta().txid) == Some(1) && meta.root >= other.meta().hwm
+    };
+    let Some(other) = other.filter(has_names) else {
+        return is_accounted || other.is_some_and(is_appended);
+    };
+    let elements = state.root().iter().map_while(Result::ok).take(MAX_COMPARED);
+    let common: Vec<_> = elements
+        .filter(|element| matches!(other.root().get(element.key), Ok(Some(_))))
         .collect();
-    let has_freelist = state.meta().freelist != NO_FREELIST;
-    elements.iter().any(|element| {
-        let was_there = matches!(other.root().get(element.key), Ok(Some(_)));
-        was_there && (has_freelist || element.is_bucket())
-    })
+    // Both root pages may be stale leaves of one bucket. A freelist would show the pages that they
+    // cut off; without one, an earlier root page does.
+    let is_only_root = || all_roots(state, &|| ()).is_empty();
+    !common.is_empty()
+        && (meta.freelist != NO_FREELIST || common.iter().any(Element::is_bucket) || is_only_root())
 }

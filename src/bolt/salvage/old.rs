@@ -38,6 +38,14 @@ impl Hasher for IdentityHasher {
 type Hashes = HashSet<u64, BuildHasherDefault<IdentityHasher>>;
 
 impl Salvage<'_> {
+    /// Counts the keys that the new database has outside of `lost+found`.
+    #[cfg(feature = "cli")]
+    pub(crate) fn keys_in_place(&self) -> u64 {
+        let mut keys = 0;
+        visit(self, self.root(), &mut |_, _| keys += 1);
+        keys
+    }
+
     /// Returns the elements below `roots` whose key and value occur nowhere else in the plan. The
     /// set includes their enclosing buckets.
     pub(super) fn unique_elements(&self, roots: &[u64]) -> ElementSet {
@@ -71,7 +79,13 @@ impl Salvage<'_> {
             visit(self, self.tree(root), &mut |element, above| {
                 if pairs.remove(&hash_pair(element)) {
                     unique.insert(element.offset);
-                    above.iter().for_each(|&bucket| unique.insert(bucket));
+                    // The ancestors of a bucket in the set are in it too.
+                    for &bucket in above.iter().rev() {
+                        if unique.has_offset(bucket) {
+                            break;
+                        }
+                        unique.insert(bucket);
+                    }
                 }
             });
         }

@@ -130,27 +130,26 @@ impl<'a> Pages<'a> {
             return None;
         }
         // The elements give the extent of the run, but cannot be read without it. So double the
-        // extent until they fit.
+        // extent until they fit. `parse` trims it to the pages that they need.
+        let max_overflow = u32::try_from(self.end - pgid - 1).unwrap_or(u32::MAX);
         let mut overflow = 0;
         let page = loop {
-            if overflow >= self.end - pgid {
-                return None;
-            }
-            let run = rest.get(..(overflow as usize + 1) * self.page_size)?;
             let header = Header {
                 id: pgid,
                 flags,
                 count,
-                overflow: overflow as u32,
+                overflow,
             };
-            let offset = pgid * self.page_size as u64;
-            if let Some(page) = Page::new(pgid, header, offset, run).ok().filter(is_packed) {
+            if let Some(page) = self.parse(pgid, header, rest).ok().filter(is_packed) {
                 break page;
             }
-            overflow = overflow * 2 + 1;
+            if overflow == max_overflow {
+                return None;
+            }
+            overflow = (overflow.saturating_mul(2) | 1).min(max_overflow);
         };
         let padding = page.bytes().get(page.used().ok()?..)?;
-        let is_zeroed = padding.iter().take(self.page_size).all(|&byte| byte == 0);
+        let is_zeroed = padding.iter().all(|&byte| byte == 0);
         is_zeroed.then_some(page)
     }
 

@@ -9,7 +9,8 @@ use super::start::{Log, Start};
 use super::survey::Survey;
 #[cfg(feature = "cli")]
 use super::versions::Versions;
-use crate::bolt::error::{Error, Result};
+use crate::bolt::check::{MAX_NAME_BYTES, path_bytes};
+use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::file::Disk;
 use crate::bolt::map::Map;
 use crate::bolt::meta::Meta;
@@ -307,20 +308,39 @@ impl<'a> Salvage<'a> {
         guesses: &HashMap<usize, Guess>,
         start: &Start,
     ) {
+        let mut name_bytes = 0;
+        // Past the limit, a path keeps only its last names.
+        let mut listed = |bucket: usize| {
+            let path = if name_bytes < MAX_NAME_BYTES {
+                survey.path(bucket)
+            } else {
+                survey.short_path(bucket)
+            };
+            name_bytes += path_bytes(&path);
+            path
+        };
         for (index, hole) in survey.holes.iter().enumerate() {
             let found = reattached.remove(&index);
-            let path = survey.path(hole.bucket);
+            // Only a bucket whose own value is damaged may have lost its sequence.
+            let previous = matches!(
+                hole.why,
+                Error::Page {
+                    damage: Damage::BucketValue { .. },
+                    ..
+                }
+            )
+            .then(|| start.previous_bucket(&survey.path(hole.bucket)));
             let guess = guesses.get(&index);
             let replacement = Replacement {
                 pages: match &found {
                     Some(found) => found.pages.clone(),
                     None => guess.and_then(|guess| guess.page).into_iter().collect(),
                 },
-                sequence: start.previous_bucket(&path).map(|bucket| bucket.sequence),
+                sequence: previous.flatten().map(|bucket| bucket.sequence),
             };
             self.replacements.insert(hole.link.at, replacement);
             self.missing.push(Missing {
-                bucket: path,
+                bucket: listed(hole.bucket),
                 from: hole.link.low.map(<[u8]>::to_vec),
                 to: hole.link.high.map(<[u8]>::to_vec),
                 page: match hole.why {
@@ -335,7 +355,7 @@ impl<'a> Salvage<'a> {
         }
         for gap in &survey.gaps {
             self.missing.push(Missing {
-                bucket: survey.path(gap.bucket),
+                bucket: listed(gap.bucket),
                 from: gap.after.map(<[u8]>::to_vec),
                 to: gap.before.map(<[u8]>::to_vec),
                 page: gap.pgid,

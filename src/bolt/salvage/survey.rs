@@ -347,6 +347,16 @@ impl<'a> Survey<'a> {
             && versions.is_stale(page, &self.names(bucket), &self.buckets[bucket].versions)
     }
 
+    /// Returns the last names of the path to `bucket`, after "…" if the path has more.
+    pub fn short_path(&self, bucket: usize) -> Vec<Vec<u8>> {
+        let mut names = self.names(bucket);
+        let above = names.iter().fold(bucket, |at, _| self.buckets[at].parent);
+        if above != ROOT_BUCKET {
+            names.push("…".as_bytes());
+        }
+        names.into_iter().rev().map(<[u8]>::to_vec).collect()
+    }
+
     /// Returns the path from the root bucket to `bucket`.
     pub fn path(&self, bucket: usize) -> Vec<Vec<u8>> {
         let mut path = Vec::new();

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use super::append::{AppendError, last_revision};
 use super::index::{Index, IndexError};
 use super::record::{Record, Revision};
-use crate::bolt::compact::{content, edit};
+use crate::bolt::compact::{content, content_of, edit};
+use crate::bolt::nesting::Descent;
 use crate::bolt::{Bucket, BucketEdit, Edit, Edits, Element, Snapshot, Source};
 use crate::etcd::buckets::{ALARM_BUCKET, KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::meta::{AlarmKind, CompactionState, FINISHED, SCHEDULED, alarm};
@@ -175,9 +176,10 @@ fn content_without<'a>(
     let kept = bucket
         .iter()
         .filter(move |element| !element.as_ref().is_ok_and(&is_dropped));
+    let at = Descent::new(bucket);
     Box::new(kept.map(move |element| {
         let element = element?;
-        Ok((Cow::Borrowed(element.key), edit(bucket, &element, content)?))
+        Ok((Cow::Borrowed(element.key), edit(&at, &element, content_of)?))
     }))
 }
 

@@ -3,6 +3,7 @@
 use super::listing_order::Order;
 use super::misplaced_keys::MisplacedKeys;
 use crate::bolt::meta::fnv1a;
+use crate::bolt::nesting::Visits;
 use crate::bolt::{Bucket, BucketRef, Damage, Error, Result};
 use crate::overlay::ino::{BASE_ROOT_SLOT, Ino, MAX_SLOTS, ROOT_SLOT};
 use crate::view::name::NameStyle;
@@ -13,8 +14,8 @@ use std::sync::Arc;
 pub(in crate::overlay) struct DirCache {
     pub slots: Vec<Dir>,
     pub by_ino: HashMap<Ino, u32>,
-    /// The root pages of the directories in `slots`.
-    pub root_pages: HashSet<u64>,
+    /// The buckets of the directories in `slots`.
+    visits: Visits,
     /// Buckets in which a check has found keys out of order, by the offset of their value.
     pub disordered_buckets: HashSet<u64>,
 }
@@ -68,7 +69,7 @@ impl DirCache {
                 },
             ],
             by_ino: [(Ino::ROOT, ROOT_SLOT), (Ino::BASE_ROOT, BASE_ROOT_SLOT)].into(),
-            root_pages: HashSet::from([root.root]),
+            visits: Visits::starting_in(root),
             disordered_buckets: HashSet::new(),
         }
     }
@@ -76,7 +77,7 @@ impl DirCache {
     /// Assigns a slot to the directory `ino`, which shows `bucket` and is in the slot `parent`.
     ///
     /// # Errors
-    /// [`Damage::BucketCycle`]; [`Damage::TooDeep`] if there are no more slots.
+    /// As [`Visits::enter`]; [`Damage::TooDeep`] if there are no more slots.
     pub fn add(&mut self, ino: Ino, parent: u32, bucket: BucketRef) -> Result<u32> {
         if let Some(&slot) = self.by_ino.get(&ino) {
             return Ok(slot); // another thread was faster
@@ -87,12 +88,10 @@ impl DirCache {
             Some(parent) if slot < MAX_SLOTS => parent.pristine,
             _ => return Err(error(Damage::TooDeep)),
         };
-        // A directory can be in a cycle only if it shares its root page with another one. Walking
-        // up from every directory would be too slow.
-        let shares_root = !bucket.is_inline() && !self.root_pages.insert(bucket.root);
-        if shares_root && self.has_ancestor_at(parent, bucket.root) {
-            return Err(error(Damage::BucketCycle));
-        }
+        let slots = &self.slots;
+        let above = |dir: &&Dir| slots.get(dir.ino.element()?.0 as usize);
+        let ancestors = std::iter::successors(slots.get(parent as usize), above);
+        self.visits.enter(bucket, ancestors.map(|dir| dir.bucket))?;
         let disordered = self.disordered_buckets.contains(&bucket.value_offset);
         self.slots.push(Dir {
             disordered,
@@ -101,20 +100,6 @@ impl DirCache {
         });
         self.by_ino.insert(ino, slot);
         Ok(slot)
-    }
-
-    /// Returns true if the directory in `slot`, or one above it, has the root page `root`.
-    fn has_ancestor_at(&self, mut slot: u32, root: u64) -> bool {
-        while let Some(dir) = self.get(slot) {
-            if dir.bucket.root == root {
-                return true;
-            }
-            match dir.ino.element() {
-                Some((parent, _)) => slot = parent,
-                None => break,
-            }
-        }
-        false
     }
 
     /// Returns the slot and the bucket of the directory `ino`, if it was visited.

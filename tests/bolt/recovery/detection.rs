@@ -48,6 +48,65 @@ fn a_commit_keeps_the_pages_that_a_stale_page_cuts_off() {
     assert!(db.bytes()[2 * PAGE..damaged.len()] == damaged[2 * PAGE..]);
 }
 
+// Proves D38.
+#[test]
+fn a_top_level_key_that_bbolt_has_written_is_a_warning() {
+    // Turns the last top-level bucket of each state into a key, as `tx.Cursor().Bucket().Put` does.
+    let add_key = |db: &Database| {
+        let metas = db.state().metas().slots.into_iter().flatten();
+        for root in metas.map(|meta| meta.root) {
+            let count = db.state().page(root).unwrap().count();
+            if count > 0 {
+                db.change_page(root, |page| page[16 * count] = 0);
+            }
+        }
+    };
+    let assert_kept = |db: &Database, path: &str| {
+        assert_output(&db.boltfs("check db"), 0, "warning: root bucket");
+        assert_output(&db.boltfs("compact db compacted"), 0, "");
+        db.boltfs("salvage db saved");
+        assert_output(&db.boltfs(&format!("ls saved {path}")), 0, path);
+    };
+    for new in [Database::new, Database::without_freelist] {
+        // The only transaction.
+        let db = new();
+        db.commit(vec![bucket("b"), put("b", "k", "v"), bucket("version")]);
+        add_key(&db);
+        assert_kept(&db, "b/k");
+
+        // The database has no bucket at all.
+        let db = new();
+        db.commit(vec![bucket("version")]);
+        for value in ["1", "2", "3"] {
+            db.commit(vec![put("version", "k", value)]);
+        }
+        add_key(&db);
+        let state = db.state();
+        let roots: Vec<_> = state
+            .metas()
+            .slots
+            .iter()
+            .flatten()
+            .map(|m| m.root)
+            .collect();
+        let is_old_root = |pgid: &u64| !roots.contains(pgid) && state.page(*pgid).is_ok();
+        for pgid in (2..state.meta().hwm).filter(is_old_root) {
+            db.change_page(pgid, |page| page[16] = 0);
+        }
+        assert_kept(&db, "version");
+    }
+
+    // The older meta page is lost, and the freelist confirms the tree.
+    let db = Database::new();
+    db.commit(vec![bucket("b"), bucket("version")]);
+    db.commit(vec![put("b", "k", "v")]);
+    add_key(&db);
+    db.change_page(u64::from(1 - db.state().slot()), |page| page.fill(0));
+    assert_output(&db.boltfs("check db"), 0, "warning: root bucket");
+    db.boltfs("salvage db saved");
+    assert_output(&db.boltfs("ls saved b/k"), 0, "b/k");
+}
+
 // Proves D21.
 #[test]
 fn plain_keys_in_the_root_bucket_are_an_error() {
