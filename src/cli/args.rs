@@ -144,7 +144,7 @@ pub struct Cli {
     pub output: Option<PathBuf>,
 
     /// Show what would be committed; write nothing
-    #[arg(long, conflicts_with_all = ["create", "recover", "discard"])]
+    #[arg(short = 'n', long, conflicts_with_all = ["create", "recover", "discard"])]
     pub dry_run: bool,
 
     /// Commit as boltfs umount --force does, and edit a damaged etcd data directory as it is

@@ -64,7 +64,7 @@ pub struct RepairArgs {
     json: bool,
 
     /// Show what would be done, and write nothing
-    #[arg(long)]
+    #[arg(short = 'n', long)]
     dry_run: bool,
 
     /// Repair even if the database, WAL entries or v2 keys are lost, a commit with a damaged meta

@@ -31,7 +31,7 @@ pub struct WipeArgs {
     backup: Option<PathBuf>,
 
     /// Show how much would be overwritten, and write nothing
-    #[arg(long)]
+    #[arg(short = 'n', long)]
     dry_run: bool,
 
     #[command(flatten)]

@@ -112,3 +112,21 @@ fn empty_json_is_stored_without_its_newline() {
     assert!(printed.contains("without its final newline"), "{printed}");
     assert_eq!(case.value("notes", "empty").as_deref(), Some("{}"));
 }
+
+#[test]
+fn every_dry_run_has_the_short_option_unless_that_is_taken() {
+    let case = Case::new();
+    let list = "boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'";
+    let mut dry_runs = 0;
+    // The empty name stands for a mount.
+    for name in case.sh_ok(list).text().lines().chain([""]) {
+        let help = case.sh_ok(&format!("boltfs {name} --help")).text();
+        let has_option = |start| help.lines().any(|line| line.trim().starts_with(start));
+        dry_runs += usize::from(has_option("-n, --dry-run"));
+        assert!(!has_option("--dry-run") || has_option("-n, "), "{name}");
+    }
+    assert!(dry_runs >= 10, "{dry_runs}");
+    let before = fs::read(case.db()).unwrap();
+    case.sh_ok("boltfs wipe -n db; boltfs repair -n db");
+    assert!(fs::read(case.db()).unwrap() == before);
+}

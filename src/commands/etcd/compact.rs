@@ -42,7 +42,7 @@ pub struct CompactArgs {
     output: Option<PathBuf>,
 
     /// Only show what would be done
-    #[arg(long)]
+    #[arg(short = 'n', long)]
     dry_run: bool,
 
     #[command(flatten)]

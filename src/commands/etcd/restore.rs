@@ -77,12 +77,13 @@ pub struct RestoreArgs {
     revision: Option<i64>,
 
     /// Restore even if v2 keys are lost, a member ID is reused, a record or an object cannot be
-    /// decoded, the WAL of DIR is not found, or the release of etcd is untested
+    /// decoded, most keys are in lost+found, the WAL of DIR is not found, or the release of etcd is
+    /// untested
     #[arg(long)]
     force: bool,
 
     /// Only show what would be done
-    #[arg(long)]
+    #[arg(short = 'n', long)]
     dry_run: bool,
 
     #[command(flatten)]
