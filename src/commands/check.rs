@@ -7,6 +7,7 @@ mod json;
 mod members;
 mod several;
 mod start;
+mod summary;
 mod upgrade;
 
 use std::path::PathBuf;
@@ -37,7 +38,7 @@ const ERRORS: u8 = 1;
 /// Check a database for corruption
 ///
 /// Finds damaged and stale pages, and prints the command that repairs or salvages the database,
-/// with its cost in keys. With several files, or any other directory, prints one line for each
+/// with its cost in keys. Repeated findings are counted; -v lists each. With several files, or any other directory, prints one line for each
 /// bbolt file.
 ///
 /// For an etcd data directory, also checks the WAL and the raft snapshots, and predicts whether
@@ -66,6 +67,9 @@ pub struct CheckArgs {
     /// Print the findings, counts and advice as JSON
     #[arg(long)]
     json: bool,
+
+    #[arg(from_global)]
+    verbose: u8,
 
     #[command(flatten)]
     keys: KeyFileArgs,
@@ -143,7 +147,9 @@ impl CheckArgs {
                 && let Some(start) = &verdict.start
             {
                 check.advice.extend(start.conclude(&mut check.etcd));
-            } else if let Some(advice) = check.etcd.advice(path, &options.wal) {
+            } else if check.alteration.is_none()
+                && let Some(advice) = check.etcd.advice(path, &options.wal)
+            {
                 check.advice.push(advice);
             }
         }
@@ -154,6 +160,8 @@ impl CheckArgs {
                 verdict.add_to(path, &mut result);
             }
             print(&format!("{result:#}\n"))?;
+        } else if self.verbose > 0 {
+            print(&check.full_text(path))?;
         } else {
             print(&check.text(path))?;
         }

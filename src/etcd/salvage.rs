@@ -1,11 +1,64 @@
-//! The revisions that a salvaged database lacks.
+//! The revisions and keys that a salvaged database lacks.
 
+use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
 use super::buckets::{KEY_BUCKET, bucket};
 use super::meta::CompactionState;
 use super::mvcc::record::{Record, Revision};
-use crate::bolt::Snapshot;
+use super::rebuild::LOST_AND_FOUND;
+use crate::bolt::{Bucket, Snapshot};
+
+/// The numbers of etcd's keys in a salvaged database.
+pub struct SalvagedKeys {
+    /// The keys with a record in bucket `key`.
+    pub in_place: usize,
+    /// The keys that have records only in `lost+found`, the last of which is not a tombstone. Keys
+    /// are counted and not records, because free pages have many old revisions of one key.
+    pub orphaned: usize,
+}
+
+impl SalvagedKeys {
+    /// Counts the keys of `snapshot`. Returns `None` if `lost+found` has no record.
+    pub fn count(snapshot: &Snapshot) -> Option<SalvagedKeys> {
+        fn records(bucket: Bucket<'_>) -> impl Iterator<Item = Record<'_>> {
+            bucket
+                .iter()
+                .flatten()
+                .flat_map(|element| Record::read(&element))
+        }
+        let root = snapshot.root();
+        let mut last_records = HashMap::new();
+        // A second salvage adds a number to the name.
+        let elements = root.iter().flatten();
+        let folders = elements.filter(|element| element.key.starts_with(LOST_AND_FOUND));
+        for folder in folders.flat_map(|element| root.sub_bucket(&element)) {
+            let parts = folder.iter().flatten().filter(|part| part.is_bucket());
+            for record in parts
+                .flat_map(|part| folder.sub_bucket(&part))
+                .flat_map(records)
+            {
+                let last = last_records.entry(record.kv.key).or_insert(record.key);
+                if last.revision < record.key.revision {
+                    *last = record.key;
+                }
+            }
+        }
+        if last_records.is_empty() {
+            return None;
+        }
+        let in_place = bucket(snapshot, KEY_BUCKET)
+            .ok()?
+            .into_iter()
+            .flat_map(records);
+        let in_place: HashSet<_> = in_place.map(|record| record.kv.key).collect();
+        last_records.retain(|key, last| !last.is_tombstone && !in_place.contains(key));
+        Some(SalvagedKeys {
+            in_place: in_place.len(),
+            orphaned: last_records.len(),
+        })
+    }
+}
 
 /// Returns the main revisions after the last compaction that have no record, or a gap in their sub
 /// revisions. The keys that the missing records changed keep their previous state.

@@ -201,16 +201,7 @@ fn gains_nothing(job: &Defragmentation<'_>) -> bool {
         && !job.disarm
         && job
             .size()
-            .is_some_and(|size| size >= len_without_hash(job.base))
-}
-
-/// Returns the size of the database in bytes, without the hash of a snapshot.
-fn len_without_hash(base: &Snapshot) -> u64 {
-    if snapshot_hash::is_snapshot(base) {
-        base.file_len() - snapshot_hash::LEN as u64
-    } else {
-        base.file_len()
-    }
+            .is_some_and(|size| size >= snapshot_hash::len_without_hash(job.base))
 }
 
 fn refuse_damaged(path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {

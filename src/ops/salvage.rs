@@ -1,5 +1,6 @@
 //! Copies the readable content of a damaged database into a new one.
 
+pub mod forecast;
 mod report;
 
 use std::path::{Path, PathBuf};

@@ -100,12 +100,7 @@ impl Wipe {
         }
         remove_leftover(path, self.dry_run)?;
         let is_snapshot = snapshot_hash::is_snapshot(base);
-        let hash_len = if is_snapshot {
-            snapshot_hash::LEN as u64
-        } else {
-            0
-        };
-        let len = base.file_len().saturating_sub(hash_len);
+        let len = snapshot_hash::len_without_hash(base);
         let mut advance = transaction.progress.of(Phase::Reading);
         let mut tick = |bytes_done| advance(bytes_done, len);
         let unused = Unused::find(transaction.file(), base, report, len, &mut tick)

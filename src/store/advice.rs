@@ -1,9 +1,14 @@
 //! Advice for the user about a database that is damaged or cannot be opened.
 
+pub mod transit;
+
+use std::io;
 use std::path::Path;
 
 use os_display::Quotable;
+use rustix::io::Errno;
 
+use self::transit::Alteration;
 use crate::bolt::{Error, Map, OpenError, OpenOptions, Snapshot};
 use crate::host::failure::Failure;
 use crate::store::file_type;
@@ -20,6 +25,17 @@ pub fn read_only_mount_command(path: &Path, meta: Option<u8>) -> String {
     format!("boltfs {meta}-r {} MOUNTPOINT", path.maybe_quote())
 }
 
+/// Returns the advice for the error `e` from resolving or opening a path.
+pub fn for_path_error(e: &io::Error) -> &'static str {
+    match Errno::from_io_error(e) {
+        Some(Errno::NOENT | Errno::NOTDIR | Errno::ISDIR | Errno::LOOP | Errno::NAMETOOLONG) => {
+            "Check the path."
+        }
+        Some(Errno::MFILE | Errno::NFILE) => "Raise the limit on open files (ulimit -n).",
+        _ => "See what the kernel says about its file system: dmesg | tail",
+    }
+}
+
 /// Explains why the database in `map` cannot be opened. `meta` is the meta page that the user
 /// chose, if any.
 pub fn unusable(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure {
@@ -29,6 +45,10 @@ pub fn unusable(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure 
     {
         let what = format!("{shown} is {}, not a bbolt database", kind.name);
         return Failure::new(what, kind.advice_for(path));
+    }
+    if let Some(alteration) = Alteration::of_file(map) {
+        let what = format!("{shown} {}", alteration.describe());
+        return Failure::new(what, alteration.cure(path, map.len()));
     }
     let next = match e {
         Error::Open(e) => advice_for_open_error(path, map, meta, *e),
@@ -62,11 +82,10 @@ fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError)
             "Keep this file as it is. {ANOTHER} The data pages can be saved: boltfs salvage \
              {shown} OUT"
         ),
-        OpenError::NotBolt => {
-            "Check the path: bbolt databases start with the bytes ED DA 0C ED at \
-             offset 16. (etcd keeps its own at member/snap/db.)"
-                .to_owned()
-        }
+        OpenError::NotBolt => "bbolt databases have the bytes ED DA 0C ED at offset 16, and etcd \
+             keeps its own at member/snap/db. If this is a backup, see \"snapshot missing hash\" in \
+             troubleshooting.md."
+            .to_owned(),
         OpenError::BigEndian => "Mount it on a big-endian machine.".to_owned(),
         OpenError::Version(_) => {
             "No released bbolt writes that: the file is damaged, or not a bbolt database."
@@ -81,8 +100,8 @@ fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError)
                 _ => String::new(),
             };
             format!(
-                "{COPY_AGAIN} It cannot be edited as it is. To save the remaining data: boltfs \
-                 salvage {shown} OUT. To browse it: {}{other}",
+                "{COPY_AGAIN} It cannot be edited as it is. See what can be saved: boltfs \
+                 check {shown}. To browse it: {}{other}",
                 read_only_mount_command(path, meta)
             )
         }

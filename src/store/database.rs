@@ -14,7 +14,7 @@ use crate::host::file::deleted;
 use crate::host::file::lock::{self, Lockable};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::programs;
-use crate::store::advice::unusable;
+use crate::store::advice::{for_path_error, unusable};
 use crate::store::archive::{self, ArchiveFormat, openshift};
 use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::store::directory::{self, no_permission};
@@ -91,11 +91,11 @@ fn find_with_advice(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
         io::ErrorKind::NotFound if user_path.exists() => no_canonical_path(user_path),
         io::ErrorKind::NotFound => Failure::new(format!("{shown} does not exist"), if_missing),
         io::ErrorKind::PermissionDenied => no_permission(user_path, "reached"),
-        _ => Failure::new(format!("{shown}: {e}"), "Check the path."),
+        _ => Failure::new(format!("{shown}: {e}"), for_path_error(&e)),
     })?;
 
     let kind = fs::metadata(&path)
-        .map_err(|e| Failure::new(format!("{shown}: {e}"), "Check the path."))?
+        .map_err(|e| Failure::new(format!("{shown}: {e}"), for_path_error(&e)))?
         .file_type();
     if kind.is_dir() {
         if let Some(database) = programs::database_in(&path) {
@@ -262,7 +262,7 @@ fn cannot_open(path: &Path, mode: OpenMode, e: &io::Error) -> Failure {
              or commit to a copy: --output FILE",
         ),
         Some(Errno::ACCESS | Errno::PERM) => no_permission(path, "opened"),
-        _ => Failure::new(format!("cannot open {shown}: {e}"), "Check the path."),
+        _ => Failure::new(format!("cannot open {shown}: {e}"), for_path_error(e)),
     }
 }
 
@@ -437,8 +437,8 @@ mod tests {
         assert!(
             open_error(b"").contains("the file is empty (0 bytes). There is nothing in it. Take")
         );
-        assert!(open_error(&[b'a'; 9000]).contains("not a bbolt database. Check the path"));
-        assert!(open_error(b"text").contains("not a bbolt database. Check the path"));
+        assert!(open_error(&[b'a'; 9000]).contains("not a bbolt database. bbolt databases have"));
+        assert!(open_error(b"text").contains("not a bbolt database. bbolt databases have"));
         assert!(open_error(&[0; 16384]).contains("never finished. There is nothing in it."));
         let whole = empty_database(4096);
         let torn = open_error(&whole[..whole.len() - 1]);

@@ -1,6 +1,7 @@
 //! Commands on etcd's database files and backups. `datadir` has those on data directories.
 
 mod archives;
+mod broken_backups;
 mod get_objects;
 mod live_snapshot;
 mod lost_root_password;

@@ -8,6 +8,8 @@ use crate::bolt::Snapshot;
 use crate::bolt::check::{Kind, Severity};
 use crate::bolt::recovery::{Cure, Examination, Rollback};
 use crate::bolt::repair::Plan;
+use crate::open::Options;
+use crate::ops::salvage::forecast::Forecast;
 use crate::store::advice::{COPY_AGAIN, read_only_mount_command};
 use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::store::lost_writes::{self, COPY_DATA_DIRECTORY};
@@ -19,8 +21,7 @@ pub(super) struct Situation<'a> {
     pub path: &'a Path,
     pub state: &'a Snapshot,
     pub examination: &'a Examination,
-    /// The meta page that the user has chosen.
-    pub meta: Option<u8>,
+    pub options: &'a Options,
 }
 
 impl Situation<'_> {
@@ -70,7 +71,7 @@ impl Situation<'_> {
                 None => format!("Repair it, with no change of content: {command}"),
             });
         } else if !self.examination.is_verified() {
-            let command = read_only_mount_command(self.path, self.meta);
+            let command = read_only_mount_command(self.path, self.options.state.meta);
             lines.push(format!(
                 "Compare it with what the application should have: {command}"
             ));
@@ -125,6 +126,15 @@ impl Situation<'_> {
                 self.state.slot()
             ));
         }
+        let salvage = Forecast::of(self.path, self.state, self.options);
+        let salvaged_keys = salvage.keys(self.examination);
+        if is_many_more(salvaged_keys, rollback.keys_after()) {
+            lines.push(format!(
+                "A salvage keeps {salvaged_keys} keys instead of {}, but as a mixture of states: {}",
+                rollback.keys_after(),
+                salvage.command()
+            ));
+        }
         lines.push(COPY_DATA_DIRECTORY.to_owned());
         lines.push(format!(
             "Roll back to it, and keep the original next to it: {}",
@@ -140,15 +150,21 @@ impl Situation<'_> {
                 lost_writes::describe_state(rollback),
                 rollback.keys_after()
             ),
-            None if self.meta.is_some() => format!("{keys} can be read."),
+            None if self.options.state.meta.is_some() => format!("{keys} can be read."),
             None => format!("{keys} can be read, and no complete state was found in the file."),
         });
+        let salvage = Forecast::of(self.path, self.state, self.options);
+        if salvage.probable_records > 0 {
+            lines.push(format!(
+                "Other pages have {} of etcd that --likely restores. A key that was deleted long \
+                 ago may be among them.",
+                count(salvage.probable_records, "probably live record")
+            ));
+        }
         lines.push(COPY_DATA_DIRECTORY.to_owned());
         lines.push(format!(
-            "Keep this file as it is, and save what is left in a new database: boltfs salvage {} \
-             OUT{}",
-            self.path.maybe_quote(),
-            self.meta_option()
+            "Keep this file as it is, and save what is left in a new database: {}",
+            salvage.command()
         ));
     }
 
@@ -164,7 +180,14 @@ impl Situation<'_> {
     }
 
     fn meta_option(&self) -> String {
-        self.meta
+        self.options
+            .state
+            .meta
             .map_or(String::new(), |slot| format!(" --meta {slot}"))
     }
+}
+
+/// Returns true if `keys` exceeds `others` by at least 1 % and by at least 10.
+fn is_many_more(keys: u64, others: u64) -> bool {
+    keys.saturating_sub(others) >= (others / 100).max(10)
 }

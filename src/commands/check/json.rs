@@ -22,6 +22,12 @@ pub(super) fn file_json(path: &Path, check: &FileCheck) -> Value {
         &check.advice,
     );
     if let Some(findings) = result["findings"].as_array_mut() {
+        if let Some(line) = check.alteration_line() {
+            findings.insert(
+                0,
+                bbolt_finding(line.severity, &Place::File, None, &line.text),
+            );
+        }
         findings.extend(
             examination
                 .hints
@@ -29,6 +35,7 @@ pub(super) fn file_json(path: &Path, check: &FileCheck) -> Value {
                 .map(|h| bbolt_finding(Severity::Warning, &h.place, h.pgid, &h.text)),
         );
     }
+    result["errors"] = check.error_count().into();
     result["warnings"] = check.warning_count().into();
     result["rollback"] = match &check.cure {
         Cure::RollBack(rollback) | Cure::Salvage(Some(rollback)) => rollback_json(rollback),

@@ -14,6 +14,7 @@ use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::wal::WalOptions;
 use crate::open;
+use crate::ops::salvage::forecast::Forecast;
 use crate::store::commit::notes::unlisted_pages;
 use crate::store::commit::transaction::{Transaction, TransactionRequest};
 use crate::store::lost_writes;
@@ -59,10 +60,18 @@ pub struct RepairCommit {
 /// # Errors
 /// The repair was refused or failed.
 pub fn repair(request: &TransactionRequest, wal: WalOptions) -> Result<RepairedFile> {
+    let mut options = open::Options {
+        wal: wal.clone(),
+        ..open::Options::default()
+    };
+    options.state.meta = request.meta;
     let transaction = open::transaction(request, wal)?;
+    let base = transaction.base.clone();
     let database = transaction.path().to_owned();
-    let repair = FileRepair::decide(transaction, request)
-        .map_err(|refusal| explain_refusal(&database, &refusal))?;
+    let repair = FileRepair::decide(transaction, request).map_err(|refusal| {
+        let salvage = Forecast::of(&database, &base, &options).command();
+        explain_refusal(&database, &refusal, &salvage)
+    })?;
     let transaction = &repair.transaction;
     let findings = &transaction.report.findings;
     let lacks_freelist = findings.iter().any(|found| found.kind == Kind::NoFreelist);
@@ -272,7 +281,8 @@ fn newer_state(base: &Snapshot) -> Option<Snapshot> {
     Snapshot::open(base.map().clone(), options).ok()
 }
 
-fn explain_refusal(path: &Path, refusal: &Refusal) -> Failure {
+/// `salvage` is the command to run instead.
+fn explain_refusal(path: &Path, refusal: &Refusal, salvage: &str) -> Failure {
     let shown = path.maybe_quote();
     let (what, force_effect) = match refusal {
         Refusal::Damaged {
@@ -302,8 +312,7 @@ fn explain_refusal(path: &Path, refusal: &Refusal) -> Failure {
     Failure::new(
         what,
         format!(
-            "Nothing was written{force_hint}. Save what can be read in a new database: boltfs \
-             salvage {shown} OUT"
+            "Nothing was written{force_hint}. Save what can be read in a new database: {salvage}"
         ),
     )
 }

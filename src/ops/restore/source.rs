@@ -19,6 +19,7 @@ use crate::etcd::directory::DataDir;
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
+use crate::etcd::salvage::SalvagedKeys;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
@@ -207,7 +208,9 @@ impl Restore {
         let report = Doubts::about(path).check(base, progress);
         match report.findings.count(Severity::Error) {
             0 if self.force => Ok(()),
-            0 => refuse_unusable_records(path, base),
+            0 => {
+                refuse_orphaned_keys(path, base).and_then(|()| refuse_unusable_records(path, base))
+            }
             count => Err(damage_failure(path, &plural::count(count, "error"))),
         }
     }
@@ -256,7 +259,7 @@ pub(super) fn is_same_path(one: &Path, other: &Path) -> bool {
 
 /// Returns the size of a snapshot without the hash at its end; `None` for any other database.
 pub(super) fn len_without_hash(state: &Snapshot) -> Option<u64> {
-    snapshot_hash::is_snapshot(state).then(|| state.file_len() - snapshot_hash::LEN as u64)
+    snapshot_hash::is_snapshot(state).then(|| snapshot_hash::len_without_hash(state))
 }
 
 pub(super) fn damage_failure(path: &Path, why: &dyn std::fmt::Display) -> Failure {
@@ -265,6 +268,23 @@ pub(super) fn damage_failure(path: &Path, why: &dyn std::fmt::Display) -> Failur
         format!("{shown} is damaged: {why}"),
         format!("See where, and what can be saved: boltfs check {shown}"),
     )
+}
+
+/// Refuses a salvaged database that has most of its keys in `lost+found`, which etcd ignores.
+fn refuse_orphaned_keys(path: &Path, base: &Snapshot) -> Result<()> {
+    let Some(keys) = SalvagedKeys::count(base).filter(|keys| keys.orphaned > keys.in_place) else {
+        return Ok(());
+    };
+    Err(Failure::new(
+        format!(
+            "etcd would serve at most {} of {}: {} more are only in lost+found",
+            plural::count(keys.in_place as u64, "key"),
+            path.maybe_quote(),
+            keys.orphaned
+        ),
+        "If those were deleted, add --force. Otherwise salvage the damaged file again, and restore \
+         the result: boltfs salvage --likely DAMAGED OUT",
+    ))
 }
 
 /// Refuses a database with data that etcd or kube-apiserver cannot start from. A restore replaces

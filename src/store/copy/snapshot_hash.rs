@@ -4,7 +4,9 @@
 //! pages, hwm * page size bytes (a multiple of 512) | 32 bytes SHA-256 of them
 //! ```
 //!
-//! etcd recognises such a file by its length alone: 32 more than a multiple of 512.
+//! etcd recognises such a file by its length alone: 32 more than a multiple of 512. boltfs also
+//! finds a hash that other bytes follow, such as the text of a redirected command. Otherwise those
+//! bytes would switch off the verification.
 
 use crate::bolt::Snapshot;
 use crate::bolt::check::{self, Kind, Options, Report};
@@ -13,6 +15,9 @@ use sha2::{Digest, Sha256};
 
 /// Length of the hash in bytes.
 pub const LEN: usize = 32;
+
+/// The pages of a database end at a multiple of this many bytes.
+const ALIGNMENT: usize = 512;
 
 /// The start of a message about a snapshot whose hash is wrong.
 pub const WRONG_HASH: &str =
@@ -29,9 +34,37 @@ pub enum SnapshotHash {
     Wrong,
 }
 
-/// Returns true if the file has the length of an etcd snapshot. The hash may be wrong.
+/// Returns true if the file has the hash of an etcd snapshot. The hash may be wrong.
 pub fn is_snapshot(snapshot: &Snapshot) -> bool {
     split_trailer(snapshot).is_some()
+}
+
+/// Returns the size of the database in bytes, without the hash of a snapshot and all after it.
+pub fn len_without_hash(snapshot: &Snapshot) -> u64 {
+    split_trailer(snapshot).map_or(snapshot.file_len(), |(content, _)| content.len() as u64)
+}
+
+/// Returns the length that the file had before bytes were appended to its hash, or text to its
+/// pages. Returns `None` if nothing was appended.
+pub fn len_before_appended_bytes(snapshot: &Snapshot) -> Option<usize> {
+    let file: &[u8] = snapshot.map();
+    let len = match split_trailer(snapshot) {
+        Some((content, _)) => content.len() + LEN,
+        None if file.len().is_multiple_of(ALIGNMENT) => return None,
+        None => Some(start_of_last_text(file, in_use(snapshot)?))
+            .filter(|&start| is_text(&file[start..]))?,
+    };
+    (len < file.len()).then_some(len)
+}
+
+/// Returns true if `bytes` can be the output of a program for a terminal.
+pub fn is_text(bytes: &[u8]) -> bool {
+    !bytes.is_empty() && str::from_utf8(bytes).is_ok() && !bytes.iter().any(|&byte| is_binary(byte))
+}
+
+/// Returns true for a control character other than BEL to CR, and ESC.
+fn is_binary(byte: u8) -> bool {
+    byte < b' ' && !matches!(byte, 0x07..=b'\r' | 0x1b)
 }
 
 /// Verifies the hash at the end of the file. Reads all of an etcd snapshot.
@@ -58,11 +91,52 @@ pub fn hash_of(content: &[u8], progress: &Progress) -> [u8; LEN] {
     hash.finalize().into()
 }
 
+/// Returns the content of an etcd snapshot, and its hash.
 fn split_trailer(snapshot: &Snapshot) -> Option<(&[u8], &[u8; LEN])> {
     let file: &[u8] = snapshot.map();
-    let (content, hash) = file.split_last_chunk()?;
+    let in_use = in_use(snapshot)?;
+    let hash_at = |start: usize| file.get(start..)?.split_first_chunk::<LEN>();
+    let is_hash_before = |start: usize, is_rest: &dyn Fn(&[u8]) -> bool| {
+        hash_at(start).is_some_and(|(hash, rest)| looks_like_hash(hash) && is_rest(rest))
+    };
+    let is_padding = |rest: &[u8]| !rest.is_empty() && rest.iter().all(|&byte| byte == 0);
+    // A hash that was appended to a copy of `member/snap/db` follows unused pages.
+    let after_unused_pages = start_of_last_text(file, in_use);
+    let start = if is_hash_before(in_use, &|rest| is_text(rest) || is_padding(rest)) {
+        in_use
+    } else if is_hash_before(after_unused_pages, &is_text) {
+        after_unused_pages
+    } else if file.len() % ALIGNMENT == LEN {
+        file.len() - LEN
+    } else if is_hash_before(in_use, &|_| !file.len().is_multiple_of(ALIGNMENT)) {
+        // bbolt leaves no such length, so the bytes are not those of an interrupted commit.
+        in_use
+    } else {
+        return None;
+    };
+    Some((file.get(..start)?, hash_at(start)?.0))
+}
+
+/// Returns the number of bytes in use; `None` if the file is shorter.
+fn in_use(snapshot: &Snapshot) -> Option<usize> {
     let in_use = snapshot.meta().bytes_in_use()?;
-    (content.len() % 512 == 0 && content.len() as u64 >= in_use).then_some((content, hash))
+    (in_use <= snapshot.file_len()).then_some(in_use as usize)
+}
+
+/// Returns the last possible end of a page, from `in_use` on, that has no more than one partial
+/// block of binary bytes after it.
+fn start_of_last_text(file: &[u8], in_use: usize) -> usize {
+    let last_binary = file[in_use..].iter().rposition(|&byte| is_binary(byte));
+    in_use + last_binary.map_or(0, |last| (last + 1) / ALIGNMENT * ALIGNMENT)
+}
+
+/// Returns false for text, and for a page header with its many zeros. A SHA-256 is like either
+/// less than once in 10^9 times.
+fn looks_like_hash(bytes: &[u8; LEN]) -> bool {
+    const MAX_ZEROS: usize = 7;
+    // The last character of a text may be cut.
+    let is_text = (0..4).any(|cut| is_text(&bytes[..LEN - cut]));
+    !is_text && bytes.iter().filter(|&&byte| byte == 0).count() <= MAX_ZEROS
 }
 
 /// Checks the whole database, including the hash of an etcd snapshot.
@@ -86,6 +160,11 @@ pub fn check_options() -> Options {
 fn describe_trailer(snapshot: &Snapshot) -> Option<(Kind, String)> {
     let (kind, text) = match of(snapshot, &Progress::default()) {
         SnapshotHash::None => return None,
+        SnapshotHash::Right if len_before_appended_bytes(snapshot).is_some() => (
+            Kind::Trailing,
+            "has a SHA-256 that is right for the pages before it: an etcd snapshot, which \
+             etcdutl refuses until the bytes after the hash are removed",
+        ),
         SnapshotHash::Right => (
             Kind::Trailing,
             "ends in a SHA-256 that matches all bytes before it: an etcd snapshot",

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::fields::Field;
+use crate::common::build::{Build, paged, plain};
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::{Fixture, TempDir};
@@ -54,7 +55,7 @@ fn corruption_is_reported_with_the_next_step() {
     let output = check(&path);
     assert_status(&output, 1);
     let text = output.text();
-    let finding = text.lines().next().unwrap();
+    let finding = text.lines().nth(1).unwrap();
     assert!(
         finding.starts_with("error: bucket bad: page 9 is all zeros"),
         "{output}"
@@ -66,12 +67,41 @@ fn corruption_is_reported_with_the_next_step() {
     assert!(
         output
             .text()
-            .contains("/page-zeroed.db: 1 error. Transaction 4 (meta 0): ")
+            .contains("/page-zeroed.db is damaged: 1 error. Transaction 4 (meta 0): ")
     );
     assert!(
         output.text().contains("new database: boltfs salvage "),
         "{output}"
     );
+}
+
+// Proves D52.
+#[test]
+fn repeated_errors_are_counted_after_their_cause() {
+    for repeats in [600, 1500] {
+        let mut build = Build::new(512);
+        let shared = build.leaf(&[plain(b"k", b"v")]);
+        let names = (0..=repeats).map(|number| format!("b{number:04}"));
+        let mut buckets: Vec<_> = names.map(|name| paged(name.as_bytes(), shared)).collect();
+        buckets.push(paged(b"last", build.empty()));
+        build.root = build.leaf(&buckets);
+        let directory = TempDir::new("check");
+        let path = directory.join("db");
+        fs::write(&path, build.file()).unwrap();
+
+        let text = check(&path).text();
+        let lines: Vec<_> = text.lines().collect();
+        assert!(lines.len() <= 12, "{text}");
+        let outcome = format!("db is damaged: {} errors.", repeats + 1);
+        assert!(lines[0].contains(&outcome), "{text}");
+        assert!(lines[1].starts_with("error: bucket last: "), "{text}");
+        assert!(lines[2].ends_with("more of this kind)"), "{text}");
+        assert!(text.ends_with(" OUT\n"), "{text}");
+        for option in ["-v", "--json"] {
+            let all = run(boltfs().args(["check", option]).arg(&path)).text();
+            assert_eq!(all.matches("used in two places").count(), repeats.min(999));
+        }
+    }
 }
 
 // Proves D14.
@@ -97,7 +127,7 @@ fn leaked_pages_are_only_a_warning() {
     assert!(
         output
             .text()
-            .starts_with("warning: file: 1 page is neither in use nor listed")
+            .contains("\nwarning: file: 1 page is neither in use nor listed")
     );
 }
 

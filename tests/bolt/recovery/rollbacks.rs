@@ -222,3 +222,28 @@ fn without_disk_space_for_the_original_a_repair_needs_force_as_root() {
     assert!(refusal.contains(&needed), "{refusal}");
     before.assert_same(&db.content("forced"), "after the forced repair");
 }
+
+// Proves D53.
+#[test]
+fn a_salvage_that_keeps_many_more_keys_than_the_rollback_is_mentioned() {
+    for (added, is_mentioned) in [(3, false), (50, true)] {
+        let db = Database::new();
+        db.commit([users(), vec![bucket("log"), bucket("small")]].concat());
+        let entries = (0..added).map(|number| put("log", &number.to_string(), "entry"));
+        let last = put("small", "k", &"s".repeat(PAGE / 2));
+        db.commit(entries.chain([last]).collect());
+        db.change_page(db.root_of("small"), |page| page.fill(0));
+
+        let checked = db.boltfs("check db");
+        assert_output(&checked, 1, "Roll back to it");
+        let text = checked.text();
+        let line = text.lines().find(|line| line.starts_with("A salvage"));
+        assert_eq!(line.is_some(), is_mentioned, "{text}");
+        if let Some(line) = line {
+            assert!(line.contains("keeps 350 keys instead of 300"), "{line}");
+            db.boltfs(line.rsplit_once(": boltfs ").unwrap().1);
+            let content = db.content("OUT");
+            assert_eq!(content.bucket(&[b"log".to_vec()]).unwrap().nodes.len(), 50);
+        }
+    }
+}
