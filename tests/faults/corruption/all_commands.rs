@@ -69,6 +69,7 @@ fn assert_all_commands_end(name: &str, database: &[u8]) {
 
 // Proves D51.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_ends_on_each_damaged_fixture() {
     for fixture in Fixture::of_class("corrupt").chain(Fixture::of_class("recoverable")) {
         let (_directory, path) = fixture.copy();
