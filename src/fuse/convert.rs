@@ -28,6 +28,7 @@ pub(super) fn errno(e: Error) -> Errno {
         Error::NameTooLong => Errno::ENAMETOOLONG,
         Error::Invalid => Errno::EINVAL,
         Error::TooBig => Errno::EFBIG,
+        Error::TooManyDirectories => Errno::EOVERFLOW,
         Error::NoAttribute => Errno::ENODATA,
         Error::NotSupported => Errno::EOPNOTSUPP,
         Error::Stale => Errno::ESTALE,

@@ -234,6 +234,9 @@ pub fn vfs_failure(store: &Store, path: &str, e: &vfs::Error) -> Failure {
         vfs::Error::Damaged(_) | vfs::Error::Incomplete | vfs::Error::Lost => {
             format!("See what is damaged: boltfs check {database}")
         }
+        vfs::Error::TooManyDirectories => {
+            format!("Give fewer paths at a time, or read everything: boltfs dump {database}")
+        }
         vfs::Error::NameTooLong => format!("A new name can have at most {MAX_NAME} bytes."),
         _ => format!("List the database: boltfs ls {database}"),
     };

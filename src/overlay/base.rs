@@ -8,7 +8,7 @@ pub mod misplaced_keys;
 use super::base::dir_cache::{DirCache, LongNames};
 use super::base::listing_order::{Elements, Order};
 use super::base::misplaced_keys::MisplacedKeys;
-use super::ino::Ino;
+use super::ino::{Ino, next_slot};
 use super::key_tree::open_trees::{KeyDir, Trees};
 use super::options::ViewOptions;
 use crate::bolt::{Bucket, Damage, Element, Error, Result, Snapshot};
@@ -125,7 +125,8 @@ impl Base {
     /// Returns the base directory `ino`; `None` for a file and for a staged or fixed node.
     ///
     /// # Errors
-    /// A damaged bucket header, or [`Damage::BucketCycle`] for a bucket inside itself.
+    /// A damaged bucket header, or [`Damage::BucketCycle`] for a bucket inside itself; the
+    /// error of [`next_slot`].
     pub fn dir(&self, ino: Ino) -> Result<Option<BaseDir<'_>>> {
         if ino.is_in_key_tree() {
             return self.dir_of_tree(ino);
@@ -151,7 +152,10 @@ impl Base {
         let Some(bucket_ref) = bucket_ref else {
             return Ok(None);
         };
-        let slot = self.dirs.write().add(ino, parent_slot, bucket_ref)?;
+        let mut dirs = self.dirs.write();
+        next_slot(dirs.slots.len())?;
+        let slot = dirs.add(ino, parent_slot, bucket_ref)?;
+        drop(dirs);
         Ok(Some(BaseDir {
             slot,
             bucket: self.snapshot.bucket(bucket_ref),

@@ -13,6 +13,8 @@
 //! damaged buckets has one offset and two numbers). No element lies below offset 1024, so small
 //! numbers are free for the nodes that are always there.
 
+use crate::bolt;
+
 /// The number of a node, stable for the life of the mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Ino(pub u64);
@@ -36,6 +38,28 @@ pub const BASE_ROOT_SLOT: u32 = 1;
 pub const MAX_SLOTS: u32 = 1 << 21;
 /// Maximum number of key trees that one mount can open.
 pub const MAX_TREES: usize = (FIRST_OFFSET - FIRST_TREE) as usize;
+
+/// The error for a directory that is visited after [`MAX_SLOTS`] others. The database is not at
+/// fault.
+#[derive(Debug, thiserror::Error)]
+#[error("one mount or command can visit at most 2,097,152 directories")]
+pub struct TooManyDirectories;
+
+impl TooManyDirectories {
+    /// Returns true if `e` is this error.
+    pub fn matches(e: &bolt::Error) -> bool {
+        matches!(e, bolt::Error::Other(e) if e.is::<TooManyDirectories>())
+    }
+}
+
+/// Returns the next slot of a table with `len` slots.
+///
+/// # Errors
+/// [`TooManyDirectories`].
+pub fn next_slot(len: usize) -> bolt::Result<u32> {
+    let slot = u32::try_from(len).ok().filter(|&slot| slot < MAX_SLOTS);
+    slot.ok_or_else(|| bolt::Error::other(TooManyDirectories))
+}
 
 impl Ino {
     /// The mount's root directory: the database's root bucket.

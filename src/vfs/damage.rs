@@ -20,6 +20,8 @@ const TRUNCATED: u64 = u64::MAX;
 const UNREADABLE: u64 = u64::MAX - 1;
 /// The pseudo page ID of damaged application records.
 const RECORDS: u64 = u64::MAX - 2;
+/// The pseudo page ID of the limit on visited directories, which is logged but is no finding.
+const DIRECTORY_LIMIT: u64 = u64::MAX - 3;
 
 /// Returns the files whose content the journal is known to have lost.
 fn lost_files(staged: &Staged) -> impl Iterator<Item = Ino> {
@@ -119,6 +121,9 @@ impl Vfs {
                 self.note_lost_edit(&staged, staged.numbers().original(at), e);
             }
             Error::Lost => self.note_loss(),
+            Error::TooManyDirectories if self.mark_reported(DIRECTORY_LIMIT) => {
+                log::warn!("{e}, and further ones cannot be opened. Unmount, and mount again");
+            }
             _ => {}
         }
     }

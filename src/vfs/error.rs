@@ -1,6 +1,7 @@
 //! Errors of file system operations. `fuse` maps them to errno values.
 
 use crate::bolt;
+use crate::overlay::ino::TooManyDirectories;
 use crate::view::name::NameError;
 
 /// A result of a file-system operation.
@@ -61,6 +62,9 @@ pub enum Error {
     /// The listing of a damaged bucket ends here: all readable entries have been listed.
     #[error("the bucket is damaged and cannot be listed in full")]
     Incomplete,
+    /// No inode numbers are left for the entries of another directory.
+    #[error("{TooManyDirectories}")]
+    TooManyDirectories,
     /// No such extended attribute.
     #[error("no such attribute")]
     NoAttribute,
@@ -95,6 +99,7 @@ impl From<bolt::Error> for Error {
     fn from(e: bolt::Error) -> Self {
         match e {
             bolt::Error::LostEdit { source, .. } => Error::LostEdit(source),
+            e if TooManyDirectories::matches(&e) => Error::TooManyDirectories,
             e => Error::Damaged(e),
         }
     }

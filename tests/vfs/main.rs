@@ -8,6 +8,7 @@ mod buckets;
 mod commit;
 mod control_dir;
 mod damage;
+mod directory_limit;
 mod discard;
 mod files;
 mod journal_content;

@@ -13,7 +13,7 @@ use crate::bolt::page::BUCKET_FLAG;
 use crate::bolt::{Element, Result, Snapshot};
 use crate::keyspace::tree::{Directory, Tree};
 use crate::keyspace::{HistorySource, OpenError, Program};
-use crate::overlay::ino::{BASE_ROOT_SLOT, Ino, MAX_SLOTS, MAX_TREES, ROOT_SLOT};
+use crate::overlay::ino::{BASE_ROOT_SLOT, Ino, MAX_TREES, ROOT_SLOT, next_slot};
 use crate::overlay::options::ViewOptions;
 
 /// The opened trees.
@@ -152,7 +152,8 @@ impl Trees {
             tree: index,
             directory: Directory::Root,
         };
-        self.dirs.write().add(root);
+        // Without a slot, every visit of the root reports the limit.
+        let _ = self.dirs.write().add(root);
         let name = name.into();
         let _ = place.set(OpenTree {
             parent,
@@ -278,11 +279,14 @@ impl Trees {
     /// Returns the directory `ino`; `None` for a file.
     ///
     /// # Errors
-    /// The MVCC record for `ino` cannot be read.
+    /// The MVCC record for `ino` cannot be read, or no slot is left.
     pub fn dir<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Result<Option<KeyDir<'a>>> {
         let cached_slot = self.dirs.read().by_ino.get(&ino).copied();
         if let Some(slot) = cached_slot {
             return Ok(self.dir_in_slot(snapshot, slot));
+        }
+        if ino.tree().is_some() {
+            next_slot(self.dirs.read().slots.len())?;
         }
         let Some(parent) = ino
             .element()
@@ -308,9 +312,9 @@ impl Trees {
             ino,
             tree,
             directory,
-        });
+        })?;
         drop(dirs);
-        Ok(slot.and_then(|slot| self.dir_in_slot(snapshot, slot)))
+        Ok(self.dir_in_slot(snapshot, slot))
     }
 
     /// Returns the parent directory of `ino`, and its step in that directory.
@@ -327,17 +331,14 @@ impl Trees {
 }
 
 impl Dirs {
-    /// Returns the slot of `dir`, assigning one if necessary; `None` if no slot is left.
-    fn add(&mut self, dir: Dir) -> Option<u32> {
+    /// Returns the slot of `dir`, assigning one if necessary.
+    fn add(&mut self, dir: Dir) -> Result<u32> {
         if let Some(&slot) = self.by_ino.get(&dir.ino) {
-            return Some(slot); // another thread was faster
+            return Ok(slot); // another thread was faster
         }
-        let slot = u32::try_from(self.slots.len()).ok()?;
-        if slot >= MAX_SLOTS {
-            return None;
-        }
+        let slot = next_slot(self.slots.len())?;
         self.slots.push(dir);
         self.by_ino.insert(dir.ino, slot);
-        Some(slot)
+        Ok(slot)
     }
 }

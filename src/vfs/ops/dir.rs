@@ -5,6 +5,7 @@ mod whole_bucket;
 use crate::bolt::limits::MAX_KEY;
 use crate::journal::Op;
 use crate::keyspace::step::Step;
+use crate::overlay::ino::TooManyDirectories;
 use crate::overlay::{FoundNode, Ino, Naming, NodeKind, Position, Staged};
 use crate::programs;
 use crate::vfs::control_dir::nodes;
@@ -390,8 +391,10 @@ impl Vfs {
         dir: Ino,
         entry_ref: EntryRef<'_>,
     ) -> Result<()> {
-        let Ok(listing) = self.merged(staged).list(dir, Position::Start) else {
-            return Ok(());
+        let listing = match self.merged(staged).list(dir, Position::Start) {
+            Ok(listing) => listing,
+            Err(e) if TooManyDirectories::matches(&e) => return Err(e.into()),
+            Err(_) => return Ok(()),
         };
         let base_dir = self.base.dir(dir).ok().flatten();
         let was_removal_refused =
