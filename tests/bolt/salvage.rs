@@ -80,6 +80,7 @@ fn elements(tree: &Tree) -> BTreeMap<Vec<Vec<u8>>, Content> {
 
 // Proves R3.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_sound_database_is_salvaged_completely() {
     for fixture in Fixture::all() {
         let name = fixture.name();
@@ -387,6 +388,7 @@ fn the_rest_of_a_truncated_file_is_salvaged() {
 
 // Proves R25.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_interrupted_salvage_leaves_no_partial_file() {
     let (directory, path) = Fixture::named("freelist-missing.db").copy();
     let out = directory.join("made");

@@ -142,6 +142,7 @@ const TABLE: &[(&str, Use)] = &[
 
 // Proves K74, K75, K128, K131.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_reads_a_backup_and_none_changes_it() {
     let case = case_with_backups();
     let help = case.sh("boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'");
@@ -212,6 +213,7 @@ fn each_format_yields_the_same_bytes_and_leaves_no_file() {
 
 // Proves K128.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
     let case = case_with_backups();
     let database = fs::read(case.db()).unwrap();
@@ -341,6 +343,7 @@ fn the_member_that_is_read_is_named_if_another_may_hold_a_database() {
 
 // Proves K131.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_dry_run_predicts_the_refusal_and_an_output_is_never_an_archive() {
     let case = case_with_backups();
     let run = |backup: &str, line: &str| case.sh(&format!("b={backup}; {line}")).stderr;
