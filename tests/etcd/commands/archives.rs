@@ -67,6 +67,7 @@ const TABLE: &[(&str, Use)] = &[
     ("mount", Rewrites("boltfs $b -- true")),
     ("ls", Reads("boltfs ls $b cluster")),
     ("cat", Reads("boltfs cat $b cluster/clusterVersion")),
+    ("grep", Reads("boltfs grep $b 10.0.0 members")),
     ("diff", Reads("boltfs diff $b db; boltfs diff db $b")),
     ("stats", Reads("boltfs stats $b | grep revision")),
     ("dump", Reads("boltfs dump $b | sha256sum")),
