@@ -12,6 +12,7 @@ use crate::common::steps::at_each_step;
 // Proves U1, U23.
 #[cfg(feature = "mount")]
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn ls_and_cat_show_what_a_mount_shows() {
     for name in ["all-bytes.db", "weird-keys.db", "long-keys.db", "json.db"] {
         let case = Case::of_fixture(name);
@@ -150,6 +151,7 @@ fn output_and_backup_preserve_the_original() {
 /// After a kill or a disk failure at any point, either both deletions are committed or neither is.
 // Proves U2.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_interrupted_command_is_atomic() {
     let case = Case::rich();
     let db = case.db();
@@ -282,6 +284,7 @@ fn etcd_keys_can_be_given_without_the_etcd_directory() {
 /// `ulimit -d` limits anonymous memory, not mapped files.
 // Proves U30.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_large_value_is_held_in_memory_only_once() {
     let case = Case::rich();
     let output = case.sh("head -c 100000000 /dev/urandom > long

@@ -62,6 +62,7 @@ fn assert_salvaged(case: &Case, file: &str) {
 
 // Proves D20, D49.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_writer_refuses_until_it_is_forced() {
     for writer in WRITERS {
         let case = with_damaged_meta(MetaPage::Newer);

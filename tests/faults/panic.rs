@@ -11,6 +11,7 @@ const FAULT: &str = "error=EIO";
 
 // Proves T22, T114.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_panic_fails_one_request_and_commits_nothing() {
     // Panic on a FUSE thread, and on the thread of a control command.
     for request in ["cat mnt/.boltfs/info", "echo discard > mnt/.boltfs/control"] {

@@ -176,6 +176,7 @@ fn a_full_disk_accepts_removals_as_root() {
 /// Removals cannot use up the journal's reserve for the commit record.
 // Proves T94.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn removals_accepted_on_a_full_disk_are_committed_as_root() {
     let case = Case::with(create_database);
     let output = case.sh(&format!(
@@ -340,6 +341,7 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
 /// not keep a file descriptor open: the last journal and the unmount command both need one.
 // Proves T96.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn many_commits_with_few_open_files_lose_nothing_as_root() {
     let case = Case::with(create_database);
     let output = case.sh_ok(

@@ -163,6 +163,7 @@ fn readers_do_not_wait_for_a_slow_disk() {
 /// A failing disk can take half a minute for each read. Here the database is a value in a second
 /// mount, whose daemon is stopped. More readers block on it than there are FUSE threads.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn cached_reads_do_not_wait_for_blocked_ones() {
     let case = Case::with(create_database);
     case.sh_ok(

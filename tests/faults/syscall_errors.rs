@@ -85,6 +85,7 @@ impl States {
 
 // Proves T2, T20.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
     needs_root!();
     let States { old, new } = States::record();

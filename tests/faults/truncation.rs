@@ -218,6 +218,7 @@ fn walk(vfs: &Vfs) -> (Vec<(String, Vec<u8>)>, usize) {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_rest_of_a_shrinking_file_is_served() {
     let dir = TempDir::new("shrink");
     seeded(0xccbc_adba_8e0a, 6, |seed, rng| {

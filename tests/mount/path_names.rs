@@ -129,11 +129,13 @@ fn every_command_has_a_script() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_takes_paths_that_are_not_utf8() {
     run_all("$'caf\\xe9'", discard_stdout);
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_takes_names_of_250_bytes() {
     run_all(&"n".repeat(249), discard_stdout);
 }
@@ -162,6 +164,7 @@ fn no_escape_sequence_of_the_data_reaches_a_terminal() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn no_command_complains_of_a_closed_pipe() {
     run_all("plain", |script| {
         format!(

@@ -88,6 +88,7 @@ fn an_open_file_that_was_not_edited_survives_a_discard() {
 
 // Proves C16.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn reads_and_appends_during_discards_see_no_zeros() {
     let case = small_case();
     fs::write(case.join("append.py"), include_str!("races/append.py")).unwrap();
@@ -106,6 +107,7 @@ fn reads_and_appends_during_discards_see_no_zeros() {
 
 // Proves C16.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_discard_during_unlinks_keeps_the_committed_values() {
     const KEYS: usize = 1000;
     const ROUNDS: usize = 12;
@@ -129,6 +131,7 @@ fn a_discard_during_unlinks_keeps_the_committed_values() {
 /// daemon handles that request.
 // Proves F5.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_open_unlinked_file_survives_memory_pressure_as_root() {
     needs_root!();
     let (case, _) = case_with_keys(3000);
@@ -176,6 +179,7 @@ end
 /// The program requests the commit itself, right after its writes.
 // Proves F6.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_commit_by_the_writer_includes_its_mapped_writes() {
     const ROUNDS: usize = 40;
     let case = Case::rich();
@@ -203,6 +207,7 @@ end
 
 /// One of the two mounts succeeds, and the other leaves it alone.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn of_two_simultaneous_mounts_on_one_directory_one_succeeds() {
     let case = Case::rich();
     for _ in 0..10 {

@@ -30,6 +30,7 @@ fn try_mount(case: &Case, line: &str) -> bool {
 
 // Proves T27.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn under_a_memory_limit_a_mount_works_or_fails_cleanly() {
     let case = Case::new();
     let mut failed = 0;
@@ -53,6 +54,7 @@ fn under_a_memory_limit_a_mount_works_or_fails_cleanly() {
 
 // Proves T27, T47.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn under_a_descriptor_limit_a_mount_works_or_fails_cleanly() {
     let case = Case::new();
     let mut failed = 0;
@@ -87,6 +89,7 @@ fn under_a_descriptor_limit_a_mount_works_or_fails_cleanly() {
 
 // Proves T27.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn under_a_thread_limit_a_mount_works_or_fails_cleanly_as_root() {
     needs_root!();
     let case = Case::new();

@@ -92,6 +92,7 @@ fn a_contradiction_is_found_between_distant_lines_and_with_the_database() {
 
 // Proves U54.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_truncated_dump_is_refused() {
     let case = Case::new();
     let dump = case.boltfs(&["dump", "db"]).expect_success().stdout;

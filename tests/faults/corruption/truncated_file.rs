@@ -47,6 +47,7 @@ fn truncate(case: &Case, len: u64) {
 
 // Proves D8.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_rest_of_the_file_can_be_read() {
     let case = large_case();
     let whole = fs::read(case.db()).unwrap();

@@ -75,6 +75,7 @@ fn lost_content_stops_the_commit_as_root() {
 
 // Proves T86, T99.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_journal_damaged_at_the_end_is_kept() {
     for (damage, _) in DAMAGES {
         let case = Case::with(create_database);
@@ -170,6 +171,7 @@ fn edits_after_lost_content_are_not_safe() {
 /// Neither repeated reads nor reads of `pending` repeat the warning.
 // Proves T99.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn each_lost_key_is_named_once_as_root() {
     for (damage, cause) in DAMAGES {
         let case = Case::with(create_database);

@@ -68,6 +68,7 @@ fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
 
 // Proves T106.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_journal_of_another_name_is_found() {
     let mut namings = vec!["ln db other", "mv db other"];
     // From another directory the journal is found through an extended attribute, which some file

@@ -126,6 +126,7 @@ const EDITS: [EditPair; 8] = [
 /// in a recovered one.
 // Proves V29, V30.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_save_is_compared_with_the_last_commit() {
     for EditPair { first, then, value } in EDITS {
         let case = Case::with(|db| {

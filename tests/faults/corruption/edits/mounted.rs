@@ -10,6 +10,7 @@ use crate::corruption::read_files;
 
 // Proves D2.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn edits_next_to_corruption_in_a_mount() {
     for name in [
         "page-zeroed.db",
