@@ -8,7 +8,7 @@ pub mod misplaced_keys;
 use super::base::dir_cache::{DirCache, LongNames};
 use super::base::listing_order::{Elements, Order};
 use super::base::misplaced_keys::MisplacedKeys;
-use super::ino::{Ino, next_slot};
+use super::ino::Ino;
 use super::key_tree::open_trees::{KeyDir, Trees};
 use super::options::ViewOptions;
 use crate::bolt::{Bucket, Damage, Element, Error, Result, Snapshot};
@@ -126,7 +126,7 @@ impl Base {
     ///
     /// # Errors
     /// A damaged bucket header, or [`Damage::BucketCycle`] for a bucket inside itself; the
-    /// error of [`next_slot`].
+    /// error of [`next_slot`](super::ino::next_slot).
     pub fn dir(&self, ino: Ino) -> Result<Option<BaseDir<'_>>> {
         if ino.is_in_key_tree() {
             return self.dir_of_tree(ino);
@@ -152,10 +152,7 @@ impl Base {
         let Some(bucket_ref) = bucket_ref else {
             return Ok(None);
         };
-        let mut dirs = self.dirs.write();
-        next_slot(dirs.slots.len())?;
-        let slot = dirs.add(ino, parent_slot, bucket_ref)?;
-        drop(dirs);
+        let slot = self.dirs.write().add(ino, parent_slot, bucket_ref)?;
         Ok(Some(BaseDir {
             slot,
             bucket: self.snapshot.bucket(bucket_ref),

@@ -66,6 +66,7 @@ fn a_bucket_past_the_limit_is_neither_damaged_nor_empty() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_directory_of_etcd_past_the_limit_is_not_empty() {
     const DEPTH: u32 = 64;
     let mut build = Build::new(4096);

@@ -4,8 +4,8 @@ use super::listing_order::Order;
 use super::misplaced_keys::MisplacedKeys;
 use crate::bolt::meta::fnv1a;
 use crate::bolt::nesting::Visits;
-use crate::bolt::{Bucket, BucketRef, Damage, Error, Result};
-use crate::overlay::ino::{BASE_ROOT_SLOT, Ino, MAX_SLOTS, ROOT_SLOT};
+use crate::bolt::{Bucket, BucketRef, Result};
+use crate::overlay::ino::{BASE_ROOT_SLOT, Ino, ROOT_SLOT, next_slot};
 use crate::view::name::NameStyle;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -77,17 +77,13 @@ impl DirCache {
     /// Assigns a slot to the directory `ino`, which shows `bucket` and is in the slot `parent`.
     ///
     /// # Errors
-    /// As [`Visits::enter`]; [`Damage::TooDeep`] if there are no more slots.
+    /// As [`Visits::enter`] and [`next_slot`].
     pub fn add(&mut self, ino: Ino, parent: u32, bucket: BucketRef) -> Result<u32> {
         if let Some(&slot) = self.by_ino.get(&ino) {
             return Ok(slot); // another thread was faster
         }
-        let error = |damage| Error::page(bucket.root, damage);
-        let slot = self.slots.len() as u32;
-        let pristine = match self.get(parent) {
-            Some(parent) if slot < MAX_SLOTS => parent.pristine,
-            _ => return Err(error(Damage::TooDeep)),
-        };
+        let slot = next_slot(self.slots.len())?;
+        let pristine = self.get(parent).is_some_and(|parent| parent.pristine);
         let slots = &self.slots;
         let above = |dir: &&Dir| slots.get(dir.ino.element()?.0 as usize);
         let ancestors = std::iter::successors(slots.get(parent as usize), above);
