@@ -6,6 +6,7 @@ pub mod diff;
 pub mod direct;
 pub mod dump;
 pub mod etcd_compact;
+mod job;
 pub mod key_index;
 pub mod kube_api;
 pub mod load;

@@ -1,11 +1,13 @@
 //! Turns an opened database into something that commits: a file system, or a single transaction.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use os_display::Quotable;
 
 use super::data_dir::{is_foreign_member, peek};
 use super::{Access, Opened, Options, WalMode, open, whole_directory};
+use crate::bolt::OpenOptions;
 use crate::datadir::key_files::read_keys_for;
 use crate::datadir::target::DataDirTarget;
 use crate::etcd::directory::DataDir;
@@ -17,8 +19,7 @@ use crate::overlay::ViewOptions;
 use crate::store::archive;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::lost_commit;
-use crate::store::commit::transaction::{Transaction, TransactionRequest};
-use crate::store::database::{OpenDatabase, OpenMode};
+use crate::store::database::{self, OpenDatabase};
 use crate::store::open_store::{CommitTarget, Store};
 
 impl Access {
@@ -90,46 +91,77 @@ impl Opened {
     }
 }
 
+/// The database and the destination of a transaction on its pages.
+#[derive(Debug, Clone)]
+pub struct TransactionRequest {
+    /// The database, as given.
+    pub database: PathBuf,
+    /// The meta page (0 or 1) to start from; `None` for the newer state.
+    pub meta: Option<u8>,
+    /// The path for a copy of the database from before the transaction.
+    pub backup: Option<PathBuf>,
+    /// Path of a new copy that gets the transaction; the database itself is then not modified.
+    pub output: Option<PathBuf>,
+    /// Only report what would be done.
+    pub dry_run: bool,
+    /// Write even if that destroys a newer commit whose meta page is damaged.
+    pub force: bool,
+    /// How long to wait for the database's lock.
+    pub wait: Duration,
+}
+
 /// Opens a database for one transaction on its pages. A WAL stays valid, and is left as it is.
+/// Returns the path of the database, the database, and the destination.
 ///
 /// # Errors
-/// As [`Transaction::open`].
-pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Transaction> {
+/// The database cannot be used, or a requested file cannot be created.
+pub fn transaction(
+    request: &TransactionRequest,
+    wal: WalOptions,
+) -> Result<(PathBuf, Opened, Destination)> {
     super::damaged::require_database(&request.database, &wal)?;
-    Transaction::open(request, |path, mode, state| {
-        let options = Options {
-            state,
-            wait: request.wait,
-            wal,
-            overwrite_lost_commit: request.force || request.backup.is_some(),
-            force: request.force,
-            ..Options::default()
-        };
-        let access = match mode {
-            OpenMode::Read => Access::Read,
-            OpenMode::Write => Access::Rewrite,
-        };
-        let opened = open(path, access, WalMode::Leave, &options)?;
-        if request.dry_run && request.output.is_none() {
-            archive::warn_of_dry_run(&opened.file);
-        }
-        if request.output.is_none() && !request.force {
-            refuse_rollback_past_wal(&opened)?;
-        }
-        if let Some(output) = &request.output {
-            refuse_copy_without_wal(request, output, &opened, &options)?;
-        } else if request.dry_run
-            && !options.overwrite_lost_commit
-            && let Err(failure) = lost_commit::refuse_overwriting(path, &opened.snapshot)
-        {
-            log::warn!("without --dry-run this is refused: {failure}");
-        }
-        let database = OpenDatabase {
-            file: opened.file,
-            snapshot: opened.snapshot,
-        };
-        Ok((database, opened.doubts))
-    })
+    let path = database::find(&request.database)?;
+    let backup = request.backup.clone();
+    let destination = match request.output.clone() {
+        Some(file) => Destination::Output { file, backup },
+        None => Destination::Database { backup },
+    };
+    let mut destination = destination.resolve(&path, None)?;
+    if request.dry_run {
+        destination = Destination::DryRun;
+    }
+    let options = Options {
+        state: OpenOptions {
+            meta: request.meta,
+            allow_truncated: true,
+        },
+        wait: request.wait,
+        wal,
+        overwrite_lost_commit: request.force || request.backup.is_some(),
+        force: request.force,
+        ..Options::default()
+    };
+    let access = if destination.writes_database() {
+        Access::Rewrite
+    } else {
+        Access::Read
+    };
+    let opened = open(&path, access, WalMode::Leave, &options)?;
+    if request.dry_run && request.output.is_none() {
+        archive::warn_of_dry_run(&opened.file);
+    }
+    if request.output.is_none() && !request.force {
+        refuse_rollback_past_wal(&opened)?;
+    }
+    if let Some(output) = &request.output {
+        refuse_copy_without_wal(request, output, &opened, &options)?;
+    } else if request.dry_run
+        && !options.overwrite_lost_commit
+        && let Err(failure) = lost_commit::refuse_overwriting(&path, &opened.snapshot)
+    {
+        log::warn!("without --dry-run this is refused: {failure}");
+    }
+    Ok((path, opened, destination))
 }
 
 /// Refuses to make the older state of a data directory's database current, if the WAL does not

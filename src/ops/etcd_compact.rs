@@ -7,24 +7,19 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use self::defragment::Defragmentation;
+use super::job::{Job, Written};
 use super::key_index::index_failure;
 use super::remaining_values;
-use crate::bolt::check::Severity;
-use crate::bolt::{CommitError, Error, Snapshot};
+use crate::bolt::Snapshot;
+use crate::bolt::check::{Report, Severity};
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::{AlarmKind, Cluster};
 use crate::etcd::mvcc::compact::{CompactError, plan};
-use crate::host::failure::{Failure, Result};
-use crate::host::file::new_file;
-use crate::host::terminal::progress::Progress;
+use crate::host::failure::{Failure, FailureKind, Result};
 use crate::open::{self, Access, Opened, WalMode, verify_etcd};
 use crate::store::archive;
-use crate::store::commit::destination::{Destination, NewFileOption};
-use crate::store::commit::errors::space_advice;
-use crate::store::commit::output_lock;
-use crate::store::copy;
-use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
-use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
+use crate::store::commit::destination::Destination;
+use crate::store::copy::snapshot_hash;
 use crate::view::size::size;
 
 /// The parameters of an MVCC compaction.
@@ -98,30 +93,34 @@ impl EtcdCompaction {
         let path = open::find(&self.database, &self.options.wal)?;
         let destination = self.destination.resolve(&path, None)?;
         let opened = self.open(&path, &destination)?;
+        let job = Job::start(&path, opened, destination.clone())?;
+        let opened = &job.source;
         let file = &opened.file;
-        let base = &opened.snapshot;
+        let base = job.base();
         let keeps_alarm = stays_in_cluster(&path, &destination, base);
-        let progress = Progress::shown(&path);
-        refuse_damaged(&path, base, &progress)?;
+        refuse_damaged(&path, &job.report)?;
         verify_etcd(&path, base)?;
         let plan = plan(base, self.revision).map_err(|e| plan_failure(&e))?;
         let alarms = Cluster::read(base).alarms;
         let has_alarm = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace);
-        let job = Defragmentation {
-            file,
+        let defrag = Defragmentation {
             base,
             plan: &plan,
             disarm: has_alarm && !keeps_alarm,
         };
         let size_before = file.file().metadata().map_or(0, |metadata| metadata.len());
-        let mut notes = alarm_notes(&job);
+        let mut notes = alarm_notes(&defrag);
         let output = destination.output();
-        let effect = if output.is_none() && gains_nothing(&job) {
+        let effect = if output.is_none() && gains_nothing(&defrag) {
             CompactionEffect::NothingToDo
         } else if destination == Destination::DryRun {
-            CompactionEffect::DryRun { size: job.size() }
+            CompactionEffect::DryRun {
+                size: defrag.size(),
+            }
         } else {
-            let size = write_result(&job, &destination, &progress, &mut notes)?;
+            let written = write_result(&defrag, &job)?;
+            let size = written.size;
+            notes.extend(written.notes);
             match output {
                 Some(output) => CompactionEffect::Copied {
                     output: output.to_owned(),
@@ -141,13 +140,13 @@ impl EtcdCompaction {
             dropped: plan.dropped,
             kept: plan.kept,
             size_before,
-            clears_alarm: job.disarm,
+            clears_alarm: defrag.disarm,
             notes,
             is_inexact: output.is_some() && opened.is_inexact(),
         })
     }
 
-    /// Opens and locks the database, and refuses a destination that has uncommitted edits.
+    /// Opens and locks the database.
     fn open(&self, path: &Path, destination: &Destination) -> Result<Opened> {
         let access = if destination.writes_database() {
             Access::Rewrite
@@ -168,18 +167,11 @@ impl EtcdCompaction {
         };
         let opened = open::open(path, access, wal, &options)?;
         match destination {
-            Destination::DryRun => {
-                archive::warn_of_dry_run(&opened.file);
-                warn_of_edits(path);
+            Destination::DryRun => archive::warn_of_dry_run(&opened.file),
+            Destination::Output { .. } if !self.force => {
+                open::refuse_untested(path, &opened.snapshot)?;
             }
-            Destination::Database { .. } => refuse_if_journal_exists(path)?,
-            Destination::Output { file, .. } => {
-                if !self.force {
-                    open::refuse_untested(path, &opened.snapshot)?;
-                }
-                refuse_if_journal_exists(file)?;
-                warn_of_edits(path);
-            }
+            _ => {}
         }
         Ok(opened)
     }
@@ -195,18 +187,17 @@ fn stays_in_cluster(path: &Path, destination: &Destination, state: &Snapshot) ->
         && Cluster::read(state).members.len() > 1
 }
 
-/// Returns true if `job` drops no record, clears no alarm, and frees no space.
-fn gains_nothing(job: &Defragmentation<'_>) -> bool {
-    job.plan.is_empty(job.base)
-        && !job.disarm
-        && job
+/// Returns true if `defrag` drops no record, clears no alarm, and frees no space.
+fn gains_nothing(defrag: &Defragmentation<'_>) -> bool {
+    defrag.plan.is_empty(defrag.base)
+        && !defrag.disarm
+        && defrag
             .size()
-            .is_some_and(|size| size >= snapshot_hash::len_without_hash(job.base))
+            .is_some_and(|size| size >= snapshot_hash::len_without_hash(defrag.base))
 }
 
-fn refuse_damaged(path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
-    let report = snapshot_hash::check(base, progress);
-    if report.findings.count(Severity::Error) == 0 && !base.map().has_lost_any() {
+fn refuse_damaged(path: &Path, report: &Report) -> Result<()> {
+    if report.findings.count(Severity::Error) == 0 {
         return Ok(());
     }
     let shown = path.maybe_quote();
@@ -216,58 +207,29 @@ fn refuse_damaged(path: &Path, base: &Snapshot, progress: &Progress) -> Result<(
     ))
 }
 
-/// Writes the backup and the result. Returns the size of the result in bytes.
-fn write_result(
-    job: &Defragmentation<'_>,
-    destination: &Destination,
-    progress: &Progress,
-    notes: &mut Vec<String>,
-) -> Result<u64> {
-    let file = job.file;
-    let path = job.file.path();
-    let _claim = destination.output().map(output_lock::claim).transpose()?;
-    if let Some(backup) = destination.backup() {
-        copy::unchanged(file, backup, NewFileOption::Backup, progress)?;
-        let backup = backup.maybe_quote();
-        notes.push(format!("the database as it was before is kept in {backup}"));
-    }
-    if destination.writes_database() {
-        // A killed process may have left a partial result, which uses disk space.
-        let _ = new_file::remove_stale(path);
-        notes.extend(copy::note_other_names(file.file(), path));
-    }
-    let trailer = snapshot_hash::of(job.base, progress);
-    if trailer == SnapshotHash::Wrong {
-        notes.push(format!(
-            "{WRONG_HASH}, and is left out: restore needs --skip-hash-check"
-        ));
-    }
-    let target = destination.output().unwrap_or(path);
-    job.write(destination.output(), trailer, progress)
-        .map_err(|e| match &e {
-            CommitError::NotCommitted(Error::Io { source, .. })
-                if space_advice(source).is_some() =>
-            {
-                let needed = job.size().map_or("more".to_owned(), size);
-                Failure::new(
-                    format!("the compacted database needs {needed} of free room: {source}"),
-                    format!(
-                        "{} is unchanged. Make room, or write the result to another disk: \
-                         --output FILE",
-                        path.maybe_quote()
-                    ),
-                )
-            }
-            e => copy::failed(target, e),
-        })
+/// Writes the backup and the result. On a full disk, says how much room the result needs.
+fn write_result(defrag: &Defragmentation<'_>, job: &Job) -> Result<Written<()>> {
+    defrag.write(job).map_err(|failure| {
+        if failure.kind() != FailureKind::DiskFull {
+            return failure;
+        }
+        let needed = defrag.size().map_or("more".to_owned(), size);
+        Failure::new(
+            format!("the compacted database needs {needed} of free room, and the disk is full"),
+            format!(
+                "{} is unchanged. Make room, or write the result to another disk: --output FILE",
+                job.path.maybe_quote()
+            ),
+        )
+    })
 }
 
 /// Names the alarms that stay.
-fn alarm_notes(job: &Defragmentation<'_>) -> Vec<String> {
+fn alarm_notes(defrag: &Defragmentation<'_>) -> Vec<String> {
     let mut notes = Vec::new();
-    for alarm in Cluster::read(job.base).alarms {
+    for alarm in Cluster::read(defrag.base).alarms {
         match alarm.kind {
-            AlarmKind::NoSpace if job.disarm => {}
+            AlarmKind::NoSpace if defrag.disarm => {}
             AlarmKind::NoSpace => notes.push(
                 "the NOSPACE alarm stays: all members of a cluster must clear it together. Compact \
                  the other members too, start them, and run: etcdctl alarm disarm"

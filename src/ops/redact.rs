@@ -6,14 +6,15 @@ use std::borrow::Cow;
 use std::cell::{Cell, LazyCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use os_display::Quotable;
 
+use super::job::{Job, Start};
 use crate::bolt::nesting::Descent;
 use crate::bolt::writer::{Shape, write_whole};
-use crate::bolt::{BucketEdit, CommitError, Edit, Edits, Element, Error, Snapshot, Source};
+use crate::bolt::{BucketEdit, Edit, Edits, Element, Error, Snapshot, Source};
 use crate::datadir::key_files::read_keys_for;
 use crate::etcd::buckets::{KEY_BUCKET, USERS_BUCKET};
 use crate::etcd::cluster::discovery::Discovery;
@@ -22,15 +23,12 @@ use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::terminal::progress::Phase;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::object::MAGIC;
-use crate::open::{self, Access, Opened, WalMode};
-use crate::store::commit::destination::{NewFileOption, resolve_new};
-use crate::store::commit::output_lock;
-use crate::store::copy::{self, Placement, snapshot_hash};
-use crate::store::proof::{VerifyingDisk, accept_all};
-use crate::store::recovery::warn_of_edits;
+use crate::open::{self, Access, WalMode};
+use crate::store::commit::destination::Destination;
+use crate::store::proof::accept_all;
 use crate::view::name::{self, Parent};
 
 /// The parameters of a redaction. The secrets of etcd and Kubernetes are always redacted.
@@ -76,19 +74,19 @@ impl RedactRequest {
     pub fn run(&self) -> Result<RedactionReport> {
         let keys = read_keys_for(&self.database, &self.key_files)?;
         let path = open::find(&self.database, &self.options.wal)?;
-        let target = resolve_new(&self.output, NewFileOption::Output, &path, None)?;
+        let file = self.output.clone();
+        let destination = Destination::Output { file, backup: None }.resolve(&path, None)?;
         let opened = open::open(&path, Access::Copy, WalMode::Replay, &self.options)?;
-        warn_of_edits(&path);
-        let _claim = output_lock::claim(&target)?;
-        let redaction = self.redaction(&opened.snapshot, keys);
-        write_copy(&redaction, &path, &opened, &target)?;
+        let job = Job::start_despite_journal(&path, opened, destination)?;
+        let redaction = self.redaction(job.base(), keys);
+        write_copy(&redaction, &job)?;
         Ok(RedactionReport {
             database: path,
-            output: target,
+            output: job.target().to_owned(),
             replaced: redaction.replaced.get(),
             undecoded: redaction.undecoded.take(),
             remaining: redaction.remaining.take(),
-            is_inexact: opened.is_inexact(),
+            is_inexact: job.source.is_inexact(),
         })
     }
 
@@ -110,44 +108,27 @@ impl RedactRequest {
     }
 }
 
-/// Writes the redacted content of `opened`, the database at `path`, to the new file `target`.
-fn write_copy(
-    redaction: &Redaction<'_>,
-    path: &Path,
-    opened: &Opened,
-    target: &Path,
-) -> Result<()> {
-    let file = &opened.file;
-    let base = &opened.snapshot;
-    let shown = path.maybe_quote();
-    let progress = Progress::shown(path);
-    let to_failure = |e: CommitError| {
-        Failure::new(
-            format!("cannot create {}: {e}", target.maybe_quote()),
-            format!("See whether {shown} is damaged: boltfs check {shown}"),
-        )
-    };
-    let new = copy::start_empty(target).map_err(to_failure)?;
+/// Writes the redacted content of the job's database to its output.
+fn write_copy(redaction: &Redaction<'_>, job: &Job) -> Result<()> {
+    let base = job.base();
     let shape = Shape {
         page_size: base.metas().page_size,
         txid: base.meta().txid,
         fill: 100,
     };
-    let tick = progress.each(Phase::Copying, 0);
+    let mut tick = job.progress.each(Phase::Copying, 0);
     let content = redaction.redact_content(Descent::new(base.root()), Place::root(redaction.paths));
-    let disk = VerifyingDisk::empty(&new.file, &accept_all, &progress);
-    let meta = write_whole(&disk, shape, content, &mut || tick());
-    let meta = disk
-        .explain_refusal(meta.map_err(CommitError::from))
-        .map_err(to_failure)?;
-    redaction.verify(&shown.to_string())?;
-    if base.map().has_lost_any() {
-        return Err(to_failure(Error::lost().into()));
-    }
-    let hash = snapshot_hash::of(base, &progress);
-    new.finish(file.file(), &meta, hash, Placement::NewName, &progress)
-        .map_err(to_failure)?;
-    Ok(())
+    // Only the finished copy shows whether each path has matched.
+    let mut verdict = Ok(());
+    let written = job.write(Start::Empty, &accept_all, |disk| {
+        let meta = write_whole(disk, shape, content, &mut tick)?;
+        verdict = redaction.verify(&job.path.maybe_quote().to_string());
+        match &verdict {
+            Ok(()) => Ok((meta, ())),
+            Err(refusal) => Err(Error::other(refusal.what()).into()),
+        }
+    });
+    verdict.and(written.map(drop))
 }
 
 /// Values that could not be decoded, and were therefore overwritten entirely.

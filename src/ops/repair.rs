@@ -27,7 +27,6 @@ use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Progress;
 use crate::open::{self, Options};
 use crate::store::commit::destination::NewFileOption;
-use crate::store::commit::transaction::TransactionRequest;
 use crate::store::copy;
 use crate::store::database::{OpenDatabase, OpenMode};
 use crate::view::plural::count;
@@ -138,7 +137,7 @@ impl Repair {
             None if self.from.is_empty() && !self.force_new_cluster => false,
             None => return Err(not_a_data_directory(&self.database)),
         };
-        let request = TransactionRequest {
+        let request = open::TransactionRequest {
             database: self.database.clone(),
             meta: self.options.state.meta,
             backup: self.backup.clone(),

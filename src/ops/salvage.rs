@@ -17,10 +17,10 @@ use crate::open::{self, Diagnosed};
 use crate::store::commit::destination::{NewFileOption, resolve_new};
 use crate::store::commit::output_lock;
 use crate::store::copy::salvaged::{SalvageLosses, Salvaged};
-use crate::store::copy::snapshot_hash::SnapshotHash;
-use crate::store::copy::{self, Placement};
+use crate::store::copy::{self, Model};
 use crate::store::database::{self, OpenMode};
 use crate::store::recovery::warn_of_edits;
+use crate::store::write::{Target, write};
 
 /// The parameters of a salvage.
 #[derive(Debug, Clone)]
@@ -163,15 +163,9 @@ impl SalvageRequest {
             lost,
         } = salvaged;
         let size = new.file.size().unwrap_or(0);
-        let _locked = new
-            .finish(
-                source.file(),
-                &meta,
-                SnapshotHash::None,
-                Placement::NewName,
-                &Progress::default(),
-            )
-            .map_err(|e| copy::failed(&target, &e))?;
+        let copy = Target::Copy(new, Model::plain(&source));
+        let _locked =
+            write(copy, &progress, |_| Ok((meta, ()))).map_err(|e| copy::failed(&target, &e))?;
         if let Some(report_path) = &report {
             let content = report::of_file(source.path(), &target, meta.txid, start.root, &lost);
             report::write(report_path, &content, &source, &target)?;

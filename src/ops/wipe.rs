@@ -1,23 +1,22 @@
 //! Overwrites the deleted data in a database with zeros.
 
-use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use os_display::Quotable;
 
+use super::job::{Job, Start, has_all_keys};
 use super::remaining_values::{self, Scope};
+use crate::bolt::Error;
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::wipe::{Unused, overwrite, renew};
-use crate::bolt::{Disk, Error, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Phase;
 use crate::keyspace::wal::WalOptions;
-use crate::open;
+use crate::open::{self, TransactionRequest};
 use crate::store::commit::errors::space_advice;
-use crate::store::commit::transaction::{Transaction, TransactionRequest};
 use crate::store::copy::snapshot_hash;
 use crate::store::lost_writes;
 use crate::view::plural::count;
@@ -88,10 +87,11 @@ impl Wipe {
             force: self.force,
             wait: self.wait,
         };
-        let transaction = open::transaction(&request, self.wal.clone())?;
-        let base = &transaction.base;
-        let report = &transaction.report;
-        let path = transaction.path();
+        let (path, opened, destination) = open::transaction(&request, self.wal.clone())?;
+        let job = Job::start(&path, opened, destination)?;
+        let base = job.base();
+        let report = &job.report;
+        let path = job.target();
         if report.findings.count(Severity::Error) > 0 {
             return Err(damage_refusal(path, report));
         }
@@ -101,9 +101,9 @@ impl Wipe {
         remove_leftover(path, self.dry_run)?;
         let is_snapshot = snapshot_hash::is_snapshot(base);
         let len = snapshot_hash::len_without_hash(base);
-        let mut advance = transaction.progress.of(Phase::Reading);
+        let mut advance = job.progress.of(Phase::Reading);
         let mut tick = |bytes_done| advance(bytes_done, len);
-        let unused = Unused::find(transaction.file(), base, report, len, &mut tick)
+        let unused = Unused::find(&job.source.file, base, report, len, &mut tick)
             .map_err(|e| read_failure(path, &e))?;
         if base.map().has_lost_any() {
             return Err(read_failure(path, &Error::lost()));
@@ -116,9 +116,9 @@ impl Wipe {
         } else {
             // An etcd snapshot is replaced by a new file, so its hard links would keep the data.
             if is_snapshot {
-                refuse_other_names(path, new_file::count_other_links(transaction.file().file()))?;
+                refuse_other_names(path, new_file::count_other_links(job.source.file.file()))?;
             }
-            commit_and_overwrite(&transaction, &unused, &mut notes)?
+            commit_and_overwrite(&job, &unused, &mut notes)?
         };
         notes.extend(remaining_values::notes(
             path,
@@ -135,39 +135,23 @@ impl Wipe {
 }
 
 /// Commits the content again, and then overwrites the space that the new state does not use.
-fn commit_and_overwrite(
-    transaction: &Transaction,
-    unused: &Unused,
-    notes: &mut Vec<String>,
-) -> Result<WipeEffect> {
-    let base = &transaction.base;
-    let report = &transaction.report;
-    // A failure to overwrite comes after the commit, so it must not be reported as a failed commit.
-    let overwrite_result = RefCell::new(Ok(0));
-    let write = |disk: &dyn Disk| {
+fn commit_and_overwrite(job: &Job, unused: &Unused, notes: &mut Vec<String>) -> Result<WipeEffect> {
+    let base = job.base();
+    let report = &job.report;
+    let written = job.write(Start::Database, &has_all_keys(report), |disk| {
         let committed = renew(disk, base, report)?;
-        let mut advance = transaction.progress.of(Phase::Wiping);
+        let mut advance = job.progress.of(Phase::Wiping);
         let mut tick = |bytes_done| advance(bytes_done, unused.free);
-        *overwrite_result.borrow_mut() = overwrite(disk, base, report, &committed, &mut tick);
-        Ok(committed)
-    };
-    let has_all_keys = |_: &Snapshot, new_report: &Report| {
-        let keys = new_report.counts.keys;
-        let old_keys = report.counts.keys;
-        if keys != old_keys {
-            return Err(format!("it has {keys} keys, {old_keys} before"));
-        }
-        Ok(())
-    };
-    let result = transaction.commit(write, &has_all_keys)?;
-    let bytes = overwrite_result
-        .into_inner()
-        .map_err(|e| overwrite_failure(transaction.path(), &e))?;
-    notes.extend(result.notes);
+        // A failure to overwrite comes after the commit, so it is not a failure of the commit.
+        let overwritten = overwrite(disk, base, report, &committed, &mut tick);
+        Ok((committed.meta, (committed.meta.txid, overwritten)))
+    })?;
+    let (new_txid, overwritten) = written.value;
+    notes.extend(written.notes);
     Ok(WipeEffect::Overwritten {
-        bytes,
+        bytes: overwritten.map_err(|e| overwrite_failure(job.target(), &e))?,
         old_txid: base.meta().txid,
-        new_txid: result.committed.meta.txid,
+        new_txid,
     })
 }
 

@@ -14,4 +14,3 @@ pub mod refusal;
 pub mod report;
 pub mod rescue;
 pub mod staged;
-pub mod transaction;

@@ -187,29 +187,6 @@ fn add_layer(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<
 }
 
 impl NewDatabase {
-    /// Publishes a file that is already written.
-    ///
-    /// # Errors
-    /// As [`publish`](Self::publish).
-    pub fn finish(
-        self,
-        file: &File,
-        meta: &Meta,
-        trailer: SnapshotHash,
-        placement: Placement,
-        progress: &Progress,
-    ) -> Result<DbFile, CommitError> {
-        self.publish(
-            Some(Model {
-                file,
-                trailer,
-                placement,
-            }),
-            meta,
-            progress,
-        )
-    }
-
     /// Gives the file its name, with the attributes of `model`. `meta` describes the new state.
     /// Returns the file, which stays locked while it is open.
     ///

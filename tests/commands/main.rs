@@ -8,6 +8,8 @@ mod advice;
 mod check_json;
 mod diff;
 mod direct;
+#[cfg(feature = "mount")]
+mod doubts;
 mod dump;
 mod editor;
 mod fast_paths;

@@ -2,22 +2,18 @@
 //! one pass. Only the result is written, to a new file, so only the result needs disk space.
 
 use std::io;
-use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::bolt::writer::{Shape, write_whole};
-use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, Snapshot};
+use crate::bolt::{Disk, Error, Map, Meta, Snapshot};
 use crate::etcd::mvcc::compact::CompactionPlan;
 use crate::etcd::mvcc::index::Index;
-use crate::host::terminal::progress::{Phase, Progress};
-use crate::store::copy::snapshot_hash::SnapshotHash;
-use crate::store::copy::{self, Placement};
-use crate::store::proof::VerifyingDisk;
+use crate::host::failure::Result;
+use crate::host::terminal::progress::Phase;
+use crate::ops::job::{Job, Start, Written};
 
 /// One compaction of an etcd database.
 pub struct Defragmentation<'a> {
-    /// The locked database.
-    pub file: &'a DbFile,
     /// The database's state, which was checked.
     pub base: &'a Snapshot,
     /// The MVCC records to drop.
@@ -27,32 +23,16 @@ pub struct Defragmentation<'a> {
 }
 
 impl Defragmentation<'_> {
-    /// Writes the result to `output`, or in place of the database. Returns its size in bytes.
-    /// `trailer` is the hash that a saved snapshot ends in.
+    /// Writes the result to the destination of `job`.
     ///
     /// # Errors
     /// The file cannot be written, or it would not hold the same live keys.
-    pub fn write(
-        &self,
-        output: Option<&Path>,
-        trailer: SnapshotHash,
-        progress: &Progress,
-    ) -> Result<u64, CommitError> {
-        let new = copy::start_empty(output.unwrap_or(self.file.path()))?;
+    pub fn write(&self, job: &Job) -> Result<Written<()>> {
         let verify = |new_state: &Snapshot, _: &_| verify_same(self.base, new_state);
-        let disk = VerifyingDisk::empty(&new.file, &verify, progress);
-        let tick = progress.each(Phase::Compacting, self.plan.kept);
-        let meta = self.write_to(&disk, &mut || tick());
-        let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
-        if self.base.map().has_lost_any() {
-            return Err(Error::lost().into());
-        }
-        let placement = match output {
-            Some(_) => Placement::NewName,
-            None => Placement::OverSource,
-        };
-        let copy = new.finish(self.file.file(), &meta, trailer, placement, progress)?;
-        Ok(copy.size().unwrap_or(0))
+        let mut tick = job.progress.each(Phase::Compacting, self.plan.kept);
+        job.write(Start::Empty, &verify, |disk| {
+            Ok((self.write_to(disk, &mut tick)?, ()))
+        })
     }
 
     /// Returns the size of the result in bytes, without writing it.

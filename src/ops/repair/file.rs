@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use crate::bolt::check::{Finding, Kind, Report, Severity};
+use crate::bolt::check::{Finding, Kind, Severity};
 use crate::bolt::recovery::{Cure, Evidence, Examination, Rollback};
 use crate::bolt::repair::Plan;
 use crate::bolt::{OpenOptions, Snapshot};
@@ -13,10 +13,11 @@ use crate::datadir::member::backup_name;
 use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::wal::WalOptions;
-use crate::open;
+use crate::open::{self, TransactionRequest};
+use crate::ops::job::{Job, Start, has_all_keys};
 use crate::ops::salvage::forecast::Forecast;
+use crate::store::commit::destination::Destination;
 use crate::store::commit::notes::unlisted_pages;
-use crate::store::commit::transaction::{Transaction, TransactionRequest};
 use crate::store::lost_writes;
 use crate::view::plural::count;
 use crate::view::size::size;
@@ -65,27 +66,29 @@ pub fn repair(request: &TransactionRequest, wal: WalOptions) -> Result<RepairedF
         ..open::Options::default()
     };
     options.state.meta = request.meta;
-    let transaction = open::transaction(request, wal)?;
-    let base = transaction.base.clone();
-    let database = transaction.path().to_owned();
-    let repair = FileRepair::decide(transaction, request).map_err(|refusal| {
+    let (path, opened, destination) = open::transaction(request, wal)?;
+    let job = Job::start(&path, opened, destination)?;
+    let base = job.base().clone();
+    let database = job.source.file.path().to_owned();
+    let repair = FileRepair::decide(job, request).map_err(|refusal| {
         let salvage = Forecast::of(&database, &base, &options).command();
         explain_refusal(&database, &refusal, &salvage)
     })?;
-    let transaction = &repair.transaction;
-    let findings = &transaction.report.findings;
+    let job = &repair.job;
+    let findings = &job.report.findings;
     let lacks_freelist = findings.iter().any(|found| found.kind == Kind::NoFreelist);
+    let output = job.destination.output().or(request.output.as_deref());
     let mut repaired = RepairedFile {
         database,
-        output: transaction.output().map(Path::to_owned),
-        is_dry_run: transaction.is_dry_run(),
+        output: output.map(Path::to_owned),
+        is_dry_run: request.dry_run,
         trust: repair.trust,
         has_warnings: findings.count(Severity::Warning) > 0,
-        may_need_freelist: lacks_freelist && !is_etcd(&transaction.base),
+        may_need_freelist: lacks_freelist && !is_etcd(job.base()),
         commit: None,
     };
     if repair.plan.is_empty() {
-        transaction.copy_unchanged()?;
+        job.copy_unchanged()?;
     } else {
         repaired.commit = Some(repair.write(request)?);
     }
@@ -94,8 +97,8 @@ pub fn repair(request: &TransactionRequest, wal: WalOptions) -> Result<RepairedF
 
 /// A repair that is decided, and not yet written.
 struct FileRepair {
-    /// The transaction, which starts from the state to keep.
-    transaction: Transaction,
+    /// The job, which starts from the state to keep.
+    job: Job,
     /// The steps. An empty plan means that there is nothing to repair.
     plan: Plan,
     /// The rollback to another state of the file, if there is one.
@@ -133,19 +136,15 @@ enum Refusal {
 }
 
 impl FileRepair {
-    /// Decides how to repair the database of `transaction`. `--force` overrides the refusals
+    /// Decides how to repair the database of `job`. `--force` overrides the refusals
     /// that leave a choice.
-    fn decide(
-        mut transaction: Transaction,
-        request: &TransactionRequest,
-    ) -> Result<FileRepair, Refusal> {
+    fn decide(mut job: Job, request: &TransactionRequest) -> Result<FileRepair, Refusal> {
         let force = request.force;
-        let base = &transaction.base;
-        let progress = &transaction.progress;
-        let examination =
-            lost_writes::examine_checked(base, transaction.report.duplicate(), progress);
+        let base = job.base();
+        let progress = &job.progress;
+        let examination = lost_writes::examine_checked(base, job.report.duplicate(), progress);
         let mut is_damaged = has_findings(&examination);
-        let structure_plan = Plan::of(base, &transaction.report);
+        let structure_plan = Plan::of(base, &job.report);
         let mut trust = trust_in(&examination);
         let mut rollback = None;
         match lost_writes::choose_cure(base, &examination, request.meta, progress) {
@@ -174,16 +173,16 @@ impl FileRepair {
             }
             rollback = Some(Box::new(chosen));
         } else if let Some(other) = &rollback {
-            transaction.base = other.state.clone();
-            transaction.report = other.examination.report.duplicate();
+            job.source.snapshot = other.state.clone();
+            job.report = other.examination.report.duplicate();
         }
         if let Some(excessive) = rollback.take_if(|other| other.is_excessive && !force) {
             return Err(Refusal::Excessive(excessive));
         }
         Ok(FileRepair {
             // A state is only kept or chosen if its check leaves no doubt about the pages in use.
-            plan: Plan::of(&transaction.base, &transaction.report).unwrap_or_default(),
-            transaction,
+            plan: Plan::of(job.base(), &job.report).unwrap_or_default(),
+            job,
             rollback,
             trust,
             is_damaged,
@@ -193,27 +192,21 @@ impl FileRepair {
     /// Keeps the original and commits. The result is read back, and must have the keys of the
     /// state to keep.
     fn write(self, request: &TransactionRequest) -> Result<RepairCommit> {
-        let base = &self.transaction.base;
-        let report = &self.transaction.report;
+        let base = self.job.base();
+        let report = &self.job.report;
         let mut notes = Vec::new();
         if let Some(note) = self.keep_original(request)? {
             notes.push(note);
         }
         let keys = report.counts.keys;
-        let has_all_keys = |_: &Snapshot, new_report: &Report| {
-            if new_report.counts.keys != keys {
-                return Err(format!(
-                    "it has {} keys, {keys} before",
-                    new_report.counts.keys
-                ));
-            }
-            Ok(())
-        };
         let result = self
-            .transaction
-            .commit(|disk| self.plan.commit(disk, base, report), &has_all_keys)?;
+            .job
+            .write(Start::Database, &has_all_keys(report), |disk| {
+                let committed = self.plan.commit(disk, base, report)?;
+                Ok((committed.meta, committed))
+            })?;
         notes.extend(result.notes);
-        notes.extend(unlisted_pages(result.committed.pages_unlisted));
+        notes.extend(unlisted_pages(result.value.pages_unlisted));
         if report.findings.dropped() > 0 {
             notes.push("there are more errors than one check lists: repair it again".to_owned());
         }
@@ -224,7 +217,7 @@ impl FileRepair {
             plan: self.plan,
             rollback: self.rollback,
             old_txid: base.meta().txid,
-            new_txid: result.committed.meta.txid,
+            new_txid: result.value.meta.txid,
             keys,
             notes,
         })
@@ -233,19 +226,16 @@ impl FileRepair {
     /// Copies a damaged database to `DB.old-DATE` before it is repaired in place, unless the user
     /// has named a backup. Returns a note on the copy. Only `--force` continues without one.
     fn keep_original(&self, request: &TransactionRequest) -> Result<Option<String>> {
-        if !self.is_damaged || !self.transaction.loses_original() {
+        if !self.is_damaged || self.job.destination != (Destination::Database { backup: None }) {
             return Ok(None);
         }
-        let backup_path = backup_name(self.transaction.path());
-        match self.transaction.back_up(&backup_path) {
-            Ok(()) => Ok(Some(format!(
-                "the database as it was before is kept in {}",
-                backup_path.maybe_quote()
-            ))),
+        let backup_path = backup_name(self.job.target());
+        match self.job.back_up(&backup_path) {
+            Ok(note) => Ok(Some(note)),
             Err(why) if request.force => {
                 Ok(Some(format!("the original is not kept: {}", why.what())))
             }
-            Err(why) => Err(backup_failure(&self.transaction, &why)),
+            Err(why) => Err(backup_failure(&self.job, &why)),
         }
     }
 }
@@ -318,12 +308,12 @@ fn explain_refusal(path: &Path, refusal: &Refusal, salvage: &str) -> Failure {
 }
 
 /// Returns the refusal to repair a damaged file in place without a copy of it.
-fn backup_failure(transaction: &Transaction, why: &Failure) -> Failure {
-    let shown = transaction.path().maybe_quote();
+fn backup_failure(job: &Job, why: &Failure) -> Failure {
+    let shown = job.target().maybe_quote();
     Failure::new(
         format!(
             "a repair keeps a copy of the damaged {shown}, which needs {}, and {}",
-            size(transaction.base.file_len()),
+            size(job.base().file_len()),
             why.what()
         ),
         "Nothing was written. Add --backup FILE for a copy elsewhere, or make room; --force \

@@ -65,9 +65,9 @@ const WRITING_FILES: [&str; 8] = [
     "bolt/writer.rs",
     "host/file/new_file.rs",
     "store/commit/output_lock.rs",
-    "store/commit/transaction.rs",
     "store/copy.rs",
     "store/proof.rs",
+    "store/write.rs",
 ];
 
 /// The functions that write, in files that also serve readers.

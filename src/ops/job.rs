@@ -1,0 +1,245 @@
+//! The write of a command without a file system: to its database, to a copy, or as a dry run.
+//!
+//! 1. The database is locked, the output is claimed, and the whole database is checked.
+//! 2. The backup is created, if one was requested.
+//! 3. The new state is written, and verified before its meta page is written. An etcd snapshot is
+//!    replaced by a new file, as its hash must match at every moment.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::bolt::check::Report;
+use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
+use crate::host::failure::{Failure, Result};
+use crate::host::file::new_file;
+use crate::host::process::signals;
+use crate::host::terminal::progress::Progress;
+use crate::open::Opened;
+use crate::store::commit::destination::{Destination, NewFileOption};
+use crate::store::commit::dry_run::DryRunDisk;
+use crate::store::commit::errors::{kind_of, may_be_written, space_advice};
+use crate::store::commit::output_lock::{self, OutputLock};
+use crate::store::copy::snapshot_hash::{self, SnapshotHash};
+use crate::store::copy::{self, HASH_LEFT_OUT, Model, Placement};
+use crate::store::proof::{ExtraCheck, VerifyingDisk};
+use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
+use crate::store::write::{Target, write};
+
+/// The content of the disk that a command writes to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    /// The database, or a copy of it.
+    Database,
+    /// Nothing: the command writes a whole new file.
+    Empty,
+}
+
+/// A locked and checked database, and the claimed destination of its new state.
+pub struct Job {
+    /// The path of the database.
+    pub path: PathBuf,
+    /// The database. Its `snapshot` is the state that the write starts from.
+    pub source: Opened,
+    /// The findings of the check of that state.
+    pub report: Report,
+    /// The destination, with canonical paths.
+    pub destination: Destination,
+    /// Shows the progress on the terminal.
+    pub progress: Progress,
+    _claim: Option<OutputLock>,
+}
+
+/// The result of [`Job::write`].
+pub struct Written<T> {
+    /// The result of the transaction.
+    pub value: T,
+    /// The size of the file in bytes.
+    pub size: u64,
+    /// Notes for the user.
+    pub notes: Vec<String>,
+}
+
+impl Job {
+    /// Starts a job on `source`, which was opened from `path`.
+    ///
+    /// # Errors
+    /// The destination has uncommitted edits or is claimed, or the database cannot be read.
+    pub fn start(path: &Path, source: Opened, destination: Destination) -> Result<Job> {
+        if destination != Destination::DryRun {
+            refuse_if_journal_exists(destination.output().unwrap_or(path))?;
+        }
+        Job::start_despite_journal(path, source, destination)
+    }
+
+    /// Like [`start`](Self::start), for an output that is not meant to take a database's place.
+    ///
+    /// # Errors
+    /// The destination is claimed, or the database cannot be read.
+    pub fn start_despite_journal(
+        path: &Path,
+        source: Opened,
+        destination: Destination,
+    ) -> Result<Job> {
+        signals::survive_limits();
+        warn_of_edits(path);
+        let claim = destination.output().map(output_lock::claim).transpose()?;
+        let progress = Progress::shown(path);
+        let job = Job {
+            path: path.to_owned(),
+            report: source.check(&progress),
+            source,
+            destination,
+            progress,
+            _claim: claim.flatten(),
+        };
+        if job.base().map().has_lost_any() {
+            return Err(job.explain(&Error::lost().into()));
+        }
+        Ok(job)
+    }
+
+    /// Returns the state that the write starts from.
+    pub fn base(&self) -> &Snapshot {
+        &self.source.snapshot
+    }
+
+    /// Returns the path of the file that gets the new state.
+    pub fn target(&self) -> &Path {
+        self.destination.output().unwrap_or(self.source.file.path())
+    }
+
+    /// Returns true if a write with [`Start::Database`] goes to the database's own file, so that a
+    /// process that waits for its lock sees the result.
+    pub fn is_in_place(&self) -> bool {
+        self.destination.writes_database() && !snapshot_hash::is_snapshot(self.base())
+    }
+
+    /// Copies the database as it is to the new file `place`. Returns a note on the copy.
+    ///
+    /// # Errors
+    /// The file cannot be created.
+    pub fn back_up(&self, place: &Path) -> Result<String> {
+        copy::back_up(&self.source.file, place, &self.progress)
+    }
+
+    /// Creates the file of `--output` when there is nothing to write: the user expects it.
+    ///
+    /// # Errors
+    /// The file cannot be created.
+    pub fn copy_unchanged(&self) -> Result<()> {
+        let Some(output) = self.destination.output() else {
+            return Ok(());
+        };
+        let file = &self.source.file;
+        copy::unchanged(file, output, NewFileOption::Output, &self.progress)
+    }
+
+    /// Runs `transaction`, which writes to the disk that it receives, and returns the new meta
+    /// page. The new state must pass the consistency check and `extra_check`.
+    ///
+    /// # Errors
+    /// The backup, a write or the verification failed. The message has the outcome.
+    pub fn write<T>(
+        &self,
+        start: Start,
+        extra_check: &ExtraCheck<'_>,
+        transaction: impl FnOnce(&dyn Disk) -> Result<(Meta, T), CommitError>,
+    ) -> Result<Written<T>> {
+        let source = &self.source.file;
+        let base = self.base();
+        let mut notes = Vec::new();
+        if self.destination == Destination::DryRun {
+            let (_, value) = DryRunDisk::new(source)
+                .map_err(|e| Error::io("read it", e).into())
+                .and_then(|disk| transaction(&disk))
+                .map_err(|e| self.explain(&e))?;
+            let size = base.file_len();
+            return Ok(Written { value, size, notes });
+        }
+        if let Some(backup) = self.destination.backup() {
+            notes.push(self.back_up(backup)?);
+        }
+
+        let verified = |file: &DbFile| {
+            let progress = &self.progress;
+            let disk = match start {
+                Start::Database => {
+                    VerifyingDisk::over(file, base, &self.report, extra_check, progress)
+                }
+                Start::Empty => VerifyingDisk::empty(file, extra_check, progress),
+            };
+            let written = disk.explain_refusal(transaction(&disk))?;
+            // Bytes that another program has cut off were copied as zeros. A commit to an existing
+            // state tests that itself, before its meta page.
+            if start == Start::Empty && base.map().has_lost_any() {
+                return Err(Error::lost().into());
+            }
+            Ok(written)
+        };
+        let (file, value) = self
+            .prepare_target(start, &mut notes)
+            .and_then(|target| write(target, &self.progress, verified))
+            .map_err(|e| self.explain(&e))?;
+        let size = file.size().unwrap_or(0);
+        Ok(Written { value, size, notes })
+    }
+
+    fn prepare_target(
+        &self,
+        start: Start,
+        notes: &mut Vec<String>,
+    ) -> Result<Target<'_>, CommitError> {
+        let source = &self.source.file;
+        if start == Start::Database && self.is_in_place() {
+            return Ok(Target::InPlace(source));
+        }
+        let placement = if self.destination.writes_database() {
+            // A killed process may have left a partial result, which uses disk space.
+            let _ = new_file::remove_stale(self.target());
+            notes.extend(copy::note_other_names(source.file(), self.target()));
+            Placement::OverSource
+        } else {
+            Placement::NewName
+        };
+        let model = Model {
+            file: source.file(),
+            trailer: snapshot_hash::of(self.base(), &self.progress),
+            placement,
+        };
+        if model.trailer == SnapshotHash::Wrong {
+            notes.push(HASH_LEFT_OUT.to_owned());
+        }
+        let new = match start {
+            Start::Database => copy::start(source, self.target(), 0, &self.progress)?,
+            Start::Empty => copy::start_empty(self.target())?,
+        };
+        Ok(Target::Copy(new, model))
+    }
+
+    /// Explains why the job has failed.
+    pub fn explain(&self, e: &CommitError) -> Failure {
+        let shown = self.path.maybe_quote();
+        let what = format!("{}: {e}", self.target().maybe_quote());
+        match e {
+            CommitError::Unknown { .. } => may_be_written(self.target(), e),
+            CommitError::NotCommitted(why @ Error::Io { source, .. }) => {
+                let next = space_advice(source).unwrap_or("Write a copy to another disk.");
+                Failure::new(what, next).with_kind(kind_of(why))
+            }
+            _ => Failure::new(
+                what,
+                format!("See whether {shown} is damaged: boltfs check {shown}"),
+            ),
+        }
+    }
+}
+
+/// Returns the check that a new state has as many keys as the one of `report`.
+pub fn has_all_keys(report: &Report) -> impl Fn(&Snapshot, &Report) -> Result<(), String> + use<> {
+    let before = report.counts.keys;
+    move |_, now| match now.counts.keys {
+        keys if keys == before => Ok(()),
+        keys => Err(format!("it has {keys} keys, {before} before")),
+    }
+}

@@ -1,0 +1,183 @@
+//! Every command that shows or copies data reports the doubts about its database, in the same
+//! words. A new command fails this test until it has a row.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use boltfs::bolt::meta::{META_LEN, Meta, Metas};
+use boltfs::bolt::page::HEADER;
+use sha2::{Digest, Sha256};
+
+use crate::common::case::Case;
+
+/// The command as `--help` lists it (`mount` for none), and a line that opens `db` once.
+const TABLE: &[(&str, &str)] = &[
+    ("mount", "boltfs -r db -- true"),
+    ("mount", "boltfs -r --snapshot db -- true"),
+    ("mount", "boltfs -o salvage db -- true"),
+    ("mount", "boltfs db --output out -- true"),
+    ("mount", "boltfs db -- true"),
+    ("ls", "boltfs ls db"),
+    ("ls", "boltfs ls --snapshot db"),
+    ("cat", "boltfs cat db notes/k"),
+    ("grep", "boltfs grep db amount"),
+    ("dump", "boltfs dump db"),
+    ("dump", "boltfs dump --snapshot db"),
+    ("diff", "boltfs diff sound db"),
+    ("stats", "boltfs stats db"),
+    ("put", "boltfs put db notes/new /dev/null --output out"),
+    ("mv", "boltfs mv db notes/k notes/l"),
+    ("rm", "boltfs rm db notes/k --dry-run"),
+    ("sequence", "boltfs sequence db notes"),
+    (
+        "load",
+        r#"echo '{"path":"notes/l","text":""}' | boltfs load db"#,
+    ),
+    ("export", "boltfs export db out notes"),
+    (
+        "apply",
+        "boltfs export db out notes 2>/dev/null; touch out/notes/l; boltfs apply out",
+    ),
+    ("repair", "boltfs repair db --output out"),
+    ("salvage", "boltfs salvage db out"),
+    ("snapshot", "boltfs snapshot db out"),
+    ("compact", "boltfs compact db out"),
+    ("wipe", "boltfs wipe db"),
+    ("redact", "boltfs redact db out notes"),
+    ("etcd status", "boltfs etcd status db"),
+    ("etcd get", "boltfs etcd get db -o keys"),
+    ("etcd log", "boltfs etcd log db"),
+    ("etcd undelete", "boltfs etcd undelete db"),
+    ("etcd shell", "boltfs etcd shell db -- true"),
+    ("etcd du", "boltfs etcd du db"),
+    (
+        "etcd put",
+        "echo '{apiVersion: v1, kind: Node, metadata: {name: a}}' | boltfs etcd put db -",
+    ),
+    ("etcd compact", "boltfs etcd compact db --output out"),
+    (
+        "etcd restore",
+        "boltfs etcd restore db out --skip-hash-check",
+    ),
+];
+
+/// The commands that open no database, and `check`, whose report has every finding.
+const WITHOUT_ROW: [&str; 12] = [
+    "check",
+    "commit",
+    "discard",
+    "etcd decode",
+    "etcd encode",
+    "generate",
+    "journal",
+    "key",
+    "name",
+    "status",
+    "umount",
+    "value",
+];
+
+const WRONG_HASH: &str = "db may have damaged values: the SHA-256 at the end of the etcd snapshot \
+                          does not match its content";
+const LOST_FREELIST: &str = "db may lack writes: the freelist does not match the B+tree";
+const LOST_COMMIT: &str = "the last commit may be missing: meta page";
+
+/// Makes `sound`, an etcd database with a stored freelist and the key `notes/k`, and returns its
+/// pages in use.
+fn sound_database(case: &Case) -> Vec<u8> {
+    case.sh_ok(
+        "boltfs dump db | boltfs load sound
+         printf amount=100 | boltfs put -p sound notes/k
+         printf last | boltfs put sound notes/last",
+    );
+    let mut bytes = fs::read(case.join("sound")).unwrap();
+    bytes.truncate(current_meta(&bytes).1.bytes_in_use().unwrap() as usize);
+    bytes
+}
+
+fn current_meta(bytes: &[u8]) -> (usize, Meta) {
+    let metas = Metas::find(bytes).unwrap();
+    let slot = metas.current().unwrap();
+    (slot.into(), metas.get(slot).unwrap())
+}
+
+fn append_wrong_hash(bytes: &mut Vec<u8>) {
+    bytes.extend(Sha256::digest("other content"));
+}
+
+/// Asserts that each line of the table prints `warning` once for the database that `damage` makes.
+fn assert_every_command_warns(damage: fn(&mut Vec<u8>), warning: &str) {
+    let case = Case::cluster();
+    let mut bytes = sound_database(&case);
+    damage(&mut bytes);
+    fs::write(case.join("damaged"), bytes).unwrap();
+    let mut failures = Vec::new();
+    for (_, line) in TABLE {
+        let output = case.sh(&format!("rm -rf db out; cp damaged db; {line}"));
+        if output.stderr.matches(warning).count() != 1 {
+            failures.push(format!("{line}\n{}", output.stderr));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn each_command_has_a_row() {
+    let help = "boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'";
+    let help = Case::new().sh_ok(help).text();
+    let commands: BTreeSet<_> = help.lines().chain(["mount"]).collect();
+    let rows = TABLE.iter().map(|(name, _)| *name);
+    assert_eq!(commands, rows.chain(WITHOUT_ROW).collect());
+}
+
+// Proves D33.
+#[test]
+fn every_command_reports_a_wrong_hash() {
+    assert_every_command_warns(append_wrong_hash, WRONG_HASH);
+}
+
+// Proves D33.
+#[test]
+fn every_command_reports_a_lost_commit() {
+    let flip_checksum = |bytes: &mut Vec<u8>| {
+        let (slot, meta) = current_meta(bytes);
+        bytes[slot * meta.page_size as usize + HEADER + META_LEN - 1] ^= 1;
+    };
+    assert_every_command_warns(flip_checksum, LOST_COMMIT);
+}
+
+// Proves D33.
+#[test]
+fn every_command_reports_a_lost_freelist() {
+    let zero_freelist = |bytes: &mut Vec<u8>| {
+        let (_, meta) = current_meta(bytes);
+        let size = meta.page_size as usize;
+        bytes[meta.freelist as usize * size..][..size].fill(0);
+    };
+    assert_every_command_warns(zero_freelist, LOST_FREELIST);
+}
+
+// Proves DNEW.
+#[test]
+fn a_large_file_is_read_in_full_only_to_be_copied_or_written() {
+    let case = Case::new();
+    case.sh_ok("head -c 17M /dev/zero | boltfs put db b/large");
+    let mut bytes = fs::read(case.db()).unwrap();
+    append_wrong_hash(&mut bytes);
+    fs::write(case.db(), bytes).unwrap();
+    for (command, warns) in [
+        ("cat db b/k", false),
+        ("ls db", false),
+        ("dump db >/dev/null", true),
+        ("export db out", true),
+        ("compact db out", true),
+        ("redact db out b/k", true),
+        ("snapshot db out", true),
+        ("salvage db out", true),
+        ("put db b/k /dev/null --output out", true),
+        ("db --output out -- true", true),
+    ] {
+        let stderr = case.sh(&format!("rm -rf out; boltfs {command}")).stderr;
+        assert_eq!(stderr.contains(WRONG_HASH), warns, "{command}: {stderr}");
+    }
+}
