@@ -26,7 +26,8 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Phase;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::object::MAGIC;
-use crate::open::{self, Access, WalMode};
+use crate::open::{self, Access, Opened, WalMode};
+use crate::ops::direct::path::{find_exact, store_for_paths};
 use crate::store::commit::destination::Destination;
 use crate::store::proof::accept_all;
 use crate::view::name::{self, Parent};
@@ -78,7 +79,8 @@ impl RedactRequest {
         let destination = Destination::Output { file, backup: None }.resolve(&path, None)?;
         let opened = open::open(&path, Access::Copy, WalMode::Replay, &self.options)?;
         let job = Job::start_despite_journal(&path, opened, destination)?;
-        let redaction = self.redaction(job.base(), keys);
+        let stored_paths = self.stored_paths(&job.source)?;
+        let redaction = self.redaction(job.base(), keys, stored_paths);
         write_copy(&redaction, &job)?;
         Ok(RedactionReport {
             database: path,
@@ -90,7 +92,29 @@ impl RedactRequest {
         })
     }
 
-    fn redaction(&self, base: &Snapshot, keys: Arc<EncryptionKeys>) -> Redaction<'_> {
+    /// Returns each path as a mount names it. A path that may be a prefix of etcd keys stays as it
+    /// is.
+    fn stored_paths(&self, opened: &Opened) -> Result<Vec<String>> {
+        if self.paths.is_empty() {
+            return Ok(Vec::new());
+        }
+        let store = store_for_paths(opened)?;
+        let resolve = |typed: &String| {
+            if typed.starts_with('/') && is_etcd(&opened.snapshot) {
+                return Ok(typed.clone());
+            }
+            let entry = find_exact(&store, typed.as_ref())?;
+            Ok(entry.map_or_else(|| typed.clone(), |entry| entry.path))
+        };
+        self.paths.iter().map(resolve).collect()
+    }
+
+    fn redaction(
+        &self,
+        base: &Snapshot,
+        keys: Arc<EncryptionKeys>,
+        stored_paths: Vec<String>,
+    ) -> Redaction<'_> {
         let mut api = Discovery::default();
         if let Ok(index) = Index::latest(base) {
             index.iter(base).for_each(|kv| api.add(kv.key, kv.value));
@@ -102,6 +126,7 @@ impl RedactRequest {
             remaining: RefCell::default(),
             redacts_all: self.all,
             paths: &self.paths,
+            stored_paths,
             has_matched: self.paths.iter().map(|_| Cell::default()).collect(),
             replaced: Cell::new(0),
         }
@@ -117,7 +142,10 @@ fn write_copy(redaction: &Redaction<'_>, job: &Job) -> Result<()> {
         fill: 100,
     };
     let mut tick = job.progress.each(Phase::Copying, 0);
-    let content = redaction.redact_content(Descent::new(base.root()), Place::root(redaction.paths));
+    let content = redaction.redact_content(
+        Descent::new(base.root()),
+        Place::root(&redaction.stored_paths),
+    );
     // Only the finished copy shows whether each path has matched.
     let mut verdict = Ok(());
     let written = job.write(Start::Empty, &accept_all, |disk| {
@@ -214,6 +242,8 @@ struct Redaction<'p> {
     remaining: RefCell<Remaining>,
     redacts_all: bool,
     paths: &'p [String],
+    /// Each of `paths` as a mount names it, at the same index.
+    stored_paths: Vec<String>,
     /// One flag for each of `paths`, at the same index: true once that path has matched.
     has_matched: Vec<Cell<bool>>,
     /// Number of replaced values.
@@ -317,7 +347,10 @@ impl Redaction<'_> {
     fn mark_matching_paths(&self, key: &str) -> bool {
         let mut is_selected = self.redacts_all;
         for (path, has_matched) in self.paths.iter().zip(&self.has_matched) {
-            if key.starts_with(path.trim_end_matches('/')) {
+            let prefix = path
+                .strip_prefix(".etcd")
+                .filter(|rest| rest.starts_with('/'));
+            if key.starts_with(prefix.unwrap_or(path).trim_end_matches('/')) {
                 has_matched.set(true);
                 is_selected = true;
             }
