@@ -90,6 +90,7 @@ fn run_suggestion(before: &str, args: &str, check: &str) {
 
 // Proves U15.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_suggestion_runs_and_has_the_intended_effect() {
     assert_eq!(FORMS.len(), GUESSES.len(), "each form needs a row");
     for (guess, (before, operands, check)) in GUESSES.iter().zip(FORMS) {

@@ -118,6 +118,7 @@ const STALLS: [Stall; 3] = [
 
 // Proves C14, T92.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn readers_do_not_wait_for_a_slow_disk() {
     let case = Case::with(create_database);
     case.sh_ok(

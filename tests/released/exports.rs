@@ -50,6 +50,7 @@ fn assert_applies(case: &Case) {
 
 // Proves U5, U43.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_interrupted_apply_of_a_released_export_is_completed() {
     for version in VERSIONS {
         assert_completes_interrupted_apply(&export_of(version));
