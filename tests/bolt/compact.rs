@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::process::Command;
 
-use crate::assertions::assert_stderr;
+use crate::bolt::assertions::assert_stderr;
 use crate::common::case::while_in_use;
 use crate::common::mount::BOLTFS;
 use crate::common::oracle::Page;

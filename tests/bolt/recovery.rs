@@ -13,7 +13,7 @@ use std::process::Command;
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
-use crate::assertions::assert_output;
+use crate::bolt::assertions::assert_output;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::{Edit, Options, Oracle, TempDir, Tree};

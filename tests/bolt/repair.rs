@@ -10,7 +10,7 @@ use boltfs::bolt::check::check;
 use boltfs::bolt::repair::Plan;
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
-use crate::assertions::{assert_holds, assert_stderr};
+use crate::bolt::assertions::{assert_holds, assert_stderr};
 use crate::common::case::while_in_use;
 use crate::common::disk::{MemDisk, Op, apply};
 use crate::common::mount::BOLTFS;

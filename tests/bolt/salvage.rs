@@ -10,7 +10,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::assertions::assert_output;
+use crate::bolt::assertions::assert_output;
+use crate::bolt::repair::UNVERIFIED;
 use crate::common::build::{Build, paged, plain};
 use crate::common::case::while_in_use;
 use crate::common::mount::BOLTFS;
@@ -18,7 +19,6 @@ use crate::common::process::{Output, run};
 use crate::common::read::{open, read_all, show};
 use crate::common::steps::at_each_step;
 use crate::common::{Edit, Fixture, Node, Options, Oracle, TempDir, Tree};
-use crate::repair::UNVERIFIED;
 
 fn salvage(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
     run(Command::new(BOLTFS).arg("salvage").args(arguments))

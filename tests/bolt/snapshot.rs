@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use crate::assertions::assert_stderr;
+use crate::bolt::assertions::assert_stderr;
 use crate::common::mount::BOLTFS;
 use crate::common::oracle;
 use crate::common::process::{Output, is_root, run, sh, wait_until};

@@ -7,7 +7,7 @@ use std::process::Command;
 use boltfs::view::name::{Decoded, Parent, decode};
 use serde_json::Value;
 
-use crate::assertions::assert_output;
+use crate::bolt::assertions::assert_output;
 use crate::common::case::while_in_use;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};

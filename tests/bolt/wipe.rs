@@ -8,7 +8,7 @@ use std::process::Command;
 use boltfs::bolt::check::check;
 use boltfs::bolt::wipe::{overwrite, renew};
 
-use crate::assertions::{assert_holds, assert_stderr};
+use crate::bolt::assertions::{assert_holds, assert_stderr};
 use crate::common::case::while_in_use;
 use crate::common::disk::{MemDisk, Op, apply};
 use crate::common::mount::BOLTFS;

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use crate::assert_refused;
+use crate::commands::assert_refused;
 use crate::common::Oracle;
 use crate::common::case::Case;
 use crate::common::steps::at_each_step;

@@ -4,7 +4,7 @@ use std::fs;
 
 use boltfs::bolt::Meta;
 
-use crate::assert_refused;
+use crate::commands::assert_refused;
 use crate::common::Oracle;
 use crate::common::build::{Build, paged};
 use crate::common::case::{Case, assert_failed};

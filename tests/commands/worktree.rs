@@ -14,7 +14,7 @@ mod status;
 
 use std::fs;
 
-use crate::assert_refused;
+use crate::commands::assert_refused;
 use crate::common::Oracle;
 use crate::common::case::{Case, assert_failed};
 use crate::common::process::needs_root;

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use self::server::{ApiServer, await_widgets, start_from_snapshot, start_new};
 use crate::common::{Mount, TempDir};
-use crate::support::keys::{live_values, open};
+use crate::etcd::support::keys::{live_values, open};
 
 const OBJECTS: &str = include_str!("apiserver/objects.yaml");
 /// One object of each other kind.

@@ -8,7 +8,7 @@ use boltfs::etcd::check::{Finding, Severity, check};
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
 use crate::common::{Etcd, Rng, TempDir};
-use crate::support::keys::{
+use crate::etcd::support::keys::{
     commit_to, open, open_writable, save_snapshot, send_random_changes, served_revision, unpack,
 };
 

@@ -12,8 +12,8 @@ mod refusals;
 mod releases;
 
 use crate::common::Etcd;
-use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
-use crate::support::keys::served_keys;
+use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
+use crate::etcd::support::keys::served_keys;
 
 /// The keys of [`killed_etcd`], in order.
 const ALL_KEYS: [&str; 5] = ["/new/1", "/new/2", "/new/3", "/old/1", "/old/2"];

@@ -24,7 +24,7 @@ use boltfs::k8s::{apply_form, object};
 
 use crate::common::process::run;
 use crate::common::{Rng, TempDir};
-use crate::support::keys::{live_values, unpack};
+use crate::etcd::support::keys::{live_values, unpack};
 
 /// Returns the live values of a fixture.
 fn fixture_values(name: &str) -> BTreeMap<String, Vec<u8>> {

@@ -25,11 +25,11 @@ use serde_json::{Value, json};
 use crate::common::Etcd;
 use crate::common::case::Case;
 use crate::common::process::Output;
-use crate::support::assert_contains;
-use crate::support::data_dirs::{DataDirs, wait_until_serving};
-use crate::support::gateway::{Gateway, number, text};
-use crate::support::keys::{KeyState, Keys, from_base64};
-use crate::support::sparse;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::{DataDirs, wait_until_serving};
+use crate::etcd::support::gateway::{Gateway, number, text};
+use crate::etcd::support::keys::{KeyState, Keys, from_base64};
+use crate::etcd::support::sparse;
 
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
 

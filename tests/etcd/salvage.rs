@@ -18,7 +18,7 @@ use crate::common::fs::{database, tree, value};
 use crate::common::mount::boltfs;
 use crate::common::process::run_with_input;
 use crate::common::{Etcd, Mount, Node, Rng, TempDir, Tree};
-use crate::support::keys::{
+use crate::etcd::support::keys::{
     indexed_keys, open, save_snapshot, send_random_changes, served_keys_at, served_revision,
     served_state, start_restored, unpack,
 };

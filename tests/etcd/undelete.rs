@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use crate::common::Etcd;
 use crate::common::case::Case;
 use crate::common::process::Output;
-use crate::support::keys::served_keys;
+use crate::etcd::support::keys::served_keys;
 
 /// The shell functions that the scripts of these tests use.
 const FUNCTIONS: &str = include_str!("undelete/functions.sh");

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::common::case::{Case, assert_failed, signal};
 use crate::common::process::{WAIT_LIMIT, is_root, needs_root, wait_until};
 use crate::common::{Oracle, Tree};
-use crate::lock_holder::await_waiting_for_lock;
+use crate::mount::lock_holder::await_waiting_for_lock;
 
 // Proves T8, T10.
 #[test]

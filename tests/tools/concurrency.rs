@@ -2,7 +2,7 @@
 //! while they are open.
 
 use crate::common::Node;
-use crate::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount};
+use crate::tools::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount};
 
 as_everybody! {
     // Proves F6.

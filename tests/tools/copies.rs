@@ -1,7 +1,7 @@
 //! Copying with cp, install, tar and busybox.
 
 use crate::common::tree::Node;
-use crate::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount, sample};
+use crate::tools::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount, sample};
 
 as_everybody! {
     // Proves V9.

@@ -2,8 +2,8 @@
 
 use crate::common::Rng;
 use crate::common::tree::{Node, Tree};
-use crate::harness::{MEMBER_A, PATH_A, PATH_B, TestMount, sample};
-use crate::terminal::Terminal;
+use crate::tools::harness::{MEMBER_A, PATH_A, PATH_B, TestMount, sample};
+use crate::tools::terminal::Terminal;
 
 /// Binary values that are typical of Go programs.
 const BINARY: [(&str, &[u8]); 8] = [

@@ -1,6 +1,6 @@
 //! Editing values in place: stream editors, redirections, and writes at an offset.
 
-use crate::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount, sample};
+use crate::tools::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount, sample};
 
 /// Pending changes, each with its warning.
 const WARNINGS: [(&str, &str); 8] = [

@@ -1,7 +1,7 @@
 //! Tools on buckets with up to 100,000 keys.
 
 use crate::common::Node;
-use crate::harness::{TestMount, User};
+use crate::tools::harness::{TestMount, User};
 
 const KEYS: u32 = 100_000;
 

@@ -1,8 +1,8 @@
 //! Mistaken and unusual commands: each either works or fails with a clear error, and loses nothing.
 
 use crate::common::Node;
-use crate::harness::{MEMBER_A, PATH_A, TestMount};
-use crate::terminal::Terminal;
+use crate::tools::harness::{MEMBER_A, PATH_A, TestMount};
+use crate::tools::terminal::Terminal;
 
 as_everybody! {
     // Proves B1, N4, X1.

@@ -1,7 +1,7 @@
 //! Moving and deleting keys and buckets with mv and rm.
 
 use crate::common::tree::to_hex;
-use crate::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount};
+use crate::tools::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount};
 
 as_everybody! {
     /// A move keeps the stored bytes, however they are displayed.

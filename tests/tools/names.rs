@@ -2,7 +2,7 @@
 
 use crate::common::Tree;
 use crate::common::tree::{Edit, Node};
-use crate::harness::{MEMBER_A, PATH_A, TestMount, sample};
+use crate::tools::harness::{MEMBER_A, PATH_A, TestMount, sample};
 
 const BUCKET: &str = "long";
 

@@ -1,7 +1,7 @@
 //! Tools that read or compare. They must leave the database file unchanged.
 
-use crate::harness::{PATH_A, TestMount};
-use crate::terminal::Terminal;
+use crate::tools::harness::{PATH_A, TestMount};
+use crate::tools::terminal::Terminal;
 
 as_everybody! {
     fn find_and_grep(user) {

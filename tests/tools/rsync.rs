@@ -1,6 +1,6 @@
 //! rsync, in both directions.
 
-use crate::harness::{MEMBER_A, PATH_A, TestMount};
+use crate::tools::harness::{MEMBER_A, PATH_A, TestMount};
 
 /// The rsync command, which prints one line for each change.
 const RSYNC: &str = "rsync -a --delete --itemize-changes";

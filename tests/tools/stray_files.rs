@@ -2,7 +2,7 @@
 //! report warn about them.
 
 use crate::common::tree::{Edit, Node};
-use crate::harness::{TestMount, sample};
+use crate::tools::harness::{TestMount, sample};
 
 const WARNING: &str = "looks like an editor's leftover";
 

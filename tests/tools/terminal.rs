@@ -12,7 +12,7 @@ use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 
 use crate::common::process::{WAIT_LIMIT, wait_until};
-use crate::harness::TestMount;
+use crate::tools::harness::TestMount;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 

@@ -5,9 +5,9 @@ use std::time::{Duration, SystemTime};
 use boltfs::overlay::{Attrs, Ino};
 use boltfs::vfs::{Error, FreeSpace, SetAttr, SetIdBits, SetTime, SetXattr, VfsOptions};
 
-use crate::assert_refused;
 use crate::common::fs::{Fs, GID, UID, bucket, options, tree, value};
 use crate::common::tree::Tree;
+use crate::vfs::assert_refused;
 
 fn sample() -> Tree {
     tree([("b", bucket([("k", value("v")), ("sub", bucket([]))]))])

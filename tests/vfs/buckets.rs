@@ -3,9 +3,9 @@
 use boltfs::overlay::Ino;
 use boltfs::vfs::{Error, RenameMode};
 
-use crate::assert_refused;
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::tree::{Node, Tree};
+use crate::vfs::assert_refused;
 
 fn sample() -> Tree {
     let mut content = tree([

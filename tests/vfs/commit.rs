@@ -7,11 +7,11 @@ use boltfs::journal::Reader;
 use boltfs::vfs::Error;
 use rustix::io::Errno;
 
-use crate::assert_refused;
 use crate::common::disk::Fail;
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::journal::MemJournal;
 use crate::common::tree::Tree;
+use crate::vfs::assert_refused;
 
 fn sample() -> Tree {
     tree([

@@ -3,9 +3,9 @@
 use boltfs::overlay::NodeKind;
 use boltfs::vfs::Error;
 
-use crate::assert_refused;
 use crate::common::fs::{Fs, bucket, options, tree, value};
 use crate::common::tree::Tree;
+use crate::vfs::assert_refused;
 
 fn sample() -> Tree {
     tree([

@@ -8,10 +8,10 @@ use boltfs::overlay::Selection;
 use boltfs::vfs::Error;
 use boltfs::view::name::{self, Parent};
 
-use crate::assert_refused;
 use crate::common::Fixture;
 use crate::common::build::{Build, paged, plain};
 use crate::common::fs::{Fs, options};
+use crate::vfs::assert_refused;
 
 /// Returns a sound bucket `good`, and a bucket `bad` whose second of three leaves is zeroed.
 fn with_zeroed_leaf() -> Fs {

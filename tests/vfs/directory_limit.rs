@@ -5,9 +5,9 @@ use boltfs::overlay::Ino;
 use boltfs::overlay::ino::MAX_SLOTS;
 use boltfs::vfs::{Error, RenameMode};
 
-use crate::assert_refused;
 use crate::common::build::{Build, inline, paged, plain};
 use crate::common::fs::{Fs, options};
+use crate::vfs::assert_refused;
 
 /// Lists `root` and the directories below it, up to the first error. Returns the number of listed
 /// directories, and that error.

@@ -6,10 +6,10 @@ use boltfs::vfs::{Error, SetXattr};
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
-use crate::assert_refused;
 use crate::common::disk::Fail;
 use crate::common::fs::{Fs, bucket, options, tree, value};
 use crate::common::tree::Tree;
+use crate::vfs::assert_refused;
 
 const KEEP_SIZE: i32 = FallocateFlags::KEEP_SIZE.bits().cast_signed();
 

@@ -3,9 +3,9 @@
 use boltfs::vfs::Error;
 use boltfs::view::name::{self, Parent};
 
-use crate::assert_refused;
 use crate::common::fs::{Fs, tree, value};
 use crate::common::tree::{Node, Tree};
+use crate::vfs::assert_refused;
 
 fn tree_with_keys(keys: &[&[u8]]) -> Tree {
     let nodes = keys.iter().map(|key| (key.to_vec(), value("v")));

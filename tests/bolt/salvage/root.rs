@@ -6,7 +6,7 @@ use std::path::Path;
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
 use super::{Content, Salvaged, elements, salvage};
-use crate::assertions::assert_output;
+use crate::bolt::assertions::assert_output;
 use crate::common::read::{open, read, read_all, show};
 use crate::common::{Fixture, TempDir};
 

@@ -1,7 +1,7 @@
 //! `boltfs apply --merge` when the database has deleted or moved something that the directory has
 //! changed. The advice of each refusal must resolve the conflict.
 
-use crate::assert_refused;
+use crate::commands::assert_refused;
 use crate::common::case::Case;
 
 // Proves U37.

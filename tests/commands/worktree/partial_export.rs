@@ -1,6 +1,6 @@
 //! Exports of only some buckets.
 
-use crate::assert_refused;
+use crate::commands::assert_refused;
 use crate::common::case::Case;
 
 // Proves U3.

@@ -1,7 +1,7 @@
 //! The sequences of buckets whose directories are moved or copied. Applications take their next ID
 //! from the sequence, so a lost sequence causes duplicate IDs.
 
-use crate::assert_refused;
+use crate::commands::assert_refused;
 use crate::common::case::Case;
 use crate::common::tree::{Node, Tree};
 use crate::common::{Options, Oracle};

@@ -14,7 +14,7 @@ use super::{KINDS, Resource, adapt_to_server, served_resources};
 use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, WAIT_LIMIT, run, wait_until};
-use crate::support::keys::start_restored;
+use crate::etcd::support::keys::start_restored;
 
 const MANIFESTS: &str = include_str!("manifests.yaml");
 

@@ -4,7 +4,7 @@ use super::server::{ApiServer, await_widgets, start_new};
 use super::{OBJECTS, adapt_to_server, all_objects, served_resources};
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, TempDir};
-use crate::repair::damage::MemberFiles;
+use crate::etcd::repair::damage::MemberFiles;
 
 /// The WAL has a gap and both meta pages are lost, so the keys must come from the pages.
 #[test]

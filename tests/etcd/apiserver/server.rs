@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, WAIT_LIMIT, free_port, run, wait_until};
 use crate::common::{Etcd, TempDir};
-use crate::support::keys::start_restored;
+use crate::etcd::support::keys::start_restored;
 
 const TOKEN: &str = "a-token-for-tests";
 

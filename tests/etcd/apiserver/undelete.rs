@@ -11,7 +11,7 @@ use super::server::ApiServer;
 use crate::common::mount::boltfs;
 use crate::common::process::{WAIT_LIMIT, wait_until};
 use crate::common::{Etcd, TempDir};
-use crate::support::keys::served_revision;
+use crate::etcd::support::keys::served_revision;
 
 const OBJECTS: &str = include_str!("undelete.yaml");
 const INCIDENTS: &str = include_str!("incidents.yaml");

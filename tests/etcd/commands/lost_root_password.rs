@@ -6,7 +6,7 @@ use super::status_and_get::run_etcd_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::run;
 use crate::common::{Etcd, TempDir};
-use crate::support::keys::start_restored;
+use crate::etcd::support::keys::start_restored;
 
 #[test]
 fn removing_auth_enabled_unlocks_a_cluster_without_its_root_password() {

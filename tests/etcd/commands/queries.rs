@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::common::TempDir;
 use crate::common::mount::boltfs;
 use crate::common::process::{Output, run_with_input};
-use crate::support::keys::{live_values, unpack};
+use crate::etcd::support::keys::{live_values, unpack};
 
 fn unpack_database(dir: &TempDir) -> PathBuf {
     unpack("k136.snap.db", dir)

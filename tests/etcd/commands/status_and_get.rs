@@ -7,12 +7,12 @@ use std::process::Command;
 use boltfs::etcd::mvcc::record::{KeyValue, Revision};
 use serde_json::{Value, json};
 
-use crate::check::put_edit;
 use crate::common::case::Case;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::{Etcd, Fixture, Rng, TempDir};
-use crate::support::keys::{
+use crate::etcd::check::put_edit;
+use crate::etcd::support::keys::{
     commit_to, open, open_writable, save_snapshot, send_random_changes, served_revision,
     served_state, unpack,
 };

@@ -14,9 +14,9 @@ use super::{key_names, put_keys};
 use crate::common::Etcd;
 use crate::common::case::Case;
 use crate::common::process::{free_url, wait_until};
-use crate::support::assert_contains;
-use crate::support::gateway::{Gateway, text};
-use crate::support::keys::{served_keys, served_revision, served_state};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::gateway::{Gateway, text};
+use crate::etcd::support::keys::{served_keys, served_revision, served_state};
 
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
 

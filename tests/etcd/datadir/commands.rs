@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use super::{ALL_KEYS, advised_command, key_names, killed_etcd};
 use crate::common::case::signal;
-use crate::support::assert_contains;
-use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
-use crate::support::keys::served_revision;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
+use crate::etcd::support::keys::served_revision;
 
 /// The expected handling of the three writes in the WAL.
 enum Expected {

@@ -7,8 +7,8 @@ use std::time::Duration;
 use super::{ALL_KEYS, key_names, killed_etcd};
 use crate::common::Etcd;
 use crate::common::process::wait_until;
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
 
 /// Starts etcd, and waits until it has opened the database, whose lock it cannot get.
 fn start_blocked_etcd(dirs: &DataDirs) -> Etcd {

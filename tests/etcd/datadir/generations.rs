@@ -7,8 +7,8 @@ use serde_json::Value;
 use super::{killed_etcd, put_keys};
 use crate::common::Etcd;
 use crate::common::process::free_url;
-use crate::support::assert_contains;
-use crate::support::keys::served_revision;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::keys::served_revision;
 
 /// The IDs in the header of etcd's responses.
 #[derive(Clone, Copy, Debug, PartialEq)]

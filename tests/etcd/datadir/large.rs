@@ -1,8 +1,8 @@
 //! A large database is copied for its new `member` while its directory is diagnosed.
 
 use super::{ALL_KEYS, key_names, killed_etcd};
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
 
 const PUT: &str = "boltfs put d .etcd/x /dev/null";
 

@@ -2,7 +2,7 @@
 
 use super::{ALL_KEYS, advised_command, key_names, killed_etcd};
 use crate::common::process::needs_root;
-use crate::support::assert_contains;
+use crate::etcd::support::assert_contains;
 
 const WAL_DIR: &[&str] = &["--wal-dir={}/wal"];
 

@@ -1,8 +1,8 @@
 //! `load` does not mix the MVCC records of two clusters.
 
 use super::{advised_command, key_names, put_keys};
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
 
 // Proves U67.
 #[test]

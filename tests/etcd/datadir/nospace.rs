@@ -4,9 +4,9 @@ use super::generations::ids;
 use super::recipe;
 use crate::common::Etcd;
 use crate::common::process::needs_root;
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::keys::served_state;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::keys::served_state;
 
 pub const QUOTA: &str = "--quota-backend-bytes=2000000";
 

@@ -11,8 +11,8 @@ use crate::common::Etcd;
 use crate::common::process::free_port;
 use crate::common::read::open;
 use crate::common::rng::seeded;
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
 
 /// Sends a request of the v2 API. Returns the answer's JSON.
 fn send_v2_request(etcd: &Etcd, method: &str, path: &str) -> Value {

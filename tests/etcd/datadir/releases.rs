@@ -15,9 +15,9 @@ use serde_json::Value;
 
 use super::{advised_command, key_names, put_keys};
 use crate::common::process::free_port;
-use crate::support::assert_contains;
-use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
-use crate::support::keys::{KeyState, Keys, indexed_keys, open, served_keys};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
+use crate::etcd::support::keys::{KeyState, Keys, indexed_keys, open, served_keys};
 
 const RELEASES: [&str; 3] = ["3.6", "3.7", "3.8"];
 const BEHIND: &str = "failed to find database snapshot file";

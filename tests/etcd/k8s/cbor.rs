@@ -16,7 +16,7 @@ use super::{fixture_values, mutate};
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
 use crate::common::{Mount, Rng, TempDir};
-use crate::support::keys::{live_values, open, unpack};
+use crate::etcd::support::keys::{live_values, open, unpack};
 
 const GADGETS: &str = "/registry/example.com/gadgets/shop/";
 

@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 
 use crate::common::TempDir;
 use crate::common::rng::seeded;
-use crate::support::keys::{open, unpack};
+use crate::etcd::support::keys::{open, unpack};
 
 /// Reads a file of the encryption fixtures.
 fn read_fixture(name: &str) -> Vec<u8> {

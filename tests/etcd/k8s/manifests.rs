@@ -6,7 +6,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use crate::common::case::Case;
-use crate::support::keys::unpack;
+use crate::etcd::support::keys::unpack;
 
 const POD: &str = "spec: {containers: [{name: c, image: i}]}";
 

@@ -13,7 +13,7 @@ use boltfs::k8s::display::{Saved, save};
 use super::{protobuf_objects, yaml_of};
 use crate::common::TempDir;
 use crate::common::case::Case;
-use crate::support::keys::{commit_to, open, open_writable, unpack};
+use crate::etcd::support::keys::{commit_to, open, open_writable, unpack};
 
 const CONFIG: &str = "/registry/configmaps/default/cm-1";
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::client::{Shell, TABLE, names};
 use super::{config_map, copy_sample, data_dir_with, example_path, put};
 use crate::common::{Etcd, TempDir};
-use crate::support::keys::{live_values, served_revision, unpack};
+use crate::etcd::support::keys::{live_values, served_revision, unpack};
 
 const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 

@@ -7,7 +7,7 @@ use boltfs::etcd::mvcc::append::{AppendError, AppendOptions, Appended, KeyChange
 use boltfs::etcd::mvcc::index::Index;
 
 use crate::common::{Etcd, Rng, TempDir};
-use crate::support::keys::{
+use crate::etcd::support::keys::{
     KeyState, Keys, commit_to, indexed_keys, open, open_writable, random_key, save_snapshot,
     send_random_changes, served_keys_at, served_state, start_restored,
 };

@@ -8,7 +8,7 @@ use crate::common::fixture::Fixture;
 use crate::common::mount::{BOLTFS, boltfs};
 use crate::common::process::{run, sh};
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::{save_snapshot, served_state, start_restored, unpack};
+use crate::etcd::support::keys::{save_snapshot, served_state, start_restored, unpack};
 
 const BY: i64 = 1_000_000_000;
 const BUMP: [&str; 3] = ["--bump-revision", "1000000000", "--mark-compacted"];

@@ -7,12 +7,12 @@ use boltfs::etcd::check::check;
 use boltfs::etcd::mvcc::compact::{CompactError, plan};
 use boltfs::etcd::mvcc::index::Index;
 
-use crate::commands::status_and_get::run_etcd_command;
 use crate::common::etcd::restore;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{free_url, run};
 use crate::common::{Etcd, Rng, TempDir};
-use crate::support::keys::{
+use crate::etcd::commands::status_and_get::run_etcd_command;
+use crate::etcd::support::keys::{
     indexed_keys, open, save_snapshot, send_random_changes, served_keys_at, served_revision,
     served_state, start_restored, unpack,
 };

@@ -11,7 +11,7 @@ use boltfs::keyspace::names::{self, KeyKind};
 use boltfs::view::name::NameStyle;
 
 use crate::common::{Etcd, Fixture, Rng, TempDir};
-use crate::support::keys::{
+use crate::etcd::support::keys::{
     indexed_keys, open, save_snapshot, send_random_changes, served_keys_at, served_revision,
     served_state,
 };

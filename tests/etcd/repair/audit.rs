@@ -10,11 +10,11 @@ use super::{
     wrong_values,
 };
 use crate::common::case::Case;
-use crate::datadir::cluster::Cluster;
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::data_dirs::WalSpan::{Recent, Whole};
-use crate::support::gateway::Gateway;
+use crate::etcd::datadir::cluster::Cluster;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::data_dirs::WalSpan::{Recent, Whole};
+use crate::etcd::support::gateway::Gateway;
 
 #[track_caller]
 fn run_json(case: &Case, status: i32, arguments: &str) -> Value {

@@ -8,10 +8,10 @@ use super::{
 };
 use crate::common::Etcd;
 use crate::common::process::{free_port, wait_until};
-use crate::datadir::cluster::{Cluster, run_under_load};
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::gateway::Gateway;
+use crate::etcd::datadir::cluster::{Cluster, run_under_load};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::gateway::Gateway;
 
 const MEMBERS: [&str; 3] = ["m0", "m1", "m2"];
 

@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use crate::common::Rng;
-use crate::support::keys;
+use crate::etcd::support::keys;
 
 pub const PAGE: usize = 4096;
 /// The length of the page ID, with which each page starts.

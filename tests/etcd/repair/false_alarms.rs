@@ -14,9 +14,9 @@ use super::{
 use crate::common::process::{free_port, wait_until};
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Rng};
-use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
-use crate::support::gateway::{Gateway, text};
-use crate::support::traffic::Random;
+use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
+use crate::etcd::support::gateway::{Gateway, text};
+use crate::etcd::support::traffic::Random;
 
 /// Runs `work` on the etcd of `d` and kills it, then again and stops it. The directory must be
 /// healthy each time, also with a database that lacks the writes.

@@ -9,10 +9,10 @@ use super::{
     put, wrong_values,
 };
 use crate::common::process::wait_until;
-use crate::support::assert_contains;
-use crate::support::data_dirs::WalSpan::{Recent, Whole};
-use crate::support::data_dirs::{DataDirs, wait_until_serving};
-use crate::support::gateway::{Gateway, text};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::WalSpan::{Recent, Whole};
+use crate::etcd::support::data_dirs::{DataDirs, wait_until_serving};
+use crate::etcd::support::gateway::{Gateway, text};
 
 /// Checks that `d` is rejected, and that the command that `check` gives repairs it exactly.
 #[track_caller]

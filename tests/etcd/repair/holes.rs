@@ -6,10 +6,10 @@ use serde_json::Value;
 
 use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN, flip, overwrite};
 use super::{assert_exact, boltfs, call, fill, put, read, read_keys, save, wrong_values};
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::gateway::{Gateway, text};
-use crate::support::keys::Keys;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::gateway::{Gateway, text};
+use crate::etcd::support::keys::Keys;
 
 /// Runs `boltfs repair --json` with `arguments`. Returns the plan, which must not be exact.
 #[track_caller]

@@ -3,11 +3,11 @@
 use super::damage::{MemberFiles, contains, flip};
 use super::load::small_etcd;
 use super::{exits, exits_unchanged, fill, wrong_values};
-use crate::datadir::cluster::Cluster;
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::data_dirs::WalSpan::Whole;
-use crate::support::gateway::Gateway;
+use crate::etcd::datadir::cluster::Cluster;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::data_dirs::WalSpan::Whole;
+use crate::etcd::support::gateway::Gateway;
 
 /// Makes the WAL records unreadable that have the name or the peer URL, and one of the last writes,
 /// so that the WAL continues no `.snap` file.

@@ -9,9 +9,9 @@ use serde_json::json;
 use super::damage::MemberFiles;
 use super::{call, fill, read, save};
 use crate::common::{Etcd, Rng};
-use crate::support::data_dirs::{DataDirs, Packed, WalSpan};
-use crate::support::gateway::{Gateway, number, text};
-use crate::support::keys::Keys;
+use crate::etcd::support::data_dirs::{DataDirs, Packed, WalSpan};
+use crate::etcd::support::gateway::{Gateway, number, text};
+use crate::etcd::support::keys::Keys;
 
 /// Numbers of steps before the end of a [`Load`] at which its database is copied.
 pub const COPIES: [usize; 4] = [900, 400, 160, 40];

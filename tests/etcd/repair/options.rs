@@ -8,10 +8,10 @@ use super::{
     assert_exact, assert_healthy, boltfs, call, exits_unchanged, fill, fingerprint, put, read_keys,
     save, wrong_values,
 };
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::data_dirs::WalSpan::{Recent, Whole};
-use crate::support::gateway::{Gateway, text};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::data_dirs::WalSpan::{Recent, Whole};
+use crate::etcd::support::gateway::{Gateway, text};
 
 /// Adds the users `root` and `guest`, with the password `pw`, and enables authentication.
 pub fn enable_authentication(gateway: &Gateway) {

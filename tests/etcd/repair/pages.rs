@@ -10,7 +10,7 @@ use boltfs::etcd::wal::read::{Segment, Wal};
 
 use super::damage::{MemberFiles, PAGE, PAGE_ID_LEN};
 use crate::common::rng::{runs_all_cases, seeded};
-use crate::support::data_dirs::DataDirs;
+use crate::etcd::support::data_dirs::DataDirs;
 
 /// Returns the database and the WAL of an etcd whose last put is `last`, to the key `/last`.
 fn write_database_and_wal(last: &str) -> (Vec<u8>, Vec<u8>) {

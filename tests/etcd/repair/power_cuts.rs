@@ -5,7 +5,7 @@ use std::fs;
 
 use super::boltfs;
 use crate::common::tier::sampled;
-use crate::support::data_dirs::DataDirs;
+use crate::etcd::support::data_dirs::DataDirs;
 
 // Proves K78.
 #[test]

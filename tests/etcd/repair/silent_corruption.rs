@@ -10,11 +10,11 @@ use super::{
     save,
 };
 use crate::common::process::wait_until;
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::data_dirs::WalSpan::{Recent, Whole};
-use crate::support::gateway::{Gateway, text};
-use crate::support::keys::open;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::data_dirs::WalSpan::{Recent, Whole};
+use crate::etcd::support::gateway::{Gateway, text};
+use crate::etcd::support::keys::open;
 
 /// Runs lines of bash that edit `one`, a copy of the database of `d`, and puts the copy in its
 /// place. The `consistent_index` stays, as it does with a stale page.

@@ -1,7 +1,7 @@
 //! Each kind of damage, and random power failures, on directories with Kubernetes' write pattern.
 //!
 //! For a longer run with other loads and other damage:
-//! `LIVE=1 BOLTFS_SEED=random BOLTFS_CASES=10 scripts/test --all --test etcd repair::trials`.
+//! `LIVE=1 BOLTFS_SEED=random BOLTFS_CASES=10 scripts/test --all --test suite etcd::repair::trials`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use super::{assert_exact, assert_healthy, boltfs, exits_unchanged, quoted, wrong
 use crate::common::Rng;
 use crate::common::rng::seeded;
 use crate::common::tier::{is_full, sampled, scaled};
-use crate::support::data_dirs::{DataDirs, WalSpan};
+use crate::etcd::support::data_dirs::{DataDirs, WalSpan};
 
 /// A copy of a [`Source`], in the directory `d`.
 struct Trial<'a> {

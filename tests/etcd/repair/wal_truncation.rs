@@ -3,9 +3,9 @@
 use super::damage::{MemberFiles, overwrite};
 use super::load::Source;
 use super::{assert_exact, assert_healthy, exits_unchanged, fill, put, wrong_values};
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::gateway::Gateway;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::gateway::Gateway;
 
 /// The keys that the database has when the WAL is damaged.
 #[derive(PartialEq)]

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::common::tier::sampled;
 use crate::common::{Etcd, Mount, Rng, TempDir};
-use crate::mvcc::append::{Edits, expected_state, random_edits};
-use crate::support::keys::{
+use crate::etcd::mvcc::append::{Edits, expected_state, random_edits};
+use crate::etcd::support::keys::{
     Keys, save_snapshot, send_random_changes, served_keys_at, served_state, start_restored,
 };
 

@@ -12,7 +12,7 @@ use boltfs::k8s::object::{ENCRYPTED, MAGIC};
 use boltfs::k8s::placement::Misplaced;
 
 use crate::common::TempDir;
-use crate::support::keys::{commit_to, open, open_writable, unpack};
+use crate::etcd::support::keys::{commit_to, open, open_writable, unpack};
 
 /// Returns the concerns about one change, fatal or not.
 fn concerns(snapshot: &Snapshot, key: &str, value: &[u8]) -> Vec<Concern> {

@@ -12,7 +12,7 @@ use crate::common::case::Running;
 use crate::common::mount::{BOLTFS, boltfs};
 use crate::common::process::run;
 use crate::common::{Mount, TempDir};
-use crate::support::keys::{live_values, open, unpack};
+use crate::etcd::support::keys::{live_values, open, unpack};
 
 fn yaml(value: &[u8]) -> String {
     match ShownValue::of(value, ObjectForm::Yaml) {

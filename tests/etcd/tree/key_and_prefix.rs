@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::{live_values, save_snapshot, served_keys, start_restored};
+use crate::etcd::support::keys::{live_values, save_snapshot, served_keys, start_restored};
 
 /// Creates a database in which `/p` lost the key below it and got another value. Revision 5 has
 /// both keys, and revision 2 only `/p`.

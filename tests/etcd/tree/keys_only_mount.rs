@@ -7,7 +7,7 @@ use crate::common::fixture::Fixture;
 use crate::common::mount::boltfs;
 use crate::common::process::{run, sh};
 use crate::common::{Etcd, Mount, Rng, TempDir};
-use crate::support::keys::{
+use crate::etcd::support::keys::{
     save_snapshot, send_random_changes, served_keys, served_state, start_restored, unpack,
 };
 

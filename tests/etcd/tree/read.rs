@@ -9,7 +9,7 @@ use std::path::Path;
 
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, Rng, TempDir, process};
-use crate::support::keys::{
+use crate::etcd::support::keys::{
     KeyState, Keys, live_values, save_snapshot, send_random_changes, served_keys_at,
     served_revision, served_state, unpack,
 };

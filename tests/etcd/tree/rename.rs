@@ -10,7 +10,7 @@ use super::edit::CONFIG;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::{live_values, save_snapshot, start_restored, unpack};
+use crate::etcd::support::keys::{live_values, save_snapshot, start_restored, unpack};
 
 /// Undoes an accidental `etcdctl del --prefix` with `cp`, `tar` and `rsync`.
 // Proves K135.

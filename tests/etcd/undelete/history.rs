@@ -5,8 +5,8 @@ use std::fs;
 use serde_json::Value;
 
 use super::{Cluster, assert_contains_all};
-use crate::support::keys::from_base64;
-use crate::wal::history::purge_wal_before;
+use crate::etcd::support::keys::from_base64;
+use crate::etcd::wal::history::purge_wal_before;
 
 // Proves K109.
 #[test]

@@ -12,8 +12,8 @@ use super::recovery::{
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Rng, TempDir};
-use crate::support::gateway::{Gateway, text};
-use crate::support::traffic::Random;
+use crate::etcd::support::gateway::{Gateway, text};
+use crate::etcd::support::traffic::Random;
 
 const ROOT: &[&str] = &["--user", "root:pw"];
 const FAST: &[&str] = &["--bcrypt-cost=4"];

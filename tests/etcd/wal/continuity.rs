@@ -16,8 +16,8 @@ use crate::common::mount::boltfs;
 use crate::common::process::{free_url, wait_until};
 use crate::common::rng::seeded;
 use crate::common::{Etcd, TempDir, etcd};
-use crate::support::gateway::{Gateway, text};
-use crate::support::traffic::Random;
+use crate::etcd::support::gateway::{Gateway, text};
+use crate::etcd::support::traffic::Random;
 
 fn put_keys(etcd: &Etcd, keys: impl IntoIterator<Item = String>) {
     let gateway = Gateway::new(etcd);

@@ -10,11 +10,11 @@ use crate::common::mount::boltfs;
 use crate::common::process::run;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Mount, Rng, TempDir};
-use crate::support::add_second_member;
-use crate::support::data_dirs::{RARE_COMMITS, copy_directory};
-use crate::support::gateway::Gateway;
-use crate::support::keys::{Keys, served_keys, served_revision, served_state};
-use crate::support::traffic::Random;
+use crate::etcd::support::add_second_member;
+use crate::etcd::support::data_dirs::{RARE_COMMITS, copy_directory};
+use crate::etcd::support::gateway::Gateway;
+use crate::etcd::support::keys::{Keys, served_keys, served_revision, served_state};
+use crate::etcd::support::traffic::Random;
 
 /// Kills an etcd whose database lacks the last writes. Returns its data directory, its peer URL and
 /// its keys.

@@ -11,7 +11,7 @@ use super::proto::{compare, delete_range, entry, put, request_op, txn};
 
 /// The field numbers of `InternalRaftRequest`.
 pub mod request_field {
-    pub use crate::wal::proto::raft_request::*;
+    pub use crate::etcd::wal::proto::raft_request::*;
 
     pub const LEASE_CHECKPOINT: u32 = 11;
     pub const HEADER: u32 = 100;

@@ -17,8 +17,8 @@ use super::recovery::{
 use crate::common::mount::boltfs;
 use crate::common::process::{free_url, wait_until};
 use crate::common::{Etcd, TempDir};
-use crate::support::gateway::{Gateway, text};
-use crate::support::keys::open;
+use crate::etcd::support::gateway::{Gateway, text};
+use crate::etcd::support::keys::open;
 
 fn put_operation(key: &str) -> Value {
     json!({"request_put": {"key": text(key)}})

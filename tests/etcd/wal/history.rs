@@ -18,8 +18,8 @@ use super::encode;
 use crate::common::etcd::etcdctl;
 use crate::common::process::{KillOnDrop, WAIT_LIMIT, wait_until};
 use crate::common::{Etcd, TempDir};
-use crate::support::gateway::number;
-use crate::support::keys::from_base64;
+use crate::etcd::support::gateway::number;
+use crate::etcd::support::keys::from_base64;
 
 /// A client that watches all keys from the first revision on.
 pub struct Watch {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::common::process::run;
-use crate::support::data_dirs::copy_directory;
+use crate::etcd::support::data_dirs::copy_directory;
 
 /// The system calls with which a replacement changes the disk.
 const CALLS: [&str; 5] = [

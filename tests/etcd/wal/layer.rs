@@ -8,8 +8,8 @@ use serde_json::json;
 
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::data_dirs::RARE_COMMITS;
-use crate::support::gateway::{Gateway, text};
+use crate::etcd::support::data_dirs::RARE_COMMITS;
+use crate::etcd::support::gateway::{Gateway, text};
 
 /// The length of a large value, in bytes.
 const LARGE_LEN: usize = 100_000;

@@ -8,10 +8,10 @@ use super::history::{History, Watch, purge_wal_before};
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, TempDir};
-use crate::support::data_dirs::copy_directory;
-use crate::support::gateway::Gateway;
-use crate::support::keys::{served_revision, served_state};
-use crate::support::traffic::{Confirmed, Writers};
+use crate::etcd::support::data_dirs::copy_directory;
+use crate::etcd::support::gateway::Gateway;
+use crate::etcd::support::keys::{served_revision, served_state};
+use crate::etcd::support::traffic::{Confirmed, Writers};
 
 /// Deletes a key, and compacts at that revision, which makes etcd 3.4 drop the tombstone.
 fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {

@@ -15,7 +15,7 @@ use super::encode::{self, request_field};
 use super::recovery::save_backup;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Rng, TempDir};
-use crate::support::keys::open;
+use crate::etcd::support::keys::open;
 
 /// Field numbers of `InternalRaftRequest`: put, delete, transaction, leases, alarm, changes of the
 /// auth store, and member attributes.

@@ -11,8 +11,8 @@ use serde_json::Value;
 use crate::common::mount::boltfs;
 use crate::common::process::{Output, wait_until};
 use crate::common::{Etcd, TempDir};
-use crate::support::gateway::Gateway;
-use crate::support::keys::open;
+use crate::etcd::support::gateway::Gateway;
+use crate::etcd::support::keys::open;
 
 /// The keys and values of a bucket.
 pub type Content = BTreeMap<Vec<u8>, Vec<u8>>;

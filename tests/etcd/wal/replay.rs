@@ -3,10 +3,10 @@
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, TempDir};
-use crate::support::cluster_state::ClusterState;
-use crate::support::data_dirs::{RARE_COMMITS, copy_directory};
-use crate::support::gateway::Gateway;
-use crate::support::traffic::{Random, Writers};
+use crate::etcd::support::cluster_state::ClusterState;
+use crate::etcd::support::data_dirs::{RARE_COMMITS, copy_directory};
+use crate::etcd::support::gateway::Gateway;
+use crate::etcd::support::traffic::{Random, Writers};
 
 // Proves K18.
 #[test]

@@ -9,9 +9,9 @@ use crate::common::etcd::DEFAULT_ELECTION;
 use crate::common::mount::boltfs;
 use crate::common::process::{Output, free_url};
 use crate::common::{Etcd, Rng, TempDir};
-use crate::support::add_second_member;
-use crate::support::cluster_state::ClusterState;
-use crate::support::keys::{
+use crate::etcd::support::add_second_member;
+use crate::etcd::support::cluster_state::ClusterState;
+use crate::etcd::support::keys::{
     save_snapshot, send_random_changes, served_keys, served_revision, served_state,
 };
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::served_keys;
+use crate::etcd::support::keys::served_keys;
 
 /// A copy must restore these stored bytes, not the indented text that the mount shows.
 const VALUES: [(&str, &str); 3] = [("a", "{\"a\":1,\"b\":[2]}"), ("b", "text"), ("c", "")];

@@ -1,7 +1,7 @@
 //! The owner and mode of the files that boltfs creates next to a database.
 
-use crate::access::{case, run_script};
 use crate::common::process::needs_root;
+use crate::mount::access::{case, run_script};
 
 /// Defines `run`, which creates every kind of file, and prints its mode and owner.
 const EVERY_FILE: &str = r#"

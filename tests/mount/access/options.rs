@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::access::case;
 use crate::common::process::needs_root;
+use crate::mount::access::case;
 
 const NOTHING: &str = "";
 const READING: &str = "stat list read mmap getxattr listxattr control base relative reopen";

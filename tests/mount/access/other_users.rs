@@ -1,7 +1,7 @@
 //! The access of other users to a mount with `allow_other`.
 
-use crate::access::{case, run_script};
 use crate::common::process::needs_root;
+use crate::mount::access::{case, run_script};
 
 /// The attempts of `intruder.py`: 21 operations on each of 11 paths, and a read of the secret.
 const ATTEMPTS: usize = 11 * 21 + 1;

@@ -1,8 +1,8 @@
 //! Another user plants files and links under predictable names in a world-writable directory.
 //! boltfs must neither write to them nor trust them.
 
-use crate::access::{case, run_script};
 use crate::common::process::{Output, needs_root};
+use crate::mount::access::{case, run_script};
 
 /// Defines `plant KIND NAME`, which plants a file, and `untouched`, which fails if the target of a
 /// planted link has changed.

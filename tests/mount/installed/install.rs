@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
-use crate::help::listed_commands;
+use crate::mount::help::listed_commands;
 
 /// Runs the script with the program under test, so that nothing is built.
 #[track_caller]

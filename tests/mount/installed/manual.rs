@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use super::stdout_of;
 use crate::common::TempDir;
 use crate::common::process::run;
-use crate::help::listed_commands;
+use crate::mount::help::listed_commands;
 
 /// The rendered text of each page that `boltfs generate man --dir` writes, by file name.
 static PAGES: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {

@@ -5,7 +5,7 @@ use std::fs;
 
 use crate::common::case::Case;
 use crate::common::process::Output;
-use crate::help::listed_commands;
+use crate::mount::help::listed_commands;
 
 /// A way to commit.
 struct Form {

@@ -11,7 +11,7 @@ use super::model::View;
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::rng::{Rng, runs_all_cases, seeded};
 use crate::common::tree::{Node, Tree};
-use crate::partial_recovery::merge_into;
+use crate::vfs::partial_recovery::merge_into;
 
 const LEASES: [i64; 2] = [0x11, 0x22];
 

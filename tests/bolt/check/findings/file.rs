@@ -4,8 +4,8 @@ use boltfs::bolt::check as bolt_check;
 use boltfs::bolt::check::{Finding, Kind, OtherState, Report, Severity, other_meta};
 
 use super::{PAGE_SIZE, assert_has, assert_only, check, check_bytes, items, sample};
-use crate::check::fields::Field;
-use crate::check::{findings_text, open};
+use crate::bolt::check::fields::Field;
+use crate::bolt::check::{findings_text, open};
 use crate::common::build::{Build, paged, plain};
 
 #[test]

@@ -4,8 +4,8 @@ use boltfs::bolt::check::Kind;
 use boltfs::bolt::meta::NO_FREELIST;
 
 use super::{PAGE_SIZE, assert_has, assert_only, check, sample};
-use crate::check::fields::Field;
-use crate::check::findings_text;
+use crate::bolt::check::fields::Field;
+use crate::bolt::check::findings_text;
 use crate::common::build::{Build, paged, plain};
 
 #[test]

@@ -9,10 +9,10 @@ use super::{Cluster, WAIT_LIMIT};
 use crate::common::Etcd;
 use crate::common::etcd::etcdctl;
 use crate::common::process::{run, wait_until};
-use crate::datadir::{key_names, put_keys};
-use crate::support::assert_contains;
-use crate::support::data_dirs::RARE_COMMITS;
-use crate::support::gateway::{Gateway, text};
+use crate::etcd::datadir::{key_names, put_keys};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::RARE_COMMITS;
+use crate::etcd::support::gateway::{Gateway, text};
 
 /// etcd's longest election timeout: a leader stays in office, also without a quorum.
 const NO_ELECTIONS: &str = "--election-timeout=50000";

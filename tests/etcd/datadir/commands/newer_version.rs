@@ -3,9 +3,9 @@
 
 use super::Expected::{Copies, OmitsWal, OpensNoDatabase, Prints, Serves};
 use super::TABLE;
-use crate::datadir::{ALL_KEYS, killed_etcd};
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
+use crate::etcd::datadir::{ALL_KEYS, killed_etcd};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
 
 const WARNING: &str = "storage version 3.9 is newer";
 const REFUSAL: &str = "Use a newer boltfs";

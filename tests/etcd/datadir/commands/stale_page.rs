@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use super::all_commands;
 use crate::common::Etcd;
-use crate::datadir::{key_names, killed_etcd};
-use crate::repair::damage::MemberFiles;
-use crate::support::assert_contains;
-use crate::support::data_dirs::{DataDirs, WalSpan};
+use crate::etcd::datadir::{key_names, killed_etcd};
+use crate::etcd::repair::damage::MemberFiles;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::{DataDirs, WalSpan};
 
 const KEYS: usize = 24;
 

@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 use super::{read_keys, run_json, unpack};
 use crate::common::Etcd;
 use crate::common::process::{free_port, run};
-use crate::datadir::put_keys;
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::keys::served_state;
+use crate::etcd::datadir::put_keys;
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::keys::served_state;
 
 fn blockers(dirs: &DataDirs, directory: &str) -> Vec<Value> {
     let check = run_json(dirs, &format!("check {directory}"));

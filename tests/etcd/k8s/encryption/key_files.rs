@@ -6,7 +6,7 @@ use boltfs::k8s::encryption::{EncryptionKeys, KeyFileError};
 
 use super::{read_fixture, read_key_file};
 use crate::common::rng::{runs_all_cases, seeded};
-use crate::support::assert_contains;
+use crate::etcd::support::assert_contains;
 
 // Secrets of the fixtures `providers.keys.yaml` and `talos.keys.yaml`, which hold them in base64.
 const CBC16_SECRET: &str = "test key cbc16 .";

@@ -8,7 +8,7 @@ use crate::common::case::signal;
 use crate::common::mount::{Boltfs, boltfs};
 use crate::common::process;
 use crate::common::{Mount, TempDir};
-use crate::support::keys::{live_values, unpack};
+use crate::etcd::support::keys::{live_values, unpack};
 
 const SECRET: &str = "/registry/secrets/shop/db-password";
 /// The password of [`SECRET`], in base64.

@@ -3,10 +3,10 @@
 use super::printed_command;
 use crate::common::etcd::QUICK_ELECTION;
 use crate::common::process::{as_ordinary_user, needs_root};
-use crate::repair::{exits_unchanged, fill, quoted, save};
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::gateway::Gateway;
+use crate::etcd::repair::{exits_unchanged, fill, quoted, save};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::gateway::Gateway;
 
 /// Creates Debian's layout: the data directory `lib/default`, and `old.db` next to `lib`.
 fn debian_layout() -> DataDirs {

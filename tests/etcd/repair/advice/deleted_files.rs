@@ -2,10 +2,10 @@
 
 use super::printed_command;
 use crate::common::Etcd;
-use crate::repair::{assert_exact, boltfs, fill, read_keys, save};
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::gateway::Gateway;
+use crate::etcd::repair::{assert_exact, boltfs, fill, read_keys, save};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::gateway::Gateway;
 
 /// A path that needs quoting.
 const DATA: &str = "etcd's data";

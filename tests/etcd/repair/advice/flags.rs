@@ -1,10 +1,10 @@
 //! A printed command repeats the path and the `--wal-dir` of the command that printed it.
 
 use crate::common::tier::{sampled, scaled};
-use crate::repair::damage::MemberFiles;
-use crate::repair::{fill, put};
-use crate::support::data_dirs::DataDirs;
-use crate::support::gateway::Gateway;
+use crate::etcd::repair::damage::MemberFiles;
+use crate::etcd::repair::{fill, put};
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::gateway::Gateway;
 
 const DATA: &str = "'the data'";
 const WAL: &str = "--wal-dir 'the wal'";

@@ -1,10 +1,10 @@
 //! `boltfs etcd restore` over a directory that has later writes than the snapshot.
 
 use super::printed_command;
-use crate::repair::{assert_exact, fill, read_keys, save};
-use crate::support::assert_contains;
-use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
-use crate::support::gateway::Gateway;
+use crate::etcd::repair::{assert_exact, fill, read_keys, save};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
+use crate::etcd::support::gateway::Gateway;
 
 // Proves K56.
 #[test]

@@ -3,12 +3,12 @@
 use serde_json::Value;
 
 use super::printed_command;
-use crate::datadir::cluster::Cluster;
-use crate::repair::damage::MemberFiles;
-use crate::repair::{assert_exact, exits, fill, read, read_keys};
-use crate::support::assert_contains;
-use crate::support::gateway::Gateway;
-use crate::support::keys::Keys;
+use crate::etcd::datadir::cluster::Cluster;
+use crate::etcd::repair::damage::MemberFiles;
+use crate::etcd::repair::{assert_exact, exits, fill, read, read_keys};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::gateway::Gateway;
+use crate::etcd::support::keys::Keys;
 
 /// Creates `m0` and `m1` with 35 keys, and `m2`, which went down after 5. Keeps them in `saved`.
 fn cluster_with_stale_member() -> (Cluster, Keys) {

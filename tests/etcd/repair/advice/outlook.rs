@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use super::printed_command;
-use crate::datadir::cluster::Cluster;
-use crate::repair::{call, exits, fill, put};
-use crate::support::assert_contains;
-use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
-use crate::support::gateway::Gateway;
+use crate::etcd::datadir::cluster::Cluster;
+use crate::etcd::repair::{call, exits, fill, put};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
+use crate::etcd::support::gateway::Gateway;
 
 fn set_alarm(gateway: &Gateway, action: &str, kind: &str) {
     let status = call(gateway, "maintenance/status", json!({}));

@@ -5,14 +5,14 @@ use serde_json::Value;
 
 use super::printed_command;
 use crate::common::process::needs_root;
-use crate::repair::damage::{MemberFiles, remove};
-use crate::repair::load::{Source, small_etcd};
-use crate::repair::options::enable_authentication;
-use crate::repair::{assert_exact, boltfs, exits_unchanged, fill, fingerprint, put, save};
-use crate::support::assert_contains;
-use crate::support::data_dirs::DataDirs;
-use crate::support::data_dirs::WalSpan::{Recent, Whole};
-use crate::support::gateway::Gateway;
+use crate::etcd::repair::damage::{MemberFiles, remove};
+use crate::etcd::repair::load::{Source, small_etcd};
+use crate::etcd::repair::options::enable_authentication;
+use crate::etcd::repair::{assert_exact, boltfs, exits_unchanged, fill, fingerprint, put, save};
+use crate::etcd::support::assert_contains;
+use crate::etcd::support::data_dirs::DataDirs;
+use crate::etcd::support::data_dirs::WalSpan::{Recent, Whole};
+use crate::etcd::support::gateway::Gateway;
 
 #[track_caller]
 fn assert_first_line(report: &str, words: &str) {

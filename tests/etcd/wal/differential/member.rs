@@ -19,9 +19,9 @@ use boltfs::etcd::wal::request::Request;
 
 use crate::common::Rng;
 use crate::common::disk::MemDisk;
-use crate::wal::encode;
-use crate::wal::history::clients::{Clients, Words};
-use crate::wal::history::model::Model;
+use crate::etcd::wal::encode;
+use crate::etcd::wal::history::clients::{Clients, Words};
+use crate::etcd::wal::history::model::Model;
 
 pub const PAGE: usize = 1024;
 

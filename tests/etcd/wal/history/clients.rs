@@ -6,7 +6,7 @@ use boltfs::etcd::wal::request::{
 
 use super::model::{ALARM_MEMBER, Model, NOSPACE, single_key};
 use crate::common::Rng;
-use crate::wal::encode::FIRST_GENERATED_LEASE;
+use crate::etcd::wal::encode::FIRST_GENERATED_LEASE;
 
 /// The keys and values that requests borrow.
 pub struct Words {

@@ -8,7 +8,7 @@ use boltfs::etcd::wal::request::{
     Compare, CompareOperator, CompareTarget, KeyRange, Operation, Request, Txn,
 };
 
-use crate::wal::encode::{self, bytes_field, request_field};
+use crate::etcd::wal::encode::{self, bytes_field, request_field};
 
 /// The member ID and the `AlarmType` of the model's only alarm.
 pub const ALARM_MEMBER: u64 = 1;

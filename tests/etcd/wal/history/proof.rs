@@ -11,7 +11,7 @@ use super::clients::{Clients, Words};
 use super::model::{Model, single_key, state_at};
 use crate::common::Rng;
 use crate::common::rng::{runs_all_cases, seeded};
-use crate::support::data_dirs::WalSpan::{self, Recent, Whole};
+use crate::etcd::support::data_dirs::WalSpan::{self, Recent, Whole};
 
 /// Counts compacted revisions in the WAL, and those of them that were rebuilt as certain.
 #[derive(Debug, Default)]

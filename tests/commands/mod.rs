@@ -1,9 +1,6 @@
 //! Tests of the commands that need no mount. They also run in a build without FUSE
 //! (`--no-default-features --features cli`), except for the comparisons with a mount.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod advice;
 mod check_json;
 mod diff;
@@ -27,7 +24,7 @@ mod suggestions;
 mod without_fuse;
 mod worktree;
 
-use common::case::{Case, assert_failed};
+use crate::common::case::{Case, assert_failed};
 
 /// Runs `boltfs` with the words of `command`. Asserts that it exits with 1, that its message
 /// contains `reason`, and that the database is unchanged.

@@ -1,8 +1,5 @@
 //! Tests with real mounts: their content, access control, lifecycle and commands.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod access;
 mod binary_values;
 mod command_mode;

@@ -1,8 +1,5 @@
 //! Tests that read, write and check database files. The real bbolt verifies the results.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod assertions;
 mod check;
 mod compact;

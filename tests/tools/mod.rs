@@ -1,26 +1,23 @@
 //! Runs common shell tools in a real mount, and verifies the resulting database with bbolt. Each
 //! test runs as the caller (root in CI) and, in the full tier, again as an ordinary user.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod harness;
 mod terminal;
 
 /// Defines two tests for each function: one as the caller, and one as an ordinary user.
 macro_rules! as_everybody {
     ($($(#[$doc:meta])* fn $name:ident($user:ident) $body:block)*) => {
-        $($(#[$doc])* fn $name($user: $crate::harness::User) $body)*
+        $($(#[$doc])* fn $name($user: $crate::tools::harness::User) $body)*
 
         mod as_the_caller {
-            $(#[test] fn $name() { super::$name($crate::harness::User::Caller) })*
+            $(#[test] fn $name() { super::$name($crate::tools::harness::User::Caller) })*
         }
 
         mod as_an_ordinary_user {
             $(
                 #[test]
                 #[ignore = "slow: scripts/test --all"]
-                fn $name() { super::$name($crate::harness::User::Ordinary) }
+                fn $name() { super::$name($crate::tools::harness::User::Ordinary) }
             )*
         }
     };

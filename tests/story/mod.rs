@@ -1,15 +1,12 @@
 //! End to end: an etcd that has lost quorum is recovered by deleting one key from a copy of its
 //! database.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 use std::fs;
 use std::path::Path;
 
-use common::etcd::{Etcd, restore};
-use common::process::free_url;
-use common::{Edit, Mount, Options, Oracle, TempDir};
+use crate::common::etcd::{Etcd, restore};
+use crate::common::process::free_url;
+use crate::common::{Edit, Mount, Options, Oracle, TempDir};
 
 /// A cluster of one with keys, revisions, a lease and a user, to which a second member was added
 /// that never came up.
@@ -124,8 +121,8 @@ fn members_of(database: &Path) -> Vec<(String, String)> {
         .nodes
         .iter()
         .map(|(id, node)| match node {
-            common::Node::Value(value) => (text(id), text(value)),
-            common::Node::Bucket(_) => panic!("a bucket in members"),
+            crate::common::Node::Value(value) => (text(id), text(value)),
+            crate::common::Node::Bucket(_) => panic!("a bucket in members"),
         })
         .collect()
 }

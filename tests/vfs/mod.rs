@@ -1,8 +1,5 @@
 //! Tests of the statements in docs/semantics.md, on the file system without a mount.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod attributes;
 mod buckets;
 mod commit;

@@ -1,8 +1,5 @@
 //! Tests of boltfs on etcd's databases and data directories, verified by a real etcd.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod apiserver;
 mod check;
 mod commands;
