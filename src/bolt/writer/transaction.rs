@@ -184,6 +184,8 @@ impl<'a> Transaction<'a> {
         // Pages not visited yet, and values of inline buckets.
         let mut pages = Vec::new();
         let mut buckets = vec![*element];
+        // The inline buckets that hold buckets. Overlapping elements can share them at each level.
+        let mut nesting_values = HashSet::new();
         loop {
             while let Some(element) = buckets.pop() {
                 self.stats.buckets_deleted += 1;
@@ -196,7 +198,11 @@ impl<'a> Transaction<'a> {
                 } else if let Ok(page) =
                     inline_page(containing_page, element.value, element.value_offset)
                 {
+                    let pending = buckets.len();
                     let _ = self.drop_elements(&page, &mut buckets);
+                    if buckets.len() > pending && !nesting_values.insert(element.value_offset) {
+                        buckets.truncate(pending);
+                    }
                 }
             }
             let Some(pgid) = pages.pop() else {

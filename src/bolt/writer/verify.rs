@@ -4,6 +4,8 @@
 //! ancestor was rewritten, its old content would reappear below the new. A replaced page that also
 //! belongs to an untouched bucket is harmless: it stays unchanged there.
 
+use std::collections::HashSet;
+
 use super::transaction::Transaction;
 use crate::bolt::bucket::{BucketRef, inline_page};
 use crate::bolt::error::{Damage, Error, Result};
@@ -94,13 +96,18 @@ fn queue_children(tx: &Transaction<'_>, visit: &Visit, page: &Page<'_>, pending:
     }
     let elements = (0..page.count()).filter_map(|i| page.leaf(i).ok());
     let mut buckets: Vec<_> = elements.filter(Element::is_bucket).collect();
+    // Overlapping elements can share an inline bucket, at each level of nesting.
+    let mut seen_values = HashSet::new();
     while let Some(element) = buckets.pop() {
+        if !seen_values.insert((element.value_offset, element.value.len())) {
+            continue;
+        }
         let Ok(at) = BucketRef::read(&element, page.pgid()) else {
             continue;
         };
         if !at.is_inline() {
             pending.push(root_visit(tx, at.root, visit.depth + 1));
-        } else if let Ok(image) = inline_page(page.pgid(), element.value, 0) {
+        } else if let Ok(image) = inline_page(page.pgid(), element.value, element.value_offset) {
             let inside = (0..image.count()).filter_map(|i| image.leaf(i).ok());
             buckets.extend(inside.filter(Element::is_bucket));
         }
