@@ -9,6 +9,7 @@ use crate::etcd::directory::{DataDir, classify};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::deleted;
 use crate::keyspace::path_kind::PathKind;
+use crate::store::advice::for_path_error;
 use crate::store::directory::parent_of_data_dirs;
 
 /// Finds the data directory at `path`, which may have lost its database or its WAL. If the user
@@ -31,7 +32,7 @@ pub fn find_member(path: &Path) -> Result<DataDir> {
                 ),
                 format!("{next} Check database files without data directories."),
             ),
-            Err(e) => Failure::new(format!("{shown}: {e}"), "Check the path."),
+            Err(e) => Failure::new(format!("{shown}: {e}"), for_path_error(&e)),
         },
     };
     deleted::refuse(path)?;

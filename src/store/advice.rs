@@ -31,6 +31,7 @@ pub fn for_path_error(e: &io::Error) -> &'static str {
         Some(Errno::NOENT | Errno::NOTDIR | Errno::ISDIR | Errno::LOOP | Errno::NAMETOOLONG) => {
             "Check the path."
         }
+        Some(Errno::ACCESS | Errno::PERM) => "Run the command as a user who may read it.",
         Some(Errno::MFILE | Errno::NFILE) => "Raise the limit on open files (ulimit -n).",
         _ => "See what the kernel says about its file system: dmesg | tail",
     }

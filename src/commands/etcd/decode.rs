@@ -18,6 +18,7 @@ use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
 use crate::k8s::display::{ObjectForm, ShownValue};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
+use crate::store::advice::for_path_error;
 use crate::view::size::size;
 use crate::view::{text, visible};
 
@@ -144,7 +145,7 @@ fn read_input(args: &DecodeArgs) -> Result<Vec<u8>> {
             .map_or("standard input".to_owned(), |path| {
                 path.maybe_quote().to_string()
             });
-        Failure::new(format!("cannot read {from}: {e}"), "Check the path.")
+        Failure::new(format!("cannot read {from}: {e}"), for_path_error(&e))
     })?;
     if input.len() as u64 > MAX_INPUT {
         return Err(Failure::new(

@@ -20,6 +20,7 @@ use crate::k8s::resources::{ROOTS, directory_of};
 use crate::k8s::server_defaults::{Finished, finish};
 use crate::k8s::validation_error::{FieldPath, ValidationError};
 use crate::k8s::{object, requirements, scalar};
+use crate::store::advice::for_path_error;
 use crate::view::visible::line;
 
 /// Encode YAML in etcd's storage format, for `etcdctl put`
@@ -109,7 +110,7 @@ pub(super) fn read_manifest(path: &Path) -> Result<Vec<u8>> {
     };
     content.map_err(|e| {
         let what = format!("cannot read {}: {e}", path.maybe_quote());
-        Failure::new(what, "Check the path.")
+        Failure::new(what, for_path_error(&e))
     })
 }
 

@@ -15,6 +15,7 @@ use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Cluster;
 use crate::host::failure::{Failure, Result};
 use crate::open;
+use crate::store::advice::for_path_error;
 
 /// The number of revisions by which the WAL or other members may be ahead of a database.
 const REVISION_MARGIN: i64 = BUMP / 2;
@@ -134,7 +135,7 @@ pub fn locate(directory: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
     let path = directory
         .canonicalize()
         .or_else(|_| std::path::absolute(directory));
-    let path = path.map_err(|e| Failure::new(format!("{shown}: {e}"), "Check the path."))?;
+    let path = path.map_err(|e| Failure::new(format!("{shown}: {e}"), for_path_error(&e)))?;
     if path.exists() && !path.is_dir() {
         let next = "Give the data directory of etcd, or a new one.";
         return Err(Failure::new(format!("{shown} is a file"), next));
