@@ -139,26 +139,28 @@ pub fn editing(place: &Place, runner: &mut Runner<'_>) {
     }
     let directory = data_directory(place);
     let copy = place.disk("edited");
+    let copy_and_sync = || {
+        run(Command::new("cp").arg("-a").args([&directory, &copy]));
+        run(Command::new("sync").arg("-f").arg(&copy));
+    };
+    let time_on_copy = |timed: &dyn Fn() -> Sample| {
+        remove(&copy);
+        let sample = timed();
+        remove(&copy);
+        sample
+    };
+    let put = || {
+        copy_and_sync();
+        let key = [".etcd/bench-key", "/dev/null"];
+        time(None, || {
+            drop(run(Command::new(BOLTFS).arg("put").arg(&copy).args(key)))
+        })
+    };
     runner.row(
         &name,
-        &mut || {
-            remove(&copy);
-            run(Command::new("cp").arg("-a").args([&directory, &copy]));
-            run(Command::new("sync").arg("-f").arg(&copy));
-            let sample = time(None, || {
-                run(Command::new(BOLTFS)
-                    .arg("put")
-                    .arg(&copy)
-                    .args([".etcd/bench-key", "/dev/null"]));
-            });
-            remove(&copy);
-            sample
-        },
-        Some(("etcdutl snapshot restore", &mut || {
-            time_creating(
-                &copy,
-                &mut etcdutl_restore(&directory.join(DATABASE), &copy),
-            )
+        &mut || time_on_copy(&put),
+        Some(("cp and sync", &mut || {
+            time_on_copy(&|| time(None, copy_and_sync))
         })),
     );
 }
