@@ -11,7 +11,7 @@ Edit one value in $EDITOR (default: vi)
 
 Opens the value as a mount shows it, and commits when the editor exits with 0. After a typo, offers
 to open the editor again. Needs no mount, and takes the flags of one, such as --dry-run, --raw,
---values json and --strict.
+--values json and --strict. --recover continues with an edit that was kept in the journal.
 
 Usage: boltfs edit [FLAGS] <DB> <PATH>
 

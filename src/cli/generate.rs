@@ -76,7 +76,8 @@ impl GenerateArgs {
         }
         // The help hides some options to fit on one screen. Show them all here.
         let command = command.mut_args(|arg| {
-            let is_operand = arg.is_positional();
+            // `--edit` carries the operand of `boltfs edit`.
+            let is_operand = arg.is_positional() || arg.get_id() == "edit";
             arg.hide(is_operand)
         });
         if let Some(directory) = &self.dir {
@@ -168,7 +169,7 @@ fn write_completions(shell: clap_complete::Shell, mut command: Command, out: &mu
 /// Returns the command without its own operands. With operands and commands, zsh would complete
 /// commands only after the operands.
 fn without_operands(command: &Command) -> Command {
-    let options = command.get_arguments().filter(|arg| !arg.is_positional());
+    let options = command.get_arguments().filter(|arg| !arg.is_hide_set());
     Command::new("boltfs")
         .version(VERSION)
         .disable_help_subcommand(true)

@@ -221,6 +221,7 @@ fn move_options_after_command(
         .iter()
         .find(|arg| !is_known_option(arg, command, boltfs))
     {
+        None if name != "grep" => Meaning::Run([&[name.into()], before, rest].concat()),
         None => {
             let moved: Vec<_> = before.iter().flat_map(spell_out_verbose).collect();
             Meaning::Run([&[name.into()], &moved[..], rest].concat())

@@ -38,8 +38,8 @@ const ERRORS: u8 = 1;
 /// Check a database for corruption
 ///
 /// Finds damaged and stale pages, and prints the command that repairs or salvages the database,
-/// with its cost in keys. Repeated findings are counted; -v lists each. With several files, or any other directory, prints one line for each
-/// bbolt file.
+/// with its cost in keys. Repeated findings are counted; -v lists each. With several files, or any
+/// other directory, prints one line for each bbolt file.
 ///
 /// For an etcd data directory, also checks the WAL and the raft snapshots, and predicts whether
 /// etcd starts with the right keys. With several etcd data directories, compares the members of one

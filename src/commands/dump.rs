@@ -75,8 +75,9 @@ impl DumpArgs {
 
     fn doubt_failure(&self, doubt: Doubt) -> Failure {
         let why = doubt.cause();
+        let effect = doubt.effect();
         Failure::new(
-            format!("the dump was written, but may lack writes: {why}"),
+            format!("the dump was written, but {effect}: {why}"),
             format!("Details: boltfs check {}", self.database.maybe_quote()),
         )
     }

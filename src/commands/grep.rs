@@ -15,7 +15,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::{printed, wants_colours};
 use crate::keyspace::keyring::Undecryptable;
-use crate::ops::direct::path::{PathEntry, find_each};
+use crate::ops::direct::path::{PathEntry, find_each, tree_name};
 use crate::ops::direct::value::{for_each_value, undecryptable};
 use crate::ops::direct::vfs_failure;
 use crate::store::open_store::Store;
@@ -35,7 +35,7 @@ const MATCH_COLOUR: &str = "01;31";
 ///
 /// Needs no mount, and prints what grep -r prints in one, with paths that the other commands
 /// accept. To search etcd's keys, give the path .etcd. Exit status: 0 a line was selected; 1 none
-/// was; 2 a path does not exist, or not everything could be searched.
+/// was; 2 a path does not exist or cannot be read.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs grep db 10.0.0.12")]
 pub struct GrepArgs {
@@ -116,6 +116,14 @@ impl GrepArgs {
         };
         let searched = search.search_paths(&store, &root);
         printed(searched.and_then(|()| search.out.flush()))?;
+        if self.paths.is_empty()
+            && let Some(tree) = tree_name(&store)
+        {
+            say(&format!(
+                "note: this search covered etcd's raw buckets, in which a deleted record brings an \
+                 older value back. To search etcd's keys, add the path {tree}"
+            ));
+        }
         // Not an error: a mount shows the same ciphertext to grep(1).
         if let Some(why) = search.why_encrypted {
             let values = count(search.encrypted_values, "value");

@@ -18,7 +18,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::terminal::stdout::print;
 use crate::open::{self, Access, Opened, WalMode};
-use crate::ops::direct::path::{find_one, store_for_paths, stored_keys};
+use crate::ops::direct::path::{find_matches, store_for_paths, stored_keys};
 use crate::store::copy::snapshot_hash;
 use crate::store::database;
 use crate::store::recovery::warn_of_edits;
@@ -123,15 +123,20 @@ impl StatsArgs {
 /// Returns the keys on the path of the bucket `typed`.
 fn find_bucket(opened: &Opened, typed: &OsStr) -> Result<Vec<Vec<u8>>> {
     let store = store_for_paths(opened)?;
-    let entry = find_one(&store, typed)?;
-    let keys = stored_keys(&store.vfs(), &entry).filter(|_| entry.is_bucket());
-    keys.ok_or_else(|| {
-        let database = store.path().maybe_quote();
-        Failure::new(
-            format!("{} is not a bucket of {database}", entry.path.maybe_quote()),
-            format!("See its buckets: boltfs stats {database}"),
-        )
-    })
+    let shown = typed.maybe_quote();
+    let what = match &find_matches(&store, typed)?[..] {
+        [] => format!("has no bucket {shown}"),
+        [entry] => match stored_keys(&store.vfs(), entry) {
+            Some(keys) if entry.is_bucket() => return Ok(keys),
+            _ => format!("has {shown}, which is not a bucket"),
+        },
+        several => format!("has {} entries that match {shown}", several.len()),
+    };
+    let database = store.path().maybe_quote();
+    Err(Failure::new(
+        format!("{database} {what}"),
+        format!("See its buckets: boltfs stats {database}"),
+    ))
 }
 
 /// The statistics of a bucket or a whole database, ready to be formatted.

@@ -90,7 +90,8 @@ impl Model<'_> {
 
 /// The note on a new file whose source had a wrong hash.
 pub const HASH_LEFT_OUT: &str = "the SHA-256 at the end of the etcd snapshot does not match its \
-    content, and is left out: restore needs --skip-hash-check";
+    content, and is left out: the result no longer shows that, and etcdutl restores it only with \
+    --skip-hash-check";
 
 /// Creates a locked, empty file that [`write`](super::write::write) will name `path`.
 ///

@@ -46,6 +46,14 @@ pub enum Doubt {
 }
 
 impl Doubt {
+    /// Returns the effect on the data, as a predicate.
+    pub fn effect(self) -> &'static str {
+        match self {
+            Doubt::WrongHash => "may have damaged values",
+            Doubt::DamagedDirectory | Doubt::LostCommit | Doubt::LostFreelist => "may lack writes",
+        }
+    }
+
     /// Returns the cause, as a clause.
     pub fn cause(self) -> &'static str {
         match self {
@@ -120,18 +128,18 @@ impl Doubts {
         }
         // A truncated or unreadable file is reported as such, and explains its freelist.
         if !state.is_cut() && !state.map().has_lost_any() && is_freelist_lost(state, report) {
-            self.warn_of_effect(Doubt::LostFreelist, "may lack writes");
+            self.warn_of_effect(Doubt::LostFreelist);
         }
     }
 
     /// Adds [`Doubt::WrongHash`].
     pub fn add_wrong_hash(&self) {
-        self.warn_of_effect(Doubt::WrongHash, "may have damaged values");
+        self.warn_of_effect(Doubt::WrongHash);
     }
 
-    fn warn_of_effect(&self, doubt: Doubt, effect: &str) {
+    fn warn_of_effect(&self, doubt: Doubt) {
         let shown = self.path.maybe_quote();
-        let what = format!("{shown} {effect}: {}", doubt.cause());
+        let what = format!("{shown} {}: {}", doubt.effect(), doubt.cause());
         self.warn(doubt, &what, &format!("Details: boltfs check {shown}"));
     }
 

@@ -181,3 +181,26 @@ fn a_large_file_is_read_in_full_only_to_be_copied_or_written() {
         assert_eq!(stderr.contains(WRONG_HASH), warns, "{command}: {stderr}");
     }
 }
+
+#[test]
+fn the_verdict_of_a_copy_names_a_wrong_hash() {
+    let case = Case::new();
+    let mut bytes = fs::read(case.db()).unwrap();
+    append_wrong_hash(&mut bytes);
+    fs::write(case.db(), bytes).unwrap();
+    case.sh_ok(
+        "boltfs salvage db out | grep 'a byte has changed'
+         not boltfs dump db 2>errors
+         grep 'written, but may have damaged values' errors",
+    );
+}
+
+#[test]
+fn the_advice_for_an_archived_database_runs_as_printed() {
+    Case::of_fixture("freelist-zeroed.db").sh_ok(
+        r#"gzip db
+           not boltfs check db.gz >report
+           $(sed -n '$s/.*: boltfs/boltfs/p' report) || [ $? = 1 ]
+           boltfs check OUT"#,
+    );
+}

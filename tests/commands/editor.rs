@@ -25,11 +25,11 @@ fn edit_at_a_terminal(case: &Case, editor: &str, args: &str, typed: &str) -> Out
 // Proves U65.
 #[test]
 fn a_typo_can_be_corrected_in_the_editor() {
-    for options in ["", "--strict"] {
+    for (options, typed) in [("", r"\n"), ("--strict", r"e\n")] {
         let case = Case::rich();
         let args = format!("{options} db b/json");
-        let output = edit_at_a_terminal(&case, TYPO_THEN_FIX, &args, r"e\n").expect_success();
-        assert!(output.text().contains("Edit again [e]"), "{output}");
+        let output = edit_at_a_terminal(&case, TYPO_THEN_FIX, &args, typed).expect_success();
+        assert!(output.text().contains("Edit again"), "{output}");
         assert_eq!(output.text().contains("commit [c]"), options.is_empty());
         assert_eq!(case.value("b", "json"), Some(JSON.replace('x', "y")));
     }

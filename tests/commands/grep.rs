@@ -202,6 +202,11 @@ fn the_forms_of_cat_are_searched() {
     let case = Case::cluster();
     case.sh_ok("boltfs -r db mnt");
     assert_as_gnu(&case, "mnt", &[], &["10.0.0", ".etcd"]);
+    assert_failed(
+        &case.boltfs(&["grep", "db", "kind: ConfigMap"]),
+        1,
+        "add the path .etcd",
+    );
     let found = case.sh_ok("boltfs grep -l db 10.0.0.99 /registry/configmaps");
     assert_eq!(found.text(), ".etcd/registry/configmaps/shop/app\n");
 }

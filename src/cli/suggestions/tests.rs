@@ -78,16 +78,15 @@ fn an_unambiguous_alias_is_expanded() {
         ("mount", "status"),
         ("sh Cargo.toml", "Cargo.toml --shell"),
         ("backup Cargo.toml copy", "snapshot Cargo.toml copy"),
+        (
+            "edit --backup b Cargo.toml /k",
+            "--backup b Cargo.toml --edit=/k",
+        ),
         ("--generate man", "generate man"),
         ("--generate=fish", "generate completions fish"),
     ] {
         assert_eq!(meaning_of(line), Meaning::Run(words(expected)), "{line}");
     }
-    let Meaning::Run(args) = meaning_of("--dry-run edit Cargo.toml /registry/a") else {
-        panic!("an editor is started");
-    };
-    assert_eq!(args[..3], words("--dry-run Cargo.toml --"));
-    assert_eq!(args.last().unwrap(), ".etcd/registry/a");
     assert!(message_for("undo Cargo.toml").ends_with("boltfs repair --help"));
     assert!(message_for("src").contains("the database before it is missing"));
 }
@@ -96,6 +95,7 @@ fn an_unambiguous_alias_is_expanded() {
 fn options_may_stand_before_a_command() {
     for (line, expected) in [
         ("-v umount mnt", "umount -v mnt"),
+        ("-v grep db a", "grep --verbose db a"),
         ("-vv status", "status -vv"),
         ("--discard umount mnt", "umount --discard mnt"),
         ("--wait 3 check db", "check --wait 3 db"),

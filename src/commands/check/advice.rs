@@ -22,6 +22,8 @@ pub(super) struct Situation<'a> {
     pub state: &'a Snapshot,
     pub examination: &'a Examination,
     pub options: &'a Options,
+    /// The database was unpacked from an archive, which no command changes.
+    pub is_archived: bool,
 }
 
 impl Situation<'_> {
@@ -176,7 +178,12 @@ impl Situation<'_> {
         };
         let shown = self.path.maybe_quote();
         let meta = self.meta_option();
-        format!("boltfs repair {shown}{meta}{force}")
+        let output = if self.is_archived {
+            " --output OUT"
+        } else {
+            ""
+        };
+        format!("boltfs repair {shown}{meta}{force}{output}")
     }
 
     fn meta_option(&self) -> String {

@@ -51,8 +51,7 @@ impl FileCheck {
         drop(progress);
         let is_in_data_directory = open::whole_directory(path, options).is_some();
         let alteration = Alteration::of_state(&state).filter(|_| !is_in_data_directory);
-        let losses_at_open = 0;
-        if state.map().has_lost_since(losses_at_open) && state.map().cut().is_some() {
+        if state.map().has_lost_any() && state.map().cut().is_some() {
             let shown = path.maybe_quote();
             return Err(Failure::new(
                 format!("{shown} was truncated by another program while it was checked"),
@@ -64,6 +63,7 @@ impl FileCheck {
             state: &state,
             examination: &examination,
             options,
+            is_archived: file.is_contained(),
         };
         // A salvage or a repair would work on the altered bytes.
         let advice = match alteration {

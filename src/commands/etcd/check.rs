@@ -175,27 +175,28 @@ impl EtcdReport {
         let startup_errors = self.errors - self.placement_errors;
         match (startup_errors, self.warnings) {
             (0, _) if self.placement_errors > 0 => Some(format!(
-                "etcd starts from {shown}, but kube-apiserver cannot serve the objects listed \
-                 above: move each with `{} KEY NEW_KEY`, or remove it with `{} KEY`.",
+                "etcd starts from {shown}, but kube-apiserver cannot serve the objects that \
+                 `check -v` lists: move each with `{} KEY NEW_KEY`, or remove it with `{} KEY`.",
                 wal.command("mv", path),
                 wal.command("rm", path)
             )),
             (0, 0) => None,
             (0, _) => Some(format!(
-                "etcd starts from {shown}, and serves the records listed above as they are."
+                "etcd starts from {shown}, and serves the records that `check -v` lists as they \
+                 are."
             )),
             (errors, _) if errors == self.kubernetes_errors => Some(format!(
                 "etcd starts from {shown}, and kube-apiserver does not get ready: mount a copy, \
-                 and remove the objects listed above, or restore them from an earlier revision \
-                 (.etcd@REVISION/)."
+                 and remove the objects that `check -v` lists, or restore them from an earlier \
+                 revision (.etcd@REVISION/)."
             )),
             (errors, _) if errors == self.member_errors => Some(format!(
                 "etcd 3.5 and newer do not start from {shown}, earlier ones may: mount a copy, and \
-                  remove or fix the elements listed above."
+                  remove or fix the elements that `check -v` lists."
             )),
             _ => Some(format!(
                 "etcd does not start from {shown}: mount a copy, and remove or fix the elements \
-                 listed above."
+                 that `check -v` lists."
             )),
         }
     }

@@ -209,10 +209,11 @@ impl<'a> Editor<'a> {
         let keep = Next::Finish(FinalAction::Keep);
         let mut choices = vec![
             ("edit", Next::EditAgain),
+            ("", Next::EditAgain),
             ("discard", Next::Finish(on_discard)),
             ("keep", keep),
         ];
-        let mut question = "Edit again [e], ".to_owned();
+        let mut question = "Edit again [Enter], ".to_owned();
         if refusal.is_none() {
             choices.push(("commit", Next::Finish(commit)));
             question.push_str("commit [c], ");

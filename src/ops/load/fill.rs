@@ -125,8 +125,8 @@ fn mvcc_failure(store: &Store, line: u64, input: &str) -> Failure {
         ),
         format!(
             "Nothing was written; --force stores the records as they are. To add the keys of \
-             OTHER.db, the source of the dump, copy them as .etcd/ shows them: boltfs export --etcd \
-             OTHER.db theirs && boltfs export --etcd {wal}{shown} ours && rm -r theirs/.boltfs && \
+             OTHER.db, the source of the dump, in place of those with the same name, copy them \
+             as .etcd/ shows them: boltfs export --etcd OTHER.db theirs && boltfs export --etcd {wal}{shown} ours && rm -r theirs/.boltfs && \
              cp -r theirs/. ours && boltfs apply ours"
         ),
     )

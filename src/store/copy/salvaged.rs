@@ -219,6 +219,12 @@ impl Job<'_> {
         if let Some(doubt) = start.doubt {
             older.push(doubt.to_string());
         }
+        if self
+            .examination
+            .is_some_and(|it| it.has(check::Kind::SnapshotHash))
+        {
+            older.push("the SHA-256 shows that a byte has changed, and the new file has no hash to show it".to_owned());
+        }
         let damaged_buckets = self.damaged_buckets(&salvage);
         if !self.is_verified {
             older.extend(lost_writes::describe_id_gaps(

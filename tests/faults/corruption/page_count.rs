@@ -69,7 +69,7 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     let check = case.boltfs(&["check", "db"]);
     assert_eq!(check.code(), Some(1), "{check}");
     assert!(
-        check.text().starts_with(&format!("error: {words}{keys}\n")),
+        check.text().lines().nth(1) == Some(&format!("error: {words}{keys}")),
         "{check}"
     );
     assert!(!check.text().contains("All content"), "{check}");

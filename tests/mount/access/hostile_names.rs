@@ -234,7 +234,8 @@ fn reports_of_damage_do_not_control_the_terminal() {
     }
     assert!(broken > 3, "{broken} pages broken");
     fs::write(case.db(), bytes).unwrap();
-    assert_harmless(&case.sh("boltfs check db || true"), CLEAR);
+    assert_harmless(&case.sh("boltfs check db || true"), "%1B[2J");
+    assert_harmless(&case.sh("boltfs check -v db || true"), CLEAR);
     let output = case.sh("
         boltfs -f db mnt 2> msgs &
         until [ -e mnt/.boltfs ]; do sleep 0.05; done

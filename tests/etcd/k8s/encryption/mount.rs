@@ -271,7 +271,7 @@ fn check_finds_values_that_the_server_cannot_decrypt() {
         output.text().contains("--encryption-config FILE"),
         "{output}"
     );
-    let output = check(&[&cluster.option()]);
+    let output = check(&[&cluster.option(), "-v"]);
     assert_eq!(output.code(), Some(1), "{output}");
     let text = output.text();
     for (name, why) in [

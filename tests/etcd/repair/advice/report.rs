@@ -154,7 +154,13 @@ fn many_broken_objects_in_an_undamaged_directory_are_counted() {
     etcd.stop();
     let report = dirs.exits(1, "check d");
     assert_contains(&report, "d: 30 errors.");
-    assert_contains(&report, "more in --json");
+    assert_contains(&report, "(and 29 more of this kind)");
+    let listed = dirs.exits(1, "check -v d");
+    assert_eq!(
+        listed.matches("/registry/pods/default/p").count(),
+        30,
+        "{listed}"
+    );
 }
 
 #[test]
