@@ -201,3 +201,9 @@ pub fn mount_table() -> String {
     let table = fs::read("/proc/self/mountinfo").unwrap();
     String::from_utf8_lossy(&table).into_owned()
 }
+
+/// Excludes the other tests that drop the kernel's caches, or that rely on their content.
+pub fn lock_kernel_caches() -> std::sync::MutexGuard<'static, ()> {
+    static LOCK: std::sync::Mutex<()> = std::sync::Mutex::new(());
+    LOCK.lock().unwrap_or_else(|e| e.into_inner())
+}

@@ -313,10 +313,11 @@ pub fn free_port() -> u16 {
     // Several test binaries may run at once, so each starts at a different offset.
     let start = std::process::id().wrapping_mul(997) as usize % PORTS.len();
     let ports = PORTS.cycle().skip(start).take(PORTS.len());
+    // No probe binds the port: a child that another test is forking would inherit that socket.
     let port = ports
         .map(|port| port as u16)
         .find(|port| {
-            !taken.contains(port) && std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok()
+            !taken.contains(port) && std::net::TcpStream::connect(("127.0.0.1", *port)).is_err()
         })
         .expect("a port is free");
     taken.push(port);

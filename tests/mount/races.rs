@@ -136,6 +136,7 @@ fn an_open_unlinked_file_survives_memory_pressure_as_root() {
     needs_root!();
     let (case, _) = case_with_keys(3000);
     fs::write(case.join("open.py"), include_str!("races/open.py")).unwrap();
+    let _caches = crate::common::mount::lock_kernel_caches();
     case.sh_ok(
         "
         boltfs db mnt

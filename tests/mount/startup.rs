@@ -35,7 +35,8 @@ fn under_a_memory_limit_a_mount_works_or_fails_cleanly() {
     let case = Case::new();
     let mut failed = 0;
     let mut mounted = 0;
-    for megabytes in (20..300).step_by(10) {
+    // The program itself takes over 20 MB. With less, the kernel cannot load it.
+    for megabytes in (30..300).step_by(10) {
         let kilobytes = megabytes << 10;
         let line = format!("ulimit -v {kilobytes}; exec boltfs db mnt");
         if try_mount(&case, &line) {

@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::common::case::Case;
+use crate::common::mount::lock_kernel_caches;
 
 const FILES: usize = 10_000;
 
@@ -20,6 +21,7 @@ fn count_reads(case: &Case, options: &str, command: &str) -> (String, usize) {
     fs::write(case.join("command"), command).unwrap();
     // The mount is read-only, since only then is prefetching on with every kernel.
     let line = format!("boltfs -r -vv {options} db mnt -- bash -euo pipefail command 2> log");
+    let _caches = lock_kernel_caches();
     let output = case.sh_ok(&line).text();
     let log = fs::read_to_string(case.join("log")).unwrap();
     (output, log.matches(" READ fh ").count())
