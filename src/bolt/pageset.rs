@@ -263,6 +263,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: scripts/test --all"]
     fn a_distant_member_costs_little() {
         let mut set = PageSet::new();
         assert!(set.insert((1 << 40) - 1));

@@ -258,6 +258,7 @@ fn all_records_after_a_damaged_one_are_found() {
 
 // Proves T109.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_torn_write_is_not_damage() {
     let bytes = journal_bytes();
     let ends = record_ends(&bytes);
@@ -288,6 +289,7 @@ fn an_unknown_operation_is_damage() {
 
 /// Arbitrary file content does not hide later records, even unusually long ones.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn random_content_does_not_hide_later_records() {
     let place = || DirKey {
         dir: 0,

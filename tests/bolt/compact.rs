@@ -56,6 +56,7 @@ fn every_readable_fixture_keeps_its_content_and_loses_its_free_pages() {
 
 // Proves R22.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn corrupted_content_is_refused_without_an_output_file() {
     let mut refused = 0;
     for fixture in Fixture::of_class("corrupt") {

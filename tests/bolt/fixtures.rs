@@ -43,6 +43,7 @@ fn is_refused_by_design(fixture: &Fixture) -> bool {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn sizes_and_hashes_match_the_manifest() {
     let mut count = 0;
     for fixture in Fixture::all() {
@@ -66,6 +67,7 @@ fn sizes_and_hashes_match_the_manifest() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn sound_and_recoverable_files_read_exactly() {
     for class in ["healthy", "quirk", "recoverable"] {
         for fixture in Fixture::of_class(class).filter(|f| !is_refused_by_design(f)) {
@@ -90,6 +92,7 @@ fn sound_and_recoverable_files_read_exactly() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn metas_and_freelists_match_the_manifest() {
     // Fixtures whose freelist page cannot be parsed.
     let unreadable = [
@@ -144,6 +147,7 @@ fn metas_and_freelists_match_the_manifest() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn bbolt_reads_the_same_from_healthy_files() {
     let oracle = Oracle::new();
     for fixture in Fixture::of_class("healthy") {

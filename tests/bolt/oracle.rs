@@ -167,6 +167,7 @@ fn apply_random_edit(rng: &mut Rng, tree: &mut Tree) -> Option<Edit> {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn bulk_databases_are_the_same_for_the_same_seed() {
     let oracle = Oracle::new();
     let dir = TempDir::new("bulk");

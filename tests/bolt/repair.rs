@@ -110,6 +110,7 @@ fn freelists_metas_and_tree_shapes_are_repaired() {
 
 // Proves D45.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn corrupted_content_is_refused_and_the_file_is_unchanged() {
     let mut refused = 0;
     for fixture in Fixture::of_class("corrupt") {

@@ -144,6 +144,7 @@ const LOST: &[Loss] = &[
 
 // Proves R3, R14.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn corrupted_fixtures_lose_only_the_expected_entries() {
     let (_directory, sound) = Fixture::named("freelist-live-page.db").copy();
     let original = elements(&read_all(&sound));

@@ -188,6 +188,7 @@ fn await_commit(path: &Path) {
 /// With `--freeze` the writer is stopped during the copy, and resumed afterwards.
 // Proves R27.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn freeze_stops_the_writer_during_the_copy() {
     let directory = TempDir::new("frozen");
     let path = directory.join("db");
@@ -280,6 +281,7 @@ fn invalid_input_is_refused_with_a_reason() {
 /// The program holds the lock only briefly, so there may be no process to stop.
 // Proves R27.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn freeze_works_with_short_lived_lock_holders() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
     let copy = directory.join("copy");

@@ -47,6 +47,7 @@ fn as_bucket_stats(bucket: &Value) -> Vec<(&'static str, u64)> {
 
 // Proves R8.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_counts_of_each_bucket_match_bbolt() {
     let mut compared = 0;
     for fixture in Fixture::of_class("healthy") {
@@ -160,6 +161,7 @@ fn one_bucket_can_be_selected() {
 
 // Proves R32.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn counts_of_a_corrupted_file_are_reported_as_incomplete() {
     let mut incomplete = 0;
     let mut refused = 0;

@@ -24,6 +24,7 @@ fn empty_db(page_size: usize) -> Db {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn random_commits() {
     seeded(0xe79b_bd90_da16, 600, |_, rng| {
         let mut db = empty_db(*rng.pick(&PAGE_SIZES));

@@ -114,6 +114,7 @@ fn empty_json_is_stored_without_its_newline() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_dry_run_has_the_short_option_unless_that_is_taken() {
     let case = Case::new();
     let list = "boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'";

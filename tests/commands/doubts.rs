@@ -132,12 +132,14 @@ fn each_command_has_a_row() {
 
 // Proves D33.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_reports_a_wrong_hash() {
     assert_every_command_warns(append_wrong_hash, WRONG_HASH);
 }
 
 // Proves D33.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_reports_a_lost_commit() {
     let flip_checksum = |bytes: &mut Vec<u8>| {
         let (slot, meta) = current_meta(bytes);
@@ -148,6 +150,7 @@ fn every_command_reports_a_lost_commit() {
 
 // Proves D33.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_reports_a_lost_freelist() {
     let zero_freelist = |bytes: &mut Vec<u8>| {
         let (_, meta) = current_meta(bytes);
@@ -159,6 +162,7 @@ fn every_command_reports_a_lost_freelist() {
 
 // Proves D54.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_large_file_is_read_in_full_only_to_be_copied_or_written() {
     let case = Case::new();
     case.sh_ok("head -c 17M /dev/zero | boltfs put db b/large");

@@ -74,6 +74,7 @@ fn assert_as_gnu(case: &Case, directory: &str, view: &[&str], args: &[&str]) {
 
 // Proves U61.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn options_and_paths_give_the_output_of_gnu_grep() {
     let case = varied();
     case.sh_ok("boltfs -r db mnt");

@@ -76,6 +76,7 @@ const DUMPED: &str = r#"boltfs dump db | jq -r 'select(.text == "secret").path'"
 
 // Proves U63.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn slashes_and_dots_are_ignored() {
     for path in ["/users/alice", "./users//alice"] {
         assert_all_accept("users", "alice", &format!("echo {path}"));
@@ -84,6 +85,7 @@ fn slashes_and_dots_are_ignored() {
 
 // Proves U63.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_whole_names_of_a_dump_are_accepted() {
     assert_all_accept(&"b".repeat(300), &"%2Fnode_modules".repeat(30), DUMPED);
     assert_all_accept("0xff00", &format!("0x{}", "ff00".repeat(100)), DUMPED);
@@ -91,6 +93,7 @@ fn the_whole_names_of_a_dump_are_accepted() {
 
 // Proves U63.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_names_of_every_style_are_accepted() {
     let listed = |option| format!("boltfs ls -R {option} db | grep -v -e ^other -e '/$'");
     assert_all_accept("b", &"k".repeat(300), &listed(""));

@@ -110,6 +110,7 @@ fn every_suggestion_runs_and_has_the_intended_effect() {
 
 // Proves U15.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn unmatched_operands_suggest_an_existing_help_page() {
     let mut words: Vec<_> = GUESSES
         .iter()

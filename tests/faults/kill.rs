@@ -181,6 +181,7 @@ impl Killed {
 
 // Proves T6, T50.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn acknowledged_edits_survive_a_kill() {
     let mut kills = 0;
     let mut operations = 0;

@@ -78,6 +78,7 @@ fn every_writer_refuses_until_it_is_forced() {
 
 // Proves D34.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_damaged_older_meta_stops_no_writer() {
     for writer in WRITERS {
         let case = with_damaged_meta(MetaPage::Older);

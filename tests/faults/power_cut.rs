@@ -284,6 +284,7 @@ impl Bbolt<'_> {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_power_cut_leaves_the_old_content_or_the_new() {
     let directory = TempDir::new("power-cut");
     let mut bbolt = Bbolt {

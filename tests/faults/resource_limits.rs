@@ -234,6 +234,7 @@ fn holes_are_read_on_a_full_tmpfs_as_root() {
 /// Each kind of edit fails atomically on a full disk.
 // Proves T7.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_edit_that_does_not_fit_changes_nothing_as_root() {
     let case = Case::with(create_database);
     let long = "n".repeat(250);

@@ -46,6 +46,7 @@ fn start_until_blocked(case: &Case, command: &str) -> Running {
 
 // Proves T64.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_slow_commit_prints_a_notice_as_root() {
     needs_root!();
     let case = Case::with(create_database);
@@ -68,6 +69,7 @@ fn a_slow_commit_prints_a_notice_as_root() {
 
 /// A discard involves no commit, so it prints no progress message about one.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_slow_discard_prints_no_commit_notice_as_root() {
     needs_root!();
     let case = Case::with(create_database);
@@ -203,6 +205,7 @@ fn cached_reads_do_not_wait_for_blocked_ones() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_slow_commit_shows_progress_on_a_terminal() {
     let case = Case::with(create_database);
     case.sh_ok(

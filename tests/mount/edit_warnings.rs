@@ -177,6 +177,7 @@ fn strict_refuses_damage_and_accepts_harmless_edits() {
 
 // Proves V49.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_emptied_value_is_damage_in_every_format_and_every_way_to_edit() {
     let case = Case::cluster();
     case.sh_ok(
@@ -307,6 +308,7 @@ fn the_bucket_decides_how_new_json_is_stored() {
 
 // Proves U40.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn empty_buckets_that_git_drops_are_damage() {
     let case = application();
     case.sh_ok(

@@ -31,6 +31,7 @@ fn text_keeps_its_encoding_and_line_ends() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn json_keeps_its_encoding_and_syntax_errors_are_located() {
     let json = "printf '\\357\\273\\277{\\r\\n  \"a\": 2\\r\\n}\\r\\n'";
     assert_stored("json", json, "{\"a\":2}", "b/json: was saved as UTF-16");

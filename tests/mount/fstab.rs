@@ -345,6 +345,7 @@ fn umount_of_a_busy_mount_as_root() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn forced_umount_as_root() {
     needs_root!();
     let case = Case::new();

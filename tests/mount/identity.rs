@@ -88,6 +88,7 @@ impl ReusedDevice {
 /// A daemon that is stopped between its unmount and its exit does not answer for a later mount.
 // Proves T31.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_stale_daemon_does_not_answer_for_another_mount_as_root() {
     needs_root!();
     for (options, kept) in [(&["--discard"][..], None), (&[][..], Some("of-b"))] {
@@ -112,6 +113,7 @@ fn a_stale_daemon_does_not_answer_for_another_mount_as_root() {
 
 // Proves T31.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
     needs_root!();
     let reused = reuse_device_number("boltfs -f a ma", "kill -STOP $A; umount -i ma");
@@ -168,6 +170,7 @@ fn run_and_interrupt(case: &Case, args: &[&str], seconds: u64) -> Output {
 /// effect.
 // Proves T32, T115.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
     let case = Case::new();
     case.sh_ok("boltfs db mnt; echo precious > mnt/b/k");

@@ -161,6 +161,7 @@ fn every_kind_of_unmount_commits() {
 
 // Proves T63.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn signals_commit() {
     let case = Case::new();
     for name in ["INT", "TERM", "HUP"] {
@@ -385,6 +386,7 @@ fn a_second_mount_point_is_named_as_root() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_copy_in_another_namespace_does_not_delay_the_commit_as_root() {
     needs_root!();
     let case = Case::new();
@@ -421,6 +423,7 @@ fn root_cannot_execute_a_file_without_execute_bits() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn small_files_are_prefetched_unless_noprefetch() {
     for option in ["", "-r", "-o noprefetch"] {
         let case = Case::new();

@@ -54,6 +54,7 @@ fn the_holder_of_the_lock_is_named() {
 /// After a plain `umount`, the daemon still has to commit.
 // Proves T8, T50.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_next_command_waits_for_the_commit_after_umount() {
     let case = Case::new();
     case.sh_ok("boltfs db mnt; echo new > mnt/b/k");
@@ -68,6 +69,7 @@ fn the_next_command_waits_for_the_commit_after_umount() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_mount_is_found_by_every_name_of_its_database() {
     let case = Case::new();
     case.sh_ok("ln db hard; mkdir other; boltfs db mnt");

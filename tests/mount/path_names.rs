@@ -142,6 +142,7 @@ fn every_command_takes_names_of_250_bytes() {
 
 // Proves S6.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn no_escape_sequence_of_the_data_reaches_a_terminal() {
     let case = Case::new();
     fs::write(case.join("value"), "\x1b[2Jy").unwrap();

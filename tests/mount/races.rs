@@ -234,6 +234,7 @@ fn of_two_simultaneous_mounts_on_one_directory_one_succeeds() {
 /// daemon exits before it has replied, each waits for the other forever. strace delays the replies,
 /// so that the exit nearly always meets such a write.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_mount_that_ends_during_a_refused_write_releases_the_writer_as_root() {
     let case = small_case();
     let lines = r"

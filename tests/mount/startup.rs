@@ -169,6 +169,7 @@ fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
 
 // Proves T28.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_new_database_is_locked_until_it_is_mounted() {
     let case = Case::new();
     // strace delays the check of the missing mount point until long after the file is created.

@@ -10,6 +10,7 @@ const VALUE_LEN: u32 = 100;
 
 // Proves B3.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn rm_of_a_bucket_with_100_000_keys() {
     let mut mount = TestMount::large(User::Caller, KEYS);
     mount.sh("rm -r bucket-000000");
@@ -21,6 +22,7 @@ fn rm_of_a_bucket_with_100_000_keys() {
 
 // Proves B4.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn mv_of_a_bucket_with_100_000_keys() {
     let mut mount = TestMount::large(User::Caller, KEYS);
     mount.sh("mv bucket-000000 renamed");
@@ -32,6 +34,7 @@ fn mv_of_a_bucket_with_100_000_keys() {
 /// Covers globs, completion, deletions during a listing, and parallel processes.
 // Proves B10.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn listing_and_deleting_among_100_000_keys() {
     let mut mount = TestMount::large(User::Caller, KEYS);
     let counted = mount.sh("

@@ -26,6 +26,7 @@ fn random_bytes(rng: &mut Rng, len: usize) -> Vec<u8> {
 
 // Proves T23.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_file_has_what_was_written_after_any_operations() {
     seeded(0x9eb3_fe10_4308, 300, |_, rng| {
         let mut fs = journaled_fs();
@@ -364,6 +365,7 @@ fn stored_values_do_not_depend_on_the_old_journal() {
 /// A discard must not wait to read the content that it drops.
 // Proves T66.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_quick_count_gives_up_on_large_content() {
     let mut fs = journaled_fs();
     fs.save("b/short", vec![b'x'; 1 << 20]).unwrap();

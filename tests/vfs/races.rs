@@ -24,6 +24,7 @@ fn fs_with_keys(count: usize) -> Fs {
 
 // Proves C16.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_discard_racing_with_forget_keeps_committed_content() {
     const KEYS: usize = 200;
     for _ in 0..60 {

@@ -64,6 +64,7 @@ fn each_word_means_its_flag() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn each_pair_of_options_means_the_same_in_every_spelling() {
     let options = all_options();
     let mut conflicts = 0;

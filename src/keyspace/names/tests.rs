@@ -67,6 +67,7 @@ fn invalid_paths_are_rejected() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn random_keys_round_trip_through_their_paths() {
     let mut rng = Rng::new(1);
     for _ in 0..200_000 {

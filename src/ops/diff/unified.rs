@@ -470,6 +470,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: scripts/test --all"]
     fn a_hard_pair_of_values_does_not_take_for_ever() {
         let text = |salt: u64| {
             let numbers = (0..400_000u64).map(|n| n.wrapping_mul(salt) % 977);

@@ -305,6 +305,7 @@ fn random_value(rng: &mut Rng) -> Vec<u8> {
 /// For any content: a file saved as it was read leaves the value unchanged, also with the newline
 /// that an editor adds, and the stored value differs from the content by white space alone.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn invariants_hold_for_random_values() {
     let mut rng = Rng::new(20);
     let mut notes = std::collections::HashMap::new();

@@ -310,6 +310,7 @@ fn a_bucket_name_can_exceed_the_key_limit() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_small_change_writes_few_pages() {
     let disk = empty_disk(512);
     let list = (0..20_000)

@@ -45,6 +45,7 @@ const REPLACEMENTS: [Replacement; 4] = [
 
 // Proves U35.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_bucket_that_replaces_another_one_is_moved() {
     for Replacement {
         edits,

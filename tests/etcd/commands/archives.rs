@@ -186,6 +186,7 @@ fn every_command_reads_a_backup_and_none_changes_it() {
 
 // Proves K74.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn each_format_yields_the_same_bytes_and_leaves_no_file() {
     let case = case_with_backups();
     let script = r"
@@ -244,6 +245,7 @@ fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
 
 // Proves K129.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
     let case = case_with_backups();
     case.sh_ok(
@@ -280,6 +282,7 @@ fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
 
 // Proves K128.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_command_for_an_unreadable_archive_unpacks_what_there_is() {
     let case = case_with_backups();
     // Larger than one block of Zstandard, and not compressible.
@@ -393,6 +396,7 @@ fn too_little_space_is_refused_with_the_numbers_as_root() {
 
 // Proves K75.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_archive_of_an_openshift_backup_supplies_the_keys() {
     let case = case_with_backups();
     let expected = case.sh(&format!(

@@ -36,6 +36,7 @@ fn advice(output: &Output) -> String {
 
 // Proves K278.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_advice_for_an_altered_snapshot_restores_the_original() {
     let case = case_with_snapshot();
     let terminal = r"perl -pe 's/\n/\r\n/'";
@@ -84,6 +85,7 @@ fn the_advice_for_an_altered_snapshot_restores_the_original() {
 
 // Proves K279.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn bytes_after_a_snapshot_do_not_switch_off_its_hash() {
     let case = case_with_snapshot();
     case.sh_ok("perl -pe 's/amount=1/amount=9/' db >changed");

@@ -239,6 +239,7 @@ fn a_table_survives_a_long_cell_and_an_unreadable_first_row() {
 
 // Proves K89.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_request_for_kubectl_prints_the_command_that_answers_it() {
     let case = shop_case();
     let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");

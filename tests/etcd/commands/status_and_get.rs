@@ -257,6 +257,7 @@ fn get_shows_old_revisions_and_refuses_compacted_ones() {
 
 // Proves K4, K100.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn get_namespace_prints_manifests_for_kubectl_apply() {
     let dir = TempDir::new("etcd-get-namespace");
     let file = unpack("k136.snap.db", &dir);

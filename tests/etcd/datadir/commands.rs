@@ -272,6 +272,7 @@ fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
 
 // Proves K33.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
     let dirs = DataDirs::stopped_after(&[], |etcd| {
         etcd.ask(&["put", "/password", "hunter2"]);
@@ -314,6 +315,7 @@ fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
 
 // Proves T40, T104.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_journal_of_a_partial_recovery_is_still_there_after_the_commit() {
     let dirs = killed_etcd(&[]);
     dirs.sh("boltfs d mnt

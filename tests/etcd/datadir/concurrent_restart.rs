@@ -31,6 +31,7 @@ fn assert_backup_is_whole(dirs: &DataDirs) {
 
 // Proves K32, K220.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_etcd_that_waits_for_a_mount_exits_and_then_gets_the_commit() {
     let dirs = killed_etcd(&[]);
     dirs.sh("boltfs d mnt; rm mnt/.etcd/old/1");
@@ -49,6 +50,7 @@ fn an_etcd_that_waits_for_a_mount_exits_and_then_gets_the_commit() {
 
 // Proves K32, K220.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
     let dirs = killed_etcd(&[]);
     // The restore has the lock of `d`, and waits for that of its source.
@@ -89,6 +91,7 @@ fn a_commit_that_cannot_invalidate_a_waiting_etcd_is_refused_with_its_pid() {
 
 // Proves K220.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn without_a_waiting_process_the_old_database_is_not_copied() {
     let dirs = killed_etcd(&[]);
     for edit in [

@@ -19,6 +19,7 @@ fn assert_serves_the_edit(dirs: &DataDirs) {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_early_copy_gets_the_writes_of_the_wal_and_the_edit() {
     let dirs = large_directory();
     let trace = dirs.sh(&format!(
@@ -30,6 +31,7 @@ fn the_early_copy_gets_the_writes_of_the_wal_and_the_edit() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_refused_edit_leaves_no_copy() {
     let dirs = large_directory();
     dirs.sh("find d | sort >before");

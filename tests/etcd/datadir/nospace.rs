@@ -22,6 +22,7 @@ pub fn fill_to_quota(etcd: &Etcd) {
 
 // Proves K174.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_documented_command_clears_the_nospace_alarm() {
     let recipe = recipe("etcd is full");
     let dirs = DataDirs::stopped_after(&[QUOTA], |_| {});

@@ -102,6 +102,7 @@ fn etcd_without_quorum() -> DataDirs {
 
 // Proves K219.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_edit_of_the_members_is_stored_or_refused() {
     let dirs = etcd_without_quorum();
     dirs.sh("boltfs d mnt");
@@ -151,6 +152,7 @@ fn every_way_to_split_a_cluster_gives_the_same_warning_first() {
 
 // Proves K271.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
     let dirs = killed_etcd(&[]);
     let calls = dirs.sh("mv d killed

@@ -241,6 +241,7 @@ fn refused_workloads() -> Vec<(&'static str, String, &'static str)> {
 
 // Proves K37, K159, K168.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn objects_that_need_a_server_or_break_a_controller_are_refused() {
     let case = Case::cluster();
     for (kind, rest, words) in [refused_manifests(), refused_workloads()].concat() {

@@ -36,6 +36,7 @@ fn write_and_kill(
 
 // Proves K62, K241.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_wal_that_etcd_has_started_beside_the_database_does_not_replace_it() {
     let dirs = DataDirs::new();
     write_and_kill(&dirs, "d", 0..20);
@@ -137,6 +138,7 @@ fn a_snapshot_that_is_newer_than_the_directory_is_used() {
 
 // Proves K241.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_snapshot_shows_a_value_that_has_changed_before_the_wal() {
     let (dirs, source, d) = small_etcd(Recent);
     let mut bytes = std::fs::read(d.db()).expect("the database is readable");

@@ -180,6 +180,7 @@ fn a_compacted_or_defragmented_database_is_healthy() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_directory_with_revoked_and_expired_leases_is_healthy() {
     assert_stays_healthy(&DataDirs::new(), &[], |_, gateway| {
         for (id, seconds) in [(1, 3600), (2, 2)] {

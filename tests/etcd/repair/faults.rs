@@ -29,6 +29,7 @@ fn assert_repaired_exactly(dirs: &DataDirs, source: &Source) {
 
 // Proves K40, K228.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn check_covers_the_directory_unless_it_is_asked_for_the_file() {
     let (dirs, _, d) = small_etcd(Whole);
     let json = |status| -> Value {
@@ -101,6 +102,7 @@ fn the_empty_database_that_a_failed_start_leaves_is_no_source() {
 
 // Proves K226.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_lost_database_that_etcd_would_not_notice_is_reported() {
     let (dirs, source, _) = small_etcd(Recent);
     dirs.sh("rm d/member/snap/*");
@@ -129,6 +131,7 @@ fn a_database_without_the_bucket_key_or_meta_is_damaged() {
 
 // Proves K272.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_record_in_the_bucket_lease_is_repaired_and_never_restored() {
     let (dirs, source, _) = small_etcd(Whole);
     dirs.sh("cp d/member/snap/db one
@@ -270,6 +273,7 @@ fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
 
 // Proves K233.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn one_damaged_meta_page_is_repaired_in_the_file() {
     // The offsets of two fields in a meta page.
     const TXID: usize = 64;

@@ -110,6 +110,7 @@ fn a_repair_stops_before_a_gap_in_the_wal_that_no_page_fills() {
 
 // Proves K79.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_backup_supplies_old_keys_although_the_end_of_the_wal_is_lost() {
     let dirs = DataDirs::new();
     create_restored(&dirs, 100);

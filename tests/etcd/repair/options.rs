@@ -100,6 +100,7 @@ fn a_lost_database_with_a_recent_wal_needs_a_snapshot_or_force() {
 
 // Proves K42, K240.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_snapshot_that_the_wal_continues_fills_the_gaps_exactly() {
     let (dirs, source, d) = small_etcd(Recent);
     d.zero_pages_with("value110-");
@@ -221,6 +222,7 @@ fn authentication_stays_enabled_or_the_repair_is_refused() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_snapshot_after_an_inexact_repair_leads_to_the_old_member() {
     let (dirs, source, d) = small_etcd(Recent);
     d.zero_pages_with("value110-");
@@ -233,6 +235,7 @@ fn a_snapshot_after_an_inexact_repair_leads_to_the_old_member() {
 
 // Proves K246.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_database_that_has_lost_only_its_roots_needs_no_force() {
     let (dirs, source, d) = small_etcd(Recent);
     d.zero_pages_with("members_removed");
@@ -242,6 +245,7 @@ fn a_database_that_has_lost_only_its_roots_needs_no_force() {
 
 // Proves K245.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_missing_wal_directory_needs_force() {
     let (dirs, source, _) = small_etcd(Whole);
     dirs.sh("rm -r d/member/wal");

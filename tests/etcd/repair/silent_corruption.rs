@@ -163,6 +163,7 @@ fn a_key_that_returns_from_before_the_compaction_is_found() {
 
 // Proves K238.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn writes_that_only_the_pages_have_are_kept_if_the_wal_has_lost_its_end() {
     let (dirs, source, d) = small_etcd(Whole);
     d.remove_snaps();
@@ -179,6 +180,7 @@ fn writes_that_only_the_pages_have_are_kept_if_the_wal_has_lost_its_end() {
 
 // Proves K238.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_raft_snapshot_or_a_truncated_record_reveals_a_lost_wal_end() {
     let (dirs, _, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("early.db"));
@@ -204,6 +206,7 @@ fn a_raft_snapshot_or_a_truncated_record_reveals_a_lost_wal_end() {
 
 // Proves K246.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_restored_cluster_with_damaged_first_records_is_not_mistaken_for_a_new_one() {
     let (dirs, _, d) = small_etcd(Recent);
     // A byte of the CRC, in the record of the restore.
@@ -216,6 +219,7 @@ fn a_restored_cluster_with_damaged_first_records_is_not_mistaken_for_a_new_one()
 /// The free pages of a restored database have roots with the earlier cluster's higher raft index.
 // Proves K42.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn root_pages_from_before_a_restore_are_ignored() {
     let (dirs, _, d) = small_etcd(Whole);
     dirs.exits(0, "etcd restore d d --keep-revisions");
@@ -240,6 +244,7 @@ fn root_pages_from_before_a_restore_are_ignored() {
 
 // Proves K238.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn repair_is_not_exact_if_the_wal_ends_before_the_database() {
     let (dirs, _, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("late.db"));
@@ -252,6 +257,7 @@ fn repair_is_not_exact_if_the_wal_ends_before_the_database() {
 
 // Proves K226, K265.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_database_that_etcd_has_recreated_is_repaired_from_a_repeated_restore() {
     let (dirs, source, _) = small_etcd(Recent);
     dirs.sh("rm d/member/snap/*");
@@ -267,6 +273,7 @@ fn a_database_that_etcd_has_recreated_is_repaired_from_a_repeated_restore() {
 
 // Proves K51.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_entries_that_etcd_has_discarded_can_be_put_back() {
     let (dirs, source, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("early.db"));

@@ -98,6 +98,7 @@ fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
 
 // Proves K51, K275.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn after_new_writes_the_discarded_keys_can_be_read_and_are_not_put_back() {
     let (dirs, _) = with_truncated_wal(Database::Lagging, |gateway| fill(gateway, 50..70));
     let keys = dirs.sh(&format!(

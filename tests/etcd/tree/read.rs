@@ -57,6 +57,7 @@ pub fn mounted_keys(root: &Path) -> Keys {
 
 // Proves K7, K132.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_mounted_tree_matches_etcd_at_every_revision() {
     let dir = TempDir::new("etcd-mounted");
     let mut rng = Rng::new(13);

@@ -15,6 +15,7 @@ use crate::etcd::support::keys::{live_values, save_snapshot, start_restored, unp
 /// Undoes an accidental `etcdctl del --prefix` with `cp`, `tar` and `rsync`.
 // Proves K135.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn keys_that_are_also_prefixes_are_restored_in_any_order() {
     let dir = TempDir::new("etcd-mount-beside");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
@@ -132,6 +133,7 @@ fn moved_and_restored_keys_keep_their_bytes() {
 /// A key would never expire without its lease, nor with a lease that has ended.
 // Proves K16, K148.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     let dir = TempDir::new("etcd-mount-leases");
     let etcd = Etcd::start_new(&dir.join("data"), "one");

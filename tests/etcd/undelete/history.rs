@@ -64,6 +64,7 @@ fn changes_are_selected_by_kind_name_and_namespace() {
 
 // Proves K85.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
     let mut cluster = Cluster::new();
     cluster.run_online("put /app/a value; ns shop");

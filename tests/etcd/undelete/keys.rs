@@ -36,6 +36,7 @@ fn keys_and_directories_come_back_byte_for_byte() {
 
 // Proves K191.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_key_keeps_a_lease_that_exists_and_an_expired_key_stays_away() {
     let mut cluster = Cluster::new();
     cluster.run_online(

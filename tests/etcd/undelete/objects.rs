@@ -336,6 +336,7 @@ fn encrypted_objects_need_the_key_only_to_show_a_deletion_mark() {
 
 // Proves K116, K169.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_ciphertext_is_copied_back_from_a_compacted_revision_to_its_own_key_only() {
     let mut cluster = Cluster::new();
     let before = cluster.run_online("ns shop; secret shop s YQ==").values();

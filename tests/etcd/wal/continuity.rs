@@ -129,6 +129,7 @@ fn every_backup_is_continued_by_its_own_wal() {
 /// The backup has one member, and the second one joins in the replayed range.
 // Proves K206, K273.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
     let dir = TempDir::new("etcd-wal-grown");
     // The leader must outlast the loss of its follower, to append an entry without a quorum.

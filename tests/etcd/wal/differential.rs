@@ -33,6 +33,7 @@ fn with_zeroed_pages(member: &Member, rng: &mut Rng) -> Map {
 
 // Proves K57.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_exact_rebuild_equals_the_replay() {
     let mut damaged = 0;
     let mut exact = 0;
@@ -123,6 +124,7 @@ fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_state_without_doubtful_keys_is_one_that_the_member_had() {
     let mut cuts = 0;
     let mut with_base = 0;

@@ -266,6 +266,7 @@ fn deleting_a_missing_key_is_no_certain_change() {
 
 // Proves K115.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn only_a_lease_that_is_older_than_the_wal_can_hide_keys() {
     let dir = TempDir::new("etcd-wal-leases");
     let etcd = Etcd::start_new(&dir.join("data"), "one");

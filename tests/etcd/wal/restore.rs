@@ -25,6 +25,7 @@ fn restore(arguments: &[&str], source: &Path, directory: &Path) -> Output {
 
 // Proves K20, K269.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     let dir = TempDir::new("etcd-restore");
     let mut rng = Rng::new(5);
@@ -211,6 +212,7 @@ fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
 
 // Proves K31.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
     let dir = TempDir::new("etcd-restore-until");
     let mut rng = Rng::new(8);

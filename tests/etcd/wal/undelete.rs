@@ -46,6 +46,7 @@ fn killed_etcd(dir: &TempDir) -> (PathBuf, String, i64) {
 
 // Proves K116.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
     let dir = TempDir::new("etcd-wal-back");
     let (data, peer, before) = killed_etcd(&dir);

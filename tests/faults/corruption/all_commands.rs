@@ -79,6 +79,7 @@ fn every_command_ends_on_each_damaged_fixture() {
 
 // Proves D51.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_command_ends_on_a_damaged_etcd_database() {
     let sound = fs::read(Case::cluster().db()).unwrap();
     let state = Snapshot::open(sound.clone().into(), Default::default()).unwrap();
@@ -159,6 +160,7 @@ const DEPTH: usize = 5000;
 
 // Proves D51.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn deep_nesting_is_no_damage_and_takes_little_memory() {
     let chain = |depth| nested(depth, |below| vec![paged(b"a", below)]);
     // The output of some commands is quadratic in the depth.
@@ -177,6 +179,7 @@ fn deep_nesting_is_no_damage_and_takes_little_memory() {
 
 // Proves D51.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn damage_at_each_level_of_deep_nesting_takes_little_memory() {
     let outside = 1 << 30;
     let level = |below| vec![paged(b"a", below), paged(b"b", outside + below)];

@@ -118,6 +118,7 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
 
 // Proves T110, T111.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn edits_before_the_damage_are_recovered() {
     let (_, journal) = case_with_journal();
     let number = index_of_record_with(&journal, "value 5");
@@ -159,6 +160,7 @@ fn edits_before_the_damage_are_recovered() {
 /// A torn last record was never acknowledged, so it is dropped and the journal is not kept.
 // Proves T109.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn an_incomplete_end_is_not_damage() {
     let (_, journal) = case_with_journal();
     let number = index_of_record_with(&journal, "value 10");

@@ -206,6 +206,7 @@ fn saved_files_have_their_last_path_and_content() {
 /// A write under any name of the database would make the edits unrecoverable.
 // Proves U28.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn commands_find_the_journal_of_another_name() {
     let commands = [
         "put other b/new /dev/null",

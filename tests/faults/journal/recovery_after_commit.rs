@@ -179,6 +179,7 @@ fn a_save_is_compared_with_the_last_commit() {
 /// The mounted state decides how these edits are stored, although a commit has superseded it.
 // Proves V27, V30.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_recovery_stores_copies_of_mounted_values_as_the_mount_does() {
     let case = Case::cluster();
     case.sh_ok(

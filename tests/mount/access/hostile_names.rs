@@ -168,6 +168,7 @@ const CLEAR: &str = "0x1b5b324a";
 
 // Proves S6.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn pending_changes_do_not_control_the_terminal() {
     let case = case();
     case.sh_ok(&format!(

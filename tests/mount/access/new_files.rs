@@ -79,6 +79,7 @@ fn new_files_get_the_owner_and_mode_as_root() {
 /// that group gets no permissions.
 // Proves S3.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn files_of_a_user_are_not_more_readable_as_root() {
     needs_root!();
     let case = case();

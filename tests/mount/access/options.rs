@@ -57,6 +57,7 @@ const OWNERS: [u32; 2] = [0, 65534];
 
 // Proves S1.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn by_default_only_the_owner_has_access_as_root() {
     needs_root!();
     for owner in OWNERS {
@@ -69,6 +70,7 @@ fn by_default_only_the_owner_has_access_as_root() {
 
 // Proves A5.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn allow_root_admits_only_the_owner_and_root_as_root() {
     needs_root!();
     for owner in OWNERS {

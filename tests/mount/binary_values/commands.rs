@@ -191,6 +191,7 @@ fn put_stores_json_that_cannot_be_encoded_only_with_force() {
 
 // Proves V48.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_guessed_encoding_is_stored_only_with_force_and_a_warning() {
     for way in [
         "boltfs put --values json $force db $k new",
@@ -293,6 +294,7 @@ fn the_keys_of_etcd_are_shown_and_edited_too() {
 
 // Proves V23.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn diff_shows_the_fields_that_changed() {
     let case = Case::of_program("vault");
     fs::write(case.join("new"), NEW).unwrap();

@@ -93,6 +93,7 @@ fn assert_warns(output: Output, parts: &[&str]) {
 
 // Proves T62.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn commands_report_an_existing_journal() {
     let case = case_with_journal();
     let refused = case.boltfs(&["db", "mnt"]);

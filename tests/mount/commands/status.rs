@@ -137,6 +137,7 @@ fn invisible_characters_are_escaped() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn status_json_equals_the_info_file() {
     let case = Case::rich();
     case.sh_ok(

@@ -354,6 +354,7 @@ fn a_terminal_gets_a_prompt_only_for_damage() {
 
 /// A command that gets the options of a commit must also get a row in the tables above.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_tables_have_every_command_that_commits_edits() {
     let case = Case::new();
     let help = |command: &str| {

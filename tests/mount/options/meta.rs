@@ -243,6 +243,7 @@ fn later_commits_build_on_the_first_one() {
 
 // Proves T52.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_killed_mount_is_recovered_with_the_same_meta_page() {
     let case = case_with_two_states();
     let edit_and_kill = |options: &str, edits: &str| {

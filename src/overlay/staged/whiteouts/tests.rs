@@ -39,6 +39,7 @@ fn key(rng: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn whiteouts_behave_like_a_btree_set() {
     for seed in 0..6 {
         let mut rng = Rng::new(seed + 1);
@@ -87,6 +88,7 @@ fn removed_keys_are_absent() {
 
 /// Adjacent keys share their blocks, in any order of insertion.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn keys_take_little_memory() {
     let keys: Vec<_> = (0..20_000).map(|n| format!("key-{n:08}")).collect();
     let scattered = (0..keys.len()).map(|n| n * 7919 % keys.len());

@@ -179,6 +179,7 @@ fn parse_with_serde(text: &[u8]) -> Option<Result<serde_json::Value, serde_json:
 
 /// Covers the grammar part by part, with all short texts over a small alphabet.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_short_text_is_judged_as_serde_json_does() {
     // Prefix, alphabet, maximum length, suffix, and minimum number of valid texts.
     type Frame = (&'static [u8], &'static [u8], usize, &'static [u8], usize);
@@ -219,6 +220,7 @@ fn every_short_text_is_judged_as_serde_json_does() {
 
 /// Documents with random damage: accepted if and only if serde_json accepts them.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn mutated_documents_are_judged_as_serde_json_does() {
     let mut rng = Rng::new(11);
     let mut valid = 0;

@@ -45,6 +45,7 @@ fn every_short_key_has_a_name_of_its_own() {
 
 // Proves N9.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn names_round_trip_in_each_style() {
     let mut rng = Rng::new(4);
     for _ in 0..10_000 {
@@ -76,6 +77,7 @@ fn names_round_trip_in_each_style() {
 
 // Proves N3.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn every_short_name_is_canonical_or_refused() {
     let alphabet = b"%0123456789EFefx.~/aA\0\n\x80\xc2\xc3\xa9";
     let mut names = vec![vec![]];
@@ -151,6 +153,7 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn random_keys_round_trip() {
     let mut rng = Rng::new(1);
     let mut whole = 0;
@@ -168,6 +171,7 @@ fn random_keys_round_trip() {
 
 // Proves N3.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn mutated_names_are_canonical_or_refused() {
     let mut rng = Rng::new(2);
     let mut accepted = 0;

@@ -4,6 +4,7 @@ use super::*;
 
 /// The lengths surround a page boundary, and the limit of the 16-bit count.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn freelists_of_every_length() {
     let dir = TempDir::new("freelist");
     let file = dir.join("db");

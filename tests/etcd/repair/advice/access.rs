@@ -69,6 +69,7 @@ const COMMANDS: [&str; 8] = [
 
 // Proves K53.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn commands_on_the_parent_of_a_data_directory_suggest_the_right_path() {
     let dirs = debian_layout();
     for command in COMMANDS.into_iter().chain(["etcd restore old.db {}"]) {

@@ -8,6 +8,7 @@ use crate::etcd::support::gateway::Gateway;
 
 // Proves K56.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn later_writes_are_counted_and_the_printed_command_keeps_them() {
     let dirs = DataDirs::new();
     let wal = format!("--wal-dir={}", dirs.case.join("the wal").display());

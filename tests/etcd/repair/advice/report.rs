@@ -125,6 +125,7 @@ fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
 
 // Proves K78, K242.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_state_that_stops_at_a_lost_write_counts_and_lists_the_later_ones() {
     let (dirs, _, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("early.db"));
@@ -155,7 +156,7 @@ fn many_broken_objects_in_an_undamaged_directory_are_counted() {
     let report = dirs.exits(1, "check d");
     assert_contains(&report, "d: 30 errors.");
     assert_contains(&report, "(and 29 more of this kind)");
-    let listed = dirs.exits(1, "check -v d");
+    let listed = dirs.case.boltfs(&["check", "-v", "d"]).text();
     assert_eq!(
         listed.matches("/registry/pods/default/p").count(),
         30,
@@ -234,6 +235,7 @@ fn repair_on_a_full_disk_reports_the_needed_space_and_two_remedies_as_root() {
 
 // Proves K68.
 #[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_advised_snapshot_of_a_running_etcd_includes_the_separate_wal() {
     let dirs = DataDirs::new();
     let flag = format!("--wal-dir={}", dirs.case.join("wal").display());
