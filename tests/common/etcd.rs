@@ -41,7 +41,16 @@ impl Etcd {
         let peer = free_url();
         let cluster = format!("{name}={peer}");
         let options = [&["--initial-cluster", &cluster], options].concat();
-        Etcd::start_with(data, name, &peer, &options)
+        let etcd = Etcd::start_with(data, name, &peer, &options);
+        wait_until(
+            &format!(
+                "etcd has its cluster version; its log is {}",
+                etcd.log.display()
+            ),
+            Duration::from_secs(60),
+            || etcd.has_cluster_version(),
+        );
+        etcd
     }
 
     /// Starts etcd on an existing data directory, whose member has the peer URL `peer`, and waits
@@ -248,6 +257,16 @@ impl Etcd {
     /// Returns true once etcd has joined its cluster and accepts client requests.
     pub fn is_ready(&self) -> bool {
         self.log().contains("ready to serve client requests")
+    }
+
+    /// The leader of a new cluster proposes the cluster version in the background, up to 4 s after
+    /// its election, and may propose 3.0 first. A test that did not wait for these entries would
+    /// find them missing, or among its own.
+    fn has_cluster_version(&self) -> bool {
+        self.log()
+            .lines()
+            .filter_map(|line| line.split_once("enabled capabilities for version"))
+            .any(|(_, version)| !version.contains("3.0"))
     }
 
     fn log_tail(&self) -> String {
