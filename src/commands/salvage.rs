@@ -9,6 +9,7 @@ use os_display::Quotable;
 use crate::bolt::check::show_path;
 use crate::bolt::salvage::{Doubt, Options, Start};
 use crate::commands::args::{LockArgs, WalArgs};
+use crate::datadir::plan::Exactness;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::stdout::print;
@@ -99,7 +100,7 @@ impl SalvageArgs {
 /// Describes the plan for a damaged data directory, and the new file.
 fn describe_directory(salvaged: &SalvagedDirectory) -> String {
     let mut lines = salvaged.plan.describe(usize::MAX);
-    let verdict = if salvaged.plan.is_exact() {
+    let verdict = if salvaged.plan.exactness() == Exactness::Exact {
         "nothing is lost"
     } else {
         "it is not provably exact"

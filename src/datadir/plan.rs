@@ -70,6 +70,48 @@ pub struct ServedRevision {
     pub revision: i64,
 }
 
+/// How much is proved about a recovered state, from the least to the most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Exactness {
+    /// The state has later writes without some earlier ones.
+    Mixture,
+    /// No earlier write is known to be missing, but the cluster may never have had the state.
+    Unproved,
+    /// The cluster had the state, and only later writes may be lost.
+    TrueState,
+    /// The state is the last one of this member.
+    LastOfMember,
+    /// The state is the last one of the cluster.
+    Exact,
+}
+
+impl Exactness {
+    /// Returns the most that the doubts of a source allow.
+    pub fn of(report: &RebuildReport) -> Exactness {
+        let by_keys = if !report.missing.is_empty() || report.lacks_database {
+            Exactness::Mixture
+        } else if !report.doubtful.is_empty() || report.has_lost_auth {
+            Exactness::Unproved
+        } else {
+            Exactness::Exact
+        };
+        let by_doubts = report.unproved.iter().map(|doubt| match doubt {
+            Unproved::OlderSnapshot { .. } => Exactness::Mixture,
+            Unproved::Uncommitted { .. }
+            | Unproved::LostWalEnd { .. }
+            | Unproved::AfterSnapshot { .. } => Exactness::TrueState,
+            Unproved::OtherMembers { .. } => Exactness::LastOfMember,
+            _ => Exactness::Unproved,
+        });
+        by_doubts.fold(by_keys, Exactness::min)
+    }
+
+    /// Returns true if the state may lack writes that this member had.
+    pub fn may_lack_writes(self) -> bool {
+        self < Exactness::LastOfMember
+    }
+}
+
 /// The plan for one data directory.
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -110,60 +152,44 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns true if the state is provably the last one of the cluster.
+    /// Returns how much is proved about the state: the least that its doubts and its audit allow.
+    pub fn exactness(&self) -> Exactness {
+        let by_audit = if !self.audit.losses.is_empty() {
+            Exactness::Mixture
+        } else if !self.audit.is_clean() {
+            Exactness::Unproved
+        } else if self.served.is_some() {
+            Exactness::LastOfMember
+        } else {
+            Exactness::Exact
+        };
+        by_audit.min(Exactness::of(&self.report))
+    }
+
+    /// Returns true for [`Exactness::Exact`].
     pub fn is_exact(&self) -> bool {
-        self.served.is_none() && self.has_only_doubts(|_| false)
+        self.exactness() == Exactness::Exact
     }
 
-    /// Returns true if the state is provably the last one of this member.
+    /// Returns true from [`Exactness::LastOfMember`] on.
     pub fn is_complete(&self) -> bool {
-        self.has_only_doubts(|doubt| matches!(doubt, Unproved::OtherMembers { .. }))
+        self.exactness() >= Exactness::LastOfMember
     }
 
-    /// Returns true if the cluster provably had the state, and only later writes may be lost.
+    /// Returns true from [`Exactness::TrueState`] on.
     pub fn is_true_state(&self) -> bool {
-        self.has_only_doubts(|doubt| {
-            matches!(
-                doubt,
-                Unproved::OtherMembers { .. }
-                    | Unproved::Uncommitted { .. }
-                    | Unproved::LostWalEnd { .. }
-                    | Unproved::AfterSnapshot { .. }
-            )
-        })
-    }
-
-    /// Returns true if the state has later writes without some earlier ones.
-    pub fn is_mixture(&self) -> bool {
-        !self.report.missing.is_empty()
-            || self.report.lacks_database
-            || !self.audit.losses.is_empty()
-            || self
-                .report
-                .unproved
-                .iter()
-                .any(|doubt| matches!(doubt, Unproved::OlderSnapshot { .. }))
+        self.exactness() >= Exactness::TrueState
     }
 
     /// Returns true if older data is missing or doubtful, which a snapshot could supply.
     pub fn lacks_old_data(&self) -> bool {
-        self.is_mixture()
+        self.exactness() == Exactness::Mixture
             || self.report.has_lost_auth
             || self
                 .report
                 .doubtful
                 .iter()
                 .any(|(_, doubt)| *doubt != KeyDoubt::Outcome)
-    }
-
-    /// Returns true if the audit is clean, and `is_allowed` accepts every doubt.
-    fn has_only_doubts(&self, is_allowed: fn(&Unproved) -> bool) -> bool {
-        let report = &self.report;
-        self.audit.is_clean()
-            && report.doubtful.is_empty()
-            && report.missing.is_empty()
-            && !report.has_lost_auth
-            && report.unproved.iter().all(is_allowed)
     }
 
     /// Returns the number of keys that were found, and are neither kept nor known to be deleted.

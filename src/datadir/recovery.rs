@@ -8,8 +8,8 @@
 //!
 //! The choice of a source can make the result worse, but cannot make it look better than it is.
 //! Whichever candidate is taken, the plan carries that candidate's own doubts and its audit, and
-//! [`Plan::is_exact`] requires both to be empty. The audit compares keys and executes no request,
-//! so it does not repeat a mistake of the replay or the rebuild.
+//! [`Plan::exactness`] is the least that both allow. The audit compares keys and executes no
+//! request, so it does not repeat a mistake of the replay or the rebuild.
 //!
 //! The WALs of the members can prove that the state has every acknowledged write. With that proof,
 //! the plan has no doubt about a lost end of the WAL, nor about other members. Without it, the plan

@@ -286,7 +286,7 @@ impl Diagnosed {
             // With --ignore-wal, the user gives up the WAL's writes, and the old `member` is kept.
             Access::Edit if options.wal.ignore => !plan.has_sound_database,
             Access::Edit | Access::Rewrite => is_recovered,
-            Access::EditCopy => is_recovered && !plan.is_complete(),
+            Access::EditCopy => is_recovered && plan.exactness().may_lack_writes(),
             Access::Read | Access::ReadHistory | Access::Copy => false,
         };
         if is_refused && !options.force {
@@ -377,7 +377,7 @@ pub fn warn_of_damage(plan: &Plan, directory: &DataDir) {
     let what = if plan.source != StateSource::Database {
         let damage = describe_damage(plan, directory);
         format!("{damage} This command works without the keys that a repair would recover")
-    } else if plan.is_complete() {
+    } else if !plan.exactness().may_lack_writes() {
         format!("{shown} is damaged, but has all writes")
     } else {
         format!("{shown} is damaged, and may have lost writes")

@@ -9,7 +9,7 @@ use os_display::Quotable;
 use crate::bolt::check::Report;
 use crate::bolt::{DbFile, Snapshot};
 use crate::datadir::history::WalHistory;
-use crate::datadir::plan::{Plan, StateSource};
+use crate::datadir::plan::{Exactness, Plan, StateSource};
 use crate::datadir::state::{self, WalSummary};
 use crate::datadir::target::MemberFacts;
 use crate::datadir::wal_files::WalFiles;
@@ -120,22 +120,27 @@ impl Opened {
 
     /// Returns a reason why the state may not be the one that was last written, if one is known.
     pub fn doubt(&self) -> Option<Doubt> {
-        if self.is_inexact() {
+        if self.exactness().may_lack_writes() {
             return Some(Doubt::DamagedDirectory);
         }
         self.doubts.first()
     }
 
-    /// Returns true if the state is that of a damaged data directory, and may lack writes.
-    pub fn is_inexact(&self) -> bool {
-        self.lacks_recovered_keys || self.plan.as_ref().is_some_and(|plan| !plan.is_complete())
+    /// Returns how much is proved about the state. Only a damaged data directory is not exact.
+    pub fn exactness(&self) -> Exactness {
+        if self.lacks_recovered_keys {
+            return Exactness::Mixture;
+        }
+        self.plan.as_ref().map_or(Exactness::Exact, Plan::exactness)
     }
 
-    /// Like [`is_inexact`](Self::is_inexact), but false if the state is the one that etcd itself
-    /// would have: that of the database and its WAL.
-    pub fn is_inexact_recovery(&self) -> bool {
-        let plan = self.plan.as_ref();
-        self.is_inexact() && plan.is_some_and(|plan| plan.source != StateSource::Database)
+    /// Like [`exactness`](Self::exactness), but the state that etcd itself would have, that of the
+    /// database and its WAL, counts as exact.
+    pub fn exactness_of_recovery(&self) -> Exactness {
+        match &self.plan {
+            Some(plan) if plan.source != StateSource::Database => self.exactness(),
+            _ => Exactness::Exact,
+        }
     }
 
     /// Finds the data directory of the database, and handles its WAL as `wal` says.
@@ -253,7 +258,7 @@ impl Opened {
         let summary = wal_read.summary;
         let id = wal_read.member_id();
         let v2_keys = wal_read.v2_keys;
-        lacks_writes |= self.is_inexact() || summary.is_some_and(|wal| wal.is_cut);
+        lacks_writes |= self.exactness().may_lack_writes() || summary.is_some_and(|wal| wal.is_cut);
         drop(wal_read);
         files.verify()?;
 

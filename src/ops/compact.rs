@@ -101,7 +101,7 @@ impl Compaction {
             size_before: base.file_len(),
             size_after: size,
             notes,
-            is_inexact: !in_place && job.source.is_inexact(),
+            is_inexact: !in_place && job.source.exactness().may_lack_writes(),
         })
     }
 

@@ -75,7 +75,7 @@ impl DatabaseSource {
     pub fn open_to_copy(&self) -> Result<(Store, bool)> {
         let (opened, view) = self.lock(Intent::Read)?;
         opened.check(&Progress::shown(opened.file.path()));
-        let is_inexact = opened.is_inexact();
+        let is_inexact = opened.exactness().may_lack_writes();
         Ok((read_only_store(opened, view)?, is_inexact))
     }
 

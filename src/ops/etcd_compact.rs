@@ -142,7 +142,7 @@ impl EtcdCompaction {
             size_before,
             clears_alarm: defrag.disarm,
             notes,
-            is_inexact: output.is_some() && opened.is_inexact(),
+            is_inexact: output.is_some() && opened.exactness().may_lack_writes(),
         })
     }
 

@@ -88,7 +88,7 @@ impl RedactRequest {
             replaced: redaction.replaced.get(),
             undecoded: redaction.undecoded.take(),
             remaining: redaction.remaining.take(),
-            is_inexact: job.source.is_inexact(),
+            is_inexact: job.source.exactness().may_lack_writes(),
         })
     }
 

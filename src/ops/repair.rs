@@ -17,7 +17,9 @@ use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use crate::datadir::input::Input;
 use crate::datadir::member::backups_of;
 use crate::datadir::outlook::Outlook;
-use crate::datadir::plan::{Backup, Invocation, Overrides, Plan, StateSource, not_repaired};
+use crate::datadir::plan::{
+    Backup, Exactness, Invocation, Overrides, Plan, StateSource, not_repaired,
+};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::directory::DataDir;
@@ -96,7 +98,9 @@ impl Repaired {
     pub fn verdict(&self) -> std::result::Result<RepairVerdict, &Failure> {
         match self {
             Repaired::Stopped { failure, .. } => Err(failure),
-            Repaired::Done { plan, .. } if plan.is_exact() => Ok(RepairVerdict::Exact),
+            Repaired::Done { plan, .. } if plan.exactness() == Exactness::Exact => {
+                Ok(RepairVerdict::Exact)
+            }
             Repaired::Done { .. } => Ok(RepairVerdict::WithLosses),
             Repaired::File {
                 file,
@@ -228,7 +232,7 @@ impl Repair {
         {
             copy::unchanged(file, path, NewFileOption::Backup, progress)?;
         }
-        let bump = if plan.is_exact() {
+        let bump = if plan.exactness() == Exactness::Exact {
             Bump::Keep
         } else {
             Bump::Automatic

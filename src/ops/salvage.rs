@@ -9,7 +9,7 @@ use os_display::Quotable;
 
 use crate::bolt::Disk;
 use crate::bolt::salvage::{self, Start};
-use crate::datadir::plan::Plan;
+use crate::datadir::plan::{Exactness, Plan};
 use crate::datadir::recovered::save;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
@@ -78,7 +78,7 @@ impl SalvageOutcome {
     pub fn is_complete(&self) -> bool {
         match self {
             SalvageOutcome::File(file) => file.lost.is_complete(),
-            SalvageOutcome::Directory(directory) => directory.plan.is_exact(),
+            SalvageOutcome::Directory(directory) => directory.plan.exactness() == Exactness::Exact,
         }
     }
 }

@@ -96,10 +96,10 @@ impl SnapshotRequest {
                     database: path,
                     output: target,
                     state: SavedState::Recovered,
-                    is_inexact: opened.is_inexact(),
+                    is_inexact: opened.exactness().may_lack_writes(),
                 });
             }
-            Idle::Replayable(plan) => !plan.is_complete(),
+            Idle::Replayable(plan) => plan.exactness().may_lack_writes(),
             Idle::NoDamage => false,
         };
         let copy = self.copy_committed(&path, &target)?;

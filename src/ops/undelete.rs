@@ -288,7 +288,10 @@ impl Undelete<'_> {
             }
             let old =
                 database::find(&path).and_then(|path| self.open_older(&path, Access::ReadHistory));
-            let Some(old) = old.ok().filter(|old| !old.opened.is_inexact()) else {
+            let Some(old) = old
+                .ok()
+                .filter(|old| !old.opened.exactness().may_lack_writes())
+            else {
                 break;
             };
             let past = old.rebuilt.past();

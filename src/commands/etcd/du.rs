@@ -85,7 +85,7 @@ impl DuArgs {
         }
         print(&text)?;
         Ok(failure_if(
-            report.damaged > 0 || opened.is_inexact_recovery(),
+            report.damaged > 0 || opened.exactness_of_recovery().may_lack_writes(),
         ))
     }
 }

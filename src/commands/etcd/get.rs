@@ -48,7 +48,7 @@ impl GetArgs {
         }
 
         let opened = open_with_wal(&self.file)?;
-        let is_inexact = opened.is_inexact_recovery();
+        let is_inexact = opened.exactness_of_recovery().may_lack_writes();
         let (snapshot, rebuilt_range) = state_at_revision(opened, self.revision)?;
         let mut index = build_index(&snapshot, self.revision)?;
         if output != Output::Raw {

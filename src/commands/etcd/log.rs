@@ -95,7 +95,7 @@ impl LogArgs {
     pub fn run(self) -> Result<u8> {
         let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
         let opened = open_as_recorded(&self.file)?;
-        let is_inexact = opened.is_inexact_recovery();
+        let is_inexact = opened.exactness_of_recovery().may_lack_writes();
 
         let unapplied = Unapplied::open(
             opened.file.path(),

@@ -80,7 +80,7 @@ impl ShellArgs {
     fn open(&self) -> Result<Objects> {
         let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
         let opened = open_with_wal(&self.file)?;
-        let is_inexact = opened.is_inexact_recovery();
+        let is_inexact = opened.exactness_of_recovery().may_lack_writes();
         let (snapshot, rebuilt) = state_at_revision(opened, self.revision)?;
         let index = build_index(&snapshot, self.revision)?;
         let roots = find_roots(&snapshot, &index, self.etcd_prefix.as_deref())?;

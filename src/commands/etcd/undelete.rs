@@ -202,7 +202,7 @@ impl UndeleteArgs {
                 listing.oldest, history.older_sources
             ));
         }
-        let is_damaged = listing.is_damaged || opened.is_inexact();
+        let is_damaged = listing.is_damaged || opened.exactness().may_lack_writes();
         if is_damaged {
             let check = self.file.command("check");
             log::warn!("damage may hide deletions. See what is damaged: {check}");

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Plan, StateSource};
+use super::{Exactness, Plan, StateSource};
 use crate::etcd::audit::Lack;
 use crate::etcd::rebuild::report::Cut;
 use crate::view::visible::key;
@@ -43,7 +43,7 @@ impl Plan {
             .iter()
             .map(|refusal| json!({"reason": refusal.name(), "flag": refusal.flag()}));
         json!({
-            "is_exact": self.is_exact(),
+            "is_exact": self.exactness() == Exactness::Exact,
             "summary": self.outcome(),
             "faults": self.faults.iter().map(|fault| &fault.cause).collect::<Vec<_>>(),
             "source": source,
@@ -53,7 +53,7 @@ impl Plan {
             "raft_index": self.index,
             "losses": losses.collect::<Vec<_>>(),
             "missing_revisions": missing.collect::<Vec<_>>(),
-            "is_mixture": self.is_mixture(),
+            "is_mixture": self.exactness() == Exactness::Mixture,
             "later_writes": self.report.cut.as_ref().map(later_writes),
             "doubtful_keys": doubtful.collect::<Vec<_>>(),
             "only_in_inputs": self.offered_keys().into_iter().map(key).collect::<Vec<_>>(),

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use os_display::Quotable;
 
-use super::Plan;
 use super::text::quoted;
+use super::{Exactness, Plan};
 use crate::etcd::audit::Lack;
 use crate::etcd::rebuild::report::{KeyDoubt, RevisionRange, Unproved};
 use crate::view::plural::{count, subject};
@@ -47,7 +47,7 @@ impl Plan {
         }
         let mut losses = self.later_losses();
         let doubts = self.loss_counts();
-        if self.is_mixture() {
+        if self.exactness() == Exactness::Mixture {
             let kind = match &self.report.base {
                 Some(base) => format!("{} with the newer values that survive", base.maybe_quote()),
                 None => "later writes without some earlier ones".to_owned(),
@@ -59,9 +59,9 @@ impl Plan {
                 .collect();
             return format!("{keys} up to revision {revision}, a mixture of {kind}{losses}.");
         }
-        if self.is_exact() {
+        if self.exactness() == Exactness::Exact {
             losses.push("nothing is lost".to_owned());
-        } else if self.is_complete() && self.served.is_none() {
+        } else if self.exactness() == Exactness::LastOfMember && self.served.is_none() {
             losses.insert(0, "no write of this member is lost".to_owned());
         } else if losses.is_empty() && doubts.is_empty() {
             losses.push("no write is known to be lost, but that is not proved".to_owned());

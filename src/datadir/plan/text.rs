@@ -4,7 +4,7 @@ use std::fmt;
 
 use os_display::Quotable;
 
-use super::{NotReplayed, Plan, StateSource};
+use super::{Exactness, NotReplayed, Plan, StateSource};
 use crate::etcd::audit::{Lack, Loss, Witness};
 use crate::etcd::rebuild::report::RevisionRange;
 use crate::view::{plural, visible};
@@ -156,7 +156,7 @@ impl Plan {
 
     /// Returns the keys of the inputs that may fill the gaps of an incomplete state.
     pub fn offered_keys(&self) -> Vec<&[u8]> {
-        if self.is_true_state() {
+        if self.exactness() >= Exactness::TrueState {
             return Vec::new();
         }
         self.audit.maybe_deleted.iter().map(Vec::as_slice).collect()
@@ -207,7 +207,7 @@ impl Plan {
 
     /// Says why inputs were of no use, unless the state needs none.
     pub(super) fn notes_on_inputs(&self) -> Vec<String> {
-        if self.is_complete() || matches!(self.source, StateSource::Input(_)) {
+        if !self.exactness().may_lack_writes() || matches!(self.source, StateSource::Input(_)) {
             return Vec::new();
         }
         self.not_replayed

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use crate::bolt::{DbFile, Snapshot};
 use crate::datadir::input::Input;
-use crate::datadir::plan::StateSource;
+use crate::datadir::plan::{Exactness, StateSource};
 use crate::etcd::audit::{Audit, AuditEvidence, LiveKeys};
 use crate::etcd::rebuild::report::RebuildReport;
 
@@ -56,8 +56,9 @@ impl Candidate {
         // The directory must confirm one of the snapshot's values, unless `best` has no keys.
         let is_related = input.member.is_some() || self.audit.confirmed > 0 || best.keys == 0;
         // An inexact state from pages has no history, so even an inexact input is preferred.
-        let is_more_certain = !best.report.is_exact()
-            && (self.report.is_exact() || best.source == StateSource::Pages);
+        let is_more_certain = Exactness::of(&best.report) < Exactness::Exact
+            && (Exactness::of(&self.report) == Exactness::Exact
+                || best.source == StateSource::Pages);
         let is_better = !best.audit.is_clean() || is_more_certain;
         let is_clean = self.audit.contradictions() == 0 && self.audit.renumbered == 0;
         is_related && is_clean && is_better && self.revision >= best.revision

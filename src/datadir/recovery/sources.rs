@@ -27,7 +27,7 @@ use crate::bolt::{CommitError, DbFile, Error, OpenOptions, Snapshot};
 use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
 use crate::datadir::input::Input;
 use crate::datadir::layer::state_of;
-use crate::datadir::plan::{NotReplayed, StateSource};
+use crate::datadir::plan::{Exactness, NotReplayed, StateSource};
 use crate::datadir::replay::{ReplayOptions, committed_limit, find_assumptions};
 use crate::datadir::state::layered;
 use crate::etcd::audit::{AuditEvidence, LiveKeys};
@@ -264,7 +264,7 @@ impl<'a> Sources<'a> {
         }
         let live = LiveKeys::read(&input.state).ok()?;
         let mut report = match &input.member {
-            Some(member) if !member.plan.is_true_state() => return None,
+            Some(member) if member.plan.exactness() < Exactness::TrueState => return None,
             Some(member) => member.plan.report.clone(),
             None => RebuildReport {
                 unproved: vec![Unproved::AfterSnapshot {

@@ -56,7 +56,7 @@ impl Restore {
                 return Err(open::refusal(plan, directory));
             }
             open::warn_of_damage(plan, directory);
-            is_inexact = is_last_state && !plan.is_complete() && !self.force;
+            is_inexact = is_last_state && plan.exactness().may_lack_writes() && !self.force;
         }
         let message = self.run_on_files()?;
         Ok(RestoreOutcome {
@@ -141,7 +141,7 @@ impl Restore {
     ) -> Result<RestoreOutcome> {
         let shown = self.source.maybe_quote();
         let plan = &recovered.plan;
-        if !plan.is_complete() {
+        if plan.exactness().may_lack_writes() {
             let check = format!("boltfs check {}", files.directory.arguments());
             return Err(Failure::new(
                 format!("{shown} is damaged, and its last state cannot be recovered exactly"),

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::bolt::DbFile;
 use crate::bolt::salvage::{self, Missing, Stray};
+use crate::datadir::plan::Exactness;
 use crate::datadir::recovered::Recovered;
 use crate::etcd::mvcc::record::Revision;
 use crate::etcd::rebuild::report::RevisionRange;
@@ -89,7 +90,7 @@ pub fn of_directory(recovered: &Recovered, database: &Path, output: &Path) -> Va
         "output": output.display().to_string(),
         "transaction": recovered.snapshot.meta().txid,
         "root": recovered.snapshot.meta().root,
-        "whole": plan.is_exact(),
+        "whole": plan.exactness() == Exactness::Exact,
         "missing": missing.collect::<Vec<_>>(),
         "lost+found": [],
         "older": plan.describe(usize::MAX),

@@ -4,7 +4,7 @@ use super::Sources;
 use crate::datadir::diagnosis::applied_of;
 use crate::datadir::input::Input;
 use crate::datadir::layer::{commit_to, state_of};
-use crate::datadir::plan::StateSource;
+use crate::datadir::plan::{Exactness, StateSource};
 use crate::datadir::recovery::candidate::Candidate;
 use crate::etcd::audit::{Horizon, LiveKeys};
 use crate::etcd::membership::members::raft;
@@ -54,7 +54,8 @@ impl<'a> Sources<'a> {
             && rebuilt.has_base
         {
             report.base = Some(input.path.clone());
-            if continuity == Continuity::SharesMembers && report.is_exact() {
+            if continuity == Continuity::SharesMembers && Exactness::of(&report) == Exactness::Exact
+            {
                 report.unproved.push(Unproved::OnlyMemberIdsMatch);
             }
         }
@@ -62,7 +63,7 @@ impl<'a> Sources<'a> {
         let skipped_entries = wal_end - last_index;
         let end_doubts = self.doubts_about_end(state_index, skipped_entries);
         report.unproved.extend(end_doubts);
-        if !report.is_exact() {
+        if Exactness::of(&report) < Exactness::Exact {
             report.unproved.extend(self.wal_gaps_after(applied_index));
         }
 
