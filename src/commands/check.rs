@@ -126,6 +126,7 @@ impl CheckArgs {
                 return several::run(&databases, &options, &keys, self.json);
             }
         }
+        options.covers_wal = open::whole_directory(path, &options).is_some();
         self.check_one(&options, &keys)
     }
 

@@ -5,10 +5,12 @@ use super::wal_files::WalFiles;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::audit::history::{ends_like_wal, prove_foreign};
 use crate::etcd::directory::DataDir;
+use crate::etcd::membership::compare::quorum::RaftLog;
 use crate::etcd::membership::members::{Membership, raft};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::rebuild::inspect::{Defect, inspect};
+use crate::etcd::rebuild::report::Unproved;
 use crate::etcd::startup::{Fault, StartingSnapshot, Symptom, wal_faults};
 use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
@@ -75,6 +77,11 @@ impl DirectoryFiles {
             allow_truncated: true,
         };
         Snapshot::open(self.map.clone(), options).ok()
+    }
+
+    /// Outlines `wal`. `doubts` are those of the state that was recovered from these files.
+    pub fn raft_log(&self, wal: &Wal<'_>, doubts: &[Unproved]) -> RaftLog {
+        RaftLog::of(wal, self.peek().as_ref().map_or(0, applied_of), doubts)
     }
 
     /// Returns true if a diagnosis would take a noticeable time, and the tests that read only a few

@@ -28,10 +28,11 @@ use self::candidate::Candidate;
 pub use self::options::RecoveryOptions;
 use self::sources::Sources;
 use super::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
-use super::input::{Input, RaftLog, are_current, has_every_write, voters};
+use super::input::{Input, OtherMember};
 use super::plan::{Plan, Refusal, StateSource};
 use super::recovered::Recovered;
 use crate::etcd::audit::{AuditEvidence, OtherState};
+use crate::etcd::membership::compare::quorum::{Quorum, RaftLog};
 use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::index::Index;
@@ -51,16 +52,53 @@ pub fn recover(
     options: RecoveryOptions<'_>,
     progress: &Progress,
 ) -> Result<Recovered> {
+    // The state of a member that is too damaged for a true one is a guess. A guess cannot refute a
+    // true state that has reached the member's raft index and every revision on its pages.
+    let (true_inputs, guesses): (Vec<_>, Vec<_>) = options
+        .inputs
+        .iter()
+        .cloned()
+        .partition(Input::is_true_state);
+    if !guesses.is_empty() {
+        let without_guesses = RecoveryOptions {
+            inputs: &true_inputs,
+            ..options
+        };
+        let recovered = recover_from(files, diagnosis, without_guesses, options.inputs, progress)?;
+        let plan = &recovered.plan;
+        let mut members = guesses.iter().flat_map(|guess| &guess.member);
+        let is_reached = |other: &OtherMember| {
+            other.plan.index <= plan.index && other.plan.highest_revision <= plan.revision
+        };
+        if plan.is_true_state() && members.all(is_reached) {
+            return Ok(recovered);
+        }
+    }
+    recover_from(files, diagnosis, options, options.inputs, progress)
+}
+
+/// Recovers the state, with each input of `options` as a witness. The WALs of `all_inputs` count
+/// for quorum.
+fn recover_from(
+    files: &DirectoryFiles,
+    diagnosis: &Diagnosis,
+    options: RecoveryOptions<'_>,
+    all_inputs: &[Input],
+    progress: &Progress,
+) -> Result<Recovered> {
     let wal = files.read_wal()?;
     let evidence = gather_evidence(files, &wal, options.inputs);
-    let peers = peer_logs(options.inputs, &wal);
+    let peers = peer_logs(all_inputs, &wal);
     let mut sources = Sources::new(files, &wal, &evidence, options, progress);
-    if let Some(input) = options.inputs.iter().find(|input| input.member.is_some()) {
-        let log = RaftLog::of(&wal, &[]);
-        sources.peer_commit_index = log.committed_by(&peers, &voters(&input.state));
+    // The replay of a state writes raft's membership to its database.
+    if let Some(input) = all_inputs.iter().find(|input| input.member.is_some()) {
+        let log = files.raft_log(&wal, &[]);
+        let logs = peers.iter().copied().chain([&log]);
+        let quorum = Quorum::new(logs, &Cluster::read(&input.state).members);
+        sources.peer_commit_index = quorum.committed_index(&log);
     }
     let mut best = sources.best_candidate(diagnosis)?;
-    let own_log = RaftLog::of(&wal, &best.report.unproved);
+    let own_log = files.raft_log(&wal, &best.report.unproved);
     let chosen_input = prefer_inputs(&mut best, &sources, options.inputs);
     let chosen_member = chosen_input.and_then(|input| input.member.as_ref());
     let source_log = chosen_member.map_or(&own_log, |member| &member.log);
@@ -69,14 +107,13 @@ pub fn recover(
     }
 
     let index = applied_of(&best.snapshot);
-    let voters = voters(&best.snapshot);
+    let logs = peers.iter().copied().chain([&own_log]);
+    let quorum = Quorum::new(logs, &Cluster::read(&best.snapshot).members);
     let members = files.members(&best.snapshot, &wal, options.inputs);
-    let member_id = infer_member_id(&wal, &voters, &peers);
+    let member_id = infer_member_id(&wal, &quorum.voters, &peers);
     let other_members = Peers::of(&members, member_id).possibly_ahead();
-    let logs: Vec<_> = peers.iter().copied().chain([&own_log]).collect();
-    let db_index = files.peek().as_ref().map_or(0, applied_of);
     let doubts = &mut best.report.unproved;
-    if are_current(&logs, db_index, &voters) && has_every_write(&logs, source_log, index, &voters) {
+    if quorum.has_every_write(source_log, index) {
         doubts.retain(|doubt| !matches!(doubt, Unproved::LostWalEnd { .. }));
     } else if other_members > 0 {
         let members = other_members as u64;

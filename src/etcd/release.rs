@@ -28,6 +28,15 @@ impl Version {
     /// The newest release whose files are among the test fixtures.
     pub const NEWEST_TESTED: Version = Version { major: 3, minor: 8 };
 
+    /// Returns the next minor release.
+    #[must_use]
+    pub fn next(self) -> Version {
+        Version {
+            minor: self.minor.saturating_add(1),
+            ..self
+        }
+    }
+
     /// Parses a version such as `3.6.0`.
     fn parse(text: &[u8]) -> Option<Version> {
         let mut numbers = std::str::from_utf8(text).ok()?.split('.');

@@ -6,7 +6,7 @@ use super::damaged::directory_files;
 use super::database::open;
 use super::etcd::verify_etcd;
 use super::options::{Access, Depth, Options, WalMode};
-use crate::datadir::input::{Input, OtherMember, RaftLog};
+use crate::datadir::input::{Input, OtherMember};
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::directory::DataDir;
 use crate::host::failure::Result;
@@ -62,7 +62,7 @@ fn open_member(user_path: &Path, directory: DataDir, options: &Options) -> Resul
         file: recovered.file,
         state: recovered.snapshot,
         member: Some(OtherMember {
-            log: RaftLog::of(&wal, &recovered.plan.report.unproved),
+            log: files.raft_log(&wal, &recovered.plan.report.unproved),
             plan: recovered.plan,
         }),
     })

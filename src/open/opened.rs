@@ -19,7 +19,6 @@ use crate::etcd::wal::replay::Replayed;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
 use crate::host::terminal::progress::Progress;
-use crate::keyspace::wal::WalOptions;
 use crate::store::advice::unusable;
 use crate::store::copy::StandIn;
 use crate::store::copy::early::EarlyCopy;
@@ -184,8 +183,7 @@ impl Opened {
             }
             None => wal_files(&directory, &self.snapshot, &options.wal),
         };
-        let result =
-            files.and_then(|files| self.read_wal(directory, files, access, wal, &options.wal));
+        let result = files.and_then(|files| self.read_wal(directory, files, access, wal, options));
         if let Err(failure) = result {
             // A result that outlives the command must not silently lack the WAL's writes.
             let needs_wal =
@@ -240,7 +238,7 @@ impl Opened {
         files: WalFiles,
         access: Access,
         mode: WalMode,
-        options: &WalOptions,
+        options: &Options,
     ) -> Result<()> {
         let file = &self.file;
         let base = &self.snapshot;
@@ -249,8 +247,10 @@ impl Opened {
         let mut lacks_writes = false;
         if mode == WalMode::Replay {
             let store_in_layer = |replayed: &Replayed<'_>| state::layered(file, base, replayed);
-            replayed = wal_read.replay(file, base, access, options, store_in_layer)?;
-        } else if let Some(writes) = wal_read.describe_unapplied_writes(file, base, options) {
+            replayed = wal_read.replay(file, base, access, &options.wal, store_in_layer)?;
+        } else if !options.covers_wal
+            && let Some(writes) = wal_read.describe_unapplied_writes(file, base, &options.wal)
+        {
             warn_of_unapplied(&directory, &writes);
             lacks_writes = true;
         }

@@ -82,6 +82,9 @@ pub struct Options {
     /// With [`Access::Edit`], the command commits at once. So the database of a data directory is
     /// copied for the new `member` while it is diagnosed.
     pub commits_at_once: bool,
+    /// With [`WalMode::Leave`], the command has examined the whole data directory, and its WAL stays
+    /// in place. So no write is left out.
+    pub covers_wal: bool,
     /// The depth of the diagnosis of a data directory.
     pub depth: Depth,
     /// Lets a command write to a damaged data directory, edit an inexact copy of its state, or

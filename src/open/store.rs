@@ -112,12 +112,14 @@ pub struct TransactionRequest {
 
 /// Opens a database for one transaction on its pages. A WAL stays valid, and is left as it is.
 /// Returns the path of the database, the database, and the destination.
+/// `covers_wal` is [`Options::covers_wal`].
 ///
 /// # Errors
 /// The database cannot be used, or a requested file cannot be created.
 pub fn transaction(
     request: &TransactionRequest,
     wal: WalOptions,
+    covers_wal: bool,
 ) -> Result<(PathBuf, Opened, Destination)> {
     super::damaged::require_database(&request.database, &wal)?;
     let path = database::find(&request.database)?;
@@ -139,6 +141,7 @@ pub fn transaction(
         wal,
         overwrite_lost_commit: request.force || request.backup.is_some(),
         force: request.force,
+        covers_wal,
         ..Options::default()
     };
     let access = if destination.writes_database() {

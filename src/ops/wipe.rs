@@ -87,7 +87,7 @@ impl Wipe {
             force: self.force,
             wait: self.wait,
         };
-        let (path, opened, destination) = open::transaction(&request, self.wal.clone())?;
+        let (path, opened, destination) = open::transaction(&request, self.wal.clone(), false)?;
         let job = Job::start(&path, opened, destination)?;
         let base = job.base();
         let report = &job.report;

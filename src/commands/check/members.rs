@@ -17,6 +17,7 @@ use crate::datadir::plan::Plan;
 use crate::etcd::is_etcd;
 use crate::etcd::membership::compare::MemberComparison;
 use crate::etcd::membership::compare::member::{Health, MemberState};
+use crate::etcd::membership::compare::quorum::Reach;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::open;
@@ -61,7 +62,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
             .map_err(Failure::clone)
             .and_then(|files| examine(path, files, database, &options))
             .unwrap_or_else(|failure| ExaminedMember {
-                state: MemberState::new(None, None, Health::Lossy),
+                state: MemberState::new(None, None, Health::Lossy, &[]),
                 verdict: MemberVerdict::Unchecked(failure),
                 plan: None,
             });
@@ -76,7 +77,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
         .zip(&verdicts)
         .map(|(files, verdict)| match verdict {
             MemberVerdict::Unchecked(_) => None,
-            MemberVerdict::Sound | MemberVerdict::Damaged(_) => files.as_ref().ok(),
+            MemberVerdict::Sound { .. } | MemberVerdict::Damaged(_) => files.as_ref().ok(),
         });
     let planner = RepairPlanner {
         paths,
@@ -101,10 +102,12 @@ fn exit_status(report: &MembersReport<'_>) -> u8 {
         match directory.verdict {
             MemberVerdict::Unchecked(_) => return TROUBLE,
             MemberVerdict::Damaged(_) => has_damage = true,
-            MemberVerdict::Sound => {}
+            MemberVerdict::Sound { .. } => {}
         }
     }
-    if has_damage || report.comparison.has_diverged() {
+    let choice = report.comparison.choice.as_ref();
+    let has_old_copies = choice.is_some_and(|choice| choice.reach == Reach::Minority);
+    if has_damage || has_old_copies || report.comparison.has_diverged() {
         FAILURE
     } else {
         SUCCESS
@@ -180,14 +183,17 @@ fn examine<'a>(
         .as_ref()
         .is_none_or(|plan| plan.is_complete());
     let (health, verdict) = if causes.is_empty() {
-        (Health::Intact, MemberVerdict::Sound)
+        let obstacle = diagnosis.start.and_then(|start| start.obstacle_line());
+        (Health::Intact, MemberVerdict::Sound { obstacle })
     } else if is_complete {
         (Health::Repairable, MemberVerdict::Damaged(causes))
     } else {
         (Health::Lossy, MemberVerdict::Damaged(causes))
     };
+    let plan = diagnosis.plan.as_ref();
+    let doubts = plan.map_or(&[][..], |plan| &plan.report.unproved);
     Ok(ExaminedMember {
-        state: MemberState::new(wal, database.as_ref(), health),
+        state: MemberState::new(wal, database.as_ref(), health, doubts),
         verdict,
         plan: diagnosis.plan,
     })

@@ -10,9 +10,10 @@ use super::upgrade::UpgradeWarning;
 use crate::bolt::check::Severity;
 use crate::commands::etcd::check::{EtcdFinding, EtcdReport};
 use crate::datadir::access::Inaccessible;
-use crate::datadir::outlook::Outlook;
+use crate::datadir::outlook::{FullDisk, Outlook};
 use crate::etcd::meta::{Alarm, AlarmKind, Member};
 use crate::keyspace::wal::WalOptions;
+use crate::view::size::size;
 use crate::view::visible::line;
 
 /// The outlook of a data directory, in words.
@@ -69,9 +70,17 @@ impl StartOutlook {
             return advice;
         }
         let shown = self.path.maybe_quote();
-        let mut prediction = record_advice.unwrap_or(format!("etcd will start from {shown}."));
-        if let Some(version) = self.outlook.oldest_release {
-            prediction.push_str(&format!(" It needs release {version} or newer."));
+        let mut prediction = record_advice.unwrap_or(if self.outlook.is_read_only {
+            format!("{shown} is on a read-only mount; etcd will start from a writable copy.")
+        } else {
+            format!("etcd will start from {shown}.")
+        });
+        match (self.outlook.oldest_release, self.outlook.newest_release()) {
+            (Some(oldest), Some(newest)) if oldest < newest => {
+                prediction.push_str(&format!(" Use release {oldest} or {newest}."));
+            }
+            (Some(only), _) => prediction.push_str(&format!(" Use release {only}.")),
+            (None, _) => {}
         }
         advice.push(prediction);
         if let Some(quorum) = self.describe_quorum() {
@@ -98,6 +107,8 @@ impl StartOutlook {
         directory["peers_needed"] = json!(peers.needed_for_quorum());
         let oldest = self.outlook.oldest_release;
         directory["oldest_release"] = json!(oldest.map(|version| version.to_string()));
+        let newest = self.outlook.newest_release();
+        directory["newest_release"] = json!(newest.map(|version| version.to_string()));
         directory["upgrade_blockers"] = self
             .upgrade_warnings()
             .iter()
@@ -107,6 +118,12 @@ impl StartOutlook {
             directory["is_sound"] = json!(false);
             directory["prediction"] = json!(obstacle.prediction);
         }
+    }
+
+    /// Returns the prediction and the next step in one line, if etcd cannot serve.
+    pub fn obstacle_line(&self) -> Option<String> {
+        let obstacle = self.obstacle()?;
+        Some(format!("{} {}", obstacle.prediction, obstacle.next_step))
     }
 
     fn upgrade_warnings(&self) -> Vec<UpgradeWarning<'_>> {
@@ -140,6 +157,11 @@ impl StartOutlook {
         if self.outlook.is_removed {
             errors.push("this member was removed from its cluster".to_owned());
         }
+        if let Some(disk) = &self.outlook.full_disk {
+            let free = disk.free.map_or("no inode".to_owned(), size);
+            let shown = disk.directory.maybe_quote();
+            errors.push(format!("the disk of {shown} is full: {free} free"));
+        }
         errors
     }
 
@@ -154,6 +176,27 @@ impl StartOutlook {
                 next_step: "To join again, move the data directory away, and run etcdctl member \
                             add on a current member."
                     .to_owned(),
+            });
+        }
+        if let Some(FullDisk {
+            directory,
+            needed,
+            free,
+        }) = &self.outlook.full_disk
+        {
+            let directory = directory.maybe_quote();
+            let step = match free {
+                Some(_) => {
+                    let mib = needed.div_ceil(1 << 20);
+                    format!("Make room until the disk of {directory} has {mib} MiB free")
+                }
+                None => format!("Delete some files on the disk of {directory}"),
+            };
+            return Some(Obstacle {
+                prediction: format!(
+                    "etcd may not start from {shown}, or may exit soon: \"no space left on device\"."
+                ),
+                next_step: format!("{step}, and keep the *.wal files. No data is damaged."),
             });
         }
         self.outlook.inaccessible.as_ref().map(|_| Obstacle {

@@ -12,8 +12,11 @@ pub mod records;
 use std::cmp::Reverse;
 
 use member::{Health, MemberState, RaftPosition};
-use quorum::Tail;
+use quorum::{Quorum, Reach};
 use records::RecordDivergence;
+
+use crate::etcd::meta::Member;
+use crate::etcd::wal::replay::carries_request;
 
 /// The first raft index at which two WALs have different entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,6 +56,49 @@ pub struct Choice {
     pub tail: Tail,
     /// The member IDs of the voting members; empty if the membership is lost.
     pub voters: Vec<u64>,
+    /// The highest committed index of any member.
+    pub commit_index: u64,
+    /// The voters whose WALs reach `commit_index`.
+    pub reach: Reach,
+    /// The members whose WALs end before `commit_index`.
+    pub behind: Vec<usize>,
+}
+
+/// The numbers of requests after a member's own committed index, which a replay skips by default.
+/// The repair keeps them all, as the member would if it were elected leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Tail {
+    /// The requests that the other members prove to be committed.
+    pub committed: u64,
+    /// The requests that may be committed.
+    pub undecided: u64,
+}
+
+impl Tail {
+    fn of(member: &MemberState<'_>, quorum: &Quorum<'_>) -> Tail {
+        let mut tail = Tail::default();
+        if member.id().is_some_and(|id| quorum.voters == [id]) {
+            // The replay of the only voter skips nothing.
+            return tail;
+        }
+        let committed_index = quorum.committed_index(&member.log);
+        for entry in member
+            .entries_after(member.committed())
+            .filter(carries_request)
+        {
+            if entry.index <= committed_index {
+                tail.committed += 1;
+            } else {
+                tail.undecided += 1;
+            }
+        }
+        tail
+    }
+
+    /// Returns true if there is no request.
+    pub fn is_empty(&self) -> bool {
+        *self == Tail::default()
+    }
 }
 
 impl MemberComparison {
@@ -130,12 +176,17 @@ impl MemberComparison {
         };
         let place = ranking.iter().position(|&n| n == member)?;
         let is_ahead = |&other: &usize| self.positions[other] != self.positions[member];
-        let voters = members[member].voters();
+        let quorum = quorum_of(&members[member], members);
+        let is_behind =
+            |&n: &usize| members[n].id().is_some() && !quorum.is_reached_in(&members[n].log);
         Some(Choice {
             member,
             passed_over: ranking[..place].iter().copied().filter(is_ahead).collect(),
-            tail: Tail::of(&members[member], members, &voters),
-            voters,
+            tail: Tail::of(&members[member], &quorum),
+            commit_index: quorum.highest_commit_index(),
+            reach: quorum.reach(),
+            behind: (0..members.len()).filter(is_behind).collect(),
+            voters: quorum.voters,
         })
     }
 
@@ -158,18 +209,23 @@ impl MemberComparison {
     }
 }
 
+/// Combines the logs of `members`, with the membership that `member` has.
+fn quorum_of<'m>(member: &MemberState<'_>, members: &'m [MemberState<'_>]) -> Quorum<'m> {
+    Quorum::new(members.iter().map(|other| &other.log), &member.members())
+}
+
 /// Returns the position of `member`. A database of etcd 3.4 has no term, so the term of a database
 /// that is ahead of its WAL comes from a member that is known to have committed the same entry.
 fn position(member: &MemberState<'_>, members: &[MemberState<'_>]) -> Option<RaftPosition> {
     let RaftPosition { term, index } = member.position()?;
     let from_others = || {
         let has_committed = |other: &&MemberState<'_>| {
-            quorum::proved_index(other, members, &other.voters()) >= index
+            quorum_of(other, members).committed_index(&other.log) >= index
         };
         members
             .iter()
             .filter(has_committed)
-            .find_map(|other| other.term(index))
+            .find_map(|other| other.log.term_at(index))
     };
     let term = term.or_else(from_others);
     Some(RaftPosition { term, index })
@@ -188,7 +244,8 @@ fn rank(members: &[MemberState<'_>], positions: &[Option<RaftPosition>]) -> Vec<
             0
         });
         let member = &members[n];
-        let is_voter = member.id().is_some_and(|id| member.voters().contains(&id));
+        let is_own = |own: &Member| Some(own.id) == member.id() && !own.is_learner;
+        let is_voter = member.members().iter().any(is_own);
         Some((Reverse((term, index)), member.health, !is_voter, n))
     });
     let mut ranked: Vec<_> = ranked.collect();

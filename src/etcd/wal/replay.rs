@@ -255,7 +255,8 @@ fn changes_cluster_state(entry: &RaftEntry<'_>) -> bool {
     }
 }
 
-fn carries_request(entry: &RaftEntry<'_>) -> bool {
+/// Returns false for an entry that changes nothing, such as the empty one of a new leader.
+pub(in crate::etcd) fn carries_request(entry: &RaftEntry<'_>) -> bool {
     match entry.content {
         EntryData::Request(data) => Request::read(data) != Ok(Request::Nothing),
         EntryData::ConfChange(_) => true,

@@ -66,7 +66,10 @@ pub fn repair(request: &TransactionRequest, wal: WalOptions) -> Result<RepairedF
         ..open::Options::default()
     };
     options.state.meta = request.meta;
-    let (path, opened, destination) = open::transaction(request, wal)?;
+    // A copy of the file has no WAL next to it.
+    let is_copied = request.output.is_some() || request.backup.is_some();
+    let covers_wal = !is_copied && open::whole_directory(&request.database, &options).is_some();
+    let (path, opened, destination) = open::transaction(request, wal, covers_wal)?;
     let job = Job::start(&path, opened, destination)?;
     let base = job.base().clone();
     let database = job.source.file.path().to_owned();

@@ -45,7 +45,8 @@ pub(super) fn json(report: &MembersReport<'_>) -> Value {
             "last_requests": {
                 "committed": choice.tail.committed,
                 "undecided": choice.tail.undecided,
-                "uncommitted": choice.tail.uncommitted,
+                // No WAL proves that a request is uncommitted. The key stays for scripts.
+                "uncommitted": 0,
             },
         })
     });
@@ -75,7 +76,7 @@ fn member_json(report: &MembersReport<'_>, number: usize) -> Value {
         "reasons": directory.verdict.reasons(),
         "failure": match &directory.verdict {
             MemberVerdict::Unchecked(failure) => Some(failure.kind().name()),
-            MemberVerdict::Sound | MemberVerdict::Damaged(_) => None,
+            MemberVerdict::Sound { .. } | MemberVerdict::Damaged(_) => None,
         },
     })
 }

@@ -58,7 +58,7 @@ impl RepairPlanner<'_> {
         plans: &[Option<Plan>],
     ) -> Result<RepairCommand> {
         let mut options = self.options.clone();
-        options.wal.include_uncommitted = choice.tail.is_needed();
+        options.wal.include_uncommitted = !choice.tail.is_empty();
         let mut agreeing_members = self.other_members(choice.member);
         agreeing_members.retain(|&other| !comparison.have_conflict(choice.member, other));
         let is_damaged = |&member: &usize| plans[member].is_some();

@@ -6,6 +6,7 @@ use os_display::Quotable;
 
 use super::repair::RepairCommand;
 use crate::etcd::membership::compare::member::MemberState;
+use crate::etcd::membership::compare::quorum::Reach;
 use crate::etcd::membership::compare::{Choice, MemberComparison};
 use crate::etcd::mvcc::append::last_revision;
 use crate::host::failure::Failure;
@@ -14,8 +15,11 @@ use crate::view::plural::{count, subject};
 /// The result of checking one directory by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum MemberVerdict {
-    /// etcd starts from the directory with all its data.
-    Sound,
+    /// The directory has all its data.
+    Sound {
+        /// The reason why etcd cannot serve from it all the same, with the next step.
+        obstacle: Option<String>,
+    },
     /// The directory is damaged. Holds the causes, as sentences.
     Damaged(Vec<String>),
     /// The directory is in use or unreadable.
@@ -26,7 +30,7 @@ impl MemberVerdict {
     /// Returns the verdict in one word.
     pub fn word(&self) -> &'static str {
         match self {
-            MemberVerdict::Sound => "sound",
+            MemberVerdict::Sound { .. } => "sound",
             MemberVerdict::Damaged(_) => "damaged",
             MemberVerdict::Unchecked(_) => "unchecked",
         }
@@ -35,7 +39,7 @@ impl MemberVerdict {
     /// Returns the reasons for the verdict, as sentences.
     pub fn reasons(&self) -> Vec<String> {
         match self {
-            MemberVerdict::Sound => Vec::new(),
+            MemberVerdict::Sound { .. } => Vec::new(),
             MemberVerdict::Damaged(causes) => causes.clone(),
             MemberVerdict::Unchecked(failure) => vec![failure.to_string()],
         }
@@ -105,20 +109,23 @@ impl MembersReport<'_> {
         choice.voters.iter().copied().filter(is_missing).collect()
     }
 
-    /// Returns true if the sound members are a quorum, and can simply be started.
+    /// Returns true if the sound members are a quorum, and can simply be started: whichever of
+    /// them is elected has every committed entry.
     pub fn has_quorum(&self, choice: &Choice) -> bool {
         let healthy_voters = (0..self.directories.len())
             .filter(|&number| self.is_healthy(number))
             .filter_map(|number| self.directories[number].id)
             .filter(|id| choice.voters.contains(id))
             .count();
-        healthy_voters > choice.voters.len() / 2
+        healthy_voters > choice.voters.len() / 2 && choice.reach == Reach::Quorum
     }
 
     /// Returns true if a member is sound, and does not differ from the majority.
     fn is_healthy(&self, number: usize) -> bool {
-        self.directories[number].verdict == MemberVerdict::Sound
-            && !self.comparison.is_outvoted(number)
+        matches!(
+            self.directories[number].verdict,
+            MemberVerdict::Sound { .. }
+        ) && !self.comparison.is_outvoted(number)
     }
 
     /// Returns two members that have diverged, if neither is outvoted by a majority.
@@ -136,7 +143,26 @@ impl MembersReport<'_> {
             let none = "No directory has a readable raft index. Run boltfs check on each alone.";
             return vec![none.to_owned()];
         };
-        let mut lines = vec![self.explain_choice(choice)];
+        let can_start = self.has_quorum(choice) && self.undecided_pair().is_none();
+        let obstacles = self
+            .directories
+            .iter()
+            .filter_map(|directory| match &directory.verdict {
+                MemberVerdict::Sound { obstacle } if can_start => obstacle.clone(),
+                _ => None,
+            });
+        let mut lines: Vec<_> = obstacles.collect();
+        if can_start && (0..self.directories.len()).all(|number| self.is_healthy(number)) {
+            let action = if lines.is_empty() {
+                "Start the members; no repair is needed."
+            } else {
+                "Then start the members; their data needs no repair."
+            };
+            lines.push(action.to_owned());
+            return lines;
+        }
+        lines.push(self.explain_choice(choice));
+        lines.extend(self.explain_reach(choice));
         lines.extend(self.doubts(choice));
         if let Some(tail) = self.describe_tail(choice) {
             lines.push(tail);
@@ -153,15 +179,12 @@ impl MembersReport<'_> {
             lines.push(caveat.clone());
         }
         let command = &repair.command;
-        if self.has_quorum(choice) && self.undecided_pair().is_none() {
-            let replace = if (0..self.directories.len()).all(|number| self.is_healthy(number)) {
-                ""
-            } else {
-                ", and replace the others with etcdctl member remove and member add"
-            };
-            lines.push(format!(
-                "The sound members are a quorum. If they can reach each other, start them{replace}."
-            ));
+        if can_start {
+            lines.push(
+                "The sound members are a quorum. If they can reach each other, start them, and \
+                 replace the others with etcdctl member remove and member add."
+                    .to_owned(),
+            );
             lines.push(format!("Otherwise stop all members, and run: {command}"));
         } else {
             lines.push(format!("Stop all members, and run: {command}"));
@@ -195,6 +218,23 @@ impl MembersReport<'_> {
             format!(", level with {}", level_paths.join(", "))
         };
         format!("Continue with {shown}: it is furthest ahead by last term and index{tie}.")
+    }
+
+    /// Warns of members that could elect a leader without some committed entries.
+    fn explain_reach(&self, choice: &Choice) -> Option<String> {
+        let behind: Vec<_> = choice.behind.iter().map(|&n| self.quoted_path(n)).collect();
+        let consequence = match choice.reach {
+            Reach::Minority => "These are older copies, and starting them would lose writes",
+            Reach::Unknown if !behind.is_empty() => {
+                "If other members are behind too, starting them would lose writes"
+            }
+            Reach::Unknown | Reach::Quorum => return None,
+        };
+        Some(format!(
+            "No quorum of these WALs has the committed raft index {}; behind it: {}. {consequence}.",
+            choice.commit_index,
+            behind.join(", ")
+        ))
     }
 
     /// Lists the reasons why the choice may be wrong.
@@ -250,7 +290,6 @@ impl MembersReport<'_> {
                 tail.undecided,
                 "possibly committed, which the given WALs cannot decide",
             ),
-            (tail.uncommitted, "not on a quorum, and never acknowledged"),
         ];
         let parts: Vec<_> = parts
             .iter()
@@ -260,16 +299,10 @@ impl MembersReport<'_> {
         if parts.is_empty() {
             return None;
         }
-        let effect = if !tail.is_needed() {
-            "The command below leaves them out"
-        } else if tail.uncommitted == 0 {
-            "Without --include-uncommitted, acknowledged writes can be lost"
-        } else {
-            "--include-uncommitted applies them all; without it, acknowledged writes can be lost"
-        };
         let shown = self.quoted_path(choice.member);
         Some(format!(
-            "After the committed index of {shown}, {}. {effect}.",
+            "After the committed index of {shown}, {}. Without --include-uncommitted, \
+             acknowledged writes can be lost.",
             parts.join("; ")
         ))
     }

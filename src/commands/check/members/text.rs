@@ -100,7 +100,7 @@ pub(super) fn wal_line(report: &MembersReport<'_>, divergence: &WalDivergence) -
     } else {
         format!(
             "{behind} has uncommitted entries of term {older} from index {index} on, where {ahead} \
-             has term {newer}. No client had an answer to them, and raft discards them."
+             has term {newer}. Raft discards them."
         )
     }
 }

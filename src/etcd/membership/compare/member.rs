@@ -1,8 +1,10 @@
 //! The raft state of one member, from whichever of its WAL and its database is readable.
 
+use super::quorum::{Position, RaftLog, superseded};
 use crate::bolt::Snapshot;
 use crate::etcd::membership::members::raft;
 use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::rebuild::report::Unproved;
 use crate::etcd::wal::entry::RaftEntry;
 use crate::etcd::wal::read::Wal;
 
@@ -26,15 +28,6 @@ pub struct RaftPosition {
     pub index: u64,
 }
 
-/// The entries that a snapshot from the leader has replaced. They may never have been committed.
-#[derive(Clone, Copy)]
-struct Superseded {
-    /// The index of the last valid entry before them.
-    after: u64,
-    /// The index of the last replaced entry.
-    last: u64,
-}
-
 /// The readable parts of one member's data directory.
 pub struct MemberState<'a> {
     /// The WAL.
@@ -50,28 +43,32 @@ pub struct MemberState<'a> {
     pub recoverable: u64,
     /// The raft index of the state on the pages, for a database whose B+tree is unreadable.
     pub index_on_pages: Option<u64>,
-    superseded: Option<Superseded>,
+    /// The outline of the WAL.
+    pub log: RaftLog,
+    superseded: Option<(u64, u64)>,
 }
 
 impl<'a> MemberState<'a> {
-    /// Describes a member. A WAL without a member ID counts as missing.
-    pub fn new(wal: Option<Wal<'a>>, database: Option<&'a Snapshot>, health: Health) -> Self {
+    /// Describes a member. `doubts` are those of its repair. A WAL without a member ID counts as
+    /// missing.
+    pub fn new(
+        wal: Option<Wal<'a>>,
+        database: Option<&'a Snapshot>,
+        health: Health,
+        doubts: &[Unproved],
+    ) -> Self {
         let wal = wal.filter(|wal| wal.metadata.member != 0);
-        let superseded = wal.as_ref().and_then(|wal| {
-            let after = wal.superseded_after(0)?;
-            let last = wal.range()?.last;
-            let is_continued = wal.term(last) >= wal.term(wal.snapshot);
-            let last = if is_continued { wal.snapshot } else { last };
-            Some(Superseded { after, last })
-        });
+        let cluster = database.map(Cluster::read).unwrap_or_default();
+        let applied = cluster.consistent_index.unwrap_or(0);
         MemberState {
+            log: RaftLog::of(wal.as_ref().unwrap_or(&Wal::default()), applied, doubts),
+            superseded: wal.as_ref().and_then(superseded),
             wal,
             database,
-            cluster: database.map(Cluster::read).unwrap_or_default(),
+            cluster,
             health,
             recoverable: 0,
             index_on_pages: None,
-            superseded,
         }
     }
 
@@ -87,15 +84,12 @@ impl<'a> MemberState<'a> {
 
     /// Returns the highest index that this member alone shows to be committed.
     pub fn committed(&self) -> u64 {
-        self.wal
-            .as_ref()
-            .map_or(0, |wal| wal.hard_state.commit)
-            .max(self.cluster.consistent_index.unwrap_or(0))
+        self.log.commit_index
     }
 
     /// Returns the last entry of the WAL, of a raft snapshot or of the database.
     pub(super) fn position(&self) -> Option<RaftPosition> {
-        let wal_end = self.last_in_wal();
+        let wal_end = self.log.last();
         let applied_index = self.cluster.consistent_index.or(self.index_on_pages);
         if let Some(index) = applied_index
             && wal_end.is_none_or(|last| last.index < index)
@@ -103,24 +97,14 @@ impl<'a> MemberState<'a> {
             let term = self.cluster.term.filter(|&term| term > 0);
             return Some(RaftPosition { term, index });
         }
-        wal_end
-    }
-
-    /// Returns the last entry or raft snapshot of the WAL.
-    pub(super) fn last_in_wal(&self) -> Option<RaftPosition> {
-        let wal = self.wal.as_ref()?;
-        let last = wal.range().map(|run| run.last);
-        // etcd ignores a snapshot record that no HardState has committed.
-        let snapshot = (wal.snapshot <= wal.hard_state.commit).then_some(wal.snapshot);
-        let ends = last.into_iter().chain(snapshot).map(|index| RaftPosition {
-            term: wal.term(index),
+        wal_end.map(|Position { term, index }| RaftPosition {
+            term: Some(term),
             index,
-        });
-        ends.filter(|end| end.index > 0).max()
+        })
     }
 
     fn is_superseded(&self, index: u64) -> bool {
-        let contains = |Superseded { after, last }| after < index && index <= last;
+        let contains = |(after, last)| after < index && index <= last;
         self.superseded.is_some_and(contains)
     }
 
@@ -140,13 +124,6 @@ impl<'a> MemberState<'a> {
             .filter(|entry| !self.is_superseded(entry.index))
     }
 
-    /// Returns the term of the entry with this index, from the WAL.
-    pub(super) fn term(&self, index: u64) -> Option<u64> {
-        let wal = self.wal.as_ref()?;
-        let is_valid = index == wal.snapshot || !self.is_superseded(index);
-        if is_valid { wal.term(index) } else { None }
-    }
-
     /// Returns the members of the cluster at the committed index.
     pub fn members(&self) -> Vec<Member> {
         match &self.wal {
@@ -156,14 +133,5 @@ impl<'a> MemberState<'a> {
                 .collect(),
             None => self.cluster.members.clone(),
         }
-    }
-
-    /// Returns the IDs of the voting members at the committed index.
-    pub(super) fn voters(&self) -> Vec<u64> {
-        self.members()
-            .into_iter()
-            .filter(|m| !m.is_learner)
-            .map(|member| member.id)
-            .collect()
     }
 }

@@ -1,126 +1,265 @@
-//! Decides from several WALs whether the last entries of one member are committed.
+//! The quorum rule of `check` and `repair`: what the WALs of several members prove together.
 //!
-//! The committed index on disk lags behind the acknowledged writes. But an entry of the newest term
-//! that a quorum of the voting members stores is committed, and so is every entry before it.
+//! An acknowledged write is in the WALs of a quorum, and the committed index on disk lags behind
+//! it. So WALs can prove that an entry is committed. They never prove that it is not: a WAL that
+//! lacks the entry may be an older copy.
 
-use super::member::{Health, MemberState};
-use crate::etcd::wal::entry::{EntryData, RaftEntry};
+use crate::etcd::meta::Member;
+use crate::etcd::rebuild::report::Unproved;
+use crate::etcd::wal::entry::{Metadata, RaftEntry};
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::replay::carries_request;
 
-/// The numbers of requests after a member's own committed index, which a replay skips by default.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Tail {
-    /// The requests that the other members prove to be committed.
-    pub committed: u64,
-    /// The requests that may be committed: that depends on WALs that are missing or damaged.
-    pub undecided: u64,
-    /// The requests that never reached a quorum. No client had an answer.
-    pub uncommitted: u64,
+/// An entry of a raft log. Positions are ordered as in an election.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    /// The term.
+    pub term: u64,
+    /// The raft index.
+    pub index: u64,
 }
 
-impl Tail {
-    /// Classifies the last requests of `member`, one of `members`.
-    pub(super) fn of(
-        member: &MemberState<'_>,
-        members: &[MemberState<'_>],
-        voters: &[u64],
-    ) -> Tail {
-        let mut tail = Tail::default();
-        if member.id().is_some_and(|id| voters == [id]) {
-            // The replay of the only voter skips nothing.
-            return tail;
-        }
-        let last_proved_index = proved_index(member, members, voters);
-        let last_possible_index = possible_index(member, members, voters);
-        for entry in member.entries_after(member.committed()).filter(is_request) {
-            if entry.index <= last_proved_index {
-                tail.committed += 1;
-            } else if entry.index <= last_possible_index {
-                tail.undecided += 1;
-            } else {
-                tail.uncommitted += 1;
+/// Consecutive entries of one term.
+#[derive(Debug, Clone, Copy)]
+struct Span {
+    term: u64,
+    first: u64,
+    last: u64,
+}
+
+/// The outline of a member's WAL, without the entries that a snapshot from the leader has replaced.
+#[derive(Debug, Clone, Default)]
+pub struct RaftLog {
+    /// The member ID and the cluster ID; 0 if they are lost.
+    pub metadata: Metadata,
+    /// The highest index that this member alone shows to be committed.
+    pub commit_index: u64,
+    /// The term in the last HardState.
+    current_term: u64,
+    /// The entries of the last run, and the last raft snapshot.
+    spans: Vec<Span>,
+    /// The last entry that can change the state.
+    last_request: Position,
+    /// No file shows that the WAL has lost entries at its end.
+    has_end: bool,
+}
+
+impl RaftLog {
+    /// Outlines `wal`. `applied` is the `consistent_index` of the database next to it, and `doubts`
+    /// are those of the state that was recovered from the two.
+    pub fn of(wal: &Wal<'_>, applied: u64, doubts: &[Unproved]) -> RaftLog {
+        let mut log = RaftLog {
+            metadata: wal.metadata,
+            commit_index: wal.hard_state.commit.max(applied),
+            current_term: wal.hard_state.term,
+            // A torn end may be an interrupted write, or acknowledged entries that the disk has
+            // lost.
+            has_end: !wal.has_torn_end() && !doubts.iter().any(concerns_end_of_wal),
+            ..RaftLog::default()
+        };
+        let wal = wal.continuing(u64::MAX);
+        let superseded = superseded(&wal);
+        for entry in wal.after(0) {
+            let RaftEntry { term, index, .. } = entry;
+            if superseded.is_some_and(|(after, last)| after < index && index <= last) {
+                continue;
+            }
+            log.push(Position { term, index });
+            if carries_request(&entry) {
+                log.last_request = Position { term, index };
             }
         }
-        tail
-    }
-
-    /// Returns true if skipping the requests could lose an acknowledged write.
-    pub fn is_needed(&self) -> bool {
-        self.committed + self.undecided > 0
-    }
-}
-
-/// Returns false for the empty entry with which a leader starts its term.
-fn is_request(entry: &RaftEntry<'_>) -> bool {
-    entry.content != EntryData::Request(&[])
-}
-
-/// Returns the index up to which the entries of `member` are provably committed.
-pub(super) fn proved_index(
-    member: &MemberState<'_>,
-    members: &[MemberState<'_>],
-    voters: &[u64],
-) -> u64 {
-    let recorded_commit = members
-        .iter()
-        .map(|m| m.committed().min(last_shared_index(member, m)))
-        .max()
-        .unwrap_or(0)
-        .max(member.committed());
-    let newest_term = members.iter().filter_map(|m| m.position()?.term).max();
-    // A voter whose WAL is unknown could have entries of a later term, and overwrite an entry that
-    // a quorum stores (figure 8 of the raft paper). That takes the vote of one of the quorum.
-    let are_all_voters_intact = voters.iter().all(|&id| find_intact(members, id).is_some());
-    let stored_indexes = voters.iter().map(|&id| {
-        let Some(voter) = members.iter().find(|voter| voter.id() == Some(id)) else {
-            return 0;
-        };
-        let term = voter.wal.as_ref().map(|wal| wal.hard_state.term);
-        if are_all_voters_intact || term <= newest_term {
-            last_shared_index(member, voter)
-        } else {
-            0
+        // etcd ignores a snapshot record that no HardState has committed.
+        let index = wal.snapshot;
+        if (1..=wal.hard_state.commit).contains(&index)
+            && let Some(term) = wal.term(index)
+        {
+            log.push(Position { term, index });
         }
-    });
-    let quorum_index =
-        reached_by_quorum(stored_indexes).filter(|&index| member.term(index) == newest_term);
-    recorded_commit.max(quorum_index.unwrap_or(0))
-}
+        log
+    }
 
-/// Returns the index up to which a quorum may have stored the entries of `member`.
-fn possible_index(member: &MemberState<'_>, members: &[MemberState<'_>], voters: &[u64]) -> u64 {
-    let stored_indexes = voters.iter().map(|&id| {
-        let voter = find_intact(members, id);
-        // A raft snapshot hides which entries a member had before it.
-        let bound = |voter| last_shared_index(member, voter).max(MemberState::committed(voter));
-        // A voter without an intact WAL may have stored every entry.
-        voter.map_or(u64::MAX, bound)
-    });
-    reached_by_quorum(stored_indexes).unwrap_or(u64::MAX)
-}
+    fn push(&mut self, Position { term, index }: Position) {
+        match self.spans.last_mut() {
+            Some(span) if span.term == term && span.last.checked_add(1) == Some(index) => {
+                span.last = index;
+            }
+            _ => self.spans.push(Span {
+                term,
+                first: index,
+                last: index,
+            }),
+        }
+    }
 
-/// Returns the member with this ID, if its WAL has every entry that it ever acknowledged.
-fn find_intact<'m, 'a>(members: &'m [MemberState<'a>], id: u64) -> Option<&'m MemberState<'a>> {
-    members
-        .iter()
-        .filter(|m| m.health == Health::Intact)
-        .find(|member| member.id() == Some(id))
-}
+    /// Returns the last entry or raft snapshot; `None` for an empty log.
+    pub fn last(&self) -> Option<Position> {
+        self.span_ends().max()
+    }
 
-/// Returns the highest index that a majority of `indexes` reaches.
-fn reached_by_quorum(indexes: impl Iterator<Item = u64>) -> Option<u64> {
-    let mut indexes: Vec<u64> = indexes.collect();
-    indexes.sort_unstable_by(|one, other| other.cmp(one));
-    indexes.get(indexes.len() / 2).copied()
-}
+    fn span_ends(&self) -> impl Iterator<Item = Position> {
+        self.spans.iter().map(|span| Position {
+            term: span.term,
+            index: span.last,
+        })
+    }
 
-/// Returns the last index, from the committed index of `member` on, at which `other` has the same
-/// entry; 0 if there is none. By raft's Log Matching Property all earlier entries are equal too.
-fn last_shared_index(member: &MemberState<'_>, other: &MemberState<'_>) -> u64 {
-    let shared_entries = member
-        .entries_after(member.committed().saturating_sub(1))
-        .filter(|entry| match other.entry(entry.index) {
-            Some(other_entry) => other_entry == *entry,
-            None => other.term(entry.index) == Some(entry.term),
+    /// Returns the term of the entry `index`, if the log has that entry.
+    pub fn term_at(&self, index: u64) -> Option<u64> {
+        let has_index = |span: &&Span| (span.first..=span.last).contains(&index);
+        self.spans.iter().find(has_index).map(|span| span.term)
+    }
+
+    /// Returns the last entry that this log and `other` share. A term has one leader, so of two
+    /// logs that have entries of one term, the one that ends first is a prefix of the other.
+    fn last_shared(&self, other: &RaftLog) -> Position {
+        let mut other_ends: Vec<_> = other.span_ends().collect();
+        other_ends.sort_unstable();
+        let shared = self.span_ends().filter_map(|end| {
+            let count = other_ends.partition_point(|other| other.term <= end.term);
+            let other_end = other_ends[..count].last()?;
+            (other_end.term == end.term).then(|| end.min(*other_end))
         });
-    shared_entries.last().map_or(0, |entry| entry.index)
+        shared.max().unwrap_or_default()
+    }
+
+    /// Returns true if a state that has applied `source` up to `index` has every request of this
+    /// log that raft can have committed. A log that ends in an earlier term adds none.
+    fn is_covered_by(&self, source: &RaftLog, index: u64) -> bool {
+        let request = self.last_request;
+        let last_term = self.last().unwrap_or_default().term;
+        let is_stale = source.term_at(index).is_some_and(|term| last_term < term);
+        let is_applied = request.index <= index
+            && source
+                .term_at(request.index)
+                .is_none_or(|term| request.term <= term);
+        is_applied || is_stale
+    }
+}
+
+/// Returns the last valid index before the entries that a snapshot from the leader has replaced,
+/// and the index of the last of these. They may never have been committed.
+pub(super) fn superseded(wal: &Wal<'_>) -> Option<(u64, u64)> {
+    let after = wal.superseded_after(0)?;
+    let last = wal.range()?.last;
+    let is_continued = wal.term(last) >= wal.term(wal.snapshot);
+    Some((after, if is_continued { wal.snapshot } else { last }))
+}
+
+/// Returns true if `doubt` means that the member may have had more entries than its WAL has.
+fn concerns_end_of_wal(doubt: &Unproved) -> bool {
+    matches!(
+        doubt,
+        Unproved::LostWalEnd { .. }
+            | Unproved::LaterRecords
+            | Unproved::LaterRoot { .. }
+            | Unproved::DiscardedEntries
+    )
+}
+
+/// The voting members whose WALs reach the highest committed index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
+    /// They are a quorum, so every leader that can be elected has all committed entries.
+    Quorum,
+    /// They are a quorum only with WALs that are missing or have lost their end.
+    Unknown,
+    /// They are no quorum, which raft never allows: some of the WALs are older copies.
+    Minority,
+}
+
+/// The logs of some members of one cluster, and the IDs of all its voting members.
+pub struct Quorum<'a> {
+    logs: Vec<&'a RaftLog>,
+    /// The member IDs of the voting members; empty if the membership is lost.
+    pub voters: Vec<u64>,
+}
+
+impl<'a> Quorum<'a> {
+    /// Combines `logs`. `members` is raft's membership, with the learners.
+    pub fn new(logs: impl IntoIterator<Item = &'a RaftLog>, members: &[Member]) -> Quorum<'a> {
+        let voters = members.iter().filter(|member| !member.is_learner);
+        Quorum {
+            logs: logs.into_iter().collect(),
+            voters: voters.map(|member| member.id).collect(),
+        }
+    }
+
+    /// Returns true if `count` voters are a quorum.
+    fn is_reached_by(&self, count: usize) -> bool {
+        count > self.voters.len() / 2
+    }
+
+    /// Iterates over the log of each voter that has one.
+    fn voter_logs(&self) -> impl Iterator<Item = &'a RaftLog> {
+        let log_of = |&id: &u64| self.logs.iter().find(|log| log.metadata.member == id);
+        self.voters.iter().filter_map(log_of).copied()
+    }
+
+    /// Returns the index up to which the entries of `log` are provably committed: a committed index
+    /// covers them, or a quorum stores an entry of the newest term after them.
+    pub fn committed_index(&self, log: &RaftLog) -> u64 {
+        let recorded = self
+            .logs
+            .iter()
+            .map(|other| log.last_shared(other).index.min(other.commit_index));
+        let newest = self.logs.iter().filter_map(|log| log.last()).max();
+        let newest_term = newest.unwrap_or_default().term;
+        // A voter whose WAL is unknown could have entries of a later term, and overwrite an entry
+        // that a quorum stores (figure 8 of the raft paper). That takes the vote of one of the
+        // quorum.
+        let are_all_known =
+            self.voter_logs().filter(|log| log.has_end).count() == self.voters.len();
+        let mut stored: Vec<u64> = self
+            .voter_logs()
+            .filter(|voter| are_all_known || voter.current_term <= newest_term)
+            .map(|voter| log.last_shared(voter))
+            .filter(|shared| shared.term == newest_term)
+            .map(|shared| shared.index)
+            .collect();
+        stored.sort_unstable_by(|one, other| other.cmp(one));
+        let on_quorum = stored.get(self.voters.len() / 2).copied();
+        recorded.chain(on_quorum).max().unwrap_or(0)
+    }
+
+    /// Returns the highest index that any member shows to be committed.
+    pub fn highest_commit_index(&self) -> u64 {
+        let indexes = self.logs.iter().map(|log| log.commit_index);
+        indexes.max().unwrap_or(0)
+    }
+
+    /// Returns true if `log` has the entry at the highest committed index. A longer log of an
+    /// earlier term is that of a deposed leader.
+    pub fn is_reached_in(&self, log: &RaftLog) -> bool {
+        let index = self.highest_commit_index();
+        let witnesses = self.logs.iter().filter(|log| log.commit_index == index);
+        let term = witnesses.filter_map(|log| log.term_at(index)).max();
+        let last = log.last().unwrap_or_default();
+        last.index >= index && Some(last.term) >= term
+    }
+
+    /// Counts the WALs that reach the highest committed index.
+    pub fn reach(&self) -> Reach {
+        let (reaching, others): (Vec<_>, Vec<_>) =
+            self.voter_logs().partition(|log| self.is_reached_in(log));
+        let behind = others.iter().filter(|log| log.has_end).count();
+        if self.is_reached_by(reaching.len()) {
+            Reach::Quorum
+        } else if behind == 0 || self.is_reached_by(self.voters.len() - behind) {
+            Reach::Unknown
+        } else {
+            Reach::Minority
+        }
+    }
+
+    /// Returns true if the state that has applied `source` up to `index` has every acknowledged
+    /// write: each quorum includes a whole WAL, no WAL is known to be an older copy, and the state
+    /// has the requests of all.
+    pub fn has_every_write(&self, source: &RaftLog, index: u64) -> bool {
+        let whole = self.voter_logs().filter(|log| log.has_end).count();
+        self.logs.len() > 1
+            && !self.is_reached_by(self.voters.len() - whole)
+            && self.reach() != Reach::Minority
+            && self.logs.iter().all(|log| log.is_covered_by(source, index))
+    }
 }

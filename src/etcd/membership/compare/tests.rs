@@ -1,11 +1,11 @@
 //! Raft histories that real clusters produce only by rare timing.
 
 use super::member::{Health, MemberState};
-use super::quorum::Tail;
-use super::{Choice, MemberComparison};
+use super::quorum::Reach;
+use super::{Choice, MemberComparison, quorum_of};
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::meta::Member;
-use crate::etcd::proto::raft_entry;
+use crate::etcd::proto::{raft_entry, raft_request};
 use crate::etcd::wal::frame::{RecordType, WalWriter};
 use crate::etcd::wal::read::{Segment, Wal};
 
@@ -24,7 +24,9 @@ fn start_wal(id: u64, terms: &[u64]) -> WalWriter {
     writer.record(RecordType::Metadata, &message(&[id, 99]));
     for (index, &term) in (1..).zip(terms) {
         let mut entry = message(&[0, term, index]);
-        put_bytes(&mut entry, raft_entry::DATA, &message(&[index]));
+        let mut request = message(&[index]);
+        put_bytes(&mut request, raft_request::PUT, &[]);
+        put_bytes(&mut entry, raft_entry::DATA, &request);
         writer.record(RecordType::Entry, &entry);
     }
     writer
@@ -41,7 +43,7 @@ fn wal(id: u64, terms: &[u64], term: u64, commit: u64) -> Vec<u8> {
 fn read_members(files: &[Vec<u8>], voters: u64) -> Vec<MemberState<'_>> {
     let states = files.iter().map(|bytes| {
         let wal = Wal::read(vec![Segment { name: "wal", bytes }]);
-        let mut state = MemberState::new(Some(wal), None, Health::Intact);
+        let mut state = MemberState::new(Some(wal), None, Health::Intact, &[]);
         let member = |id| Member {
             id,
             ..Member::default()
@@ -56,14 +58,10 @@ fn choice(members: &[MemberState<'_>]) -> Choice {
     MemberComparison::of(members).choice.unwrap()
 }
 
-/// Returns the committed, undecided and uncommitted requests of the chosen member.
-fn tail(files: &[Vec<u8>], voters: u64) -> [u64; 3] {
-    let Tail {
-        committed,
-        undecided,
-        uncommitted,
-    } = choice(&read_members(files, voters)).tail;
-    [committed, undecided, uncommitted]
+/// Returns the committed and the undecided requests of the chosen member.
+fn tail(files: &[Vec<u8>], voters: u64) -> [u64; 2] {
+    let tail = choice(&read_members(files, voters)).tail;
+    [tail.committed, tail.undecided]
 }
 
 #[test]
@@ -73,41 +71,50 @@ fn a_quorum_is_a_majority_of_the_voters_not_of_the_directories() {
         wal(2, &[2, 2, 2], 2, 1),
         wal(3, &[2], 2, 1),
     ];
-    assert_eq!(tail(&files, 3), [2, 0, 1]);
-    assert_eq!(tail(&files[..2], 3), [2, 1, 0]);
-    assert_eq!(tail(&files, 5), [0, 3, 0]);
-    assert_eq!(tail(&files, 4), [0, 2, 1]);
+    assert_eq!(tail(&files, 3), [2, 1]);
+    assert_eq!(tail(&files[..2], 3), [2, 1]);
+    assert_eq!(tail(&files, 5), [0, 3]);
+    assert_eq!(tail(&files, 4), [0, 3]);
 }
 
 #[test]
 fn the_committed_index_of_another_member_is_a_proof() {
     let files = [wal(1, &[2, 2, 2, 2], 2, 1), wal(2, &[2, 2, 2], 2, 3)];
-    assert_eq!(tail(&files, 5), [2, 1, 0]);
+    assert_eq!(tail(&files, 5), [2, 1]);
 }
 
 /// Figure 8 of the raft paper: a missing member may have won term 3, and overwrite index 2.
 #[test]
 fn an_entry_of_an_older_term_on_a_quorum_is_no_proof() {
     let mut files = vec![wal(1, &[1, 2], 4, 1), wal(2, &[1, 2], 4, 1)];
-    assert_eq!(tail(&files, 3), [0, 1, 0]);
+    assert_eq!(tail(&files, 3), [0, 1]);
     files.push(wal(3, &[1], 4, 1));
-    assert_eq!(tail(&files, 3), [1, 0, 0]);
+    assert_eq!(tail(&files, 3), [1, 0]);
     files[2] = wal(3, &[1, 3], 4, 1);
     assert_eq!(choice(&read_members(&files, 3)).member, 2);
-    assert_eq!(tail(&files, 3), [0, 0, 1]);
+    assert_eq!(tail(&files, 3), [0, 1]);
 }
 
 #[test]
-fn a_damaged_wal_does_not_disprove_an_entry() {
-    let files = [
-        wal(1, &[2, 2], 2, 1),
-        wal(2, &[2], 2, 1),
-        wal(3, &[2], 2, 1),
-    ];
-    assert_eq!(tail(&files, 3), [0, 0, 1]);
-    let mut members = read_members(&files, 3);
-    members[1].health = Health::Lossy;
-    assert_eq!(choice(&members).tail.undecided, 1);
+fn a_committed_entry_that_no_quorum_has_shows_older_copies() {
+    let ahead = wal(1, &[2, 3, 3], 3, 3);
+    let level = |id| wal(id, &[2, 3, 3], 3, 2);
+    let old = |id| wal(id, &[2, 3], 3, 2);
+    let deposed = wal(3, &[2; 5], 2, 1);
+    for (others, reach, is_proved) in [
+        (vec![level(2), old(3)], Reach::Quorum, true),
+        (vec![level(2)], Reach::Quorum, true),
+        (vec![old(2)], Reach::Unknown, true),
+        (vec![old(2), old(3)], Reach::Minority, false),
+        (vec![old(2), deposed], Reach::Minority, false),
+    ] {
+        let files = [vec![ahead.clone()], others].concat();
+        let members = read_members(&files, 3);
+        assert_eq!(choice(&members).reach, reach);
+        let quorum = quorum_of(&members[0], &members);
+        assert_eq!(quorum.has_every_write(&members[0].log, 3), is_proved);
+        assert!(!quorum.has_every_write(&members[0].log, 2));
+    }
 }
 
 #[test]
@@ -167,8 +174,9 @@ fn a_database_without_a_term_is_ranked_by_the_committed_index() {
     for (commit, chosen, term) in [(1, 1, None), (3, 0, Some(2))] {
         let files = [wal(1, &[2, 2, 2, 2], 2, commit)];
         let mut members = read_members(&files, 3);
-        members.push(MemberState::new(None, None, Health::Repairable));
+        members.push(MemberState::new(None, None, Health::Repairable, &[]));
         members[1].cluster.consistent_index = Some(3);
+        members[1].log.commit_index = 3;
         assert_eq!(choice(&members).member, chosen);
         assert_eq!(
             MemberComparison::of(&members).positions[1].unwrap().term,
