@@ -330,6 +330,8 @@ impl Repair {
         let outlook = Outlook::of(&files.directory, database, &files.read_wal()?);
         let obstacle = if outlook.is_removed {
             "this member was removed from its cluster".to_owned()
+        } else if outlook.full_disk.is_some() {
+            "the disk is too full for etcd".to_owned()
         } else if let Some(alarm) = outlook.alarms.first() {
             format!("the alarm {} is active, so etcd refuses writes", alarm.kind)
         } else {
