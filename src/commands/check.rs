@@ -43,7 +43,7 @@ const ERRORS: u8 = 1;
 ///
 /// For an etcd data directory, also checks the WAL and the raft snapshots, and predicts whether
 /// etcd starts with the right keys. With several etcd data directories, compares the members of one
-/// cluster: prints the member to continue with, and where the members have diverged.
+/// cluster: says whether to start them or which one to continue with, and where they diverge.
 ///
 /// Exit status: 0 no errors (there may be warnings), 1 errors, 2 the file could not be checked.
 #[derive(Debug, Args)]

@@ -128,8 +128,19 @@ const TABLE: &[(&str, &str, Expected)] = &[
          boltfs umount mnt",
         Serves("d"),
     ),
-    ("check", "boltfs check d", OmitsWal),
-    ("repair", "boltfs repair d", OmitsWal),
+    ("check", "boltfs check d/member/snap/db", OmitsWal),
+    ("check", "boltfs check d --ignore-wal", OmitsWal),
+    (
+        "check",
+        "boltfs check d >out 2>&1; not grep WAL out",
+        Serves("d"),
+    ),
+    ("repair", "boltfs repair d/member/snap/db", OmitsWal),
+    (
+        "repair",
+        "boltfs repair d >out 2>&1; not grep WAL out",
+        Serves("d"),
+    ),
     ("repair", "boltfs repair d --output out --force", OmitsWal),
     (
         "repair",

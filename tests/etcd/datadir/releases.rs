@@ -131,7 +131,12 @@ fn readers_show_what_each_release_served() {
             assert_eq!(check["data_directory"]["oldest_release"], release);
         }
         let report = dirs.sh("boltfs check single");
-        assert_contains(&report, &format!("It needs release {release} or newer"));
+        let releases = match release {
+            "3.6" => "3.6 or 3.7",
+            "3.7" => "3.7 or 3.8",
+            newest => newest,
+        };
+        assert_contains(&report, &format!("Use release {releases}.\n"));
     }
 }
 
@@ -206,9 +211,9 @@ fn a_cluster_of_each_release_continues_with_every_acknowledged_write() {
             let check = run_json(&dirs, &format!("check three/{member}"));
             assert_eq!(check["warnings"], 0, "{check}");
         }
-        let report = dirs.sh("boltfs check three/m0 three/m1 three/m2");
-        let arguments = advised_command(&report, "boltfs repair ");
-        dirs.sh(&format!("boltfs repair {arguments} --output d"));
+        let report = run_json(&dirs, "check three/m0 three/m1 three/m2");
+        let command = report["continue_with"]["command"].as_str().unwrap();
+        dirs.sh(&format!("{command} --output d"));
         let found = read_keys(&dirs, "d");
         let (_, served) = expected_state(&dirs, "three");
         for key in dirs.sh("cat three.acknowledged.txt").lines() {

@@ -21,14 +21,16 @@ fn assert_all_healthy(cluster: &Cluster) {
     }
 }
 
-// Proves K41.
+// Proves K41, K284.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
     let cluster = Cluster::new(&["--snapshot-count=500"]);
     let members = cluster.grow(cluster.start(0));
+    fill(&Gateway::new(&members[2]), 0..10);
     run_under_load(&Gateway::new(&members[0]), 200, || drop(members));
     assert_all_healthy(&cluster);
+    cluster.sh("cp --sparse=always m2/member/snap/db old.db");
 
     let [first, second] = [0, 1].map(|n| cluster.launch(n));
     first.wait_until_healthy();
@@ -40,12 +42,24 @@ fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
     assert_healthy(&cluster.case, "m2");
     let third = cluster.start(2);
     fill(&Gateway::new(&third), 0..10);
+    third.kill();
+    cluster.sh("cp -a --sparse=always m2 damaged; cp old.db damaged/member/snap/db");
+    let third = cluster.start(2);
+    put(&Gateway::new(&first), "/last", "x");
     thread::scope(|scope| {
         for member in [first, second, third] {
             scope.spawn(|| member.stop());
         }
     });
     assert_all_healthy(&cluster);
+
+    // Of an older database, only a guess can be recovered. It does not refute the sound members.
+    let flags = "--force-new-cluster --include-uncommitted --dry-run";
+    exits(
+        &cluster.case,
+        0,
+        &format!("repair m0 --from m1 --from damaged {flags}"),
+    );
 
     // This WAL starts at the cluster's first entry, but lacks the entries of the snapshot.
     remove(&MemberFiles(cluster.case.join("m2")).db());

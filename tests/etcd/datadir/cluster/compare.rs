@@ -9,13 +9,16 @@ use super::{Cluster, WAIT_LIMIT};
 use crate::common::Etcd;
 use crate::common::etcd::etcdctl;
 use crate::common::process::{run, wait_until};
-use crate::etcd::datadir::{key_names, put_keys};
+use crate::etcd::datadir::{advised_command, key_names, put_keys};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::RARE_COMMITS;
 use crate::etcd::support::gateway::{Gateway, text};
 
 /// etcd's longest election timeout: a leader stays in office, also without a quorum.
 const NO_ELECTIONS: &str = "--election-timeout=50000";
+
+/// The whole advice for a healthy cluster, after the table.
+const START: &str = "sound\nStart the members; no repair is needed.\n";
 
 impl Cluster {
     /// Starts three members, and makes `m1` the leader for the rest of the test.
@@ -97,11 +100,13 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     write_without_quorum(&cluster, leader);
 
     let (message, report) = cluster.compare("m0 m1 m2", 0);
-    assert_contains(&message, "30 requests are not on a quorum");
-    let command = &report["continue_with"]["command"];
+    assert!(message.ends_with(START), "{message}");
+    // The followers could be older copies, so the leader's last requests are kept.
+    let kept = json!({"committed": 0, "undecided": 30, "uncommitted": 0});
+    assert_eq!(report["continue_with"]["last_requests"], kept);
     assert_eq!(
-        command,
-        "boltfs repair m1 --force-new-cluster --from m0 --from m2"
+        report["continue_with"]["command"],
+        "boltfs repair m1 --force-new-cluster --include-uncommitted --from m0 --from m2"
     );
 
     // The followers elect a leader, and are killed before they store that the last write is
@@ -123,7 +128,10 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     assert_eq!(kinds, json!(["uncommitted", "uncommitted"]), "{message}");
     assert_contains(&message, "m1 has uncommitted entries");
     let command = "boltfs repair m0 --force-new-cluster --include-uncommitted";
-    assert_contains(&message, command);
+    assert_contains(
+        report["continue_with"]["command"].as_str().unwrap(),
+        command,
+    );
     let proved = json!({"committed": 1, "undecided": 0, "uncommitted": 0});
     assert_eq!(
         report["continue_with"]["last_requests"], proved,
@@ -134,6 +142,42 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     let (message, report) = cluster.compare("m1 m0", 0);
     assert_contains(&message, command);
     assert_eq!(report["continue_with"]["last_requests"]["undecided"], 1);
+}
+
+// Proves K281, K282.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_quorum_of_older_copies_is_not_started() {
+    let cluster = Cluster::new(&[]);
+    let members = cluster.grow(cluster.start(0));
+    put_keys(&members[0], "/a", 3);
+    drop(members);
+    let (message, _) = cluster.compare("m0 m1 m2", 0);
+    assert!(message.ends_with(START), "{message}");
+    cluster.sh("mkdir old; cp -a --sparse=always m0 m1 old");
+
+    let members = [0, 1, 2].map(|n| cluster.launch(n));
+    members.iter().for_each(Etcd::wait_until_healthy);
+    put_keys(&members[2], "/b", 5);
+    drop(members);
+    cluster.sh("rm -r m0 m1; mv old/* .");
+    // Without m1, the WALs cannot show whether m0 is a copy or has only lagged.
+    for (directories, status) in [("m0 m2", 0), ("m0 m1 m2", 1)] {
+        let (message, report) = cluster.compare(directories, status);
+        assert_eq!(report["has_quorum"], false, "{message}");
+        assert_contains(
+            &message,
+            "No quorum of these WALs has the committed raft index",
+        );
+        assert!(!message.contains("start them"), "{message}");
+    }
+    let (message, _) = cluster.compare("m0 m1 m2", 1);
+    let repair = cluster.case.sh(&format!(
+        "boltfs {}",
+        advised_command(&message, "run: boltfs ")
+    ));
+    assert_eq!(repair.code(), Some(1), "m0 and m1 had more: {repair}");
+    assert_eq!(key_names(&cluster.start(2)).len(), 8);
 }
 
 /// Returns a stopped cluster in which `m2` lags: it lacks the last writes and a compaction.
@@ -160,8 +204,8 @@ fn check_accepts_lag_and_reports_divergence_and_damage() {
     let cluster = cluster_with_lagging_member();
     let (message, report) = cluster.compare("m2 m1/member m0", 0);
     assert_eq!(report["differences"], json!([]), "{message}");
-    assert_contains(&message, "Continue with m1/member");
-    assert_contains(&message, "The sound members are a quorum");
+    assert_eq!(report["continue_with"]["directory"], "m1/member");
+    assert!(message.ends_with(START), "{message}");
     assert_different_records_are_found(&cluster);
     assert_damage_hides_no_other_member(&cluster);
     assert_separate_histories_are_found(&cluster);

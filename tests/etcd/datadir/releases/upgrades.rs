@@ -32,6 +32,7 @@ fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
         let report = dirs.sh(&format!("boltfs check {name}"));
         assert_contains(&report, "etcd will start");
         assert!(!report.contains("only with quorum"), "{report}");
+        assert!(!report.contains(&format!(" or {release}")), "{report}");
         let warning = report
             .lines()
             .find(|line| line.starts_with("warning"))
@@ -53,6 +54,22 @@ fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
         assert_eq!(keys, keys_before);
         assert_eq!(status_before["revision"], revision);
     }
+}
+
+// Proves K264.
+#[test]
+fn no_release_after_the_next_one_is_said_to_start() {
+    // 3.7 panics on the v2 requests that 3.4 and 3.5 write at every start.
+    let dirs = DataDirs::new();
+    Etcd::start_new(&dirs.case.join("d"), "one").stop();
+    let found = run_json(&dirs, "check d")["data_directory"].take();
+    let releases = ["oldest_release", "newest_release"].map(|key| found[key].as_str().unwrap());
+    assert!(
+        matches!(releases, ["3.4", "3.5"] | ["3.5", "3.6"]),
+        "{found}"
+    );
+    let sentence = format!("Use release {}.\n", releases.join(" or "));
+    assert_contains(&dirs.sh("boltfs check d"), &sentence);
 }
 
 // Proves K266.

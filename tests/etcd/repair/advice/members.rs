@@ -64,11 +64,13 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
         ));
         let json: Value = serde_json::from_str(&json).expect("JSON");
         assert!(report.lines().count() <= 12, "{report}");
-        assert_eq!(
-            json["continue_with"]["command"],
-            printed_command(&report, "boltfs repair")
-        );
-        let (exited, served) = run_printed_repair(&cluster, &report);
+        let command = json["continue_with"]["command"].as_str().unwrap();
+        if damage.is_empty() {
+            assert_contains(&report, "no repair is needed");
+        } else {
+            assert_eq!(command, printed_command(&report, "boltfs repair"));
+        }
+        let (exited, served) = run_printed_repair(&cluster, command);
         assert_exact(&truth, &served);
         assert_eq!(exited, status, "{report}");
     }

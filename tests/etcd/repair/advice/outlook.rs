@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::printed_command;
+use crate::common::process::needs_root;
 use crate::etcd::datadir::cluster::Cluster;
 use crate::etcd::repair::{call, exits, fill, put};
 use crate::etcd::support::assert_contains;
@@ -42,6 +43,35 @@ fn an_alarm_is_named_even_if_only_the_wal_has_it() {
     etcd.ask(&["alarm", "disarm"]);
     etcd.kill();
     assert!(!dirs.exits(0, "check d").contains("alarm"));
+}
+
+// Proves K283.
+#[test]
+fn a_full_disk_is_named_and_the_advised_space_is_enough_as_root() {
+    needs_root!();
+    let dirs = DataDirs::stopped_after(&[], |etcd| fill(&Gateway::new(etcd), 0..5));
+    let output = dirs.case.sh_in_namespace(
+        r#"exec 2>&1
+         says() { not boltfs check "${@:2}" >out; cat out; grep -q "$1" out; not grep 'will start' out; }
+         free() { mount -o remount,size=$(($(df -k --output=used small | tail -1) + $1))k small; }
+         mkdir small
+         mount -t tmpfs -o size=200m,nr_inodes=50 tmpfs small
+         cp -a --sparse=always d small
+         boltfs check small/d
+         free 0
+         says 'no space left on device' small/d
+         boltfs repair small/d 2>&1 | grep 'too full'
+         free $(($(grep -oP '\d+(?= MiB free, and)' out) * 1024))
+         boltfs check small/d
+         free 0
+         says 'disk of .*small/d/member/wal is full' d --wal-dir small/d/member/wal
+         mount -o remount,ro small
+         boltfs check small/d | grep 'start from a writable copy'
+         mount -o remount,rw,size=200m small
+         not touch small/{1..50} 2>/dev/null
+         says 'no inode free' small/d"#,
+    );
+    output.expect_success();
 }
 
 // Proves K230.
