@@ -17,12 +17,11 @@ use crate::bolt::{Error, Snapshot};
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::{Cluster, CompactionState};
 use crate::etcd::mvcc::append::last_revision;
-use crate::etcd::mvcc::history::versions::records;
+use crate::etcd::mvcc::history::versions::stored_before;
 use crate::etcd::mvcc::index::IndexError;
 use crate::etcd::wal::history::unapplied::{RequestedWrite, requested_writes};
 use crate::etcd::wal::history::{CompactedDatabase, RebuiltRevisions, Requests, Uncertainty};
 use crate::host::failure::{Failure, Result};
-use crate::k8s::object::ENCRYPTED;
 use crate::keyspace::wal::WalOptions;
 use crate::keyspace::{self, OpenError};
 use crate::store::copy;
@@ -326,19 +325,10 @@ impl keyspace::HistorySource for WalHistory {
         Some(range.oldest())
     }
 
-    fn own_ciphertexts<'k>(&self, values: &HashMap<&'k [u8], &[u8]>) -> HashSet<&'k [u8]> {
-        let mut ciphertexts = values.clone();
-        ciphertexts.retain(|_, value| value.starts_with(ENCRYPTED));
-        if ciphertexts.is_empty() {
-            return HashSet::new();
+    fn stored_before<'k>(&self, values: &HashMap<&'k [u8], &[u8]>) -> HashSet<&'k [u8]> {
+        match self.read() {
+            Ok(Some((state, _))) => stored_before(&state, values),
+            _ => HashSet::new(),
         }
-        let Ok(Some((state, _))) = self.read() else {
-            return HashSet::new();
-        };
-        let matching_keys = records(&state).flatten().filter_map(|record| {
-            let (&key, &value) = ciphertexts.get_key_value(record.kv.key)?;
-            (value == record.kv.value).then_some(key)
-        });
-        matching_keys.collect()
     }
 }

@@ -1,8 +1,8 @@
 //! The conditions that a written object must meet, because no server completes or rejects it.
 //!
 //! This is not kube-apiserver's validation. The conditions cover the fields that only a running
-//! server can assign, and those without which a controller panics or never works. Every object that
-//! a server has stored meets them.
+//! server can assign, and those without which a controller panics or never works. A value that its
+//! key has had before is exempt: the server that stored it had its own version, flags and limits.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use super::custom_resources::is_same;
 use super::node::{Node, Value};
 use super::object::built_in_kind;
+use super::server_defaults::is_from_manifest;
 use super::{job, scalar, service};
 
 /// A condition that an object does not meet.
@@ -199,9 +200,10 @@ fn unmet_conditions(object: &Node) -> Vec<Unmet> {
             require(object, "webhooks[].admissionReviewVersions", &mut unmet);
             require(object, "webhooks[].sideEffects", &mut unmet);
         }
-        // Admission chooses the default class. A stored claim has a phase, and may have no class.
+        // Admission chooses the default class. A stored claim may have neither class nor phase.
         "PersistentVolumeClaim"
-            if is_missing("status.phase")
+            if is_from_manifest(object)
+                && is_missing("status.phase")
                 && is_missing("spec.volumeName")
                 && object.at(&["spec", "storageClassName"]).is_none() =>
         {

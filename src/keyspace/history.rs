@@ -22,7 +22,7 @@ pub trait HistorySource: Send + Sync {
     /// Like [`oldest`](Self::oldest), but returns only a result that was already computed.
     fn known_oldest(&self) -> Option<i64>;
 
-    /// Returns the keys that `values` sets to a ciphertext which the same key had before. Can be as
-    /// slow as [`state`](Self::state) if there is any ciphertext.
-    fn own_ciphertexts<'k>(&self, values: &HashMap<&'k [u8], &[u8]>) -> HashSet<&'k [u8]>;
+    /// Returns the keys that `values` sets to a value which the same key had before. Can be as slow
+    /// as [`state`](Self::state).
+    fn stored_before<'k>(&self, values: &HashMap<&'k [u8], &[u8]>) -> HashSet<&'k [u8]>;
 }

@@ -7,6 +7,7 @@
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
 
+use super::HistorySource;
 use super::step::Level;
 use crate::bolt::{Bucket, Edits, Element, Result, Snapshot};
 use crate::view::warning::Warning;
@@ -108,10 +109,11 @@ pub trait Tree: Send + Sync {
     fn undecryptable(&self, snapshot: &Snapshot) -> Option<String>;
 
     /// Validates the new `values` in the context of the whole database, and returns the warnings
-    /// for each key. A key with `None` is deleted.
+    /// for each key. A key with `None` is deleted. `history` has the values that were compacted.
     fn review(
         &self,
         snapshot: &Snapshot,
+        history: Option<&dyn HistorySource>,
         values: &mut dyn Iterator<Item = (&[u8], Option<&[u8]>)>,
     ) -> HashMap<Vec<u8>, Vec<Warning>>;
 

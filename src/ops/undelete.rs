@@ -24,7 +24,6 @@ use crate::etcd::mvcc::index::Index;
 use crate::etcd::program::Etcd;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
-use crate::k8s::object::ENCRYPTED;
 use crate::keyspace::names::{self, Beside, KeyKind};
 use crate::keyspace::{HistorySource, OpenError, Program};
 use crate::open::{self, Access, Opened, WalMode, verify_etcd};
@@ -55,6 +54,8 @@ pub struct Undelete<'a> {
     pub namespace: Option<&'a str>,
     /// The revision whose values are taken, if not the last one before the deletion.
     pub revision: Option<i64>,
+    /// Live values that differ are replaced.
+    pub overwrite: bool,
 }
 
 /// The result of reading the history, and the advice on where older values may be.
@@ -185,6 +186,7 @@ impl Undelete<'_> {
                 names: &names,
                 namespace: self.namespace,
                 revision: self.revision,
+                overwrite: self.overwrite,
             };
             UndeletePlan::new(history, &request)
         })
@@ -328,6 +330,33 @@ impl Undelete<'_> {
         line + &self.key_options()
     }
 
+    /// Returns the command line that selects the same keys, and replaces their live values.
+    pub fn command_to_overwrite(&self) -> String {
+        let mut words = vec![self.command(), "--overwrite".to_owned()];
+        words.extend(
+            self.incidents
+                .iter()
+                .map(|first| format!("--incident {first}")),
+        );
+        words.extend(
+            self.revision
+                .map(|revision| format!("--revision {revision}")),
+        );
+        words.extend(
+            self.namespace
+                .map(|name| format!("-n {}", name.maybe_quote())),
+        );
+        if self
+            .names
+            .iter()
+            .any(|name| name.as_encoded_bytes().starts_with(b"-"))
+        {
+            words.push("--".to_owned());
+        }
+        words.extend(self.names.iter().map(|name| name.maybe_quote().to_string()));
+        words.join(" ")
+    }
+
     fn key_options(&self) -> String {
         self.source
             .view
@@ -384,7 +413,10 @@ impl Undelete<'_> {
         match e {
             PlanError::Damaged => format!("See what to do: {}", wal.command("check", database)),
             PlanError::Unknown(_) => format!("{older_sources} {list}"),
-            PlanError::NotDeleted(_) | PlanError::NoIncident(_) => list,
+            PlanError::NotDeleted(_) => {
+                format!("To undo an update, add --revision N --overwrite. {changes}")
+            }
+            PlanError::NoIncident(_) => list,
             PlanError::NotAtRevision(..) => changes,
             PlanError::NoName(_) => "Give KIND/NAME, such as namespace/shop.".to_owned(),
             PlanError::Ambiguous(_, keys) => {
@@ -469,7 +501,7 @@ fn stage_key(vfs: &Vfs, key: &[u8], put: &PlannedPut) -> vfs::Result<()> {
 }
 
 /// The plan as the history of the edited database. It has no revisions to show, but the validation
-/// of the commit needs to know that its ciphertexts were made for their keys.
+/// of the commit needs to know that the keys have had these values before.
 struct Planned(Arc<UndeletePlan>);
 
 impl HistorySource for Planned {
@@ -485,11 +517,10 @@ impl HistorySource for Planned {
         None
     }
 
-    fn own_ciphertexts<'k>(&self, values: &HashMap<&'k [u8], &[u8]>) -> HashSet<&'k [u8]> {
-        let ciphertexts = values.iter().filter(|&(&key, &value)| {
-            value.starts_with(ENCRYPTED)
-                && self.0.puts.get(key).is_some_and(|put| put.value == value)
-        });
-        ciphertexts.map(|(&key, _)| key).collect()
+    fn stored_before<'k>(&self, values: &HashMap<&'k [u8], &[u8]>) -> HashSet<&'k [u8]> {
+        let planned = values
+            .iter()
+            .filter(|&(&key, &value)| self.0.puts.get(key).is_some_and(|put| put.value == value));
+        planned.map(|(&key, _)| key).collect()
     }
 }

@@ -5,6 +5,7 @@ mod incidents;
 mod keys;
 mod neighbours;
 mod objects;
+mod revisions;
 
 use std::collections::BTreeMap;
 
@@ -98,4 +99,12 @@ fn assert_contains_all(text: &str, words: &[&str]) {
     for words in words {
         assert!(text.contains(words), "{words:?} is not in:\n{text}");
     }
+}
+
+/// Returns the rest of the line that follows `words`.
+#[track_caller]
+fn rest_of_line<'r>(report: &'r str, words: &str) -> &'r str {
+    let found = report.lines().find_map(|line| line.split_once(words));
+    let (_, rest) = found.unwrap_or_else(|| panic!("{words:?} is not in:\n{report}"));
+    rest
 }

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
+use os_display::Quotable;
 
 use super::database_args::{DatabaseArgs, open_as_recorded};
 use crate::commands::args::KeyFileArgs;
@@ -25,30 +26,34 @@ use crate::view::plural;
 use crate::view::visible::{self, line};
 
 /// Maximum number of incidents that the command in a note undoes.
-const MAX_NEIGHBOURS: usize = 20;
+const MAX_INCIDENTS: usize = 20;
 /// Maximum number of printed commands that show old values.
 const MAX_SHOWN_COMMANDS: usize = 5;
+/// Maximum number of keys that a note lists if they need no action.
+const MAX_UNCHANGED_KEYS: usize = 20;
 /// The revision of the first write to a new cluster.
 const FIRST_WRITE_REVISION: i64 = 2;
 
 /// Bring back a deleted namespace, object or key
 ///
-/// Without NAME or --incident, changes nothing and lists the recent incidents, newest first, each
-/// with the command that undoes it. An incident is a burst of deletions, such as those of one
-/// kubectl delete or helm uninstall. Events, Leases and replaced Pods are left out.
+/// Takes the selected keys back to a revision, in one transaction. --revision gives the revision,
+/// and selects all keys unless there is a NAME. --incident, or a NAME alone, goes back to just
+/// before that deletion. Dependents come back too: the content of a namespace, the custom resources
+/// of a CRD, the objects of an owner or a Helm release, the volume of a claim.
 ///
-/// Undoing an incident stores the values from before its first write again, in one transaction. A
-/// NAME selects from its last incident. Dependents come back too: the content of a namespace, the
-/// custom resources of a CRD, the objects of an owner or a Helm release, the volume of a claim.
+/// Without any of these, changes nothing and lists the recent incidents, newest first, each with the
+/// command that undoes it, and the one that also undoes all later deletions. An incident is a burst
+/// of deletions, such as those of one kubectl delete or helm uninstall. Events, Leases and replaced
+/// Pods are left out.
 ///
-/// Each key gets its newest value from the database, then the WAL, then --from. A key that was
-/// deleted earlier stays deleted. A live object is never overwritten; one that is still Terminating
-/// loses its deletion mark.
+/// Each key gets its value from the database, then the WAL, then --from. A key that was deleted
+/// earlier stays deleted, and no key is ever deleted. A live key that differs is named, and replaced
+/// only with --overwrite; an object that is still Terminating loses its deletion mark.
 ///
-/// Exit status: 0 everything that was selected is back, also if a note lists values that only a
-/// backup has; 1 a warning names keys that are or may be missing, that will not work as restored,
-/// or whose last write the WAL cannot prove, and the others are back; 2 nothing was changed because
-/// of an error.
+/// Exit status: 0 everything that was selected is back, also if a note counts other deletions, or
+/// lists values that only a backup has; 1 a warning names keys that differ, that are or may be
+/// missing, that will not work as restored, or whose last write the WAL cannot prove, and the others
+/// are back; 2 nothing was changed because of an error.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Example: boltfs etcd undelete db configmap/notes -n shop",
@@ -71,14 +76,17 @@ pub struct UndeleteArgs {
     #[arg(short, long, value_name = "NAME")]
     namespace: Option<String>,
 
-    /// Take the values of this revision instead
+    /// Go back to this revision; without NAME, with all keys
     #[arg(
         long,
         value_name = "REV",
-        requires = "names",
         value_parser = clap::value_parser!(i64).range(1..)
     )]
     revision: Option<i64>,
+
+    /// Also replace the live values that differ, as after a bad apply
+    #[arg(long)]
+    overwrite: bool,
 
     /// Take the values that the history lacks from a backup, or from a member.old-DATE
     #[arg(long, value_name = "OLD")]
@@ -96,7 +104,13 @@ impl UndeleteArgs {
     ///
     /// # Errors
     /// A database cannot be opened, or a name is not that of a deletion. Nothing was changed.
-    pub fn run(self) -> Result<u8> {
+    pub fn run(mut self) -> Result<u8> {
+        if let Some(namespace) = &self.namespace
+            && self.names.is_empty()
+            && self.revision.is_some()
+        {
+            self.names.push(format!("namespace/{namespace}").into());
+        }
         let source = DatabaseSource {
             force: self.edit.force,
             snapshot: false,
@@ -115,8 +129,9 @@ impl UndeleteArgs {
             names: &self.names,
             namespace: self.namespace.as_deref(),
             revision: self.revision,
+            overwrite: self.overwrite,
         };
-        if self.names.is_empty() && self.incidents.is_empty() {
+        if self.names.is_empty() && self.incidents.is_empty() && self.revision.is_none() {
             return self.list(&undelete);
         }
         if self.names.is_empty() && self.namespace.is_some() {
@@ -130,19 +145,11 @@ impl UndeleteArgs {
         for target in &plan.targets {
             report_target(target, &undelete);
         }
-        for (incident, &remaining_keys) in &plan.partly_undone {
-            say(&format!(
-                "note: the same incident has deleted {}. To undo all of it: {} --incident \
-                 {incident}",
-                plural::count(remaining_keys, "more key"),
-                undelete.command()
-            ));
-        }
-        report_neighbours(plan, &undelete);
+        report_remaining(plan, &undelete);
         say(&summary(plan));
         for (finding, keys) in &plan.findings {
             let text = describe_finding(finding, &history.older_sources);
-            let keys = format_keys(keys);
+            let keys = format_keys(finding, keys);
             if finding.is_loss() || *finding == KeyFinding::StorageMayBeDeleted {
                 log::warn!("{text}{keys}");
             } else {
@@ -160,16 +167,27 @@ impl UndeleteArgs {
         for command in commands.take(MAX_SHOWN_COMMANDS) {
             say(&format!("to see an old value: {command}"));
         }
+        // After --output, the command would edit another file than the one with the result.
+        if plan.findings.contains_key(&KeyFinding::Differs)
+            && !matches!(self.edit.destination(), Destination::Output { .. })
+        {
+            say(&format!(
+                "to replace the live values: {}",
+                undelete.command_to_overwrite()
+            ));
+        }
         Ok(failure_if(!plan.is_complete()))
     }
 
     /// Prints the incidents. Returns the exit status: 1 if damage may hide some.
     fn list(&self, undelete: &Undelete<'_>) -> Result<u8> {
         let command = undelete.command();
-        if let Destination::Output { .. } | Destination::Database { backup: Some(_) } =
-            self.edit.destination()
-        {
-            let what = "--output and --backup need a NAME or --incident";
+        let writes_file = matches!(
+            self.edit.destination(),
+            Destination::Output { .. } | Destination::Database { backup: Some(_) }
+        );
+        if writes_file || self.overwrite {
+            let what = "--output, --backup and --overwrite need a NAME, --incident or --revision";
             return Err(Failure::new(what, format!("List the deletions: {command}")));
         }
         let mut opened = open_as_recorded(&self.file)?;
@@ -178,7 +196,7 @@ impl UndeleteArgs {
         let entries = listing
             .incidents
             .iter()
-            .map(|incident| format_incident(incident, &command));
+            .map(|incident| format_incident(incident, &command, undelete.namespace));
         print(&entries.collect::<Vec<_>>().join("\n"))?;
         if listing.omitted > 0 {
             say(&format!(
@@ -212,7 +230,7 @@ impl UndeleteArgs {
 }
 
 /// Returns the lines that describe an incident. `command` is the command line that listed it.
-fn format_incident(incident: &IncidentSummary, command: &str) -> String {
+fn format_incident(incident: &IncidentSummary, command: &str, namespace: Option<&str>) -> String {
     let IncidentSummary { first, last, .. } = incident;
     let mut text = if first == last {
         format!("revision {first}")
@@ -251,12 +269,21 @@ fn format_incident(incident: &IncidentSummary, command: &str) -> String {
             "  note:    {records} encrypted: add --encryption-config FILE\n"
         ));
     }
-    text + &format!("  undo:    {command} --incident {first}\n")
+    text.push_str(&format!("  undo:    {command} --incident {first}\n"));
+    if let Some(before) = incident.before {
+        let scope = namespace.map(|name| format!(" -n {}", name.maybe_quote()));
+        let scope = scope.unwrap_or_default();
+        text.push_str(&format!(
+            "  undo all from here on: {command}{scope} --revision {before}\n"
+        ));
+    }
+    text
 }
 
 fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
     let name = match &target.subject {
         Subject::Incident(revision) => format!("incident {revision}"),
+        Subject::Key(key) if key.is_empty() => "all keys".to_owned(),
         Subject::Key(key) => visible::key(key),
     };
     let revision = target.revision;
@@ -277,28 +304,25 @@ fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
     }
 }
 
-/// Names the nearby incidents, which the same client command may have caused.
-fn report_neighbours(plan: &UndeletePlan, undelete: &Undelete<'_>) {
-    let neighbours = &plan.neighbours;
+/// Counts the deletions that the plan leaves, which the same client command may have made.
+fn report_remaining(plan: &UndeletePlan, undelete: &Undelete<'_>) {
+    let remaining = &plan.remaining;
     let command = undelete.command();
-    if neighbours.is_empty() {
-        return;
-    }
-    let next = if neighbours.len() > MAX_NEIGHBOURS {
-        format!("List the deletions: {command}")
-    } else {
-        let options = neighbours
-            .keys()
-            .map(|first| format!(" --incident {first}"));
-        format!(
-            "To undo those too: {command}{}",
-            options.collect::<String>()
-        )
+    let next = match remaining.len() {
+        0 => return,
+        1..=MAX_INCIDENTS => {
+            let options = remaining.keys().map(|first| format!(" --incident {first}"));
+            format!(
+                "To undo those too: {command}{}",
+                options.collect::<String>()
+            )
+        }
+        _ => format!("List the deletions: {command}"),
     };
     say(&format!(
-        "note: {} just before or after deleted {}, perhaps on purpose. {next}",
-        plural::count(neighbours.len() as u64, "incident"),
-        plural::count(neighbours.values().sum(), "more key")
+        "note: {} at about the same time or later deleted {}, which will not come back. {next}",
+        plural::count(remaining.len() as u64, "incident"),
+        plural::count(remaining.values().sum(), "more key")
     ));
 }
 
@@ -322,11 +346,22 @@ fn summary(plan: &UndeletePlan) -> String {
     }
 }
 
-/// Lists every key on a line of its own: the user needs all of them to restore the rest.
-fn format_keys(keys: &BTreeSet<Vec<u8>>) -> String {
-    keys.iter()
-        .map(|key| format!("\n    {}", visible::key(key)))
-        .collect()
+/// Lists the keys of a finding, each on a line of its own. The user needs all of them to restore
+/// the rest, except those that every running cluster writes.
+fn format_keys(finding: &KeyFinding, keys: &BTreeSet<Vec<u8>>) -> String {
+    let limit = match finding {
+        KeyFinding::CreatedLater | KeyFinding::Maintained => MAX_UNCHANGED_KEYS,
+        _ => keys.len(),
+    };
+    let lines = keys
+        .iter()
+        .take(limit)
+        .map(|key| format!("\n    {}", visible::key(key)));
+    let mut text: String = lines.collect();
+    if keys.len() > limit {
+        text.push_str(&format!("\n    and {} more", keys.len() - limit));
+    }
+    text
 }
 
 // The texts of the findings that have no variable part.
@@ -340,7 +375,14 @@ const ENCRYPTED_RELEASE: &str = "not brought back: these Helm records are encryp
     before the uninstall";
 const FROM_BACKUP: &str = "only the backup has the values of these keys; they may have been \
     changed, or deleted on purpose, since it was made";
-const RECREATED: &str = "not overwritten: these keys exist again, with other values";
+const DIFFERS: &str = "not overwritten without --overwrite: these keys have changed since, or \
+    exist again with other values";
+const KEEPS_LEASE: &str = "these keys were attached to a lease since, and will expire with it. \
+    Once etcd runs, detach each: etcdctl put KEY --ignore-value";
+const OVERWRITTEN: &str = "the live values of these keys are replaced";
+const CREATED_LATER: &str = "these keys were created after that revision, and stay";
+const MAINTAINED: &str = "these keys stay as they are: they differ only in state that Kubernetes \
+    maintains, such as a status or a Lease";
 const UNDECODABLE: &str = "not brought back: boltfs cannot decode these objects, and so cannot \
     remove their deletion marks";
 const UNCERTAIN: &str = "these values may not be the last ones: the WAL does not prove which \
@@ -387,7 +429,15 @@ fn describe_finding(finding: &KeyFinding, older_sources: &str) -> String {
         KeyFinding::MayDepend => MAY_DEPEND,
         KeyFinding::EncryptedRelease => ENCRYPTED_RELEASE,
         KeyFinding::FromBackup => FROM_BACKUP,
-        KeyFinding::Recreated => RECREATED,
+        KeyFinding::Differs => DIFFERS,
+        KeyFinding::DiffersFromUnknown => &format!(
+            "not overwritten: these keys have been written since, and their earlier values are \
+             older than the history. {older_sources}"
+        ),
+        KeyFinding::KeepsLease => KEEPS_LEASE,
+        KeyFinding::Overwritten => OVERWRITTEN,
+        KeyFinding::CreatedLater => CREATED_LATER,
+        KeyFinding::Maintained => MAINTAINED,
         KeyFinding::Undecodable => UNDECODABLE,
         KeyFinding::AddressTaken(other) => &format!(
             "not brought back: {} now has the cluster IP or a node port of this Service. Create \

@@ -12,10 +12,9 @@ pub use super::concern::Concern;
 use super::layout::{KeyLayout, with_identity};
 use super::uids::NewUids;
 use crate::bolt::Snapshot;
-use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::KeyChange;
+use crate::etcd::mvcc::history::versions::stored_before;
 use crate::etcd::mvcc::index::Index;
-use crate::etcd::mvcc::record::Record;
 use crate::k8s::convert::{join_api_version, split_api_version};
 use crate::k8s::encryption::ENCRYPTED;
 use crate::k8s::format::cbor;
@@ -26,6 +25,7 @@ use crate::k8s::schema::Schema;
 use crate::k8s::server_defaults::is_from_manifest;
 use crate::k8s::verify::verify;
 use crate::k8s::{custom_resources, display, requirements, text_encoding};
+use crate::keyspace::HistorySource;
 
 /// A warning about one changed key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,10 +37,11 @@ pub struct ObjectWarning {
 }
 
 /// Validates `changes` against `index`, the latest revision of the base. Returns the warnings in
-/// key order.
+/// key order. `history` has the values that were compacted.
 pub fn review(
     snapshot: &Snapshot,
     index: &Index,
+    history: Option<&dyn HistorySource>,
     changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
 ) -> Vec<ObjectWarning> {
     let written = changes.iter().filter_map(|(key, change)| match change {
@@ -53,13 +54,14 @@ pub fn review(
             index,
             summaries: HashMap::new(),
         },
-        reverted: reverted_values(snapshot, changes),
         changes,
         layout: KeyLayout::new(snapshot, index, written.collect()),
         allocations: HashMap::new(),
         uids: NewUids::default(),
     };
     let mut warnings = Vec::new();
+    // The values with a concern that is void if the key has had the same value before.
+    let mut disputed = HashMap::new();
     for (key, change) in changes {
         let KeyChange::Put(value) = *change else {
             continue;
@@ -77,11 +79,22 @@ pub fn review(
             Ok(encryption) => validator.check(key, value, before, encryption),
             Err(concern) => vec![concern],
         };
+        if concerns
+            .iter()
+            .any(|concern| is_about_origin(concern, value))
+        {
+            disputed.insert(&key[..], value);
+        }
         warnings.extend(concerns.into_iter().map(|concern| ObjectWarning {
             key: key.clone(),
             concern,
         }));
     }
+    let restored = restored_values(snapshot, history, disputed);
+    warnings.retain(|warning| {
+        let value = restored.get(&warning.key[..]);
+        !value.is_some_and(|value| is_about_origin(&warning.concern, value))
+    });
     let shared = validator.uids.find_shared(snapshot, index, changes);
     warnings.extend(shared.into_iter().map(|(key, other)| ObjectWarning {
         key,
@@ -105,7 +118,6 @@ enum Encryption {
 /// The state of one validation run.
 struct Validator<'a> {
     siblings: Siblings<'a>,
-    reverted: HashMap<&'a [u8], &'a [u8]>,
     changes: &'a BTreeMap<Vec<u8>, KeyChange<'a>>,
     layout: KeyLayout<'a>,
     /// The cluster IPs and node ports of each cluster, by its key prefix; loaded on first use.
@@ -131,9 +143,6 @@ impl Validator<'_> {
                 Ok(_) => Ok(Encryption::None),
                 Err(error) => Err(Concern::Undecryptable(error)),
             };
-        }
-        if self.reverted.contains_key(key) {
-            return Ok(Encryption::Ciphertext);
         }
         match keys.decrypt(key, value) {
             Ok(_) => Ok(Encryption::Ciphertext),
@@ -352,30 +361,25 @@ fn decoding_error(value: &[u8], before: Option<&[u8]>, must_be_object: bool) -> 
     }
 }
 
-/// Returns the changed keys whose new ciphertext is one that they had at an earlier revision.
-fn reverted_values<'a>(
+/// Returns true if `concern` only doubts that a server could have stored `value` at its key.
+fn is_about_origin(concern: &Concern, value: &[u8]) -> bool {
+    matches!(concern, Concern::Unmet(_)) || value.starts_with(ENCRYPTED)
+}
+
+/// Returns those of `values` that their keys had at an earlier revision.
+fn restored_values<'a>(
     snapshot: &Snapshot,
-    changes: &'a BTreeMap<Vec<u8>, KeyChange<'a>>,
+    history: Option<&dyn HistorySource>,
+    values: HashMap<&'a [u8], &'a [u8]>,
 ) -> HashMap<&'a [u8], &'a [u8]> {
-    let encrypted = changes.iter().filter_map(|(key, change)| match change {
-        KeyChange::Put(value) if value.starts_with(ENCRYPTED) => Some((&key[..], *value)),
-        _ => None,
-    });
-    let wanted: HashMap<&[u8], &[u8]> = encrypted.collect();
-    if wanted.is_empty() {
-        return wanted;
+    let found = stored_before(snapshot, &values);
+    let (mut restored, others): (HashMap<_, _>, HashMap<_, _>) =
+        values.into_iter().partition(|(key, _)| found.contains(key));
+    if let Some(history) = history.filter(|_| !others.is_empty()) {
+        let found = history.stored_before(&others);
+        restored.extend(others.into_iter().filter(|(key, _)| found.contains(key)));
     }
-    let mut reverted = HashMap::new();
-    let records = bucket(snapshot, KEY_BUCKET).ok().flatten();
-    for element in records.iter().flat_map(|bucket| bucket.iter()).flatten() {
-        if let Ok(record) = Record::read(&element)
-            && let Some((&key, &value)) = wanted.get_key_value(record.kv.key)
-            && record.kv.value == value
-        {
-            reverted.insert(key, value);
-        }
-    }
-    reverted
+    restored
 }
 
 /// A summary of the values next to a key.

@@ -15,6 +15,7 @@ use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::ROOTS;
 use crate::k8s::server_defaults::finish;
+use crate::keyspace::HistorySource;
 use crate::keyspace::names::{self, Beside, KeyKind};
 use crate::keyspace::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
 use crate::keyspace::tree::{Appended, Entries, Finished, LeasedValue, NewValues, Original, Tree};
@@ -281,6 +282,7 @@ impl Tree for EtcdTree {
     fn review(
         &self,
         snapshot: &Snapshot,
+        history: Option<&dyn HistorySource>,
         values: &mut dyn Iterator<Item = (&[u8], Option<&[u8]>)>,
     ) -> HashMap<Vec<u8>, Vec<Warning>> {
         let changes = values.map(|(key, value)| {
@@ -288,7 +290,7 @@ impl Tree for EtcdTree {
             (key.to_vec(), change)
         });
         let mut warnings: HashMap<_, Vec<_>> = HashMap::new();
-        for finding in validation::review(snapshot, &self.index, &changes.collect()) {
+        for finding in validation::review(snapshot, &self.index, history, &changes.collect()) {
             let why = finding.concern.to_string();
             let warning = match finding.concern {
                 concern if concern.is_fatal() => Warning::Refused(why),

@@ -195,26 +195,10 @@ fn review(
     tree: &dyn Tree,
     changes: &KeyChanges<'_>,
 ) -> HashMap<Vec<u8>, Vec<Warning>> {
-    let values = changes
+    let mut values = changes
         .iter()
         .map(|(key, value)| (&key[..], value.as_ref().and_then(NewValue::bytes)));
-    let mut warnings = tree.review(base.snapshot(), &mut values.clone());
-    if let Some(history) = base.history_source() {
-        // A ciphertext is valid at a key that has had it before. If that revision was compacted,
-        // the review cannot know this and refuses the value, so ask the history.
-        let is_refused = |key: &[u8]| {
-            let warnings = warnings.get(key);
-            warnings.is_some_and(|warnings| warnings.iter().any(Warning::is_refusal))
-        };
-        let refused_values = values
-            .filter_map(|(key, value)| value.map(|value| (key, value)))
-            .filter(|(key, _)| is_refused(key))
-            .collect();
-        for key in history.own_ciphertexts(&refused_values) {
-            warnings.remove(key);
-        }
-    }
-    warnings
+    tree.review(base.snapshot(), base.history_source(), &mut values)
 }
 
 /// Returns the path of the file of `key` from the root of the database.

@@ -297,7 +297,8 @@ fn incidents_are_undone_with_the_listed_commands_and_stay_undone() {
     let mistakes = list.split("\n\n");
     for entry in mistakes.filter(|entry| !entry.contains("map/obsolete")) {
         let (_, arguments) = entry.split_once("undo:    boltfs ").expect("a command");
-        let arguments: Vec<_> = arguments.split_whitespace().collect();
+        let line = arguments.lines().next().expect("arguments");
+        let arguments: Vec<_> = line.split_whitespace().collect();
         println!("{}", boltfs().args(&arguments).run().expect_success());
     }
 

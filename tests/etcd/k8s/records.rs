@@ -86,7 +86,12 @@ fn a_deleted_object_is_shown_as_it_was_before_its_deletion_timestamp() {
 
     // Restoring the terminating version gives a warning.
     let changes = BTreeMap::from([(CONFIG.as_bytes().to_vec(), KeyChange::Put(&marked))]);
-    let warnings = review(&snapshot, &Index::latest(&snapshot).unwrap(), &changes);
+    let warnings = review(
+        &snapshot,
+        &Index::latest(&snapshot).unwrap(),
+        None,
+        &changes,
+    );
     assert!(
         warnings
             .iter()

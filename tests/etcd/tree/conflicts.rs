@@ -18,7 +18,7 @@ use crate::etcd::support::keys::{commit_to, open, open_writable, unpack};
 fn concerns(snapshot: &Snapshot, key: &str, value: &[u8]) -> Vec<Concern> {
     let index = Index::latest(snapshot).unwrap();
     let changes = BTreeMap::from([(key.as_bytes().to_vec(), KeyChange::Put(value))]);
-    let warnings = review(snapshot, &index, &changes);
+    let warnings = review(snapshot, &index, None, &changes);
     assert!(warnings.iter().all(|warning| warning.key == key.as_bytes()));
     warnings
         .into_iter()
@@ -127,7 +127,7 @@ fn harmless_edits_have_no_warning() {
         .collect();
     let changes = to_changes(&changed);
     assert!(changes.len() > 200);
-    assert_eq!(review(&snapshot, &index, &changes), []);
+    assert_eq!(review(&snapshot, &index, None, &changes), []);
 }
 
 fn to_changes<'a>(changed: &'a [(&[u8], Vec<u8>)]) -> BTreeMap<Vec<u8>, KeyChange<'a>> {

@@ -1,6 +1,6 @@
 //! The list of incidents, dependents, Helm releases, and the order of the sources.
 
-use super::{Cluster, assert_contains_all};
+use super::{Cluster, assert_contains_all, rest_of_line};
 
 /// More shell functions, for custom resources, Pods and Helm releases.
 const OBJECTS: &str = include_str!("incidents.sh");
@@ -23,9 +23,15 @@ impl Cluster {
     /// Runs the command in an entry of the list, which must exit with `status`.
     #[track_caller]
     fn run_undo_command(&mut self, status: i32, entry: &str) -> String {
-        let (_, command) = entry.split_once("undo:").expect("a command");
-        self.run_offline_with_status(status, command).stderr
+        self.run_offline_with_status(status, undo_command(entry))
+            .stderr
     }
+}
+
+/// Returns the command in an entry of the list that undoes this incident alone.
+#[track_caller]
+fn undo_command(entry: &str) -> &str {
+    rest_of_line(entry, "undo:")
 }
 
 /// Four bursts of deletions, with unrelated writes in between.
@@ -97,7 +103,8 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
         &["configmap/a in shop, configmap/b in shop, configmap/c"],
     );
     assert_contains_all(owner, &["things/db in shop\n", "configmaps (2)\n"]);
-    assert_eq!(cluster.incidents("-n ci"), [format!("{revoked}\n")]);
+    let in_ci = revoked.replace("--revision", "-n ci --revision");
+    assert_eq!(cluster.incidents("-n ci"), [format!("{in_ci}\n")]);
 
     // Each commit starts a new WAL, and only the first WAL has the compacted values.
     for entry in [late, owner, sweep] {
@@ -209,9 +216,14 @@ fn a_helm_release_comes_back_as_deployed() {
         ));
         if end.starts_with("del") {
             let list = cluster.incidents("");
-            let report = cluster.run_undo_command(1, &format!("{} --dry-run", list[0].trim_end()));
+            let report = cluster
+                .run_offline_with_status(1, &format!("{} --dry-run", undo_command(&list[0])))
+                .stderr;
             assert_contains_all(&list[0], &["add --encryption-config"]);
             assert_contains_all(&report, &["may have the status uninstalling"]);
+            let all = rest_of_line(&list[0], "from here on: ");
+            let report = cluster.run_offline_with_status(1, &format!("{all} --dry-run"));
+            assert_contains_all(&report.stderr, &["may have the status uninstalling"]);
         }
         let list = cluster.incidents("--encryption-config enc.yaml");
         assert_eq!(list.len(), 1, "{list:#?}");
@@ -313,7 +325,9 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     let before = cluster.values();
     cluster.run_online("etcdctl del --prefix /app/; compact");
     let entry = cluster.incidents("").remove(0);
-    let report = cluster.run_undo_command(1, &format!("{} --dry-run", entry.trim_end()));
+    let report = cluster
+        .run_offline_with_status(1, &format!("{} --dry-run", undo_command(&entry)))
+        .stderr;
     assert_contains_all(&report, &["cannot name"]);
     let entry = cluster.incidents("--from backup.db").remove(0);
     cluster.run_undo_command(0, &entry);

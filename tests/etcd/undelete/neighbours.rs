@@ -1,6 +1,6 @@
 //! Deletions that follow each other closely, and the commands that a report prints.
 
-use super::{Cluster, assert_contains_all};
+use super::{Cluster, assert_contains_all, rest_of_line};
 
 /// `tick SECOND` is a write that has a time; `service NAME` always takes the same address.
 const WRITES: &str = r#"
@@ -21,14 +21,6 @@ fn deleted_per_incident(cluster: &mut Cluster) -> Vec<String> {
     let lines = list.iter().rev().flat_map(|entry| entry.lines());
     let names = lines.filter_map(|line| line.strip_prefix("  deleted: "));
     names.map(|names| names.replace("configmap/", "")).collect()
-}
-
-/// Returns the rest of the line that follows `words`.
-#[track_caller]
-fn rest_of_line<'r>(report: &'r str, words: &str) -> &'r str {
-    let found = report.lines().find_map(|line| line.split_once(words));
-    let (_, rest) = found.unwrap_or_else(|| panic!("{words:?} is not in:\n{report}"));
-    rest
 }
 
 // Proves K179, K180, K197.

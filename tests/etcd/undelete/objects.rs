@@ -14,7 +14,7 @@ const SHOP: &str = r"
     del configmaps/shop/gone";
 
 /// `claim NAME` and `volume NAME CLAIM PHASE POLICY`.
-const STORAGE: &str = r#"
+pub(super) const STORAGE: &str = r#"
 claim() {
     object persistentvolumeclaims/shop/$1 v1 PersistentVolumeClaim \
         "name: $1, namespace: shop, uid: c-$1" "

@@ -136,6 +136,18 @@ const ROWS: &[Row] = &[
         ..PLAIN
     },
     Row {
+        task: "undo all deletions since a revision",
+        check: "; boltfs etcd get db cm/notes -n shop | grep plumber",
+        ..PLAIN
+    },
+    Row {
+        task: "undo a bad apply",
+        setup: "boltfs etcd get db cm/app -n shop --revision 79 >good
+                sed 's/10.0.0.[0-9]*/bad/' good | boltfs etcd put db -",
+        check: "; boltfs etcd get db cm/app -n shop | diff good -",
+        ..PLAIN
+    },
+    Row {
         task: "see what would come back",
         setup: "cp db backup.db
                 boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop",

@@ -13,7 +13,7 @@ use crate::k8s::node::Node;
 use crate::k8s::object_key::ObjectKey;
 
 /// The resources that expire, or that Kubernetes creates and deletes for its own bookkeeping.
-const BOOKKEEPING: [&str; 7] = [
+pub const BOOKKEEPING: [&str; 7] = [
     "certificatesigningrequests",
     "csistoragecapacities",
     "events",

@@ -330,6 +330,16 @@ impl<'a> History<'a> {
         }
     }
 
+    /// Returns true if one of the sources has `revision`, and is certain about it.
+    pub(super) fn can_show(&self, revision: i64) -> bool {
+        self.sources.iter().any(|source| {
+            let doubt = source
+                .uncertainty
+                .and_then(|doubts| doubts.around(revision));
+            (source.oldest().max(1)..=source.latest()).contains(&revision) && doubt.is_none()
+        })
+    }
+
     /// Returns true if changes may be missing between this one and the oldest revision.
     pub(super) fn is_before_gap(&self, change: &PastChange<'_>) -> bool {
         change.source >= self.continuous_sources

@@ -4,8 +4,8 @@
 //! etcd records neither the client nor the time of a write; the request IDs in the WAL only count
 //! requests. So the deletions that have no cause are grouped twice:
 //!
-//! - A burst is all that one command can have deleted: the deletions are related, and the writes
-//!   between them prove no pause and no other work. Bursts decide what the user is told about.
+//! - A burst is all that one command can have deleted: the writes between the deletions prove no
+//!   pause and no other work. Bursts decide what the user is told about.
 //! - An incident is a part of a burst without any sign of a second command. Incidents decide what
 //!   comes back, because a key that was deleted on purpose must stay deleted.
 //!
@@ -34,14 +34,12 @@ const MAX_SEARCHED_PUTS: usize = 32;
 const CLOCK_SAMPLES: usize = 4;
 /// The number of keys between two deleted ones that are searched for a live one.
 const MAX_SKIPPED_KEYS: usize = 256;
-/// The number of bursts that can go on at the same time.
-const MAX_OPEN_BURSTS: usize = 4;
 
 /// The deletions of the history, and their grouping.
 pub struct Incidents<'a> {
     pub deletions: Deletions<'a>,
     /// For each incident, the positions of its deletions that have no cause, in order. Routine
-    /// deletions form incidents of their own.
+    /// deletions form incidents of their own, which follow all others.
     pub all: Vec<Vec<usize>>,
     /// For each deletion, the position of the one at the top of its chain of causes.
     tops: Vec<usize>,
@@ -56,7 +54,7 @@ impl<'a> Incidents<'a> {
         let mut deletions = Deletions::find(history);
         let tops = link_causes(history, &mut deletions);
         let mut roots: Vec<_> = (0..tops.len()).filter(|&at| tops[at] == at).collect();
-        roots.sort_by_key(|&root| deletions.all[root].begin);
+        roots.sort_by_key(|&root| (deletions.all[root].is_routine(), deletions.all[root].begin));
         let batches = batch_revisions(&deletions);
         let is_same = |&last: &usize, &next: &usize| {
             is_same_command(
@@ -68,7 +66,10 @@ impl<'a> Incidents<'a> {
         };
         let mut all = Vec::new();
         let mut ranges = Vec::new();
-        for burst in group_into_bursts(history, &deletions, roots) {
+        let is_burst = |&last: &usize, &next: &usize| {
+            continues_burst(history, &deletions.all[last], &deletions.all[next])
+        };
+        for burst in roots.chunk_by(is_burst) {
             let first = all.len();
             all.extend(burst.chunk_by(is_same).map(<[usize]>::to_vec));
             // Each incident of this burst gets the same range, so `ranges` stays as long as `all`.
@@ -104,6 +105,27 @@ impl<'a> Incidents<'a> {
         self.bursts[incident].clone()
     }
 
+    /// Returns the first deletion of an incident.
+    pub fn first(&self, incident: usize) -> &Deletion<'a> {
+        &self.deletions.all[self.all[incident][0]]
+    }
+
+    /// Returns the positions of the incidents that can be undone, oldest first. Keys that have
+    /// vanished since a backup are left out: they were deleted at any time, for any reason.
+    pub fn undoable(&self) -> impl DoubleEndedIterator<Item = usize> {
+        (0..self.all.len()).filter(|&incident| {
+            let first = self.first(incident);
+            !first.is_routine() && !first.first.is_inferred
+        })
+    }
+
+    /// Returns true if the deletion at `position` has removed something that has not come back.
+    pub fn is_still_deleted(&self, history: &History<'_>, position: usize) -> bool {
+        let deletion = &self.deletions.all[position];
+        let state = history.state(deletion.key(), &self.top(position).start(history));
+        deletion.undone_at.is_none() && !matches!(state, State::Absent | State::Deleted)
+    }
+
     /// Returns the positions of all deletions of an incident.
     pub fn members(&self, incident: usize) -> Vec<usize> {
         self.all[incident]
@@ -113,44 +135,9 @@ impl<'a> Incidents<'a> {
     }
 }
 
-/// Groups the deletions at `roots`, which are in order, into bursts.
-fn group_into_bursts(
-    history: &History<'_>,
-    deletions: &Deletions<'_>,
-    roots: Vec<usize>,
-) -> Vec<Vec<usize>> {
-    let mut bursts: Vec<Vec<usize>> = Vec::new();
-    let mut routine_bursts: Vec<usize> = Vec::new();
-    let mut other_bursts = Vec::new();
-    for root in roots {
-        let deletion = &deletions.all[root];
-        let candidates = if deletion.is_routine() {
-            &mut routine_bursts
-        } else {
-            &mut other_bursts
-        };
-        let continued = candidates
-            .iter()
-            .copied()
-            .rev()
-            .take(MAX_OPEN_BURSTS)
-            .find(|&burst| {
-                let last = bursts[burst].last().map(|&last| &deletions.all[last]);
-                last.is_some_and(|last| continues_burst(history, last, deletion))
-            });
-        if let Some(burst) = continued {
-            bursts[burst].push(root);
-        } else {
-            candidates.push(bursts.len());
-            bursts.push(vec![root]);
-        }
-    }
-    bursts
-}
-
 /// Returns true if `next` belongs to the same burst as `last`, which began before it.
 fn continues_burst(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) -> bool {
-    if last.first.is_inferred != next.first.is_inferred {
+    if last.first.is_inferred != next.first.is_inferred || last.is_routine() != next.is_routine() {
         return false;
     }
     if last.begin.main == next.begin.main {
@@ -163,21 +150,14 @@ fn continues_burst(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'
             return one.is_some() == other.is_some() && history.is_one_run(last.begin, next.begin);
         }
     };
-    let is_same_kind = one.resource == other.resource;
-    let namespaces = [one.namespace, other.namespace];
-    let is_same_scope = one.namespace == other.namespace || namespaces.contains(&None);
-    let is_related = is_same_kind || is_same_scope && !last.is_container() && !next.is_container();
-    let is_uninstall = last.uninstalled_release().is_some() || next.uninstalled_release().is_some();
-    if !is_related || is_uninstall {
-        return false;
-    }
     let after = Revision::first_of(next.begin.main.saturating_add(1));
     let puts = history.puts(last.begin, after);
     if puts.len() > MAX_PUTS || has_pause(history, puts) {
         return false;
     }
     // `kubectl delete --all` deletes in key order. Work in other namespaces does not interrupt it.
-    let is_sweep = is_same_kind && last.key() < next.key();
+    let is_sweep = one.resource == other.resource && last.key() < next.key();
+    let namespaces = [one.namespace, other.namespace];
     !puts.iter().any(|&(revision, key)| {
         let place = history.place_in_cluster(key);
         place.is_some_and(|place| !is_sweep || namespaces.contains(&place.namespace))
@@ -217,7 +197,14 @@ fn is_same_command(
     let (Some(one), Some(other)) = (last.place, next.place) else {
         return is_sweep && top_directory(last.key()) == top_directory(next.key());
     };
-    let is_sweep = is_sweep && one.resource == other.resource;
+    let is_same_kind = one.resource == other.resource;
+    let stands_alone = |deletion: &Deletion<'_>| {
+        deletion.uninstalled_release().is_some() || deletion.is_container() && !is_same_kind
+    };
+    if stands_alone(last) || stands_alone(next) {
+        return false;
+    }
+    let is_sweep = is_sweep && is_same_kind;
     let namespaces = one.namespace.zip(other.namespace);
     if !is_sweep && namespaces.is_some_and(|(one, other)| one != other) {
         return false;

@@ -37,6 +37,8 @@ pub struct IncidentSummary {
     pub first: i64,
     /// The revision of the last deletion.
     pub last: i64,
+    /// The last revision before the incident; `None` if the history cannot show that revision.
+    pub before: Option<i64>,
     /// The time of the first write, or an earlier one.
     pub time: Authorship,
     /// The objects, Helm releases and keys that were deleted directly, as text for a terminal.
@@ -61,22 +63,15 @@ impl IncidentList {
             ..IncidentList::default()
         };
         let mut newest_time: Option<Timestamp> = None;
-        // The incidents of bursts that went on at the same time are not in order.
-        let mut ordered: Vec<_> = incidents.all.iter().enumerate().collect();
-        ordered.sort_by_key(|(_, roots)| deletions[roots[0]].begin);
-        for (incident, roots) in ordered.into_iter().rev() {
-            let first = &deletions[roots[0]];
-            // Keys that have vanished since a backup were deleted at any time, for any reason.
-            if first.is_routine() || first.first.is_inferred {
-                continue;
-            }
+        for incident in incidents.undoable().rev() {
+            let first = incidents.first(incident);
             let members = incidents.members(incident);
             let is_selected = |&member: &usize| {
                 let roots = history.databases.roots;
                 let key = deletions[member].key();
                 namespace.is_none_or(|namespace| roots.is_in_namespace(key, namespace))
             };
-            let is_still_deleted = |&member: &usize| is_still_deleted(history, &incidents, member);
+            let is_still_deleted = |&member: &usize| incidents.is_still_deleted(history, member);
             if !members.iter().any(is_selected) || !members.iter().any(is_still_deleted) {
                 continue;
             }
@@ -99,13 +94,6 @@ impl IncidentList {
     }
 }
 
-/// Returns true if the deletion at `position` has removed something that has not come back.
-fn is_still_deleted(history: &History<'_>, incidents: &Incidents<'_>, position: usize) -> bool {
-    let deletion = &incidents.deletions.all[position];
-    let state = history.state(deletion.key(), &incidents.top(position).start(history));
-    deletion.undone_at.is_none() && !matches!(state, State::Absent | State::Deleted)
-}
-
 impl IncidentSummary {
     fn new(
         history: &History<'_>,
@@ -113,7 +101,11 @@ impl IncidentSummary {
         members: &[usize],
         time: Authorship,
     ) -> IncidentSummary {
+        let before = members
+            .first()
+            .map(|&first| incidents.top(first).start(history).revision());
         let mut summary = IncidentSummary {
+            before: before.filter(|&before| history.can_show(before)),
             first: i64::MAX,
             last: 0,
             time,

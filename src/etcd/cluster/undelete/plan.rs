@@ -28,8 +28,10 @@ pub struct UndeleteRequest<'a> {
     pub names: &'a [&'a [u8]],
     /// The namespace of the objects that are named by kind.
     pub namespace: Option<&'a str>,
-    /// Take the values of this revision, wherever the deletion began.
+    /// Go back to this revision, wherever the deletion began. Without names, all keys do so.
     pub revision: Option<i64>,
+    /// Replace the live values that differ, too.
+    pub overwrite: bool,
 }
 
 /// The writes that undo a deletion, and everything that the user must know about them.
@@ -39,11 +41,9 @@ pub struct UndeletePlan {
     pub puts: BTreeMap<Vec<u8>, PlannedPut>,
     /// The outcome for each incident and name of the request.
     pub targets: Vec<TargetOutcome>,
-    /// The incidents of which names undo only a part: the number of keys that stay deleted, by the
-    /// revision of the incident.
-    pub partly_undone: BTreeMap<i64, u64>,
-    /// The same for the incidents next to an undone one, which the same command may have made.
-    pub neighbours: BTreeMap<i64, u64>,
+    /// The number of keys that stay deleted, by the revision of their incident. Covers the undone
+    /// incidents, their bursts, and all later incidents.
+    pub remaining: BTreeMap<i64, u64>,
     /// The sources of the earlier values that are refused or uncertain, by key.
     pub locations: BTreeMap<Vec<u8>, ValueLocation>,
     /// The keys that need the user's attention.
@@ -77,7 +77,7 @@ pub enum HistoryOrigin {
 pub struct PlannedPut {
     /// The stored bytes: ciphertext for an encrypted object.
     pub value: Vec<u8>,
-    /// The lease ID; 0 for none.
+    /// The lease ID; 0 for none, and for a live key, which keeps its lease.
     pub lease: i64,
 }
 
@@ -86,7 +86,7 @@ pub struct PlannedPut {
 pub enum Subject {
     /// The incident with this revision.
     Incident(i64),
-    /// The key or directory that a name stands for.
+    /// The key or directory that a name stands for; empty for all keys.
     Key(Vec<u8>),
 }
 
@@ -120,8 +120,12 @@ pub enum KeyFinding {
     MayDepend,
     /// The record of a Helm release is encrypted, and may have the status `uninstalling`.
     EncryptedRelease,
-    /// The key is live again, with another object.
-    Recreated,
+    /// The key is live, with another value.
+    Differs,
+    /// The key is live and was written since, and the history does not have its earlier value.
+    DiffersFromUnknown,
+    /// The overwritten key keeps a lease that it did not have at the revision.
+    KeepsLease,
     /// The object's deletion mark cannot be removed, because boltfs cannot decode the object.
     Undecodable,
     /// The Service's cluster IP or node port now belongs to the Service with this key.
@@ -142,6 +146,12 @@ pub enum KeyFinding {
     NoOwner,
     /// Every owner of the restored object is gone, and one of them cannot come back.
     OwnerRefused,
+    /// The live value is replaced.
+    Overwritten,
+    /// The key is live, and did not exist at the revision.
+    CreatedLater,
+    /// The key is live, and differs only in state that Kubernetes maintains.
+    Maintained,
     /// The object was still live, and only loses its deletion mark.
     Unmarked,
     /// The value is the first one written after the deletion began; the one before is unknown.
@@ -158,6 +168,9 @@ impl KeyFinding {
         !matches!(
             self,
             KeyFinding::StorageMayBeDeleted
+                | KeyFinding::Overwritten
+                | KeyFinding::CreatedLater
+                | KeyFinding::Maintained
                 | KeyFinding::Unmarked
                 | KeyFinding::LaterValue
                 | KeyFinding::FromBackup
@@ -216,6 +229,13 @@ impl UndeletePlan {
     /// Returns true if `key` comes back, or a finding names it.
     pub(super) fn mentions(&self, key: &[u8]) -> bool {
         self.puts.contains_key(key) || self.findings.values().any(|keys| keys.contains(key))
+    }
+
+    /// Takes `key` out of the plan again, with the notes on its value.
+    pub(super) fn withdraw(&mut self, key: &[u8]) {
+        self.puts.remove(key);
+        self.findings
+            .retain(|finding, keys| finding.is_loss() || !keys.remove(key) || !keys.is_empty());
     }
 
     pub(super) fn note(&mut self, finding: KeyFinding, key: &[u8]) {

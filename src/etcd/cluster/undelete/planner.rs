@@ -1,11 +1,13 @@
-//! Compares the values from before a deletion with the live keys, and decides what to store.
+//! Takes one key back to a revision: compares its value then with the live one, and decides what to
+//! store.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use super::difference::Difference;
 use super::helm;
 use super::history::{DeletionStart, History, State};
 use super::incidents::Incidents;
-use super::plan::{KeyFinding, PlanError, PlannedPut, UndeletePlan};
+use super::plan::{Databases, KeyFinding, PlanError, PlannedPut, UndeletePlan};
 use super::sources::PastChange;
 use crate::k8s::deletion_mark::without_mark;
 use crate::k8s::encryption::DecryptError;
@@ -16,6 +18,8 @@ pub struct Planner<'h, 'a> {
     pub history: &'h History<'a>,
     pub incidents: &'h Incidents<'a>,
     pub plan: UndeletePlan,
+    /// Live values that differ are replaced.
+    overwrite: bool,
     /// The positions of the deletions that the plan undoes.
     pub undone: HashSet<usize>,
     /// The restored keys that are not the content of a namespace, and may lack their owners.
@@ -46,11 +50,16 @@ pub enum Role {
 }
 
 impl<'h, 'a> Planner<'h, 'a> {
-    pub fn new(history: &'h History<'a>, incidents: &'h Incidents<'a>) -> Planner<'h, 'a> {
+    pub fn new(
+        history: &'h History<'a>,
+        incidents: &'h Incidents<'a>,
+        overwrite: bool,
+    ) -> Planner<'h, 'a> {
         Planner {
             history,
             incidents,
             plan: UndeletePlan::default(),
+            overwrite,
             undone: HashSet::new(),
             single_keys: BTreeSet::new(),
             claims: BTreeMap::new(),
@@ -77,29 +86,28 @@ impl<'h, 'a> Planner<'h, 'a> {
         }
         let state = history.state(key, start);
         let live = history.live_value(key);
-        let change = match state {
-            State::Value(change) | State::Later(change) => change,
-            State::Unknown => {
-                let is_replaced = live.is_some_and(|live| !history.is_uninstalled(key, live));
-                let finding = if is_replaced {
-                    KeyFinding::Recreated
-                } else {
-                    KeyFinding::NoValue
-                };
-                self.plan.note(finding, key);
-                return Ok(());
+        let finding = match (live, &state) {
+            (Some(live), _) => self.compare(key, &state, live, role),
+            (None, State::Unknown) => Some(KeyFinding::NoValue),
+            (None, State::Absent | State::Deleted) if history.is_uncertain(key, start) => {
+                Some(KeyFinding::NoValue)
             }
-            State::Absent | State::Deleted => {
-                if live.is_none() && history.is_uncertain(key, start) {
-                    self.plan.note(KeyFinding::NoValue, key);
-                }
-                return Ok(());
-            }
+            (None, _) => None,
+        };
+        let overwrites = self.overwrite && finding == Some(KeyFinding::Differs);
+        if let Some(finding) = finding.filter(|_| !overwrites) {
+            self.plan.note(finding, key);
+        }
+        let (State::Value(change) | State::Later(change)) = state else {
+            return Ok(());
         };
         self.earlier.insert(key, change);
-        if let Some(live) = live {
-            self.keep_live(&change, live, role);
+        if let Some(live) = live.filter(|_| !overwrites) {
+            self.unmark(&change, live, role);
         } else if self.add_put(&change, role)? {
+            if overwrites {
+                self.plan.note(KeyFinding::Overwritten, key);
+            }
             let is_later = matches!(state, State::Later(_));
             if change.is_guess() || !is_later && history.is_uncertain(key, start) {
                 self.plan.note(KeyFinding::Uncertain, key);
@@ -120,8 +128,8 @@ impl<'h, 'a> Planner<'h, 'a> {
         Ok(())
     }
 
-    /// Plans to store the value of `change` at its key, which is not live. Returns false if a
-    /// finding explains why it is not stored.
+    /// Plans to store the value of `change` at its key. Returns false if a finding explains why it
+    /// is not stored.
     fn add_put(&mut self, change: &PastChange<'_>, role: Role) -> Result<bool, PlanError> {
         let key = change.kv.key;
         let Some(value) = self.value_to_store(key, change.kv.value)? else {
@@ -138,23 +146,65 @@ impl<'h, 'a> Planner<'h, 'a> {
         if self.history.is_from_backup(change) {
             self.plan.note(KeyFinding::FromBackup, key);
         }
-        let lease = change.kv.lease;
+        let Databases { live, index, .. } = self.history.databases;
+        let live = index
+            .find(live, key)
+            .ok()
+            .and_then(|at| index.get(live, at));
+        if live.is_some_and(|live| live.lease != 0 && change.kv.lease == 0) {
+            self.plan.note(KeyFinding::KeepsLease, key);
+        }
+        let lease = if live.is_some() { 0 } else { change.kv.lease };
         self.plan
             .puts
             .insert(key.to_vec(), PlannedPut { value, lease });
         Ok(true)
     }
 
+    /// Returns the finding for a key that stays `live` instead of going back to `state`; `None` if
+    /// nothing differs, or only the mark that [`unmark`](Self::unmark) removes.
+    fn compare(
+        &self,
+        key: &[u8],
+        state: &State<'_>,
+        live: &[u8],
+        role: Role,
+    ) -> Option<KeyFinding> {
+        let history = self.history;
+        let old = match state {
+            State::Value(old) => old.kv.value,
+            // A mark is the only change of its write, so the marked value shows the earlier one.
+            State::Later(old) if history.is_marked(key, old.kv.value) => old.kv.value,
+            State::Absent | State::Deleted => {
+                return (!history.is_maintained(key)).then_some(KeyFinding::CreatedLater);
+            }
+            _ if history.is_uninstalled(key, live) => return Some(KeyFinding::NoValue),
+            _ if history.is_maintained(key) && role != Role::AtRevision => {
+                return Some(KeyFinding::Maintained);
+            }
+            State::Later(_) | State::Unknown => return Some(KeyFinding::DiffersFromUnknown),
+        };
+        if history.is_uninstalled(key, live) && history.is_same_object(key, old, live) {
+            return None;
+        }
+        match history.difference(key, old, live) {
+            Difference::None => None,
+            Difference::Maintained if history.is_marked(key, live) => None,
+            Difference::Maintained if role != Role::AtRevision => Some(KeyFinding::Maintained),
+            Difference::Maintained | Difference::Content => Some(KeyFinding::Differs),
+        }
+    }
+
     /// Leaves a live value as it is, except for the mark of the deletion that is undone.
-    fn keep_live(&mut self, old: &PastChange<'_>, live: &[u8], role: Role) {
+    fn unmark(&mut self, old: &PastChange<'_>, live: &[u8], role: Role) {
         let history = self.history;
         let key = old.kv.key;
-        let is_same = history.is_same_object(key, old.kv.value, live);
-        if !is_same {
-            self.plan.note(KeyFinding::Recreated, key);
-        }
         let is_named = matches!(role, Role::Named | Role::AtRevision);
-        if !(is_same || is_named) || !history.is_marked(key, live) {
+        if !history.is_marked(key, live) {
+            return;
+        }
+        let is_same = history.is_same_object(key, old.kv.value, live);
+        if !is_same && !is_named {
             return;
         }
         let value = if !history.is_uninstalled(key, live) {
@@ -212,7 +262,7 @@ impl<'h, 'a> Planner<'h, 'a> {
     /// Finds the sources in which the user can look at the values that are refused or uncertain.
     pub fn locate_values(&mut self) {
         for (finding, keys) in &self.plan.findings {
-            let is_refused = matches!(finding, KeyFinding::Recreated | KeyFinding::AddressTaken(_));
+            let is_refused = matches!(finding, KeyFinding::Differs | KeyFinding::AddressTaken(_));
             if !is_refused && *finding != KeyFinding::Uncertain {
                 continue;
             }

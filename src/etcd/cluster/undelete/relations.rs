@@ -29,7 +29,9 @@ impl<'a> Planner<'_, 'a> {
             let (Some(place), Some(value)) = (history.place(key), self.planned_value(key)) else {
                 continue;
             };
-            let volume = if let Some(claim) = history.object(key, value) {
+            let claim = history.object(key, value);
+            let volume = if let Some(claim) = &claim {
+                self.note_released_volume(&place, key, claim);
                 match claim.text_at(&["spec", "volumeName"]) {
                     "" => continue,
                     name => Some(format!("{}persistentvolumes/{name}", place.root).into_bytes()),
@@ -48,11 +50,29 @@ impl<'a> Planner<'_, 'a> {
                 volumes.rfind(is_bound).map(|volume| volume.to_vec())
             };
             match volume {
-                Some(volume) => self.add_volume(&volume, &place, &start)?,
+                Some(volume) => {
+                    self.add_volume(&volume, &place, claim.as_ref().map(uid), &start)?
+                }
                 None => self.plan.note(KeyFinding::UnreadableClaim, key),
             }
         }
         Ok(())
+    }
+
+    /// Warns if `claim` overwrites a claim whose volume is then released and erased.
+    fn note_released_volume(&mut self, place: &ObjectKey<'_>, key: &[u8], claim: &Node) {
+        let history = self.history;
+        let live_object = |key: &[u8]| history.object(key, history.live_value(key)?);
+        let Some(live) = live_object(key).filter(|live| uid(live) != uid(claim)) else {
+            return;
+        };
+        let name = live.text_at(&["spec", "volumeName"]);
+        let volume = format!("{}persistentvolumes/{name}", place.root).into_bytes();
+        if name != claim.text_at(&["spec", "volumeName"])
+            && live_object(&volume).is_some_and(|volume| is_erased_on_release(&volume))
+        {
+            self.plan.note(KeyFinding::StorageMayBeDeleted, &volume);
+        }
     }
 
     /// Returns the keys of the volumes that were ever bound to each claim.
@@ -77,15 +97,25 @@ impl<'a> Planner<'_, 'a> {
     }
 
     /// Adds one volume. A live volume that is `Released` needs no change: kube-controller-manager
-    /// binds it again, because the restored claim has the UID in the volume's `claimRef`.
+    /// binds it again, because the restored claim has the UID in the volume's `claimRef`. A volume
+    /// that was since bound to a new claim of the same name has to go back too.
     fn add_volume(
         &mut self,
         key: &[u8],
         claim: &ObjectKey<'_>,
+        claim_uid: Option<&str>,
         start: &DeletionStart,
     ) -> Result<(), PlanError> {
         let live = self.history.live_value(key);
-        let is_needed = live.is_none_or(|live| self.history.is_marked(key, live));
+        let is_rebound = |volume: Node| {
+            let bound_uid = volume.text_at(&["spec", "claimRef", "uid"]);
+            claim_of(&volume) == Some(namespaced_name(claim))
+                && claim_uid.is_some_and(|uid| !bound_uid.is_empty() && uid != bound_uid)
+        };
+        let is_needed = live.is_none_or(|live| {
+            self.history.is_marked(key, live)
+                || self.history.object(key, live).is_some_and(is_rebound)
+        });
         if let State::Value(change) | State::Later(change) = self.history.state(key, start)
             && is_needed
         {
@@ -99,10 +129,9 @@ impl<'a> Planner<'_, 'a> {
             return Ok(());
         };
         let was_released = is_needed || volume.text_at(&["status", "phase"]) != "Bound";
-        let policy = volume.text_at(&["spec", "persistentVolumeReclaimPolicy"]);
         if claim_of(&volume).is_some_and(|bound| bound != namespaced_name(claim)) {
             self.plan.note(KeyFinding::VolumeTaken, key);
-        } else if was_released && ["Delete", "Recycle"].contains(&policy) {
+        } else if was_released && is_erased_on_release(&volume) {
             self.plan.note(KeyFinding::StorageMayBeDeleted, key);
         }
         Ok(())
@@ -158,11 +187,9 @@ impl<'a> Planner<'_, 'a> {
             if !seen.insert((root, name)) || index.range(live, directory.as_bytes()).is_empty() {
                 continue;
             }
-            let is_reported = self
-                .plan
-                .findings
-                .values()
-                .any(|keys| keys.contains(&namespace));
+            let mut findings = self.plan.findings.iter();
+            let is_reported =
+                findings.any(|(finding, keys)| finding.is_loss() && keys.contains(&namespace));
             let value = self.planned_value(&namespace);
             if !is_reported && value.is_none_or(|value| self.history.is_marked(&namespace, value)) {
                 return Err(PlanError::NoNamespace(key.clone(), name.to_owned()));
@@ -183,8 +210,12 @@ impl<'a> Planner<'_, 'a> {
         let services = self.plan.puts.iter().filter_map(|(key, put)| {
             let place = self.service_place(key)?;
             let service = self.history.object(key, &put.value)?;
-            let is_new = self.history.live_value(key).is_none();
-            is_new.then(|| (key.clone(), place.resource.to_vec(), allocations(&service)))
+            let mut addresses = allocations(&service);
+            let live = self.history.live_value(key);
+            let live = live.and_then(|live| self.history.object(key, live));
+            let held = live.as_ref().map(allocations).unwrap_or_default();
+            addresses.retain(|address| !held.contains(address));
+            Some((key.clone(), place.resource.to_vec(), addresses))
         });
         let services: Vec<_> = services.collect();
         let Some((_, directory, _)) = services.first() else {
@@ -206,7 +237,7 @@ impl<'a> Planner<'_, 'a> {
                 .find_map(|address| service_by_address.get(address))
             {
                 Some(other) => {
-                    self.plan.puts.remove(&key);
+                    self.plan.withdraw(&key);
                     self.plan
                         .note(KeyFinding::AddressTaken(other.clone()), &key);
                 }
@@ -283,6 +314,10 @@ impl<'a> Planner<'_, 'a> {
         }
         (!owners.is_empty()).then_some(finding)
     }
+}
+
+fn is_erased_on_release(volume: &Node) -> bool {
+    ["Delete", "Recycle"].contains(&volume.text_at(&["spec", "persistentVolumeReclaimPolicy"]))
 }
 
 fn uid(object: &Node) -> &str {

@@ -1,16 +1,26 @@
-//! Selects the deletions that an incident or a name stands for, and has the planner undo them.
+//! Selects the keys that go back, and the revision to which they go.
 //!
-//! A key gets its value from before the first write of the deletion at the top of its chain of
-//! causes. Within an incident of several such deletions, this is the state from before the
-//! incident, plus any update that reached an object before its own turn came.
+//! There is one rule, [`Planner::go_back`]: a target, its content and the dependents that they have
+//! lost go back to one point in the history. `--revision` gives that point. An incident or a name
+//! without it stands for deletions, and the point is the one before the first write of the deletion
+//! at the top of each chain of causes. Within an incident of several such deletions, this is the
+//! state from before the incident, plus any update that reached an object before its turn came.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 
 use super::deletions::Deletion;
 use super::history::{DeletionStart, State};
 use super::plan::{KeyFinding, PlanError, Subject, TargetOutcome};
 use super::planner::{Planner, Role};
 use super::target::Target;
+
+/// A target that goes back.
+struct Step {
+    target: Target,
+    /// The position of the deletion of the target's key, if the step was derived from one.
+    deletion: Option<usize>,
+    role: Role,
+}
 
 impl<'a> Planner<'_, 'a> {
     /// Undoes the incident in which a deletion began at `revision`.
@@ -29,7 +39,7 @@ impl<'a> Planner<'_, 'a> {
         // incident. Uncertain revisions can coincide; the one in the list is that of the first.
         let incident = candidates
             .map(|position| incidents.incident_of(position))
-            .max_by_key(|&incident| deletions[incidents.all[incident][0]].begin.main);
+            .max_by_key(|&incident| incidents.first(incident).begin.main);
         let roots = &incidents.all[incident.ok_or(PlanError::NoIncident(revision))?];
         for &root in roots {
             let deletion = &deletions[root];
@@ -60,12 +70,12 @@ impl<'a> Planner<'_, 'a> {
     ///
     /// # Errors
     /// There is nothing to undo, or a value cannot be decrypted.
-    pub fn add_target(&mut self, target: &Target, revision: Option<i64>) -> Result<(), PlanError> {
+    pub fn add_target(&mut self, target: Target, revision: Option<i64>) -> Result<(), PlanError> {
         if let Some(revision) = revision {
             return self.add_target_at(target, &DeletionStart::after(revision));
         }
         if target.is_directory() {
-            return self.add_directory(target);
+            return self.add_directory(&target);
         }
         let positions = self.incidents.deletions.of(&target.key);
         match (positions, self.history.backup_end) {
@@ -81,7 +91,7 @@ impl<'a> Planner<'_, 'a> {
                 self.add_outcome(subject, &start, deleted_earlier, previous);
                 Ok(())
             }
-            ([], Some(_)) if target.has_content() => self.add_directory(target),
+            ([], Some(_)) if target.has_content() => self.add_directory(&target),
             ([], Some(end)) => self.add_target_at(target, &DeletionStart::after(end)),
             ([], None) => Err(PlanError::NotDeleted(target.key.clone())),
         }
@@ -106,7 +116,7 @@ impl<'a> Planner<'_, 'a> {
         });
         let Some(last) = last else {
             return match history.backup_end {
-                Some(end) => self.add_target_at(target, &DeletionStart::after(end)),
+                Some(end) => self.add_target_at(target.clone(), &DeletionStart::after(end)),
                 None => Err(PlanError::NotDeleted(target.key.clone())),
             };
         };
@@ -181,47 +191,21 @@ impl<'a> Planner<'_, 'a> {
             .extend(positions.iter().copied().filter(is_near));
     }
 
-    /// Brings back the keys of `target` that existed at `start`, and the dependents that they have
-    /// lost since.
-    fn add_target_at(&mut self, target: &Target, start: &DeletionStart) -> Result<(), PlanError> {
+    /// Takes `target` back to `start`.
+    fn add_target_at(&mut self, target: Target, start: &DeletionStart) -> Result<(), PlanError> {
         let history = self.history;
-        let deletions = &self.incidents.deletions;
-        let mut keys = history.content(target);
-        if let Some(first) = history.changes(&target.key).first()
-            && !target.is_directory()
-        {
-            if let State::Absent | State::Deleted = history.state(&target.key, start) {
-                return Err(PlanError::NotAtRevision(
-                    target.key.clone(),
-                    start.revision(),
-                ));
-            }
-            self.restore(first.kv.key, start, Role::AtRevision)?;
-            keys.push(first.kv.key);
+        let key = target.key.clone();
+        let is_key = !target.is_directory() && !history.changes(&key).is_empty();
+        if is_key && matches!(history.state(&key, start), State::Absent | State::Deleted) {
+            return Err(PlanError::NotAtRevision(key, start.revision()));
         }
-        let deleted_earlier = self.add_content(target, start)?;
-        let mut seen = HashSet::new();
-        for key in keys {
-            let next = deletions
-                .of(key)
-                .iter()
-                .find(|&&position| deletions.all[position].end >= start.at);
-            let Some(&next) = next.filter(|&next| !seen.contains(next)) else {
-                continue;
-            };
-            for position in deletions.with_dependents(next) {
-                let key = deletions.all[position].key();
-                if seen.insert(position) && !target.contains(key) {
-                    self.restore(key, start, Role::Content)?;
-                }
-            }
-        }
-        self.add_outcome(
-            Subject::Key(target.key.clone()),
-            start,
-            deleted_earlier,
-            None,
-        );
+        let step = Step {
+            target,
+            deletion: None,
+            role: Role::AtRevision,
+        };
+        let deleted_earlier = self.go_back(step, start)?;
+        self.add_outcome(Subject::Key(key), start, deleted_earlier, None);
         Ok(())
     }
 
@@ -239,91 +223,139 @@ impl<'a> Planner<'_, 'a> {
     /// Undoes the deletion at `position` and those that it has caused. Returns their start, and the
     /// number of keys in a namespace or CRD that had been deleted by then.
     fn undo(&mut self, position: usize, role: Role) -> Result<(DeletionStart, u64), PlanError> {
-        let deletions = &self.incidents.deletions;
         let start = self.start_of(position);
-        let mut deleted_earlier = 0;
-        let mut pending = vec![(position, role)];
-        while let Some((position, role)) = pending.pop() {
-            if !self.undone.insert(position) && role != Role::Named {
-                continue;
-            }
-            let deletion = &deletions.all[position];
-            let target = Target::of_key(deletion.key(), self.history.databases.roots);
-            self.restore(deletion.key(), &start, role)?;
-            if target.has_content() {
-                if deletion.first.is_tombstone
-                    && let Some(before) = &deletion.before
-                    && self.history.may_hide_mark(before)
-                {
-                    return Err(PlanError::EncryptedMark(target.key));
-                }
-                deleted_earlier += self.add_content(&target, &start)?;
-            }
-            // A backup from before the deletion has the keys that the history has lost.
-            let is_covered = deletion.before.is_some() && self.history.backup_end.is_some();
-            let has_dependents = target.has_content() || deletion.may_own();
-            if deletion.is_before_history && has_dependents && !is_covered {
-                self.plan
-                    .note(KeyFinding::BeganBeforeHistory, deletion.key());
-            }
-            // The content of a namespace can have dependents outside of it, such as volumes.
-            for &dependent in &deletion.dependents {
-                if target.contains(deletions.all[dependent].key()) {
-                    self.queue_outside_dependents(dependent, &target, &mut pending);
-                } else {
-                    pending.push((dependent, Role::Selected));
-                }
-            }
-        }
-        let key = deletions.all[position].key();
+        let deleted_earlier = self.go_back(self.step(position, role), &start)?;
+        let key = self.incidents.deletions.all[position].key();
         if self.is_left_out(key) {
             self.plan.note(KeyFinding::NoValue, key);
         }
         Ok((start, deleted_earlier))
     }
 
-    /// Adds the dependents of the deletion at `position` that are not in `target` to `pending`.
-    fn queue_outside_dependents(
-        &mut self,
-        position: usize,
-        target: &Target,
-        pending: &mut Vec<(usize, Role)>,
-    ) {
-        let deletions = &self.incidents.deletions;
-        for dependent in deletions.with_dependents(position) {
-            if target.contains(deletions.all[dependent].key()) {
-                self.undone.insert(dependent);
-            } else {
-                pending.push((dependent, Role::Selected));
-            }
+    /// Returns the step that undoes the deletion at `position`.
+    fn step(&self, position: usize, role: Role) -> Step {
+        let key = self.incidents.deletions.all[position].key();
+        Step {
+            target: Target::of_key(key, self.history.databases.roots),
+            deletion: Some(position),
+            role,
         }
     }
 
-    /// Brings back the content of a namespace, a CRD or a directory. Returns the number of its keys
-    /// that had been deleted by `start`.
-    fn add_content(&mut self, target: &Target, start: &DeletionStart) -> Result<u64, PlanError> {
+    /// Takes a target back to `start`, with its content and the dependents that they have lost
+    /// since. Returns the number of keys in that content which had been deleted by then.
+    fn go_back(&mut self, first: Step, start: &DeletionStart) -> Result<u64, PlanError> {
         let history = self.history;
+        let deletions = &self.incidents.deletions;
+        let dependent_role = match first.role {
+            Role::Named | Role::Selected => Role::Selected,
+            Role::AtRevision | Role::Content => Role::Content,
+        };
         let mut deleted_earlier = 0;
-        for key in history.content(target) {
-            if history.has_expired(key) {
+        let mut steps = vec![first];
+        while let Some(Step {
+            target,
+            deletion,
+            role,
+        }) = steps.pop()
+        {
+            if role != Role::Named && deletion.is_some_and(|at| self.undone.contains(&at)) {
                 continue;
             }
-            let was_deleted = match history.state(key, start) {
-                // The object's own deletion had begun before that of its namespace.
-                State::Value(value) => {
-                    !start.is_before_history && history.is_marked(key, value.kv.value)
+            let mut undone = Vec::new();
+            if let Some(change) = history.changes(&target.key).first()
+                && !target.is_directory()
+            {
+                self.restore(change.kv.key, start, role)?;
+                undone.extend(deletion.or_else(|| self.next_deletion(&target.key, start)));
+            }
+            if let Some(position) = deletion.filter(|_| role != Role::Content) {
+                self.verify_start(&deletions.all[position])?;
+            }
+            for key in history.content(&target) {
+                let next = self.next_deletion(key, start);
+                match self.role_in(&target, key, next, start) {
+                    Some(role) => {
+                        self.restore(key, start, role)?;
+                        undone.extend(next);
+                    }
+                    None => deleted_earlier += u64::from(self.is_left_out(key)),
                 }
-                State::Deleted => !history.is_uncertain(key, start),
-                _ => false,
-            };
-            if was_deleted {
-                deleted_earlier += u64::from(history.live_value(key).is_none());
-            } else {
-                self.restore(key, start, Role::Content)?;
+            }
+            self.note_unnamed(&target, start);
+            // The content of a namespace can have dependents outside of it, such as volumes.
+            while let Some(position) = undone.pop() {
+                if !self.undone.insert(position) {
+                    continue;
+                }
+                for &dependent in &deletions.all[position].dependents {
+                    if target.contains(deletions.all[dependent].key()) {
+                        undone.push(dependent);
+                    } else {
+                        steps.push(self.step(dependent, dependent_role));
+                    }
+                }
             }
         }
-        self.note_unnamed(target, start);
         Ok(deleted_earlier)
+    }
+
+    /// Returns the position of the first deletion of `key` that had not ended at `start`.
+    fn next_deletion(&self, key: &[u8], start: &DeletionStart) -> Option<usize> {
+        let deletions = &self.incidents.deletions;
+        let mut positions = deletions.of(key).iter().copied();
+        positions.find(|&position| deletions.all[position].end >= start.at)
+    }
+
+    /// Returns the role of `key` as content of `target`; `None` if the key has expired, or its
+    /// deletion had begun at `start`. `next` is the position of its next deletion.
+    fn role_in(
+        &self,
+        target: &Target,
+        key: &[u8],
+        next: Option<usize>,
+        start: &DeletionStart,
+    ) -> Option<Role> {
+        let history = self.history;
+        let is_over = match history.state(key, start) {
+            State::Value(value) => {
+                history.has_lease_ended(value.kv.lease)
+                    || !start.is_before_history && history.is_marked(key, value.kv.value)
+            }
+            State::Deleted if history.live_value(key).is_none() => {
+                !history.is_uncertain(key, start) || history.has_expired(key)
+            }
+            _ => history.has_expired(key),
+        };
+        // Among all keys, a deletion is treated as it is in its incident.
+        let cause = next
+            .filter(|_| target.is_everything())
+            .map(|next| self.incidents.top(next));
+        match cause {
+            _ if is_over => None,
+            Some(cause) if cause.begin < start.at && cause.is_container() => None,
+            Some(cause) if !cause.is_container() && !cause.is_routine() => Some(Role::Selected),
+            _ => Some(Role::Content),
+        }
+    }
+
+    /// Checks that the history shows where `deletion` began.
+    fn verify_start(&mut self, deletion: &Deletion<'a>) -> Result<(), PlanError> {
+        let history = self.history;
+        let has_content = Target::of_key(deletion.key(), history.databases.roots).has_content();
+        let may_hide_mark = deletion
+            .before
+            .is_some_and(|before| history.may_hide_mark(&before));
+        if has_content && deletion.first.is_tombstone && may_hide_mark {
+            return Err(PlanError::EncryptedMark(deletion.key().to_vec()));
+        }
+        // A backup from before the deletion has the keys that the history has lost.
+        let is_covered = deletion.before.is_some() && history.backup_end.is_some();
+        if deletion.is_before_history && (has_content || deletion.may_own()) && !is_covered {
+            self.plan
+                .note(KeyFinding::BeganBeforeHistory, deletion.key());
+        }
+        Ok(())
     }
 
     /// Remembers the objects that may depend on the one at `position`: they were deleted after it
@@ -373,8 +405,8 @@ impl<'a> Planner<'_, 'a> {
         }
     }
 
-    /// Counts the keys that stay deleted in each incident of which a part is undone, and in the
-    /// other incidents of its burst.
+    /// Counts the keys that stay deleted in each incident since the oldest point of the plan. The
+    /// count begins with the burst at that point, which one command may have made.
     pub fn count_remaining_deletions(&mut self) {
         let incidents = self.incidents;
         let deletions = &incidents.deletions.all;
@@ -389,37 +421,45 @@ impl<'a> Planner<'_, 'a> {
                     .note(KeyFinding::Nearby(revision), deletions[position].key());
             }
         }
-        let undone_incidents: BTreeSet<_> = self
+        let revisions = self.plan.targets.iter().map(|target| target.revision);
+        let oldest = revisions.min().unwrap_or(i64::MAX);
+        let touched: HashSet<_> = self
             .undone
             .iter()
-            .map(|&index| incidents.incident_of(index))
+            .map(|&at| incidents.incident_of(at))
             .collect();
-        let bursts: HashSet<_> = undone_incidents
-            .iter()
-            .map(|&index| incidents.burst(index))
-            .collect();
-        for incident in bursts.into_iter().flatten() {
-            let first = &deletions[incidents.all[incident][0]];
-            let members = incidents.members(incident).into_iter();
-            let remaining_keys =
-                members.filter(|&member| self.stays_deleted(member)).count() as u64;
-            if remaining_keys == 0 || first.is_routine() || first.first.is_inferred {
-                continue;
+        let mut undoable = incidents.undoable();
+        let is_since = |incident: &usize| {
+            touched.contains(incident) || incidents.first(*incident).begin.main > oldest
+        };
+        let Some(first) = undoable.find(is_since) else {
+            return;
+        };
+        let first = if touched.contains(&first) {
+            incidents.burst(first).start
+        } else {
+            first
+        };
+        for incident in incidents.undoable().filter(|&incident| incident >= first) {
+            let mut members = incidents.members(incident);
+            members.retain(|&member| {
+                self.stays_deleted(member) && incidents.is_still_deleted(self.history, member)
+            });
+            if !members.is_empty() {
+                let revision = incidents.first(incident).begin.main;
+                *self.plan.remaining.entry(revision).or_default() += members.len() as u64;
             }
-            let counts = if undone_incidents.contains(&incident) {
-                &mut self.plan.partly_undone
-            } else {
-                &mut self.plan.neighbours
-            };
-            counts.insert(first.begin.main, remaining_keys);
         }
     }
 
-    /// Returns true if the plan does not undo the deletion at `position`, and its key stays absent.
+    /// Returns true if the plan does not undo the deletion at `position`, and its key stays absent
+    /// or terminating.
     fn stays_deleted(&self, position: usize) -> bool {
         let key = self.incidents.deletions.all[position].key();
-        !self.undone.contains(&position)
-            && self.planned_value(key).is_none()
+        let value = self.planned_value(key);
+        let is_undone = self.undone.contains(&position) && self.plan.mentions(key);
+        !is_undone
+            && value.is_none_or(|value| self.history.is_marked(key, value))
             && !self.history.has_expired(key)
     }
 

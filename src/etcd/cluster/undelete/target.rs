@@ -7,12 +7,14 @@ use crate::k8s::resources::ROOTS;
 pub const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
 
 /// A key, with the keys that Kubernetes deletes along with it; or a directory of keys.
+#[derive(Clone)]
 pub struct Target {
     /// The key, or the directory with its trailing slash.
     pub key: Vec<u8>,
     content: Content,
 }
 
+#[derive(Clone)]
 enum Content {
     None,
     /// The objects of the namespace `name`, below any of `roots`.
@@ -59,6 +61,11 @@ impl Target {
             key: directory.clone(),
             content: Content::Prefix(directory),
         }
+    }
+
+    /// Returns true for the directory that has all keys.
+    pub fn is_everything(&self) -> bool {
+        self.key.is_empty()
     }
 
     /// Returns true unless the target is a single key.

@@ -1,6 +1,6 @@
 //! The MVCC records of selected keys, grouped by key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::rebuilt::is_guess;
 use crate::bolt::Snapshot;
@@ -40,6 +40,21 @@ pub fn records(snapshot: &Snapshot) -> impl Iterator<Item = Option<Record<'_>>> 
         .flat_map(|bucket| bucket.iter())
         .map(|element| Record::read(&element.ok()?).ok())
         .chain(damage)
+}
+
+/// Returns the keys of `values` that have a record with the given value.
+pub fn stored_before<'k>(
+    snapshot: &Snapshot,
+    values: &HashMap<&'k [u8], &[u8]>,
+) -> HashSet<&'k [u8]> {
+    if values.is_empty() {
+        return HashSet::new();
+    }
+    let keys = records(snapshot).flatten().filter_map(|record| {
+        let (&key, &value) = values.get_key_value(record.kv.key)?;
+        (value == record.kv.value).then_some(key)
+    });
+    keys.collect()
 }
 
 /// Returns the changes of the keys that `is_selected` accepts. Scans all of bucket `key`, and skips
