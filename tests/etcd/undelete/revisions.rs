@@ -69,7 +69,7 @@ fn a_key_that_was_created_and_deleted_since_the_revision_is_counted() {
     assert!(cluster.values().keys().eq(["/a", "/b"]));
 }
 
-// Proves K194, KOVER, KMAINT.
+// Proves K194, K285, K286.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_bad_apply_is_named_and_overwritten_on_request() {
@@ -134,7 +134,7 @@ fn a_bad_apply_is_named_and_overwritten_on_request() {
     assert_eq!(cluster.values(), expected);
 }
 
-// Proves KOVER.
+// Proves K285.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn objects_that_were_recreated_wrongly_go_back_with_their_volumes() {
@@ -214,7 +214,7 @@ fn an_overwritten_value_that_is_older_than_the_history_is_named() {
     assert_eq!(cluster.values()["/app/a"], b"good");
 }
 
-// Proves KSTORED.
+// Proves K287.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_stored_object_is_not_judged_as_a_manifest() {
