@@ -96,7 +96,7 @@ impl Exactness {
             Exactness::Exact
         };
         let by_doubts = report.unproved.iter().map(|doubt| match doubt {
-            Unproved::OlderSnapshot { .. } => Exactness::Mixture,
+            Unproved::OlderSnapshot { .. } | Unproved::OlderDatabase { .. } => Exactness::Mixture,
             Unproved::Uncommitted { .. }
             | Unproved::LostWalEnd { .. }
             | Unproved::AfterSnapshot { .. } => Exactness::TrueState,
@@ -123,7 +123,7 @@ pub struct Plan {
     pub source: StateSource,
     /// The number of live keys.
     pub keys: u64,
-    /// The revision, before it is raised.
+    /// The revision, before it is raised. After a gap it is an estimate, which no report shows.
     pub revision: i64,
     /// The raft index of the last entry that the state reflects.
     pub index: u64,
@@ -179,6 +179,11 @@ impl Plan {
     /// Returns true from [`Exactness::TrueState`] on.
     pub fn is_true_state(&self) -> bool {
         self.exactness() >= Exactness::TrueState
+    }
+
+    /// Returns the highest revision up to the state's that the cluster has provably reached.
+    pub fn proved_revision(&self) -> i64 {
+        self.report.min_revision.unwrap_or(self.revision)
     }
 
     /// Returns true if older data is missing or doubtful, which a snapshot could supply.

@@ -15,6 +15,7 @@
 //! | `evaluate` | the operations of a request that etcd executes, for all modules below |
 //! | `buckets`, `keys`, `alarms` | the state of the database during a replay |
 //! | `apply` | etcd's state machine, with permissions and the differences between releases |
+//! | `verdicts` | the requests that etcd has refused, if the WAL cannot be replayed |
 //! | `touched_keys` | the keys that a replay needs from the database |
 //! | [`replay`] | applies the entries that the database lacks |
 //! | [`continuity`] | checks that a WAL continues a snapshot |
@@ -41,6 +42,7 @@ mod resync;
 pub mod snap;
 pub(super) mod timeline;
 mod touched_keys;
+pub(super) mod verdicts;
 pub(super) mod verify;
 
 #[cfg(test)]

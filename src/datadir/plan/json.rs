@@ -49,7 +49,8 @@ impl Plan {
             "source": source,
             "input": input.map(|path| path.to_string_lossy()),
             "keys": self.keys,
-            "revision": self.revision,
+            "revision": self.proved_revision(),
+            "is_revision_lower_bound": self.report.min_revision.is_some(),
             "raft_index": self.index,
             "losses": losses.collect::<Vec<_>>(),
             "missing_revisions": missing.collect::<Vec<_>>(),
@@ -74,6 +75,7 @@ fn later_writes(cut: &Cut) -> Value {
         .map(|fragment| json!({"key": key(&fragment.key), "revision": fragment.revision}));
     json!({
         "lost": cut.lost_writes,
+        "is_estimated": cut.is_estimated,
         "missing_revisions": holes.collect::<Vec<_>>(),
         "fragments": fragments.collect::<Vec<_>>(),
     })

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use super::{Plan, Refusal, StateSource};
-use crate::etcd::rebuild::report::{RevisionRange, Unproved};
+use crate::etcd::directory::DataDir;
+use crate::etcd::rebuild::report::{RevisionRange, Unproved, WholeState};
 use crate::keyspace::wal::WalOptions;
 
 const SEVERAL_MEMBERS: &str = "If the other members have quorum, replace this one: `etcdctl member \
@@ -59,8 +60,27 @@ impl Plan {
                 "This is one of {members} members. {SEVERAL_MEMBERS}"
             ));
         }
+        let database = DataDir::at(invocation.directory).database();
+        lines.extend(self.offer_of_whole_state(&database, invocation));
         lines.push(self.own_step(invocation));
         lines
+    }
+
+    /// Offers a state that the cluster had, in place of a mixture. `database` is the path that the
+    /// damaged directory's database has now.
+    pub fn offer_of_whole_state(
+        &self,
+        database: &Path,
+        invocation: &Invocation<'_>,
+    ) -> Option<String> {
+        let WholeState { snapshot, revision } = self.report.whole_state.as_ref()?;
+        let command = match snapshot {
+            Some(snapshot) => self.restore_command(snapshot, invocation),
+            None => self.restore_command(database, invocation) + " --ignore-wal",
+        };
+        Some(format!(
+            "For the whole state of revision {revision} instead, without any later write: {command}"
+        ))
     }
 
     /// Returns the next step for this member alone.

@@ -7,7 +7,7 @@ use os_display::Quotable;
 use super::text::quoted;
 use super::{Exactness, Plan};
 use crate::etcd::audit::Lack;
-use crate::etcd::rebuild::report::{KeyDoubt, RevisionRange, Unproved};
+use crate::etcd::rebuild::report::{KeyDoubt, Unproved};
 use crate::view::plural::{count, subject};
 
 /// The number of lines that `check` and `repair` print about a data directory, at most.
@@ -37,11 +37,11 @@ impl Plan {
     /// lost."
     pub fn outcome(&self) -> String {
         let keys = count(self.keys, "key");
-        let revision = self.revision;
+        let revision = self.describe_revision();
         if self.report.lacks_database {
             let missing = match self.missing_revisions() {
                 0 => String::new(),
-                missing => format!(", and {missing} of {revision} revisions are missing"),
+                missing => format!(", and {missing} revisions are missing"),
             };
             return format!("only {keys}; most keys are lost: the database is gone{missing}.");
         }
@@ -57,7 +57,7 @@ impl Plan {
                 .chain(&losses)
                 .flat_map(|loss| ["; ", loss])
                 .collect();
-            return format!("{keys} up to revision {revision}, a mixture of {kind}{losses}.");
+            return format!("{keys} up to {revision}, a mixture of {kind}{losses}.");
         }
         if self.exactness() == Exactness::Exact {
             losses.push("nothing is lost".to_owned());
@@ -67,7 +67,15 @@ impl Plan {
             losses.push("no write is known to be lost, but that is not proved".to_owned());
         }
         losses.extend(doubts);
-        format!("{keys} as of revision {revision}; {}.", losses.join("; "))
+        format!("{keys} as of {revision}; {}.", losses.join("; "))
+    }
+
+    /// Names the revision of the state, or its lower bound if a gap has left it unknown.
+    pub(super) fn describe_revision(&self) -> String {
+        match self.report.min_revision {
+            Some(revision) => format!("an unknown revision ({revision} or later)"),
+            None => format!("revision {}", self.revision),
+        }
     }
 
     /// Describes the writes after the state.
@@ -109,10 +117,15 @@ impl Plan {
             .values()
             .filter(|loss| loss.lack != Lack::Key)
             .count();
+        let missing = if self.report.min_revision.is_some() {
+            "missing at most"
+        } else {
+            "missing"
+        };
         let counts = [
             (self.dropped_keys(), "key", "lost"),
             (outdated as u64, "key", "outdated"),
-            (self.missing_revisions(), "revision", "missing"),
+            (self.missing_revisions(), "revision", missing),
             (self.doubtful_kept_keys().len() as u64, "key", "doubtful"),
         ];
         counts
@@ -155,13 +168,10 @@ impl Plan {
             .chain(left_out.map(|(key, _)| key))
             .collect();
         let lost = lost.into_iter().map(|key| shorten_key(key));
-        let missing = report.missing.iter().map(|&RevisionRange { first, last }| {
-            if first == last {
-                first.to_string()
-            } else {
-                format!("{first} to {last}")
-            }
-        });
+        let missing = report
+            .missing
+            .iter()
+            .map(|&range| self.describe_missing(range));
         let doubtful = self.doubtful_kept_keys().into_iter().map(shorten_key);
         let offered = self.offered_keys().into_iter().map(shorten_key);
         let lists = [

@@ -17,6 +17,18 @@ pub(super) fn quoted(key: &[u8]) -> String {
     }
 }
 
+/// Formats a range of revisions. An end that is only an upper bound is not named.
+fn describe_range(range: RevisionRange, is_bound: bool) -> String {
+    let RevisionRange { first, last } = range;
+    if first == last {
+        first.to_string()
+    } else if is_bound {
+        format!("{first} and at most {} more", range.count() - 1)
+    } else {
+        format!("{first} to {last}")
+    }
+}
+
 impl fmt::Display for NotReplayed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -75,9 +87,9 @@ impl Plan {
     pub fn describe(&self, max_keys: usize) -> Vec<String> {
         let report = &self.report;
         let mut lines = vec![format!(
-            "The state has {} at revision {}, and comes from {}.",
+            "The state has {} at {}, and comes from {}.",
             plural::count(self.keys, "key"),
-            self.revision,
+            self.describe_revision(),
             self.describe_source()
         )];
         if self.source == StateSource::Pages {
@@ -119,9 +131,9 @@ impl Plan {
                 .map(|(name, loss)| format!("lost: {}: {}", quoted(name), self.explain_loss(loss))),
         );
         lists.push(report.missing.iter().map(|range| {
-            let RevisionRange { first, last } = range;
+            let range = self.describe_missing(*range);
             format!(
-                "missing: revisions {first} to {last}: a key last written there is lost or has an \
+                "missing: revisions {range}: a key last written there is lost or has an \
                  older value, and a key deleted there may be back"
             )
         }));
@@ -138,12 +150,13 @@ impl Plan {
         );
         if let Some(cut) = &report.cut {
             lists.push(cut.holes.iter().map(|range| {
-                let RevisionRange { first, last } = range;
-                format!("later, and in no file: revisions {first} to {last}")
+                let range = describe_range(*range, cut.is_estimated);
+                format!("later, and in no file: revisions {range}")
             }));
             lists.push(cut.fragments.iter().map(|fragment| {
                 let key = quoted(&fragment.key);
                 match fragment.revision {
+                    Some(_) if cut.is_estimated => format!("later, and left out: {key}: put"),
                     Some(revision) => {
                         format!("later, and left out: {key}: put at revision {revision}")
                     }
@@ -152,6 +165,11 @@ impl Plan {
             }));
         }
         lists
+    }
+
+    /// Describes a range of the state's missing revisions.
+    pub(super) fn describe_missing(&self, range: RevisionRange) -> String {
+        describe_range(range, self.report.min_revision.is_some())
     }
 
     /// Returns the keys of the inputs that may fill the gaps of an incomplete state.

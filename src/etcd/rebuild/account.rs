@@ -5,15 +5,16 @@ use std::collections::HashMap;
 use super::anchors::Anchors;
 use super::base::BaseState;
 use super::holes::RevisionHole;
-use super::join::{Inputs, Joined};
+use super::join::{Inputs, Joined, last_revision};
 use super::joined_key::JoinedKey;
 use super::leases::Leases;
 use super::ranges::{Ranges, RevisionRange};
 use super::records::{PageRecord, RecordOrigin, Removal};
 use super::report::{KeyDoubt, RebuildReport, Unproved};
-use super::steps::StartState;
+use super::steps::{StartState, WalStep};
 use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 use crate::etcd::wal::timeline::EMPTY_REVISION;
+use crate::etcd::wal::verdicts::Verdict;
 
 /// With more live keys, a gap of the B+tree is taken for a lost branch page, not for lost leaves.
 const MAX_KEYS_OF_LEAVES: usize = 32;
@@ -194,7 +195,7 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
     }
 
     /// Returns true if nothing shows at which revision the WAL begins.
-    fn is_unanchored(&self) -> bool {
+    pub fn is_unanchored(&self) -> bool {
         self.inputs.start == StartState::Unknown && self.anchors.anchors.is_empty()
     }
 
@@ -215,6 +216,32 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
                 .retain(|doubt| *doubt != Unproved::FreePagesOnly);
             report.unproved.push(Unproved::OlderSnapshot { revision });
         }
+    }
+
+    /// Reports the writes that etcd may have denied, and whose outcome no record shows.
+    pub fn report_permissions(&self, report: &mut RebuildReport) {
+        let Inputs {
+            steps, verdicts, ..
+        } = self.inputs;
+        let is_open = |&(number, step): &(usize, &WalStep<'_>)| {
+            matches!(verdicts.of(step.index), Verdict::Unknown { .. })
+                && !self.joined.timeline.wrote(number).is_certain()
+        };
+        let requests = steps.steps.iter().enumerate().filter(is_open).count() as u64;
+        let mut doubts = report.doubtful.iter();
+        if requests > 0 && doubts.any(|(_, doubt)| *doubt == KeyDoubt::Outcome) {
+            report
+                .unproved
+                .push(Unproved::UnknownPermissions { requests });
+        }
+    }
+
+    /// Returns the highest revision that the cluster has provably reached.
+    pub fn proved_revision(&self) -> i64 {
+        let timeline = &self.joined.timeline;
+        let is_sound = timeline.is_consistent() && !self.anchors.are_too_few;
+        let of_wal = if is_sound { timeline.end().min } else { 0 };
+        of_wal.max(last_revision(self.inputs.pages))
     }
 
     /// Returns true if most revisions before the WAL are missing.

@@ -23,8 +23,8 @@
 mod inputs;
 mod round;
 
-pub use self::inputs::Inputs;
-use self::inputs::{UNBOUNDED, last_revision};
+use self::inputs::UNBOUNDED;
+pub use self::inputs::{Inputs, last_revision};
 use self::round::Round;
 pub use self::round::{Joined, Unseen};
 use crate::etcd::wal::timeline::Timeline;

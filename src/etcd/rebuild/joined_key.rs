@@ -112,11 +112,6 @@ pub struct JoinedKey<'p, 'a> {
     earlier_change: i64,
     /// The highest revision of a request whose record of the key the B+tree may have lost, or 0.
     change_in_gap: i64,
-    /// A guess of the lowest `mod_revision` that the key can have.
-    min_mod_revision: i64,
-    /// A guess of `create_revision` and `version`, if `guess` is `None` although a compare
-    /// suggests that the key exists.
-    unrecorded_guess: Option<KeyValue<'a>>,
 }
 
 impl<'p, 'a> JoinedKey<'p, 'a> {
@@ -210,10 +205,9 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             self.known = KeyState::Unknown;
             self.change_in_gap = 0;
             self.guess_from_record();
-        } else if is_put && revision >= self.min_mod_revision && self.guess.is_some_and(is_same) {
+        } else if is_put && self.guess.is_some_and(is_same) {
             // The record is probably that of the guessed put, and has its true counters.
             self.guess = Some(kv);
-            self.min_mod_revision = revision;
         }
     }
 
@@ -282,7 +276,6 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     fn guess_from_record(&mut self) {
         self.guess = self.recorded_state();
         self.is_from_wal = false;
-        self.min_mod_revision = self.last_record.map_or(0, PageRecord::revision);
     }
 
     /// Applies a change. The key has caught up with the point before the request.
@@ -310,73 +303,40 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         self.earlier_change = self.last_change;
         self.last_change = revision.max;
         if change.is_executed.guess() {
-            let before = self.guess.or(self.unrecorded_guess.take());
-            self.guess = put.map(|put| record_of_put(&put, before, change.estimate));
+            self.guess = put.map(|put| record_of_put(&put, self.guess, change.estimate));
             self.is_from_wal = true;
             self.is_interrupted = false;
-            // A put raises the key's revision by at least 1, within the bounds of the request.
-            // A deleted key can only return at a later revision.
-            self.min_mod_revision = match put {
-                Some(_) => self
-                    .min_mod_revision
-                    .saturating_add(1)
-                    .max(revision.min)
-                    .min(revision.max),
-                None => revision.max.saturating_add(1),
-            };
         }
     }
 
-    /// Notes that `compare`, on this key alone, has held: certainly, or by a guess.
-    pub fn assume(&mut self, compare: &Compare<'a>, has_held: Answer) {
-        if compare.operator != CompareOperator::Equal {
-            return;
-        }
-        match compare.with {
-            target if means_absent(target) && has_held == Answer::Yes => {
-                self.known = KeyState::Absent;
-                self.guess = None;
-            }
-            CompareTarget::Modified(revision) => {
-                self.min_mod_revision = self.min_mod_revision.max(revision);
-                self.unrecorded_guess = (revision > 0 && self.guess.is_none()).then(|| KeyValue {
-                    create_revision: revision,
-                    version: 1,
-                    ..KeyValue::default()
-                });
-            }
-            CompareTarget::Version(version @ 1..) => {
-                if let Some(kv) = &mut self.guess {
-                    kv.version = version;
-                }
-            }
-            _ => {}
+    /// Notes that an equality with `target` has held: certainly, or by a guess.
+    pub fn assume(&mut self, target: CompareTarget<'a>, has_held: Answer) {
+        if means_absent(target) && has_held == Answer::Yes {
+            self.known = KeyState::Absent;
+            self.guess = None;
+        } else if let (CompareTarget::Version(version @ 1..), Some(kv)) = (target, &mut self.guess)
+        {
+            kv.version = version;
         }
     }
 
-    /// Guesses the result of a compare on this key. Clients compare with a number that they have
-    /// read, so a possible number is the right one.
-    pub fn is_likely(&self, compare: &Compare<'_>, now: &WalPoint) -> bool {
+    /// Guesses the result of a compare on this key: it holds, unless the files show a conflict. So
+    /// after a gap the key gets the outcome of its last request. No estimated revision counts, and
+    /// one wrong guess cannot fail the later updates.
+    ///
+    /// `is_spent` says that an earlier request has passed the same equality, and changed the key.
+    pub fn is_likely(&self, compare: &Compare<'_>, is_spent: bool) -> bool {
         let holds = satisfies(self.guess, compare);
-        let may_be_outdated = !self.is_from_wal || self.is_interrupted;
         match (compare.operator, compare.with) {
-            (CompareOperator::Greater, CompareTarget::Version(0)) => holds || may_be_outdated,
-            (CompareOperator::Equal, target) if means_absent(target) => {
-                holds || may_be_outdated && !self.last_record.is_some_and(|last| last.is_in_tree)
+            (CompareOperator::Equal, CompareTarget::Modified(revision @ 1..)) => {
+                !is_spent && revision >= self.last_record.map_or(0, PageRecord::revision)
             }
-            (CompareOperator::Equal, CompareTarget::Modified(revision)) => {
-                let lowest_revision = self
-                    .min_mod_revision
-                    .max(self.last_record.map_or(0, PageRecord::revision));
-                let highest_revision = if may_be_outdated {
-                    now.revision.max
-                } else {
-                    self.last_change
-                };
-                (lowest_revision..=highest_revision).contains(&revision)
+            _ if !self.is_from_wal || self.is_interrupted => true,
+            (CompareOperator::Equal, CompareTarget::Version(1..) | CompareTarget::Value(_)) => {
+                holds || !is_spent
             }
-            (CompareOperator::Equal, CompareTarget::Version(version)) => {
-                version >= self.guess.map_or(0, |kv| kv.version)
+            (_, CompareTarget::Created(2..) | CompareTarget::Modified(2..)) => {
+                holds || self.guess.is_some()
             }
             _ => holds,
         }

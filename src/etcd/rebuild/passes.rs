@@ -36,6 +36,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::timeline::{EMPTY_REVISION, Interval};
+use crate::etcd::wal::verdicts::Verdicts;
 use crate::etcd::wal::verify::Verifier;
 
 /// The options of [`Rebuilder::join`].
@@ -188,6 +189,13 @@ impl<'a> Rebuilder<'a> {
         let mut by_key: Vec<_> = pages.records.iter().collect();
         // The sort is stable, so the records of each key stay in revision order.
         by_key.sort_by_key(|stored| stored.record.kv.key);
+        let may_have_alarm = steps.changes_alarms || !cluster.alarms.is_empty();
+        let may_have_auth = steps.switches_auth || cluster.auth;
+        let verdicts = if may_have_alarm || may_have_auth {
+            find_verdicts(wal, pass.base, &buckets, &pages)
+        } else {
+            Verdicts::default()
+        };
         let inputs = Inputs {
             pages: &pages,
             by_key: &by_key,
@@ -195,19 +203,23 @@ impl<'a> Rebuilder<'a> {
             anchors: &anchors.anchors,
             start,
             has_wal_end: self.has_wal_end(wal, pass.last_index),
-            may_have_alarm: steps.changes_alarms || !cluster.alarms.is_empty(),
-            may_have_auth: steps.switches_auth || cluster.auth,
+            may_have_alarm,
+            may_have_auth,
+            verdicts: &verdicts,
             leases: buckets.lease_ids(),
         };
         let joined = join(&inputs);
 
+        let is_old = |doubt: &Unproved| matches!(doubt, Unproved::OldClusterState { .. });
         let builder = ReportBuilder {
             inputs: &inputs,
             anchors: &anchors,
             joined: &joined,
             compacted,
             page_size: self.file.page_size(),
-            may_lack_leases: self.applied() > pass.last_index || joined.has_later_records,
+            may_lack_leases: self.applied() > pass.last_index
+                || joined.has_later_records
+                || report.unproved.iter().any(is_old),
         };
         let records = live_records(&builder, &mut buckets, &mut report);
         if steps.changes_auth && root.is_some_and(EtcdRoot::has_auth_pages) {
@@ -217,7 +229,14 @@ impl<'a> Rebuilder<'a> {
         builder.report_missing(&holes, &mut report);
         let older_base = pass.base.filter(|base| !base.is_reached_by(wal));
         builder.report_inputs(older_base, &mut report);
+        if pass.base.is_none() && self.ends_before(wal) && builder.is_unanchored() {
+            let revision = self.last_revision();
+            report.unproved.push(Unproved::OlderDatabase { revision });
+        }
+        builder.report_permissions(&mut report);
         builder.report_general_doubts(&mut report);
+        let proved_revision = builder.proved_revision();
+        report.min_revision = (proved_revision < joined.revision).then_some(proved_revision);
         report.lacks_database =
             root.is_none() && pass.base.is_none() && builder.lacks_most_revisions(&report);
 
@@ -228,7 +247,7 @@ impl<'a> Rebuilder<'a> {
             holes,
             compacted,
             revision_before_wal: joined.timeline.at(0).max,
-            highest_revision: joined.revision.max(pages.last_branch_revision()),
+            highest_revision: proved_revision.max(pages.last_branch_revision()),
             rebuilt: Rebuilt {
                 content,
                 report,
@@ -245,6 +264,12 @@ impl<'a> Rebuilder<'a> {
         let of_root = self.survey.roots.first().map_or(0, |root| root.compacted);
         let of_base = base.map_or(0, |base| base.compacted);
         steps.compacted.max(of_root).max(of_base)
+    }
+
+    /// Returns true if entries are missing between the newest root and the start of `wal`.
+    fn ends_before(&self, wal: &Wal<'a>) -> bool {
+        let first = wal.runs().next().map_or(0, |run| run.first);
+        self.applied() > 0 && self.applied().saturating_add(1) < first
     }
 
     /// Returns true if no page is newer than the entry `last_index`, as far as the files show.
@@ -335,6 +360,23 @@ fn lacks_tree(report: &RebuildReport) -> bool {
         || doubts.any(|doubt| matches!(doubt, KeyDoubt::FreePage | KeyDoubt::LeftOut))
 }
 
+/// Judges the requests by the users and alarms of the cluster's start, of `base` and of `buckets`.
+fn find_verdicts<'a>(
+    wal: &Wal<'a>,
+    base: Option<&BaseState<'a>>,
+    buckets: &SmallBuckets,
+    pages: &PageRecords<'a>,
+) -> Verdicts {
+    let empty = wal.starts_from_empty().then(SmallBuckets::default);
+    let known = empty
+        .iter()
+        .chain(base.map(|base| &base.buckets))
+        .chain([buckets]);
+    let states: Vec<_> = known.map(SmallBuckets::access_state).collect();
+    let records = pages.records.iter().map(|stored| stored.record.kv);
+    Verdicts::find(wal, &states, records)
+}
+
 /// Returns the records of the live keys, and updates bucket `lease` to have all their leases.
 fn live_records<'a>(
     builder: &ReportBuilder<'_, '_, 'a>,
@@ -372,7 +414,9 @@ fn report_omitted_writes<'a>(mut before_hole: Rebuilt<'a>, full_pass: &Outcome<'
         .filter(|hole| hole.last > revision)
         .map(|hole| RevisionRange::new(hole.first.max(revision + 1), hole.last));
     let later_revisions = full_pass.highest_revision.saturating_sub(revision);
+    let mut doubts = full_pass.rebuilt.report.unproved.iter();
     before_hole.report.cut = Some(Cut {
+        is_estimated: doubts.any(|doubt| matches!(doubt, Unproved::EstimatedRevisions { .. })),
         // The hole itself is at least one write.
         lost_writes: later_revisions.max(1) as u64,
         holes: Ranges::new(later_holes.collect()).into_vec(),

@@ -46,6 +46,17 @@ pub struct Cut {
     pub holes: Vec<RevisionRange>,
     /// The later writes that survive, in key order.
     pub fragments: Vec<Fragment>,
+    /// The ends of the holes are upper bounds, and the revisions of the fragments are estimates.
+    pub is_estimated: bool,
+}
+
+/// A file with a whole state that the cluster had before a gap.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WholeState {
+    /// The snapshot; `None` for the directory's own database.
+    pub snapshot: Option<PathBuf>,
+    /// The revision of the state.
+    pub revision: i64,
 }
 
 /// The account of a rebuild from pages.
@@ -61,8 +72,12 @@ pub struct RebuildReport {
     pub missing: Vec<RevisionRange>,
     /// The later writes, if the state stops before a hole.
     pub cut: Option<Cut>,
+    /// The revision that the cluster has provably reached, if that of the state is a higher estimate.
+    pub min_revision: Option<i64>,
     /// The snapshot that has supplied old records.
     pub base: Option<PathBuf>,
+    /// The alternative to a mixture.
+    pub whole_state: Option<WholeState>,
     /// The other reasons why the state is not provably exact.
     pub unproved: Vec<Unproved>,
     /// The keys that are known to be deleted, in key order.

@@ -15,6 +15,7 @@ use crate::etcd::meta::Cluster;
 use crate::etcd::proto::{auth_role, auth_user};
 use crate::etcd::wal::apply::auth::Auth;
 use crate::etcd::wal::request::ProtoMessage;
+use crate::etcd::wal::verdicts::AccessState;
 
 /// The root bucket of etcd has a dozen entries, in one to four leaves. The limit also serves for
 /// the buckets `meta` and `members`, which are as small.
@@ -68,6 +69,15 @@ impl SmallBuckets {
 
     pub fn cluster(&self) -> Cluster {
         Cluster::from_entries(|bucket| self.entries(bucket))
+    }
+
+    pub fn access_state(&self) -> AccessState {
+        let cluster = self.cluster();
+        AccessState {
+            applied: cluster.consistent_index.unwrap_or(0),
+            auth: self.auth(),
+            alarms: cluster.alarms,
+        }
     }
 
     pub fn auth(&self) -> Auth {

@@ -76,6 +76,24 @@ pub enum Unproved {
         /// The revision of the snapshot.
         revision: i64,
     },
+    /// The WAL does not reach back to the database.
+    #[error(
+        "the WAL does not reach back to the database's revision {revision}: keys that were written \
+         or deleted in between may have their old state"
+    )]
+    OlderDatabase {
+        /// The last revision on the pages.
+        revision: i64,
+    },
+    /// Users or roles may have changed in entries that the WAL lacks.
+    #[error(
+        "etcd may have denied {} in the WAL: the permissions of that time are unknown",
+        plural::count(*.requests, "write")
+    )]
+    UnknownPermissions {
+        /// The number of requests.
+        requests: u64,
+    },
     /// Values span overflow pages, which have no header that shows their age.
     #[error(
         "{} older than the WAL and longer than a page, so a stale overflow page in the middle \

@@ -100,6 +100,19 @@ pub fn evaluate<'a>(
 }
 
 impl<'a> Evaluation<'a> {
+    /// Returns true if the likeliest branch puts or deletes `key`.
+    pub fn probably_changes(&self, key: &[u8]) -> bool {
+        let mut likely = self
+            .actions
+            .iter()
+            .filter(|chosen| chosen.is_chosen.guess());
+        likely.any(|chosen| match chosen.action {
+            Action::Read(_) => false,
+            Action::Put(put) => put.key == key,
+            Action::Delete(range) => range.contains(key),
+        })
+    }
+
     /// Answers whether the Txn creates a revision. `lookup` is the one that it was evaluated on.
     pub fn writes(&self, lookup: &impl Lookup<'a>) -> Answer {
         let writes = self.actions.iter().map(|chosen| {

@@ -263,7 +263,7 @@ impl CompareOperator {
 }
 
 /// The field of a key that a comparison tests, with the operand.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum CompareTarget<'a> {
     /// `version`.
     Version(i64),

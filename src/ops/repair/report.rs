@@ -11,8 +11,10 @@ use os_display::Quotable;
 use crate::datadir::member::backup_name;
 use crate::datadir::notices;
 use crate::datadir::plan::{Invocation, MAX_LINES, Plan};
+use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Member;
 use crate::host::file::new_file::{NewFile, PutError, Replace};
+use crate::keyspace::wal::WalOptions;
 use crate::ops::restore::Installed;
 use crate::view::visible::{line, visible};
 
@@ -46,6 +48,8 @@ impl Reporter<'_> {
         let outcome = self.plan.outcome();
         let head = format!("Dry run; nothing was written. A repair gives {outcome}");
         let mut tail = self.installed.warnings.clone();
+        let database = DataDir::at(self.invocation.directory).database();
+        tail.extend(self.plan.offer_of_whole_state(&database, self.invocation));
         if self.plan.would_backup_help() {
             tail.push(format!(
                 "{}: add --from SNAPSHOT.",
@@ -127,6 +131,7 @@ impl Reporter<'_> {
                 self.plan.backup_advice()
             ));
         }
+        steps.extend(self.offer_of_whole_state());
         steps.push(format!(
             "Next: start etcd {flags}, then restart kube-apiserver."
         ));
@@ -134,6 +139,20 @@ impl Reporter<'_> {
             steps.push(step);
         }
         steps
+    }
+
+    /// Offers to replace the new `member` by a state that the cluster had.
+    fn offer_of_whole_state(&self) -> Option<String> {
+        let no_options = WalOptions::default();
+        let (source, invocation) = match self.output {
+            Some(new) => (self.invocation.directory, Invocation::new(new, &no_options)),
+            None => (
+                self.installed.kept.member.as_deref()?,
+                self.invocation.clone(),
+            ),
+        };
+        let database = DataDir::at(source).database();
+        self.plan.offer_of_whole_state(&database, &invocation)
     }
 
     /// Returns the command that repairs the damaged files again, with `option`.

@@ -1,6 +1,7 @@
 //! The source of last resort: the records of all pages, joined with the WAL and with an input.
 
-use super::Sources;
+use super::{Sources, is_well_formed};
+use crate::bolt::{OpenOptions, Snapshot};
 use crate::datadir::diagnosis::applied_of;
 use crate::datadir::input::Input;
 use crate::datadir::layer::{commit_to, state_of};
@@ -11,7 +12,8 @@ use crate::etcd::membership::members::raft;
 use crate::etcd::meta::CompactionState;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
-use crate::etcd::rebuild::report::Unproved;
+use crate::etcd::rebuild::inspect::inspect;
+use crate::etcd::rebuild::report::{Unproved, WholeState};
 use crate::etcd::rebuild::{JoinOptions, RebuiltContent};
 use crate::etcd::wal::continuity::{self, Continuity, Mismatch};
 use crate::etcd::wal::replay;
@@ -67,6 +69,11 @@ impl<'a> Sources<'a> {
             report.unproved.extend(self.wal_gaps_after(applied_index));
         }
 
+        if Exactness::of(&report) == Exactness::Mixture && !self.options.keep_later {
+            let used_base = base.filter(|_| rebuilt.has_base);
+            report.whole_state = self.whole_state(used_base.map(|(input, _)| input));
+        }
+
         // The revision is set below, once the database is written.
         let mut live = LiveKeys::new(content.records.iter().map(|record| record.kv), 0);
         let newest_revision = content
@@ -90,6 +97,26 @@ impl<'a> Sources<'a> {
             report,
             evidence,
         ))
+    }
+
+    /// Returns the newer of `base` and the database, if the database is undamaged in itself.
+    fn whole_state(&self, base: Option<&Input>) -> Option<WholeState> {
+        let describe = |snapshot, state| {
+            let revision = last_revision(state).ok()?;
+            Some(WholeState { snapshot, revision })
+        };
+        let wal = self.wal.continuing(self.applied);
+        let database = Snapshot::open(self.files.map.clone(), OpenOptions::default()).ok();
+        let database = database.filter(|state| {
+            self.applied > 0
+                && self.applied == self.rebuilder.applied()
+                && is_well_formed(state)
+                && inspect(state.map(), state.meta().root, &wal, &|| {}).is_none()
+        });
+        let of_database = database.as_ref().and_then(|state| describe(None, state));
+        let of_base = base.and_then(|input| describe(Some(input.path.clone()), &input.state));
+        let states = of_database.into_iter().chain(of_base);
+        states.max_by_key(|state| state.revision)
     }
 
     /// Writes `content` to an unnamed file, and replays the WAL's changes to the cluster state up

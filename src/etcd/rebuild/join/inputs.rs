@@ -6,6 +6,7 @@ use crate::etcd::rebuild::anchors::Anchor;
 use crate::etcd::rebuild::records::{PageRecord, PageRecords};
 use crate::etcd::rebuild::steps::{StartState, Steps};
 use crate::etcd::wal::timeline::EMPTY_REVISION;
+use crate::etcd::wal::verdicts::Verdicts;
 
 /// An upper bound for every revision. It is far below `i64::MAX`, so that sums do not overflow.
 pub const UNBOUNDED: i64 = i64::MAX / 4;
@@ -24,6 +25,8 @@ pub struct Inputs<'p, 'a> {
     pub may_have_alarm: bool,
     /// Authentication may have been enabled.
     pub may_have_auth: bool,
+    /// The requests that an alarm or a missing permission has probably stopped.
+    pub verdicts: &'p Verdicts,
     /// The leases of the newest root.
     pub leases: HashSet<i64>,
 }

@@ -1,17 +1,15 @@
 //! One round of a join: executes every step once, and keeps the invariant that `join` states.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use super::inputs::{Inputs, last_revision};
-use crate::etcd::rebuild::joined_key::{JoinedKey, KeyRequest, WalPoint};
+use crate::etcd::rebuild::joined_key::{KeyRequest, WalPoint};
 use crate::etcd::rebuild::joined_keys::{JoinedKeys, KeyMap};
 use crate::etcd::rebuild::leases::{LeaseChange, LeaseRequest};
 use crate::etcd::rebuild::ranges::{Ranges, RevisionRange};
 use crate::etcd::rebuild::steps::{StartState, WalStep};
-use crate::etcd::wal::alarms::Alarms;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::apply::leases::is_valid_grant;
-use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::evaluate::{Action, KnownOutcome, Lookup, evaluate};
 use crate::etcd::wal::key_state::{KeyState, satisfies};
 use crate::etcd::wal::request::{
@@ -60,8 +58,8 @@ pub struct Round<'i, 'p, 'a> {
     /// For each lease, the answer to whether it exists. Unreadable entries clear the map.
     leases: HashMap<i64, Answer>,
     lease_requests: Vec<LeaseRequest>,
-    /// The alarms that the WAL has raised.
-    alarms: Alarms,
+    /// The equalities under which a request has probably changed the compared key.
+    spent: HashSet<(&'a [u8], CompareTarget<'a>)>,
     unknown: Vec<RevisionRange>,
     unseen: Vec<Unseen>,
 }
@@ -97,7 +95,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             attached,
             leases: HashMap::new(),
             lease_requests: Vec::new(),
-            alarms: Alarms::new(&[]),
+            spent: HashSet::new(),
             unknown: Vec::new(),
             unseen: Vec::new(),
         };
@@ -180,7 +178,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     /// Executes a request. `anchor` is the put that a record proves.
     fn execute(&mut self, step: &WalStep<'a>, encoded: &'a [u8], anchor: Option<Put<'a>>) {
         let request = Request::read(encoded).unwrap_or(Request::Nothing);
-        let is_admitted = self.is_admitted(&request);
+        let is_admitted = self.is_admitted(step, &request);
         match request {
             Request::Revoke(id) => {
                 self.revoke(id, is_admitted);
@@ -194,9 +192,6 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
                     self.change_lease(step, id, LeaseChange::Checkpoint { remaining }, is_admitted);
                 }
             }
-            Request::Alarm { on, member, kind } => {
-                self.alarms.set(on, member, kind, &mut Buckets::default());
-            }
             request => {
                 if let Some(txn) = request.into_txn() {
                     self.execute_txn(&txn, is_admitted, anchor);
@@ -206,7 +201,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     }
 
     /// Answers whether the request has passed etcd's checks of alarms and permissions.
-    fn is_admitted(&self, request: &Request<'a>) -> Answer {
+    fn is_admitted(&self, step: &WalStep<'a>, request: &Request<'a>) -> Answer {
         let may_be_refused = match request {
             Request::Checkpoint(_) => false,
             Request::Grant { .. } => self.inputs.may_have_alarm,
@@ -214,7 +209,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         };
         // A request that has created a revision was admitted.
         if may_be_refused && self.timeline.wrote(self.step) != Answer::Yes {
-            Answer::likely(!self.alarms.refuses(request))
+            Answer::likely(self.inputs.verdicts.of(step.index).guess())
         } else {
             Answer::Yes
         }
@@ -229,13 +224,18 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         };
         let evaluation = evaluate(txn, self, known);
         let writes = is_admitted.and(evaluation.writes(self));
-        if evaluation.succeeds.guess() {
+        if is_admitted.and(evaluation.succeeds).guess() {
             for compare in txn
                 .comparisons
                 .iter()
-                .filter(|condition| condition.keys.end.is_empty())
+                .filter(|compare| is_equality(compare))
             {
-                self.assume(compare, evaluation.succeeds);
+                let name = compare.keys.key;
+                let key = self.keys.get_or_insert(name);
+                key.assume(compare.with, evaluation.succeeds);
+                if writes.guess() && evaluation.probably_changes(name) {
+                    self.spent.insert((name, compare.with));
+                }
             }
         }
         if self.record_writes(writes) {
@@ -253,20 +253,6 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         }
         txn.visit_keys(&mut |range| self.keys.park(range, &self.now));
         self.now.estimate += i64::from(writes.guess());
-    }
-
-    /// Notes that `compare` has held, certainly or by a guess.
-    fn assume(&mut self, compare: &Compare<'a>, has_held: Answer) {
-        if let (CompareOperator::Equal, CompareTarget::Modified(revision)) =
-            (compare.operator, compare.with)
-            && revision <= self.now.revision.max
-        {
-            // The client has read that revision, so it probably exists.
-            self.now.estimate = self.now.estimate.max(revision);
-        }
-        self.keys
-            .get_or_insert(compare.keys.key)
-            .assume(compare, has_held);
     }
 
     /// Deletes the keys that are, or may be, attached to `lease`.
@@ -366,10 +352,6 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         let now = &self.now;
         now.unseen_periods == 0 || now.compacted <= now.revision.min && now.last_unknown == 0
     }
-
-    fn keys_in(&self, range: KeyRange<'a>) -> impl Iterator<Item = &JoinedKey<'p, 'a>> {
-        self.keys.active_in(range).map(|(_, key)| key)
-    }
 }
 
 /// The keys of the current request have caught up.
@@ -377,8 +359,9 @@ impl<'a> Lookup<'a> for Round<'_, '_, 'a> {
     fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
         let has_unknown = !range.end.is_empty() && !self.has_all_keys()
             || self.keys.undecided_in(range).next().is_some();
-        self.keys_in(range)
-            .map(|key| key.known)
+        self.keys
+            .active_in(range)
+            .map(|(_, key)| key.known)
             .chain(has_unknown.then_some(KeyState::Unknown))
     }
 
@@ -403,14 +386,20 @@ impl<'a> Lookup<'a> for Round<'_, '_, 'a> {
     }
 
     fn is_likely(&self, compare: &Compare<'a>) -> bool {
-        let mut keys = self.keys_in(compare.keys);
-        if compare.keys.end.is_empty() {
-            return keys.all(|key| key.is_likely(compare, &self.now));
-        }
-        let mut live = keys.filter(|key| key.guess.is_some()).peekable();
-        if live.peek().is_none() {
+        let is_spent = self.spent.contains(&(compare.keys.key, compare.with));
+        let is_single = compare.keys.end.is_empty();
+        let keys = self.keys.active_in(compare.keys).map(|(_, key)| key);
+        let mut keys = keys
+            .filter(|key| is_single || key.guess.is_some())
+            .peekable();
+        if keys.peek().is_none() {
             return satisfies(None, compare);
         }
-        live.all(|key| key.is_likely(compare, &self.now))
+        keys.all(|key| key.is_likely(compare, is_spent))
     }
+}
+
+/// Returns true if `compare` tests one key for equality.
+fn is_equality(compare: &Compare<'_>) -> bool {
+    compare.operator == CompareOperator::Equal && compare.keys.end.is_empty()
 }

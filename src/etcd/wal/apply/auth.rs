@@ -32,7 +32,7 @@ use crate::etcd::wal::request::{AuthChange, KeyRange, ProtoMessage};
 const ENABLED: &[u8] = b"authEnabled";
 const REVISION: &[u8] = b"authRevision";
 /// The name of the administrator, and of the role that permits everything.
-const ROOT: &[u8] = b"root";
+pub const ROOT: &[u8] = b"root";
 /// The default of etcd's `--bcrypt-cost`.
 const BCRYPT_COST: u32 = 10;
 
@@ -65,7 +65,7 @@ struct Permission {
 }
 
 /// The auth store. Each change is also written to [`Buckets`].
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Auth {
     pub is_enabled: bool,
     /// Counts the changes. etcd refuses a request whose token has an older revision.
@@ -108,6 +108,15 @@ impl Auth {
     /// Returns true if no user or role has ever been added.
     pub fn is_unused(&self) -> bool {
         self.revision <= 1 && self.users.is_empty()
+    }
+
+    /// Returns the number that each change raises.
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    pub fn has_user(&self, user: &[u8]) -> bool {
+        self.users.contains_key(user)
     }
 
     /// Returns true if the user has the root role.
