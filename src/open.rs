@@ -31,8 +31,8 @@ mod untested;
 pub use copies::salvaged;
 pub use copies::{in_use, salvage, snapshot};
 pub use damaged::{
-    Diagnosed, Idle, diagnose_if_idle, directory_files, find, refusal, require_database,
-    warn_of_damage, whole_directory,
+    Diagnosed, Idle, diagnose_if_idle, directory_files, files_beside_wal, find, refusal,
+    require_database, warn_of_damage, whole_directory,
 };
 pub use data_dir::peek;
 pub use database::open;

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use super::plan::Plan;
 use crate::bolt::{DbFile, Snapshot};
 use crate::etcd::membership::compare::quorum::RaftLog;
-use crate::etcd::meta::Cluster;
 
 /// A snapshot, or the recovered state of another member.
 #[derive(Clone)]
@@ -27,12 +26,6 @@ impl Input {
     pub fn is_true_state(&self) -> bool {
         let member = self.member.as_ref();
         member.is_none_or(|member| member.plan.is_true_state())
-    }
-
-    /// Returns true if the state has the member `id`. An `id` of 0, which means unknown, matches.
-    pub fn has_member(&self, id: u64) -> bool {
-        let members = Cluster::read(&self.state).members;
-        id == 0 || members.iter().any(|member| member.id == id)
     }
 }
 

@@ -12,11 +12,12 @@ mod text;
 
 use std::path::PathBuf;
 
-pub use failure::not_repaired;
+pub use failure::{not_continued, not_repaired};
 pub use next_step::{Backup, Invocation};
 pub use refusal::{Overrides, Refusal};
 pub use summary::{MAX_LINES, fit};
 
+use crate::etcd::audit::ownership::Ownership;
 use crate::etcd::audit::{Audit, Lack};
 use crate::etcd::meta::Member;
 use crate::etcd::rebuild::report::{KeyDoubt, RebuildReport, Unproved};
@@ -46,19 +47,28 @@ pub enum StateSource {
 }
 
 /// The reason why the WAL was not replayed over an input.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NotReplayed {
+    /// Records of the directory contradict the input, so nothing is taken from it.
+    OtherHistory(Ownership),
     /// The WAL ends before the damaged database does.
     WalEndsEarly,
-    /// The WAL and the input belong to different histories.
+    /// The input has no place in the raft log of the WAL.
     Mismatch {
         /// The proof.
         mismatch: Mismatch,
         /// The WAL begins with a restore.
         is_restored: bool,
     },
-    /// A later entry is missing, or cannot be replayed exactly.
+    /// A later entry is missing.
     Gap,
+    /// An entry cannot be replayed exactly.
+    Failed {
+        /// The error of the replay.
+        why: String,
+        /// The revision before the entry, if only its outcome is unknown.
+        revision: Option<i64>,
+    },
 }
 
 /// A revision that clients may have seen in another `member` of the same data directory.

@@ -20,24 +20,22 @@
 
 mod candidate;
 mod options;
+mod related;
 mod sources;
-
-use std::path::PathBuf;
 
 use self::candidate::Candidate;
 pub use self::options::RecoveryOptions;
-use self::sources::Sources;
+use self::related::RelatedInputs;
+use self::sources::{Goal, Sources, survey};
 use super::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
 use super::input::{Input, OtherMember};
 use super::plan::{Plan, Refusal, StateSource};
 use super::recovered::Recovered;
-use crate::etcd::audit::{AuditEvidence, OtherState};
+use crate::etcd::audit::AuditEvidence;
 use crate::etcd::membership::compare::quorum::{Quorum, RaftLog};
 use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::Cluster;
-use crate::etcd::mvcc::index::Index;
 use crate::etcd::rebuild::report::Unproved;
-use crate::etcd::wal::continuity::{self, Continuity};
 use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
@@ -60,46 +58,89 @@ pub fn recover(
         .cloned()
         .partition(Input::is_true_state);
     if !guesses.is_empty() {
-        let without_guesses = RecoveryOptions {
-            inputs: &true_inputs,
-            ..options
-        };
-        let recovered = recover_from(files, diagnosis, without_guesses, options.inputs, progress)?;
+        let recovered = recover_from(
+            files,
+            diagnosis,
+            options,
+            &true_inputs,
+            Goal::Best,
+            progress,
+        )?;
         let plan = &recovered.plan;
         let mut members = guesses.iter().flat_map(|guess| &guess.member);
         let is_reached = |other: &OtherMember| {
-            other.plan.index <= plan.index && other.plan.highest_revision <= plan.revision
+            other.log.last_request.index <= plan.index
+                && other.plan.highest_revision <= plan.revision
         };
         if plan.is_true_state() && members.all(is_reached) {
             return Ok(recovered);
         }
     }
-    recover_from(files, diagnosis, options, options.inputs, progress)
+    recover_from(
+        files,
+        diagnosis,
+        options,
+        options.inputs,
+        Goal::Best,
+        progress,
+    )
 }
 
-/// Recovers the state, with each input of `options` as a witness. The WALs of `all_inputs` count
-/// for quorum.
+/// Replays the WAL of the directory over the only input of `options`, to its end or to `revision`.
+/// The plan has the same audit as that of [`recover`].
+///
+/// # Errors
+/// As [`recover`]; or the WAL does not continue the input.
+pub fn replay_over_input(
+    files: &DirectoryFiles,
+    diagnosis: &Diagnosis,
+    options: RecoveryOptions<'_>,
+    revision: Option<i64>,
+    progress: &Progress,
+) -> Result<Recovered> {
+    let goal = Goal::Replay { revision };
+    recover_from(files, diagnosis, options, options.inputs, goal, progress)
+}
+
+/// Recovers the state from the directory and those of the `candidates` that no record contradicts.
+/// The WALs of all inputs of `options` count for quorum.
 fn recover_from(
     files: &DirectoryFiles,
     diagnosis: &Diagnosis,
     options: RecoveryOptions<'_>,
-    all_inputs: &[Input],
+    candidates: &[Input],
+    goal: Goal,
     progress: &Progress,
 ) -> Result<Recovered> {
     let wal = files.read_wal()?;
-    let evidence = gather_evidence(files, &wal, options.inputs);
-    let peers = peer_logs(all_inputs, &wal);
-    let mut sources = Sources::new(files, &wal, &evidence, options, progress);
+    let rebuilder = survey(files, &wal, progress);
+    let received = files
+        .received
+        .iter()
+        .map(|file| file.database.snapshot.map());
+    let received: Vec<_> = received.collect();
+    // The records of a foreign or recreated database say nothing about the history of the WAL.
+    let own_database = (!diagnosis.is_foreign && !rebuilder.is_recreated).then_some(&files.map);
+    let related = RelatedInputs::new(candidates, own_database, &received, &wal, goal);
+    let usable = related.usable.iter().map(|usable| usable.input.clone());
+    let inputs: Vec<_> = usable.collect();
+    let evidence = AuditEvidence::read(&files.map, &received, &wal, &related.witnesses(&wal));
+    let peers = peer_logs(options.inputs, &wal);
+    let mut sources = Sources::new(
+        files, rebuilder, &evidence, &related, options, &wal, progress,
+    );
     // The replay of a state writes raft's membership to its database.
-    if let Some(input) = all_inputs.iter().find(|input| input.member.is_some()) {
+    if let Some(input) = options.inputs.iter().find(|input| input.member.is_some()) {
         let log = files.raft_log(&wal, &[]);
         let logs = peers.iter().copied().chain([&log]);
         let quorum = Quorum::new(logs, &Cluster::read(&input.state).members);
         sources.peer_commit_index = quorum.committed_index(&log);
     }
-    let mut best = sources.best_candidate(diagnosis)?;
+    let mut best = sources.candidate_for(goal, diagnosis)?;
     let own_log = files.raft_log(&wal, &best.report.unproved);
-    let chosen_input = prefer_inputs(&mut best, &sources, options.inputs);
+    let chosen_input = (goal == Goal::Best)
+        .then(|| prefer_inputs(&mut best, &sources, &related))
+        .flatten();
     let chosen_member = chosen_input.and_then(|input| input.member.as_ref());
     let source_log = chosen_member.map_or(&own_log, |member| &member.log);
     if let Some(wal_files) = &files.wal {
@@ -109,7 +150,7 @@ fn recover_from(
     let index = applied_of(&best.snapshot);
     let logs = peers.iter().copied().chain([&own_log]);
     let quorum = Quorum::new(logs, &Cluster::read(&best.snapshot).members);
-    let members = files.members(&best.snapshot, &wal, options.inputs);
+    let members = files.members(&best.snapshot, &wal, &inputs);
     let member_id = infer_member_id(&wal, &quorum.voters, &peers);
     let other_members = Peers::of(&members, member_id).possibly_ahead();
     let doubts = &mut best.report.unproved;
@@ -137,11 +178,11 @@ fn recover_from(
         audit: best.audit,
         served,
         highest_revision: served_revision.max(evidence.revision()),
-        inputs: input_paths(options.inputs),
+        inputs: candidates.iter().map(|input| input.path.clone()).collect(),
         not_replayed: sources.not_replayed,
         refusals: Vec::new(),
     };
-    plan.refusals = collect_refusals(&plan, files, diagnosis);
+    plan.refusals = collect_refusals(&plan, files, diagnosis, &related);
     Ok(Recovered {
         plan,
         file: best.file,
@@ -150,58 +191,22 @@ fn recover_from(
     })
 }
 
-fn input_paths(inputs: &[Input]) -> Vec<PathBuf> {
-    inputs.iter().map(|input| input.path.clone()).collect()
-}
-
 /// Replaces `best` by each better state of the `inputs`. Returns the last such input.
 fn prefer_inputs<'a>(
     best: &mut Candidate,
     sources: &Sources<'_>,
-    inputs: &'a [Input],
+    inputs: &RelatedInputs<'a>,
 ) -> Option<&'a Input> {
     let mut chosen = None;
-    for input in inputs {
-        if let Some(candidate) = sources.candidate_without_replay(input)
-            && candidate.should_replace(best, input)
+    for &related in &inputs.usable {
+        if let Some(candidate) = sources.candidate_without_replay(related)
+            && candidate.should_replace(best)
         {
             *best = candidate;
-            chosen = Some(input);
+            chosen = Some(related.input);
         }
     }
     chosen
-}
-
-fn gather_evidence<'a>(
-    files: &'a DirectoryFiles,
-    wal: &Wal<'a>,
-    inputs: &'a [Input],
-) -> AuditEvidence<'a> {
-    let received: Vec<_> = files
-        .received
-        .iter()
-        .map(|received| received.database.snapshot.map())
-        .collect();
-    let others: Vec<_> = inputs
-        .iter()
-        .map(|input| to_other_state(input, wal))
-        .collect();
-    AuditEvidence::read(&files.map, &received, wal, &others)
-}
-
-/// Describes `input` for the audit.
-fn to_other_state<'a>(input: &'a Input, wal: &Wal<'_>) -> OtherState<'a> {
-    let applied_index = Cluster::read(&input.state).consistent_index.unwrap_or(0);
-    let wal = wal.continuing(applied_index);
-    let index = Index::latest(&input.state).ok();
-    let continuity = index.map(|index| continuity::check(&input.state, &index, &wal));
-    OtherState {
-        database: &input.state,
-        is_true: input.is_true_state(),
-        has_other_members: !input.has_member(wal.metadata.member),
-        is_continued: continuity == Some(Ok(Continuity::SharesWrites))
-            && !wal.has_lost_after(applied_index),
-    }
 }
 
 /// Returns the logs of the inputs that are other members of the cluster of `wal`. If `wal` has lost
@@ -231,7 +236,12 @@ fn infer_member_id(wal: &Wal<'_>, voters: &[u64], peers: &[&RaftLog]) -> u64 {
 }
 
 /// Returns the reasons not to write the state of `plan`, the gravest first.
-fn collect_refusals(plan: &Plan, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Vec<Refusal> {
+fn collect_refusals(
+    plan: &Plan,
+    files: &DirectoryFiles,
+    diagnosis: &Diagnosis,
+    inputs: &RelatedInputs<'_>,
+) -> Vec<Refusal> {
     let mut refusals = Vec::new();
     if let Some(discarded) = &diagnosis.discarded
         && !matches!(plan.source, StateSource::Input(_))
@@ -243,6 +253,11 @@ fn collect_refusals(plan: &Plan, files: &DirectoryFiles, diagnosis: &Diagnosis) 
     }
     if plan.report.lacks_database {
         refusals.push(Refusal::LostDatabase);
+    }
+    refusals.extend(inputs.refusals.iter().cloned());
+    let is_unknown = |doubt: &Unproved| matches!(doubt, Unproved::UnknownPermissions { .. });
+    if plan.report.unproved.iter().any(is_unknown) {
+        refusals.push(Refusal::UnknownPermissions);
     }
     if plan.audit.drops_most_of_tree || plan.dropped_keys() > plan.keys {
         refusals.push(Refusal::MostKeysDropped);

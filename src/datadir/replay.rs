@@ -1,19 +1,13 @@
-//! The limits of WAL replay, and point-in-time recovery: a WAL replayed on top of a snapshot.
-
-use std::path::Path;
-
-use os_display::Quotable;
+//! The limits of WAL replay.
 
 use crate::bolt::Snapshot;
 use crate::etcd::membership::members::raft::membership;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::index::Index;
-use crate::etcd::wal::continuity::{self, Continuity};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::{
-    Ambiguity, Assumptions, Patch, ReplayError, ReplayLimit, Replayed, replay_assuming,
+    Ambiguity, Assumptions, Patch, ReplayError, ReplayLimit, replay_assuming,
 };
-use crate::host::failure::{Failure, Result};
 
 /// The options that decide how far a WAL is replayed.
 #[derive(Debug, Clone, Copy, Default)]
@@ -29,7 +23,7 @@ pub struct ReplayOptions {
 }
 
 /// Returns where replay over `base` stops. A member of a larger cluster can hold entries that never
-/// reached a quorum; [`Replayed::uncommitted`] counts the requests among them.
+/// reached a quorum; `Replayed::uncommitted` counts the requests among them.
 pub fn committed_limit(base: &Snapshot, wal: &Wal<'_>, options: ReplayOptions) -> ReplayLimit {
     let cluster = Cluster::read(base);
     let applied_index = cluster.consistent_index.unwrap_or(0);
@@ -68,135 +62,33 @@ pub fn warn_of_ambiguities(ambiguities: &[Ambiguity]) {
     }
 }
 
-/// Replays `wal` over the snapshot `base`, which was read from `path`.
-///
-/// # Errors
-/// The WAL does not continue the snapshot, or does not reach the requested revision.
-pub fn replay_over_snapshot<'a>(
-    path: &Path,
-    base: &'a Snapshot,
-    index: &'a Index,
-    wal: &Wal<'a>,
-    options: ReplayOptions,
-) -> Result<Replayed<'a>> {
-    let shown = path.maybe_quote();
-    let base_revision = index.revision();
-    if let Some(asked) = options.revision.filter(|&asked| asked < base_revision) {
-        return Err(Failure::new(
-            format!("{shown} is at revision {base_revision} already, after {asked}"),
-            "Give an older snapshot, or a later revision.",
-        ));
-    }
-    let continuity = continuity::check(base, index, wal).map_err(|mismatch| {
-        Failure::new(
-            format!("the WAL does not continue {shown}: {mismatch}"),
-            "If the cluster was restored or edited since, give the directory that the snapshot was \
-             taken from, perhaps a member.old-…. A salvaged database that lacks records does not \
-             match its WAL: give an older, intact snapshot. Or leave out --wal.",
-        )
-    })?;
-
-    let assumptions = find_assumptions(base, index, wal, options)
-        .map_err(|reached| not_continued(path, reached, options))?;
-    let limit = committed_limit(base, wal, options);
-    let mut replayed = replay_assuming(base, index, wal, limit, assumptions.unwrap_or_default())
-        .map_err(|e| not_replayed(path, &e))?;
-    let end_revision = replayed.revision;
-    if let Some(asked) = options.revision.filter(|&asked| end_revision < asked) {
-        return Err(Failure::new(
-            format!("the WAL ends at revision {end_revision}, before {asked}"),
-            "Leave out --revision to go to its end.",
-        ));
-    }
-
-    if assumptions.is_some() {
-        let verified_index = options.applied_beside_wal.unwrap_or(0);
-        replayed
-            .ambiguities
-            .retain(|ambiguity| ambiguity.entry > verified_index);
-    } else if continuity == Continuity::SharesMembers && base_revision > 1 {
-        log::warn!(
-            "boltfs cannot prove that the WAL continues {shown}. The member IDs agree, but a \
-             restore by etcdutl reuses them, and the WAL has no write from before the snapshot"
-        );
-    }
-    warn_of_ambiguities(&replayed.ambiguities);
-    let last_index = replayed.applied;
-    let committed = committed_index(wal, options);
-    if options.revision.is_none() && last_index < committed {
-        log::warn!(
-            "the cluster had committed entry {committed}, but this WAL ends at entry \
-             {last_index}: later writes are missing. Another member's WAL may have them"
-        );
-    }
-    Ok(replayed)
-}
-
 /// Replays up to the `consistent_index` of the database next to the WAL, and compares revisions.
-/// Returns the assumptions under which they agree, or `None` if they cannot be compared.
-///
-/// # Errors
-/// The revisions differ. The error is the revision that the replay reaches.
+/// Returns the assumptions under which they agree, if there are any. A damaged database may have
+/// a wrong revision, so a mismatch is left to the audit.
 pub(super) fn find_assumptions<'a>(
     base: &'a Snapshot,
     index: &'a Index,
     wal: &Wal<'a>,
     options: ReplayOptions,
-) -> Result<Option<Assumptions>, i64> {
-    let (Some(entry), Some(expected_revision)) =
-        (options.applied_beside_wal, options.revision_beside_wal)
-    else {
-        return Ok(None);
-    };
+) -> Option<Assumptions> {
+    let entry = options.applied_beside_wal?;
+    let expected_revision = options.revision_beside_wal?;
     let last_valid = committed_limit(base, wal, options).entry;
     let limit = ReplayLimit {
         entry: Some(last_valid.map_or(entry, |last_valid| last_valid.min(entry))),
         revision: None,
     };
-    let mut reached_revision = None;
     for drops_reads in [false, true] {
         for patch in [None, Some(Patch::Latest), Some(Patch::First)] {
             let assumptions = Assumptions { patch, drops_reads };
             match replay_assuming(base, index, wal, limit, assumptions) {
-                Ok(replayed) if replayed.applied != entry => return Ok(None),
-                Ok(replayed) if replayed.revision == expected_revision => {
-                    return Ok(Some(assumptions));
-                }
-                Ok(replayed) => reached_revision = reached_revision.or(Some(replayed.revision)),
-                Err(ReplayError::Ambiguous(_)) => {}
+                Ok(replayed) if replayed.applied != entry => return None,
+                Ok(replayed) if replayed.revision == expected_revision => return Some(assumptions),
+                Ok(_) | Err(ReplayError::Ambiguous(_)) => {}
                 // The replay itself reports the error, unless it stops earlier.
-                Err(_) => return Ok(None),
+                Err(_) => return None,
             }
         }
     }
-    Err(reached_revision.unwrap_or_default())
-}
-
-fn not_continued(path: &Path, reached: i64, options: ReplayOptions) -> Failure {
-    Failure::new(
-        format!(
-            "the WAL does not continue {}: together they reach revision {reached} at entry {}, \
-             where the database next to the WAL has revision {}",
-            path.maybe_quote(),
-            options.applied_beside_wal.unwrap_or_default(),
-            options.revision_beside_wal.unwrap_or_default()
-        ),
-        "Give the directory that the snapshot was taken from, perhaps a member.old-…. If that \
-         database is damaged or was edited, move it away to skip this check.",
-    )
-}
-
-fn not_replayed(path: &Path, e: &ReplayError) -> Failure {
-    let next = match e {
-        ReplayError::Ambiguous(Ambiguity { revision, .. }) => format!(
-            "Stop before that entry with --revision {revision}, or give a directory whose database \
-             has applied the entry: its revision tells the outcome."
-        ),
-        _ => "Leave out --wal to restore the snapshot alone.".to_owned(),
-    };
-    let shown = path.maybe_quote();
-    Failure::new(
-        format!("the WAL cannot be replayed over {shown}: {e}"),
-        next,
-    )
+    None
 }

@@ -11,9 +11,11 @@
 //! | `requests` | the puts and deletions that the WAL requests |
 //! | `evidence` | the comparison of a state with these, and with other databases |
 //! | [`history`] | whether a database and a WAL share one history |
+//! | [`ownership`] | whether a backup belongs to a cluster |
 
 mod evidence;
 pub mod history;
+pub mod ownership;
 mod pages;
 mod requests;
 
@@ -117,8 +119,6 @@ pub struct Audit {
     /// The live keys of other states that the state lacks, and whose deletion a compaction may have
     /// erased. They do not refute the state.
     pub maybe_deleted: BTreeSet<Vec<u8>>,
-    /// The number of live keys of the state that a page or the WAL has with the same value.
-    pub confirmed: u64,
 }
 
 impl Audit {

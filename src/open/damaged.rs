@@ -30,13 +30,14 @@ use super::data_dir::wal_files;
 use super::opened::Opened;
 use super::options::{Access, Depth, Options, WalMode};
 use super::untested::warn_if_untested;
+use crate::bolt::file::Disk;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::datadir::diagnosis::{DirectoryFiles, ReceivedDatabase};
 use crate::datadir::plan::{Plan, StateSource};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
-use crate::datadir::running;
 use crate::datadir::wal_files::WalFiles;
+use crate::datadir::{running, state};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
@@ -98,6 +99,35 @@ pub fn directory_files(
 ) -> Result<DirectoryFiles> {
     let mut files = open_without_wal(directory, mode, options)?;
     files.wal = open_wal(&files, options)?;
+    Ok(files)
+}
+
+/// Opens the WAL of `directory` for a replay over `base`, and its database as a witness, without a
+/// lock. The database of a running etcd, or of another member, is left out.
+///
+/// # Errors
+/// The WAL cannot be read.
+pub fn files_beside_wal(directory: &DataDir, base: &Snapshot) -> Result<DirectoryFiles> {
+    let wal = state::open_wal(directory, base)?;
+    let database = database::open_file(&directory.database(), OpenMode::Read).ok();
+    let map = database.as_ref().and_then(|file| file.map().ok());
+    let member = wal.metadata().member;
+    let is_in_use = wal.is_in_use;
+    let mut files = DirectoryFiles {
+        directory: directory.clone(),
+        database,
+        map: map.unwrap_or_else(|| Map::from(Vec::new())),
+        received: Vec::new(),
+        wal: Some(wal),
+    };
+    if is_in_use
+        || files
+            .peek()
+            .is_some_and(|db| !state::is_member(&db, member))
+    {
+        files.database = None;
+        files.map = Map::from(Vec::new());
+    }
     Ok(files)
 }
 

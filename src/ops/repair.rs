@@ -18,10 +18,11 @@ use crate::datadir::input::Input;
 use crate::datadir::member::backups_of;
 use crate::datadir::outlook::Outlook;
 use crate::datadir::plan::{
-    Backup, Exactness, Invocation, Overrides, Plan, StateSource, not_repaired,
+    Backup, Exactness, Invocation, Overrides, Plan, Refusal, StateSource, not_repaired,
 };
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
+use crate::etcd::audit::ownership::Ownership;
 use crate::etcd::directory::DataDir;
 use crate::etcd::mvcc::append::last_revision;
 use crate::host::failure::{Failure, FailureKind, Result};
@@ -392,9 +393,25 @@ impl Repair {
         let plan = plan_with(&self.open_inputs(&files.directory)?)?;
         // The leader sends a member the writes that it lacks.
         let differs = plan.source != StateSource::Database || !plan.audit.is_clean();
-        if !differs || self.force || plan.other_members > 0 {
+        let diverged = plan.refusals.iter().find_map(|refusal| match refusal {
+            Refusal::DivergedInput(path) => Some(path),
+            _ => None,
+        });
+        if !differs && diverged.is_none() || self.force || plan.other_members > 0 {
             log::warn!("{what}");
             return Ok(());
+        }
+        if let Some(input) = diverged.map(|path| path.maybe_quote()) {
+            let arguments = files.directory.arguments();
+            return Err(not_repaired(&[
+                format!(
+                    "{what}: {}. --force keeps {shown} as it is.",
+                    Ownership::Diverged
+                ),
+                format!(
+                    "To drop its writes, and go back to {input}: boltfs etcd restore {input} {arguments}"
+                ),
+            ]));
         }
         let input = match &plan.source {
             StateSource::Input(path) | StateSource::Backup(path) => path,

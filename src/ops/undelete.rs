@@ -14,6 +14,7 @@ use super::direct::{DatabaseSource, vfs_failure};
 use crate::bolt::Snapshot;
 use crate::datadir::history::{HistoryRange, old_member, old_members};
 use crate::datadir::key_files::read_keys_for;
+use crate::etcd::audit::ownership::{Ownership, ownership};
 use crate::etcd::cluster::layout::all_roots;
 use crate::etcd::cluster::selector::join_kind_and_names;
 use crate::etcd::cluster::undelete::{
@@ -200,11 +201,15 @@ impl Undelete<'_> {
     ) -> Result<LoadedHistory<T>> {
         verify_etcd(&self.source.database, &opened.snapshot)?;
         let backup = self.from.map(|from| self.open_backup(from)).transpose()?;
+        let backup_state = backup.as_ref().map(|backup| &backup.opened.snapshot);
         let backup = backup.as_ref().map(|backup| &backup.rebuilt);
         let database = Rebuilt::take(opened)?;
         let members = self.open_old_members(&database, backup);
         let members: Vec<_> = members.iter().map(|old| &old.rebuilt).collect();
         let live = &opened.snapshot;
+        if let Some((from, state)) = self.from.zip(backup_state) {
+            self.verify_ownership(from, ownership(state, &[live, &database.snapshot]))?;
+        }
         let check = self.source.view.wal.command("check", &self.source.database);
         let index = Index::latest(live).map_err(|e| Failure::new(e.to_string(), &check))?;
         let keys = read_keys_for(&self.source.database, &self.source.view.key_files)?;
@@ -233,8 +238,8 @@ impl Undelete<'_> {
             .map(|map| (map, map.losses()))
             .collect();
         let history = History::read(databases, &sources);
-        let older_sources = self.advice_on_older_sources(history.as_ref().ok());
-        let result = history.and_then(|history| read(&history, databases));
+        let older_sources = self.advice_on_older_sources(&history);
+        let result = read(&history, databases);
         if maps.iter().any(|(map, losses)| map.has_lost_since(*losses)) {
             let what = "a file with the history was truncated while it was read";
             return Err(Failure::new(what, "Nothing was changed. Try again."));
@@ -259,6 +264,25 @@ impl Undelete<'_> {
         // Values are copied from the backup, so its doubts count at any size.
         backup.opened.check(&Progress::shown(&path));
         Ok(backup)
+    }
+
+    /// Without `--force`, refuses the backup `from` unless its records prove it to be of this history.
+    fn verify_ownership(&self, from: &Path, ownership: Ownership) -> Result<()> {
+        let from = from.maybe_quote();
+        let next = match ownership {
+            Ownership::Own => return Ok(()),
+            _ if self.source.force => return Ok(()),
+            Ownership::Unproved | Ownership::Diverged => {
+                "To take values from it all the same, add --force.".to_owned()
+            }
+            Ownership::Foreign => format!(
+                "Copy objects between clusters with: boltfs etcd get {from} -n NAMESPACE | kubectl \
+                 apply --server-side -f -"
+            ),
+        };
+        let database = self.source.database.maybe_quote();
+        let what = format!("{from} is not used for {database}: {ownership}");
+        Err(Failure::new(what, next))
     }
 
     fn open_older(&self, path: &Path, access: Access) -> Result<OlderSource> {
@@ -307,8 +331,8 @@ impl Undelete<'_> {
     }
 
     /// Returns the advice on where values that are older than the history may be.
-    fn advice_on_older_sources(&self, history: Option<&History<'_>>) -> String {
-        let is_unread = self.from.is_none() && !history.is_some_and(History::has_old_member);
+    fn advice_on_older_sources(&self, history: &History<'_>) -> String {
+        let is_unread = self.from.is_none() && !history.has_old_member();
         match old_member(&self.source.database) {
             Some(old) if is_unread => format!(
                 "The history from before the last edit is in the old member: add --from {}, or \
@@ -326,6 +350,9 @@ impl Undelete<'_> {
         let mut line = wal.command("etcd undelete", &self.source.database);
         if let Some(from) = self.from {
             line.push_str(&format!(" --from {}", from.maybe_quote()));
+            if self.source.force {
+                line.push_str(" --force");
+            }
         }
         line + &self.key_options()
     }
@@ -441,11 +468,6 @@ impl Undelete<'_> {
             PlanError::Undecryptable(..) => "kube-apiserver could not read it either. Add the old \
                 key to kube-apiserver's key file, and give that file."
                 .to_owned(),
-            PlanError::OtherCluster => format!(
-                "Copy objects between clusters with: boltfs etcd get {} -n NAMESPACE | kubectl \
-                 apply --server-side -f -",
-                self.from.unwrap_or(database).maybe_quote()
-            ),
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::ops::restore::{Bump, MemberOptions, Restore};
 /// The result is a new cluster, with new member and cluster IDs: of one member, unless you give
 /// --initial-cluster. The revision is raised and older ones are marked as compacted, so that
 /// clients list again. --wal-dir is the WAL directory of DIR. Exit status: 0 done; 1 refused or
-/// failed, or done from a data directory whose WAL has lost writes.
+/// failed, or done from a data directory or a --wal that may have lost writes.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd restore db new --name control-plane-1")]
 pub struct RestoreArgs {
@@ -77,8 +77,8 @@ pub struct RestoreArgs {
     revision: Option<i64>,
 
     /// Restore even if v2 keys are lost, a member ID is reused, a record or an object cannot be
-    /// decoded, most keys are in lost+found, the WAL of DIR is not found, or the release of etcd is
-    /// untested
+    /// decoded, most keys are in lost+found, the WAL of DIR is not found, the release of etcd is
+    /// untested, or the files of OLDDIR refute the replay or have no tie to SNAPSHOT
     #[arg(long)]
     force: bool,
 

@@ -1,21 +1,49 @@
 //! The message for each refusal of a plan: the reason, then the next step.
 
+use std::path::Path;
+
 use os_display::Quotable;
 
 use super::next_step::{Backup, Invocation};
 use super::{NotReplayed, Plan, Refusal};
 use crate::datadir::notices;
+use crate::etcd::audit::ownership::Ownership;
 use crate::etcd::directory::DataDir;
 use crate::host::failure::Failure;
 use crate::view::plural::count;
 
 const RESTORED_BY_ETCDUTL: &str = "If etcdutl restored the cluster from this snapshot, repeat that \
-    command with --data-dir NEW, and repair with --from NEW/member/snap/db instead.";
+    command with --data-dir NEW, and repair with --from NEW/member/snap/db --force instead.";
 
 /// Returns the failure of a repair that has changed nothing, with one line for each of `lines`.
 pub fn not_repaired(lines: &[String]) -> Failure {
     let details: String = lines.iter().flat_map(|line| ["\n", line]).collect();
     Failure::new("not repaired. Nothing was written.", details)
+}
+
+/// Returns the failure of a restore whose WAL cannot be replayed over the snapshot at `path`.
+pub fn not_continued(path: &Path, reason: &NotReplayed) -> Failure {
+    let shown = path.maybe_quote();
+    let next = match reason {
+        NotReplayed::OtherHistory(_) | NotReplayed::Mismatch { .. } => {
+            return Failure::new(
+                format!("the WAL does not continue {shown}: {reason}"),
+                "If the cluster was restored or edited since, give the directory that the snapshot \
+                 was taken from, perhaps a member.old-…. A salvaged database that lacks records \
+                 does not match its WAL: give an older, intact snapshot. Or leave out --wal.",
+            );
+        }
+        NotReplayed::Failed {
+            revision: Some(revision),
+            ..
+        } => format!(
+            "Stop before that entry with --revision {revision}, or give a directory whose database \
+             has applied the entry: its revision tells the outcome."
+        ),
+        _ => "Leave out --wal to restore the snapshot alone.".to_owned(),
+    };
+    let what = format!("the WAL cannot be replayed over {shown}: {reason}");
+    Failure::new(what, next)
 }
 
 impl Plan {
@@ -31,6 +59,22 @@ impl Plan {
                     discarded.describe()
                 )
             }
+            Refusal::DivergedInput(path) => format!(
+                "To drop the writes of {shown}, and go back to {}: {}",
+                path.maybe_quote(),
+                self.restore_command(path, invocation)
+            ),
+            Refusal::UnprovedInput(path) => format!(
+                "{} may not belong to {shown}: {}. With it, a repair gives {}",
+                path.maybe_quote(),
+                Ownership::Unproved,
+                self.outcome()
+            ),
+            Refusal::UnknownPermissions => format!(
+                "etcd may have denied writes in the WAL of {shown}: the permissions of that time \
+                 are unknown. By the last known ones, a repair gives {}",
+                self.outcome()
+            ),
             Refusal::MostKeysDropped => format!(
                 "A repair of {shown} would keep {}, and drop {} that no known request has \
                  deleted. --dry-run --json lists them.",
@@ -56,6 +100,9 @@ impl Plan {
         };
         let mut lines = vec![reason];
         lines.extend(self.notes_on_inputs().into_iter().take(1));
+        if let Refusal::DivergedInput(_) = refusal {
+            lines.reverse();
+        }
         lines.extend(self.next_step(invocation));
         not_repaired(&lines)
     }
@@ -70,12 +117,13 @@ impl Plan {
             return vec![reason, self.step_with_backup(invocation)];
         };
         let get_command = invocation.wal.command("etcd get", invocation.directory);
+        let why = match self.why_not_replayed(&backup.path) {
+            Some(why @ NotReplayed::OtherHistory(_)) => why.to_string(),
+            _ => "only a snapshot with authentication enabled does".to_owned(),
+        };
         vec![
             reason,
-            format!(
-                "{} does not supply them; only a snapshot with authentication enabled does.",
-                backup.path.maybe_quote()
-            ),
+            format!("{} does not supply them: {why}.", backup.path.maybe_quote()),
             format!(
                 "Without one, save the {} left: {get_command}",
                 count(self.keys, "key")
@@ -103,17 +151,18 @@ impl Plan {
         lines
     }
 
+    fn why_not_replayed(&self, input: &Path) -> Option<&NotReplayed> {
+        let found = self.not_replayed.iter().find(|(path, _)| path == input);
+        found.map(|(_, reason)| reason)
+    }
+
     /// Says why the WAL was not replayed over `backup`.
     fn explain_unused_backup(&self, backup: &Backup, invocation: &Invocation<'_>) -> Vec<String> {
-        let Some(&(_, reason)) = self
-            .not_replayed
-            .iter()
-            .find(|(path, _)| *path == backup.path)
-        else {
+        let Some(reason) = self.why_not_replayed(&backup.path) else {
             return Vec::new();
         };
         let shown = backup.path.maybe_quote();
-        if !matches!(reason, NotReplayed::Mismatch { is_restored, .. } if is_restored) {
+        if !matches!(reason, NotReplayed::Mismatch { is_restored, .. } if *is_restored) {
             return vec![format!("The WAL does not continue {shown}: {reason}.")];
         }
         let mut lines = vec![format!(

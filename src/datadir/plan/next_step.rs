@@ -119,6 +119,16 @@ impl Plan {
                 self.dropped_keys(),
                 self.keys
             ),
+            Some(Refusal::DivergedInput(path)) => {
+                format!("To repair without {}, run: {command}", path.maybe_quote())
+            }
+            Some(Refusal::UnprovedInput(path)) => format!(
+                "If {} is a state that this cluster went on from, run: {command}",
+                path.maybe_quote()
+            ),
+            Some(Refusal::UnknownPermissions) => {
+                format!("To judge the WAL's writes by the last known permissions, run: {command}")
+            }
             Some(Refusal::NoWalDirectory) => format!("If the WAL is lost, run: {command}"),
             Some(Refusal::V2Keys) => {
                 format!("A repair drops the keys of the v2 store. To accept that, run: {command}")

@@ -1,5 +1,7 @@
 //! The reasons not to write a recovered state.
 
+use std::path::PathBuf;
+
 use crate::datadir::broken_segment::Discarded;
 
 const FORCE: &str = "--force";
@@ -23,6 +25,12 @@ pub enum Refusal {
     LostUsers,
     /// The database is lost, and the WAL does not begin with the cluster.
     LostDatabase,
+    /// This input shares the directory's old records, and contradicts its new ones.
+    DivergedInput(PathBuf),
+    /// Nothing ties this input to the directory.
+    UnprovedInput(PathBuf),
+    /// etcd may have denied writes in the WAL, and the permissions of their time are lost.
+    UnknownPermissions,
     /// Most of the keys that were found would be dropped.
     MostKeysDropped,
     /// The result is a one-member cluster, and there are other members.
@@ -60,6 +68,9 @@ impl Refusal {
             Refusal::DiscardedEntries(_) => "discarded_entries",
             Refusal::LostUsers => "lost_users",
             Refusal::LostDatabase => "lost_database",
+            Refusal::DivergedInput(_) => "diverged_input",
+            Refusal::UnprovedInput(_) => "unproved_input",
+            Refusal::UnknownPermissions => "unknown_permissions",
             Refusal::MostKeysDropped => "most_keys_dropped",
             Refusal::OtherMembers => "other_members",
             Refusal::NoWalDirectory => "no_wal_directory",

@@ -1,6 +1,7 @@
 //! A plan as text, with all its lists.
 
 use std::fmt;
+use std::path::PathBuf;
 
 use os_display::Quotable;
 
@@ -36,9 +37,9 @@ impl fmt::Display for NotReplayed {
                 f.write_str("the WAL ends before the damaged database does")
             }
             NotReplayed::Mismatch { mismatch, .. } => mismatch.fmt(f),
-            NotReplayed::Gap => {
-                f.write_str("a later WAL entry is missing, or cannot be replayed exactly")
-            }
+            NotReplayed::OtherHistory(ownership) => ownership.fmt(f),
+            NotReplayed::Gap => f.write_str("a later WAL entry is missing"),
+            NotReplayed::Failed { why, .. } => f.write_str(why),
         }
     }
 }
@@ -223,18 +224,20 @@ impl Plan {
         doubts
     }
 
-    /// Says why inputs were of no use, unless the state needs none.
-    pub(super) fn notes_on_inputs(&self) -> Vec<String> {
-        if !self.exactness().may_lack_writes() || matches!(self.source, StateSource::Input(_)) {
-            return Vec::new();
-        }
-        self.not_replayed
-            .iter()
-            .map(|(path, why)| {
-                let path = path.maybe_quote();
-                format!("The snapshot was not replayed with the WAL ({path}): {why}.")
-            })
-            .collect()
+    /// Names the inputs of another history. Says why others were not replayed, unless the state
+    /// needs none.
+    pub fn notes_on_inputs(&self) -> Vec<String> {
+        let needs_replay =
+            self.exactness().may_lack_writes() && !matches!(self.source, StateSource::Input(_));
+        let note = |(path, why): &(PathBuf, NotReplayed)| {
+            let path = path.maybe_quote();
+            if let NotReplayed::OtherHistory(_) = why {
+                return Some(format!("{path} is not used for this directory: {why}."));
+            }
+            needs_replay
+                .then(|| format!("The snapshot was not replayed with the WAL ({path}): {why}."))
+        };
+        self.not_replayed.iter().filter_map(note).collect()
     }
 
     pub(super) fn explain_loss(&self, loss: &Loss) -> String {

@@ -3,7 +3,6 @@
 use std::cmp::Ordering;
 
 use crate::bolt::{DbFile, Snapshot};
-use crate::datadir::input::Input;
 use crate::datadir::plan::{Exactness, StateSource};
 use crate::etcd::audit::{Audit, AuditEvidence, LiveKeys};
 use crate::etcd::rebuild::report::RebuildReport;
@@ -49,18 +48,15 @@ impl Candidate {
             .cmp(&other.audit.contradictions())
     }
 
-    /// Returns true if this candidate, the state of `input`, is better than `best`. It must lose
+    /// Returns true if this candidate, the state of an input, is better than `best`. It must lose
     /// nothing that any input has.
-    pub fn should_replace(&self, best: &Candidate, input: &Input) -> bool {
-        // A restore by etcdutl reuses member IDs, so they do not tie a snapshot to this cluster.
-        // The directory must confirm one of the snapshot's values, unless `best` has no keys.
-        let is_related = input.member.is_some() || self.audit.confirmed > 0 || best.keys == 0;
+    pub fn should_replace(&self, best: &Candidate) -> bool {
         // An inexact state from pages has no history, so even an inexact input is preferred.
         let is_more_certain = Exactness::of(&best.report) < Exactness::Exact
             && (Exactness::of(&self.report) == Exactness::Exact
                 || best.source == StateSource::Pages);
         let is_better = !best.audit.is_clean() || is_more_certain;
         let is_clean = self.audit.contradictions() == 0 && self.audit.renumbered == 0;
-        is_related && is_clean && is_better && self.revision >= best.revision
+        is_clean && is_better && self.revision >= best.revision
     }
 }

@@ -21,25 +21,27 @@ use std::path::PathBuf;
 
 use super::candidate::Candidate;
 use super::options::RecoveryOptions;
+use super::related::{Related, RelatedInputs};
 use crate::bolt::check::{Severity, check};
 use crate::bolt::writer::{Shape, write_whole};
 use crate::bolt::{CommitError, DbFile, Error, OpenOptions, Snapshot};
 use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
-use crate::datadir::input::Input;
 use crate::datadir::layer::state_of;
-use crate::datadir::plan::{Exactness, NotReplayed, StateSource};
-use crate::datadir::replay::{ReplayOptions, committed_limit, find_assumptions};
-use crate::datadir::state::layered;
-use crate::etcd::audit::{AuditEvidence, LiveKeys};
+use crate::datadir::plan::{Exactness, NotReplayed, StateSource, not_continued};
+use crate::datadir::replay::{
+    ReplayOptions, committed_limit, find_assumptions, warn_of_ambiguities,
+};
+use crate::datadir::state::{layered, warn_of_uncommitted};
+use crate::etcd::audit::ownership::{Ownership, Position};
+use crate::etcd::audit::{AuditEvidence, Horizon, LiveKeys};
 use crate::etcd::mvcc::append::last_revision;
-use crate::etcd::mvcc::index::Index;
 use crate::etcd::rebuild::inspect::inspect;
 use crate::etcd::rebuild::report::{RebuildReport, Unproved};
 use crate::etcd::rebuild::{Rebuilder, RebuiltContent};
-use crate::etcd::wal::continuity::{self, Continuity};
+use crate::etcd::wal::continuity::Continuity;
 use crate::etcd::wal::frame::FrameError;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::replay;
+use crate::etcd::wal::replay::{self, ReplayError};
 use crate::host::failure::Result;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy;
@@ -50,9 +52,24 @@ enum Attempt<'a> {
     Database(&'a OpenDatabase),
     Received(&'a OpenDatabase),
     WalAlone,
-    Backup(&'a Input),
+    Backup(Related<'a>),
     NewestTree,
 }
+
+/// The state that a recovery looks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Goal {
+    /// The last state, from the best source.
+    Best,
+    /// The only input with the WAL, even if the directory has later writes.
+    Replay {
+        /// The revision at which the replay stops.
+        revision: Option<i64>,
+    },
+}
+
+/// A candidate, or the reason why a replay gives none.
+type Replay = std::result::Result<Candidate, NotReplayed>;
 
 /// The sources of one directory.
 pub struct Sources<'a> {
@@ -60,6 +77,8 @@ pub struct Sources<'a> {
     wal: Wal<'a>,
     rebuilder: Rebuilder<'a>,
     evidence: &'a AuditEvidence<'a>,
+    inputs: &'a RelatedInputs<'a>,
+    goal: Goal,
     options: RecoveryOptions<'a>,
     progress: &'a Progress,
     /// The `consistent_index` of the database, or 0 if it is unreadable.
@@ -73,36 +92,55 @@ pub struct Sources<'a> {
 }
 
 impl<'a> Sources<'a> {
-    /// Surveys the pages of the database.
+    /// Collects the sources. `rebuilder` has surveyed the pages of the database.
     pub fn new(
         files: &'a DirectoryFiles,
-        wal: &Wal<'a>,
+        rebuilder: Rebuilder<'a>,
         evidence: &'a AuditEvidence<'a>,
+        inputs: &'a RelatedInputs<'a>,
         options: RecoveryOptions<'a>,
+        wal: &Wal<'a>,
         progress: &'a Progress,
     ) -> Sources<'a> {
-        let database = Snapshot::open(files.map.clone(), OpenOptions::default()).ok();
-        let applied = database.as_ref().map_or(0, applied_of);
-        let tick = progress.each(Phase::Searching, Rebuilder::pages(&files.map));
         Sources {
-            rebuilder: Rebuilder::new(&files.map, &wal.continuing(applied), &tick),
+            rebuilder,
             wal: wal.clone(),
             files,
             evidence,
+            inputs,
+            goal: Goal::Best,
             options,
             progress,
-            applied,
+            applied: applied_of_database(files),
             is_new_wal: false,
             peer_commit_index: 0,
-            not_replayed: Vec::new(),
+            not_replayed: inputs.contradicted.clone(),
+        }
+    }
+
+    /// Returns the candidate for `goal`.
+    ///
+    /// # Errors
+    /// The candidate cannot be written, or the WAL of [`Goal::Replay`] does not continue the input.
+    pub fn candidate_for(&mut self, goal: Goal, diagnosis: &Diagnosis) -> Result<Candidate> {
+        self.goal = goal;
+        if goal == Goal::Best {
+            return self.best_candidate(diagnosis);
+        }
+        let Some(&related) = self.inputs.usable.first() else {
+            return self.best_candidate(diagnosis);
+        };
+        match self.replay_backup(related, diagnosis)? {
+            Ok(candidate) => Ok(self.add_directory_doubts(candidate, diagnosis)),
+            Err(reason) => Err(not_continued(&related.input.path, &reason)),
         }
     }
 
     /// Returns the first candidate with a clean audit, or else the least contradicted one.
-    pub fn best_candidate(&mut self, diagnosis: &Diagnosis) -> Result<Candidate> {
+    fn best_candidate(&mut self, diagnosis: &Diagnosis) -> Result<Candidate> {
         let mut refuted = Vec::new();
         for attempt in self.attempts(diagnosis) {
-            let Some(candidate) = self.build_candidate(&attempt)? else {
+            let Some(candidate) = self.build_candidate(&attempt, diagnosis)? else {
                 continue;
             };
             if candidate.audit.is_clean() {
@@ -135,7 +173,7 @@ impl<'a> Sources<'a> {
         let mut best = self.join_pages()?;
         if let Some(OpenDatabase { file, snapshot }) = &diagnosis.contradicted
             && is_well_formed(snapshot)
-            && let Some(mut candidate) =
+            && let Ok(mut candidate) =
                 self.replay(file, snapshot, StateSource::ContradictedDatabase)?
         {
             candidate.report.unproved.push(Unproved::OtherHistory);
@@ -178,7 +216,7 @@ impl<'a> Sources<'a> {
         let received = self.files.received.iter();
         attempts.extend(received.map(|received| Attempt::Received(&received.database)));
         attempts.push(Attempt::WalAlone);
-        attempts.extend(self.true_inputs().into_iter().map(Attempt::Backup));
+        attempts.extend(self.inputs.true_states().into_iter().map(Attempt::Backup));
         if has_newer_tree && !diagnosis.is_foreign {
             attempts.push(Attempt::NewestTree);
         }
@@ -186,10 +224,14 @@ impl<'a> Sources<'a> {
     }
 
     /// Builds the candidate of one source. Returns `None` if the source gives none.
-    fn build_candidate(&mut self, attempt: &Attempt<'_>) -> Result<Option<Candidate>> {
+    fn build_candidate(
+        &mut self,
+        attempt: &Attempt<'_>,
+        diagnosis: &Diagnosis,
+    ) -> Result<Option<Candidate>> {
         // An older source needs the WAL up to where the database was.
         let wal_last_index = self.wal.last_entry().map_or(0, |entry| entry.index);
-        match *attempt {
+        let replay = match *attempt {
             Attempt::Database(OpenDatabase { file, snapshot }) => {
                 self.replay(file, snapshot, StateSource::Database)
             }
@@ -214,14 +256,7 @@ impl<'a> Sources<'a> {
                 let empty = self.write_database(&RebuiltContent::default())?;
                 self.replay(&empty.file, &empty.snapshot, StateSource::WalAlone)
             }
-            Attempt::Backup(input)
-                if wal_last_index < self.applied && self.is_of_cluster(input) =>
-            {
-                let reason = NotReplayed::WalEndsEarly;
-                self.not_replayed.push((input.path.clone(), reason));
-                Ok(None)
-            }
-            Attempt::Backup(input) => self.replay_backup(input),
+            Attempt::Backup(related) => self.replay_backup(related, diagnosis),
             Attempt::NewestTree => {
                 let wal = self.wal.continuing(self.rebuilder.applied());
                 let Some(content) = self.rebuilder.undamaged_tree(&wal) else {
@@ -230,7 +265,12 @@ impl<'a> Sources<'a> {
                 let tree = self.write_database(&content)?;
                 self.replay(&tree.file, &tree.snapshot, StateSource::NewestTree)
             }
+        }?;
+        if let (Attempt::Backup(related), Err(reason)) = (attempt, &replay) {
+            let path = related.input.path.clone();
+            self.not_replayed.push((path, reason.clone()));
         }
+        Ok(replay.ok())
     }
 
     /// Adds the doubts that concern the directory, whatever the source.
@@ -257,9 +297,10 @@ impl<'a> Sources<'a> {
         best
     }
 
-    /// Returns the state of `input` without the WAL, unless it belongs to another cluster.
-    pub fn candidate_without_replay(&self, input: &Input) -> Option<Candidate> {
-        if !self.is_of_cluster(input) {
+    /// Returns the state of an input without the WAL, unless it is older than the whole raft log.
+    pub fn candidate_without_replay(&self, related: Related<'_>) -> Option<Candidate> {
+        let Related { input, relation } = related;
+        if let Position::Earlier(_) = relation.position {
             return None;
         }
         let live = LiveKeys::read(&input.state).ok()?;
@@ -285,51 +326,50 @@ impl<'a> Sources<'a> {
         ))
     }
 
-    fn replay_backup(&mut self, input: &Input) -> Result<Option<Candidate>> {
-        let Ok(index) = Index::latest(&input.state) else {
-            return Ok(None);
-        };
-        let wal = self.wal.continuing(applied_of(&input.state));
-        let continuity = match continuity::check(&input.state, &index, &wal) {
-            Ok(continuity) => continuity,
-            Err(mismatch) => {
-                let reason = NotReplayed::Mismatch {
+    fn replay_backup(&self, related: Related<'_>, diagnosis: &Diagnosis) -> Result<Replay> {
+        let Related { input, relation } = related;
+        let continuity = match relation.position {
+            Position::Continued(continuity) => continuity,
+            Position::Ahead(mismatch) | Position::Earlier(mismatch) => {
+                return Ok(Err(NotReplayed::Mismatch {
                     mismatch,
-                    is_restored: wal.is_restored(),
-                };
-                self.not_replayed.push((input.path.clone(), reason));
-                return Ok(None);
+                    is_restored: self.wal.is_restored(),
+                }));
             }
         };
-
+        let wal_last_index = self.wal.last_entry().map_or(0, |entry| entry.index);
+        if self.goal == Goal::Best && wal_last_index < self.applied {
+            return Ok(Err(NotReplayed::WalEndsEarly));
+        }
         let source = StateSource::Backup(input.path.clone());
-        let Some(mut candidate) = self.replay(&input.file, &input.state, source)? else {
-            self.not_replayed
-                .push((input.path.clone(), NotReplayed::Gap));
-            return Ok(None);
-        };
-        if continuity == Continuity::SharesMembers {
+        let mut replay = self.replay(&input.file, &input.state, source)?;
+        // The audit compares the state with every key of an undamaged database.
+        let is_confirmed = diagnosis.database.is_some() && relation.ownership == Ownership::Own;
+        if let Ok(candidate) = &mut replay
+            && continuity == Continuity::SharesMembers
+            && !is_confirmed
+        {
             candidate.report.unproved.push(Unproved::OnlyMemberIdsMatch);
         }
-        Ok(Some(candidate))
+        Ok(replay)
     }
 
-    /// Replays the WAL over `base`. Returns `None` if entries are missing in between or at the end,
-    /// or if one cannot be replayed exactly.
-    fn replay(
-        &self,
-        file: &DbFile,
-        base: &Snapshot,
-        source: StateSource,
-    ) -> Result<Option<Candidate>> {
+    /// Replays the WAL over `base`, and audits the result.
+    fn replay(&self, file: &DbFile, base: &Snapshot, source: StateSource) -> Result<Replay> {
         let base_applied = applied_of(base);
         let wal = self.wal.continuing(base_applied);
+        let revision = match self.goal {
+            Goal::Best => None,
+            Goal::Replay { revision } => revision,
+        };
         // The first entry of a restored cluster was not applied to an empty database.
-        if (base_applied == 0 && wal.is_restored()) || wal.behind_gap().next().is_some() {
-            return Ok(None);
+        let lacks_start = base_applied == 0 && wal.is_restored();
+        if lacks_start || revision.is_none() && wal.behind_gap().next().is_some() {
+            return Ok(Err(NotReplayed::Gap));
         }
-        let Ok(index) = replay::index(base, &wal) else {
-            return Ok(None);
+        let index = match replay::index(base, &wal) {
+            Ok(index) => index,
+            Err(e) => return Ok(Err(failed(&ReplayError::Index(e)))),
         };
 
         let database = Snapshot::open(self.files.map.clone(), OpenOptions::default()).ok();
@@ -337,19 +377,19 @@ impl<'a> Sources<'a> {
             include_uncommitted: self.options.include_uncommitted,
             applied_beside_wal: Some(self.applied),
             revision_beside_wal: database.and_then(|database| last_revision(&database).ok()),
-            revision: None,
+            revision,
         };
-        // A damaged database may have a wrong revision, so a mismatch with it is no error.
         let confirmed_assumptions = if base_applied < self.applied {
-            find_assumptions(base, &index, &wal, options).unwrap_or(None)
+            find_assumptions(base, &index, &wal, options)
         } else {
             None
         };
         options.applied_beside_wal = Some(self.known_committed(&source));
         let limit = committed_limit(base, &wal, options);
         let assumptions = confirmed_assumptions.unwrap_or_default();
-        let Ok(replayed) = replay::replay_assuming(base, &index, &wal, limit, assumptions) else {
-            return Ok(None);
+        let replayed = match replay::replay_assuming(base, &index, &wal, limit, assumptions) {
+            Ok(replayed) => replayed,
+            Err(e) => return Ok(Err(failed(&e))),
         };
 
         // A WAL that runs from entry 1 to the last entry that the pages have applied has not lost
@@ -357,22 +397,41 @@ impl<'a> Sources<'a> {
         let has_whole_wal =
             source == StateSource::WalAlone && self.rebuilder.applied() <= replayed.applied;
         let is_behind = replayed.revision < self.rebuilder.last_revision();
-        if is_behind && replayed.uncommitted == 0 && !has_whole_wal {
-            return Ok(None);
+        if self.goal == Goal::Best && is_behind && replayed.uncommitted == 0 && !has_whole_wal {
+            return Ok(Err(NotReplayed::WalEndsEarly));
         }
 
+        // The revision of the database confirms only the entries that it has applied.
+        let mut ambiguities = replayed.ambiguities.clone();
+        ambiguities.retain(|open| confirmed_assumptions.is_none() || open.entry > self.applied);
         let mut report = RebuildReport::default();
-        for &ambiguity in &replayed.ambiguities {
-            // The revision of the database confirms only the entries that it has applied.
-            if confirmed_assumptions.is_none() || ambiguity.entry > self.applied {
-                report.unproved.push(Unproved::Ambiguous(ambiguity));
+        let doubts = &mut report.unproved;
+        if self.goal == Goal::Best {
+            doubts.extend(ambiguities.into_iter().map(Unproved::Ambiguous));
+            doubts.extend(self.doubts_about_end(replayed.applied, replayed.uncommitted));
+        } else {
+            // An undamaged directory has these two as well, and every command only warns of them.
+            warn_of_ambiguities(&ambiguities);
+            if revision.is_none() {
+                warn_of_uncommitted(replayed.uncommitted);
+                doubts.extend(self.doubts_about_end(replayed.applied, 0));
             }
         }
-        let at_end = self.doubts_about_end(replayed.applied, replayed.uncommitted);
-        report.unproved.extend(at_end);
         let OpenDatabase { file, snapshot } = layered(file, base, &replayed)?;
-        let live = LiveKeys::read(&snapshot).ok();
-        Ok(live.map(|live| Candidate::new(source, &file, &snapshot, &live, report, self.evidence)))
+        let live = match LiveKeys::read(&snapshot) {
+            Ok(live) => live,
+            Err(e) => return Ok(Err(failed(&ReplayError::Index(e)))),
+        };
+        let earlier_evidence = revision.map(|_| {
+            self.evidence.up_to(Horizon {
+                revision: replayed.revision,
+                entry: replayed.applied,
+                wal_revision: replayed.revision,
+            })
+        });
+        let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
+        let candidate = Candidate::new(source, &file, &snapshot, &live, report, evidence);
+        Ok(Ok(candidate))
     }
 
     /// Returns the highest committed index according to the database, its pages and other members.
@@ -427,19 +486,6 @@ impl<'a> Sources<'a> {
         is_empty || wal_end < state_index || wal_end < wal.hard_state.commit
     }
 
-    /// Returns the inputs whose states the cluster provably had, the newest first.
-    fn true_inputs(&self) -> Vec<&'a Input> {
-        let mut inputs: Vec<_> = self.options.inputs.iter().collect();
-        inputs.retain(|input| input.is_true_state());
-        inputs.sort_by_key(|input| std::cmp::Reverse(applied_of(&input.state)));
-        inputs
-    }
-
-    /// Returns false if the directory's member is not among the members of `input`.
-    fn is_of_cluster(&self, input: &Input) -> bool {
-        input.has_member(self.wal.metadata.member)
-    }
-
     /// Writes `content` to an unnamed file. Messages and journals use the path of the database.
     fn write_database(&self, content: &RebuiltContent<'_>) -> Result<OpenDatabase> {
         let temporary = copy::temporary();
@@ -463,6 +509,28 @@ impl<'a> Sources<'a> {
             Ok(OpenDatabase { file, snapshot })
         };
         write().map_err(|e| copy::failed(place, &e))
+    }
+}
+
+/// Surveys the pages of the database.
+pub fn survey<'a>(files: &'a DirectoryFiles, wal: &Wal<'a>, progress: &Progress) -> Rebuilder<'a> {
+    let tick = progress.each(Phase::Searching, Rebuilder::pages(&files.map));
+    let wal = wal.continuing(applied_of_database(files));
+    Rebuilder::new(&files.map, &wal, &tick)
+}
+
+fn applied_of_database(files: &DirectoryFiles) -> u64 {
+    let database = Snapshot::open(files.map.clone(), OpenOptions::default());
+    database.as_ref().map_or(0, applied_of)
+}
+
+fn failed(e: &ReplayError) -> NotReplayed {
+    NotReplayed::Failed {
+        why: e.to_string(),
+        revision: match e {
+            ReplayError::Ambiguous(ambiguity) => Some(ambiguity.revision),
+            _ => None,
+        },
     }
 }
 

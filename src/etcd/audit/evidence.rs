@@ -27,9 +27,6 @@ pub struct OtherState<'a> {
     pub is_true: bool,
     /// The WAL provably has every request since this state.
     pub is_continued: bool,
-    /// The member of the WAL is not among the members: the state is from before a restore, or is
-    /// that of another cluster.
-    pub has_other_members: bool,
 }
 
 /// The end of a state that leaves out later writes, or that has records beyond the WAL.
@@ -58,19 +55,15 @@ pub struct AuditEvidence<'a> {
     compacted: i64,
 }
 
-/// An [`OtherState`] with its live keys. They are left empty if it belongs to another cluster.
+/// An [`OtherState`] with its live keys.
 struct Other<'a> {
     state: OtherState<'a>,
     live: LiveKeys<'a>,
 }
 
 impl<'a> Other<'a> {
-    fn read(state: OtherState<'a>, pages: &AuditedPages<'_>) -> Other<'a> {
-        let mut live = LiveKeys::read(state.database).unwrap_or_default();
-        // The state of another cluster proves nothing.
-        if state.has_other_members && pages.conflicts_with(&live.keys) {
-            live = LiveKeys::default();
-        }
+    fn read(state: OtherState<'a>) -> Other<'a> {
+        let live = LiveKeys::read(state.database).unwrap_or_default();
         Other { state, live }
     }
 
@@ -123,10 +116,7 @@ impl<'a> AuditEvidence<'a> {
         let requests = WalWrites::read(wal);
         let mut compacted = pages.compacted.max(requests.compacted);
         let mut tombstones = HashMap::new();
-        let others: Vec<_> = others
-            .iter()
-            .map(|&state| Other::read(state, &pages))
-            .collect();
+        let others: Vec<_> = others.iter().copied().map(Other::read).collect();
         for other in others.iter().filter(|other| other.live.revision > 0) {
             compacted = compacted.max(CompactionState::read(other.state.database).revision());
             let records = bucket(other.state.database, KEY_BUCKET).ok().flatten();
@@ -192,11 +182,6 @@ impl<'a> AuditEvidence<'a> {
         let later_revisions = self
             .revisions()
             .filter(|&(_, revision)| revision > live.revision);
-        let is_confirmed = |kv: &&KeyValue<'_>| {
-            let on_page = self.pages.newest.get(kv.key);
-            on_page.is_some_and(|newest| newest.has_value(kv.value))
-                || self.requests.has_put(kv.key, kv.value)
-        };
         let mut comparison = Comparison {
             evidence: self,
             live,
@@ -204,7 +189,6 @@ impl<'a> AuditEvidence<'a> {
             audit: Audit {
                 later_revision: later_revisions.max_by_key(|&(_, revision)| revision),
                 lacks_users: lacks_users(database, applied, &self.wal),
-                confirmed: live.keys.values().filter(is_confirmed).count() as u64,
                 ..Audit::default()
             },
         };

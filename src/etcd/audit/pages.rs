@@ -1,14 +1,14 @@
 //! The newest MVCC record of each key, on any page of some database files.
 
+use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::collections::{HashMap, HashSet};
 
 use crate::bolt::page::Page;
 use crate::bolt::raw::RawFile;
 use crate::bolt::{Element, Map, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::meta::{CompactionState, SCHEDULED};
-use crate::etcd::mvcc::record::{KEY_LEN, KeyValue, Record, Revision};
+use crate::etcd::mvcc::record::{KEY_LEN, Record, Revision};
 
 /// The newest record of a key.
 pub struct Newest<'a> {
@@ -44,13 +44,8 @@ impl<'a> AuditedPages<'a> {
             ..AuditedPages::default()
         };
         for map in received.iter().chain([&database]) {
-            let file = RawFile::new(map);
-            let leaves = (0..file.pages()).filter_map(|pgid| file.page(pgid));
-            for leaf in leaves.filter(|page| page.is_leaf()) {
-                for element in elements(&leaf) {
-                    pages.add_element(&file, &element);
-                }
-            }
+            let compacted = visit_records(map, &mut |record| pages.add(record));
+            pages.compacted = pages.compacted.max(compacted);
         }
         let options = OpenOptions {
             meta: None,
@@ -61,52 +56,6 @@ impl<'a> AuditedPages<'a> {
             pages.tree_revision = pages.tree_revision.min(max_revision);
         }
         pages
-    }
-
-    /// Returns true if the pages have other values than the `live` keys at most of the revisions
-    /// that both have.
-    pub fn conflicts_with(&self, live: &HashMap<&[u8], KeyValue<'_>>) -> bool {
-        let revisions: HashSet<_> = self
-            .newest
-            .values()
-            .map(|newest| newest.record)
-            .map(|record| record.key.revision.main)
-            .collect();
-        let keys_at_shared_revisions = live
-            .values()
-            .filter(|kv| revisions.contains(&kv.mod_revision));
-        let is_on_page = |kv: &&KeyValue<'_>| {
-            let newest = self.newest.get(kv.key);
-            newest.is_some_and(|newest| newest.has_value(kv.value))
-        };
-        let matches = keys_at_shared_revisions.clone().filter(is_on_page).count();
-        matches * 2 < keys_at_shared_revisions.count()
-    }
-
-    fn add_element(&mut self, file: &RawFile<'a>, element: &Element<'a>) {
-        if let Some(record) = intact_record(element) {
-            return self.add(record);
-        }
-        if !element.is_bucket() || ![KEY_BUCKET, META_BUCKET].contains(&element.key) {
-            return;
-        }
-        // A small bucket is inline, and has no page of its own. The first leaf covers that case.
-        file.walk_bucket(element, &mut |part| {
-            for inner in part.leaf.iter().flat_map(elements) {
-                if let Some(record) = intact_record(&inner) {
-                    self.add(record);
-                } else if inner.key == SCHEDULED {
-                    let revision = inner
-                        .value
-                        .get(..KEY_LEN)
-                        .map(Revision::from_bytes)
-                        .and_then(Result::ok)
-                        .map_or(0, |at| at.main);
-                    self.compacted = self.compacted.max(revision);
-                }
-            }
-            false
-        });
     }
 
     /// Keeps `record` if it is the newest of its key, or its value if it is a copy of the newest.
@@ -164,6 +113,41 @@ impl Newest<'_> {
     pub fn has_value(&self, value: &[u8]) -> bool {
         self.record.kv.value == value || self.other_values.contains(&value)
     }
+}
+
+/// Calls `visit` with each intact record on any page of `map`. Returns the highest compact revision
+/// in any version of bucket `meta`.
+pub fn visit_records<'a>(map: &'a Map, visit: &mut dyn FnMut(Record<'a>)) -> i64 {
+    let file = RawFile::new(map);
+    let mut compacted = 0;
+    let pages = (0..file.pages()).filter_map(|pgid| file.page(pgid));
+    for leaf in pages.filter(|page| page.is_leaf()) {
+        for element in elements(&leaf) {
+            if let Some(record) = intact_record(&element) {
+                visit(record);
+                continue;
+            }
+            if !element.is_bucket() || ![KEY_BUCKET, META_BUCKET].contains(&element.key) {
+                continue;
+            }
+            // A small bucket is inline, and has no page of its own. The first leaf covers that.
+            let mut first_leaf = None;
+            file.walk_bucket(&element, &mut |part| {
+                first_leaf = part.leaf;
+                false
+            });
+            for inner in first_leaf.iter().flat_map(elements) {
+                if let Some(record) = intact_record(&inner) {
+                    visit(record);
+                } else if inner.key == SCHEDULED
+                    && let Some(Ok(at)) = inner.value.get(..KEY_LEN).map(Revision::from_bytes)
+                {
+                    compacted = compacted.max(at.main);
+                }
+            }
+        }
+    }
+    compacted
 }
 
 /// Iterates over the elements of a leaf, up to the first damaged one.

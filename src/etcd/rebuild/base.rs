@@ -15,9 +15,6 @@ use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::read::Wal;
 
-/// A snapshot and the pages share one history if this many records agree for each that differs.
-const MATCHES_PER_CONFLICT: usize = 10;
-
 /// An undamaged, earlier state of the cluster.
 pub struct BaseState<'a> {
     /// In revision order.
@@ -25,13 +22,15 @@ pub struct BaseState<'a> {
     pub buckets: SmallBuckets,
     pub revision: i64,
     pub compacted: i64,
-    /// The `consistent_index`.
+    /// The `consistent_index`; 0 if it counts the entries of an earlier raft log.
     pub applied: u64,
+    /// The state is from before the restore or the repair with which the raft log began.
+    pub is_of_earlier_log: bool,
 }
 
 impl<'a> BaseState<'a> {
     /// Reads `state`. Returns `None` if it is damaged.
-    pub fn read(state: &'a Snapshot) -> Option<BaseState<'a>> {
+    pub fn read(state: &'a Snapshot, is_of_earlier_log: bool) -> Option<BaseState<'a>> {
         let Ok(Some(key_bucket)) = bucket(state, KEY_BUCKET) else {
             return None;
         };
@@ -46,30 +45,22 @@ impl<'a> BaseState<'a> {
             buckets: SmallBuckets::read(state)?,
             revision: cluster.compaction.revision().max(last_revision),
             compacted: cluster.compaction.compact_revision().unwrap_or(0),
-            applied: cluster.consistent_index.unwrap_or(0),
+            applied: cluster
+                .consistent_index
+                .filter(|_| !is_of_earlier_log)
+                .unwrap_or(0),
+            is_of_earlier_log,
             records,
         })
     }
 
     /// Returns true if `wal` begins no later than with the first entry after the snapshot.
     pub fn is_reached_by(&self, wal: &Wal<'_>) -> bool {
-        wal.runs()
-            .next()
-            .is_some_and(|run| run.first <= self.applied.saturating_add(1))
-    }
-
-    /// Returns true unless `pages` have other keys at the snapshot's revisions.
-    pub fn is_related_to(&self, pages: &PageRecords<'_>) -> bool {
-        let mut matches: usize = 0;
-        let mut conflicts: usize = 0;
-        for in_snapshot in &self.records {
-            match pages.get(in_snapshot.key.revision) {
-                Some(on_page) if on_page.record.kv.key == in_snapshot.kv.key => matches += 1,
-                Some(_) => conflicts += 1,
-                None => {}
-            }
-        }
-        conflicts.saturating_mul(MATCHES_PER_CONFLICT) <= matches
+        !self.is_of_earlier_log
+            && wal
+                .runs()
+                .next()
+                .is_some_and(|run| run.first <= self.applied.saturating_add(1))
     }
 
     /// Replaces the records of `pages` up to the snapshot's revision. No compaction went beyond

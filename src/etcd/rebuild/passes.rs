@@ -48,6 +48,8 @@ pub struct JoinOptions<'a> {
     pub auth: Option<&'a Snapshot>,
     /// An earlier state of the same cluster, which supplies lost records.
     pub base: Option<&'a Snapshot>,
+    /// `base` is from before the restore or the repair with which the raft log began.
+    pub is_base_of_earlier_log: bool,
     /// Keep the writes after a hole, although the cluster never had that state.
     pub keep_later: bool,
 }
@@ -59,6 +61,7 @@ impl JoinOptions<'_> {
             last,
             auth: None,
             base: None,
+            is_base_of_earlier_log: false,
             keep_later: false,
         }
     }
@@ -128,7 +131,9 @@ impl<'a> Rebuilder<'a> {
         }
         // A WAL that begins with the cluster has every write, so a graft would add nothing.
         let needs_graft = lacks_tree(report) && !wal.starts_from_empty();
-        let base = options.base.and_then(BaseState::read);
+        let base = options
+            .base
+            .and_then(|base| BaseState::read(base, options.is_base_of_earlier_log));
         let base = base.filter(|base| self.can_start_from(base, wal, options.last));
         if needs_graft {
             pass.lost_branches = LostBranches::Graft {
@@ -163,14 +168,10 @@ impl<'a> Rebuilder<'a> {
         report_omitted_writes(before_hole, &outcome)
     }
 
-    /// Returns true if `base` and the pages share one history, and the WAL or the pages have
-    /// writes after `base`.
+    /// Returns true if the WAL or the pages have writes after `base`.
     fn can_start_from(&self, base: &BaseState<'a>, wal: &Wal<'a>, last_index: u64) -> bool {
         let has_later_entries = wal.last_entry().is_some() && last_index > base.applied;
-        if !has_later_entries && self.last_revision() <= base.revision {
-            return false;
-        }
-        base.is_related_to(&self.survey.records_without_tree(&self.file))
+        has_later_entries || self.last_revision() > base.revision
     }
 
     /// Runs one pass.
@@ -368,6 +369,7 @@ fn find_verdicts<'a>(
     pages: &PageRecords<'a>,
 ) -> Verdicts {
     let empty = wal.starts_from_empty().then(SmallBuckets::default);
+    let base = base.filter(|base| !base.is_of_earlier_log);
     let known = empty
         .iter()
         .chain(base.map(|base| &base.buckets))

@@ -217,7 +217,10 @@ impl<'a> Rebuilder<'a> {
         let applied = buckets.cluster().consistent_index.unwrap_or(0);
         let is_lost = |doubt: &Unproved| matches!(doubt, Unproved::LostBucket { .. });
         match base {
-            Some(base) if applied < base.applied || losses.unproved.iter().any(is_lost) => {
+            Some(base)
+                if !base.is_of_earlier_log
+                    && (applied < base.applied || losses.unproved.iter().any(is_lost)) =>
+            {
                 buckets = base.buckets.clone();
                 losses = RebuildReport::default();
                 if !base.is_reached_by(wal) || wal.has_lost_after(base.applied) {

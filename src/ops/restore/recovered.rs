@@ -24,7 +24,7 @@ use crate::store::database::OpenMode;
 pub struct RestoreOutcome {
     /// The report on the new data directory.
     pub message: Message,
-    /// The source is a damaged data directory, and writes may be lost.
+    /// The source or the directory of `--wal` is damaged, and writes may be lost.
     pub is_inexact: bool,
 }
 
@@ -58,11 +58,9 @@ impl Restore {
             open::warn_of_damage(plan, directory);
             is_inexact = is_last_state && plan.exactness().may_lack_writes() && !self.force;
         }
-        let message = self.run_on_files()?;
-        Ok(RestoreOutcome {
-            message,
-            is_inexact,
-        })
+        let mut outcome = self.run_on_files()?;
+        outcome.is_inexact |= is_inexact;
+        Ok(outcome)
     }
 
     /// Diagnoses the source, if that is in a data directory whose WAL is not ignored.
@@ -128,6 +126,7 @@ impl Restore {
             served_revision: replaced::served_by_source(&files.directory, plan),
             members: Some(plan.members.clone()),
             purpose,
+            is_inexact: false,
         };
         let progress = Progress::shown(&self.source);
         self.install(&self.source, source, &target, replaced_db, &progress)

@@ -10,22 +10,23 @@ use super::request::Restore;
 use super::write::NewState;
 use crate::bolt::Snapshot;
 use crate::bolt::check::Severity;
-use crate::datadir::layer::commit_to_layer;
-use crate::datadir::replay::{ReplayOptions, replay_over_snapshot};
+use crate::datadir::input::Input;
+use crate::datadir::plan::{MAX_LINES, Plan, Refusal};
+use crate::datadir::recovery::{RecoveryOptions, replay_over_input};
 use crate::datadir::wal_files::WalFiles;
 use crate::datadir::{notices, state};
+use crate::etcd::audit::ownership::Ownership;
 use crate::etcd::check::{self, Finding, Severity as Consequence};
 use crate::etcd::directory::DataDir;
-use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::meta::Member;
 use crate::etcd::mvcc::append::last_revision;
-use crate::etcd::mvcc::index::Index;
 use crate::etcd::salvage::SalvagedKeys;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
 use crate::open::{self, Access, Depth, Opened, WalMode, verify_etcd};
-use crate::store::copy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash};
+use crate::store::database::OpenDatabase;
 use crate::store::doubt::Doubts;
 use crate::store::recovery::warn_of_edits;
 use crate::view::{plural, visible};
@@ -47,6 +48,8 @@ pub(super) struct RestoreSource {
     /// The members, if the state may have lost them.
     pub members: Option<Vec<Member>>,
     pub purpose: Purpose,
+    /// The replay of `--wal` may lack writes.
+    pub is_inexact: bool,
 }
 
 impl RestoreSource {
@@ -117,6 +120,7 @@ impl Restore {
             members: None,
             purpose: Purpose::Restore,
             is_alone: false,
+            is_inexact: false,
             member_id: opened.member.as_ref().map(|member| member.id),
             notes: opened
                 .note_on_copy()
@@ -126,7 +130,7 @@ impl Restore {
             opened,
         };
         if let Some(old_wal) = &old_wal {
-            self.replay(path, &mut source, old_wal)?;
+            self.replay(path, &mut source, old_wal, progress)?;
         }
         Ok(source)
     }
@@ -144,51 +148,113 @@ impl Restore {
         (shares_wal && has_segments()).then(|| dir.clone())
     }
 
-    /// Replays the WAL of `old_wal` on top of `source`: point-in-time recovery.
-    fn replay(&self, path: &Path, source: &mut RestoreSource, old_wal: &DataDir) -> Result<()> {
-        let file = &source.opened.file;
-        let base = &source.opened.snapshot;
-        let files = state::open_wal(old_wal, base)?;
-        let wal = files.read()?;
+    /// Replays the WAL of `old_wal` on top of `source`: point-in-time recovery. The replay, its
+    /// audit and the test of the source's ownership are those of `repair --from`.
+    fn replay(
+        &self,
+        path: &Path,
+        source: &mut RestoreSource,
+        old_wal: &DataDir,
+        progress: &Progress,
+    ) -> Result<()> {
+        let backup = Input {
+            path: path.to_owned(),
+            file: source.opened.file.clone(),
+            state: source.opened.snapshot.clone(),
+            member: None,
+        };
+        let from = last_revision(&backup.state).map_err(|e| damage_failure(path, &e))?;
+        if let Some(asked) = self.revision.filter(|&asked| asked < from) {
+            let shown = path.maybe_quote();
+            return Err(Failure::new(
+                format!("{shown} is at revision {from} already, after {asked}"),
+                "Give an older snapshot, or a later revision.",
+            ));
+        }
+        let files = open::files_beside_wal(old_wal, &backup.state)?;
+        let wal = files.read_wal()?;
         self.refuse_v2_keys(old_wal, old_wal.count_v2_keys(&wal))?;
         if self.revision.is_none() {
             state::refuse_gap(old_wal, &wal)?;
         }
-        let database_beside_wal =
-            open::peek(&old_wal.database()).filter(|db| state::is_member(db, wal.metadata.member));
-        let options = ReplayOptions {
-            revision: self.revision,
+        let options = RecoveryOptions {
+            inputs: std::slice::from_ref(&backup),
             include_uncommitted: self.wal.include_uncommitted,
-            revision_beside_wal: database_beside_wal
-                .as_ref()
-                .and_then(|db| last_revision(db).ok()),
-            applied_beside_wal: database_beside_wal
-                .and_then(|db| Cluster::read(&db).consistent_index),
+            ..RecoveryOptions::default()
         };
-        let index = Index::latest(base).map_err(|e| damage_failure(path, &e))?;
-        let replayed = replay_over_snapshot(path, base, &index, &wal, options)?;
-        let new_state = commit_to_layer(file, base, &replayed, |replayed, _| replayed.edits())
-            .map_err(|e| copy::failed(path, &e))?;
-        files.verify()?;
-        state::warn_of_damage(&files, &wal, replayed.applied_before);
-        if self.revision.is_none() {
-            state::warn_of_uncommitted(replayed.uncommitted);
-        }
-        let writes = plural::count(replayed.writes() as u64, "write");
-        let from = replayed.revision_before;
-        let to = replayed.revision;
-        let note = format!("the WAL added {writes}: revision {from} became {to}");
+        let diagnosis = files.diagnose(&wal, progress);
+        let recovered = replay_over_input(&files, &diagnosis, options, self.revision, progress)?;
+        let plan = &recovered.plan;
+        self.refuse_replay(path, plan, old_wal)?;
+
+        let to = plan.revision;
+        let revisions = plural::count(to.abs_diff(from), "revision");
+        let note = format!("the WAL added {revisions}: revision {from} became {to}");
         source.notes.push(note);
+        source.is_inexact = plan.exactness().may_lack_writes();
+        if source.is_inexact {
+            let mut lines = vec![format!("the restore gives {}", plan.outcome())];
+            lines.extend(plan.findings(MAX_LINES, "boltfs repair --dry-run --json"));
+            log::warn!("{}", lines.join("\n  "));
+        }
         source.member_id = Some(wal.metadata.member);
+        source.checksum = Some(recovered.checksum);
         // The replay may have added pages, which must not be cut off with the hash.
         if let Some(old_len) = source.len_without_hash
-            && let Some(new_len) = new_state.snapshot.meta().bytes_in_use()
+            && let Some(new_len) = recovered.snapshot.meta().bytes_in_use()
         {
             source.len_without_hash = Some(old_len.max(new_len));
         }
-        drop(replayed);
-        source.opened.continue_with(new_state);
+        source.opened.continue_with(OpenDatabase {
+            file: recovered.file,
+            snapshot: recovered.snapshot,
+        });
         Ok(())
+    }
+
+    /// Refuses the `plan` of a replay over the snapshot at `path` if it misses `--revision`, if the
+    /// files of `old_wal` refute it, or if nothing ties the snapshot to them.
+    fn refuse_replay(&self, path: &Path, plan: &Plan, old_wal: &DataDir) -> Result<()> {
+        if let Some(asked) = self.revision.filter(|&asked| plan.revision < asked) {
+            return Err(Failure::new(
+                format!("the WAL ends at revision {}, before {asked}", plan.revision),
+                "Leave out --revision to go to its end.",
+            ));
+        }
+        if self.force {
+            return Ok(());
+        }
+        let shown = path.maybe_quote();
+        let old = old_wal.root().maybe_quote();
+        let is_unproved = |refusal: &Refusal| matches!(refusal, Refusal::UnprovedInput(_));
+        if plan.refusals.iter().any(is_unproved) {
+            return Err(Failure::new(
+                format!("{shown} may not belong to {old}: {}", Ownership::Unproved),
+                "If the snapshot was taken from that directory, add --force.",
+            ));
+        }
+        let is_diverged = |refusal: &Refusal| matches!(refusal, Refusal::DivergedInput(_));
+        if plan.refusals.iter().any(is_diverged) {
+            return Err(Failure::new(
+                format!("the WAL does not continue {shown}: the records of {old} contradict it"),
+                "Give the directory that the snapshot was taken from, perhaps a member.old-…. \
+                 --force replays this WAL all the same.",
+            ));
+        }
+        if plan.audit.is_clean() {
+            return Ok(());
+        }
+        Err(Failure::new(
+            format!(
+                "the files of {old} refute {shown} with the WAL, which gives {}",
+                plan.outcome().trim_end_matches('.')
+            ),
+            format!(
+                "Nothing was written; --force restores that state. To see what a repair keeps: \
+                 boltfs repair {} --from {shown} --dry-run",
+                old_wal.arguments()
+            ),
+        ))
     }
 
     /// Refuses a source whose hash is wrong, or that is corrupted.

@@ -6,6 +6,7 @@ use os_display::Quotable;
 
 use super::installed::{Installed, Purpose};
 use super::members::{Restored, refuse_earlier_ids};
+use super::recovered::RestoreOutcome;
 use super::replaced::{self, CreatedDirectory, ReplacedDirectory};
 use super::request::{Bump, Restore};
 use super::source::{RestoreSource, damage_failure};
@@ -19,15 +20,14 @@ use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::mvcc::append::last_revision;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
 use crate::open;
 use crate::store::database;
 use crate::store::recovery::refuse_if_journal_exists;
 
 impl Restore {
-    /// Restores the files of the source as they are. Returns the report.
-    pub(super) fn run_on_files(&self) -> Result<Message> {
+    /// Restores the files of the source as they are.
+    pub(super) fn run_on_files(&self) -> Result<RestoreOutcome> {
         open::require_database(&self.source, &self.wal)?;
         let path = database::find(&self.source)?;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
@@ -49,8 +49,12 @@ impl Restore {
         } else {
             target_db
         };
+        let is_inexact = source.is_inexact;
         let installed = self.install(&path, source, &target, replaced_db.as_ref(), &progress)?;
-        Ok(installed.message)
+        Ok(RestoreOutcome {
+            message: installed.message,
+            is_inexact,
+        })
     }
 
     /// Locks the database of `target`, if there is one.

@@ -267,7 +267,7 @@ fn a_database_that_etcd_has_recreated_is_repaired_from_a_repeated_restore() {
     let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from first.snapshot");
     assert_contains(&refusal, "--from NEW/member/snap/db");
     dirs.restore("first.snapshot", "new");
-    dirs.exits(1, "repair d --from new/member/snap/db");
+    dirs.exits(1, "repair d --from new/member/snap/db --force");
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 

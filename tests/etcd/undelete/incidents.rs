@@ -329,7 +329,9 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
         .run_offline_with_status(1, &format!("{} --dry-run", undo_command(&entry)))
         .stderr;
     assert_contains_all(&report, &["cannot name"]);
-    let entry = cluster.incidents("--from backup.db").remove(0);
+    // The compaction has left no record that ties the backup to the database.
+    assert_contains_all(&cluster.undelete(2, "--from backup.db"), &["add --force"]);
+    let entry = cluster.incidents("--from backup.db --force").remove(0);
     cluster.run_undo_command(0, &entry);
     assert_eq!(cluster.values(), before);
 }

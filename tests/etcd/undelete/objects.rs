@@ -202,10 +202,7 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
          del configmaps/shop/first
          compact
          del configmaps/shop/second namespaces/shop
-         etcdctl snapshot save late.db
-         ns kube-system ', labels: {a: b}'
-         del namespaces/kube-system
-         object namespaces/kube-system v1 Namespace 'name: kube-system, uid: other'",
+         etcdctl snapshot save late.db",
     );
     let report = cluster
         .run_offline_with_status(1, "boltfs etcd undelete late.db ns/shop")
@@ -219,8 +216,17 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
          boltfs etcd get late.db cm/first cm/second
          boltfs check late.db",
     );
-    let report = cluster.undelete(2, "ns/shop --from backup.db");
-    assert_contains_all(&report, &["another Kubernetes cluster"]);
+
+    // Another cluster has objects of the same names at the same revisions.
+    let mut other = Cluster::new();
+    other.run_online(
+        "object namespaces/kube-system v1 Namespace 'name: kube-system, uid: other'
+         object namespaces/shop v1 Namespace 'name: shop, uid: another'
+         etcdctl snapshot save other.db",
+    );
+    let other_db = other.case.join("other.db");
+    let arguments = format!("ns/shop --from {}", other_db.display());
+    assert_contains_all(&cluster.undelete(2, &arguments), &["two clusters"]);
 }
 
 // Proves K185, K196.

@@ -3,7 +3,10 @@
 
 mod member;
 
-use boltfs::bolt::Map;
+use std::collections::{BTreeMap, BTreeSet};
+
+use boltfs::bolt::{Map, Snapshot};
+use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::Record;
 use boltfs::etcd::rebuild::inspect::{Defect, inspect};
 use boltfs::etcd::rebuild::report::Unproved;
@@ -162,5 +165,74 @@ fn a_state_without_doubtful_keys_is_one_that_the_member_had() {
     println!("{cuts} states stop before a hole, and {with_base} start from a snapshot");
     if runs_all_cases() {
         assert!(cuts >= 30 && with_base >= 30, "{cuts}, {with_base}");
+    }
+}
+
+/// Returns the value of each live key.
+fn values(database: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    let index = Index::latest(database).unwrap();
+    let live = index.iter(database);
+    live.map(|kv| (kv.key.to_vec(), kv.value.to_vec()))
+        .collect()
+}
+
+/// Returns the keys of `truth` or `rebuilt` that lack their true value in `rebuilt`.
+fn wrong_keys(truth: &Snapshot, rebuilt: &Rebuilt<'_>) -> BTreeSet<Vec<u8>> {
+    let truth = values(truth);
+    let own = values(&write_content(&rebuilt.content).snapshot());
+    let keys = truth.keys().chain(own.keys());
+    keys.filter(|key| truth.get(*key) != own.get(*key))
+        .cloned()
+        .collect()
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn most_keys_are_right_after_a_gap_although_requests_conflict() {
+    let mut written = 0;
+    let mut wrong_after_gap = 0;
+    let mut wrong_after_lost_pages = 0;
+    seeded(0x51c3_77aa_09d4, 150, |_, rng| {
+        let words = random_words(rng);
+        let member = Member::random(&words, rng);
+        let database_at = |entry: usize| {
+            member.database_at(ReplayLimit {
+                entry: Some(entry as u64),
+                revision: None,
+            })
+        };
+        let last = member.last_entry() as usize;
+        let truth = database_at(last);
+        let first = rng.range(last / 4, last / 2);
+        let base = database_at(rng.range(1, first - 5));
+        let segment = member.wal_from(first);
+        let wal = read_wal(&segment);
+        let options = JoinOptions {
+            base: Some(&base),
+            ..JoinOptions::up_to(last as u64)
+        };
+        let no_pages = Map::from(Vec::new());
+        let rebuilt = Rebuilder::new(&no_pages, &wal, &|| {}).join(&wal, options);
+        // Only the keys that have changed within the WAL can be recovered.
+        let before = values(&database_at(first - 1));
+        let after = values(&truth);
+        let keys: BTreeSet<_> = before.keys().chain(after.keys()).collect();
+        let has_changed = |key: &[u8]| before.get(key) != after.get(key);
+        written += keys.iter().filter(|key| has_changed(key)).count();
+        let wrong = wrong_keys(&truth, &rebuilt);
+        wrong_after_gap += wrong.iter().filter(|key| has_changed(key)).count();
+
+        for _ in 0..4 {
+            let map = with_zeroed_pages(&member, rng);
+            let options = JoinOptions::up_to(last as u64);
+            let rebuilt = Rebuilder::new(&map, &wal, &|| {}).join(&wal, options);
+            wrong_after_lost_pages += wrong_keys(&truth, &rebuilt).len();
+        }
+    });
+    println!("{wrong_after_gap} of {written} keys are wrong after a gap");
+    println!("{wrong_after_lost_pages} keys are wrong after lost pages");
+    if runs_all_cases() {
+        // Many of these random compares fail, or name a value that was written in the gap.
+        assert!(wrong_after_gap * 100 <= written * 28);
     }
 }

@@ -203,6 +203,11 @@ fn caveat(refusal: &Refusal) -> Option<&'static str> {
             "--force gives up the entries that etcd has cut from the WAL. Check that directory \
              alone first: they can often be put back.",
         ),
+        Refusal::DivergedInput(_) => Some("--force leaves out a directory of another history."),
+        Refusal::UnprovedInput(_) => {
+            Some("--force uses a directory that no record ties to the chosen one.")
+        }
+        Refusal::UnknownPermissions => Some("--force may apply writes that etcd has denied."),
         Refusal::MostKeysDropped => Some("--force drops most of the keys that were found."),
         Refusal::V2Keys => Some("--force drops the keys of the v2 store."),
         Refusal::OtherMembers | Refusal::NoWalDirectory | Refusal::NoMemberName => None,

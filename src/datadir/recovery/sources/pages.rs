@@ -2,20 +2,20 @@
 
 use super::{Sources, is_well_formed};
 use crate::bolt::{OpenOptions, Snapshot};
-use crate::datadir::diagnosis::applied_of;
 use crate::datadir::input::Input;
 use crate::datadir::layer::{commit_to, state_of};
 use crate::datadir::plan::{Exactness, StateSource};
 use crate::datadir::recovery::candidate::Candidate;
+use crate::datadir::recovery::related::Related;
+use crate::etcd::audit::ownership::Position;
 use crate::etcd::audit::{Horizon, LiveKeys};
 use crate::etcd::membership::members::raft;
 use crate::etcd::meta::CompactionState;
 use crate::etcd::mvcc::append::last_revision;
-use crate::etcd::mvcc::index::Index;
 use crate::etcd::rebuild::inspect::inspect;
 use crate::etcd::rebuild::report::{Unproved, WholeState};
 use crate::etcd::rebuild::{JoinOptions, RebuiltContent};
-use crate::etcd::wal::continuity::{self, Continuity, Mismatch};
+use crate::etcd::wal::continuity::{Continuity, Mismatch};
 use crate::etcd::wal::replay;
 use crate::host::failure::Result;
 use crate::store::copy;
@@ -31,12 +31,14 @@ impl<'a> Sources<'a> {
         let applied_index = self.rebuilder.applied();
         let wal_end = wal.last_entry().map_or(0, |entry| entry.index);
         let last_index = self.last_entry_to_apply(wal_end);
-        let backups = self.options.inputs.iter().map(|input| &input.state);
+        let backups = self.inputs.usable.iter().map(|usable| &usable.input.state);
         let base = self.base_input();
         let options = JoinOptions {
             last: last_index,
             auth: backups.max_by_key(|state| last_revision(state).unwrap_or(0)),
-            base: base.map(|(input, _)| &input.state),
+            base: base.map(|base| &base.input.state),
+            is_base_of_earlier_log: base
+                .is_some_and(|base| matches!(base.relation.position, Position::Earlier(_))),
             keep_later: self.options.keep_later,
         };
         let rebuilt = self.rebuilder.join(wal, options);
@@ -52,11 +54,12 @@ impl<'a> Sources<'a> {
 
         let mut content = rebuilt.content;
         let mut report = rebuilt.report;
-        if let Some((input, continuity)) = base
+        if let Some(Related { input, relation }) = base
             && rebuilt.has_base
         {
             report.base = Some(input.path.clone());
-            if continuity == Continuity::SharesMembers && Exactness::of(&report) == Exactness::Exact
+            if relation.position != Position::Continued(Continuity::SharesWrites)
+                && Exactness::of(&report) == Exactness::Exact
             {
                 report.unproved.push(Unproved::OnlyMemberIdsMatch);
             }
@@ -71,7 +74,7 @@ impl<'a> Sources<'a> {
 
         if Exactness::of(&report) == Exactness::Mixture && !self.options.keep_later {
             let used_base = base.filter(|_| rebuilt.has_base);
-            report.whole_state = self.whole_state(used_base.map(|(input, _)| input));
+            report.whole_state = self.whole_state(used_base.map(|base| base.input));
         }
 
         // The revision is set below, once the database is written.
@@ -160,20 +163,14 @@ impl<'a> Sources<'a> {
         gaps.take(MAX_GAPS).collect()
     }
 
-    /// Returns the newest input that is an earlier state of this cluster, as far as the WAL shows.
-    fn base_input(&self) -> Option<(&'a Input, Continuity)> {
-        self.true_inputs()
-            .into_iter()
-            .filter(|input| self.is_of_cluster(input))
-            .find_map(|input| {
-                let index = Index::latest(&input.state).ok()?;
-                let wal = self.wal.continuing(applied_of(&input.state));
-                match continuity::check(&input.state, &index, &wal) {
-                    Ok(continuity) => Some((input, continuity)),
-                    // The pages may continue where the WAL ends.
-                    Err(Mismatch::EndsEarlier { .. }) => Some((input, Continuity::SharesMembers)),
-                    Err(_) => None,
-                }
-            })
+    /// Returns the newest input that the pages or the WAL can go on from.
+    fn base_input(&self) -> Option<Related<'a>> {
+        let is_base = |related: &Related<'_>| match related.relation.position {
+            _ if !related.relation.fits_pages => false,
+            Position::Continued(_) | Position::Earlier(_) => true,
+            // The pages may continue where the WAL ends.
+            Position::Ahead(mismatch) => matches!(mismatch, Mismatch::EndsEarlier { .. }),
+        };
+        self.inputs.true_states().into_iter().find(is_base)
     }
 }

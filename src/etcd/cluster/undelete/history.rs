@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use std::ops::Bound;
 
 use super::helm;
-use super::plan::{Databases, HistoryOrigin, PlanError, ValueLocation};
+use super::plan::{Databases, HistoryOrigin, ValueLocation};
 use super::sources::{Changes, DatabaseHistory, HistorySources, PastChange, is_same_history, join};
 use super::target::Target;
 use crate::etcd::buckets::{LEASE_BUCKET, bucket};
@@ -22,7 +22,7 @@ use crate::etcd::wal::history::Uncertainty;
 use crate::k8s::deletion_mark::is_marked;
 use crate::k8s::node::Node;
 use crate::k8s::object;
-use crate::k8s::object_key::{ObjectKey, Roots};
+use crate::k8s::object_key::ObjectKey;
 
 /// The position of the edited database among the sources. Old members follow, and then the backup.
 const EDITED_SOURCE: usize = 0;
@@ -76,13 +76,7 @@ pub enum State<'a> {
 
 impl<'a> History<'a> {
     /// Reads each source once.
-    ///
-    /// # Errors
-    /// The backup belongs to another cluster.
-    pub fn read(
-        databases: Databases<'a>,
-        sources: &HistorySources<'a>,
-    ) -> Result<History<'a>, PlanError> {
+    pub fn read(databases: Databases<'a>, sources: &HistorySources<'a>) -> History<'a> {
         let mut is_damaged = false;
         let mut history = History {
             databases,
@@ -107,7 +101,6 @@ impl<'a> History<'a> {
         }
         if let Some(backup) = sources.backup {
             let changes = backup.read(history.sources.len(), &mut history.is_damaged);
-            history.verify_same_cluster(&changes)?;
             history.add_source(backup, changes);
         }
         let puts = history
@@ -117,7 +110,7 @@ impl<'a> History<'a> {
             .filter(|change| !change.is_tombstone);
         history.puts = puts.map(|put| (put.revision, put.kv.key)).collect();
         history.puts.sort_unstable_by_key(|&(revision, _)| revision);
-        Ok(history)
+        history
     }
 
     fn add_source(&mut self, older: DatabaseHistory<'a>, changes: Changes<'a>) {
@@ -130,23 +123,6 @@ impl<'a> History<'a> {
         }
         join(&mut self.keys, changes, older.latest(), uncertainty);
         self.sources.push(older);
-    }
-
-    /// Verifies that a backup has a `kube-system` namespace of the database, whose UID identifies a
-    /// cluster.
-    fn verify_same_cluster(&self, backup: &Changes<'_>) -> Result<(), PlanError> {
-        let uid_matches: Vec<bool> = backup
-            .iter()
-            .filter(|(key, _)| Roots::marked_by(key).is_some())
-            .filter_map(|(key, changes)| {
-                let old = self.uid(key, changes.last()?.kv.value)?;
-                Some(old == self.uid(key, self.live_value(key)?)?)
-            })
-            .collect();
-        if !uid_matches.is_empty() && !uid_matches.contains(&true) {
-            return Err(PlanError::OtherCluster);
-        }
-        Ok(())
     }
 
     /// Returns true if the newest `member.old-DATE` is part of the history.

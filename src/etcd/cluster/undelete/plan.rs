@@ -215,9 +215,6 @@ pub enum PlanError {
     /// The given key files cannot decrypt a value, so kube-apiserver could not either.
     #[error("{} is {}", visible::key(.0), .1)]
     Undecryptable(Vec<u8>, DecryptError),
-    /// The backup has another `kube-system` namespace.
-    #[error("the backup is of another Kubernetes cluster")]
-    OtherCluster,
 }
 
 impl UndeletePlan {

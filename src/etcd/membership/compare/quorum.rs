@@ -39,7 +39,7 @@ pub struct RaftLog {
     /// The entries of the last run, and the last raft snapshot.
     spans: Vec<Span>,
     /// The last entry that can change the state.
-    last_request: Position,
+    pub last_request: Position,
     /// No file shows that the WAL has lost entries at its end.
     has_end: bool,
 }

@@ -130,7 +130,8 @@ fn a_state_that_stops_at_a_lost_write_counts_and_lists_the_later_ones() {
     let (dirs, _, d) = small_etcd(Whole);
     d.roll_back(&dirs.case.join("early.db"));
     d.corrupt_record("value090-");
-    let outcome = "90 keys as of revision 91; at least 10 later writes are lost";
+    // Nothing proves that the unreadable entry was a write.
+    let outcome = "90 keys as of revision 91; at least 9 later writes are lost";
     for command in ["check d", "repair d"] {
         let report = dirs.exits(1, command);
         assert_first_line(&report, outcome);
@@ -166,7 +167,7 @@ fn many_broken_objects_in_an_undamaged_directory_are_counted() {
 
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_backup_from_before_the_last_repair_leads_to_a_restore() {
+fn a_backup_from_before_the_last_repair_is_used_as_printed() {
     let (dirs, _, d) = small_etcd(Whole);
     d.zero_meta_pages();
     dirs.exits(0, "repair d");
@@ -175,10 +176,10 @@ fn a_backup_from_before_the_last_repair_leads_to_a_restore() {
     etcd.stop();
     remove(&d.db());
     let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from late.snapshot");
-    assert!(!refusal.contains("--from"), "{refusal}");
-    assert_contains(&refusal, "revision 96");
-    dirs.sh(printed_command(&refusal, "boltfs etcd restore"));
-    assert_eq!(dirs.keys_served("d").len(), 95);
+    assert_contains(&refusal, "may not belong");
+    let command = printed_command(&refusal, "boltfs repair");
+    dirs.sh(&format!("{command} || test $? = 1"));
+    assert_eq!(dirs.keys_served("d").len(), 96);
 }
 
 #[test]
