@@ -4,11 +4,7 @@
 #[cfg(feature = "cli")]
 use std::path::Path;
 #[cfg(feature = "cli")]
-use std::{env, fs};
-
-/// Slow to make and small; reading takes the same time at every level.
-#[cfg(feature = "cli")]
-const LEVEL: u8 = 9;
+use std::{env, fs, io};
 
 /// The library alone needs neither.
 #[cfg(not(feature = "cli"))]
@@ -36,7 +32,8 @@ fn compress_types() {
     }
     let directory = env::var_os("OUT_DIR").expect("cargo sets OUT_DIR");
     let target = Path::new(&directory).join("kubernetes-types.z");
-    let compressed = miniz_oxide::deflate::compress_to_vec_zlib(&text, LEVEL);
-    fs::write(&target, compressed)
+    let mut encoder = flate2::read::ZlibEncoder::new(&text[..], flate2::Compression::best());
+    fs::File::create(&target)
+        .and_then(|mut file| io::copy(&mut encoder, &mut file))
         .unwrap_or_else(|e| panic!("cannot write {}: {e}", target.display()));
 }

@@ -2,7 +2,7 @@
 
 use std::io::Read;
 
-use miniz_oxide::inflate::{decompress_to_vec_with_limit, decompress_to_vec_zlib_with_limit};
+use flate2::bufread::{DeflateDecoder, GzDecoder, ZlibDecoder};
 use ruzstd::decoding::StreamingDecoder;
 
 /// The limit for the decompressed size, in bytes.
@@ -12,9 +12,9 @@ const MAX_SIZE: usize = 4 << 20;
 pub(super) fn decompress(value: &[u8]) -> Option<(&'static str, Vec<u8>)> {
     match value {
         [0x1f, 0x8b, 8, ..] => decompress_gzip(value).map(|content| ("gzip", content)),
-        [0x78, 0x01 | 0x5e | 0x9c | 0xda, ..] => decompress_to_vec_zlib_with_limit(value, MAX_SIZE)
-            .ok()
-            .map(|content| ("zlib", content)),
+        [0x78, 0x01 | 0x5e | 0x9c | 0xda, ..] => {
+            read_limited(ZlibDecoder::new(value)).map(|content| ("zlib", content))
+        }
         [0x28, 0xb5, 0x2f, 0xfd, ..] => decompress_zstd(value).map(|content| ("zstd", content)),
         [0xff, 6, 0, 0, b's', b'N', b'a', b'P', b'p', b'Y', ..] => {
             let decoder = snap::read::FrameDecoder::new(value);
@@ -31,32 +31,12 @@ fn read_limited(decoder: impl Read) -> Option<Vec<u8>> {
     (content.len() <= MAX_SIZE).then_some(content)
 }
 
-/// Decompresses RFC 1952: a 10-byte header, the optional parts that its flags name, then the data.
+/// Decompresses the data after a gzip header. The checksum is ignored: the content of a damaged
+/// value is still of use.
 fn decompress_gzip(value: &[u8]) -> Option<Vec<u8>> {
-    const FLAGS_OFFSET: usize = 3;
-    const HEADER_LEN: usize = 10;
-    const CHECKSUM_LEN: usize = 2;
-    // The flags.
-    const CHECKSUM: u8 = 2;
-    const EXTRA: u8 = 4;
-    const NAME: u8 = 8;
-    const COMMENT: u8 = 16;
-    let flags = *value.get(FLAGS_OFFSET)?;
-    let mut rest = value.get(HEADER_LEN..)?;
-    if flags & EXTRA != 0 {
-        let (len, after) = rest.split_first_chunk()?;
-        rest = after.get(usize::from(u16::from_le_bytes(*len))..)?;
-    }
-    for string_flag in [NAME, COMMENT] {
-        if flags & string_flag != 0 {
-            let end = rest.iter().position(|&byte| byte == 0)?;
-            rest = rest.get(end + 1..)?;
-        }
-    }
-    if flags & CHECKSUM != 0 {
-        rest = rest.get(CHECKSUM_LEN..)?;
-    }
-    decompress_to_vec_with_limit(rest, MAX_SIZE).ok()
+    let gzip = GzDecoder::new(value);
+    gzip.header()?;
+    read_limited(DeflateDecoder::new(gzip.into_inner()))
 }
 
 fn decompress_zstd(value: &[u8]) -> Option<Vec<u8>> {

@@ -1,4 +1,7 @@
 use super::*;
+use flate2::Compression;
+use flate2::bufread::{DeflateEncoder, ZlibEncoder};
+
 use crate::codec::{hex, varint};
 
 #[track_caller]
@@ -181,13 +184,22 @@ fn json_after_a_numeric_prefix() {
     );
 }
 
+fn read_all(mut encoder: impl std::io::Read) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encoder.read_to_end(&mut bytes).unwrap();
+    bytes
+}
+
 // Proves C9.
 #[test]
 fn compressed_values_are_decompressed() {
     let text = "a line of text\n".repeat(20);
-    let raw = miniz_oxide::deflate::compress_to_vec(text.as_bytes(), 6);
+    let raw = read_all(DeflateEncoder::new(text.as_bytes(), Compression::default()));
     let gzip = [b"\x1f\x8b\x08\x08\0\0\0\0\0\x03name\0", &raw[..], &[0; 8]].concat();
-    let zlib = miniz_oxide::deflate::compress_to_vec_zlib(text.as_bytes(), 6);
+    let zlib = read_all(ZlibEncoder::new(text.as_bytes(), Compression::default()));
+    for truncated in [&gzip[..gzip.len() - 10], &zlib[..zlib.len() - 1]] {
+        assert_eq!(packed::decompress(truncated), None);
+    }
     let snappy = snap::raw::Encoder::new()
         .compress_vec(text.as_bytes())
         .unwrap();
@@ -245,7 +257,10 @@ fn the_output_for_hostile_values_is_bounded() {
         outer.extend(&nested);
         nested = outer;
     }
-    let bomb = miniz_oxide::deflate::compress_to_vec_zlib(&vec![0; 100 << 20], 1);
+    let bomb = read_all(ZlibEncoder::new(
+        &vec![0; 100 << 20][..],
+        Compression::fast(),
+    ));
     for value in [deep, wide, nested, bomb] {
         assert!(decoded(&value).len() < 2 * out::MAX_OUTPUT);
     }

@@ -7,17 +7,15 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
+use flate2::bufread::ZlibDecoder;
+
 /// The concatenated schema files, compressed by build.rs.
 static COMPRESSED: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kubernetes-types.z"));
-/// The limit for decompression, far above the real size.
-const MAX_TEXT_LEN: usize = 16 << 20;
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-    let text = miniz_oxide::inflate::decompress_to_vec_zlib_with_limit(COMPRESSED, MAX_TEXT_LEN)
-        .ok()
-        .and_then(|text| String::from_utf8(text).ok());
+    let text = std::io::read_to_string(ZlibDecoder::new(COMPRESSED)).ok();
     // Tests verify that the schema parses. With an empty one, values are shown as stored.
-    let schema = text.and_then(|text: String| Schema::parse(&text));
+    let schema = text.and_then(|text| Schema::parse(&text));
     schema.unwrap_or_default()
 });
 
