@@ -367,7 +367,9 @@ fn closest_command<'a>(word: &str, boltfs: &'a Command) -> Option<&'a Command> {
         letters.sort_unstable();
         letters
     };
-    let classify = |name: &str| match edit_distance(word.as_bytes(), name.as_bytes()) {
+    let bytes = word.as_bytes().to_vec();
+    let classify = |name: &str| match strsim::generic_levenshtein(&bytes, &name.as_bytes().to_vec())
+    {
         2 if sort_letters(name) == sort_letters(word) => Some(Typo::SwappedLetters),
         1 if word.len() < name.len() => Some(Typo::MissingLetter),
         // One wrong letter makes a short word another one: "ln" is not "ls".
@@ -379,25 +381,6 @@ fn closest_command<'a>(word: &str, boltfs: &'a Command) -> Option<&'a Command> {
         .filter_map(|command| classify(command.get_name()).map(|typo| (typo, command)))
         .min_by_key(|&(typo, _)| typo)?;
     Some(command)
-}
-
-/// Returns the Levenshtein distance between `a` and `b`.
-fn edit_distance(a: &[u8], b: &[u8]) -> usize {
-    // At the start of round `i`, `row[j]` is the distance between `a[..i]` and `b[..j]`.
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.iter().enumerate() {
-        let mut next = vec![i + 1];
-        let mut left = i + 1;
-        for (y, pair) in b.iter().zip(row.windows(2)) {
-            let &[diagonal, above] = pair else { continue };
-            left = (left + 1)
-                .min(above + 1)
-                .min(diagonal + usize::from(x != y));
-            next.push(left);
-        }
-        row = next;
-    }
-    row.last().copied().unwrap_or_default()
 }
 
 #[cfg(test)]

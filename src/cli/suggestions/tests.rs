@@ -17,25 +17,6 @@ fn message_for(line: &str) -> String {
 }
 
 #[test]
-fn edit_distance_counts_typos() {
-    for (a, b, expected) in [
-        ("", "", 0),
-        ("diff", "diff", 0),
-        ("dif", "diff", 1),
-        ("chekc", "check", 2),
-        ("abc", "", 3),
-        ("", "abc", 3),
-        ("unmount", "umount", 1),
-    ] {
-        assert_eq!(
-            edit_distance(a.as_bytes(), b.as_bytes()),
-            expected,
-            "{a} {b}"
-        );
-    }
-}
-
-#[test]
 fn a_word_near_a_command_gets_a_suggestion() {
     let suggestion_for = |line| {
         let message = message_for(line);

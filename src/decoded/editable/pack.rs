@@ -1,6 +1,9 @@
 //! Writes the scalars and headers of MessagePack, each in its shortest form.
+//!
+//! A write to a `Vec` cannot fail, and the limit on the length of the JSON keeps each length in 32
+//! bits.
 
-use rmp::Marker;
+use rmp::{Marker, encode};
 
 use super::part::{Encoding, Part, View};
 
@@ -32,69 +35,31 @@ fn is_str8(item: &[u8]) -> bool {
     item.first() == Some(&Marker::Str8.to_u8())
 }
 
-/// The markers that precede a length of 8, 16 and 32 bits.
-type Markers = [Option<Marker>; 3];
-
-/// Appends a header with the length `len`. The limit on the length of the JSON keeps it in 32 bits.
-fn put_header(out: &mut Vec<u8>, markers: Markers, len: usize) {
-    let bytes = (len as u64).to_be_bytes();
-    for (marker, width) in markers.into_iter().zip([1, 2, 4]) {
-        let (high, low) = bytes.split_at(8 - width);
-        if let Some(marker) = marker
-            && high.iter().all(|&byte| byte == 0)
-        {
-            out.push(marker.to_u8());
-            out.extend(low);
-            return;
-        }
-    }
-}
-
 pub fn put_array_header(out: &mut Vec<u8>, len: usize) {
-    match u8::try_from(len) {
-        Ok(len @ ..16) => out.push(Marker::FixArray(len).to_u8()),
-        _ => put_header(
-            out,
-            [None, Some(Marker::Array16), Some(Marker::Array32)],
-            len,
-        ),
-    }
+    let _ = encode::write_array_len(out, len as u32);
 }
 
 pub fn put_map_header(out: &mut Vec<u8>, len: usize) {
-    match u8::try_from(len) {
-        Ok(len @ ..16) => out.push(Marker::FixMap(len).to_u8()),
-        _ => put_header(out, [None, Some(Marker::Map16), Some(Marker::Map32)], len),
-    }
+    let _ = encode::write_map_len(out, len as u32);
 }
 
 pub fn put_string(out: &mut Vec<u8>, bytes: &[u8], dialect: Dialect) {
-    let str8 = (dialect == Dialect::New).then_some(Marker::Str8);
-    let markers = [str8, Some(Marker::Str16), Some(Marker::Str32)];
-    match u8::try_from(bytes.len()) {
-        Ok(len @ ..32) => out.push(Marker::FixStr(len).to_u8()),
-        _ => put_header(out, markers, bytes.len()),
+    if dialect == Dialect::Old
+        && let Ok(len @ 32..) = u8::try_from(bytes.len())
+    {
+        out.extend([Marker::Str16.to_u8(), 0, len]);
+    } else {
+        let _ = encode::write_str_len(out, bytes.len() as u32);
     }
     out.extend(bytes);
 }
 
 pub fn put_bin(out: &mut Vec<u8>, bytes: &[u8]) {
-    let markers = [Marker::Bin8, Marker::Bin16, Marker::Bin32].map(Some);
-    put_header(out, markers, bytes.len());
-    out.extend(bytes);
+    let _ = encode::write_bin(out, bytes);
 }
 
 pub fn put_extension(out: &mut Vec<u8>, kind: i8, data: &[u8]) {
-    let markers = [Marker::Ext8, Marker::Ext16, Marker::Ext32].map(Some);
-    match data.len() {
-        1 => out.push(Marker::FixExt1.to_u8()),
-        2 => out.push(Marker::FixExt2.to_u8()),
-        4 => out.push(Marker::FixExt4.to_u8()),
-        8 => out.push(Marker::FixExt8.to_u8()),
-        16 => out.push(Marker::FixExt16.to_u8()),
-        len => put_header(out, markers, len),
-    }
-    out.push(kind.cast_unsigned());
+    let _ = encode::write_ext_meta(out, data.len() as u32, kind);
     out.extend(data);
 }
 
