@@ -2,7 +2,7 @@
 
 use std::str;
 
-use serde_core::de::IgnoredAny;
+use serde::de::IgnoredAny;
 use serde_json::error::Category;
 
 /// Typographic quotes, which word processors insert and JSON does not allow.

@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 
 use rmp::Marker;
-use serde_core::de::IgnoredAny;
+use serde::de::IgnoredAny;
 
 use super::part::{Encoding, MapEntry, Part, View, binary, integer};
 use super::time;

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use serde_core::de::IgnoredAny;
+use serde::de::IgnoredAny;
 
 use super::path::{self, PathError};
 use super::write::FORMAT;
