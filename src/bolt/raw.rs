@@ -95,25 +95,29 @@ impl<'a> RawFile<'a> {
         Page::new(pgid, header, start as u64, run).ok()
     }
 
-    /// Visits the leaves and the lost parts of the bucket `element` in key order, until `visit`
-    /// returns false.
-    pub fn walk_bucket(&self, element: &Element<'a>, visit: &mut dyn FnMut(Part<'a>) -> bool) {
+    /// Returns the leaves and the lost parts of the bucket `element`, in key order.
+    pub fn walk_bucket(&self, element: &Element<'a>) -> impl Iterator<Item = Part<'a>> + use<'a> {
         let pgid = element.offset / self.page_size as u64;
-        let leaf = match BucketRef::read(element, pgid) {
-            Ok(bucket) if !bucket.is_inline() => return self.walk(bucket.root, visit),
-            Ok(_) => inline_page(pgid, element.value, element.value_offset).ok(),
-            Err(_) => None,
+        let (tree, leaf) = match BucketRef::read(element, pgid) {
+            Ok(bucket) if !bucket.is_inline() => (Some(self.walk(bucket.root)), None),
+            Ok(_) => (
+                None,
+                inline_page(pgid, element.value, element.value_offset).ok(),
+            ),
+            Err(_) => (None, None),
         };
-        visit(Part {
+        let inline = tree.is_none().then_some(Part {
             pgid,
             leaf,
             from: None,
             to: None,
         });
+        tree.into_iter().flatten().chain(inline)
     }
 
     /// Like [`walk_bucket`](Self::walk_bucket), for the B+tree with the root page `root`.
-    pub fn walk(&self, root: u64, visit: &mut dyn FnMut(Part<'a>) -> bool) {
+    pub fn walk(&self, root: u64) -> impl Iterator<Item = Part<'a>> + use<'a> {
+        let file = *self;
         let mut seen = HashSet::new();
         let mut stack = vec![Visit {
             pgid: root,
@@ -121,41 +125,41 @@ impl<'a> RawFile<'a> {
             to: None,
             depth: 0,
         }];
-        while let Some(Visit {
-            pgid,
-            from,
-            to,
-            depth,
-        }) = stack.pop()
-        {
-            let is_new = depth < MAX_DEPTH && seen.insert(pgid);
-            let page = if is_new { self.page(pgid) } else { None };
-            let page = page.filter(|page| fits_range(page, from, to));
-            let children = page.filter(|page| !page.is_leaf()).and_then(children);
-            if let Some(children) = children {
-                // Push the last child first. Each child's range ends where the next one starts.
-                let mut next = to;
-                for (key, child) in children.into_iter().rev() {
-                    stack.push(Visit {
-                        pgid: child,
-                        from: Some(key),
-                        to: next,
-                        depth: depth + 1,
-                    });
-                    next = Some(key);
+        std::iter::from_fn(move || {
+            loop {
+                let Visit {
+                    pgid,
+                    from,
+                    to,
+                    depth,
+                } = stack.pop()?;
+                let is_new = depth < MAX_DEPTH && seen.insert(pgid);
+                let page = if is_new { file.page(pgid) } else { None };
+                let page = page.filter(|page| fits_range(page, from, to));
+                let children = page.filter(|page| !page.is_leaf()).and_then(children);
+                if let Some(children) = children {
+                    // Push the last child first. Each child's range ends where the next one starts.
+                    let mut next = to;
+                    for (key, child) in children.into_iter().rev() {
+                        stack.push(Visit {
+                            pgid: child,
+                            from: Some(key),
+                            to: next,
+                            depth: depth + 1,
+                        });
+                        next = Some(key);
+                    }
+                    continue;
                 }
-                continue;
+                let leaf = page.filter(Page::is_leaf);
+                return Some(Part {
+                    pgid,
+                    leaf,
+                    from,
+                    to,
+                });
             }
-            let leaf = page.filter(Page::is_leaf);
-            if !visit(Part {
-                pgid,
-                leaf,
-                from,
-                to,
-            }) {
-                return;
-            }
-        }
+        })
     }
 }
 

@@ -131,11 +131,7 @@ pub fn visit_records<'a>(map: &'a Map, visit: &mut dyn FnMut(Record<'a>)) -> i64
                 continue;
             }
             // A small bucket is inline, and has no page of its own. The first leaf covers that.
-            let mut first_leaf = None;
-            file.walk_bucket(&element, &mut |part| {
-                first_leaf = part.leaf;
-                false
-            });
+            let first_leaf = file.walk_bucket(&element).next().and_then(|part| part.leaf);
             for inner in first_leaf.iter().flat_map(elements) {
                 if let Some(record) = intact_record(&inner) {
                     visit(record);

@@ -208,12 +208,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
         level: usize,
         used_leaves: &mut HashSet<u64>,
     ) {
-        let mut parts = Vec::new();
-        self.file.walk(pgid, &mut |part| {
-            parts.push(part);
-            true
-        });
-        for mut part in parts {
+        for mut part in self.file.walk(pgid) {
             // Pages that are shared would be read many times.
             if part.leaf.is_some() && !used_leaves.insert(part.pgid) {
                 part.leaf = None;

@@ -37,17 +37,14 @@ pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wa
         revision: EMPTY_REVISION,
         puts: Puts::new(),
     };
-    // The walk stops at the first leaf with a put that no request explains.
-    let mut is_explained = true;
-    file.walk_bucket(&root.records, &mut |part| {
-        if let Some(leaf) = part.leaf {
-            let mut puts = (0..leaf.count())
-                .filter_map(|at| Record::read(&leaf.leaf(at).ok()?).ok())
-                .filter(|record| !record.key.is_tombstone);
-            is_explained = puts.all(|record| matcher.advance_to(&record));
-        }
-        is_explained
-    });
+    let is_explained = file
+        .walk_bucket(&root.records)
+        .filter_map(|part| part.leaf)
+        .flat_map(|leaf| {
+            (0..leaf.count()).filter_map(move |at| Record::read(&leaf.leaf(at).ok()?).ok())
+        })
+        .filter(|record| !record.key.is_tombstone)
+        .all(|record| matcher.advance_to(&record));
     is_explained && matcher.revision > EMPTY_REVISION
 }
 

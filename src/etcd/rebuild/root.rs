@@ -113,15 +113,10 @@ impl<'a> EtcdRoot<'a> {
     /// Reads the root bucket at page `pgid`. Returns `None` if it is damaged or not etcd's.
     pub fn read(file: &RawFile<'a>, pgid: u64) -> Option<EtcdRoot<'a>> {
         let mut buckets = Vec::new();
-        let mut leaves = 0;
-        let mut is_whole = true;
-        file.walk(pgid, &mut |part| {
-            leaves += 1;
-            is_whole = leaves <= MAX_ROOT_LEAVES && append_elements(&part, &mut buckets);
-            is_whole
-        });
-        if !is_whole {
-            return None;
+        for (number, part) in file.walk(pgid).enumerate() {
+            if number >= MAX_ROOT_LEAVES || !append_elements(&part, &mut buckets) {
+                return None;
+            }
         }
         let find_bucket = |name| buckets.iter().find(|b| b.key == name && b.is_bucket());
         let records = *find_bucket(KEY_BUCKET)?;
@@ -223,17 +218,14 @@ fn read_bucket<'a>(
     max_leaves: usize,
 ) -> Option<Vec<Element<'a>>> {
     let mut elements = Vec::new();
-    let mut leaves = 0;
-    let mut is_whole = true;
-    file.walk_bucket(bucket, &mut |part| {
-        leaves += 1;
-        is_whole = leaves <= max_leaves && append_elements(&part, &mut elements);
-        is_whole
-    });
-    let is_whole = is_whole
-        && elements
-            .iter()
-            .all(|element| belongs_to_bucket(bucket.key, element));
+    for (number, part) in file.walk_bucket(bucket).enumerate() {
+        if number >= max_leaves || !append_elements(&part, &mut elements) {
+            return None;
+        }
+    }
+    let is_whole = elements
+        .iter()
+        .all(|element| belongs_to_bucket(bucket.key, element));
     elements.retain(|element| !element.is_bucket());
     is_whole.then_some(elements)
 }

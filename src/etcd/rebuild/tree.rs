@@ -47,10 +47,9 @@ pub fn walk<'a>(
 ) -> Tree {
     let mut tree = Tree::default();
     let mut records = Vec::new();
-    file.walk_bucket(&root.records, &mut |part| {
+    for part in file.walk_bucket(&root.records) {
         visit(tree.add_part(&part, file.page_size(), root.compacted, &mut records));
-        true
-    });
+    }
     tree
 }
 
