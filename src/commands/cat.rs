@@ -3,6 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, Write};
+use std::ops::ControlFlow;
 
 use clap::Args;
 use os_display::Quotable;
@@ -136,7 +137,11 @@ impl Cat<'_> {
             }
             batch_bytes += entry.attr.size;
             batch.push(entry);
-            self.write_result.is_ok()
+            if self.write_result.is_ok() {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
         });
         self.print_values(&batch, batch_bytes);
         self.report_failure(search_result);

@@ -5,6 +5,7 @@ mod pattern;
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
 use std::io::{self, BufWriter, IsTerminal, Write};
+use std::ops::ControlFlow;
 
 use clap::{ArgAction, Args};
 use regex::bytes::Regex;
@@ -167,7 +168,11 @@ impl Search<'_> {
             let mut searched = Ok(());
             let found = find_each(store, root.clone(), path, &mut |entry| {
                 searched = self.search_tree(store, &entry);
-                searched.is_ok()
+                if searched.is_ok() {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
             });
             searched?;
             if let Err(failure) = found {
@@ -294,7 +299,11 @@ fn is_one_key(store: &Store, root: &PathEntry, path: &OsStr) -> bool {
     let mut matches = Vec::new();
     let found = find_each(store, root.clone(), path, &mut |entry| {
         matches.push(entry);
-        matches.len() < 2
+        if matches.len() < 2 {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
     });
     found.is_ok() && matches!(&matches[..], [entry] if !entry.is_bucket())
 }

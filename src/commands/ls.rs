@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::ffi::OsString;
 use std::io::{self, BufWriter, IsTerminal, Write};
+use std::ops::ControlFlow;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -145,7 +146,11 @@ impl List<'_> {
                 if entry.is_bucket() && self.args.recursive {
                     buckets.push(entry);
                 }
-                self.write_result.is_ok()
+                if self.write_result.is_ok() {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
             });
             // `buckets` is a stack: visit the first nested bucket next.
             if let Some(children) = buckets.get_mut(first_child..) {

@@ -17,6 +17,7 @@ use fuser::{
 use rustix::fs::{FileType, XattrFlags};
 use std::ffi::OsStr;
 use std::io;
+use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::time::SystemTime;
 
@@ -317,9 +318,12 @@ impl Filesystem for Fuse {
             let listed = vfs.readdir(ino(node), offset, &mut |e| {
                 let name = OsStr::from_bytes(e.name);
                 let kind = file_type(e.attr.kind);
-                let full = reply.add(INodeNo(e.attr.ino.0), e.cookie, kind, name);
-                has_entries |= !full;
-                !full
+                let is_full = reply.add(INodeNo(e.attr.ino.0), e.cookie, kind, name);
+                if is_full {
+                    return ControlFlow::Break(());
+                }
+                has_entries = true;
+                ControlFlow::Continue(())
             });
             match answer::listing_result(vfs, node, listed, has_entries) {
                 Ok(()) => reply.ok(),
@@ -343,19 +347,16 @@ impl Filesystem for Fuse {
             let listed = vfs.readdir(ino(node), offset, &mut |e| {
                 let name = OsStr::from_bytes(e.name);
                 let attr = file_attr(&e.attr);
-                let full = reply.add(
-                    attr.ino,
-                    e.cookie,
-                    name,
-                    &ttl(vfs, &e.attr),
-                    &attr,
-                    GENERATION,
-                );
-                has_entries |= !full;
-                if !full && Prefetch::is_candidate(&e.attr) {
+                let ttl = ttl(vfs, &e.attr);
+                let is_full = reply.add(attr.ino, e.cookie, name, &ttl, &attr, GENERATION);
+                if is_full {
+                    return ControlFlow::Break(());
+                }
+                has_entries = true;
+                if Prefetch::is_candidate(&e.attr) {
                     small_files.push(e.attr.ino);
                 }
-                !full
+                ControlFlow::Continue(())
             });
             prefetch.note_listed(ino(node), small_files);
             match answer::listing_result(vfs, node, listed, has_entries) {

@@ -10,6 +10,7 @@ mod unified;
 pub use lines::compare;
 
 use std::io::{self, BufWriter, StdoutLock, Write};
+use std::ops::ControlFlow;
 
 use crate::host::failure::Result;
 use crate::host::terminal::stdout::{printed, wants_colours};
@@ -56,22 +57,26 @@ impl Printer {
         let [old, new] = values
             .each_ref()
             .map(|value| value.as_deref().map(ChangeValue::of));
-        self.print_change(&shown, [old, new]);
+        let _ = self.print_change(&shown, [old, new]);
     }
 
-    /// Prints a change with its old and its new value. Returns false after a write error.
+    /// Prints a change with its old and its new value. Breaks after a write error.
     pub fn print_change(
         &mut self,
         change: &ShownChange,
         sides: [Option<ChangeValue<'_>>; 2],
-    ) -> bool {
+    ) -> ControlFlow<()> {
         self.is_different = true;
         if let Some(stat) = &mut self.stat {
             stat.add(change, &sides, self.diff.form);
         } else if self.write_error.is_none() {
             self.write_error = self.diff.write_change(change, sides).err();
         }
-        self.write_error.is_none()
+        if self.has_failed() {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
     }
 
     /// Returns true after a write error.

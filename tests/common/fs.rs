@@ -1,6 +1,7 @@
 //! Drives a [`Vfs`] over an in-memory database by path, without a mount.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
 
 use boltfs::bolt::{CommitError, CommitOptions, Committed, Disk, Map, commit, empty_database};
@@ -296,14 +297,14 @@ impl Fs {
             let mut left = batch_size;
             let end = self.vfs.readdir(dir, cookie, &mut |entry| {
                 if left == 0 {
-                    return false;
+                    return ControlFlow::Break(());
                 }
                 left -= 1;
                 cookie = entry.cookie;
                 if entry.name != b"." && entry.name != b".." {
                     names.push(entry.name.to_vec());
                 }
-                true
+                ControlFlow::Continue(())
             });
             // Like the kernel, report an error only if the call returned no entries.
             if cookie == before {

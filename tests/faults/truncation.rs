@@ -3,6 +3,7 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -193,7 +194,7 @@ fn walk(vfs: &Vfs) -> (Vec<(String, Vec<u8>)>, usize) {
                 let name = String::from_utf8_lossy(entry.name).into_owned();
                 entries.push((name, entry.attr));
             }
-            true
+            ControlFlow::Continue(())
         });
         errors += usize::from(listed.is_err());
         for (name, attr) in entries {
@@ -285,7 +286,7 @@ fn keys_after_deleted_ones_are_listed() {
         let mut names = Vec::new();
         let end = vfs.readdir(bucket, 0, &mut |entry| {
             names.push(entry.name.to_vec());
-            true
+            ControlFlow::Continue(())
         });
         (names.into_iter().skip(2).collect::<Vec<_>>(), end)
     };

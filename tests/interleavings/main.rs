@@ -6,6 +6,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, LazyLock};
 
@@ -164,8 +165,12 @@ fn all_at_once() {
         spawn(&fs, |fs| drop(fs.vfs.discard().unwrap())),
         spawn(&fs, move |fs| {
             fs.vfs.sync().unwrap();
-            fs.vfs.readdir(b, 0, &mut |_| true).unwrap();
-            fs.vfs.readdir(Ino::ROOT, 0, &mut |_| true).unwrap();
+            fs.vfs
+                .readdir(b, 0, &mut |_| ControlFlow::Continue(()))
+                .unwrap();
+            fs.vfs
+                .readdir(Ino::ROOT, 0, &mut |_| ControlFlow::Continue(()))
+                .unwrap();
             fs.vfs.pending_count().unwrap();
             // After a discard the file has another inode number.
             let read = fs.read("b/k");

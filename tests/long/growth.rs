@@ -1,6 +1,7 @@
 //! Operations that are repeated 100,000 times must take linear time. Each case needs about a
 //! second; a quadratic one would need many minutes, and exceed the timeout.
 
+use std::ops::ControlFlow;
 use std::sync::mpsc;
 use std::thread;
 
@@ -49,7 +50,11 @@ fn list_batch(fs: &Fs, dir: Ino, cookie: u64, batch_size: usize) -> (Vec<Vec<u8>
             if entry.name != b"." && entry.name != b".." {
                 names.push(entry.name.to_vec());
             }
-            names.len() < batch_size
+            if names.len() < batch_size {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
         })
         .unwrap();
     (names, end)

@@ -1,5 +1,7 @@
 //! Creating, removing, renaming and listing directories.
 
+use std::ops::ControlFlow;
+
 use boltfs::overlay::Ino;
 use boltfs::vfs::{Error, RenameMode};
 
@@ -298,7 +300,11 @@ fn a_listing_ends_while_entries_are_renamed() {
                         String::from_utf8(entry.name.to_vec()).unwrap(),
                     ));
                 }
-                first
+                if first {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
             })
             .unwrap();
         let Some((next_cookie, name)) = next else {
@@ -324,7 +330,7 @@ fn every_directory_starts_with_dot_and_dot_dot() {
         fs.vfs
             .readdir(dir, 0, &mut |entry| {
                 names.push(entry.name.to_vec());
-                true
+                ControlFlow::Continue(())
             })
             .unwrap();
         assert_eq!(names[..2], [b".".to_vec(), b"..".to_vec()], "{path}");

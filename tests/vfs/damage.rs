@@ -2,6 +2,7 @@
 //! wrong data.
 
 use std::collections::HashMap;
+use std::ops::ControlFlow;
 
 use boltfs::bolt::Damage;
 use boltfs::overlay::Selection;
@@ -212,7 +213,7 @@ fn misplaced_keys_cannot_be_edited() {
     fs.vfs
         .readdir(bucket, 0, &mut |entry| {
             listed.entry(entry.name.to_vec()).or_insert(entry.attr.ino);
-            true
+            ControlFlow::Continue(())
         })
         .unwrap();
     let ino = |name: &[u8]| listed[name];

@@ -1,5 +1,7 @@
 //! The limit on the directories that one mount or command can visit.
 
+use std::ops::ControlFlow;
+
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 use boltfs::overlay::Ino;
 use boltfs::overlay::ino::MAX_SLOTS;
@@ -18,7 +20,7 @@ fn visit_all(fs: &Fs, root: Ino) -> (u32, Result<(), Error>) {
         // The cookie 2 skips `.` and `..`.
         let listed = fs.vfs.readdir(dir, 2, &mut |entry| {
             stack.extend((entry.name != b"k").then_some(entry.attr.ino));
-            true
+            ControlFlow::Continue(())
         });
         if listed.is_err() {
             return (visited, listed);

@@ -1,5 +1,7 @@
 //! Creating, writing, truncating and unlinking files.
 
+use std::ops::ControlFlow;
+
 use boltfs::bolt::limits::MAX_VALUE;
 use boltfs::overlay::Ino;
 use boltfs::vfs::{Error, SetXattr};
@@ -191,14 +193,16 @@ fn an_unknown_inode_number_is_refused() {
         let ino = Ino(number);
         let _ = fs.vfs.read(ino, 0, 10, <[u8]>::len);
         let _ = fs.vfs.lookup(ino, b"k");
-        let _ = fs.vfs.readdir(ino, 0, &mut |_| true);
+        let _ = fs.vfs.readdir(ino, 0, &mut |_| ControlFlow::Continue(()));
         let _ = fs.vfs.write(ino, 0, b"x");
         let _ = fs.vfs.create(ino, b"x", 0o644, 0, 0);
         let _ = fs.vfs.getxattr(ino, b"user.bbolt.key");
     }
     let dir = fs.at("b").unwrap();
     for cookie in [3, 500, 4096, 1 << 40, 1 << 62, (1 << 62) + 9, u64::MAX] {
-        let _ = fs.vfs.readdir(dir, cookie, &mut |_| true);
+        let _ = fs
+            .vfs
+            .readdir(dir, cookie, &mut |_| ControlFlow::Continue(()));
     }
     assert_eq!(fs.pending(), Vec::<String>::new());
 }

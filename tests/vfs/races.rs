@@ -1,5 +1,6 @@
 //! Concurrent operations on real threads, repeated many times.
 
+use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread;
@@ -202,7 +203,7 @@ fn a_slow_reader_blocks_no_other_operation() {
                     "other threads are blocked"
                 );
             }
-            true
+            ControlFlow::Continue(())
         });
         listed.unwrap();
     });
@@ -234,7 +235,7 @@ fn readers_do_not_wait_for_a_commit() {
         let mut names = 0;
         vfs.readdir(b, 0, &mut |_| {
             names += 1;
-            true
+            ControlFlow::Continue(())
         })
         .unwrap();
         assert_eq!(names, 4);

@@ -45,7 +45,7 @@ pub fn run_diff(path: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
     let mut printer = Printer::new(view.form_in_buckets(), stat);
     let received = client.changes(&mut |value, sides| {
         let change = shown_change::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
-        if printer.print_change(&change, sides) {
+        if printer.print_change(&change, sides).is_continue() {
             Ok(())
         } else {
             Err(io::ErrorKind::Interrupted.into())

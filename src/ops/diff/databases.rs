@@ -1,6 +1,7 @@
 //! `boltfs diff DB1 DB2`: compares two databases.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -139,7 +140,7 @@ fn children_by_name(vfs: &Vfs, parent: &PathEntry) -> vfs::Result<BTreeMap<Vec<u
     let mut children = BTreeMap::new();
     for_each_child(vfs, parent, &mut |entry| {
         children.insert(entry.name.clone(), entry);
-        true
+        ControlFlow::Continue(())
     })?;
     Ok(children)
 }
@@ -189,9 +190,9 @@ fn print_keys(
             // The comparison descends into an added directory, but not into a deleted one.
             (Some(a), None) if a.is_bucket() => {
                 stack.push([Some(a.clone()), None]);
-                Ok(true)
+                Ok(ControlFlow::Continue(()))
             }
-            (None, Some(b)) if b.is_bucket() => Ok(true),
+            (None, Some(b)) if b.is_bucket() => Ok(ControlFlow::Continue(())),
             _ => print_difference(trees, [a, b], printer),
         })?;
     }
@@ -206,11 +207,8 @@ fn print_bucket(
     printer: &mut Printer,
 ) -> vfs::Result<()> {
     let [a, b] = pair.each_ref().map(Option::as_ref);
-    if !is_same_entry(trees, [a, b])? {
-        let is_printed = print_difference(trees, [a, b], printer)?;
-        if !is_printed {
-            return Ok(());
-        }
+    if !is_same_entry(trees, [a, b])? && print_difference(trees, [a, b], printer)?.is_break() {
+        return Ok(());
     }
     // The content of a deleted bucket is not listed.
     if b.is_none() {
@@ -221,12 +219,12 @@ fn print_bucket(
     })
 }
 
-/// Prints one difference. Returns false after a write error.
+/// Prints one difference. Breaks after a write error.
 fn print_difference(
     trees: [&Vfs; 2],
     [a, b]: [Option<&PathEntry>; 2],
     printer: &mut Printer,
-) -> vfs::Result<bool> {
+) -> vfs::Result<ControlFlow<()>> {
     let change = describe_change(trees, [a, b])?;
     let values = [
         read_entry_value(trees[0], a)?,

@@ -1,14 +1,15 @@
 //! Compares two trees of keys, bucket by bucket.
 
 use std::cmp::Ordering;
+use std::ops::ControlFlow;
 
 use super::path::{PathEntry, for_each_child};
 use super::value::{PIECE_LEN, for_each_piece};
 use crate::vfs::{self, Attr, Vfs};
 
-/// A callback that takes the old and the new entry at one path, and returns true to continue.
+/// A callback that takes the old and the new entry at one path.
 pub type OnDifference<'f> =
-    dyn FnMut(Option<&PathEntry>, Option<&PathEntry>) -> vfs::Result<bool> + 'f;
+    dyn FnMut(Option<&PathEntry>, Option<&PathEntry>) -> vfs::Result<ControlFlow<()>> + 'f;
 
 /// Returns the sequence of a bucket; `None` for an entry that has none.
 pub fn sequence(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<u64>> {
@@ -62,7 +63,7 @@ pub fn for_each_difference_with_progress(
                 Ordering::Greater => (None, news.next()),
             };
             let is_same = is_same_entry([old, new], [a.as_ref(), b.as_ref()])?;
-            if !is_same && !each(a.as_ref(), b.as_ref())? {
+            if !is_same && each(a.as_ref(), b.as_ref())?.is_break() {
                 return Ok(());
             }
             if b.as_ref().is_some_and(PathEntry::is_bucket) {
@@ -119,7 +120,7 @@ fn list_bucket(
         for_each_child(vfs, bucket, &mut |entry| {
             on_listed(entry.name.len() as u64 + entry.attr.size);
             entries.push(entry);
-            true
+            ControlFlow::Continue(())
         })?;
     }
     Ok(entries)
@@ -150,7 +151,7 @@ pub fn is_same(trees: [&Vfs; 2], pair: [Option<&PathEntry>; 2]) -> vfs::Result<b
     if is_same && pair[0].is_some_and(PathEntry::is_bucket) {
         for_each_difference(trees, pair.map(|entry| entry.cloned()), &mut |_, _| {
             is_same = false;
-            Ok(false)
+            Ok(ControlFlow::Break(()))
         })?;
     }
     Ok(is_same)

@@ -8,6 +8,7 @@ mod spelling;
 
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
+use std::ops::ControlFlow;
 use std::path::Path;
 
 use os_display::Quotable;
@@ -229,12 +230,12 @@ pub fn find_matches(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
     let mut matches = Vec::new();
     for_each_match(store, root(store)?, typed, &mut |entry| {
         matches.push(entry);
-        true
+        ControlFlow::Continue(())
     })?;
     Ok(matches)
 }
 
-/// Calls `each` with the entries below `root` that `typed` matches, until it returns `false`. Unlike
+/// Calls `each` with the entries below `root` that `typed` matches, until it breaks. Unlike
 /// [`find`], this does not keep the matches of the last component in memory.
 ///
 /// # Errors
@@ -243,7 +244,7 @@ pub fn find_each(
     store: &Store,
     root: PathEntry,
     typed: &OsStr,
-    each: &mut dyn FnMut(PathEntry) -> bool,
+    each: &mut dyn FnMut(PathEntry) -> ControlFlow<()>,
 ) -> Result<()> {
     let mut has_match = false;
     for_each_match(store, root, typed, &mut |entry| {
@@ -260,33 +261,33 @@ fn for_each_match(
     store: &Store,
     root: PathEntry,
     typed: &OsStr,
-    each: &mut dyn FnMut(PathEntry) -> bool,
+    each: &mut dyn FnMut(PathEntry) -> ControlFlow<()>,
 ) -> Result<()> {
     let vfs = store.vfs();
     let path = resolve_etcd_key(store, typed);
     let names = path_components(&path);
     if names.is_empty() {
-        each(root);
+        let _ = each(root);
         return Ok(());
     }
     let mut buckets = vec![root];
     // Damage in one bucket must not hide the matches in the next ones.
     let mut result = Ok(());
-    let mut should_continue = true;
+    let mut flow = ControlFlow::Continue(());
     for (depth, name) in names.iter().enumerate() {
         let is_last_component = depth + 1 == names.len();
         for parent in std::mem::take(&mut buckets) {
             let search_result = match_component(&vfs, &parent, name, &mut |entry| {
                 if is_last_component {
-                    should_continue = each(entry);
+                    flow = each(entry);
                 } else if entry.is_bucket() {
                     buckets.push(entry);
                 }
-                should_continue
+                flow
             });
             result = result
                 .and(search_result.map_err(|e| vfs_failure(store, &parent.display_path(), &e)));
-            if !should_continue {
+            if flow.is_break() {
                 return result;
             }
         }
@@ -312,16 +313,16 @@ pub fn find_one(store: &Store, typed: &OsStr) -> Result<PathEntry> {
     ))
 }
 
-/// Calls `each` with the entries of `parent` that `name` matches, until it returns `false`.
+/// Calls `each` with the entries of `parent` that `name` matches, until it breaks.
 fn match_component(
     vfs: &Vfs,
     parent: &PathEntry,
     name: &[u8],
-    each: &mut dyn FnMut(PathEntry) -> bool,
+    each: &mut dyn FnMut(PathEntry) -> ControlFlow<()>,
 ) -> vfs::Result<()> {
     match lookup_child(vfs, parent, name) {
         Ok(child) => {
-            each(child);
+            let _ = each(child);
         }
         Err(Error::NotFound) => {
             let Some(pattern) = KeyPattern::new(name, vfs.options().view.names) else {
@@ -329,7 +330,11 @@ fn match_component(
             };
             for_each_child(vfs, parent, &mut |entry| {
                 let is_match = pattern.matches(&entry.name, || vfs.key_of(entry.attr.ino));
-                !is_match || each(entry)
+                if is_match {
+                    each(entry)
+                } else {
+                    ControlFlow::Continue(())
+                }
             })?;
         }
         Err(e) => return Err(e),
@@ -337,18 +342,20 @@ fn match_component(
     Ok(())
 }
 
-/// Calls `each` with the entries of a bucket, until it returns `false`.
+/// Calls `each` with the entries of a bucket, until it breaks.
 ///
 /// # Errors
 /// As [`Vfs::readdir`]: damage is reported after all readable entries.
 pub fn for_each_child(
     vfs: &Vfs,
     bucket: &PathEntry,
-    each: &mut dyn FnMut(PathEntry) -> bool,
+    each: &mut dyn FnMut(PathEntry) -> ControlFlow<()>,
 ) -> vfs::Result<()> {
     vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
-        let is_dots = entry.name == b"." || entry.name == b"..";
-        is_dots || each(bucket.child(entry.name, entry.attr))
+        if entry.name == b"." || entry.name == b".." {
+            return ControlFlow::Continue(());
+        }
+        each(bucket.child(entry.name, entry.attr))
     })
 }
 

@@ -1,5 +1,7 @@
 //! Reads and sets the sequence of a bucket, the counter behind bbolt's `NextSequence`.
 
+use std::ops::ControlFlow;
+
 use os_display::Quotable;
 
 use super::path::{PathEntry, for_each_child};
@@ -55,7 +57,7 @@ fn refuse_reuse(store: &Store, bucket: &PathEntry, old_sequence: u64, number: u6
         {
             highest_id = highest_id.max(id);
         }
-        true
+        ControlFlow::Continue(())
     });
     listed.map_err(|e| vfs_failure(store, &bucket.display_path(), &e))?;
     if highest_id <= number {

@@ -4,6 +4,7 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read};
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -174,7 +175,7 @@ pub fn copy_all(vfs: &Vfs, entry: &PathEntry, dir: Ino, name: &[u8]) -> vfs::Res
         for_each_child(vfs, &entry, &mut |child| {
             let name = child.name.clone();
             stack.push((child, new_bucket, name));
-            true
+            ControlFlow::Continue(())
         })?;
     }
     Ok(())
@@ -202,7 +203,11 @@ pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
         let len_before = stack.len();
         for_each_child(vfs, &entry, &mut |child| {
             stack.push(child);
-            stack.len() - len_before < BATCH_LEN
+            if stack.len() - len_before < BATCH_LEN {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
         })?;
         if stack.len() == len_before {
             vfs.rmdir(entry.dir, &entry.name)?;

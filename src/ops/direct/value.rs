@@ -1,5 +1,6 @@
 //! Reads values: one key, whole or in pieces, or all keys below a bucket.
 
+use std::ops::ControlFlow;
 use std::{io, mem};
 
 use super::path::PathEntry;
@@ -134,14 +135,16 @@ impl Batch {
                 bytes += entry.attr.size;
                 if bytes >= BATCH_BYTES || self.inos.len() == BATCH_KEYS {
                     end = BatchEnd::Full;
+                    return ControlFlow::Break(());
                 }
             } else if name != "." && name != ".." {
                 end = BatchEnd::Bucket {
                     dir: entry.attr.ino,
                     name: name.into_owned(),
                 };
+                return ControlFlow::Break(());
             }
-            matches!(end, BatchEnd::Last)
+            ControlFlow::Continue(())
         })?;
         Ok(end)
     }

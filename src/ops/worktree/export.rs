@@ -3,6 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
+use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
@@ -303,7 +304,11 @@ impl Export<'_> {
                     write_error = self.write_key(&entry, &directory_file, &directory).err();
                 }
                 (self.on_written)();
-                write_error.is_none()
+                if write_error.is_some() {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                }
             });
             if let Some(failure) = write_error {
                 return Err(failure);

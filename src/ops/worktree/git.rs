@@ -5,6 +5,7 @@
 
 use std::ffi::OsStr;
 use std::fs;
+use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
@@ -70,11 +71,14 @@ fn innermost_empty_buckets(vfs: &Vfs, path: &Path) -> Option<Vec<PathBuf>> {
         let len_before = stack.len();
         let mut has_key = false;
         let listed = vfs.readdir(ino, 0, &mut |entry| {
-            has_key |= entry.attr.kind == NodeKind::File;
+            if entry.attr.kind == NodeKind::File {
+                has_key = true;
+                return ControlFlow::Break(());
+            }
             if entry.name != b"." && entry.name != b".." {
                 stack.push((entry.attr.ino, path.join(OsStr::from_bytes(entry.name))));
             }
-            !has_key
+            ControlFlow::Continue(())
         });
         if has_key || listed.is_err() {
             return None;

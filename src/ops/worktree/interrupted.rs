@@ -4,6 +4,7 @@
 //! committed. Comparing the database with both, at the paths where they differ, shows which is
 //! valid.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use os_display::Quotable;
@@ -119,7 +120,7 @@ fn determine_outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
             has_all_changes &= is_same_entry([new_tree, &database], [new.as_ref(), current])?;
             has_no_change &= is_same_entry([&old_base, &database], [old.as_ref(), current])?;
             doubtful_paths.push(path.to_owned());
-            Ok(true)
+            Ok(ControlFlow::Continue(()))
         })
     };
     compare().map_err(|e| vfs_failure(store, "/", &e))?;

@@ -1,6 +1,7 @@
 //! Three-way merge of an exported directory with a database that was changed since the export.
 
 use std::collections::HashSet;
+use std::ops::ControlFlow;
 use std::path::Path;
 
 use os_display::Quotable;
@@ -73,7 +74,7 @@ impl<'a> Merge<'a> {
                 };
                 let path = old.or(new).map(PathEntry::display_path).unwrap_or_default();
                 changed.push(format!("{word} {}", line(&path)));
-                Ok(true)
+                Ok(ControlFlow::Continue(()))
             })
         };
         let buckets = &self.exported.origin.buckets;

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
 use std::fs;
 use std::io::{self, Read};
+use std::ops::ControlFlow;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
@@ -380,7 +381,7 @@ impl<'a> Scanner<'a> {
         let mut touched = Vec::new();
         let listed = self.vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
             if entry.name == b"." || entry.name == b".." {
-                return true;
+                return ControlFlow::Continue(());
             }
             if let Some(on_disk) = listing.get(entry.name)
                 && on_disk.is_untouched
@@ -390,7 +391,7 @@ impl<'a> Scanner<'a> {
             } else {
                 touched.push(bucket.child(entry.name, entry.attr));
             }
-            true
+            ControlFlow::Continue(())
         });
         listed.map_err(|e| vfs_failure(self.store, &bucket.display_path(), &e))?;
         Ok(touched)

@@ -9,6 +9,7 @@ use crate::decoded::{is_passed_through, key_line};
 use crate::overlay::{self, Form, Ino, NodeKind};
 use crate::vfs::cache::text_cache::slice_for_read;
 use crate::vfs::{Attr, DirEntry, Error, Result, Vfs};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 impl Vfs {
@@ -107,7 +108,7 @@ impl Vfs {
         &self,
         dir: Ino,
         cookie: u64,
-        each: &mut dyn FnMut(DirEntry<'_>) -> bool,
+        each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
     ) -> Result<()> {
         let mut attr_error = None;
         self.readdir(
@@ -117,7 +118,7 @@ impl Vfs {
                 Ok(attr) => each(DirEntry { attr, ..entry }),
                 Err(e) => {
                     attr_error = Some(e);
-                    false
+                    ControlFlow::Break(())
                 }
             },
         )?;

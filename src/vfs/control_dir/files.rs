@@ -2,6 +2,8 @@
 //! root but is not listed. Its files are `pending` (uncommitted changes), `info` (facts about the
 //! mount), `damage`, and `control`, which accepts commands.
 
+use std::ops::ControlFlow;
+
 use serde_json::{Value, json};
 
 use super::nodes::{
@@ -67,7 +69,7 @@ impl Vfs {
         &self,
         dir: Ino,
         cookie: u64,
-        each: &mut dyn FnMut(DirEntry<'_>) -> bool,
+        each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
     ) -> Result<()> {
         if dir != DIR {
             return Err(Error::NotDirectory);
@@ -86,7 +88,7 @@ impl Vfs {
                 cookie: entry_cookie,
                 attr,
             };
-            if entry_cookie > cookie && !each(entry) {
+            if entry_cookie > cookie && each(entry).is_break() {
                 break;
             }
         }

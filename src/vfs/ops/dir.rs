@@ -2,6 +2,8 @@
 
 mod whole_bucket;
 
+use std::ops::ControlFlow;
+
 use crate::bolt::limits::MAX_KEY;
 use crate::journal::Op;
 use crate::keyspace::step::Step;
@@ -182,8 +184,7 @@ impl Vfs {
         }
     }
 
-    /// Calls `each` with the entries of `dir` after `cookie` (0: from the start), until it returns
-    /// `false` because its buffer is full.
+    /// Calls `each` with the entries of `dir` after `cookie` (0: from the start), until it breaks.
     ///
     /// # Errors
     /// [`Error::Incomplete`] once all that is readable of a damaged bucket has been listed.
@@ -191,7 +192,7 @@ impl Vfs {
         &self,
         dir: Ino,
         cookie_from: u64,
-        each: &mut dyn FnMut(DirEntry<'_>) -> bool,
+        each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
     ) -> Result<()> {
         if let Some(dir) = dir.undecoded() {
             return self.readdir_decoded(dir, cookie_from, each);
@@ -206,7 +207,7 @@ impl Vfs {
                 cookie: COOKIE_DOT,
                 attr,
             };
-            if !each(dot) {
+            if each(dot).is_break() {
                 return Ok(());
             }
         }
@@ -218,7 +219,7 @@ impl Vfs {
                 cookie: COOKIE_DOT_DOT,
                 attr,
             };
-            if !each(dot_dot) {
+            if each(dot_dot).is_break() {
                 return Ok(());
             }
         }
@@ -231,7 +232,10 @@ impl Vfs {
         let result = self.list(dir, cookie_from, &mut |entry| {
             // Do not return an entry that may have been read from the zeros that replace lost
             // pages.
-            map.losses() == losses && each(entry)
+            if map.losses() != losses {
+                return ControlFlow::Break(());
+            }
+            each(entry)
         });
         if map.has_lost_since(losses) {
             Err(Error::Lost)
@@ -244,7 +248,7 @@ impl Vfs {
         &self,
         dir: Ino,
         cookie_from: u64,
-        each: &mut dyn FnMut(DirEntry<'_>) -> bool,
+        each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
     ) -> Result<()> {
         let staged = self.read_staged();
         let listing = self.merged(&staged).list(dir, position(cookie_from))?;
@@ -274,7 +278,7 @@ impl Vfs {
                 cookie: cookie(entry.position),
                 attr: self.attr(&staged, &entry.found),
             };
-            if !each(dir_entry) {
+            if each(dir_entry).is_break() {
                 return Ok(());
             }
         }

@@ -1,5 +1,6 @@
 //! Opens any bytes as a database, with each set of options, and then checks, walks and reads it.
 
+use std::ops::ControlFlow;
 use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::check::{Options as CheckOptions, Severity, check};
@@ -146,7 +147,7 @@ impl Walk {
             let mut left = batch_size;
             let _ = self.vfs.readdir(dir, cookie, &mut |entry| {
                 if left == 0 || self.left == 0 {
-                    return false;
+                    return ControlFlow::Break(());
                 }
                 left -= 1;
                 self.left -= 1;
@@ -154,7 +155,7 @@ impl Walk {
                 if entry.name != b"." && entry.name != b".." {
                     entries.push((entry.name.to_vec(), entry.attr.ino));
                 }
-                true
+                ControlFlow::Continue(())
             });
             if cookie == before || self.left == 0 {
                 break;

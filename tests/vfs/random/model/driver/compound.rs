@@ -1,6 +1,7 @@
 //! Random operations that take several steps, or that involve more than one entry.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 
 use boltfs::overlay::NodeKind;
 use boltfs::vfs::{Error, RenameMode};
@@ -32,12 +33,12 @@ impl Driver {
                 .vfs
                 .readdir(at, cookie, &mut |entry| {
                     if left == 0 {
-                        return false;
+                        return ControlFlow::Break(());
                     }
                     left -= 1;
                     cookie = entry.cookie;
                     batch.push((entry.name.to_vec(), entry.attr));
-                    true
+                    ControlFlow::Continue(())
                 })
                 .unwrap();
             if batch.is_empty() {
