@@ -48,8 +48,7 @@ fn run_helper(helper: Helper, args: Vec<OsString>) -> u8 {
         },
         Helper::Umount => match mount_helper::umount_request(args) {
             Ok((point, how)) => {
-                let verbosity = 0;
-                logging::start(verbosity);
+                logging::start(0);
                 let report = umount::umount(&point, how);
                 mount_helper::translate_status(report.map_or_else(report_failure, reported))
             }

@@ -73,8 +73,7 @@ impl JournalArgs {
             },
         };
         let shown = path.maybe_quote();
-        let losses_at_open = 0;
-        if map.has_lost_since(losses_at_open) {
+        if map.has_lost_any() {
             return Err(Failure::new(
                 format!("not all of {shown} can be read: it was truncated, or its disk is failing"),
                 "The output is incomplete.",

@@ -27,8 +27,7 @@ fn has_output(mount: &Mount, output: &Path) -> bool {
     if client.give_up_after(timeout).is_err() {
         return false;
     }
-    let max_changes = 0;
     client
-        .status(max_changes)
+        .status(0)
         .is_ok_and(|status| status["info"]["output"] == output.display().to_string())
 }

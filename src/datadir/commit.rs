@@ -104,7 +104,6 @@ impl CommitTarget for DataDirTarget {
     fn undo(&self) -> Option<String> {
         let kept = self.committed.lock().clone()?.kept;
         // For a cluster of one member, the undo command is the last of these notes.
-        let member_count = 1;
-        notices::after_replacement(&self.layout, &kept, member_count).pop()
+        notices::after_replacement(&self.layout, &kept, 1).pop()
     }
 }

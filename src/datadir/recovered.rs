@@ -59,8 +59,7 @@ pub fn save(
             Some(checksum) => checksum,
             None => checksum_of(&state_of(file)?)?,
         };
-        let min_len = 0;
-        let new = copy::start(file, target, min_len, progress)?;
+        let new = copy::start(file, target, 0, progress)?;
         write(Target::Copy(new, Model::plain(model)), progress, |copy| {
             let written = state_of(copy)?;
             read_back(&written, checksum, progress)?;

@@ -52,8 +52,7 @@ pub fn replace_if_open(
     };
     let no_progress = Progress::default();
     let replace = || -> Result<_, CommitError> {
-        let min_len = 0;
-        let new = copy::start(&old, path, min_len, &no_progress)?;
+        let new = copy::start(&old, path, 0, &no_progress)?;
         let model = Model {
             placement: Placement::OverSource,
             ..Model::plain(&old)

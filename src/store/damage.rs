@@ -108,8 +108,7 @@ pub fn report_losses(store: &Store, lost: &SalvageLosses) {
         .map(|stray| format!(".boltfs/lost+found/{stray}"));
     let older = lost.older.iter().cloned();
     let lines = missing.chain(older).chain(strays).map(|line| (None, line));
-    let unlisted_count = 0;
-    store.vfs().note_check(lines, unlisted_count);
+    store.vfs().note_check(lines, 0);
     if !lost.is_complete() {
         log::warn!(
             "{} is damaged, and this mount shows the salvaged data: {}. Full list: {}",

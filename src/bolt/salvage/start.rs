@@ -363,8 +363,7 @@ fn find_candidates(pages: &Pages<'_>) -> Vec<Candidate> {
     let no_metas = [];
     let roots = roots::find(&Catalog::of(*pages, &no_progress), &no_metas);
     let candidates = roots.iter().take(MAX_CANDIDATES).map(|root| {
-        let no_page_versions = None;
-        let survey = Survey::of(*pages, root.page, no_page_versions, &no_progress);
+        let survey = Survey::of(*pages, root.page, None, &no_progress);
         Candidate {
             page: root.page,
             elements: survey.elements,

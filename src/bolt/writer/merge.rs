@@ -345,9 +345,15 @@ impl<'a> Frame<'a> {
                 } else {
                     tx.stats.keys_added += 1;
                 }
-                let flags = 0;
-                self.builder
-                    .push_item(tx, LeafItem { flags, key, value }, self.current_page)?;
+                self.builder.push_item(
+                    tx,
+                    LeafItem {
+                        flags: 0,
+                        key,
+                        value,
+                    },
+                    self.current_page,
+                )?;
             }
             Edit::Bucket(edit) => {
                 let empty_bucket_len = BUCKET_HEADER + HEADER;

@@ -141,10 +141,15 @@ fn build<'s: 't, 't>(
             }
             Some((key, Edit::Put(value))) => {
                 each();
-                let flags = 0;
-                current
-                    .builder
-                    .push_item(tx, LeafItem { flags, key, value }, NO_PAGE)?;
+                current.builder.push_item(
+                    tx,
+                    LeafItem {
+                        flags: 0,
+                        key,
+                        value,
+                    },
+                    NO_PAGE,
+                )?;
             }
             Some((_, Edit::Delete)) => {}
             None => {

@@ -34,8 +34,7 @@ pub fn run_diff(path: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
         let what = format!("the process that serves {point} did not send all pending changes: {e}");
         Failure::new(what, fallback_advice())
     };
-    let max_changes = 0;
-    let info = &client.status(max_changes).map_err(to_failure)?["info"];
+    let info = &client.status(0).map_err(to_failure)?["info"];
     let mount_values = info["values"].as_str().and_then(Values::of_name);
     let view = ViewOptions {
         raw: info["raw"] == true,

@@ -127,8 +127,7 @@ fn request_status(
 /// Returns `.boltfs/info` with the additional key `changes`.
 fn request_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
     request(mount, Some(NOTICE_DELAY), |client| {
-        let max_changes = 0;
-        let mut status = client.status(max_changes)?;
+        let mut status = client.status(0)?;
         let Some(Value::Object(mut state)) = status.get_mut("info").map(Value::take) else {
             return Err(io::ErrorKind::InvalidData.into());
         };

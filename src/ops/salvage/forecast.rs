@@ -33,8 +33,7 @@ impl<'a> Forecast<'a> {
         let rebuilt = if meta.is_none() && open::directory_with_wal(path, options).is_none() {
             let progress = Progress::shown(path);
             let tick = progress.each(Phase::Searching, rebuild::Rebuilder::pages(map));
-            let likely = true;
-            map.steady(|| rebuild::salvage::salvage(map, likely, &tick))
+            map.steady(|| rebuild::salvage::salvage(map, true, &tick))
         } else {
             None
         };

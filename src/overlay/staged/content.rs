@@ -221,8 +221,7 @@ impl Content {
     /// # Errors
     /// As [`bytes`](Self::bytes).
     pub fn prefix(&self, len: usize) -> Result<Content, ReadError> {
-        let min_capacity = 0;
-        self.copy_prefix(len, min_capacity).map(Content::from)
+        self.copy_prefix(len, 0).map(Content::from)
     }
 
     /// Returns true if the content can remain a list of pieces when `data` is written at `start`

@@ -69,8 +69,7 @@ impl<'f> Archive<'f> {
             ArchiveFormat::Zip => self.walk_zip(visit),
             ArchiveFormat::Gzip => {
                 // A gzip header does not state the size.
-                let min_len = 0;
-                self.walk_stream(Gzip::new(source), min_len, visit)
+                self.walk_stream(Gzip::new(source), 0, visit)
             }
             ArchiveFormat::Zstd => {
                 let mut stream = Zstd::new(source);
