@@ -8,12 +8,14 @@ use std::time::Duration;
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::codec::hex;
 use crate::control::identity::{self, Secret, Unreachable};
 use crate::control::protocol::{
-    MAX_ANSWER_LEN, MountPhase, STRICT_UNMOUNT, UnmountRefusal, receive, send, strings_in,
+    MAX_ANSWER_LEN, MountPhase, Reply, Request, UnmountAnswer, UnmountFields, receive, send,
 };
 use crate::control::request::ControlRequest;
 use crate::host::mount::mountinfo::Mount;
@@ -36,22 +38,6 @@ impl From<io::Error> for Unreachable {
             _ => Unreachable::Io(e),
         }
     }
-}
-
-/// The answer to an unmount.
-#[derive(Debug, PartialEq, Eq)]
-pub enum UnmountAnswer {
-    /// The daemon has unmounted in its mount namespace, which is given if known.
-    Unmounted(Option<String>),
-    /// The mount is not in the daemon's mount namespace, so the client must unmount it.
-    Yours,
-    /// The mount was detached while these processes use it.
-    Detached(Vec<String>),
-    /// The mount belongs to `-- COMMAND`, and ends with that command. Holds the command's PID once
-    /// it has started.
-    WithCommand(Option<u64>),
-    /// The mount stays.
-    Refused(UnmountRefusal),
 }
 
 /// The options of an unmount, including whether to commit the edits.
@@ -129,7 +115,7 @@ impl Client {
     fn authenticate(&mut self, secret: &Secret) -> Result<(), Unreachable> {
         let client_nonce = identity::nonce()?;
         self.send(&json!({ "hello": hex::encode(&client_nonce) }))?;
-        let answer = self.read_answer()?;
+        let answer: Value = self.read_answer()?;
         let server_nonce = identity::parse_nonce(&answer["nonce"]).ok_or(Unreachable::Impostor)?;
         let proof = answer["proof"].as_str().unwrap_or_default();
         if !secret.verify_proof(proof, identity::Side::Server, &client_nonce, &server_nonce) {
@@ -155,31 +141,20 @@ impl Client {
     /// The connection has ended.
     pub fn unmount(&mut self, point: &str, options: Unmount) -> io::Result<UnmountAnswer> {
         self.discard = options.discard;
-        self.send(&json!({
-            "request": if options.policy.strict { STRICT_UNMOUNT } else { "unmount" },
-            "point": point,
-            "discard": options.discard,
-            "lazy": options.lazy,
-            "force": options.policy.force,
-        }))?;
-        let answer = self.read_answer()?;
-        let (kind, value) = answer
-            .as_object()
-            .and_then(|answer| answer.iter().next())
-            .ok_or_else(|| unexpected(&answer))?;
-        match kind.as_str() {
-            "unmounted" => {
-                let namespace = value["namespace"].as_str().map(str::to_owned);
-                Ok(UnmountAnswer::Unmounted(namespace))
-            }
-            "yours" => Ok(UnmountAnswer::Yours),
-            "detached" => Ok(UnmountAnswer::Detached(strings_in(value))),
-            "command" => Ok(UnmountAnswer::WithCommand(value["pid"].as_u64())),
-            "refused" => match UnmountRefusal::from_json(value) {
-                Some(refusal) => Ok(UnmountAnswer::Refused(refusal)),
-                None => Err(unexpected(&answer)),
-            },
-            _ => Err(unexpected(&answer)),
+        let fields = UnmountFields {
+            point: point.to_owned(),
+            discard: options.discard,
+            lazy: options.lazy,
+            force: options.policy.force,
+        };
+        self.send(&if options.policy.strict {
+            Request::StrictUnmount(fields)
+        } else {
+            Request::Unmount(fields)
+        })?;
+        match self.read_answer()? {
+            Reply::Unmount(answer) => Ok(answer),
+            other => Err(unexpected(other)),
         }
     }
 
@@ -187,19 +162,33 @@ impl Client {
     /// it.
     pub fn unmounted(&mut self, itself: bool) {
         // The daemon may have exited already.
-        let _ = self.send(&json!({ "request": "unmounted", "itself": itself }));
+        let _ = self.send(&Request::Unmounted { itself });
     }
 
-    /// Waits for the report, and passes each phase to `each`.
+    /// Waits for the report, and passes each phase to `each`. The report is a failure if a
+    /// requested discard did not happen.
     ///
     /// # Errors
     /// The daemon exited without a report.
     pub fn report(&mut self, each: &mut dyn FnMut(MountPhase)) -> io::Result<CommitReport> {
         loop {
-            let answer = self.read_answer()?;
-            match MountPhase::from_json(&answer) {
-                Some(phase) => each(phase),
-                None => return self.parse_report(&answer),
+            match self.read_answer()? {
+                Reply::Phase(phase) => each(phase),
+                Reply::Report {
+                    failed,
+                    message,
+                    discarded,
+                } => {
+                    let message = visible(&message);
+                    if self.discard && discarded == Some(false) {
+                        return Ok(CommitReport::failed(format!(
+                            "NOT DISCARDED, because another process had unmounted first: {message}"
+                        )));
+                    }
+                    let message = message.into_owned().into();
+                    return Ok(CommitReport { failed, message });
+                }
+                other => return Err(unexpected(other)),
             }
         }
     }
@@ -226,8 +215,11 @@ impl Client {
     /// # Errors
     /// The connection, or the mount, has ended; or the daemon is too old for this request.
     pub fn damage_to_confirm(&mut self) -> io::Result<Option<String>> {
-        self.send(&json!({ "request": "damage" }))?;
-        Ok(self.read_answer()?["damage"].as_str().map(str::to_owned))
+        self.send(&Request::Damage)?;
+        match self.read_answer()? {
+            Reply::Damage(damage) => Ok(damage),
+            _ => Ok(None),
+        }
     }
 
     /// Requests a commit or a discard, and returns the report. `each` gets the progress.
@@ -239,28 +231,10 @@ impl Client {
         request: ControlRequest,
         each: &mut dyn FnMut(MountPhase),
     ) -> io::Result<CommitReport> {
-        self.send(&json!({ "request": request.to_string() }))?;
+        self.send(&Request::Line {
+            request: request.to_string(),
+        })?;
         self.report(each)
-    }
-
-    /// Parses the report in a reply. The result is a failure if a requested discard did not happen.
-    fn parse_report(&self, answer: &Value) -> io::Result<CommitReport> {
-        let report = &answer["report"];
-        let (Some(failed), Some(message)) =
-            (report["failed"].as_bool(), report["message"].as_str())
-        else {
-            return Err(unexpected(answer));
-        };
-        let message = visible(message);
-        if self.discard && report["discarded"] == false {
-            return Ok(CommitReport::failed(format!(
-                "NOT DISCARDED, because another process had unmounted first: {message}"
-            )));
-        }
-        Ok(CommitReport {
-            failed,
-            message: message.into_owned().into(),
-        })
     }
 
     /// Returns the status of the mount, with the first `limit` pending changes.
@@ -268,38 +242,34 @@ impl Client {
     /// # Errors
     /// The connection has ended, or the daemon replied with an error.
     pub fn status(&mut self, limit: usize) -> io::Result<Value> {
-        self.send(&json!({ "request": "status", "most": limit }))?;
-        let mut answer = self.read_answer()?;
-        match answer.get_mut("status") {
-            Some(status) => Ok(status.take()),
-            None => Err(unexpected(&answer)),
+        self.send(&Request::Status { most: limit })?;
+        match self.read_answer()? {
+            Reply::Status(status) => Ok(status),
+            other => Err(unexpected(other)),
         }
     }
 
     /// Hands each pending change to `each`, with the value that is stored and the one to be stored.
     ///
-    /// # Returns
-    /// The last message.
-    ///
     /// # Errors
     /// The connection has ended, the mount daemon cannot read all changes, or `each` fails.
-    pub fn changes(&mut self, each: &mut EachChange<'_>) -> io::Result<Value> {
-        self.send(&json!({ "request": "changes" }))?;
+    pub fn changes(&mut self, each: &mut EachChange<'_>) -> io::Result<()> {
+        self.send(&Request::Changes)?;
         loop {
-            let mut answer = self.read_answer()?;
-            if let Some(end) = answer.get_mut("end") {
-                return Ok(end.take());
+            match self.read_answer()? {
+                Reply::Change { change, old, new } => {
+                    let mut read = |header| ChangeValue::read(header, &mut self.answers);
+                    let old = old.map(&mut read).transpose()?;
+                    let new = new.map(read).transpose()?;
+                    each(&change, [old, new])?;
+                }
+                Reply::End {} => return Ok(()),
+                other => return Err(unexpected(other)),
             }
-            if answer.get("change").is_none() {
-                return Err(unexpected(&answer));
-            }
-            let old = ChangeValue::read(&answer["old"], &mut self.answers)?;
-            let new = ChangeValue::read(&answer["new"], &mut self.answers)?;
-            each(&answer["change"], [old, new])?;
         }
     }
 
-    pub(super) fn send(&mut self, message: &Value) -> io::Result<()> {
+    pub(super) fn send(&mut self, message: &impl Serialize) -> io::Result<()> {
         send(&mut self.requests, &[message])
     }
 
@@ -309,14 +279,14 @@ impl Client {
         let _ = self.requests.shutdown(std::net::Shutdown::Write);
     }
 
-    pub(super) fn read_answer(&mut self) -> io::Result<Value> {
+    pub(super) fn read_answer<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         receive(&mut self.answers, MAX_ANSWER_LEN)?.ok_or(io::ErrorKind::UnexpectedEof.into())
     }
 }
 
-fn unexpected(answer: &Value) -> io::Error {
-    match answer["error"].as_str() {
-        Some(why) => io::Error::other(line(why).into_owned()),
-        None => io::ErrorKind::InvalidData.into(),
+fn unexpected(reply: Reply) -> io::Error {
+    match reply {
+        Reply::Error(why) => io::Error::other(line(&why).into_owned()),
+        _ => io::ErrorKind::InvalidData.into(),
     }
 }

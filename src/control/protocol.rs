@@ -25,19 +25,20 @@
 //! line such as `{"phase": "in use"}` for each new [`MountPhase`], and `{"report": {...}}` at the
 //! end. The bytes of a change's values follow its line, and `"sent"` is their number; a long value
 //! is replaced by its hash.
+//!
+//! The other side may be another release: a field that is added needs a default.
 
 use std::io::{self, BufRead, Read, Write};
 use std::os::unix::net::UnixStream;
 
 use rustix::net::SendFlags;
-use serde_json::{Value, json};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::host::terminal::progress::Phase;
+use crate::overlay::diff::change_value::ValueHeader;
 use crate::store::commit::report::CommitReport;
-
-/// The name of an unmount request with `--strict`. The daemon of an earlier release refuses an
-/// unknown name, but would ignore an unknown field and commit the damage.
-pub const STRICT_UNMOUNT: &str = "unmount --strict";
 
 /// Longest request, in bytes.
 pub const MAX_REQUEST_LEN: u64 = 64 * 1024;
@@ -45,31 +46,102 @@ pub const MAX_REQUEST_LEN: u64 = 64 * 1024;
 /// Longest answer, in bytes: the path of a change can consist of thousands of long keys.
 pub const MAX_ANSWER_LEN: u64 = 1 << 30;
 
-/// Sends `messages`, one line each. After an error, a part of them may have been sent.
-pub fn send(stream: &mut impl Write, messages: &[&Value]) -> io::Result<()> {
-    let lines: String = messages.iter().map(|m| format!("{m}\n")).collect();
-    stream.write_all(lines.as_bytes())
+/// A request of a command.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "request", rename_all = "lowercase")]
+pub(super) enum Request {
+    Unmount(UnmountFields),
+    /// A name of its own, because the daemon of an earlier release refuses an unknown name, but
+    /// would ignore an unknown field and commit the damage.
+    #[serde(rename = "unmount --strict")]
+    StrictUnmount(UnmountFields),
+    Unmounted {
+        itself: bool,
+    },
+    Damage,
+    Status {
+        most: usize,
+    },
+    Changes,
+    /// A [`ControlRequest`](super::request::ControlRequest), or an unknown request.
+    #[serde(untagged)]
+    Line {
+        request: String,
+    },
 }
 
-/// Sends a message that may be dropped. Never blocks on the peer, which may be stopped.
-pub fn try_send(stream: &UnixStream, message: &Value) {
-    let line = format!("{message}\n");
-    // The kernel accepts a line this short whole or not at all.
-    let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
-    let _ = rustix::net::send(stream, line.as_bytes(), flags);
+/// The arguments of an unmount request.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct UnmountFields {
+    pub point: String,
+    pub discard: bool,
+    pub lazy: bool,
+    pub force: bool,
 }
 
-/// Reads the next message, of at most `max_len` bytes; `None` at the end of the stream.
-pub fn receive(stream: &mut impl BufRead, max_len: u64) -> io::Result<Option<Value>> {
-    let mut line = String::new();
-    match stream.take(max_len).read_line(&mut line)? {
-        0 => Ok(None),
-        _ => Ok(Some(serde_json::from_str(&line)?)),
+/// A reply of the daemon.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Reply {
+    Damage(Option<String>),
+    Report {
+        failed: bool,
+        message: String,
+        /// The report is that of an unmount that was to drop the edits.
+        discarded: Option<bool>,
+    },
+    Status(Value),
+    End {},
+    Error(String),
+    #[serde(untagged)]
+    Change {
+        change: Value,
+        old: Option<ValueHeader>,
+        new: Option<ValueHeader>,
+    },
+    #[serde(untagged)]
+    Phase(MountPhase),
+    #[serde(untagged)]
+    Unmount(UnmountAnswer),
+}
+
+impl Reply {
+    pub fn report(report: &CommitReport, discarded: bool) -> Reply {
+        Reply::Report {
+            failed: report.failed,
+            message: report.message.to_string(),
+            discarded: Some(discarded),
+        }
     }
 }
 
+/// The answer to an unmount.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum UnmountAnswer {
+    /// The daemon has unmounted.
+    Unmounted {
+        /// The daemon's mount namespace, if known.
+        namespace: Option<String>,
+    },
+    /// The mount is not in the daemon's mount namespace, so the client must unmount it. Always
+    /// holds `true`.
+    Yours(bool),
+    /// The mount was detached while these processes use it.
+    Detached(Vec<String>),
+    /// The mount belongs to `-- COMMAND`, and ends with that command.
+    Command {
+        /// The command's PID, once it has started.
+        pid: Option<u64>,
+    },
+    /// The mount stays.
+    Refused(UnmountRefusal),
+}
+
 /// The reason why an unmount was refused.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum UnmountRefusal {
     /// These processes use the mount, as far as the daemon can see.
     Busy(Vec<String>),
@@ -83,109 +155,61 @@ pub enum UnmountRefusal {
     Failed(String),
 }
 
-impl UnmountRefusal {
-    /// Serializes the refusal.
-    pub fn to_json(&self) -> Value {
-        match self {
-            UnmountRefusal::Busy(users) => json!({ "busy": users }),
-            UnmountRefusal::Elsewhere(point) => json!({ "elsewhere": point }),
-            UnmountRefusal::Covered(by) => json!({ "covered": by }),
-            UnmountRefusal::Strict(why) => json!({ "strict": why }),
-            UnmountRefusal::Failed(why) => json!({ "failed": why }),
-        }
-    }
-
-    /// Parses a refusal.
-    pub fn from_json(value: &Value) -> Option<UnmountRefusal> {
-        let (kind, value) = value.as_object()?.iter().next()?;
-        let text = value.as_str().map(str::to_owned);
-        match kind.as_str() {
-            "busy" => Some(UnmountRefusal::Busy(strings_in(value))),
-            "elsewhere" => text.map(UnmountRefusal::Elsewhere),
-            "covered" => Some(UnmountRefusal::Covered(text)),
-            "strict" => text.map(UnmountRefusal::Strict),
-            "failed" => text.map(UnmountRefusal::Failed),
-            _ => None,
-        }
-    }
-}
-
-/// Returns the strings in a JSON array.
-pub fn strings_in(value: &Value) -> Vec<String> {
-    let Some(array) = value.as_array() else {
-        return Vec::new();
-    };
-    array
-        .iter()
-        .filter_map(Value::as_str)
-        .map(str::to_owned)
-        .collect()
-}
-
 /// The phase of a mount that is ending.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "phase", rename_all = "lowercase")]
 pub enum MountPhase {
     /// Another mount namespace still has the mount.
+    #[serde(rename = "in use")]
     InUse,
     /// The edits are being committed.
     Committing {
         /// The whole database is checked first.
+        #[serde(default)]
         reads_all: bool,
     },
     /// The progress of a commit.
+    #[serde(untagged)]
     Progress {
         /// The current step.
+        #[serde(rename = "phase")]
         doing: Phase,
         /// The progress of that step.
         percent: u8,
     },
 }
 
-impl MountPhase {
-    /// Serializes the phase.
-    pub fn to_json(self) -> Value {
-        match self {
-            MountPhase::InUse => json!({ "phase": "in use" }),
-            MountPhase::Committing { reads_all } => {
-                json!({ "phase": "committing", "reads_all": reads_all })
-            }
-            MountPhase::Progress { doing, percent } => {
-                json!({ "phase": doing.word(), "percent": percent })
-            }
-        }
+/// Sends `messages`, one line each. After an error, a part of them may have been sent.
+pub fn send(stream: &mut impl Write, messages: &[&impl Serialize]) -> io::Result<()> {
+    let mut lines = Vec::new();
+    for message in messages {
+        serde_json::to_writer(&mut lines, message)?;
+        lines.push(b'\n');
     }
+    stream.write_all(&lines)
+}
 
-    /// Parses a phase.
-    pub fn from_json(message: &Value) -> Option<MountPhase> {
-        match message["phase"].as_str()? {
-            "in use" => Some(MountPhase::InUse),
-            "committing" => Some(MountPhase::Committing {
-                reads_all: message["reads_all"] == true,
-            }),
-            word => Some(MountPhase::Progress {
-                doing: Phase::from_word(word)?,
-                percent: u8::try_from(message["percent"].as_u64()?).ok()?,
-            }),
-        }
+/// Sends a phase, or drops it. Never blocks on the peer, which may be stopped.
+pub fn try_send(stream: &UnixStream, phase: MountPhase) {
+    if let Ok(json) = serde_json::to_string(&phase) {
+        // The kernel accepts a line this short whole or not at all.
+        let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
+        let _ = rustix::net::send(stream, (json + "\n").as_bytes(), flags);
     }
 }
 
-/// The kind of request that has produced a report.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReportOrigin {
-    /// An unmount that was to drop the edits.
-    DiscardingUnmount,
-    /// Any other unmount, or a request that leaves the database mounted.
-    Other,
-}
-
-/// Serializes a report.
-pub fn report_to_json(report: &CommitReport, origin: ReportOrigin) -> Value {
-    json!({
-        "report": {
-            "failed": report.failed,
-            "message": report.message.to_string(),
-            "discarded": origin == ReportOrigin::DiscardingUnmount,
-        }
-    })
+/// Reads the next message, of at most `max_len` bytes; `None` at the end of the stream.
+pub fn receive<T: DeserializeOwned>(
+    stream: &mut impl BufRead,
+    max_len: u64,
+) -> io::Result<Option<T>> {
+    let mut line = String::new();
+    if stream.take(max_len).read_line(&mut line)? == 0 {
+        return Ok(None);
+    }
+    match serde_json::from_str(&line) {
+        // serde's message may quote the peer's text, which is not safe for a terminal.
+        Err(e) if e.is_data() => Err(io::ErrorKind::InvalidData.into()),
+        message => Ok(Some(message?)),
+    }
 }

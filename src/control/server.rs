@@ -12,13 +12,14 @@ use std::time::Duration;
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use rustix::io::Errno;
 use rustix::net::{Shutdown, shutdown};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::codec::hex;
 use crate::control::identity::{self, Secret};
 use crate::control::protocol::{
-    MAX_REQUEST_LEN, MountPhase, ReportOrigin, STRICT_UNMOUNT, UnmountRefusal, receive,
-    report_to_json, send, try_send,
+    MAX_REQUEST_LEN, MountPhase, Reply, Request, UnmountAnswer, UnmountFields, UnmountRefusal,
+    receive, send, try_send,
 };
 use crate::control::request::ControlRequest;
 use crate::control::shutdown::{ShutdownState, UnmountDecision, UnmountRequest, Waiter};
@@ -37,8 +38,8 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Carries out the requests of commands.
 pub trait Respond: Send + Sync {
-    /// Returns the `-- COMMAND` of the mount as JSON. Such a mount ends only with its command.
-    fn command(&self) -> Option<Value>;
+    /// Returns the answer to an unmount if the mount has a `-- COMMAND`, and ends only with it.
+    fn command(&self) -> Option<UnmountAnswer>;
 
     /// Returns true if the kernel still has the mount.
     fn is_alive(&self) -> bool;
@@ -70,7 +71,7 @@ pub trait Respond: Send + Sync {
     ///
     /// # Errors
     /// The changes cannot be read, or `each` fails.
-    fn changes(&self, each: &mut EachChange<'_>) -> Result<Value, ChangesError>;
+    fn changes(&self, each: &mut EachChange<'_>) -> Result<(), ChangesError>;
 }
 
 /// The outcome of an unmount.
@@ -188,19 +189,13 @@ impl Waiters {
 
     /// Sends the current phase to all waiting clients.
     pub fn send_phase(&self, phase: MountPhase) {
-        self.shared.shutdown_state.broadcast(&phase.to_json());
+        self.shared.shutdown_state.broadcast(phase);
     }
 
     /// Sends the report to all waiting clients, and to later ones. Returns true if any got it.
     pub fn send_report(self, report: &CommitReport) -> bool {
-        let origin = if self.intent.discard {
-            ReportOrigin::DiscardingUnmount
-        } else {
-            ReportOrigin::Other
-        };
-        self.shared
-            .shutdown_state
-            .send_report(report_to_json(report, origin))
+        let report = Reply::report(report, self.intent.discard);
+        self.shared.shutdown_state.send_report(report)
     }
 }
 
@@ -270,50 +265,50 @@ impl Connection<'_> {
             if !is_connected(self.stream) {
                 return Ok(());
             }
-            let name = request["request"].as_str().unwrap_or_default();
-            match name {
-                "unmount" | STRICT_UNMOUNT => self.unmount(&request)?,
-                "unmounted" => {
-                    let did_unmount = request["itself"] == true;
-                    self.shared
-                        .shutdown_state
-                        .note_unmounted(self.number, did_unmount);
-                    if did_unmount {
-                        self.shared.respond.unmounted();
-                    }
-                }
-                _ => self.answer_while_mounted(name, &request)?,
-            }
+            self.answer(request)?;
         }
         Ok(())
     }
 
-    /// Answers a request that needs a live mount.
-    fn answer_while_mounted(&self, name: &str, request: &Value) -> io::Result<()> {
+    fn answer(&self, request: Request) -> io::Result<()> {
         let respond = &self.shared.respond;
-        if !respond.is_alive() {
-            return self.reply(&json!({ "error": "it was unmounted" }));
-        }
-        match name {
-            "damage" => self.reply(&json!({ "damage": respond.damage_to_confirm() })),
-            "status" => self.status(request),
-            "changes" => {
+        match request {
+            Request::Unmount(fields) => self.unmount(&fields, false),
+            Request::StrictUnmount(fields) => self.unmount(&fields, true),
+            Request::Unmounted { itself } => {
+                self.shared
+                    .shutdown_state
+                    .note_unmounted(self.number, itself);
+                if itself {
+                    respond.unmounted();
+                }
+                Ok(())
+            }
+            // The other requests need a live mount.
+            _ if !respond.is_alive() => self.reply(&Reply::Error("it was unmounted".to_owned())),
+            Request::Damage => self.reply(&Reply::Damage(respond.damage_to_confirm())),
+            Request::Status { most } => self.reply(
+                &respond
+                    .status(most)
+                    .map_or_else(Reply::Error, Reply::Status),
+            ),
+            Request::Changes => {
                 // The user may be reading in a pager; no other thread waits for this write.
                 self.stream.set_write_timeout(None)?;
                 send_changes(self.stream, self.shared)?;
                 self.stream.set_write_timeout(Some(SEND_TIMEOUT))
             }
-            _ => {
-                let Some(request) = ControlRequest::parse(name) else {
-                    return self.reply(&json!({ "error": "no such request" }));
+            Request::Line { request } => {
+                let Some(request) = ControlRequest::parse(&request) else {
+                    return self.reply(&Reply::Error("no such request".to_owned()));
                 };
                 let report = respond.execute(request, self.progress_listener());
-                self.reply(&report_to_json(&report, ReportOrigin::Other))
+                self.reply(&Reply::report(&report, false))
             }
         }
     }
 
-    fn reply(&self, message: &Value) -> io::Result<()> {
+    fn reply(&self, message: &impl Serialize) -> io::Result<()> {
         let mut stream: &UnixStream = self.stream;
         send(&mut stream, &[message])
     }
@@ -345,17 +340,23 @@ impl Connection<'_> {
 
     /// Unmounts for this client. The decision is locked from before the unmount until the client's
     /// request is recorded, so the mount cannot conclude without it.
-    fn unmount(&self, request: &Value) -> io::Result<()> {
+    fn unmount(&self, request: &UnmountFields, strict: bool) -> io::Result<()> {
         let shutdown_state = &self.shared.shutdown_state;
         let respond = &self.shared.respond;
-        if let Some(command) = respond.command()
+        if let Some(answer) = respond.command()
             && respond.is_alive()
         {
-            return self.reply(&json!({ "command": command }));
+            return self.reply(&answer);
         }
-        let point = request["point"].as_str().unwrap_or_default();
-        let intent = parse_intent(request);
-        let lazy = request["lazy"] == true && !intent.discard;
+        let intent = UnmountRequest {
+            discard: request.discard,
+            policy: CommitPolicy {
+                force: request.force,
+                strict,
+            },
+            keep: false,
+        };
+        let lazy = request.lazy && !intent.discard;
 
         let mut decision = shutdown_state.lock_decision();
         // The request of a client that has exited meanwhile is void.
@@ -365,11 +366,13 @@ impl Connection<'_> {
         if !intent.discard
             && let Some(refusal) = respond.refusal(intent.policy)
         {
-            return self.reply(&json!({ "refused": refusal.to_json() }));
+            return self.reply(&UnmountAnswer::Refused(refusal));
         }
 
-        let unmounted_answer = json!({ "unmounted": { "namespace": namespace() } });
-        match respond.unmount(point, lazy) {
+        let unmounted_answer = UnmountAnswer::Unmounted {
+            namespace: namespace(),
+        };
+        match respond.unmount(&request.point, lazy) {
             UnmountAttempt::Unmounted => {
                 // The unmount can take long, and the client may have given up meanwhile.
                 let intent = if is_connected(self.stream) {
@@ -382,75 +385,47 @@ impl Connection<'_> {
                     intent,
                 });
                 // Added before the mount can conclude, so that this client gets the report.
-                let sent = self.subscribe_to_report(UnmountRequest::default(), &unmounted_answer);
+                let sent = self.subscribe_to_report(UnmountRequest::default(), unmounted_answer);
                 drop(decision);
                 respond.unmounted();
                 if respond.is_alive() {
-                    shutdown_state.broadcast(&MountPhase::InUse.to_json());
+                    shutdown_state.broadcast(MountPhase::InUse);
                 }
                 sent
             }
             UnmountAttempt::Ended => {
-                self.subscribe_to_report(UnmountRequest::default(), &unmounted_answer)
+                self.subscribe_to_report(UnmountRequest::default(), unmounted_answer)
             }
-            UnmountAttempt::NotHere => self.subscribe_to_report(intent, &json!({ "yours": true })),
+            UnmountAttempt::NotHere => self.subscribe_to_report(intent, UnmountAnswer::Yours(true)),
             UnmountAttempt::Detached(users) => {
                 decision.get_or_insert(UnmountDecision {
                     connection_number: self.number,
                     intent,
                 });
-                self.reply(&json!({ "detached": users }))
+                self.reply(&UnmountAnswer::Detached(users))
             }
-            UnmountAttempt::Refused(refusal) => {
-                self.reply(&json!({ "refused": refusal.to_json() }))
-            }
+            UnmountAttempt::Refused(refusal) => self.reply(&UnmountAnswer::Refused(refusal)),
         }
     }
 
     /// Adds this client to those that get the report, and sends it `answer`. `intent` counts only
     /// if the client unmounts by itself.
-    fn subscribe_to_report(&self, intent: UnmountRequest, answer: &Value) -> io::Result<()> {
+    fn subscribe_to_report(&self, intent: UnmountRequest, answer: UnmountAnswer) -> io::Result<()> {
         let waiter = Waiter {
             number: self.number,
             stream: Arc::clone(self.stream),
             intent,
             has_unmounted: false,
         };
-        self.shared.shutdown_state.add_waiter(waiter, answer)
+        self.shared
+            .shutdown_state
+            .add_waiter(waiter, &Reply::Unmount(answer))
     }
 
     /// Returns a listener that sends the progress of a commit to the client.
     fn progress_listener(&self) -> Listener {
         let stream = Arc::clone(self.stream);
-        Arc::new(move |doing, percent| {
-            let phase = MountPhase::Progress { doing, percent };
-            try_send(&stream, &phase.to_json());
-        })
-    }
-
-    fn status(&self, request: &Value) -> io::Result<()> {
-        let limit = request["most"].as_u64().unwrap_or(0);
-        let status = self
-            .shared
-            .respond
-            .status(usize::try_from(limit).unwrap_or(0));
-        let answer = match status {
-            Ok(status) => json!({ "status": status }),
-            Err(why) => json!({ "error": why }),
-        };
-        self.reply(&answer)
-    }
-}
-
-/// Parses the action that an unmount request wants for the edits.
-fn parse_intent(request: &Value) -> UnmountRequest {
-    UnmountRequest {
-        discard: request["discard"] == true,
-        policy: CommitPolicy {
-            force: request["force"] == true,
-            strict: request["request"] == STRICT_UNMOUNT,
-        },
-        keep: false,
+        Arc::new(move |doing, percent| try_send(&stream, MountPhase::Progress { doing, percent }))
     }
 }
 
@@ -464,12 +439,12 @@ fn send_changes(stream: &UnixStream, shared: &Shared) -> io::Result<()> {
     let mut out = BufWriter::new(stream);
     let end = shared.respond.changes(&mut |change, values| {
         let [old, new] = values.map(|value| value.map(ChangeValue::of));
-        let line = json!({
-            "change": change,
-            "old": old.as_ref().map(ChangeValue::to_json),
-            "new": new.as_ref().map(ChangeValue::to_json),
-        });
-        out.write_all(format!("{line}\n").as_bytes())?;
+        let line = Reply::Change {
+            change,
+            old: old.as_ref().map(ChangeValue::header),
+            new: new.as_ref().map(ChangeValue::header),
+        };
+        send(&mut out, &[&line])?;
         for side in [old, new].into_iter().flatten() {
             if let ChangeValue::Whole(bytes) = side {
                 out.write_all(&bytes)?;
@@ -478,10 +453,10 @@ fn send_changes(stream: &UnixStream, shared: &Shared) -> io::Result<()> {
         Ok(())
     });
     let answer = match end {
-        Ok(end) => json!({ "end": end }),
-        Err(ChangesError::Unreadable(why)) => json!({ "error": why }),
+        Ok(()) => Reply::End {},
+        Err(ChangesError::Unreadable(why)) => Reply::Error(why),
         Err(ChangesError::Io(e)) => return Err(e),
     };
-    out.write_all(format!("{answer}\n").as_bytes())?;
+    send(&mut out, &[&answer])?;
     out.flush()
 }

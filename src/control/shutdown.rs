@@ -9,9 +9,8 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
-use serde_json::Value;
 
-use crate::control::protocol::{send, try_send};
+use crate::control::protocol::{MountPhase, Reply, send, try_send};
 use crate::host::process::procfs::is_connected;
 use crate::store::commit::policy::CommitPolicy;
 
@@ -71,7 +70,7 @@ pub(super) struct ShutdownState {
 #[derive(Default)]
 struct State {
     waiters: Vec<Waiter>,
-    report: Option<Value>,
+    report: Option<Reply>,
 }
 
 impl ShutdownState {
@@ -82,7 +81,7 @@ impl ShutdownState {
 
     /// Adds a connection that gets the report, and sends it `answer`. If there is a report already,
     /// it is sent at once.
-    pub fn add_waiter(&self, waiter: Waiter, answer: &Value) -> io::Result<()> {
+    pub fn add_waiter(&self, waiter: Waiter, answer: &Reply) -> io::Result<()> {
         let mut state = self.state.lock();
         if let Some(report) = &state.report {
             return send(&mut &*waiter.stream, &[answer, report]);
@@ -115,10 +114,10 @@ impl ShutdownState {
             .retain(|w| w.number != number || w.has_unmounted);
     }
 
-    /// Sends `message` to all waiting clients, without blocking.
-    pub fn broadcast(&self, message: &Value) {
+    /// Sends `phase` to all waiting clients, without blocking.
+    pub fn broadcast(&self, phase: MountPhase) {
         for waiter in &self.state.lock().waiters {
-            try_send(&waiter.stream, message);
+            try_send(&waiter.stream, phase);
         }
     }
 
@@ -151,7 +150,7 @@ impl ShutdownState {
     }
 
     /// Sends the report to all waiting clients, and to later ones. Returns true if any got it.
-    pub fn send_report(&self, report: Value) -> bool {
+    pub fn send_report(&self, report: Reply) -> bool {
         let mut state = self.state.lock();
         let mut delivered = false;
         for waiter in std::mem::take(&mut state.waiters) {

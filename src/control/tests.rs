@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::client::{Client, Unmount, UnmountAnswer};
+use super::client::{Client, Unmount};
 use super::identity::{self, Secret, Unreachable};
-use super::protocol::{MountPhase, UnmountRefusal, try_send};
+use super::protocol::{MountPhase, Reply, Request, UnmountAnswer, UnmountRefusal, try_send};
 use super::request::ControlRequest;
 use super::server::{ChangesError, EachChange, Respond, Server, Socket, UnmountAttempt};
 use super::shutdown::UnmountRequest;
@@ -34,7 +34,7 @@ struct FakeMount {
 }
 
 impl Respond for Arc<FakeMount> {
-    fn command(&self) -> Option<Value> {
+    fn command(&self) -> Option<UnmountAnswer> {
         None
     }
     fn is_alive(&self) -> bool {
@@ -69,7 +69,7 @@ impl Respond for Arc<FakeMount> {
     fn status(&self, limit: usize) -> Result<Value, String> {
         Ok(json!({ "most": limit }))
     }
-    fn changes(&self, each: &mut EachChange<'_>) -> Result<Value, ChangesError> {
+    fn changes(&self, each: &mut EachChange<'_>) -> Result<(), ChangesError> {
         let long = vec![7; 5 << 20];
         for (number, values) in [
             [None, Some(&b"a\nb"[..])],
@@ -169,8 +169,11 @@ fn the_first_unmount_decides_and_all_clients_get_the_report() {
         } else {
             (unmount(&mut first), unmount_discarding(&mut second))
         };
-        assert!(matches!(first_answer, UnmountAnswer::Unmounted(Some(_))));
-        assert!(matches!(second_answer, UnmountAnswer::Unmounted(_)));
+        assert!(matches!(
+            first_answer,
+            UnmountAnswer::Unmounted { namespace: Some(_) }
+        ));
+        assert!(matches!(second_answer, UnmountAnswer::Unmounted { .. }));
         let waiters = mounted.server.end();
         assert_eq!(waiters.intent().discard, first_discards);
         let phase = MountPhase::Committing { reads_all: true };
@@ -218,7 +221,10 @@ fn a_refused_unmount_decides_nothing() {
     }
     mounted.mount.in_use.store(false, Ordering::SeqCst);
     let mut plain = mounted.connect();
-    assert!(matches!(unmount(&mut plain), UnmountAnswer::Unmounted(_)));
+    assert!(matches!(
+        unmount(&mut plain),
+        UnmountAnswer::Unmounted { .. }
+    ));
     let waiters = mounted.server.end();
     assert_eq!(waiters.intent(), UnmountRequest::default());
     waiters.send_report(&report("committed"));
@@ -249,7 +255,7 @@ fn a_cancelled_unmount_keeps_the_edits() {
     let mut client = mounted.connect();
     assert!(matches!(
         unmount_discarding(&mut client),
-        UnmountAnswer::Unmounted(_)
+        UnmountAnswer::Unmounted { .. }
     ));
     drop(client);
     assert_eq!(mounted.server.end().intent(), UnmountRequest::KEEP);
@@ -270,7 +276,7 @@ fn a_command_that_has_to_unmount_by_itself_decides_if_it_does() {
         let mounted = start();
         mounted.mount.elsewhere.store(true, Ordering::SeqCst);
         let mut client = mounted.connect();
-        assert_eq!(unmount_discarding(&mut client), UnmountAnswer::Yours);
+        assert_eq!(unmount_discarding(&mut client), UnmountAnswer::Yours(true));
         if let Some(itself) = unmounted_itself {
             client.unmounted(itself);
             // The reply shows that the server has handled the earlier message.
@@ -299,7 +305,10 @@ fn an_ended_mount_replies_only_with_its_report() {
     assert_eq!(done.unwrap(), report("discard"));
     assert_eq!(phases, [MountPhase::Progress { doing, percent }]);
     let mut first = mounted.connect();
-    assert!(matches!(unmount(&mut first), UnmountAnswer::Unmounted(_)));
+    assert!(matches!(
+        unmount(&mut first),
+        UnmountAnswer::Unmounted { .. }
+    ));
     for request in [
         ControlRequest::Commit(CommitPolicy::default()),
         ControlRequest::Discard,
@@ -311,7 +320,7 @@ fn an_ended_mount_replies_only_with_its_report() {
     assert!(mounted.server.end().send_report(&report("done")));
     assert!(matches!(
         unmount_discarding(&mut late),
-        UnmountAnswer::Unmounted(_)
+        UnmountAnswer::Unmounted { .. }
     ));
     assert!(
         read_report(&mut late)
@@ -371,7 +380,7 @@ fn an_unknown_request_and_a_missing_report_are_errors() {
     let mut client = mounted.connect();
     client.send(&json!({ "request": "dance" })).unwrap();
     assert_eq!(
-        client.read_answer().unwrap(),
+        client.read_answer::<Value>().unwrap(),
         json!({ "error": "no such request" })
     );
     unmount(&mut client);
@@ -413,7 +422,13 @@ fn sending_progress_never_blocks() {
         .unwrap();
     let message = json!({ "phase": "copying", "percent": 7 });
     for _ in 0..10_000 {
-        try_send(&ours, &message);
+        try_send(
+            &ours,
+            MountPhase::Progress {
+                doing: Phase::Copying,
+                percent: 7,
+            },
+        );
     }
     drop(ours);
     let messages: Vec<Value> = BufReader::new(theirs)
@@ -422,4 +437,46 @@ fn sending_progress_never_blocks() {
         .map(|line| serde_json::from_str(&line).unwrap())
         .collect();
     assert!(messages.len() > 10 && messages.iter().all(|received| *received == message));
+}
+
+/// The lines are those of the released versions, whose daemons and commands may be on the other side.
+#[test]
+fn the_messages_are_those_of_earlier_releases() {
+    for line in [
+        r#"{"request":"unmount","point":"/mnt","discard":true,"lazy":false,"force":true}"#,
+        r#"{"request":"unmount --strict","point":"/mnt","discard":false,"lazy":true,"force":false}"#,
+        r#"{"request":"unmounted","itself":true}"#,
+        r#"{"request":"damage"}"#,
+        r#"{"request":"status","most":20}"#,
+        r#"{"request":"changes"}"#,
+    ] {
+        let request: Request = serde_json::from_str(line).unwrap();
+        assert!(!matches!(request, Request::Line { .. }), "{line}");
+        assert_eq!(serde_json::to_string(&request).unwrap(), line);
+    }
+    for line in [
+        r#"{"unmounted":{"namespace":"mnt:[7]"}}"#,
+        r#"{"unmounted":{"namespace":null}}"#,
+        r#"{"yours":true}"#,
+        r#"{"detached":["sh"]}"#,
+        r#"{"command":{"pid":null}}"#,
+        r#"{"refused":{"busy":[]}}"#,
+        r#"{"refused":{"elsewhere":"/a"}}"#,
+        r#"{"refused":{"covered":null}}"#,
+        r#"{"refused":{"strict":"why"}}"#,
+        r#"{"refused":{"failed":"why"}}"#,
+        r#"{"damage":null}"#,
+        r#"{"phase":"in use"}"#,
+        r#"{"phase":"committing","reads_all":true}"#,
+        r#"{"phase":"copying","percent":7}"#,
+        r#"{"report":{"failed":false,"message":"done","discarded":false}}"#,
+        r#"{"status":{"info":{"txid":18446744073709551615},"changes":[]}}"#,
+        r#"{"change":{"path":"b/k","kind":"added"},"old":null,"new":{"sent":3}}"#,
+        r#"{"change":{},"old":{"len":7,"sha256":"00"},"new":null}"#,
+        r#"{"end":{}}"#,
+        r#"{"error":"no such request"}"#,
+    ] {
+        let reply: Reply = serde_json::from_str(line).unwrap();
+        assert_eq!(serde_json::to_string(&reply).unwrap(), line);
+    }
 }

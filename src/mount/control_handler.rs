@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::control::protocol::UnmountRefusal;
+use crate::control::protocol::{UnmountAnswer, UnmountRefusal};
 use crate::control::request::ControlRequest;
 use crate::control::server::{ChangesError, EachChange, Respond, UnmountAttempt};
 use crate::host::mount::busy::users;
@@ -110,9 +110,9 @@ fn to_refusal(reason: Refused) -> UnmountRefusal {
 }
 
 impl Respond for ControlHandler {
-    fn command(&self) -> Option<Value> {
-        let pid = self.command.as_ref()?.get();
-        Some(json!({ "pid": pid }))
+    fn command(&self) -> Option<UnmountAnswer> {
+        let pid = self.command.as_ref()?.get().map(|&pid| pid.into());
+        Some(UnmountAnswer::Command { pid })
     }
 
     fn refusal(&self, policy: CommitPolicy) -> Option<UnmountRefusal> {
@@ -192,7 +192,7 @@ impl Respond for ControlHandler {
         }))
     }
 
-    fn changes(&self, each: &mut EachChange<'_>) -> Result<Value, ChangesError> {
+    fn changes(&self, each: &mut EachChange<'_>) -> Result<(), ChangesError> {
         let mut send_error = None;
         let mut send = |change: Change<'_>| {
             if send_error.is_none() {
@@ -208,7 +208,6 @@ impl Respond for ControlHandler {
         if let Some(e) = send_error {
             return Err(ChangesError::Io(e));
         }
-        listed.map_err(|e| ChangesError::Unreadable(e.to_string()))?;
-        Ok(json!({}))
+        listed.map_err(|e| ChangesError::Unreadable(e.to_string()))
     }
 }

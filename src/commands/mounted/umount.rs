@@ -12,8 +12,8 @@ use os_display::Quotable;
 
 use super::confirm;
 use super::connect::{self, DeadMount, NoAnswer};
-use crate::control::client::{Client, Unmount, UnmountAnswer};
-use crate::control::protocol::{MountPhase, UnmountRefusal};
+use crate::control::client::{Client, Unmount};
+use crate::control::protocol::{MountPhase, UnmountAnswer, UnmountRefusal};
 use crate::control::server::namespace;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::busy;
@@ -91,16 +91,18 @@ pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
     };
     notice.wait_for(|| None);
     match answer {
-        UnmountAnswer::Unmounted(daemon_namespace) => {
+        UnmountAnswer::Unmounted {
+            namespace: daemon_namespace,
+        } => {
             if daemon_namespace.is_some() && daemon_namespace != namespace() {
                 client.unmounted(unmount_copy(&mount)?);
             }
         }
-        UnmountAnswer::Yours => {
+        UnmountAnswer::Yours(_) => {
             client.unmounted(unmount_copy(&mount)?);
         }
         UnmountAnswer::Detached(users) => return Ok(detached_report(&mount, &users)),
-        UnmountAnswer::WithCommand(pid) => return Err(ends_with_command(&mount, pid)),
+        UnmountAnswer::Command { pid } => return Err(ends_with_command(&mount, pid)),
         UnmountAnswer::Refused(refusal) => return Err(explain_refusal(&mount, refusal)),
     }
     let report = wait_for_report(&mut client, &mount, &notice, how.discard)?;

@@ -7,9 +7,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
+use serde::{Deserialize, Serialize};
 
 /// A step that can take long.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Phase {
     /// Reading the whole database to check it.
     Checking,
@@ -36,34 +38,21 @@ pub enum Phase {
 }
 
 impl Phase {
-    const WORDS: [(Phase, &str); 11] = [
-        (Phase::Checking, "checking"),
-        (Phase::Compacting, "compacting"),
-        (Phase::Comparing, "comparing"),
-        (Phase::Copying, "copying"),
-        (Phase::Exporting, "exporting"),
-        (Phase::Hashing, "hashing"),
-        (Phase::Reading, "reading"),
-        (Phase::Salvaging, "salvaging"),
-        (Phase::Searching, "searching"),
-        (Phase::Wiping, "wiping"),
-        (Phase::Writing, "writing"),
-    ];
-
-    /// Returns the name of the phase, as it is printed and sent.
+    /// Returns the name of the phase, as it is printed.
     pub fn word(self) -> &'static str {
-        Phase::WORDS
-            .iter()
-            .find(|(phase, _)| *phase == self)
-            .map_or("working on", |(_, word)| word)
-    }
-
-    /// Parses the name of a phase.
-    pub fn from_word(word: &str) -> Option<Phase> {
-        Phase::WORDS
-            .iter()
-            .find(|(_, name)| *name == word)
-            .map(|(phase, _)| *phase)
+        match self {
+            Phase::Checking => "checking",
+            Phase::Compacting => "compacting",
+            Phase::Comparing => "comparing",
+            Phase::Copying => "copying",
+            Phase::Exporting => "exporting",
+            Phase::Hashing => "hashing",
+            Phase::Reading => "reading",
+            Phase::Salvaging => "salvaging",
+            Phase::Searching => "searching",
+            Phase::Wiping => "wiping",
+            Phase::Writing => "writing",
+        }
     }
 }
 

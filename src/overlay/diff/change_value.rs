@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::io::{self, Read};
 
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 /// The longest value that is sent, in bytes. A longer one is sent as its length and hash.
@@ -26,6 +26,17 @@ pub enum ChangeValue<'a> {
     },
 }
 
+/// The announcement of a [`ChangeValue`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+#[allow(missing_docs)] // The fields are those of `ChangeValue`.
+pub enum ValueHeader {
+    /// This many bytes follow.
+    Whole { sent: usize },
+    /// Nothing follows.
+    Long { len: u64, sha256: String },
+}
+
 impl<'a> ChangeValue<'a> {
     /// Wraps `value`, or hashes it if it is too long to send.
     pub fn of(value: &'a [u8]) -> ChangeValue<'a> {
@@ -38,45 +49,35 @@ impl<'a> ChangeValue<'a> {
         }
     }
 
-    /// Returns the header. `"sent"` is the number of bytes that follow it.
-    pub fn to_json(&self) -> Value {
+    /// Returns the header that is sent before the value.
+    pub fn header(&self) -> ValueHeader {
         match self {
-            ChangeValue::Whole(bytes) => json!({ "sent": bytes.len() }),
-            ChangeValue::Long { len, sha256 } => json!({ "len": len, "sha256": sha256 }),
+            ChangeValue::Whole(bytes) => ValueHeader::Whole { sent: bytes.len() },
+            ChangeValue::Long { len, sha256 } => ValueHeader::Long {
+                len: *len,
+                sha256: sha256.clone(),
+            },
         }
     }
 
-    /// Reads a value: `header` comes from [`to_json`](Self::to_json), and the bytes follow in
-    /// `reader`. Neither is trusted.
+    /// Reads the value that follows `header` in `reader`. Neither is trusted.
     ///
     /// # Errors
     /// A read error, or `InvalidData` for a malformed header.
-    pub fn read(
-        header: &Value,
-        reader: &mut impl Read,
-    ) -> io::Result<Option<ChangeValue<'static>>> {
-        if header.is_null() {
-            return Ok(None);
-        }
-        let malformed = || io::Error::from(io::ErrorKind::InvalidData);
-        if let Some(len) = header["sent"].as_u64() {
-            if len > LARGEST_SENT as u64 {
-                return Err(malformed());
+    pub fn read(header: ValueHeader, reader: &mut impl Read) -> io::Result<ChangeValue<'static>> {
+        match header {
+            ValueHeader::Whole { sent } if sent <= LARGEST_SENT => {
+                let mut bytes = Vec::new();
+                if reader.take(sent as u64).read_to_end(&mut bytes)? < sent {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
+                Ok(ChangeValue::Whole(Cow::Owned(bytes)))
             }
-            let mut bytes = Vec::new();
-            reader.take(len).read_to_end(&mut bytes)?;
-            if bytes.len() as u64 != len {
-                return Err(io::ErrorKind::UnexpectedEof.into());
+            ValueHeader::Long { len, sha256 } if is_sha256(&sha256) => {
+                Ok(ChangeValue::Long { len, sha256 })
             }
-            return Ok(Some(ChangeValue::Whole(Cow::Owned(bytes))));
+            _ => Err(io::ErrorKind::InvalidData.into()),
         }
-        let len = header["len"].as_u64().ok_or_else(malformed)?;
-        let sha256 = header["sha256"].as_str().ok_or_else(malformed)?;
-        if sha256.len() != SHA256_HEX_LEN || !sha256.bytes().all(|b| b.is_ascii_hexdigit()) {
-            return Err(malformed());
-        }
-        let sha256 = sha256.to_owned();
-        Ok(Some(ChangeValue::Long { len, sha256 }))
     }
 
     /// Returns the length in bytes.
@@ -96,6 +97,10 @@ impl<'a> ChangeValue<'a> {
     }
 }
 
+fn is_sha256(text: &str) -> bool {
+    text.len() == SHA256_HEX_LEN && text.bytes().all(|b| b.is_ascii_hexdigit())
+}
+
 fn sha256(bytes: &[u8]) -> String {
     format!("{:x}", Sha256::digest(bytes))
 }
@@ -103,6 +108,7 @@ fn sha256(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     fn sent(side: &ChangeValue<'_>) -> Vec<u8> {
         match side {
@@ -116,9 +122,7 @@ mod tests {
         let long = vec![7; LARGEST_SENT + 1];
         for value in [&b""[..], b"abc", &long[1..], &long] {
             let side = ChangeValue::of(value);
-            let read = ChangeValue::read(&side.to_json(), &mut &sent(&side)[..])
-                .unwrap()
-                .unwrap();
+            let read = ChangeValue::read(side.header(), &mut &sent(&side)[..]).unwrap();
             assert_eq!(read.length(), value.len() as u64);
             assert_eq!(read.sha256(), sha256(value));
             assert_eq!(read, side);
@@ -126,10 +130,6 @@ mod tests {
         assert_eq!(
             ChangeValue::of(b"abc").sha256(),
             "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
-        );
-        assert_eq!(
-            ChangeValue::read(&Value::Null, &mut &b"x"[..]).unwrap(),
-            None
         );
     }
 
@@ -145,7 +145,11 @@ mod tests {
             json!({ "len": 7, "sha256": "\u{1b}[2J" }),
         ] {
             assert!(
-                ChangeValue::read(&header, &mut &b"abc"[..]).is_err(),
+                !ValueHeader::deserialize(&header).is_ok_and(|header| ChangeValue::read(
+                    header,
+                    &mut &b"abc"[..]
+                )
+                .is_ok()),
                 "{header}"
             );
         }
