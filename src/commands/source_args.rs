@@ -84,7 +84,7 @@ impl SnapshotArgs {
         if self.snapshot || failure.kind() != FailureKind::InUse {
             return failure;
         }
-        failure.with_alternative("\nTo read a copy meanwhile, add --snapshot.")
+        failure.with_alternative_line("To read a copy meanwhile, add --snapshot.")
     }
 }
 

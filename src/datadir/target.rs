@@ -141,15 +141,18 @@ impl DataDirTarget {
         if dropped_edits.is_empty() {
             return None;
         }
-        Some(Failure::new(
+        Some(Failure::with_lines(
             format!(
                 "a commit makes {} the only member of a new cluster, so it would not store:\n  {}",
                 self.new_cluster.own_name(),
                 dropped_edits.join("\n  ")
             ),
-            "\nTake these edits back, and change members with `etcdctl member` once etcd runs. \
-             To continue with another member, edit that member's data directory.\nTo commit \
+            [
+                "Take these edits back, and change members with `etcdctl member` once etcd runs. \
+             To continue with another member, edit that member's data directory.",
+                "To commit \
              the other edits only, add --force.",
+            ],
         ))
     }
 

@@ -13,6 +13,8 @@ pub struct Failure {
     next: String,
     /// An alternative to `next`, which a caller may replace by a better one.
     alternative: String,
+    /// Alternatives and details that follow, each on a line of its own.
+    lines: Vec<String>,
     kind: FailureKind,
 }
 
@@ -53,13 +55,26 @@ impl Failure {
     /// Creates a failure.
     ///
     /// `what` is one statement without a full stop. `next` has whole sentences that say what to do.
-    /// If they start with a line feed, `what` may end in a list, and gets no full stop.
     pub fn new(what: impl Into<String>, next: impl Into<String>) -> Self {
         Failure {
             what: what.into(),
             next: next.into(),
             alternative: String::new(),
+            lines: Vec::new(),
             kind: FailureKind::Other,
+        }
+    }
+
+    /// Creates a failure whose advice is a list of alternatives, each on a line of its own. `what`
+    /// may end in a list, and gets no full stop.
+    pub fn with_lines(
+        what: impl Into<String>,
+        lines: impl IntoIterator<Item: Into<String>>,
+    ) -> Self {
+        let lines = lines.into_iter().map(Into::into).collect();
+        Failure {
+            lines,
+            ..Failure::new(what, "")
         }
     }
 
@@ -79,10 +94,19 @@ impl Failure {
         }
     }
 
-    /// Sets a sentence that follows the advice, after a space or its own line feed.
+    /// Sets a sentence that follows the advice.
     pub fn with_alternative(self, alternative: impl Into<String>) -> Self {
         Failure {
             alternative: alternative.into(),
+            ..self
+        }
+    }
+
+    /// Replaces the alternatives by one on a line of its own.
+    pub fn with_alternative_line(self, line: impl Into<String>) -> Self {
+        Failure {
+            alternative: String::new(),
+            lines: vec![line.into()],
             ..self
         }
     }
@@ -120,17 +144,19 @@ pub fn plain(text: &str) -> Cow<'_, str> {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = plain(&self.what);
-        if self.next.starts_with('\n') {
+        if self.next.is_empty() && !self.lines.is_empty() {
             f.write_str(&what)?;
         } else {
             // A cause that ends in a full stop (fusermount3's do) must not get a second one.
             write!(f, "{}.", what.trim_end().trim_end_matches('.'))?;
         }
         for advice in [&self.next, &self.alternative] {
-            if !advice.is_empty() && !advice.starts_with('\n') {
-                f.write_str(" ")?;
+            if !advice.is_empty() {
+                write!(f, " {}", plain(advice))?;
             }
-            f.write_str(&plain(advice))?;
+        }
+        for line in &self.lines {
+            write!(f, "\n{}", plain(line))?;
         }
         Ok(())
     }
@@ -153,7 +179,7 @@ mod tests {
         );
         assert_eq!(Failure::new("it broke.\n", "").to_string(), "it broke.");
         assert_eq!(
-            Failure::new("these broke:\n  a\n  b", "\nMend them.").to_string(),
+            Failure::with_lines("these broke:\n  a\n  b", ["Mend them."]).to_string(),
             "these broke:\n  a\n  b\nMend them."
         );
     }

@@ -192,13 +192,19 @@ fn explain_refusal(mount: &Mount, refusal: UnmountRefusal) -> Failure {
 /// journal.
 fn commit_refusal(mount: &Mount, why: &str) -> Failure {
     let point = mount.point.maybe_quote();
-    Failure::new(
+    Failure::with_lines(
         format!("NOT UNMOUNTED: {why}"),
-        format!(
-            "\nOr keep the edits in the journal: `{}`.\nOr drop them: `boltfs umount --discard \
-             {point}`.\n{point} stays mounted.",
-            unmount_command(&mount.point)
-        ),
+        [
+            format!(
+                "Or keep the edits in the journal: `{}`.",
+                unmount_command(&mount.point)
+            ),
+            format!(
+                "Or drop them: `boltfs umount --discard \
+             {point}`."
+            ),
+            format!("{point} stays mounted."),
+        ],
     )
 }
 

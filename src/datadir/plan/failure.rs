@@ -17,8 +17,7 @@ const RESTORED_BY_ETCDUTL: &str = "If etcdutl restored the cluster from this sna
 
 /// Returns the failure of a repair that has changed nothing, with one line for each of `lines`.
 pub fn not_repaired(lines: &[String]) -> Failure {
-    let details: String = lines.iter().flat_map(|line| ["\n", line]).collect();
-    Failure::new("not repaired. Nothing was written.", details)
+    Failure::with_lines("not repaired. Nothing was written.", lines)
 }
 
 /// Returns the failure of a restore whose WAL cannot be replayed over the snapshot at `path`.

@@ -118,9 +118,9 @@ impl Store {
             return None;
         }
         let list = self.damage_list(&collected, self.live_mount_point());
-        Some(Failure::new(
+        Some(Failure::with_lines(
             format!("the application could not use these edits:{list}"),
-            "\nFix them.\nOr store them anyway with --force.",
+            ["Fix them.", "Or store them anyway with --force."],
         ))
     }
 
@@ -133,13 +133,16 @@ impl Store {
         };
         match self.collect_damage(staged) {
             Ok(collected) if collected.damage_count() == 0 => None,
-            Ok(collected) => Some(Failure::new(
+            Ok(collected) => Some(Failure::with_lines(
                 format!(
                     "--strict commits no damage, and found it in {}:{}",
                     plural::count(collected.damage_count(), "change"),
                     self.damage_list(&collected, self.live_mount_point())
                 ),
-                format!("\nFix the edits.\nOr commit them{place} without --strict."),
+                [
+                    "Fix the edits.".to_owned(),
+                    format!("Or commit them{place} without --strict."),
+                ],
             )),
             Err(e) => Some(Failure::new(
                 format!("--strict commits nothing that cannot be inspected: {e}"),

@@ -60,9 +60,9 @@ pub(super) fn referral(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Opt
     for argument in arguments {
         line.push_str(&format!(" {}", argument.maybe_quote()));
     }
-    Some(Failure::new(
+    Some(Failure::with_lines(
         format!("{feature} needs kubectl, which can read this database too:"),
-        format!("\n  {line}"),
+        [format!("  {line}")],
     ))
 }
 
