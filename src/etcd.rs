@@ -6,7 +6,7 @@
 //! | module | content |
 //! | --- | --- |
 //! | [`buckets`], [`meta`] | the root buckets; consistent index, compaction, members, alarms |
-//! | `proto` | the field numbers of etcd's protobuf messages |
+//! | `proto` | etcd's protobuf messages |
 //! | [`directory`] | the layout of a data directory |
 //! | [`mvcc`] | bucket `key`: records, key index, history, appends, compaction |
 //! | [`wal`] | the WAL: parsing, replay, and rebuilding compacted revisions |

@@ -10,9 +10,8 @@ use super::buckets::{
     REMOVED_BUCKET, bucket,
 };
 use super::mvcc::record::{KEY_LEN, Revision};
-use super::proto::alarm_member;
+use super::proto::AlarmMember;
 use crate::bolt::{Element, Snapshot};
-use crate::codec::protobuf::Fields;
 
 /// In bucket `meta`: the index of the last raft entry applied to the database.
 pub const CONSISTENT_INDEX: &[u8] = b"consistent_index";
@@ -268,16 +267,7 @@ impl Member {
 
 /// Parses a key of bucket `alarm`: an `etcdserverpb.AlarmMember`.
 pub(super) fn alarm(key: &[u8]) -> Option<Alarm> {
-    let mut member = 0;
-    let mut kind = 0;
-    for field in Fields::new(key) {
-        let field = field.ok()?;
-        match field.number {
-            alarm_member::MEMBER_ID => member = field.varint().ok()?,
-            alarm_member::ALARM => kind = field.varint().ok()?,
-            _ => {}
-        }
-    }
+    let AlarmMember { member, kind } = AlarmMember::from_bytes(key).ok()?;
     let kind = AlarmKind::of(kind);
     Some(Alarm { member, kind })
 }

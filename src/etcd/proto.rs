@@ -1,78 +1,340 @@
-//! The field numbers of etcd's protobuf messages, with one module for each message. Only the fields
-//! that boltfs refers to are listed.
+//! etcd's protobuf messages, with the fields that boltfs refers to. Decoding borrows from the input,
+//! which is usually a memory map; the messages of prost would own their bytes.
+//!
+//! A message with a `oneof`, or one that is examined field by field, has a module of field numbers
+//! instead of a struct.
 
-// The WAL and the `.snap` files.
+use self::raft_request::{HEADER, V2};
+use crate::codec::protobuf::{Field, Fields, WireError, put_bytes, put_number};
 
-/// `walpb.Record`.
-pub mod wal_record {
-    pub const TYPE: u32 = 1;
-    pub const CRC: u32 = 2;
-    pub const DATA: u32 = 3;
+/// The type of a field.
+trait FieldType<'a>: Default {
+    /// Takes one occurrence of the field: the last one counts, unless the field is repeated.
+    fn merge(&mut self, field: &Field<'a>) -> Result<(), WireError>;
+
+    /// Appends the field, even if it has the default value.
+    fn put(&self, number: u32, out: &mut Vec<u8>);
+
+    /// Returns the bytes to reserve for the field. By default these are a tag and a varint.
+    fn capacity(&self) -> usize {
+        11
+    }
 }
 
-/// `walpb.Snapshot`.
-pub mod wal_snapshot {
-    pub const INDEX: u32 = 1;
-    pub const TERM: u32 = 2;
-    pub const CONF_STATE: u32 = 3;
+macro_rules! varints {
+    ($($type:ty: $convert:expr),*) => {$(
+        impl FieldType<'_> for $type {
+            fn merge(&mut self, field: &Field<'_>) -> Result<(), WireError> {
+                field.varint().map(|number| *self = $convert(number))
+            }
+
+            fn put(&self, number: u32, out: &mut Vec<u8>) {
+                put_number(out, number, *self as u64);
+            }
+        }
+    )*};
 }
 
-/// `etcdserverpb.Metadata`.
-pub mod wal_metadata {
-    pub const NODE_ID: u32 = 1;
-    pub const CLUSTER_ID: u32 = 2;
+varints!(u64: u64::from, i64: u64::cast_signed, bool: |number| number != 0);
+
+impl<'a> FieldType<'a> for &'a [u8] {
+    fn merge(&mut self, field: &Field<'a>) -> Result<(), WireError> {
+        field.bytes().map(|bytes| *self = bytes)
+    }
+
+    fn put(&self, number: u32, out: &mut Vec<u8>) {
+        put_bytes(out, number, self);
+    }
+
+    fn capacity(&self) -> usize {
+        11 + self.len()
+    }
 }
 
-/// `raftpb.HardState`.
-pub mod hard_state {
-    pub const TERM: u32 = 1;
-    pub const VOTE: u32 = 2;
-    pub const COMMIT: u32 = 3;
+/// A field whose absence differs from its default value.
+impl<'a, T: FieldType<'a>> FieldType<'a> for Option<T> {
+    fn merge(&mut self, field: &Field<'a>) -> Result<(), WireError> {
+        let mut value = T::default();
+        value.merge(field).map(|()| *self = Some(value))
+    }
+
+    fn put(&self, number: u32, out: &mut Vec<u8>) {
+        self.iter().for_each(|value| value.put(number, out));
+    }
 }
 
-/// `snappb.Snapshot`.
-pub mod snap_file {
-    pub const CRC: u32 = 1;
-    pub const DATA: u32 = 2;
+/// A repeated field that is not packed.
+impl<'a, T: FieldType<'a>> FieldType<'a> for Vec<T> {
+    fn merge(&mut self, field: &Field<'a>) -> Result<(), WireError> {
+        let mut item = T::default();
+        item.merge(field).map(|()| self.push(item))
+    }
+
+    fn put(&self, number: u32, out: &mut Vec<u8>) {
+        self.iter().for_each(|item| item.put(number, out));
+    }
 }
 
-/// `raftpb.Snapshot`.
-pub mod raft_snapshot {
-    pub const DATA: u32 = 1;
-    pub const METADATA: u32 = 2;
+/// Declares messages, with their fields as `name: type = number`. A nested message is declared as
+/// bytes. With `writes_defaults`, a field with the default value is encoded too.
+macro_rules! messages {
+    (writes_defaults = $writes_defaults:literal; $(
+        $(#[$attribute:meta])*
+        struct $name:ident $(<$a:lifetime>)? {
+            $($(#[$doc:meta])* $field:ident: $type:ty = $number:tt,)*
+        }
+    )*) => {$(
+        $(#[$attribute])*
+        #[derive(Debug, Clone, Default, PartialEq, Eq)]
+        pub struct $name $(<$a>)? {
+            $($(#[$doc])* pub $field: $type,)*
+        }
+
+        #[allow(dead_code)] // Few messages need all three functions.
+        impl<'a> $name $(<$a>)? {
+            /// Parses the message. Like etcd, ignores unknown fields.
+            ///
+            /// # Errors
+            /// The protobuf is malformed, or a field has the wrong wire type.
+            pub fn from_bytes(bytes: &'a [u8]) -> Result<Self, WireError> {
+                let mut message = Self::default();
+                for field in Fields::new(bytes) {
+                    message.merge(&field?)?;
+                }
+                Ok(message)
+            }
+
+            /// Parses the message as far as it is well-formed, without fields of the wrong type.
+            pub fn from_bytes_lossy(bytes: &'a [u8]) -> Self {
+                let mut message = Self::default();
+                for field in Fields::new(bytes).flatten() {
+                    let _ = message.merge(&field);
+                }
+                message
+            }
+
+            /// Encodes the message as etcd does.
+            pub fn to_bytes(&self) -> Vec<u8> {
+                let mut out = Vec::with_capacity(0 $(+ FieldType::capacity(&self.$field))*);
+                $(if $writes_defaults || self.$field != <$type as Default>::default() {
+                    self.$field.put($number, &mut out);
+                })*
+                out
+            }
+
+            #[inline]
+            fn merge(&mut self, field: &Field<'a>) -> Result<(), WireError> {
+                match field.number {
+                    $($number => self.$field.merge(field),)*
+                    _ => Ok(()),
+                }
+            }
+        }
+    )*};
 }
 
-/// `raftpb.SnapshotMetadata`.
-pub mod snapshot_metadata {
-    pub const CONF_STATE: u32 = 1;
-    pub const INDEX: u32 = 2;
-    pub const TERM: u32 = 3;
-}
+pub const RECORD_TYPE: u32 = 1;
+pub const RECORD_CRC: u32 = 2;
+pub const RECORD_DATA: u32 = 3;
 
-/// `raftpb.Entry`.
-pub mod raft_entry {
-    pub const TYPE: u32 = 1;
-    pub const TERM: u32 = 2;
-    pub const INDEX: u32 = 3;
-    pub const DATA: u32 = 4;
-}
+// The WAL and the `.snap` files, in proto2.
+messages! {
+    writes_defaults = true;
 
-/// `raftpb.ConfState`. The fields from `VOTERS` to `LEARNERS_NEXT` are lists of member IDs.
-pub mod conf_state {
-    pub const VOTERS: u32 = 1;
-    pub const LEARNERS_NEXT: u32 = 4;
-    pub const AUTO_LEAVE: u32 = 5;
-}
-
-/// `raftpb.ConfChange`. The context is the member, in JSON.
-pub mod conf_change {
-    pub const ID: u32 = 1;
-    pub const TYPE: u32 = 2;
-    pub const NODE_ID: u32 = 3;
-    pub const CONTEXT: u32 = 4;
+    /// `walpb.Record`.
+    struct Record<'a> {
+        kind: u64 = RECORD_TYPE,
+        crc: u64 = RECORD_CRC,
+        data: Option<&'a [u8]> = RECORD_DATA,
+    }
+    /// `walpb.Snapshot`: the last entry that a snapshot covers.
+    struct WalSnapshot<'a> {
+        index: u64 = 1,
+        term: u64 = 2,
+        conf_state: Option<&'a [u8]> = 3,
+    }
+    /// An `etcdserverpb.Metadata`: identifies the member that wrote the WAL.
+    #[derive(Copy)]
+    struct Metadata {
+        /// The member ID.
+        member: u64 = 1,
+        /// The cluster ID.
+        cluster: u64 = 2,
+    }
+    /// A `raftpb.HardState`: the raft state that a member persists.
+    #[derive(Copy)]
+    struct HardState {
+        /// The current term.
+        term: u64 = 1,
+        /// The ID of the member that this one voted for in that term.
+        vote: u64 = 2,
+        /// The committed index: the last entry known to be stored on a quorum.
+        commit: u64 = 3,
+    }
+    /// `raftpb.Entry`.
+    struct Entry<'a> {
+        kind: u64 = 1,
+        term: u64 = 2,
+        index: u64 = 3,
+        data: &'a [u8] = 4,
+    }
+    /// `raftpb.ConfChange`. The context is the member, in JSON.
+    struct ConfChange<'a> {
+        id: u64 = 1,
+        kind: u64 = 2,
+        member: u64 = 3,
+        context: &'a [u8] = 4,
+    }
+    /// `raftpb.ConfState`: lists of member IDs.
+    struct ConfState {
+        voters: Vec<u64> = 1,
+        learners: Vec<u64> = 2,
+        voters_outgoing: Vec<u64> = 3,
+        learners_next: Vec<u64> = 4,
+        auto_leave: bool = 5,
+    }
+    /// `snappb.Snapshot`.
+    struct SnapFile<'a> {
+        crc: u64 = 1,
+        data: &'a [u8] = 2,
+    }
+    /// `raftpb.Snapshot`.
+    struct Snapshot<'a> {
+        data: &'a [u8] = 1,
+        metadata: &'a [u8] = 2,
+    }
+    /// `raftpb.SnapshotMetadata`.
+    struct SnapshotMetadata<'a> {
+        conf_state: &'a [u8] = 1,
+        index: Option<u64> = 2,
+        term: u64 = 3,
+    }
+    /// `etcdserverpb.Request`, a request to the v2 store.
+    struct V2Request<'a> {
+        method: &'a [u8] = 2,
+        path: &'a [u8] = 3,
+        value: &'a [u8] = 4,
+        is_directory: bool = 5,
+        previous_value: &'a [u8] = 6,
+        previous_index: u64 = 7,
+        previous_exists: Option<bool> = 8,
+        expiration: u64 = 9,
+        recursive: bool = 12,
+        time: u64 = 15,
+        refresh: bool = 17,
+    }
 }
 
 // Requests.
+messages! {
+    writes_defaults = false;
+
+    /// `etcdserverpb.InternalRaftRequest`, without the v3 request: see [`raft_request`].
+    struct RaftRequest<'a> {
+        v2: &'a [u8] = V2,
+        header: &'a [u8] = HEADER,
+    }
+    /// The sender of a request: `etcdserverpb.RequestHeader`.
+    #[derive(Copy)]
+    struct Caller<'a> {
+        request_id: u64 = 1,
+        /// Empty if the client was not authenticated.
+        user: &'a [u8] = 2,
+        /// The auth revision of the client's token.
+        auth_revision: u64 = 3,
+    }
+    /// `etcdserverpb.RangeRequest`.
+    struct RangeRequest<'a> {
+        key: &'a [u8] = 1,
+        end: &'a [u8] = 2,
+        revision: i64 = 4,
+    }
+    /// `etcdserverpb.PutRequest`.
+    struct PutRequest<'a> {
+        key: &'a [u8] = 1,
+        value: &'a [u8] = 2,
+        lease: i64 = 3,
+        prev_kv: bool = 4,
+        ignore_value: bool = 5,
+        ignore_lease: bool = 6,
+    }
+    /// `etcdserverpb.DeleteRangeRequest`.
+    struct DeleteRequest<'a> {
+        key: &'a [u8] = 1,
+        end: &'a [u8] = 2,
+        prev_kv: bool = 3,
+    }
+    /// `etcdserverpb.CompactionRequest`.
+    struct CompactionRequest {
+        revision: i64 = 1,
+    }
+    /// `etcdserverpb.AlarmRequest`.
+    struct AlarmRequest {
+        action: u64 = 1,
+        member: u64 = 2,
+        kind: u64 = 3,
+    }
+    /// `etcdserverpb.LeaseGrantRequest`.
+    struct GrantRequest {
+        ttl: i64 = 1,
+        id: i64 = 2,
+    }
+    /// `etcdserverpb.LeaseRevokeRequest`.
+    struct RevokeRequest {
+        id: i64 = 1,
+    }
+    /// `etcdserverpb.LeaseCheckpointRequest`.
+    struct CheckpointRequest<'a> {
+        checkpoints: Vec<&'a [u8]> = 1,
+    }
+    /// `etcdserverpb.LeaseCheckpoint`.
+    struct Checkpoint {
+        id: i64 = 1,
+        remaining_ttl: i64 = 2,
+    }
+    /// `membershippb.ClusterVersionSetRequest`.
+    struct VersionRequest<'a> {
+        version: &'a [u8] = 1,
+    }
+    /// `membershippb.ClusterMemberAttrSetRequest`.
+    struct AttributesRequest<'a> {
+        member: u64 = 1,
+        attributes: &'a [u8] = 2,
+    }
+    /// `membershippb.Attributes`.
+    struct Attributes<'a> {
+        name: &'a [u8] = 1,
+        client_urls: Vec<&'a [u8]> = 2,
+    }
+    /// The field that all requests to change a user or a role have in common.
+    struct AuthRequest<'a> {
+        name: &'a [u8] = 1,
+    }
+    /// `etcdserverpb.AuthUserAddRequest`.
+    struct UserAdd<'a> {
+        password: &'a [u8] = 2,
+        options: &'a [u8] = 3,
+        hashed_password: &'a [u8] = 4,
+    }
+    /// `etcdserverpb.AuthUserChangePasswordRequest`.
+    struct ChangePassword<'a> {
+        password: &'a [u8] = 2,
+        hashed_password: &'a [u8] = 3,
+    }
+    /// `etcdserverpb.AuthUserGrantRoleRequest` and `AuthUserRevokeRoleRequest`.
+    struct UserRole<'a> {
+        role: &'a [u8] = 2,
+    }
+    /// `etcdserverpb.AuthRoleGrantPermissionRequest`.
+    struct GrantPermission<'a> {
+        permission: &'a [u8] = 2,
+    }
+    /// `etcdserverpb.AuthRoleRevokePermissionRequest`.
+    struct RevokePermission<'a> {
+        key: &'a [u8] = 2,
+        end: &'a [u8] = 3,
+    }
+}
 
 /// `etcdserverpb.InternalRaftRequest`. Beside `ID` and `HEADER`, it has one field: the request.
 pub mod raft_request {
@@ -111,52 +373,6 @@ pub mod raft_request {
     pub const DOWNGRADE_VERSION_TEST: u32 = 9900;
 }
 
-/// `etcdserverpb.RequestHeader`.
-pub mod request_header {
-    pub const ID: u32 = 1;
-    pub const USERNAME: u32 = 2;
-    pub const AUTH_REVISION: u32 = 3;
-}
-
-/// `etcdserverpb.Request`, a request to the v2 store.
-pub mod v2_request {
-    pub const METHOD: u32 = 2;
-    pub const PATH: u32 = 3;
-    pub const VALUE: u32 = 4;
-    pub const IS_DIRECTORY: u32 = 5;
-    pub const PREVIOUS_VALUE: u32 = 6;
-    pub const PREVIOUS_INDEX: u32 = 7;
-    pub const PREVIOUS_EXISTS: u32 = 8;
-    pub const EXPIRATION: u32 = 9;
-    pub const RECURSIVE: u32 = 12;
-    pub const TIME: u32 = 15;
-    pub const REFRESH: u32 = 17;
-}
-
-/// `etcdserverpb.RangeRequest`.
-pub mod range_request {
-    pub const KEY: u32 = 1;
-    pub const RANGE_END: u32 = 2;
-    pub const REVISION: u32 = 4;
-}
-
-/// `etcdserverpb.PutRequest`.
-pub mod put_request {
-    pub const KEY: u32 = 1;
-    pub const VALUE: u32 = 2;
-    pub const LEASE: u32 = 3;
-    pub const PREV_KV: u32 = 4;
-    pub const IGNORE_VALUE: u32 = 5;
-    pub const IGNORE_LEASE: u32 = 6;
-}
-
-/// `etcdserverpb.DeleteRangeRequest`.
-pub mod delete_request {
-    pub const KEY: u32 = 1;
-    pub const RANGE_END: u32 = 2;
-    pub const PREV_KV: u32 = 3;
-}
-
 /// `etcdserverpb.TxnRequest`.
 pub mod txn_request {
     pub const COMPARE: u32 = 1;
@@ -185,83 +401,57 @@ pub mod compare {
     pub const RANGE_END: u32 = 64;
 }
 
-/// `etcdserverpb.LeaseRevokeRequest`.
-pub mod revoke_request {
-    pub const ID: u32 = 1;
-}
-
-/// `etcdserverpb.LeaseCheckpointRequest`.
-pub mod checkpoint_request {
-    pub const CHECKPOINTS: u32 = 1;
-}
-
-/// `etcdserverpb.LeaseCheckpoint`.
-pub mod lease_checkpoint {
-    pub const ID: u32 = 1;
-    pub const REMAINING_TTL: u32 = 2;
-}
-
-/// `membershippb.ClusterVersionSetRequest`.
-pub mod version_request {
-    pub const VERSION: u32 = 1;
-}
-
-/// `membershippb.ClusterMemberAttrSetRequest`.
-pub mod attributes_request {
-    pub const MEMBER_ID: u32 = 1;
-    pub const ATTRIBUTES: u32 = 2;
-}
-
-/// `membershippb.Attributes`.
-pub mod member_attributes {
-    pub const NAME: u32 = 1;
-    pub const CLIENT_URLS: u32 = 2;
-}
-
-/// The field that all requests to change a user or a role have in common.
-pub mod auth_request {
-    pub const NAME: u32 = 1;
-}
-
-/// `etcdserverpb.AuthUserAddRequest`.
-pub mod user_add {
-    pub const PASSWORD: u32 = 2;
-    pub const OPTIONS: u32 = 3;
-    pub const HASHED_PASSWORD: u32 = 4;
-}
-
-/// `etcdserverpb.AuthUserChangePasswordRequest`.
-pub mod change_password {
-    pub const PASSWORD: u32 = 2;
-    pub const HASHED_PASSWORD: u32 = 3;
-}
-
-/// `etcdserverpb.AuthUserGrantRoleRequest` and `AuthUserRevokeRoleRequest`.
-pub mod user_role {
-    pub const ROLE: u32 = 2;
-}
-
-/// `etcdserverpb.AuthRoleGrantPermissionRequest`.
-pub mod grant_permission {
-    pub const PERMISSION: u32 = 2;
-}
-
-/// `etcdserverpb.AuthRoleRevokePermissionRequest`.
-pub mod revoke_permission {
-    pub const KEY: u32 = 2;
-    pub const RANGE_END: u32 = 3;
-}
+pub const USER_NAME: u32 = 1;
+pub const USER_PASSWORD: u32 = 2;
 
 // The database.
+messages! {
+    writes_defaults = false;
 
-/// `mvccpb.KeyValue`.
-pub mod key_value {
-    pub const KEY: u32 = 1;
-    pub const CREATE_REVISION: u32 = 2;
-    pub const MOD_REVISION: u32 = 3;
-    pub const VERSION: u32 = 4;
-    pub const VALUE: u32 = 5;
-    pub const LEASE: u32 = 6;
+    /// An `mvccpb.KeyValue`: the state of an etcd key at one revision. etcd does not start with a
+    /// malformed one.
+    #[derive(Copy)]
+    struct KeyValue<'a> {
+        /// The etcd key.
+        key: &'a [u8] = 1,
+        /// The main revision at which the key was created.
+        create_revision: i64 = 2,
+        /// The main revision of this record.
+        mod_revision: i64 = 3,
+        /// The number of puts since the key was created, including this one.
+        version: i64 = 4,
+        /// The value.
+        value: &'a [u8] = 5,
+        /// The ID of the attached lease; 0 for none.
+        lease: i64 = 6,
+    }
+    /// `etcdserverpb.AlarmMember`.
+    struct AlarmMember {
+        member: u64 = 1,
+        kind: u64 = 2,
+    }
+    /// `authpb.User`.
+    struct AuthUser<'a> {
+        name: &'a [u8] = USER_NAME,
+        password: &'a [u8] = USER_PASSWORD,
+        roles: Vec<&'a [u8]> = 3,
+        options: Option<&'a [u8]> = 4,
+    }
+    /// `authpb.UserAddOptions`.
+    struct UserOptions {
+        no_password: bool = 1,
+    }
+    /// `authpb.Role`.
+    struct AuthRole<'a> {
+        name: &'a [u8] = 1,
+        permissions: Vec<&'a [u8]> = 2,
+    }
+    /// `authpb.Permission`.
+    struct AuthPermission<'a> {
+        kind: u64 = 1,
+        key: &'a [u8] = 2,
+        end: &'a [u8] = 3,
+    }
 }
 
 /// `leasepb.Lease`.
@@ -269,36 +459,4 @@ pub mod lease {
     pub const ID: u32 = 1;
     pub const TTL: u32 = 2;
     pub const REMAINING_TTL: u32 = 3;
-}
-
-/// `etcdserverpb.AlarmMember`.
-pub mod alarm_member {
-    pub const MEMBER_ID: u32 = 1;
-    pub const ALARM: u32 = 2;
-}
-
-/// `authpb.User`.
-pub mod auth_user {
-    pub const NAME: u32 = 1;
-    pub const PASSWORD: u32 = 2;
-    pub const ROLES: u32 = 3;
-    pub const OPTIONS: u32 = 4;
-}
-
-/// `authpb.UserAddOptions`.
-pub mod user_options {
-    pub const NO_PASSWORD: u32 = 1;
-}
-
-/// `authpb.Role`.
-pub mod auth_role {
-    pub const NAME: u32 = 1;
-    pub const PERMISSIONS: u32 = 2;
-}
-
-/// `authpb.Permission`.
-pub mod auth_permission {
-    pub const TYPE: u32 = 1;
-    pub const KEY: u32 = 2;
-    pub const RANGE_END: u32 = 3;
 }

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::discovery::Discovery;
 use crate::codec::protobuf::{Fields, Payload, put_bytes};
-use crate::etcd::proto::auth_user::{NAME, PASSWORD};
+use crate::etcd::proto::{USER_NAME, USER_PASSWORD};
 use crate::k8s::convert::join_api_version;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::format::protobuf_decode::UNKNOWN;
@@ -301,8 +301,8 @@ pub fn is_user(name: &[u8], value: &[u8]) -> bool {
             .bytes()
             .ok()
     };
-    next_field(NAME) == Some(name)
-        && next_field(PASSWORD).is_some_and(|hash| hash.starts_with(b"$2"))
+    next_field(USER_NAME) == Some(name)
+        && next_field(USER_PASSWORD).is_some_and(|hash| hash.starts_with(b"$2"))
 }
 
 /// Redacts the password hash of an etcd user (`authpb.User`).
@@ -313,8 +313,8 @@ pub fn redact_user(value: &[u8]) -> Vec<u8> {
             return filler(value);
         };
         match (field.number, field.payload) {
-            (PASSWORD, Payload::Bytes(password)) => {
-                put_bytes(&mut out, PASSWORD, &filler(password))
+            (USER_PASSWORD, Payload::Bytes(password)) => {
+                put_bytes(&mut out, USER_PASSWORD, &filler(password))
             }
             _ => out.extend_from_slice(field.raw),
         }

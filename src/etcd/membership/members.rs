@@ -13,9 +13,8 @@ use super::peers::Peers;
 use crate::codec::go_json::push_escaped;
 use crate::etcd::buckets::{MEMBERS_BUCKET, REMOVED_BUCKET};
 use crate::etcd::meta::{Cluster, Member};
-use crate::etcd::proto::{attributes_request, conf_change, member_attributes};
+use crate::etcd::proto::{Attributes, AttributesRequest, ConfChange};
 use crate::etcd::wal::buckets::Buckets;
-use crate::etcd::wal::request::ProtoMessage;
 
 // The types of a ConfChange.
 const ADD: u64 = 0;
@@ -75,9 +74,8 @@ pub(in crate::etcd) fn member_key(id: u64) -> Vec<u8> {
 
 /// Returns the ID of the member that a ConfChange adds.
 pub(in crate::etcd) fn added_member(change: &[u8]) -> Option<u64> {
-    let change = ProtoMessage(change);
-    matches!(change.number(conf_change::TYPE), ADD | ADD_LEARNER)
-        .then(|| change.number(conf_change::NODE_ID))
+    let change = ConfChange::from_bytes_lossy(change);
+    matches!(change.kind, ADD | ADD_LEARNER).then_some(change.member)
 }
 
 /// The outcome of a ConfChange.
@@ -171,10 +169,12 @@ impl Membership {
         data: &[u8],
         minor: Option<u32>,
     ) -> ConfChangeResult {
-        let change = ProtoMessage(data);
-        let kind = change.number(conf_change::TYPE);
-        let id = change.number(conf_change::NODE_ID);
-        let context = change.bytes(conf_change::CONTEXT);
+        let ConfChange {
+            kind,
+            member: id,
+            context,
+            ..
+        } = ConfChange::from_bytes_lossy(data);
         if kind > ADD_LEARNER || id == 0 {
             return ConfChangeResult::Unreadable;
         }
@@ -236,14 +236,10 @@ impl Membership {
     /// Applies the request with which etcd 3.6 publishes a member's attributes.
     pub(in crate::etcd) fn publish_attributes(&mut self, data: &[u8]) {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-        let request = ProtoMessage(data);
-        let id = request.number(attributes_request::MEMBER_ID);
-        let attributes = ProtoMessage(request.bytes(attributes_request::ATTRIBUTES));
-        let name = text(attributes.bytes(member_attributes::NAME));
-        let client_urls = attributes
-            .repeated(member_attributes::CLIENT_URLS)
-            .map(text);
-        self.set_attributes(id, name, client_urls.collect());
+        let request = AttributesRequest::from_bytes_lossy(data);
+        let attributes = Attributes::from_bytes_lossy(request.attributes);
+        let client_urls = attributes.client_urls.into_iter().map(text);
+        self.set_attributes(request.member, text(attributes.name), client_urls.collect());
     }
 
     /// Applies a write to the v2 store, through which etcd 3.4 and 3.5 publish the attributes.

@@ -10,12 +10,11 @@ use serde_json::json;
 use super::members::{cluster_id, go_json, member_id, member_json, member_key};
 use super::v2store;
 use crate::bolt::{Edits, Snapshot};
-use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::buckets::{MEMBERS_BUCKET, META_BUCKET, REMOVED_BUCKET};
 use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Member, TERM};
 use crate::etcd::proto::{
-    conf_change, conf_state, hard_state, raft_entry, raft_snapshot, snap_file, snapshot_metadata,
-    wal_metadata, wal_snapshot,
+    self, ConfChange, ConfState, Entry, HardState, Metadata, SnapFile, SnapshotMetadata,
+    WalSnapshot,
 };
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::frame::{RecordType, WalWriter};
@@ -138,92 +137,72 @@ impl NewCluster {
     /// [`SEGMENT`] bytes.
     pub fn wal(&self) -> Vec<u8> {
         let mut writer = WalWriter::after(0);
-        writer.record(
-            RecordType::Metadata,
-            &encode_varint_fields(&[
-                (wal_metadata::NODE_ID, self.own_id),
-                (wal_metadata::CLUSTER_ID, self.id()),
-            ]),
-        );
+        let metadata = Metadata {
+            member: self.own_id,
+            cluster: self.id(),
+        };
+        writer.record(RecordType::Metadata, &metadata.to_bytes());
         // Every WAL begins with a snapshot record of index 0 and term 0.
-        writer.record(
-            RecordType::Snapshot,
-            &encode_varint_fields(&[(wal_snapshot::INDEX, 0), (wal_snapshot::TERM, 0)]),
-        );
+        writer.record(RecordType::Snapshot, &WalSnapshot::default().to_bytes());
         for (index, member) in (1..).zip(&self.members) {
-            let mut change = encode_varint_fields(&[
-                (conf_change::ID, 0),
-                (conf_change::TYPE, ADD_VOTER),
-                (conf_change::NODE_ID, member.id),
-            ]);
-            put_bytes(
-                &mut change,
-                conf_change::CONTEXT,
-                member_json(member).as_bytes(),
-            );
-
-            let mut entry = encode_varint_fields(&[
-                (raft_entry::TYPE, ENTRY_CONF_CHANGE),
-                (raft_entry::TERM, FIRST_TERM),
-                (raft_entry::INDEX, index),
-            ]);
-            put_bytes(&mut entry, raft_entry::DATA, &change);
-            writer.record(RecordType::Entry, &entry);
+            let json = member_json(member);
+            let change = ConfChange {
+                id: 0,
+                kind: ADD_VOTER,
+                member: member.id,
+                context: json.as_bytes(),
+            };
+            let entry = Entry {
+                kind: ENTRY_CONF_CHANGE,
+                term: FIRST_TERM,
+                index,
+                data: &change.to_bytes(),
+            };
+            writer.record(RecordType::Entry, &entry.to_bytes());
         }
         let vote = self.members.first().map_or(0, |member| member.id);
-        writer.record(
-            RecordType::HardState,
-            &encode_varint_fields(&[
-                (hard_state::TERM, FIRST_TERM),
-                (hard_state::VOTE, vote),
-                (hard_state::COMMIT, self.last_entry()),
-            ]),
-        );
-        let mut snapshot = encode_varint_fields(&[
-            (wal_snapshot::INDEX, self.last_entry()),
-            (wal_snapshot::TERM, FIRST_TERM),
-        ]);
-        put_bytes(
-            &mut snapshot,
-            wal_snapshot::CONF_STATE,
-            &self.encode_conf_state(),
-        );
-        writer.record(RecordType::Snapshot, &snapshot);
+        let state = HardState {
+            term: FIRST_TERM,
+            vote,
+            commit: self.last_entry(),
+        };
+        writer.record(RecordType::HardState, &state.to_bytes());
+        let conf_state = self.encode_conf_state();
+        let snapshot = WalSnapshot {
+            index: self.last_entry(),
+            term: FIRST_TERM,
+            conf_state: Some(&conf_state),
+        };
+        writer.record(RecordType::Snapshot, &snapshot.to_bytes());
         writer.into_bytes()
     }
 
     /// Returns the name and content of the `.snap` file, which holds the v2 store.
     pub fn snapshot(&self) -> (String, Vec<u8>) {
-        let mut metadata = Vec::new();
-        put_bytes(
-            &mut metadata,
-            snapshot_metadata::CONF_STATE,
-            &self.encode_conf_state(),
-        );
-        put_number(&mut metadata, snapshot_metadata::INDEX, self.last_entry());
-        put_number(&mut metadata, snapshot_metadata::TERM, FIRST_TERM);
-        let mut snapshot = Vec::new();
-        put_bytes(
-            &mut snapshot,
-            raft_snapshot::DATA,
-            v2store::json(&self.members).as_bytes(),
-        );
-        put_bytes(&mut snapshot, raft_snapshot::METADATA, &metadata);
-        let mut file = Vec::new();
-        put_number(&mut file, snap_file::CRC, crc32c::crc32c(&snapshot).into());
-        put_bytes(&mut file, snap_file::DATA, &snapshot);
+        let metadata = SnapshotMetadata {
+            conf_state: &self.encode_conf_state(),
+            index: Some(self.last_entry()),
+            term: FIRST_TERM,
+        };
+        let v2_store = v2store::json(&self.members);
+        let snapshot = proto::Snapshot {
+            data: v2_store.as_bytes(),
+            metadata: &metadata.to_bytes(),
+        };
+        let data = &snapshot.to_bytes();
+        let crc = crc32c::crc32c(data).into();
         let name = format!("{FIRST_TERM:016x}-{:016x}.snap", self.last_entry());
-        (name, file)
+        (name, SnapFile { crc, data }.to_bytes())
     }
 
     /// Encodes the `raftpb.ConfState`.
     fn encode_conf_state(&self) -> Vec<u8> {
-        let mut encoded = Vec::new();
-        for member in &self.members {
-            put_number(&mut encoded, conf_state::VOTERS, member.id);
+        let voters = self.members.iter().map(|member| member.id).collect();
+        ConfState {
+            voters,
+            ..ConfState::default()
         }
-        put_number(&mut encoded, conf_state::AUTO_LEAVE, 0);
-        encoded
+        .to_bytes()
     }
 
     /// Returns the keys and values of bucket `members`.
@@ -271,13 +250,4 @@ impl MembershipEdits {
     pub fn edits<'e>(&'e self, base: &'e Snapshot) -> Edits<'e> {
         self.0.edits(base, Box::new(std::iter::empty()))
     }
-}
-
-/// Encodes a protobuf message from pairs of field number and value. Zero fields are written too.
-fn encode_varint_fields(fields: &[(u32, u64)]) -> Vec<u8> {
-    let mut message = Vec::new();
-    for &(field, number) in fields {
-        put_number(&mut message, field, number);
-    }
-    message
 }

@@ -9,14 +9,10 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::etcd::proto::raft_request;
-use crate::etcd::proto::v2_request::{
-    EXPIRATION, IS_DIRECTORY, METHOD, PATH, PREVIOUS_EXISTS, PREVIOUS_INDEX, PREVIOUS_VALUE,
-    RECURSIVE, REFRESH, TIME, VALUE,
-};
+use crate::etcd::proto::{RaftRequest, V2Request};
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::snap::{RaftSnapshot, field};
+use crate::etcd::wal::snap::RaftSnapshot;
 
 /// Clients' keys are below this path. `/0` holds the members, and `/2` the users and roles.
 const KEYS: &[u8] = b"/1/";
@@ -43,8 +39,8 @@ pub fn count(snapshot: Option<RaftSnapshot<'_>>, wal: &Wal<'_>) -> u64 {
         if let EntryData::Request(data) = entry.content
             && let Some(request) = v2_request(data)
         {
-            now = now.max(number_field(request, TIME));
-            store.apply(request, entry.index, now);
+            now = now.max(request.time);
+            store.apply(&request, entry.index, now);
         }
     }
     store.0.values().filter(|key| key.is_live(now)).count() as u64
@@ -63,23 +59,11 @@ pub fn has_client_data(snapshot: RaftSnapshot<'_>) -> bool {
 }
 
 /// Returns the v2 request in an entry: the entry itself, or a field of an `InternalRaftRequest`.
-fn v2_request(entry: &[u8]) -> Option<&[u8]> {
-    let is_v2 = |message: &&[u8]| METHODS.contains(&bytes_field(message, METHOD));
-    [entry, bytes_field(entry, raft_request::V2)]
+fn v2_request(entry: &[u8]) -> Option<V2Request<'_>> {
+    [entry, RaftRequest::from_bytes_lossy(entry).v2]
         .into_iter()
-        .find(is_v2)
-}
-
-fn bytes_field(message: &[u8], number: u32) -> &[u8] {
-    field(message, number)
-        .and_then(|field| field.bytes().ok())
-        .unwrap_or_default()
-}
-
-fn number_field(message: &[u8], number: u32) -> u64 {
-    field(message, number)
-        .and_then(|field| field.varint().ok())
-        .unwrap_or_default()
+        .map(V2Request::from_bytes_lossy)
+        .find(|request| METHODS.contains(&request.method))
 }
 
 impl Key {
@@ -109,19 +93,19 @@ impl Store {
     }
 
     /// Applies the request of raft entry `index`. `now` is the time of the last `SYNC` request.
-    fn apply(&mut self, request: &[u8], index: u64, now: u64) {
-        let path = bytes_field(request, PATH);
+    fn apply(&mut self, request: &V2Request<'_>, index: u64, now: u64) {
+        let path = request.path;
         if !path.starts_with(KEYS) {
             return;
         }
         let old = self.0.get(path).filter(|key| key.is_live(now));
-        let expected_value = bytes_field(request, PREVIOUS_VALUE);
+        let expected_value = request.previous_value;
         if !expected_value.is_empty() && old.is_none_or(|old| old.value != expected_value) {
             return;
         }
-        let is_set = |field| number_field(request, field) != 0;
-        let must_exist = is_set(PREVIOUS_EXISTS) || is_set(PREVIOUS_INDEX) || is_set(REFRESH);
-        let must_not_exist = field(request, PREVIOUS_EXISTS).is_some() && !is_set(PREVIOUS_EXISTS);
+        let has_index = request.previous_index != 0;
+        let must_exist = request.previous_exists == Some(true) || has_index || request.refresh;
+        let must_not_exist = request.previous_exists == Some(false);
         let meets_precondition = if old.is_some() {
             !must_not_exist
         } else {
@@ -129,20 +113,20 @@ impl Store {
         };
         let key = Key {
             value: match old {
-                Some(old) if is_set(REFRESH) => old.value.clone(),
-                _ => bytes_field(request, VALUE).to_vec(),
+                Some(old) if request.refresh => old.value.clone(),
+                _ => request.value.to_vec(),
             },
-            expires: number_field(request, EXPIRATION),
+            expires: request.expiration,
         };
-        match bytes_field(request, METHOD) {
-            b"DELETE" if is_set(PREVIOUS_INDEX) => {}
+        match request.method {
+            b"DELETE" if has_index => {}
             b"DELETE" => {
                 self.0.remove(path);
-                if is_set(RECURSIVE) {
+                if request.recursive {
                     self.delete_below(path);
                 }
             }
-            b"POST" | b"PUT" if is_set(IS_DIRECTORY) => {}
+            b"POST" | b"PUT" if request.is_directory => {}
             b"POST" => {
                 let child = [path, b"/", &index.to_be_bytes()].concat();
                 self.0.insert(child, key);

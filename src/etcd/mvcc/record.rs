@@ -11,8 +11,8 @@
 
 use std::fmt;
 
-use crate::codec::protobuf::{Fields, WireError, put_bytes, put_number};
-use crate::etcd::proto::key_value;
+use crate::codec::protobuf::WireError;
+pub use crate::etcd::proto::KeyValue;
 use crate::view::plural;
 
 /// The length of a record key without the tombstone mark.
@@ -133,80 +133,13 @@ pub enum KeyError {
     Negative,
 }
 
-/// An `mvccpb.KeyValue`: the state of an etcd key at one revision.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct KeyValue<'a> {
-    /// The etcd key.
-    pub key: &'a [u8],
-    /// The main revision at which the key was created.
-    pub create_revision: i64,
-    /// The main revision of this record.
-    pub mod_revision: i64,
-    /// The number of puts since the key was created, including this one.
-    pub version: i64,
-    /// The value.
-    pub value: &'a [u8],
-    /// The ID of the attached lease; 0 for none.
-    pub lease: i64,
-}
-
 impl<'a> KeyValue<'a> {
-    /// Parses the value of a record.
-    ///
-    /// # Errors
-    /// The protobuf is malformed. etcd does not start with such a value.
-    pub fn from_bytes(bytes: &'a [u8]) -> Result<KeyValue<'a>, WireError> {
-        let mut kv = KeyValue::default();
-        for field in Fields::new(bytes) {
-            let field = field?;
-            match field.number {
-                key_value::KEY => kv.key = field.bytes()?,
-                key_value::CREATE_REVISION => kv.create_revision = field.signed()?,
-                key_value::MOD_REVISION => kv.mod_revision = field.signed()?,
-                key_value::VERSION => kv.version = field.signed()?,
-                key_value::VALUE => kv.value = field.bytes()?,
-                key_value::LEASE => kv.lease = field.signed()?,
-                _ => {} // etcd ignores unknown fields
-            }
-        }
-        Ok(kv)
-    }
-
     /// Returns the value of a tombstone, which has only the key.
     pub fn tombstone(key: &'a [u8]) -> KeyValue<'a> {
         KeyValue {
             key,
             ..KeyValue::default()
         }
-    }
-
-    /// Encodes the message as etcd does.
-    pub fn to_bytes(&self) -> Vec<u8> {
-        // An upper bound for six tags, four varints and two lengths.
-        const OVERHEAD: usize = 66;
-        let mut out = Vec::with_capacity(
-            self.key
-                .len()
-                .saturating_add(self.value.len())
-                .saturating_add(OVERHEAD),
-        );
-        let put_non_empty = |out: &mut Vec<u8>, field, bytes: &[u8]| {
-            if !bytes.is_empty() {
-                put_bytes(out, field, bytes);
-            }
-        };
-        let put_non_zero = |out: &mut Vec<u8>, field, number: i64| {
-            if number != 0 {
-                put_number(out, field, number.cast_unsigned());
-            }
-        };
-        put_non_empty(&mut out, key_value::KEY, self.key);
-        put_non_zero(&mut out, key_value::CREATE_REVISION, self.create_revision);
-        put_non_zero(&mut out, key_value::MOD_REVISION, self.mod_revision);
-        put_non_zero(&mut out, key_value::VERSION, self.version);
-        put_non_empty(&mut out, key_value::VALUE, self.value);
-        put_non_zero(&mut out, key_value::LEASE, self.lease);
-        out
     }
 }
 

@@ -12,9 +12,8 @@ use crate::etcd::buckets::{
 };
 use crate::etcd::check;
 use crate::etcd::meta::Cluster;
-use crate::etcd::proto::{auth_role, auth_user};
+use crate::etcd::proto::{AuthRole, AuthUser};
 use crate::etcd::wal::apply::auth::Auth;
-use crate::etcd::wal::request::ProtoMessage;
 use crate::etcd::wal::verdicts::AccessState;
 
 /// The root bucket of etcd has a dozen entries, in one to four leaves. The limit also serves for
@@ -233,8 +232,8 @@ fn read_bucket<'a>(
 /// Returns false if etcd cannot have written `element` to this bucket.
 fn belongs_to_bucket(bucket: &[u8], element: &Element<'_>) -> bool {
     match bucket {
-        USERS_BUCKET => ProtoMessage(element.value).bytes(auth_user::NAME) == element.key,
-        ROLES_BUCKET => ProtoMessage(element.value).bytes(auth_role::NAME) == element.key,
+        USERS_BUCKET => AuthUser::from_bytes_lossy(element.value).name == element.key,
+        ROLES_BUCKET => AuthRole::from_bytes_lossy(element.value).name == element.key,
         LEASE_BUCKET => element.key.len() == 8 && check::startup_problem(bucket, element).is_none(),
         // Errors in the other buckets are left to `check`: an edit repairs them.
         _ => true,

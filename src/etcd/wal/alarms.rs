@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use super::buckets::Buckets;
 use super::request::{Operation, Request};
-use crate::codec::protobuf::put_number;
 use crate::etcd::buckets::ALARM_BUCKET;
 use crate::etcd::meta::{Alarm, AlarmKind};
-use crate::etcd::proto::alarm_member;
+use crate::etcd::proto::AlarmMember;
 
 /// The active alarms, as member ID and alarm type.
 pub(in crate::etcd) struct Alarms {
@@ -32,11 +31,7 @@ impl Alarms {
             self.active.remove(&(member, kind))
         };
         if has_changed {
-            let mut key = Vec::new();
-            if member != 0 {
-                put_number(&mut key, alarm_member::MEMBER_ID, member);
-            }
-            put_number(&mut key, alarm_member::ALARM, kind);
+            let key = AlarmMember { member, kind }.to_bytes();
             buckets.set(ALARM_BUCKET, &key, on.then(Vec::new));
         }
     }

@@ -10,9 +10,9 @@
 //! The checksum is a rolling CRC-32C over the data of all records up to this one. Each segment
 //! starts with a CRC record (type 4), which carries the checksum of the earlier segments.
 
-use crate::codec::protobuf::{Fields, WireError, put_bytes, put_number};
+use crate::codec::protobuf::{Fields, WireError};
 use crate::codec::varint;
-use crate::etcd::proto::wal_record::{CRC, DATA, TYPE};
+use crate::etcd::proto::{RECORD_CRC, RECORD_DATA, RECORD_TYPE, Record};
 
 /// The size of the length field, and the alignment of records.
 pub(super) const UNIT: usize = 8;
@@ -145,7 +145,7 @@ pub(super) fn read_canonical(file: &[u8], at: usize) -> Option<WalRecord<'_>> {
     let top_byte = file.get(at + UNIT - 1)?;
     let padding = usize::from(top_byte & PADDING_MASK);
     let message = padded.get(..padded.len().checked_sub(padding)?)?;
-    let expected = [TYPE, CRC, DATA];
+    let expected = [RECORD_TYPE, RECORD_CRC, RECORD_DATA];
     let numbers = Fields::new(message)
         .take(expected.len() + 1)
         .map(|field| field.map_or(0, |field| field.number));
@@ -173,22 +173,11 @@ pub(super) fn is_cut(file: &[u8], at: usize) -> bool {
 }
 
 fn parse(message: &[u8], next: usize) -> Result<WalRecord<'_>, FrameError> {
-    let mut kind = 0;
-    let mut checksum = 0;
-    let mut data: &[u8] = &[];
-    for field in Fields::new(message) {
-        let field = field?;
-        match field.number {
-            TYPE => kind = field.varint()?,
-            CRC => checksum = field.varint()? as u32, // a uint32
-            DATA => data = field.bytes()?,
-            _ => {}
-        }
-    }
+    let Record { kind, crc, data } = Record::from_bytes(message)?;
     Ok(WalRecord {
         kind: RecordType::from_number(kind)?,
-        checksum,
-        data,
+        checksum: crc as u32, // a uint32
+        data: data.unwrap_or_default(),
         next,
     })
 }
@@ -222,12 +211,8 @@ impl WalWriter {
     }
 
     fn write_frame(&mut self, kind: RecordType, data: Option<&[u8]>) {
-        let mut record = Vec::new();
-        put_number(&mut record, TYPE, kind as u64);
-        put_number(&mut record, CRC, self.checksum.into());
-        if let Some(data) = data {
-            put_bytes(&mut record, DATA, data);
-        }
+        let (kind, crc) = (kind as u64, self.checksum.into());
+        let record = Record { kind, crc, data }.to_bytes();
         let padding = record.len().next_multiple_of(UNIT) - record.len();
         self.bytes.extend(length_field(record.len()).to_le_bytes());
         self.bytes.extend(&record);

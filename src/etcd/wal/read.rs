@@ -10,6 +10,7 @@ use super::entry::{HardState, Metadata, RaftEntry};
 use super::frame::{self, FrameError, RecordType, UNIT, WalRecord};
 use super::resync::{LastCommitted, RecordSearch, can_follow};
 use crate::codec::protobuf::WireError;
+use crate::etcd::proto::WalSnapshot;
 
 /// The bound on the entries in a damaged place whose size is unknown.
 const ANY_NUMBER_OF_ENTRIES: u64 = u64::MAX;
@@ -264,13 +265,13 @@ impl<'a> Wal<'a> {
             unit: u32::try_from(at / UNIT).unwrap_or(u32::MAX),
         };
         match record.kind {
-            RecordType::Metadata => self.metadata = Metadata::read(record.data)?,
+            RecordType::Metadata => self.metadata = Metadata::from_bytes(record.data)?,
             RecordType::HardState => {
-                let state = HardState::read(record.data)?;
+                let state = HardState::from_bytes(record.data)?;
                 self.previous_commit = std::mem::replace(&mut self.hard_state, state).commit;
             }
             RecordType::Snapshot => {
-                let [index, term] = RaftEntry::read_snapshot(record.data)?;
+                let WalSnapshot { index, term, .. } = WalSnapshot::from_bytes(record.data)?;
                 self.snapshot = self.snapshot.max(index);
                 // Releases differ in whether the HardState or the snapshot record comes first.
                 let commits = [self.hard_state.commit, self.previous_commit];

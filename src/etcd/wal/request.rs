@@ -5,7 +5,7 @@ mod parse;
 use std::cmp::Ordering;
 
 pub use self::parse::RequestError;
-use crate::codec::protobuf::{Fields, WireError};
+pub(in crate::etcd) use self::parse::parse_compare;
 use crate::etcd::proto::raft_request;
 
 /// An `etcdserverpb.InternalRaftRequest`.
@@ -77,45 +77,6 @@ impl AuthChange<'_> {
     /// Returns true if the request enables or disables authentication.
     pub(in crate::etcd) fn is_switch(&self) -> bool {
         matches!(self.field, AuthChange::ENABLE | AuthChange::DISABLE)
-    }
-}
-
-/// A protobuf message with access by field number. A missing field has its default value.
-#[derive(Debug, Clone, Copy)]
-pub(in crate::etcd) struct ProtoMessage<'a>(pub &'a [u8]);
-
-impl<'a> ProtoMessage<'a> {
-    pub fn repeated(self, number: u32) -> impl Iterator<Item = &'a [u8]> {
-        Fields::new(self.0)
-            .flatten()
-            .filter(move |field| field.number == number)
-            .filter_map(|field| field.bytes().ok())
-    }
-
-    pub fn bytes(self, number: u32) -> &'a [u8] {
-        self.repeated(number).last().unwrap_or_default()
-    }
-
-    pub fn number(self, number: u32) -> u64 {
-        Fields::new(self.0)
-            .flatten()
-            .filter(|field| field.number == number)
-            .last()
-            .and_then(|field| field.varint().ok())
-            .unwrap_or(0)
-    }
-
-    /// Returns the key range in these two fields.
-    pub fn key_range(self, key: u32, end: u32) -> KeyRange<'a> {
-        let key = self.bytes(key);
-        let end = self.bytes(end);
-        KeyRange { key, end }
-    }
-
-    /// Returns the message, or the reason why a field cannot be parsed.
-    fn checked(data: &'a [u8]) -> Result<ProtoMessage<'a>, WireError> {
-        Fields::new(data).try_for_each(|field| field.map(drop))?;
-        Ok(ProtoMessage(data))
     }
 }
 

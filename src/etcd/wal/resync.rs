@@ -49,7 +49,7 @@ pub(super) fn can_follow(
         RecordType::Entry => RaftEntry::read(record.data).is_ok_and(|new| {
             new.index > committed.index && new.index < index_limit && new.term >= committed.term
         }),
-        RecordType::HardState => HardState::read(record.data)
+        RecordType::HardState => HardState::from_bytes(record.data)
             .is_ok_and(|state| state.commit >= committed.index && state.term >= committed.term),
         RecordType::Snapshot => true,
         // The metadata follows the CRC record at the start of a segment.

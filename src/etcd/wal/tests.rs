@@ -4,7 +4,11 @@ use super::read::{IndexRange, Segment, Wal};
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::membership::members::{cluster_id, go_json, member_id};
 use crate::etcd::membership::new_cluster::NewCluster;
-use crate::etcd::proto::raft_entry;
+
+// Field numbers of `raftpb.Entry`.
+const ENTRY_TERM: u32 = 2;
+const ENTRY_INDEX: u32 = 3;
+const ENTRY_DATA: u32 = 4;
 
 const MEMBER_ID: u64 = 7;
 const CLUSTER_ID: u64 = 9;
@@ -25,8 +29,8 @@ fn message(numbers: &[u64]) -> Vec<u8> {
 /// Encodes a raft entry of term 1, without data.
 fn empty_entry(index: u64) -> Vec<u8> {
     let mut entry = Vec::new();
-    put_number(&mut entry, raft_entry::TERM, 1);
-    put_number(&mut entry, raft_entry::INDEX, index);
+    put_number(&mut entry, ENTRY_TERM, 1);
+    put_number(&mut entry, ENTRY_INDEX, index);
     entry
 }
 
@@ -45,7 +49,7 @@ fn segments(files: &[&[u64]]) -> Vec<Vec<u8>> {
         for &index in *indexes {
             written += 1;
             let mut entry = empty_entry(index);
-            put_bytes(&mut entry, raft_entry::DATA, &written.to_le_bytes());
+            put_bytes(&mut entry, ENTRY_DATA, &written.to_le_bytes());
             writer.record(RecordType::Entry, &entry);
         }
         checksum = writer.checksum();
@@ -153,7 +157,7 @@ fn damage_never_yields_a_wrong_entry_or_costs_a_later_segment() {
 fn reading_continues_after_a_damaged_record() {
     let files = segments(&[&[1, 2, 3, 4, 5, 6, 7]]);
     let mut third_data = Vec::new();
-    put_bytes(&mut third_data, raft_entry::DATA, &3u64.to_le_bytes());
+    put_bytes(&mut third_data, ENTRY_DATA, &3u64.to_le_bytes());
     let third = files[0]
         .windows(third_data.len())
         .position(|window| window == third_data)

@@ -5,9 +5,12 @@ use super::quorum::Reach;
 use super::{Choice, MemberComparison, quorum_of};
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::meta::Member;
-use crate::etcd::proto::{raft_entry, raft_request};
+use crate::etcd::proto::raft_request;
 use crate::etcd::wal::frame::{RecordType, WalWriter};
 use crate::etcd::wal::read::{Segment, Wal};
+
+// Field numbers of `raftpb.Entry`.
+const ENTRY_DATA: u32 = 4;
 
 /// Encodes a message with the varint fields 1, 2 and so on.
 fn message(numbers: &[u64]) -> Vec<u8> {
@@ -26,7 +29,7 @@ fn start_wal(id: u64, terms: &[u64]) -> WalWriter {
         let mut entry = message(&[0, term, index]);
         let mut request = message(&[index]);
         put_bytes(&mut request, raft_request::PUT, &[]);
-        put_bytes(&mut entry, raft_entry::DATA, &request);
+        put_bytes(&mut entry, ENTRY_DATA, &request);
         writer.record(RecordType::Entry, &entry);
     }
     writer

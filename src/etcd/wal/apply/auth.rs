@@ -15,7 +15,6 @@ use sha2::{Digest, Sha256};
 
 use super::permissions::{Access, Caller, Reads, Scope, required_access};
 use crate::bolt::Snapshot;
-use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::buckets::{AUTH_BUCKET, ROLES_BUCKET, USERS_BUCKET};
 use crate::etcd::meta::elements;
 use crate::etcd::proto::raft_request::{
@@ -23,11 +22,11 @@ use crate::etcd::proto::raft_request::{
     USER_CHANGE_PASSWORD, USER_DELETE, USER_GRANT_ROLE, USER_REVOKE_ROLE,
 };
 use crate::etcd::proto::{
-    auth_permission, auth_request, auth_role, auth_user, change_password, grant_permission,
-    revoke_permission, user_add, user_options, user_role,
+    AuthPermission, AuthRequest, AuthRole, AuthUser, ChangePassword, GrantPermission,
+    RevokePermission, UserAdd, UserOptions, UserRole,
 };
 use crate::etcd::wal::buckets::Buckets;
-use crate::etcd::wal::request::{AuthChange, KeyRange, ProtoMessage};
+use crate::etcd::wal::request::{AuthChange, KeyRange};
 
 const ENABLED: &[u8] = b"authEnabled";
 const REVISION: &[u8] = b"authRevision";
@@ -88,12 +87,9 @@ impl Auth {
         let setting =
             |name| entries(AUTH_BUCKET).find_map(|(key, value)| (key == name).then_some(value));
         let revision = setting(REVISION).and_then(|bytes| bytes.try_into().ok());
-        let users = entries(USERS_BUCKET)
-            .map(|(name, user)| (name.to_vec(), User::read(ProtoMessage(user))));
+        let users = entries(USERS_BUCKET).map(|(name, user)| (name.to_vec(), User::read(user)));
         let roles = entries(ROLES_BUCKET).map(|(name, role)| {
-            let permissions = ProtoMessage(role)
-                .repeated(auth_role::PERMISSIONS)
-                .map(ProtoMessage);
+            let permissions = AuthRole::from_bytes_lossy(role).permissions.into_iter();
             (name.to_vec(), permissions.map(Permission::read).collect())
         });
         Auth {
@@ -190,8 +186,8 @@ impl Auth {
         request_id: u64,
         buckets: &mut Buckets,
     ) -> bool {
-        let message = ProtoMessage(change.message);
-        let name = message.bytes(auth_request::NAME);
+        let message = change.message;
+        let name = AuthRequest::from_bytes_lossy(message).name;
         let accepted = match change.field {
             AuthChange::ENABLE => self.enable(buckets),
             AuthChange::DISABLE => Some(self.disable(buckets)),
@@ -202,12 +198,12 @@ impl Auth {
             ROLE_ADD => Some(self.save_role(name, Vec::new(), buckets)),
             ROLE_DELETE => self.delete_role(name, buckets),
             ROLE_GRANT_PERMISSION => {
-                let permission = ProtoMessage(message.bytes(grant_permission::PERMISSION));
+                let permission = GrantPermission::from_bytes_lossy(message).permission;
                 self.grant(name, Permission::read(permission), buckets)
             }
             ROLE_REVOKE_PERMISSION => {
-                let range = message.key_range(revoke_permission::KEY, revoke_permission::RANGE_END);
-                self.revoke(name, range, buckets)
+                let RevokePermission { key, end } = RevokePermission::from_bytes_lossy(message);
+                self.revoke(name, KeyRange { key, end }, buckets)
             }
             _ => None,
         };
@@ -244,21 +240,20 @@ impl Auth {
     fn change_user(
         &mut self,
         field: u32,
-        message: ProtoMessage<'_>,
+        message: &[u8],
         request_id: u64,
         buckets: &mut Buckets,
     ) -> Option<AuthRevision> {
-        let name = message.bytes(auth_request::NAME);
+        let name = AuthRequest::from_bytes_lossy(message).name;
         let is_protected = self.is_enabled && name == ROOT;
         let user = match (field, self.users.get(name).cloned()) {
             (USER_ADD, None) if !name.is_empty() => {
-                let options = ProtoMessage(message.bytes(user_add::OPTIONS));
+                let request = UserAdd::from_bytes_lossy(message);
                 let mut user = User {
-                    no_password: Some(options.number(user_options::NO_PASSWORD) != 0),
+                    no_password: Some(UserOptions::from_bytes_lossy(request.options).no_password),
                     ..User::default()
                 };
-                let hash = message.bytes(user_add::HASHED_PASSWORD);
-                user.set_password(message.bytes(user_add::PASSWORD), hash, request_id)?;
+                user.set_password(request.password, request.hashed_password, request_id)?;
                 user
             }
             (USER_DELETE, Some(_)) if !is_protected => {
@@ -267,12 +262,12 @@ impl Auth {
                 return Some(AuthRevision::Raised);
             }
             (USER_CHANGE_PASSWORD, Some(mut user)) => {
-                let hash = message.bytes(change_password::HASHED_PASSWORD);
-                user.set_password(message.bytes(change_password::PASSWORD), hash, request_id)?;
+                let request = ChangePassword::from_bytes_lossy(message);
+                user.set_password(request.password, request.hashed_password, request_id)?;
                 user
             }
             (USER_GRANT_ROLE, Some(mut user)) => {
-                let role = message.bytes(user_role::ROLE);
+                let role = UserRole::from_bytes_lossy(message).role;
                 if role != ROOT && !self.roles.contains_key(role) {
                     return None;
                 }
@@ -283,7 +278,7 @@ impl Auth {
                 user
             }
             (USER_REVOKE_ROLE, Some(mut user)) => {
-                let role = message.bytes(user_role::ROLE);
+                let role = UserRole::from_bytes_lossy(message).role;
                 if is_protected && role == ROOT {
                     return None;
                 }
@@ -355,11 +350,9 @@ impl Auth {
         granted: Vec<Permission>,
         buckets: &mut Buckets,
     ) -> AuthRevision {
-        let mut role = Vec::new();
-        put_bytes(&mut role, auth_role::NAME, name);
-        for permission in &granted {
-            put_bytes(&mut role, auth_role::PERMISSIONS, &permission.to_bytes());
-        }
+        let encoded: Vec<_> = granted.iter().map(Permission::to_bytes).collect();
+        let permissions = encoded.iter().map(Vec::as_slice).collect();
+        let role = AuthRole { name, permissions }.to_bytes();
         buckets.set(ROLES_BUCKET, name, Some(role));
         self.roles.insert(name.to_vec(), granted);
         AuthRevision::Raised
@@ -367,35 +360,28 @@ impl Auth {
 }
 
 impl User {
-    fn read(user: ProtoMessage<'_>) -> User {
-        let options = user.repeated(auth_user::OPTIONS).last().map(ProtoMessage);
+    fn read(user: &[u8]) -> User {
+        let user = AuthUser::from_bytes_lossy(user);
         User {
-            password: user.bytes(auth_user::PASSWORD).to_vec(),
-            roles: user
-                .repeated(auth_user::ROLES)
-                .map(<[u8]>::to_vec)
-                .collect(),
-            no_password: options.map(|options| options.number(user_options::NO_PASSWORD) != 0),
+            password: user.password.to_vec(),
+            roles: user.roles.into_iter().map(<[u8]>::to_vec).collect(),
+            no_password: user
+                .options
+                .map(|options| UserOptions::from_bytes_lossy(options).no_password),
         }
     }
 
     fn to_bytes(&self, name: &[u8]) -> Vec<u8> {
-        let mut user = Vec::new();
-        put_bytes(&mut user, auth_user::NAME, name);
-        if !self.password.is_empty() {
-            put_bytes(&mut user, auth_user::PASSWORD, &self.password);
-        }
-        for role in &self.roles {
-            put_bytes(&mut user, auth_user::ROLES, role);
-        }
-        if let Some(no_password) = self.no_password {
-            let mut options = Vec::new();
-            if no_password {
-                put_number(&mut options, user_options::NO_PASSWORD, 1);
-            }
-            put_bytes(&mut user, auth_user::OPTIONS, &options);
-        }
-        user
+        let options = self
+            .no_password
+            .map(|no_password| UserOptions { no_password }.to_bytes());
+        let user = AuthUser {
+            name,
+            password: &self.password,
+            roles: self.roles.iter().map(Vec::as_slice).collect(),
+            options: options.as_deref(),
+        };
+        user.to_bytes()
     }
 
     /// Sets the password from a request. Since 3.5 a request holds the hash, in base64. In 3.4 it
@@ -426,26 +412,22 @@ fn bcrypt_hash(password: &[u8], salt: [u8; 16]) -> String {
 }
 
 impl Permission {
-    fn read(permission: ProtoMessage<'_>) -> Permission {
+    fn read(permission: &[u8]) -> Permission {
+        let AuthPermission { kind, key, end } = AuthPermission::from_bytes_lossy(permission);
         Permission {
-            kind: permission.number(auth_permission::TYPE),
-            key: permission.bytes(auth_permission::KEY).to_vec(),
-            end: permission.bytes(auth_permission::RANGE_END).to_vec(),
+            kind,
+            key: key.to_vec(),
+            end: end.to_vec(),
         }
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        let mut permission = Vec::new();
-        if self.kind != READ {
-            put_number(&mut permission, auth_permission::TYPE, self.kind);
+        AuthPermission {
+            kind: self.kind,
+            key: &self.key,
+            end: &self.end,
         }
-        if !self.key.is_empty() {
-            put_bytes(&mut permission, auth_permission::KEY, &self.key);
-        }
-        if !self.end.is_empty() {
-            put_bytes(&mut permission, auth_permission::RANGE_END, &self.end);
-        }
-        permission
+        .to_bytes()
     }
 
     fn range(&self) -> KeyRange<'_> {

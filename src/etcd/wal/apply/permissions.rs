@@ -4,34 +4,19 @@
 //! alarms need none when they are applied.
 
 use crate::codec::protobuf::{Fields, WireError};
+pub use crate::etcd::proto::Caller;
 use crate::etcd::proto::raft_request::{
     AUTH_ENABLE, DELETE_RANGE, HEADER, ID, LEASE_REVOKE, PUT, ROLE_REVOKE_PERMISSION, TXN,
 };
 use crate::etcd::proto::{
-    compare, delete_request, put_request, range_request, request_header, request_op,
-    revoke_request, txn_request,
+    DeleteRequest, PutRequest, RaftRequest, RangeRequest, RevokeRequest, request_op, txn_request,
 };
-use crate::etcd::wal::request::{KeyRange, ProtoMessage};
-
-/// The sender of a request, from its `RequestHeader`.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Caller<'a> {
-    pub request_id: u64,
-    /// Empty if the client was not authenticated.
-    pub user: &'a [u8],
-    /// The auth revision of the client's token.
-    pub auth_revision: u64,
-}
+use crate::etcd::wal::request::{KeyRange, parse_compare};
 
 impl<'a> Caller<'a> {
     /// Reads the header of the request in an entry's data.
     pub fn read(data: &'a [u8]) -> Caller<'a> {
-        let header = ProtoMessage(ProtoMessage(data).bytes(HEADER));
-        Caller {
-            request_id: header.number(request_header::ID),
-            user: header.bytes(request_header::USERNAME),
-            auth_revision: header.number(request_header::AUTH_REVISION),
-        }
+        Caller::from_bytes_lossy(RaftRequest::from_bytes_lossy(data).header)
     }
 
     /// Returns true if authentication can have been enabled. With `--client-cert-auth` every
@@ -80,15 +65,15 @@ pub fn required_access(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, Wir
     };
     match field.number {
         PUT => {
-            let request = ProtoMessage(field.bytes()?);
+            let request = &PutRequest::from_bytes(field.bytes()?)?;
             require_put(request, &mut needs);
             require_put_options(request, &mut needs);
         }
-        DELETE_RANGE => require_delete(ProtoMessage(field.bytes()?), &mut needs),
+        DELETE_RANGE => require_delete(DeleteRequest::from_bytes(field.bytes()?)?, &mut needs),
         TXN => require_txn(field.bytes()?, scope, &mut needs)?,
         LEASE_REVOKE => {
-            let lease = ProtoMessage(field.bytes()?).number(revoke_request::ID);
-            needs.push(Access::LeaseKeys(lease.cast_signed()));
+            let lease = RevokeRequest::from_bytes(field.bytes()?)?.id;
+            needs.push(Access::LeaseKeys(lease));
         }
         // All requests on authentication, users and roles.
         AUTH_ENABLE..=ROLE_REVOKE_PERMISSION => needs.push(Access::Admin),
@@ -98,26 +83,28 @@ pub fn required_access(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, Wir
 }
 
 /// Adds the permission for the key of a `PutRequest`.
-fn require_put<'a>(put: ProtoMessage<'a>, needs: &mut Vec<Access<'a>>) {
-    needs.push(Access::Write(KeyRange::one(put.bytes(put_request::KEY))));
+fn require_put<'a>(put: &PutRequest<'a>, needs: &mut Vec<Access<'a>>) {
+    needs.push(Access::Write(KeyRange::one(put.key)));
 }
 
 /// Adds the permissions for the options of a `PutRequest`.
-fn require_put_options<'a>(put: ProtoMessage<'a>, needs: &mut Vec<Access<'a>>) {
-    let lease = put.number(put_request::LEASE);
-    if lease != 0 {
-        needs.push(Access::LeaseKeys(lease.cast_signed()));
+fn require_put_options<'a>(put: &PutRequest<'a>, needs: &mut Vec<Access<'a>>) {
+    if put.lease != 0 {
+        needs.push(Access::LeaseKeys(put.lease));
     }
-    if put.number(put_request::PREV_KV) != 0 {
-        needs.push(Access::Read(KeyRange::one(put.bytes(put_request::KEY))));
+    if put.prev_kv {
+        needs.push(Access::Read(KeyRange::one(put.key)));
     }
 }
 
 /// Adds the permissions for a `DeleteRangeRequest`.
-fn require_delete<'a>(delete: ProtoMessage<'a>, needs: &mut Vec<Access<'a>>) {
-    let range = delete.key_range(delete_request::KEY, delete_request::RANGE_END);
+fn require_delete<'a>(delete: DeleteRequest<'a>, needs: &mut Vec<Access<'a>>) {
+    let range = KeyRange {
+        key: delete.key,
+        end: delete.end,
+    };
     needs.push(Access::Write(range));
-    if delete.number(delete_request::PREV_KV) != 0 {
+    if delete.prev_kv {
         needs.push(Access::Read(range));
     }
 }
@@ -131,11 +118,7 @@ fn require_txn<'a>(
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
-            txn_request::COMPARE => {
-                let condition = ProtoMessage(field.bytes()?);
-                let range = condition.key_range(compare::KEY, compare::RANGE_END);
-                needs.push(Access::Read(range));
-            }
+            txn_request::COMPARE => needs.push(Access::Read(parse_compare(field.bytes()?)?.keys)),
             txn_request::SUCCESS | txn_request::FAILURE => {
                 require_operation(field.bytes()?, scope, needs)?
             }
@@ -155,18 +138,19 @@ fn require_operation<'a>(
         let field = field?;
         match field.number {
             request_op::RANGE if scope.reads == Reads::Checked => {
-                let request = ProtoMessage(field.bytes()?);
-                let range = request.key_range(range_request::KEY, range_request::RANGE_END);
-                needs.push(Access::Read(range));
+                let RangeRequest { key, end, .. } = RangeRequest::from_bytes(field.bytes()?)?;
+                needs.push(Access::Read(KeyRange { key, end }));
             }
             request_op::PUT => {
-                let request = ProtoMessage(field.bytes()?);
+                let request = &PutRequest::from_bytes(field.bytes()?)?;
                 require_put(request, needs);
                 if scope.whole_transaction {
                     require_put_options(request, needs);
                 }
             }
-            request_op::DELETE_RANGE => require_delete(ProtoMessage(field.bytes()?), needs),
+            request_op::DELETE_RANGE => {
+                require_delete(DeleteRequest::from_bytes(field.bytes()?)?, needs)
+            }
             request_op::TXN if scope.whole_transaction => {
                 // A member drops only the reads at the top level.
                 let reads = Reads::Checked;

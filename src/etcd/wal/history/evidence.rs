@@ -6,12 +6,12 @@ use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, bucket};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::record::{KeyValue, Record};
-use crate::etcd::proto::{raft_request, request_header};
+use crate::etcd::proto::{Caller, RaftRequest};
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::{IndexRange, Wal};
 use crate::etcd::wal::request::{
-    AuthChange, CompareOperator, CompareTarget, Operation, ProtoMessage, Request, Txn,
+    AuthChange, CompareOperator, CompareTarget, Operation, Request, Txn,
 };
 use crate::etcd::wal::timeline::Interval;
 
@@ -469,8 +469,8 @@ pub fn revision_guard<'a>(txn: &Txn<'a>) -> Option<(&'a [u8], i64)> {
 /// Returns true if etcd chose the ID that a LeaseGrant request grants, so that the lease is new.
 /// etcd takes the lease ID and then the request ID from the same counter.
 pub fn is_generated_lease(encoded: &[u8], lease: i64) -> bool {
-    let header = ProtoMessage(encoded).bytes(raft_request::HEADER);
-    let request_id = ProtoMessage(header).number(request_header::ID);
+    let header = RaftRequest::from_bytes_lossy(encoded).header;
+    let request_id = Caller::from_bytes_lossy(header).request_id;
     // etcd clears the sign bit of a generated lease ID.
     let distance = (request_id.cast_signed() & i64::MAX).wrapping_sub(lease);
     (1..MAX_ID_DISTANCE).contains(&distance)

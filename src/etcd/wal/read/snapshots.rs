@@ -1,9 +1,7 @@
 //! The snapshot records of a WAL: `walpb.Snapshot`.
 
 use super::{SnapshotRecord, Wal};
-use crate::codec::protobuf::Fields;
-use crate::etcd::proto::{conf_state, wal_snapshot};
-use crate::etcd::wal::snap::field;
+use crate::etcd::proto::{ConfState, WalSnapshot};
 
 impl SnapshotRecord {
     fn term(&self) -> u64 {
@@ -33,15 +31,15 @@ impl Wal<'_> {
     /// learners in it. Returns `None` if the record has none, as with etcd 3.4.
     pub fn members_at_snapshot(&self, index: u64) -> Option<(u64, Vec<u64>)> {
         let record = self.snapshot_up_to(index)?;
-        let snapshot = self.data_at(&record.location)?;
-        let members = field(snapshot, wal_snapshot::CONF_STATE)?.bytes().ok()?;
-        let mut ids = Vec::new();
-        for field in Fields::new(members) {
-            let field = field.ok()?;
-            if (conf_state::VOTERS..=conf_state::LEARNERS_NEXT).contains(&field.number) {
-                ids.push(field.varint().ok()?);
-            }
-        }
+        let snapshot = WalSnapshot::from_bytes_lossy(self.data_at(&record.location)?);
+        let state = ConfState::from_bytes(snapshot.conf_state?).ok()?;
+        let ids = [
+            state.voters,
+            state.learners,
+            state.voters_outgoing,
+            state.learners_next,
+        ]
+        .concat();
         (!ids.is_empty()).then_some((record.index, ids))
     }
 

@@ -1,15 +1,14 @@
 //! Parses the protobuf encoding of a request.
 
 use super::{
-    AuthChange, Compare, CompareOperator, CompareTarget, KeyRange, Operation, ProtoMessage, Put,
-    Request, Txn,
+    AuthChange, Compare, CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn,
 };
 use crate::codec::protobuf::{Field, Fields, Payload, WireError};
 use crate::etcd::proto::{
-    checkpoint_request, compare, delete_request, lease_checkpoint, put_request, raft_request,
-    range_request, request_op, txn_request, v2_request, version_request,
+    AlarmRequest, Checkpoint, CheckpointRequest, CompactionRequest, DeleteRequest, GrantRequest,
+    PutRequest, RaftRequest, RangeRequest, RevokeRequest, V2Request, VersionRequest, compare,
+    raft_request, request_op, txn_request,
 };
-use crate::etcd::wal::entry::parse_varint_fields;
 
 /// The deepest Txn nesting that is parsed. Real clients nest one or two levels.
 const MAX_DEPTH: usize = 64;
@@ -60,25 +59,19 @@ impl<'a> Request<'a> {
 
     /// Returns true if the data of a raft entry is a request to the v2 store, with any method.
     pub fn is_v2(data: &[u8]) -> bool {
-        parse_v2(data).is_some() || parse_v2(ProtoMessage(data).bytes(raft_request::V2)).is_some()
+        parse_v2(data).is_some() || parse_v2(RaftRequest::from_bytes_lossy(data).v2).is_some()
     }
 }
 
 /// Parses a v2 `etcdserverpb.Request`. etcd 3.4 and 3.5 write it without the `InternalRaftRequest`
 /// around it.
 fn parse_v2(data: &[u8]) -> Option<Request<'_>> {
-    let mut method: &[u8] = &[];
-    let mut path: &[u8] = &[];
-    let mut value: &[u8] = &[];
-    for field in Fields::new(data) {
-        let field = field.ok()?;
-        match field.number {
-            v2_request::METHOD => method = field.bytes().ok()?,
-            v2_request::PATH => path = field.bytes().ok()?,
-            v2_request::VALUE => value = field.bytes().ok()?,
-            _ => {}
-        }
-    }
+    let V2Request {
+        method,
+        path,
+        value,
+        ..
+    } = V2Request::from_bytes(data).ok()?;
     match method {
         b"PUT" => Some(Request::V2 { path, value }),
         b"POST" | b"DELETE" | b"QGET" | b"SYNC" | b"GET" | b"HEAD" => Some(Request::Nothing),
@@ -92,30 +85,28 @@ fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
         raft_request::DELETE_RANGE => Request::Delete(parse_delete_range(field.bytes()?)?),
         raft_request::TXN => Request::Transaction(parse_txn(field.bytes()?, MAX_DEPTH)?),
         raft_request::COMPACTION => {
-            let [revision] = parse_varint_fields(field.bytes()?)?;
-            Request::Compact(revision.cast_signed())
+            Request::Compact(CompactionRequest::from_bytes(field.bytes()?)?.revision)
         }
         raft_request::LEASE_GRANT => {
-            let [ttl, id] = parse_varint_fields(field.bytes()?)?.map(u64::cast_signed);
+            let GrantRequest { id, ttl } = GrantRequest::from_bytes(field.bytes()?)?;
             Request::Grant { id, ttl }
         }
         raft_request::LEASE_REVOKE => {
-            let [id] = parse_varint_fields(field.bytes()?)?;
-            Request::Revoke(id.cast_signed())
+            Request::Revoke(RevokeRequest::from_bytes(field.bytes()?)?.id)
         }
-        raft_request::ALARM => match parse_varint_fields(field.bytes()?)? {
-            [ALARM_ACTIVATE, member, kind] if kind != 0 => Request::Alarm {
-                on: true,
+        raft_request::ALARM => {
+            let AlarmRequest {
+                action,
                 member,
                 kind,
-            },
-            [ALARM_DEACTIVATE, member, kind] => Request::Alarm {
-                on: false,
-                member,
-                kind,
-            },
-            _ => Request::Nothing,
-        },
+            } = AlarmRequest::from_bytes(field.bytes()?)?;
+            let on = match action {
+                ALARM_ACTIVATE if kind != 0 => true,
+                ALARM_DEACTIVATE => false,
+                _ => return Ok(Request::Nothing),
+            };
+            Request::Alarm { on, member, kind }
+        }
         raft_request::LEASE_CHECKPOINT => Request::Checkpoint(parse_checkpoints(field.bytes()?)?),
         raft_request::RANGE
         | raft_request::AUTHENTICATE
@@ -131,13 +122,15 @@ fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
         | raft_request::AUTH_DISABLE
         | raft_request::USER_ADD..=raft_request::USER_REVOKE_ROLE
         | raft_request::ROLE_ADD..=raft_request::ROLE_REVOKE_PERMISSION => {
+            let message = field.bytes()?;
+            Fields::new(message).try_for_each(|field| field.map(drop))?;
             Request::Auth(AuthChange {
                 field: field.number,
-                message: ProtoMessage::checked(field.bytes()?)?.0,
+                message,
             })
         }
         raft_request::CLUSTER_VERSION_SET => {
-            Request::ClusterVersion(parse_cluster_version(field.bytes()?)?)
+            Request::ClusterVersion(VersionRequest::from_bytes(field.bytes()?)?.version)
         }
         raft_request::CLUSTER_MEMBER_ATTR_SET => Request::Member(field.bytes()?),
         other => Request::Other(other),
@@ -146,50 +139,34 @@ fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
 
 /// Parses a `LeaseCheckpointRequest` into pairs of lease ID and remaining TTL.
 fn parse_checkpoints(data: &[u8]) -> Result<Vec<(i64, i64)>, WireError> {
-    let mut checkpoints = Vec::new();
-    for checkpoint in ProtoMessage::checked(data)?.repeated(checkpoint_request::CHECKPOINTS) {
-        let id = ProtoMessage(checkpoint).number(lease_checkpoint::ID);
-        let remaining = ProtoMessage(checkpoint).number(lease_checkpoint::REMAINING_TTL);
-        checkpoints.push((id.cast_signed(), remaining.cast_signed()));
-    }
-    Ok(checkpoints)
-}
-
-fn parse_cluster_version(data: &[u8]) -> Result<&[u8], WireError> {
-    match Fields::new(data).next() {
-        Some(Ok(field)) if field.number == version_request::VERSION => field.bytes(),
-        Some(Ok(_)) | None => Ok(&[]),
-        Some(Err(error)) => Err(error),
-    }
+    let checkpoints = CheckpointRequest::from_bytes(data)?.checkpoints.into_iter();
+    let checkpoints = checkpoints.map(Checkpoint::from_bytes_lossy);
+    Ok(checkpoints
+        .map(|checkpoint| (checkpoint.id, checkpoint.remaining_ttl))
+        .collect())
 }
 
 fn parse_put(data: &[u8]) -> Result<Put<'_>, WireError> {
-    let mut put = Put::default();
-    for field in Fields::new(data) {
-        let field = field?;
-        match field.number {
-            put_request::KEY => put.key = field.bytes()?,
-            put_request::VALUE => put.value = field.bytes()?,
-            put_request::LEASE => put.lease = field.signed()?,
-            put_request::IGNORE_VALUE => put.ignore_value = field.varint()? != 0,
-            put_request::IGNORE_LEASE => put.ignore_lease = field.varint()? != 0,
-            _ => {}
-        }
-    }
-    Ok(put)
+    let PutRequest {
+        key,
+        value,
+        lease,
+        ignore_value,
+        ignore_lease,
+        ..
+    } = PutRequest::from_bytes(data)?;
+    Ok(Put {
+        key,
+        value,
+        lease,
+        ignore_value,
+        ignore_lease,
+    })
 }
 
 fn parse_delete_range(data: &[u8]) -> Result<KeyRange<'_>, WireError> {
-    let mut range = KeyRange::default();
-    for field in Fields::new(data) {
-        let field = field?;
-        match field.number {
-            delete_request::KEY => range.key = field.bytes()?,
-            delete_request::RANGE_END => range.end = field.bytes()?,
-            _ => {}
-        }
-    }
-    Ok(range)
+    let DeleteRequest { key, end, .. } = DeleteRequest::from_bytes(data)?;
+    Ok(KeyRange { key, end })
 }
 
 fn parse_txn(data: &[u8], levels_left: usize) -> Result<Txn<'_>, RequestError> {
@@ -221,7 +198,9 @@ fn parse_operation(data: &[u8], levels_left: usize) -> Result<Option<Operation<'
     for field in Fields::new(data) {
         let field = field?;
         let operation = match field.number {
-            request_op::RANGE => Operation::Read(parse_range_revision(field.bytes()?)?),
+            request_op::RANGE => {
+                Operation::Read(RangeRequest::from_bytes(field.bytes()?)?.revision)
+            }
             request_op::PUT => Operation::Put(parse_put(field.bytes()?)?),
             request_op::DELETE_RANGE => Operation::Delete(parse_delete_range(field.bytes()?)?),
             request_op::TXN => Operation::Transaction(parse_txn(field.bytes()?, levels_left)?),
@@ -232,18 +211,7 @@ fn parse_operation(data: &[u8], levels_left: usize) -> Result<Option<Operation<'
     Ok(last)
 }
 
-fn parse_range_revision(data: &[u8]) -> Result<i64, WireError> {
-    let mut revision = 0;
-    for field in Fields::new(data) {
-        let field = field?;
-        if field.number == range_request::REVISION {
-            revision = field.signed()?;
-        }
-    }
-    Ok(revision)
-}
-
-fn parse_compare(data: &[u8]) -> Result<Compare<'_>, WireError> {
+pub(in crate::etcd) fn parse_compare(data: &[u8]) -> Result<Compare<'_>, WireError> {
     let mut result = 0;
     let mut target = 0;
     let mut operand = None;
