@@ -15,6 +15,8 @@ mod mount;
 mod mount_helper;
 mod mount_options;
 #[cfg(mounts)]
+mod mount_request;
+#[cfg(mounts)]
 mod mounted;
 mod suggestions;
 mod version;

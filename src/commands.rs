@@ -20,6 +20,7 @@ mod ls;
 pub mod mounted;
 mod mv;
 mod names;
+pub mod programs;
 mod put;
 mod redact;
 pub mod repair;

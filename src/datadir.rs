@@ -15,6 +15,7 @@ pub mod layout;
 pub mod member;
 pub mod notices;
 pub mod outlook;
+pub mod path;
 pub mod plan;
 pub mod recovered;
 pub mod recovery;

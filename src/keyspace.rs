@@ -2,7 +2,7 @@
 //!
 //! An application can store its own keys in the records of a bucket, as etcd does with its MVCC
 //! records. A mount shows these keys as directories and files. The layers above know an application
-//! only through this module; `programs` lists the implementations.
+//! only through this module: a database is handed to them with its [`Program`].
 //!
 //! - [`Program`]: recognizes the application's database, opens its keys, and finds data that would
 //!   keep it from starting.
@@ -16,13 +16,12 @@ mod history;
 pub mod keyring;
 pub mod names;
 pub mod objects;
-pub mod path_kind;
 pub mod step;
 pub mod tree;
 pub mod wal;
 
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use serde_json::Value;
@@ -44,12 +43,6 @@ pub trait Program: Sync {
 
     /// Returns true if the database belongs to this application. Takes constant time.
     fn owns(&self, snapshot: &Snapshot) -> bool;
-
-    /// Returns the database file in `directory`, if that is a data directory of the application.
-    fn database_in(&self, directory: &Path) -> Option<PathBuf>;
-
-    /// Returns how `path` relates to the application's data directories.
-    fn classify(&self, path: &Path) -> path_kind::PathKind;
 
     /// Returns the latest revision, without reading all records.
     fn latest_revision(&self, snapshot: &Snapshot) -> Option<i64>;
@@ -96,11 +89,61 @@ pub trait Program: Sync {
     fn find_startup_error(&self, snapshot: &Snapshot) -> Option<StartupError>;
 }
 
+/// Programs are compared by their titles.
+impl PartialEq for dyn Program {
+    fn eq(&self, other: &dyn Program) -> bool {
+        self.title() == other.title()
+    }
+}
+
+impl Eq for dyn Program {}
+
+impl Hash for dyn Program {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.title().hash(state);
+    }
+}
+
+impl fmt::Debug for dyn Program {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.title())
+    }
+}
+
+/// The name of the key tree in the root of a mount. An older revision is `TREE@REVISION`.
+///
+/// The name is not up to the [`Program`]: the paths in a journal start with it, and a journal is
+/// also read without its database.
+pub const TREE: &str = ".etcd";
+
+/// Parses a name in the root of a mount. Returns `Some(None)` for the latest revision of the key
+/// tree, and `None` if no key tree has this name.
+pub fn revision_of_tree(name: &[u8]) -> Option<Option<i64>> {
+    match name.strip_prefix(TREE.as_bytes())? {
+        [] => Some(None),
+        [b'@', digits @ ..] => {
+            let text = std::str::from_utf8(digits).ok()?;
+            let revision: i64 = text.parse().ok()?;
+            // Each revision has one name.
+            (revision > 0 && revision.to_string() == text).then_some(Some(revision))
+        }
+        _ => None,
+    }
+}
+
+/// Returns true if `name` in the root of a mount could be a key tree.
+pub fn is_tree(name: &[u8]) -> bool {
+    revision_of_tree(name).is_some()
+}
+
+/// Returns true if `name` names a key tree at an older revision.
+pub fn is_older_tree(name: &[u8]) -> bool {
+    matches!(revision_of_tree(name), Some(Some(_)))
+}
+
 /// The names under which a mount shows the keys of an application.
 #[derive(Debug)]
 pub struct WellKnownNames {
-    /// The key tree in the root of the mount. An older revision is `TREE@REVISION`.
-    pub tree: &'static str,
     /// The top-level bucket that holds the records. This bucket and the key tree are two views of
     /// the same data, and only one of them can be edited in a mount.
     pub records: &'static str,
@@ -112,23 +155,6 @@ pub struct WellKnownNames {
     pub key: &'static str,
     /// The extended attribute that holds the lease ID, in hex.
     pub lease: &'static str,
-}
-
-impl WellKnownNames {
-    /// Parses a name in the root of a mount. Returns `Some(None)` for the latest revision, and
-    /// `None` if no key tree has this name.
-    pub fn revision(&self, name: &[u8]) -> Option<Option<i64>> {
-        match name.strip_prefix(self.tree.as_bytes())? {
-            [] => Some(None),
-            [b'@', digits @ ..] => {
-                let text = std::str::from_utf8(digits).ok()?;
-                let revision: i64 = text.parse().ok()?;
-                // Each revision has one name.
-                (revision > 0 && revision.to_string() == text).then_some(Some(revision))
-            }
-            _ => None,
-        }
-    }
 }
 
 /// Facts about the key tree of a mount.

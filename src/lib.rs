@@ -59,8 +59,6 @@ pub mod overlay;
 #[cfg(feature = "cli")]
 mod panic_message;
 #[cfg(feature = "cli")]
-mod programs;
-#[cfg(feature = "cli")]
 mod store;
 #[cfg(feature = "cli")]
 mod sync;

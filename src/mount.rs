@@ -12,7 +12,6 @@ pub mod commit_discard;
 pub mod control_handler;
 pub mod on_command_exit;
 pub mod ready;
-pub mod request;
 pub mod serve;
 pub mod session;
 pub mod watch;

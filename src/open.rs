@@ -42,5 +42,5 @@ pub use member::find_member;
 pub use opened::{Opened, to_check, to_replace};
 pub use options::{Access, Depth, Options, WalMode};
 pub use rebuilt_file::directory_with_wal;
-pub use store::{TransactionRequest, transaction};
+pub use store::transaction;
 pub use untested::refuse_untested;

@@ -8,7 +8,6 @@ pub mod copy;
 pub mod damage;
 pub mod database;
 pub mod directory;
-pub mod discover;
 pub mod doubt;
 pub mod file_type;
 pub mod last_write;

@@ -4,6 +4,10 @@
 use crate::cli::args::{Cli, MountOnlyArgs};
 use crate::commands::args::destination;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
+use crate::commands::programs::open_store;
+use crate::datadir::key_files::read_keys_for;
+use crate::datadir::path::find_file;
+use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::ops::direct::DatabaseSource;
 use crate::ops::worktree::apply::ApplyRequest;
@@ -69,6 +73,7 @@ pub fn source(cli: &Cli) -> DatabaseSource {
         wait: cli.lock.wait,
         force: cli.force,
         snapshot: cli.snapshot,
+        opener: open_store,
     }
 }
 
@@ -97,13 +102,14 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
             database: None,
             wal: cli.view.wal.options(),
             wait,
+            opener: open_store,
         },
     })
 }
 
 /// Runs the command. Returns its exit status, or [`FAILURE_WITH_COMMAND`] if boltfs failed.
 pub fn run(request: &CommandRequest) -> u8 {
-    match run_command(request) {
+    match export_and_run(request) {
         Ok(CommandOutcome::Exited(status)) => status,
         Ok(CommandOutcome::NotCommitted) => FAILURE_WITH_COMMAND,
         Err(failure) => {
@@ -111,4 +117,17 @@ pub fn run(request: &CommandRequest) -> u8 {
             FAILURE_WITH_COMMAND
         }
     }
+}
+
+fn export_and_run(request: &CommandRequest) -> Result<CommandOutcome> {
+    let path = find_file(&request.source.database)?;
+    let view = &request.source.view;
+    if view.keys_only && !read_keys_for(&path, &view.key_files)?.is_empty() {
+        return Err(Failure::new(
+            "nothing can be mounted here, and encrypted objects are not written to temporary files",
+            "Export them yourself, and apply what you have edited: boltfs export --etcd, boltfs \
+             apply",
+        ));
+    }
+    run_command(request, &path)
 }

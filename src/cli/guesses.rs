@@ -11,8 +11,9 @@ use std::path::Path;
 
 use os_display::Quotable;
 
+use crate::commands::programs::program_of;
 use crate::open;
-use crate::ops::direct::path::{find_one, store_for_paths};
+use crate::ops::direct::path::find_one;
 use crate::view::dump::parse::verify_start;
 use crate::view::name::{self, Parent};
 
@@ -218,7 +219,7 @@ fn names_existing_keys(guess: &Guess, arguments: &[OsString]) -> bool {
 /// Returns whether `path` in `database` is a key, not a bucket; `None` if it cannot be found.
 fn is_key(database: &Path, path: &OsStr) -> Option<bool> {
     let opened = open::to_check(database, &open::Options::default()).ok()?;
-    let store = store_for_paths(&opened).ok()?;
+    let store = opened.store_for_paths(program_of(&opened.snapshot)).ok()?;
     Some(!find_one(&store, path).ok()?.is_bucket())
 }
 

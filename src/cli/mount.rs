@@ -4,13 +4,13 @@ use std::ffi::OsString;
 
 use crate::cli::args::Cli;
 use crate::cli::command_fallback::{self, Process};
+use crate::cli::mount_request::{self, MountRequest};
 use crate::commands::args::destination;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::mount::syscall::Allow;
 use crate::host::process::background;
 use crate::host::terminal::logging::say;
-use crate::mount::request::{self, MountRequest};
 use crate::mount::serve::ServeMode;
 
 /// Mounts a database and returns the exit status. `cli` was parsed from `args`.
@@ -30,7 +30,7 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
     let has_command = matches!(mode, ServeMode::Command(_));
     let fallback = command_fallback::request(&cli);
     let request = build_request(cli, mode)?;
-    let failure = match request::run(&request) {
+    let failure = match mount_request::run(&request) {
         Ok(outcome) if has_command && outcome.report.failed => return Ok(FAILURE_WITH_COMMAND),
         Ok(outcome) => return Ok(outcome.command.unwrap_or(outcome.report.exit_status())),
         Err(failure) => failure,

@@ -6,6 +6,8 @@ use clap::Args;
 
 use super::args::{LockArgs, WalArgs};
 use super::source_args::EditArgs;
+use crate::commands::programs::open_store;
+use crate::datadir::path::find_file;
 use crate::host::failure::Result;
 use crate::ops::worktree::apply::{ApplyRequest, run_apply};
 
@@ -48,7 +50,8 @@ impl ApplyArgs {
             destination: self.edit.destination(),
             policy: self.edit.policy(),
             merge: self.merge,
-            database: self.database,
+            database: self.database.as_deref().map(find_file).transpose()?,
+            opener: open_store,
             wait: self.lock.wait,
             wal: self.wal.options(),
         };

@@ -2,6 +2,7 @@
 
 mod advice;
 mod directory;
+mod discover;
 mod file;
 mod json;
 mod members;
@@ -20,15 +21,14 @@ use crate::bolt::OpenOptions;
 use crate::bolt::check::Severity;
 use crate::commands::args::{KeyFileArgs, LockArgs, WalArgs};
 use crate::datadir::key_files::read_keys_for;
+use crate::datadir::path::directory_refusal;
+use crate::etcd::directory::{PathKind, classify};
 use crate::host::failure::Result;
 use crate::host::file::deleted;
 use crate::host::terminal::stdout::print;
 use crate::k8s::encryption::EncryptionKeys;
-use crate::keyspace::path_kind::PathKind;
 use crate::open;
-use crate::programs;
-use crate::store::directory::refusal;
-use crate::store::discover::{self, Discovered};
+use discover::Discovered;
 
 /// No errors were found; warnings do not count.
 const NO_ERRORS: u8 = 0;
@@ -89,7 +89,7 @@ impl CheckArgs {
     pub fn run(self) -> Result<u8> {
         let paths = [std::slice::from_ref(&self.database), &self.others].concat();
         let mut options = self.wal.open_options(&self.lock);
-        let kinds: Vec<_> = paths.iter().map(|path| programs::classify(path)).collect();
+        let kinds: Vec<_> = paths.iter().map(|path| classify(path)).collect();
         let is_etcd =
             |kind: &PathKind| !matches!(kind, PathKind::Directory | PathKind::NoDirectory);
         if paths.len() > 1 && kinds.iter().any(is_etcd) {
@@ -112,7 +112,7 @@ impl CheckArgs {
             }
             let databases = discover::databases(&paths);
             if databases.is_empty() {
-                return Err(refusal(
+                return Err(directory_refusal(
                     path,
                     "No bbolt file was found in it. Give a database file.",
                 ));

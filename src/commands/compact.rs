@@ -7,12 +7,17 @@ use os_display::Quotable;
 
 use crate::commands::args::{ForceArgs, LockArgs, WalArgs};
 use crate::commands::exit::finish_copy;
+use crate::commands::programs::program_of;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
-use crate::open;
-use crate::ops::compact::{Compacted, Compaction};
+use crate::open::{self, Access, WalMode};
+use crate::ops::compact;
+use crate::ops::job::{Job, Written};
+use crate::ops::remaining_values::{self, Scope};
+use crate::store::commit::destination::Destination;
+use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::view::size::size;
 
 /// Shrink a database by removing free pages (defragment)
@@ -62,39 +67,66 @@ impl CompactArgs {
     /// database is unchanged.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let compaction = Compaction {
-            database: self.database,
-            output: self.output,
-            fill: self.fill,
-            options: open::Options {
-                overwrite_lost_commit: self.overwrite.force,
-                force: self.overwrite.force,
-                ..self.wal.open_options(&self.lock)
-            },
+        let options = open::Options {
+            overwrite_lost_commit: self.overwrite.force,
+            force: self.overwrite.force,
+            ..self.wal.open_options(&self.lock)
         };
-        let compacted = compaction.run()?;
-        say(&Message {
-            text: summary(&compacted),
-            notes: compacted.notes,
-        });
-        Ok(finish_copy(compacted.is_inexact))
+        let path = open::find(&self.database, &options.wal)?;
+        let in_place = self.output.is_none();
+        let destination = match self.output {
+            Some(file) => Destination::Output { file, backup: None }.resolve(&path, None)?,
+            None => Destination::Database { backup: None },
+        };
+        let (access, wal, scope) = if in_place {
+            (
+                Access::Rewrite,
+                WalMode::Leave,
+                Scope::DataDir(&options.wal),
+            )
+        } else {
+            (Access::Copy, WalMode::Replay, Scope::Database)
+        };
+        let opened = open::open(&path, access, wal, &options)?;
+        let job = Job::start(
+            &path,
+            opened.locked(program_of(&opened.snapshot)),
+            destination,
+        )?;
+        compact::prepare(&job, options.force)?;
+
+        // These notes read the old file, which a compaction in place overwrites or replaces.
+        let remaining_notes = remaining_values::notes(&path, job.base(), scope);
+        let Written {
+            size, mut notes, ..
+        } = compact::write(&job, self.fill)?;
+        notes.extend(opened.note_on_copy());
+        notes.extend(remaining_notes);
+        let text = summary(&job, size);
+        // The progress line must be gone before the report.
+        drop(job);
+        say(&Message { text, notes });
+        Ok(finish_copy(
+            !in_place && opened.exactness().may_lack_writes(),
+        ))
     }
 }
 
-fn summary(compacted: &Compacted) -> String {
-    let path = compacted.database.maybe_quote();
-    let action = match &compacted.output {
+/// Describes the result of `job`, which has `after` bytes.
+fn summary(job: &Job, after: u64) -> String {
+    let base = job.base();
+    let path = job.source.file.path().maybe_quote();
+    let action = match job.destination.output() {
         Some(output) => {
-            let state = match compacted.older_txid {
-                Some(txid) => format!("transaction {txid} of "),
+            let state = match damaged_newer_meta(base) {
+                Some(_) => format!("transaction {} of ", base.meta().txid),
                 None => String::new(),
             };
             format!("{} has all content of {state}{path}", output.maybe_quote())
         }
         None => format!("compacted {path}"),
     };
-    let before = compacted.size_before;
-    let after = compacted.size_after;
+    let before = base.file_len();
     let saved = match before.saturating_sub(after) {
         0 => "nothing saved".to_owned(),
         bytes => format!("{} % saved", u128::from(bytes) * 100 / u128::from(before)),

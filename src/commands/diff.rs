@@ -1,15 +1,21 @@
 //! `boltfs diff`: compares two databases, or shows the pending changes of a mount or an export.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
 use crate::commands::args::{LockArgs, NameStyleArgs, ViewArgs};
 use crate::commands::mounted;
+use crate::commands::programs::open_store;
 use crate::commands::source_args::SnapshotArgs;
+use crate::datadir::key_files::with_backup_folders;
+use crate::datadir::path::find_file;
+use crate::etcd::directory::DataDir;
 use crate::host::failure::Result;
-use crate::ops::diff::databases::DatabaseDiff;
+use crate::ops::diff::databases::{print_differences, stored_view};
+use crate::ops::direct::DatabaseSource;
 use crate::ops::worktree::status;
+use crate::overlay::ViewOptions;
 
 /// Show pending changes, or compare two databases
 ///
@@ -57,20 +63,37 @@ impl DiffArgs {
         let stat = self.stat;
         let view = self.names.applied_to(self.view.view());
         match &self.new {
-            Some(new) => {
-                let diff = DatabaseDiff {
-                    old,
-                    new,
-                    view: &view,
-                    stat,
-                    wait: self.lock.wait,
-                    snapshot: self.snapshot.snapshot,
-                };
-                diff.run()
-                    .map_err(|failure| self.snapshot.add_snapshot_hint(failure))
+            Some(new) => self
+                .compare([old, new], &view)
+                .map_err(|failure| self.snapshot.add_snapshot_hint(failure)),
+            None if status::is_exported(old) => {
+                status::run_diff(old, open_store, self.view.values, stat)
             }
-            None if status::is_exported(old) => status::run_diff(old, self.view.values, stat),
             None => mounted::run_diff(old, self.view.values, stat),
         }
+    }
+
+    fn compare(&self, databases: [&Path; 2], view: &ViewOptions) -> Result<u8> {
+        let open = |database: &Path| {
+            // `--wal-dir` is for the side that has no WAL of its own.
+            let lacks_wal =
+                DataDir::of_database(&find_file(database)?).is_some_and(|found| !found.has_wal());
+            let mut view = stored_view(view);
+            view.key_files = with_backup_folders(&view.key_files, &databases);
+            if !lacks_wal {
+                view.wal.dir = None;
+            }
+            let source = DatabaseSource {
+                database: database.to_owned(),
+                view,
+                wait: self.lock.wait,
+                force: false,
+                snapshot: self.snapshot.snapshot,
+                opener: open_store,
+            };
+            source.open_to_read()
+        };
+        let [old, new] = databases;
+        print_differences(&open(old)?, &open(new)?, view, self.stat)
     }
 }

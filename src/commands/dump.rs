@@ -10,6 +10,7 @@ use os_display::Quotable;
 use super::args::{LockArgs, WalArgs};
 use super::exit::SUCCESS;
 use super::source_args::SnapshotArgs;
+use crate::commands::programs::program_of;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
 use crate::open::{self, Access, WalMode};
@@ -59,8 +60,14 @@ impl DumpArgs {
             .snapshot
             .open(&path, Access::Copy, WalMode::Replay, &options)?;
         warn_of_edits(&path);
-        examine(&self.database, &opened)?;
-        let selected = select(&opened, &self.paths)?;
+        let program = program_of(&opened.snapshot);
+        examine(&self.database, &opened.locked(program))?;
+        let selected = if self.paths.is_empty() {
+            // The empty path is the root.
+            [Vec::new()].into()
+        } else {
+            select(&opened.store_for_paths(program)?, &self.paths)?
+        };
         let mut out = BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock());
         match dump(&opened.snapshot, &selected, &mut out) {
             Ok(()) => {}

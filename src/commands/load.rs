@@ -10,6 +10,7 @@ use os_display::Quotable;
 use super::args::{LockArgs, WalArgs};
 use super::exit::{SUCCESS, reported};
 use super::source_args::EditArgs;
+use crate::commands::programs::open_store;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
@@ -72,6 +73,7 @@ impl LoadArgs {
             policy: self.edit.policy(),
             wait: self.lock.wait,
             wal: self.wal.options(),
+            opener: open_store,
         };
         match load.run(spool)? {
             Loaded::Filled(report) => Ok(reported(report)),

@@ -9,11 +9,14 @@ use os_display::Quotable;
 use crate::bolt::check::show_path;
 use crate::bolt::salvage::{Doubt, Options, Start};
 use crate::commands::args::{LockArgs, WalArgs};
+use crate::datadir::path::find_file;
 use crate::datadir::plan::Exactness;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::stdout::print;
-use crate::ops::salvage::{SalvageOutcome, SalvageRequest, SalvagedDirectory, SalvagedFile};
+use crate::open;
+use crate::ops::salvage::directory::{SalvagedDirectory, salvage_directory};
+use crate::ops::salvage::{SalvageRequest, SalvagedFile};
 use crate::store::lost_writes;
 use crate::view::plural::count;
 use crate::view::size::size;
@@ -82,18 +85,22 @@ impl SalvageArgs {
                 root: self.root,
                 likely: self.likely,
             },
-            options: self.wal.open_options(&self.lock),
         };
-        let outcome = request.run()?;
-        print(&match &outcome {
-            SalvageOutcome::File(file) => describe_file(file),
-            SalvageOutcome::Directory(directory) => describe_directory(directory),
-        })?;
-        Ok(if outcome.is_complete() {
-            COMPLETE
+        let options = self.wal.open_options(&self.lock);
+        let (text, is_complete) = if let Some(directory) = salvage_directory(&request, &options)? {
+            (
+                describe_directory(&directory),
+                directory.plan.exactness() == Exactness::Exact,
+            )
         } else {
-            INCOMPLETE
-        })
+            let path = find_file(&request.database)?;
+            let file = request.run(&path, |place, progress| {
+                open::salvage(&path, place, request.state, &options, progress)
+            })?;
+            (describe_file(&file), file.lost.is_complete())
+        };
+        print(&text)?;
+        Ok(if is_complete { COMPLETE } else { INCOMPLETE })
     }
 }
 

@@ -9,10 +9,13 @@ use os_display::Quotable;
 
 use crate::commands::args::{WalArgs, parse_seconds};
 use crate::commands::exit::finish_copy;
+use crate::datadir::recovered::save;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
-use crate::ops::snapshot::{SavedState, SnapshotRequest};
+use crate::host::terminal::progress::Progress;
+use crate::open::{self, Idle};
+use crate::ops::snapshot::Output;
 use crate::view::size::size;
 
 /// Copy a database that is in use
@@ -51,30 +54,37 @@ impl SnapshotArgs {
     /// No consistent copy was obtained in time, or the new file cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let request = SnapshotRequest {
-            database: self.database,
-            output: self.output,
-            wait: self.wait,
-            freeze: self.freeze,
+        let options = open::Options {
             wal: self.wal.options(),
+            ..open::Options::default()
         };
-        let saved = request.run()?;
-        let output = saved.output.maybe_quote();
-        match &saved.state {
-            SavedState::Recovered => say(&format!("{output} has the recovered state")),
-            SavedState::Committed(copy) => {
-                say(&format!(
-                    "{output} is transaction {} of {} ({}): {}",
-                    copy.txid,
-                    saved.database.maybe_quote(),
-                    size(copy.size),
-                    copy.method,
-                ));
-                for note in &copy.notes {
-                    say(&format!("note: {note}"));
-                }
+        let path = open::find(&self.database, &options.wal)?;
+        let output = Output::claim(&self.output, &path)?;
+        let target = &output.path;
+        let is_inexact = match open::diagnose_if_idle(&path, &options)? {
+            Idle::Recovered(opened) => {
+                let model = opened.original.as_ref().unwrap_or(&opened.file);
+                save(&opened.file, None, model, target, &Progress::shown(target))?;
+                say(&format!("{} has the recovered state", target.maybe_quote()));
+                return Ok(finish_copy(opened.exactness().may_lack_writes()));
             }
+            Idle::Replayable(plan) => plan.exactness().may_lack_writes(),
+            Idle::NoDamage => false,
+        };
+        let (verified, wal_note) =
+            open::snapshot(&path, target, self.wait, self.freeze, &options.wal)?;
+        let copy = output.publish(&path, verified)?;
+        say(&format!(
+            "{} is transaction {} of {} ({}): {}",
+            target.maybe_quote(),
+            copy.txid,
+            path.maybe_quote(),
+            size(copy.size),
+            copy.method,
+        ));
+        for note in wal_note.as_deref().into_iter().chain(copy.note) {
+            say(&format!("note: {note}"));
         }
-        Ok(finish_copy(saved.is_inexact))
+        Ok(finish_copy(is_inexact))
     }
 }

@@ -6,6 +6,7 @@ use clap::Args;
 
 use crate::commands::args::{LockArgs, NameStyleArgs, StrictArgs, ViewArgs, destination};
 use crate::commands::exit::reported;
+use crate::commands::programs::open_store;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::open::{self, Access, Opened, WalMode};
 use crate::ops::direct::DatabaseSource;
@@ -41,6 +42,7 @@ impl SourceArgs {
             wait: self.lock.wait,
             force: false,
             snapshot: false,
+            opener: open_store,
         }
     }
 }

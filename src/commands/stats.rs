@@ -11,6 +11,8 @@ use super::source_args::SnapshotArgs;
 use crate::bolt::Snapshot;
 use crate::bolt::stats::{Large, Row, Stats, Totals, stats};
 use crate::commands::args::{LockArgs, WalArgs};
+use crate::commands::programs::program_of;
+use crate::datadir::path::find_file;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::record::{Record, Revision};
@@ -18,9 +20,8 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::terminal::stdout::print;
 use crate::open::{self, Access, Opened, WalMode};
-use crate::ops::direct::path::{find_matches, store_for_paths, stored_keys};
+use crate::ops::direct::path::{find_matches, stored_keys};
 use crate::store::copy::snapshot_hash;
-use crate::store::database;
 use crate::store::recovery::warn_of_edits;
 use crate::view::name;
 use crate::view::plural::count;
@@ -72,7 +73,7 @@ impl StatsArgs {
     /// The database cannot be read, or has no such bucket.
     pub fn run(self) -> Result<u8> {
         open::require_database(&self.database, &self.wal.options())?;
-        let path = database::find(&self.database)?;
+        let path = find_file(&self.database)?;
         let mut options = self.wal.open_options(&self.lock);
         options.state.allow_truncated = true;
         let opened = self
@@ -122,7 +123,7 @@ impl StatsArgs {
 
 /// Returns the keys on the path of the bucket `typed`.
 fn find_bucket(opened: &Opened, typed: &OsStr) -> Result<Vec<Vec<u8>>> {
-    let store = store_for_paths(opened)?;
+    let store = opened.store_for_paths(program_of(&opened.snapshot))?;
     let shown = typed.maybe_quote();
     let what = match &find_matches(&store, typed)?[..] {
         [] => format!("has no bucket {shown}"),

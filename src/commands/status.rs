@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::mounted;
+use crate::commands::programs::open_store;
 use crate::host::failure::Result;
 use crate::ops::worktree::status;
 
@@ -28,7 +29,9 @@ impl StatusArgs {
     /// No database is mounted there, or the mount daemon cannot be reached.
     pub fn run(self) -> Result<u8> {
         match &self.point {
-            Some(point) if status::is_exported(point) => status::run_status(point, self.json),
+            Some(point) if status::is_exported(point) => {
+                status::run_status(point, open_store, self.json)
+            }
             point => mounted::run_status(point.as_deref(), self.json),
         }
     }

@@ -7,10 +7,14 @@ use os_display::Quotable;
 
 use crate::commands::args::{ForceArgs, LockArgs, WalArgs};
 use crate::commands::exit::SUCCESS;
+use crate::commands::programs::program_of;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
-use crate::ops::wipe::{Wipe, WipeEffect, Wiped};
+use crate::open;
+use crate::ops::job::{Job, TransactionRequest};
+use crate::ops::remaining_values::{self, Scope};
+use crate::ops::wipe::{WipeEffect, Wiped, wipe};
 use crate::view::plural::count;
 use crate::view::size::size;
 
@@ -50,15 +54,30 @@ impl WipeArgs {
     /// # Errors
     /// The wipe was refused or is incomplete. The current content is intact in either case.
     pub fn run(self) -> Result<u8> {
-        let wipe = Wipe {
+        let request = TransactionRequest {
             database: self.database,
+            meta: None,
             backup: self.backup,
+            output: None,
             dry_run: self.dry_run,
             force: self.overwrite.force,
             wait: self.lock.wait,
-            wal: self.wal.options(),
         };
-        let wiped = wipe.run()?;
+        let wal = self.wal.options();
+        let (path, opened, destination) = open::transaction(&request, wal.clone(), false)?;
+        let job = Job::start(
+            &path,
+            opened.locked(program_of(&opened.snapshot)),
+            destination,
+        )?;
+        let mut wiped = wipe(&job, request.force)?;
+        wiped.notes.extend(remaining_values::notes(
+            job.target(),
+            job.base(),
+            Scope::DataDir(&wal),
+        ));
+        // The progress line must be gone before the report.
+        drop(job);
         print_report(&wiped);
         fail_on_slack(&wiped.database, wiped.pages_with_slack)?;
         Ok(SUCCESS)

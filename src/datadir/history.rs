@@ -12,6 +12,7 @@ use super::layer::{commit_to_layer, not_applied};
 use super::member::backups_of;
 use super::state::is_member;
 use super::wal_files::WalFiles;
+use crate::datadir::path::find_file;
 
 use crate::bolt::{Error, Snapshot};
 use crate::etcd::directory::DataDir;
@@ -25,7 +26,7 @@ use crate::host::failure::{Failure, Result};
 use crate::keyspace::wal::WalOptions;
 use crate::keyspace::{self, OpenError};
 use crate::store::copy;
-use crate::store::database::{self, OpenDatabase};
+use crate::store::database::OpenDatabase;
 use crate::view::visible;
 
 /// The number of keys or ranges that a warning lists.
@@ -132,7 +133,7 @@ pub fn old_member(database: &Path) -> Option<PathBuf> {
 
 /// Returns all `member.old-…` in the data directory of `database`, oldest first.
 pub fn old_members(database: &Path) -> Vec<PathBuf> {
-    let path = database::find(database).ok();
+    let path = find_file(database).ok();
     let directory = path.and_then(|path| DataDir::of_database(&path));
     directory.map_or_else(Vec::new, |directory| backups_of(directory.member()))
 }

@@ -26,7 +26,6 @@ use std::os::unix::fs::{
 };
 use std::path::{Path, PathBuf};
 
-use jiff::ZonedDateTime;
 use os_display::Quotable;
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
 use rustix::io::Errno;
@@ -42,6 +41,7 @@ use crate::host::terminal::progress::Progress;
 use crate::journal;
 use crate::store::copy::early::EarlyCopy;
 use crate::store::copy::{self, NewDatabase};
+use crate::view::side_file::backup_name;
 
 /// A `member` under construction.
 pub struct NewMember {
@@ -418,23 +418,6 @@ fn preallocate(file: &File, len: u64) -> io::Result<()> {
         Err(Errno::NOSPC) => Err(Errno::NOSPC.into()),
         Err(_) => file.set_len(len),
     }
-}
-
-/// Returns `member.old-2026-12-31T23-59-59`, with a number if that name is taken.
-pub fn backup_name(place: &Path) -> PathBuf {
-    let name = place.file_name().unwrap_or_default().to_string_lossy();
-    let now = ZonedDateTime::now()
-        .strftime("%Y-%m-%dT%H-%M-%S")
-        .to_string();
-    // The undo command moves the new directory to `NAME.undone`, so that name must be free as well.
-    let is_free = |name: &str| place.with_file_name(name).symlink_metadata().is_err();
-    let mut backup = format!("{name}.old-{now}");
-    let mut number = 1;
-    while !is_free(&backup) || !is_free(&format!("{backup}.undone")) {
-        number += 1;
-        backup = format!("{name}.old-{now}.{number}");
-    }
-    place.with_file_name(backup)
 }
 
 /// Lists the backups of the directory `place` that commits and restores have left, oldest first.

@@ -23,7 +23,6 @@ mod read;
 mod time;
 mod usage;
 
-use crate::k8s::display::{self, ObjectForm};
 use crate::k8s::format::json;
 use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::text_encoding;
@@ -46,7 +45,7 @@ const NO_PATTERN: &str = "this JSON looks like a binary value, but no stored val
 /// or 250,000 fields.
 pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
     let part = read::value(value)?;
-    let mut text = display::write(&part.node(), ObjectForm::Json);
+    let mut text = json::indented(&part.node());
     if !text.ends_with(b"\n") {
         text.push(b'\n');
     }
@@ -193,5 +192,5 @@ fn is_broken_copy(content: &[u8], search: &Search<'_>) -> bool {
 
 /// Returns true if `content` is laid out as a mount shows it, and so may come from another mount.
 fn has_mount_layout(content: &[u8], node: &Node) -> bool {
-    display::write(node, ObjectForm::Json) == content
+    json::indented(node) == content
 }

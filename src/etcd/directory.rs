@@ -12,10 +12,30 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use crate::keyspace::path_kind::PathKind;
-
 /// The name of the data directory in `/var/lib/etcd`, with the etcd package of Debian and Ubuntu.
 pub const DEBIAN_NAME: &str = "default";
+
+/// The meaning of a path that the user has given.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PathKind {
+    /// A data directory, which may have lost some of its files.
+    DataDir,
+    /// A directory with data directories directly in it, such as Debian's `/var/lib/etcd`. Holds
+    /// their paths, in order.
+    Parent(Vec<PathBuf>),
+    /// A path that the user may not examine, or a data directory that is closed to the user.
+    Denied,
+    /// Any other directory.
+    Directory,
+    /// A file, or a path that does not exist.
+    NoDirectory,
+}
+
+/// Returns the database file in `directory`, if that is a data directory.
+pub fn database_in(directory: &Path) -> Option<PathBuf> {
+    let database = DataDir::find(directory)?.database();
+    database.is_file().then_some(database)
+}
 
 /// Classifies a path that the user has given. `member` counts as its data directory.
 pub fn classify(path: &Path) -> PathKind {

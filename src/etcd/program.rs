@@ -1,12 +1,10 @@
 //! Implements [`Program`] for etcd: all that the generic layers know about it.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 
 use super::check::{self, Finding};
-use super::directory::{self, DataDir};
 use super::is_etcd;
 use super::meta::Cluster;
 use super::mvcc::append::last_revision;
@@ -19,13 +17,19 @@ use crate::k8s::encryption::EncryptionKeys;
 use crate::k8s::object::{self, ENCRYPTED};
 use crate::keyspace::keyring::Keyring;
 use crate::keyspace::objects::{ObjectFormat, Saved};
-use crate::keyspace::path_kind::PathKind;
 use crate::keyspace::tree::Tree;
 use crate::keyspace::{OpenError, Program, StartupError, TreeInfo, WellKnownNames};
 use crate::view::name::NameStyle;
 
 /// etcd, as the application that owns a database.
 pub struct Etcd;
+
+impl Etcd {
+    /// Returns etcd, if `snapshot` is a state of one of its databases.
+    pub fn of(snapshot: &Snapshot) -> Option<&'static dyn Program> {
+        is_etcd(snapshot).then_some(&Etcd)
+    }
+}
 
 impl From<IndexError> for OpenError {
     fn from(e: IndexError) -> OpenError {
@@ -50,7 +54,6 @@ impl Program for Etcd {
 
     fn names(&self) -> &'static WellKnownNames {
         &WellKnownNames {
-            tree: ".etcd",
             records: "key",
             members: "members",
             attributes: "user.etcd.",
@@ -61,15 +64,6 @@ impl Program for Etcd {
 
     fn owns(&self, snapshot: &Snapshot) -> bool {
         is_etcd(snapshot)
-    }
-
-    fn classify(&self, path: &Path) -> PathKind {
-        directory::classify(path)
-    }
-
-    fn database_in(&self, directory: &Path) -> Option<PathBuf> {
-        let database = DataDir::find(directory)?.database();
-        database.is_file().then_some(database)
     }
 
     fn latest_revision(&self, snapshot: &Snapshot) -> Option<i64> {

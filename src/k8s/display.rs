@@ -45,15 +45,7 @@ impl ShownValue {
 pub fn write(node: &Node, form: ObjectForm) -> Vec<u8> {
     match form {
         ObjectForm::Yaml => yaml_write::write(node).into_bytes(),
-        ObjectForm::Json => {
-            let mut compact = String::new();
-            json::write(&mut compact, node);
-            let mut shown = Vec::new();
-            match crate::view::json::render(compact.as_bytes(), &mut shown) {
-                Some(_) => shown,
-                None => compact.into_bytes(),
-            }
-        }
+        ObjectForm::Json => json::indented(node),
     }
 }
 

@@ -118,7 +118,7 @@ fn parse_numbers<const N: usize>(
 pub fn write_duration(nanos: i64) -> String {
     let sign = if nanos < 0 { "-" } else { "" };
     let magnitude = nanos.unsigned_abs();
-    const SECOND: u64 = super::well_known_types::SECOND.unsigned_abs();
+    const SECOND: u64 = self::SECOND.unsigned_abs();
     let text = match magnitude {
         0 => return "0s".to_owned(),
         1..1_000 => format!("{magnitude}ns"),

@@ -33,6 +33,7 @@ use super::untested::warn_if_untested;
 use crate::bolt::file::Disk;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::datadir::diagnosis::{DirectoryFiles, ReceivedDatabase};
+use crate::datadir::path::{find_file, without_database};
 use crate::datadir::plan::{Plan, StateSource};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
@@ -46,7 +47,6 @@ use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
 use crate::store::copy;
 use crate::store::database::{self, OpenDatabase, OpenMode};
-use crate::store::directory::without_database;
 use crate::view::plural;
 
 /// The number of keys of each kind that a warning lists.
@@ -61,20 +61,20 @@ pub fn whole_directory(path: &Path, options: &Options) -> Option<DataDir> {
     Some(directory.with_wal_dir(options.wal.dir.as_deref()))
 }
 
-/// Like [`database::find`], but a data directory may have lost its database.
+/// Like [`find_file`], but a data directory may have lost its database.
 ///
 /// # Errors
-/// As [`database::find`].
+/// As [`find_file`].
 pub fn find(path: &Path, wal: &WalOptions) -> Result<PathBuf> {
     let directory = DataDir::find(path).map(|directory| directory.with_wal_dir(wal.dir.as_deref()));
     match directory.filter(DataDir::has_wal) {
         Some(directory) if !directory.database().exists() => Ok(directory.database()),
-        _ => database::find(path),
+        _ => find_file(path),
     }
 }
 
 /// Refuses a data directory without a database, for a command that needs that file. Unlike the
-/// error of [`database::find`], the advice repeats `--wal-dir`.
+/// error of [`find_file`], the advice repeats `--wal-dir`.
 ///
 /// # Errors
 /// `path` is such a directory.

@@ -7,12 +7,13 @@ use super::database::open;
 use super::etcd::verify_etcd;
 use super::options::{Access, Depth, Options, WalMode};
 use crate::datadir::input::{Input, OtherMember};
+use crate::datadir::path::find_file;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::directory::DataDir;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::store::copy;
-use crate::store::database::{self, OpenMode};
+use crate::store::database::OpenMode;
 
 /// Opens each of `paths`: an etcd snapshot, or a data directory, which may be damaged.
 ///
@@ -34,7 +35,7 @@ pub fn inputs(paths: &[PathBuf], options: &Options) -> Result<Vec<Input>> {
 }
 
 fn open_snapshot(user_path: &Path, options: &Options) -> Result<Input> {
-    let path = database::find(user_path)?;
+    let path = find_file(user_path)?;
     let opened = open(&path, Access::Copy, WalMode::Given, options)?;
     verify_etcd(&path, &opened.snapshot)?;
     Ok(Input {

@@ -5,12 +5,11 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use crate::etcd::directory::{DataDir, classify};
+use crate::datadir::path::parent_of_data_dirs;
+use crate::etcd::directory::{DataDir, PathKind, classify};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::deleted;
-use crate::keyspace::path_kind::PathKind;
 use crate::store::advice::for_path_error;
-use crate::store::directory::parent_of_data_dirs;
 
 /// Finds the data directory at `path`, which may have lost its database or its WAL. If the user
 /// may not read the directory, the attempt to open its files says so.

@@ -9,6 +9,7 @@ use os_display::Quotable;
 use crate::bolt::check::Report;
 use crate::bolt::{DbFile, Snapshot};
 use crate::datadir::history::WalHistory;
+use crate::datadir::path::find_file;
 use crate::datadir::plan::{Exactness, Plan, StateSource};
 use crate::datadir::state::{self, WalSummary};
 use crate::datadir::target::MemberFacts;
@@ -64,7 +65,7 @@ pub struct Opened {
 /// # Errors
 /// The database cannot be opened, locked or read.
 pub fn to_check(user_path: &Path, options: &Options) -> Result<Opened> {
-    let file = database::open_file(&database::find(user_path)?, OpenMode::Read)?;
+    let file = database::open_file(&find_file(user_path)?, OpenMode::Read)?;
     lock::take(&file, options.wait)?;
     let map = database::map(&file)?;
     let snapshot = Snapshot::open(map.clone(), options.state);

@@ -10,6 +10,7 @@ use crate::datadir::layer::state_of;
 use crate::etcd::buckets::KEY_BUCKET;
 use crate::etcd::directory::DataDir;
 use crate::etcd::mvcc::record::Revision;
+use crate::etcd::program::Etcd;
 use crate::etcd::rebuild::salvage::SalvagedRecords;
 use crate::etcd::rebuild::{self, LOST_AND_FOUND, Rebuilder};
 use crate::etcd::salvage::missing_revisions;
@@ -67,7 +68,7 @@ pub(super) fn salvage(
     {
         return Ok(rebuilt);
     }
-    salvaged::salvage(path, place, state, options.wait, progress)
+    salvaged::salvage(path, place, state, &Etcd, options.wait, progress)
 }
 
 fn rebuild_records(

@@ -1,7 +1,6 @@
 //! Turns an opened database into something that commits: a file system, or a single transaction.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use os_display::Quotable;
 
@@ -9,17 +8,20 @@ use super::data_dir::{is_foreign_member, peek};
 use super::{Access, Opened, Options, WalMode, open, whole_directory};
 use crate::bolt::OpenOptions;
 use crate::datadir::key_files::read_keys_for;
+use crate::datadir::path::find_file;
 use crate::datadir::target::DataDirTarget;
 use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
 use crate::etcd::meta::Cluster;
 use crate::host::failure::{Failure, Result};
+use crate::keyspace::Program;
 use crate::keyspace::wal::WalOptions;
+use crate::ops::job::{LockedDatabase, TransactionRequest};
 use crate::overlay::ViewOptions;
 use crate::store::archive;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::lost_commit;
-use crate::store::database::{self, OpenDatabase};
+use crate::store::database::OpenDatabase;
 use crate::store::open_store::{CommitTarget, Store};
 
 impl Access {
@@ -36,6 +38,31 @@ impl Access {
 }
 
 impl Opened {
+    /// Returns the database, which belongs to `program`, for a command on its pages. `self` holds
+    /// the locks, and must outlive the command.
+    pub fn locked(&self, program: Option<&'static dyn Program>) -> LockedDatabase {
+        LockedDatabase {
+            file: self.file.clone(),
+            snapshot: self.snapshot.clone(),
+            doubts: self.doubts.clone(),
+            program,
+        }
+    }
+
+    /// Returns a read-only store, in which a command that reads pages resolves its paths.
+    ///
+    /// # Errors
+    /// As [`Opened::into_store`].
+    pub fn store_for_paths(&self, program: Option<&'static dyn Program>) -> Result<Store> {
+        let view = ViewOptions {
+            program,
+            read_only: true,
+            ..ViewOptions::default()
+        };
+        let alone = Opened::alone(self.file.clone(), self.snapshot.clone());
+        alone.into_store(view, Destination::DryRun, Path::new(""))
+    }
+
     /// Makes the file system over the database, to be mounted at `point`. In a data directory its
     /// commits replace `member`.
     ///
@@ -91,25 +118,6 @@ impl Opened {
     }
 }
 
-/// The database and the destination of a transaction on its pages.
-#[derive(Debug, Clone)]
-pub struct TransactionRequest {
-    /// The database, as given.
-    pub database: PathBuf,
-    /// The meta page (0 or 1) to start from; `None` for the newer state.
-    pub meta: Option<u8>,
-    /// The path for a copy of the database from before the transaction.
-    pub backup: Option<PathBuf>,
-    /// Path of a new copy that gets the transaction; the database itself is then not modified.
-    pub output: Option<PathBuf>,
-    /// Only report what would be done.
-    pub dry_run: bool,
-    /// Write even if that destroys a newer commit whose meta page is damaged.
-    pub force: bool,
-    /// How long to wait for the database's lock.
-    pub wait: Duration,
-}
-
 /// Opens a database for one transaction on its pages. A WAL stays valid, and is left as it is.
 /// Returns the path of the database, the database, and the destination.
 /// `covers_wal` is [`Options::covers_wal`].
@@ -122,7 +130,7 @@ pub fn transaction(
     covers_wal: bool,
 ) -> Result<(PathBuf, Opened, Destination)> {
     super::damaged::require_database(&request.database, &wal)?;
-    let path = database::find(&request.database)?;
+    let path = find_file(&request.database)?;
     let backup = request.backup.clone();
     let destination = match request.output.clone() {
         Some(file) => Destination::Output { file, backup },

@@ -15,15 +15,12 @@ pub mod sequence;
 pub mod steps;
 pub mod value;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use os_display::Quotable;
 
-use crate::bolt::{OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::progress::Progress;
-use crate::open::{self, Access, Opened, WalMode};
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
 use crate::store::damage;
@@ -46,15 +43,43 @@ pub struct DatabaseSource {
     pub force: bool,
     /// Read a temporary copy, since the database may be in use. Has no effect on edits.
     pub snapshot: bool,
+    /// Opens the database.
+    pub opener: Opener,
+}
+
+/// Locks a database, and makes the file system over it. `cli` supplies this function, because it
+/// knows the applications, and their files next to a database.
+pub type Opener = fn(&DatabaseSource, Purpose<'_>, State<'_>) -> Result<OpenedStore>;
+
+/// The result of an [`Opener`].
+pub struct OpenedStore {
+    /// The database and its file system.
+    pub store: Store,
+    /// The state is that of a damaged data directory, and may lack writes.
+    pub is_inexact: bool,
 }
 
 /// The purpose for which a database is opened.
 #[derive(Clone, Copy)]
-enum Intent<'a> {
+pub enum Purpose<'a> {
     /// Only reading, which a truncated file allows too.
     Read,
+    /// Like `Read`, after a database of any size was checked for doubts.
+    Copy,
     /// Edits that go to this destination.
     Edit(&'a Destination),
+}
+
+/// The state of a database to open.
+#[derive(Clone, Copy)]
+pub enum State<'a> {
+    /// The last commit.
+    Current,
+    /// The state of this meta page.
+    Meta(u8),
+    /// The transaction that the function returns while the database is locked, if a meta page has
+    /// it. Otherwise the last commit.
+    Transaction(&'a dyn Fn() -> Option<u64>),
 }
 
 impl DatabaseSource {
@@ -63,20 +88,22 @@ impl DatabaseSource {
     /// # Errors
     /// The database cannot be opened, locked or read.
     pub fn open_to_read(&self) -> Result<Store> {
-        let (opened, view) = self.lock(Intent::Read)?;
-        read_only_store(opened, view)
+        Ok(self.open_read_only(Purpose::Read)?.store)
     }
 
-    /// Like [`Self::open_to_read`], and checks a database of any size for doubts. Also returns true
-    /// if the state is that of a damaged data directory, and may lack writes.
+    /// Like [`Self::open_to_read`], and checks a database of any size for doubts.
     ///
     /// # Errors
     /// As [`DatabaseSource::open_to_read`].
-    pub fn open_to_copy(&self) -> Result<(Store, bool)> {
-        let (opened, view) = self.lock(Intent::Read)?;
-        opened.check(&Progress::shown(opened.file.path()));
-        let is_inexact = opened.exactness().may_lack_writes();
-        Ok((read_only_store(opened, view)?, is_inexact))
+    pub fn open_to_copy(&self) -> Result<OpenedStore> {
+        self.open_read_only(Purpose::Copy)
+    }
+
+    fn open_read_only(&self, purpose: Purpose<'_>) -> Result<OpenedStore> {
+        let opened = (self.opener)(self, purpose, State::Current)?;
+        // Warns if a journal has uncommitted edits, which are not shown.
+        recovery::prepare(&opened.store, None)?;
+        Ok(opened)
     }
 
     /// Opens the database for edits that go to `destination`.
@@ -85,37 +112,14 @@ impl DatabaseSource {
     /// As [`Self::open_to_read`]. Also if a killed mount has left uncommitted edits, which would
     /// no longer apply after a commit.
     pub fn open_to_edit(&self, destination: &Destination) -> Result<Store> {
-        self.open_state_to_edit(destination, &|| None)
+        self.open_state_to_edit(destination, State::Current)
     }
 
-    /// Like [`Self::open_to_edit`], but at the transaction that `select_txid` returns, if one of
-    /// the meta pages has it. `select_txid` is called while the database is locked.
-    pub fn open_state_to_edit(
-        &self,
-        destination: &Destination,
-        select_txid: &SelectTxid<'_>,
-    ) -> Result<Store> {
-        let destination = destination.resolve(&self.find()?, None)?;
-        let store = self.open(destination, select_txid)?;
+    /// Like [`Self::open_to_edit`], at another `state`.
+    pub fn open_state_to_edit(&self, destination: &Destination, state: State<'_>) -> Result<Store> {
+        let store = (self.opener)(self, Purpose::Edit(destination), state)?.store;
         recovery::refuse_if_journal_exists(store.path())?;
         Ok(store)
-    }
-
-    /// Like [`DatabaseSource::open_to_edit`], but first passes the locked database to `inspect`.
-    ///
-    /// # Errors
-    /// Also if `inspect` fails.
-    pub fn open_to_edit_with<T>(
-        &self,
-        destination: &Destination,
-        inspect: impl FnOnce(&mut Opened) -> Result<T>,
-    ) -> Result<(Store, T)> {
-        let destination = destination.resolve(&self.find()?, None)?;
-        let (mut opened, view) = self.lock(Intent::Edit(&destination))?;
-        let result = inspect(&mut opened)?;
-        let store = opened.into_store(view, destination, Path::new(""))?;
-        recovery::refuse_if_journal_exists(store.path())?;
-        Ok((store, result))
     }
 
     /// Opens the state of the meta page `meta`, or the current one, as a mount does: edits go to a
@@ -129,99 +133,17 @@ impl DatabaseSource {
         meta: Option<u8>,
         earlier_edits: Option<Decision>,
     ) -> Result<Store> {
-        let read_only = self.view.read_only;
-        let destination = if read_only {
-            Destination::DryRun
+        let purpose = if self.view.read_only {
+            Purpose::Read
         } else {
-            destination.resolve(&self.find()?, None)?
+            Purpose::Edit(destination)
         };
-        let intent = if read_only {
-            Intent::Read
-        } else {
-            Intent::Edit(&destination)
-        };
-        let (opened, view) = self.lock_state(intent, meta)?;
-        let store = opened.into_store(view, destination, Path::new(""))?;
+        let state = meta.map_or(State::Current, State::Meta);
+        let store = (self.opener)(self, purpose, state)?.store;
         damage::check_before_mount(&store);
         recovery::prepare(&store, earlier_edits)?;
         Ok(store)
     }
-
-    fn find(&self) -> Result<PathBuf> {
-        if self.database.is_dir() && open::find(&self.database, &self.view.wal).is_err() {
-            return Err(crate::store::directory::refusal(
-                &self.database,
-                "Give a database file. In a mount, use the ordinary ls, cat, cp, mv and rm.",
-            ));
-        }
-        open::find(&self.database, &self.view.wal)
-    }
-
-    fn open(&self, destination: Destination, select_txid: &SelectTxid<'_>) -> Result<Store> {
-        let (mut opened, view) = self.lock(Intent::Edit(&destination))?;
-        opened.snapshot = select_transaction(opened.snapshot, select_txid());
-        opened.into_store(view, destination, Path::new(""))
-    }
-
-    /// Opens and locks the database. Also returns the view for its file system.
-    fn lock(&self, intent: Intent<'_>) -> Result<(Opened, ViewOptions)> {
-        self.lock_state(intent, None)
-    }
-
-    fn lock_state(&self, intent: Intent<'_>, meta: Option<u8>) -> Result<(Opened, ViewOptions)> {
-        let read_only = matches!(intent, Intent::Read);
-        let destination = match intent {
-            Intent::Read => &Destination::DryRun,
-            Intent::Edit(destination) => destination,
-        };
-        let view = ViewOptions {
-            read_only,
-            ..self.view.clone()
-        };
-        let options = open::Options {
-            state: OpenOptions {
-                meta,
-                allow_truncated: read_only,
-            },
-            wait: self.wait,
-            wal: view.wal.clone(),
-            force: self.force,
-            commits_at_once: true,
-            ..open::Options::default()
-        };
-        let access = Access::of(&view, destination);
-        let path = self.find()?;
-        let opened = if self.snapshot && read_only {
-            open::in_use(&path, access, WalMode::Replay, &options)?
-        } else {
-            open::open(&path, access, WalMode::Replay, &options)?
-        };
-        Ok((opened, view))
-    }
-}
-
-fn read_only_store(opened: Opened, view: ViewOptions) -> Result<Store> {
-    let store = opened.into_store(view, Destination::DryRun, Path::new(""))?;
-    // Warns if a journal has uncommitted edits, which are not shown.
-    recovery::prepare(&store, None)?;
-    Ok(store)
-}
-
-/// A callback that selects the transaction to open; `None` selects the last one.
-pub type SelectTxid<'f> = dyn Fn() -> Option<u64> + 'f;
-
-/// Returns the snapshot of the other meta page if that has transaction `txid`, else `snapshot`.
-fn select_transaction(snapshot: Snapshot, txid: Option<u64>) -> Snapshot {
-    let other_slot = if snapshot.slot() == 0 { 1 } else { 0 };
-    let other_matches = snapshot.metas().get(other_slot).map(|meta| meta.txid) == txid;
-    if txid.is_none() || txid == Some(snapshot.meta().txid) || !other_matches {
-        return snapshot;
-    }
-    let options = OpenOptions {
-        meta: Some(other_slot),
-        allow_truncated: false,
-    };
-    Snapshot::open(snapshot.map().clone(), options).unwrap_or(snapshot)
 }
 
 /// Converts a VFS error at `path` into a failure with advice.

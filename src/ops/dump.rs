@@ -11,9 +11,10 @@ use os_display::Quotable;
 use crate::bolt::{self, Bucket, Element, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
-use crate::open::Opened;
-use crate::ops::direct::path::{find, store_for_paths, stored_keys};
+use crate::ops::direct::path::{find, stored_keys};
+use crate::ops::job::LockedDatabase;
 use crate::store::lost_writes;
+use crate::store::open_store::Store;
 use crate::view::dump::{path, write};
 use crate::view::name::Parent;
 
@@ -34,10 +35,11 @@ type DumpResult<T> = std::result::Result<T, DumpError>;
 ///
 /// # Errors
 /// Content is damaged.
-pub fn examine(path: &Path, opened: &Opened) -> Result<()> {
+pub fn examine(path: &Path, database: &LockedDatabase) -> Result<()> {
     let progress = Progress::shown(path);
-    let examination =
-        lost_writes::examine_checked(&opened.snapshot, opened.check(&progress), &progress);
+    let state = &database.snapshot;
+    let report = database.doubts.check(state, &progress);
+    let examination = lost_writes::examine_checked(state, database.program, report, &progress);
     if examination.is_tree_damaged() {
         let first = examination.report.findings.iter().next();
         let first = first.map(|first| format!("{}: {}", first.place, first.text));
@@ -66,18 +68,14 @@ pub fn damage_failure(path: &Path, why: &str) -> Failure {
 /// of a dump.
 pub type Selected = BTreeSet<Vec<Vec<u8>>>;
 
-/// Resolves the paths and patterns `paths`. Without any, selects the root.
+/// Resolves the paths and patterns `paths`.
 ///
 /// # Errors
 /// A path matches nothing, or something that is not stored as a bucket or key.
-pub fn select(opened: &Opened, paths: &[OsString]) -> Result<Selected> {
-    if paths.is_empty() {
-        return Ok([Vec::new()].into());
-    }
-    let store = store_for_paths(opened)?;
+pub fn select(store: &Store, paths: &[OsString]) -> Result<Selected> {
     let mut selected = Selected::new();
     for path in paths {
-        for entry in find(&store, path)? {
+        for entry in find(store, path)? {
             selected.insert(stored_keys(&store.vfs(), &entry).ok_or_else(|| {
                 let database = store.path().maybe_quote();
                 let shown = entry.path.maybe_quote();

@@ -15,6 +15,7 @@ use crate::bolt::check::{Report, Severity};
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::{AlarmKind, Cluster};
 use crate::etcd::mvcc::compact::{CompactError, plan};
+use crate::etcd::program::Etcd;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::open::{self, Access, Opened, WalMode, verify_etcd};
 use crate::store::archive;
@@ -93,8 +94,11 @@ impl EtcdCompaction {
         let path = open::find(&self.database, &self.options.wal)?;
         let destination = self.destination.resolve(&path, None)?;
         let opened = self.open(&path, &destination)?;
-        let job = Job::start(&path, opened, destination.clone())?;
-        let opened = &job.source;
+        let job = Job::start(
+            &path,
+            opened.locked(Etcd::of(&opened.snapshot)),
+            destination.clone(),
+        )?;
         let file = &opened.file;
         let base = job.base();
         let keeps_alarm = stays_in_cluster(&path, &destination, base);

@@ -6,6 +6,7 @@
 //!    replaced by a new file, as its hash must match at every moment.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use os_display::Quotable;
 
@@ -15,13 +16,14 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::process::signals;
 use crate::host::terminal::progress::Progress;
-use crate::open::Opened;
+use crate::keyspace::Program;
 use crate::store::commit::destination::{Destination, NewFileOption};
 use crate::store::commit::dry_run::DryRunDisk;
 use crate::store::commit::errors::{kind_of, may_be_written, space_advice};
 use crate::store::commit::output_lock::{self, OutputLock};
 use crate::store::copy::snapshot_hash::{self, SnapshotHash};
 use crate::store::copy::{self, HASH_LEFT_OUT, Model, Placement};
+use crate::store::doubt::Doubts;
 use crate::store::proof::{ExtraCheck, VerifyingDisk};
 use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::store::write::{Target, write};
@@ -35,12 +37,43 @@ pub enum Start {
     Empty,
 }
 
+/// A database that the caller has opened, and keeps locked.
+pub struct LockedDatabase {
+    /// The file that `snapshot` was read from.
+    pub file: DbFile,
+    /// The state to work on.
+    pub snapshot: Snapshot,
+    /// The doubts about the file.
+    pub doubts: Doubts,
+    /// The application that the database belongs to.
+    pub program: Option<&'static dyn Program>,
+}
+
+/// The database and the destination of a transaction on its pages.
+#[derive(Debug, Clone)]
+pub struct TransactionRequest {
+    /// The database, as given.
+    pub database: PathBuf,
+    /// The meta page (0 or 1) to start from; `None` for the newer state.
+    pub meta: Option<u8>,
+    /// The path for a copy of the database from before the transaction.
+    pub backup: Option<PathBuf>,
+    /// Path of a new copy that gets the transaction; the database itself is then not modified.
+    pub output: Option<PathBuf>,
+    /// Only report what would be done.
+    pub dry_run: bool,
+    /// Write even if that destroys a newer commit whose meta page is damaged.
+    pub force: bool,
+    /// How long to wait for the database's lock.
+    pub wait: Duration,
+}
+
 /// A locked and checked database, and the claimed destination of its new state.
 pub struct Job {
     /// The path of the database.
     pub path: PathBuf,
     /// The database. Its `snapshot` is the state that the write starts from.
-    pub source: Opened,
+    pub source: LockedDatabase,
     /// The findings of the check of that state.
     pub report: Report,
     /// The destination, with canonical paths.
@@ -65,7 +98,7 @@ impl Job {
     ///
     /// # Errors
     /// The destination has uncommitted edits or is claimed, or the database cannot be read.
-    pub fn start(path: &Path, source: Opened, destination: Destination) -> Result<Job> {
+    pub fn start(path: &Path, source: LockedDatabase, destination: Destination) -> Result<Job> {
         if destination != Destination::DryRun {
             refuse_if_journal_exists(destination.output().unwrap_or(path))?;
         }
@@ -78,7 +111,7 @@ impl Job {
     /// The destination is claimed, or the database cannot be read.
     pub fn start_despite_journal(
         path: &Path,
-        source: Opened,
+        source: LockedDatabase,
         destination: Destination,
     ) -> Result<Job> {
         signals::survive_limits();
@@ -87,7 +120,7 @@ impl Job {
         let progress = Progress::shown(path);
         let job = Job {
             path: path.to_owned(),
-            report: source.check(&progress),
+            report: source.doubts.check(&source.snapshot, &progress),
             source,
             destination,
             progress,

@@ -18,8 +18,8 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use self::spool::{LowSequence, Spool};
-use super::direct::DatabaseSource;
 use super::direct::commit::edit_and_commit;
+use super::direct::{DatabaseSource, Opener};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::keyspace::wal::WalOptions;
@@ -42,6 +42,8 @@ pub struct Load {
     pub wait: Duration,
     /// The WAL options.
     pub wal: WalOptions,
+    /// Opens an existing database.
+    pub opener: Opener,
 }
 
 /// The outcome of a load, or of its dry run.
@@ -77,6 +79,7 @@ impl Load {
             wait: self.wait,
             force: false,
             snapshot: false,
+            opener: self.opener,
         };
         let report = edit_and_commit(&source, &self.destination, self.policy, |store| {
             fill::stage(store, spool, self.policy.force)

@@ -22,12 +22,13 @@ use crate::etcd::cluster::redact::{self, Redacted, RedactionContext, Remaining};
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{KeyValue, Record};
+use crate::etcd::program::Etcd;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Phase;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::object::MAGIC;
 use crate::open::{self, Access, Opened, WalMode};
-use crate::ops::direct::path::{find_exact, store_for_paths};
+use crate::ops::direct::path::find_exact;
 use crate::store::commit::destination::Destination;
 use crate::store::proof::accept_all;
 use crate::view::name::{self, Parent};
@@ -78,8 +79,12 @@ impl RedactRequest {
         let file = self.output.clone();
         let destination = Destination::Output { file, backup: None }.resolve(&path, None)?;
         let opened = open::open(&path, Access::Copy, WalMode::Replay, &self.options)?;
-        let job = Job::start_despite_journal(&path, opened, destination)?;
-        let stored_paths = self.stored_paths(&job.source)?;
+        let job = Job::start_despite_journal(
+            &path,
+            opened.locked(Etcd::of(&opened.snapshot)),
+            destination,
+        )?;
+        let stored_paths = self.stored_paths(&opened)?;
         let redaction = self.redaction(job.base(), keys, stored_paths);
         write_copy(&redaction, &job)?;
         Ok(RedactionReport {
@@ -88,7 +93,7 @@ impl RedactRequest {
             replaced: redaction.replaced.get(),
             undecoded: redaction.undecoded.take(),
             remaining: redaction.remaining.take(),
-            is_inexact: job.source.exactness().may_lack_writes(),
+            is_inexact: opened.exactness().may_lack_writes(),
         })
     }
 
@@ -98,7 +103,7 @@ impl RedactRequest {
         if self.paths.is_empty() {
             return Ok(Vec::new());
         }
-        let store = store_for_paths(opened)?;
+        let store = opened.store_for_paths(Etcd::of(&opened.snapshot))?;
         let resolve = |typed: &String| {
             if typed.starts_with('/') && is_etcd(&opened.snapshot) {
                 return Ok(typed.clone());

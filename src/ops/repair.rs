@@ -25,10 +25,13 @@ use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::audit::ownership::Ownership;
 use crate::etcd::directory::DataDir;
 use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::program::Etcd;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Progress;
 use crate::open::{self, Options};
+use crate::ops::job::{Job, TransactionRequest};
+use crate::ops::salvage::forecast::Forecast;
 use crate::store::commit::destination::NewFileOption;
 use crate::store::copy;
 use crate::store::database::{OpenDatabase, OpenMode};
@@ -142,7 +145,7 @@ impl Repair {
             None if self.from.is_empty() && !self.force_new_cluster => false,
             None => return Err(not_a_data_directory(&self.database)),
         };
-        let request = open::TransactionRequest {
+        let request = TransactionRequest {
             database: self.database.clone(),
             meta: self.options.state.meta,
             backup: self.backup.clone(),
@@ -151,8 +154,21 @@ impl Repair {
             force: self.force,
             wait: self.options.wait,
         };
+        // A copy of the file has no WAL next to it.
+        let is_copied = self.output.is_some() || self.backup.is_some();
+        let covers_wal =
+            !is_copied && open::whole_directory(&self.database, &self.options).is_some();
+        let wal = self.options.wal.clone();
+        let (path, opened, destination) = open::transaction(&request, wal, covers_wal)?;
+        let job = Job::start(
+            &path,
+            opened.locked(Etcd::of(&opened.snapshot)),
+            destination,
+        )?;
+        let salvage =
+            || Forecast::of(opened.file.path(), &opened.snapshot, &self.options).command();
         Ok(Repaired::File {
-            file: Box::new(file::repair(&request, self.options.wal.clone())?),
+            file: Box::new(file::repair(job, &request, salvage)?),
             corrected_access,
         })
     }

@@ -10,10 +10,12 @@ use os_display::Quotable;
 
 use super::direct::commit::commit;
 use super::direct::steps::{make_bucket, store_value};
-use super::direct::{DatabaseSource, vfs_failure};
+use super::direct::{DatabaseSource, Purpose, State, vfs_failure};
+use super::opener::LockedSource;
 use crate::bolt::Snapshot;
 use crate::datadir::history::{HistoryRange, old_member, old_members};
 use crate::datadir::key_files::read_keys_for;
+use crate::datadir::path::find_file;
 use crate::etcd::audit::ownership::{Ownership, ownership};
 use crate::etcd::cluster::layout::all_roots;
 use crate::etcd::cluster::selector::join_kind_and_names;
@@ -25,6 +27,7 @@ use crate::etcd::mvcc::index::Index;
 use crate::etcd::program::Etcd;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
+use crate::keyspace::TREE;
 use crate::keyspace::names::{self, Beside, KeyKind};
 use crate::keyspace::{HistorySource, OpenError, Program};
 use crate::open::{self, Access, Opened, WalMode, verify_etcd};
@@ -32,8 +35,9 @@ use crate::overlay::{Ino, NodeKind, ViewOptions};
 use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
 use crate::store::commit::report::CommitReport;
+use crate::store::damage;
 use crate::store::open_store::Store;
-use crate::store::{damage, database};
+use crate::store::recovery;
 use crate::vfs::{self, RenameMode, SetXattr, Vfs};
 use crate::view::{plural, visible};
 
@@ -159,7 +163,10 @@ impl Undelete<'_> {
             },
             ..self.source.clone()
         };
-        let (store, history) = source.open_to_edit_with(destination, |opened| self.plan(opened))?;
+        let mut locked = LockedSource::new(&source, Purpose::Edit(destination), State::Current)?;
+        let history = self.plan(&mut locked.opened)?;
+        let store = locked.into_store(Some(&Etcd))?;
+        recovery::refuse_if_journal_exists(store.path())?;
         let vfs = store.vfs();
         let plan = Arc::new(history.result);
         damage::check_before_mount(&store);
@@ -255,8 +262,8 @@ impl Undelete<'_> {
     }
 
     fn open_backup(&self, from: &Path) -> Result<OlderSource> {
-        let path = database::find(from)?;
-        if database::find(&self.source.database)? == path {
+        let path = find_file(from)?;
+        if find_file(&self.source.database)? == path {
             let what = "--from names the database that is edited";
             return Err(Failure::new(what, "Omit --from to use its own history."));
         }
@@ -312,8 +319,7 @@ impl Undelete<'_> {
             if has_whole_history || self.source.view.wal.ignore {
                 break;
             }
-            let old =
-                database::find(&path).and_then(|path| self.open_older(&path, Access::ReadHistory));
+            let old = find_file(&path).and_then(|path| self.open_older(&path, Access::ReadHistory));
             let Some(old) = old
                 .ok()
                 .filter(|old| !old.opened.exactness().may_lack_writes())
@@ -476,7 +482,7 @@ impl Undelete<'_> {
 /// below it.
 fn stage_key(vfs: &Vfs, key: &[u8], put: &PlannedPut) -> vfs::Result<()> {
     let well_known = Etcd.names();
-    let mut dir = vfs.lookup(Ino::ROOT, well_known.tree.as_bytes())?.ino;
+    let mut dir = vfs.lookup(Ino::ROOT, TREE.as_bytes())?.ino;
     let path = names::path(key, KeyKind::Leaf);
     let mut segments: Vec<_> = path.split(|&byte| byte == b'/').collect();
     let mut name = segments.pop().unwrap_or_default().to_vec();

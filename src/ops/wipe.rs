@@ -1,12 +1,10 @@
 //! Overwrites the deleted data in a database with zeros.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use os_display::Quotable;
 
 use super::job::{Job, Start, has_all_keys};
-use super::remaining_values::{self, Scope};
 use crate::bolt::Error;
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::wipe::{Unused, overwrite, renew};
@@ -14,29 +12,11 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Phase;
-use crate::keyspace::wal::WalOptions;
-use crate::open::{self, TransactionRequest};
+use crate::store::commit::destination::Destination;
 use crate::store::commit::errors::space_advice;
 use crate::store::copy::snapshot_hash;
 use crate::store::lost_writes;
 use crate::view::plural::count;
-
-/// The parameters of a wipe.
-#[derive(Debug, Clone)]
-pub struct Wipe {
-    /// The database, as given.
-    pub database: PathBuf,
-    /// A new file for a copy of the database, with its deleted data.
-    pub backup: Option<PathBuf>,
-    /// Only measure the deleted data.
-    pub dry_run: bool,
-    /// Override the refusals that `--force` overrides.
-    pub force: bool,
-    /// How long to wait for the database's lock.
-    pub wait: Duration,
-    /// The WAL options.
-    pub wal: WalOptions,
-}
 
 /// The outcome of a wipe.
 #[derive(Debug)]
@@ -72,66 +52,49 @@ pub enum WipeEffect {
     },
 }
 
-impl Wipe {
-    /// Overwrites the unreferenced parts of the database.
-    ///
-    /// # Errors
-    /// The wipe was refused or is incomplete. The current content is intact in either case.
-    pub fn run(&self) -> Result<Wiped> {
-        let request = TransactionRequest {
-            database: self.database.clone(),
-            meta: None,
-            backup: self.backup.clone(),
-            output: None,
-            dry_run: self.dry_run,
-            force: self.force,
-            wait: self.wait,
-        };
-        let (path, opened, destination) = open::transaction(&request, self.wal.clone(), false)?;
-        let job = Job::start(&path, opened, destination)?;
-        let base = job.base();
-        let report = &job.report;
-        let path = job.target();
-        if report.findings.count(Severity::Error) > 0 {
-            return Err(damage_refusal(path, report));
-        }
-        if !self.force {
-            lost_writes::refuse_stale(path, base, report)?;
-        }
-        remove_leftover(path, self.dry_run)?;
-        let is_snapshot = snapshot_hash::is_snapshot(base);
-        let len = snapshot_hash::len_without_hash(base);
-        let mut advance = job.progress.of(Phase::Reading);
-        let mut tick = |bytes_done| advance(bytes_done, len);
-        let unused = Unused::find(&job.source.file, base, report, len, &mut tick)
-            .map_err(|e| read_failure(path, &e))?;
-        if base.map().has_lost_any() {
-            return Err(read_failure(path, &Error::lost()));
-        }
-        let mut notes = Vec::new();
-        let effect = if unused.free == 0 {
-            WipeEffect::NothingToDo
-        } else if self.dry_run {
-            WipeEffect::DryRun { bytes: unused.free }
-        } else {
-            // An etcd snapshot is replaced by a new file, so its hard links would keep the data.
-            if is_snapshot {
-                refuse_other_names(path, new_file::count_other_links(job.source.file.file()))?;
-            }
-            commit_and_overwrite(&job, &unused, &mut notes)?
-        };
-        notes.extend(remaining_values::notes(
-            path,
-            base,
-            Scope::DataDir(&self.wal),
-        ));
-        Ok(Wiped {
-            database: path.to_owned(),
-            effect,
-            pages_with_slack: unused.slack,
-            notes,
-        })
+/// Overwrites the unreferenced parts of the database. `force` accepts stale pages.
+///
+/// # Errors
+/// The wipe was refused or is incomplete. The current content is intact in either case.
+pub fn wipe(job: &Job, force: bool) -> Result<Wiped> {
+    let dry_run = job.destination == Destination::DryRun;
+    let base = job.base();
+    let report = &job.report;
+    let path = job.target();
+    if report.findings.count(Severity::Error) > 0 {
+        return Err(damage_refusal(path, report));
     }
+    if !force {
+        lost_writes::refuse_stale(path, base, report)?;
+    }
+    remove_leftover(path, dry_run)?;
+    let is_snapshot = snapshot_hash::is_snapshot(base);
+    let len = snapshot_hash::len_without_hash(base);
+    let mut advance = job.progress.of(Phase::Reading);
+    let mut tick = |bytes_done| advance(bytes_done, len);
+    let unused = Unused::find(&job.source.file, base, report, len, &mut tick)
+        .map_err(|e| read_failure(path, &e))?;
+    if base.map().has_lost_any() {
+        return Err(read_failure(path, &Error::lost()));
+    }
+    let mut notes = Vec::new();
+    let effect = if unused.free == 0 {
+        WipeEffect::NothingToDo
+    } else if dry_run {
+        WipeEffect::DryRun { bytes: unused.free }
+    } else {
+        // An etcd snapshot is replaced by a new file, so its hard links would keep the data.
+        if is_snapshot {
+            refuse_other_names(path, new_file::count_other_links(job.source.file.file()))?;
+        }
+        commit_and_overwrite(job, &unused, &mut notes)?
+    };
+    Ok(Wiped {
+        database: path.to_owned(),
+        effect,
+        pages_with_slack: unused.slack,
+        notes,
+    })
 }
 
 /// Commits the content again, and then overwrites the space that the new state does not use.

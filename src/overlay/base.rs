@@ -13,7 +13,6 @@ use super::key_tree::open_trees::{KeyDir, Trees};
 use super::options::ViewOptions;
 use crate::bolt::{Bucket, Damage, Element, Error, Result, Snapshot};
 use crate::keyspace::{HistorySource, Program};
-use crate::programs;
 use crate::view::name::Parent;
 use parking_lot::RwLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,8 +31,6 @@ pub struct Base {
     snapshot: Snapshot,
     view: Arc<ViewOptions>,
     dirs: RwLock<DirCache>,
-    /// The application that owns the database.
-    pub(super) program: Option<&'static dyn Program>,
     pub(super) trees: Trees,
     pub(super) history: OnceLock<Arc<dyn HistorySource>>,
     /// A direct-mapped cache of the IDs of pages whose keys are known to be sorted.
@@ -90,7 +87,6 @@ impl Base {
         Base {
             view,
             dirs: RwLock::new(DirCache::new(snapshot.root_ref())),
-            program: programs::of(&snapshot),
             snapshot,
             trees: Trees::default(),
             history: OnceLock::new(),

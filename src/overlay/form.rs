@@ -9,15 +9,19 @@ use std::borrow::Cow;
 use super::key_tree::object_cache::ObjectCache;
 use crate::decoded::editable::{self, SaveOutcome, Search};
 use crate::decoded::{broken, decoded};
+use crate::keyspace::Program;
 use crate::keyspace::objects::{ObjectFormat, Saved};
-use crate::programs;
 use crate::view::number;
 use crate::view::text::{self, Binary, Note, Stored};
 use crate::view::warning::{self, Warning};
 
 /// Like [`warnings`], for a key in a key tree.
-pub(super) fn warnings_on_key(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
-    if programs::review(old, &new.bytes) {
+pub(super) fn warnings_on_key(
+    program: Option<&dyn Program>,
+    old: Option<&[u8]>,
+    new: &Stored<'_>,
+) -> Vec<Warning> {
+    if program.is_some_and(|program| program.reviews(old, &new.bytes)) {
         // The review of all changes checks the content of this key.
         return Vec::from_iter(warning::on_emptied(old, &new.bytes));
     }
@@ -59,6 +63,21 @@ fn warnings_on_bytes(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning>
     warnings
 }
 
+/// The objects of an application, and the format in which they are shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Objects {
+    /// The application.
+    pub program: &'static dyn Program,
+    /// The format.
+    pub format: ObjectFormat,
+}
+
+impl Objects {
+    fn render(self, value: &[u8]) -> Option<Vec<u8>> {
+        self.program.render_object(value, self.format)
+    }
+}
+
 /// The form in which a value is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Form {
@@ -67,10 +86,10 @@ pub enum Form {
     /// JSON indented, anything else as it is stored.
     Text,
     /// Objects in the given format, anything else as [`Form::Text`].
-    Objects(ObjectFormat),
+    Objects(Objects),
     /// Binary values as JSON where that is lossless, anything else as [`Form::Text`] or, with a
     /// format, as [`Form::Objects`].
-    Json(Option<ObjectFormat>),
+    Json(Option<Objects>),
     /// Text as it is, binary values decoded (a best guess). Read-only.
     Decoded,
 }
@@ -87,12 +106,18 @@ impl Form {
         search: &Search<'_>,
     ) -> Stored<'a> {
         let saved = match self {
-            Form::Raw | Form::Decoded | Form::Objects(ObjectFormat::Raw) => {
+            Form::Raw
+            | Form::Decoded
+            | Form::Objects(Objects {
+                format: ObjectFormat::Raw,
+                ..
+            }) => {
                 return text::stored_raw(content, previous);
             }
             Form::Text | Form::Json(None) => Some(Saved::AsWritten),
-            Form::Objects(_) | Form::Json(Some(_)) => {
-                object_cache.save(&content, previous.as_deref())
+            Form::Objects(Objects { program, .. }) | Form::Json(Some(Objects { program, .. })) => {
+                let stored = previous.as_deref();
+                object_cache.save(&content, stored, || program.save(&content, stored))
             }
         };
         match (saved, previous) {
@@ -110,12 +135,16 @@ impl Form {
     /// Renders `value` as file content.
     pub fn shown(self, value: &[u8]) -> Cow<'_, [u8]> {
         let rendered = match self {
-            Form::Raw | Form::Objects(ObjectFormat::Raw) => return Cow::Borrowed(value),
+            Form::Raw
+            | Form::Objects(Objects {
+                format: ObjectFormat::Raw,
+                ..
+            }) => return Cow::Borrowed(value),
             Form::Decoded => return decoded(value),
             Form::Text => None,
-            Form::Objects(objects) => programs::shown(value, objects),
+            Form::Objects(objects) => objects.render(value),
             Form::Json(objects) => objects
-                .and_then(|objects| programs::shown(value, objects))
+                .and_then(|objects| objects.render(value))
                 .or_else(|| editable::shown(value)),
         };
         rendered.map_or_else(|| text::shown(value), Cow::Owned)

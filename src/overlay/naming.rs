@@ -2,8 +2,8 @@
 //! follow the rules of [`keyspace::step`](crate::keyspace::step).
 
 use super::options::ViewOptions;
+use crate::keyspace;
 use crate::keyspace::step::{self, Level, Step};
-use crate::programs;
 use crate::view::name::{MAX_PATH, NameError, NameStyle, Parent};
 
 /// The naming rules for the entries of a directory.
@@ -59,7 +59,7 @@ impl Naming {
 /// path in a message, it is never shortened. No name in it is `..` or empty.
 pub fn full_path(keys: &[Vec<u8>], style: NameStyle) -> Vec<u8> {
     let names: Vec<Vec<u8>> = match keys {
-        [root, steps @ ..] if programs::is_tree(root) => {
+        [root, steps @ ..] if keyspace::is_tree(root) => {
             vec![
                 root.clone(),
                 step::path(steps.iter().map(Vec::as_slice), style),
@@ -77,7 +77,7 @@ pub fn full_path(keys: &[Vec<u8>], style: NameStyle) -> Vec<u8> {
 /// [`NameStyle::path`] apply.
 pub fn path(keys: &[impl AsRef<[u8]>], style: NameStyle) -> String {
     match keys.split_first() {
-        Some((root, steps)) if programs::is_tree(root.as_ref()) => {
+        Some((root, steps)) if keyspace::is_tree(root.as_ref()) => {
             let path = step::path(steps.iter().map(AsRef::as_ref), style);
             let root = String::from_utf8_lossy(root.as_ref());
             let path = String::from_utf8_lossy(&path);
@@ -106,7 +106,7 @@ pub fn path_in_mount(keys: &[Vec<u8>], view: &ViewOptions) -> String {
 
 fn below_mount_root(path: String, keys: &[impl AsRef<[u8]>], view: &ViewOptions) -> String {
     match keys.first() {
-        Some(root) if view.keys_only && programs::is_tree(root.as_ref()) => {
+        Some(root) if view.keys_only && keyspace::is_tree(root.as_ref()) => {
             let prefix_len = root.as_ref().len() + "/".len();
             path.get(prefix_len..).unwrap_or_default().to_owned()
         }

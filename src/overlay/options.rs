@@ -2,8 +2,9 @@
 //!
 //! The command line builds one [`ViewOptions`], which is passed on whole instead of field by field.
 
-use super::form::Form;
+use super::form::{Form, Objects};
 use super::ino::Ino;
+use crate::keyspace::Program;
 use crate::keyspace::keyring::Keyring;
 use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::wal::WalOptions;
@@ -14,6 +15,8 @@ use std::sync::Arc;
 /// The options that control how a database is shown and edited.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ViewOptions {
+    /// The application that the database belongs to. Whoever opens the database sets it.
+    pub program: Option<&'static dyn Program>,
     /// Show and store values without translation.
     pub raw: bool,
     /// The form of binary values. `raw` overrides it.
@@ -48,14 +51,22 @@ pub struct ViewOptions {
 impl ViewOptions {
     /// Returns the form of the value of `ino`, or of the values in the directory `ino`.
     pub fn form(&self, ino: Ino) -> Form {
-        if !ino.is_in_key_tree() {
+        let Some(objects) = self.objects_of_program().filter(|_| ino.is_in_key_tree()) else {
             return self.form_in_buckets();
-        }
+        };
         match self.form_in_buckets() {
             Form::Raw => Form::Raw,
-            Form::Json(_) if self.objects != ObjectFormat::Raw => Form::Json(Some(self.objects)),
-            _ => Form::Objects(self.objects),
+            Form::Json(_) if self.objects != ObjectFormat::Raw => Form::Json(Some(objects)),
+            _ => Form::Objects(objects),
         }
+    }
+
+    /// Returns the objects of the application, in the chosen format.
+    pub fn objects_of_program(&self) -> Option<Objects> {
+        Some(Objects {
+            program: self.program?,
+            format: self.objects,
+        })
     }
 
     /// Returns the form of the values that are not in a key tree.

@@ -13,11 +13,10 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::deleted;
 use crate::host::file::lock::{self, Lockable};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
-use crate::programs;
 use crate::store::advice::{for_path_error, unusable};
 use crate::store::archive::{self, ArchiveFormat, openshift};
 use crate::store::commit::lost_commit::damaged_newer_meta;
-use crate::store::directory::{self, no_permission};
+use crate::store::directory::no_permission;
 
 impl Lockable for DbFile {
     fn path(&self) -> &Path {
@@ -61,27 +60,11 @@ pub struct OpenDatabase {
     pub snapshot: Snapshot,
 }
 
-/// Returns the canonical path of the database at `user_path`, or of the archive or backup folder
-/// that holds it.
+/// Returns the canonical path of the regular file or the directory at `user_path`.
 ///
 /// # Errors
-/// There is no such regular file.
-pub fn find(user_path: &Path) -> Result<PathBuf> {
-    find_with_advice(user_path, "Check the path.")
-}
-
-/// Like [`find`], for a mount that could create the database.
-///
-/// # Errors
-/// As [`find`]. The error for a missing file suggests `--create`.
-pub fn find_to_edit(user_path: &Path) -> Result<PathBuf> {
-    find_with_advice(
-        user_path,
-        "Check the path; --create creates an empty database.",
-    )
-}
-
-fn find_with_advice(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
+/// There is no such file. `if_missing` is the advice for a path that does not exist.
+pub fn locate(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
     let shown = user_path.maybe_quote();
     let path = user_path.canonicalize();
     if path.is_err() {
@@ -97,29 +80,11 @@ fn find_with_advice(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
     let kind = fs::metadata(&path)
         .map_err(|e| Failure::new(format!("{shown}: {e}"), for_path_error(&e)))?
         .file_type();
-    if kind.is_dir() {
-        if let Some(database) = programs::database_in(&path) {
-            return Ok(database);
-        }
-        if openshift::backup_in(user_path)?.is_some() {
-            return Ok(path);
-        }
-        return Err(directory::refusal(user_path, "Give a database file."));
-    }
-    if !kind.is_file() {
+    if !kind.is_file() && !kind.is_dir() {
         return Err(Failure::new(
             format!("{shown} is not a regular file"),
             "Give a database file.",
         ));
-    }
-
-    // `snap` or `db` may be a link to another disk, where the WAL would not be found.
-    if let Ok(unresolved) = std::path::absolute(user_path)
-        && unresolved.ends_with("snap/db")
-        && let Some(member) = unresolved.parent().and_then(Path::parent)
-        && let Some(database) = programs::database_in(member)
-    {
-        return Ok(database);
     }
     Ok(path)
 }
@@ -405,22 +370,9 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_is_not_a_database_gets_advice() {
+    fn a_file_that_is_not_a_database_gets_advice() {
         let temporary = tempfile::tempdir().unwrap();
         let directory = temporary.path();
-        let find = |path: &Path| find_to_edit(path).unwrap_err().to_string();
-        let missing = directory.join("missing");
-        assert!(
-            find(&missing)
-                .ends_with("does not exist. Check the path; --create creates an empty database.")
-        );
-        assert!(find(directory).ends_with("is a directory. Give a database file."));
-        fs::create_dir_all(directory.join("member/snap")).unwrap();
-        fs::write(directory.join("member/snap/db"), "").unwrap();
-        assert!(find_to_edit(directory).is_ok_and(|db| db.ends_with("member/snap/db")));
-        assert!(find(&directory.join("member/snap")).ends_with("member/snap/db?"));
-        assert!(find(Path::new("/dev/null")).starts_with("/dev/null is not a regular file."));
-
         let file = directory.join("file");
         let open_error = |content: &[u8]| {
             fs::write(&file, content).unwrap();

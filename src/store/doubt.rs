@@ -7,6 +7,7 @@
 //! key of a huge file stays quick.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use os_display::Quotable;
 use parking_lot::Mutex;
@@ -67,10 +68,11 @@ impl Doubt {
 
 /// The doubts about one database file that are known so far. Each is reported when it is found,
 /// and only once.
+#[derive(Clone)]
 pub struct Doubts {
     path: PathBuf,
     gives_advice: bool,
-    found: Mutex<Vec<Doubt>>,
+    found: Arc<Mutex<Vec<Doubt>>>,
 }
 
 impl Doubts {
@@ -79,7 +81,7 @@ impl Doubts {
         Doubts {
             path: path.to_owned(),
             gives_advice: true,
-            found: Mutex::default(),
+            found: Arc::default(),
         }
     }
 

@@ -11,7 +11,7 @@ use crate::bolt::recovery::{self, Cure, Evidence, Examination, Rollback};
 use crate::bolt::salvage;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
-use crate::programs;
+use crate::keyspace::Program;
 use crate::store::copy::snapshot_hash;
 use crate::view::plural::count;
 
@@ -22,17 +22,31 @@ pub const COPY_DATA_DIRECTORY: &str = "Before the application starts again, copy
 /// Maximum number of buckets that a sentence names.
 const MAX_NAMED: usize = 5;
 
-/// Runs all tests on `state`.
-pub fn examine(state: &Snapshot, progress: &Progress) -> Examination {
-    examine_checked(state, snapshot_hash::check(state, progress), progress)
+/// Runs all tests on `state`, a state of a database of `program`.
+pub fn examine(
+    state: &Snapshot,
+    program: Option<&dyn Program>,
+    progress: &Progress,
+) -> Examination {
+    examine_checked(
+        state,
+        program,
+        snapshot_hash::check(state, progress),
+        progress,
+    )
 }
 
 /// Like [`examine`], for a state whose check gave `report`.
-pub fn examine_checked(state: &Snapshot, report: Report, progress: &Progress) -> Examination {
+pub fn examine_checked(
+    state: &Snapshot,
+    program: Option<&dyn Program>,
+    report: Report,
+    progress: &Progress,
+) -> Examination {
     let mut examination = recovery::examine(state, report);
     // A far larger tree under another root suggests lost writes, unless the application shrinks its
     // tree regularly. The only known program, etcd, deletes most records at every compaction.
-    let shrinks_regularly = programs::of(state).is_some();
+    let shrinks_regularly = program.is_some();
     if !shrinks_regularly {
         let tick = progress.each(Phase::Searching, state.meta().hwm);
         examination.compare_with_other_roots(state, &tick);

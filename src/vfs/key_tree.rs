@@ -2,17 +2,18 @@
 
 use super::control_dir::nodes;
 use super::{Error, Result, Vfs};
+use crate::keyspace;
+use crate::keyspace::TREE;
 use crate::keyspace::objects::ObjectFormat;
-use crate::keyspace::{HistorySource, OpenError, WellKnownNames, step};
+use crate::keyspace::{HistorySource, OpenError, step};
 use crate::overlay::merged::ListEntry;
 use crate::overlay::{FoundNode, Ino, NodeKind, Position, Staged};
-use crate::programs;
 use crate::view::name::MAX_NAME;
 use std::sync::Arc;
 
 /// Returns true if a lookup of `name` in `dir` may open a key tree, which can take a second.
 pub fn may_open_tree(dir: Ino, name: &[u8]) -> bool {
-    dir.is_root() && programs::is_tree(name)
+    dir.is_root() && keyspace::is_tree(name)
 }
 
 /// The facts about a key tree that are cheap to get at mount time.
@@ -90,8 +91,7 @@ impl Vfs {
         let revision = self.steady(|| program.latest_revision(self.snapshot()))?;
         let bytes_in_use = self.snapshot().meta().bytes_in_use();
         if bytes_in_use.is_some_and(|bytes| bytes <= MAX_BYTES_TO_COUNT) {
-            self.open_tree(Ino::ROOT, program.names().tree.as_bytes())
-                .ok()?;
+            self.open_tree(Ino::ROOT, TREE.as_bytes()).ok()?;
         }
         Some(KeyTreeSummary {
             name: self.tree_name(),
@@ -128,7 +128,7 @@ impl Vfs {
         if self.options.view.keys_only {
             return "";
         }
-        self.base.names().map_or("", |names| names.tree)
+        self.program().map_or("", |_| TREE)
     }
 
     /// Opens the key tree in the mount and in `.boltfs/base`, if necessary. Can take a second.
@@ -136,7 +136,8 @@ impl Vfs {
     /// # Errors
     /// The database has no key tree, or the tree cannot be opened.
     pub fn open_keys(&self) -> std::result::Result<(), OpenError> {
-        let tree = self.base.names().ok_or(OpenError::None)?.tree.as_bytes();
+        self.program().ok_or(OpenError::None)?;
+        let tree = TREE.as_bytes();
         self.base.open_tree(Ino::ROOT, tree)?;
         self.base.open_tree(Ino::BASE_ROOT, tree)?;
         self.warn_if_undecryptable();
@@ -152,7 +153,7 @@ impl Vfs {
         let Some(program) = self.base.program() else {
             return Ok(());
         };
-        let WellKnownNames { tree, records, .. } = program.names();
+        let (tree, records) = (TREE, program.names().records);
         let (key, other) = if key == tree.as_bytes() {
             (tree, records)
         } else if key == records.as_bytes() {

@@ -9,6 +9,7 @@ use super::shared_tree::{SharedTree, TreeRef};
 use super::{Error, Invalidations, Result, VfsOptions};
 use crate::bolt::check::Counts;
 use crate::bolt::{Changes, Edits, Snapshot};
+use crate::keyspace::Program;
 use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::tree::KeyStats;
 use crate::overlay::{Attrs, Base, Form, Ino, LastCommit, Merged, NodeKind, ObjectCache, Staged};
@@ -73,6 +74,11 @@ impl Vfs {
             counts: OnceLock::new(),
             bulk_content: OnceLock::new(),
         }
+    }
+
+    /// Returns the application that the database belongs to.
+    pub fn program(&self) -> Option<&'static dyn Program> {
+        self.base.program()
     }
 
     /// Sets the content that the commit adds to new buckets. Only the first call has an effect.

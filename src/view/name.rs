@@ -35,10 +35,9 @@
 use crate::bolt::meta::fnv1a;
 use crate::bolt::text::{self, is_mostly_text, is_text, push_escaped};
 use crate::codec::hex;
+pub use crate::view::side_file::MAX_NAME;
 use std::fmt;
 
-/// The longest file name, in bytes (Linux's `NAME_MAX`).
-pub const MAX_NAME: usize = 255;
 /// Longest path, in bytes, that a system call takes.
 pub const MAX_PATH: usize = 4095;
 

@@ -4,8 +4,12 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
-use super::name::MAX_NAME;
+use jiff::ZonedDateTime;
+
 use crate::bolt::meta::fnv1a;
+
+/// The maximum length of a file name in bytes.
+pub const MAX_NAME: usize = 255;
 
 /// The length of the end of a shortened name: `~` and 16 hex digits.
 const HASH_LEN: usize = 17;
@@ -44,6 +48,24 @@ pub fn path(file: &Path, suffix: &str) -> PathBuf {
         Some(file_name) => file.with_file_name(name("", file_name, suffix)),
         None => file.join(suffix),
     }
+}
+
+/// Returns the name under which the original of `place` is kept: `member.old-2026-12-31T23-59-59`,
+/// with a number if that name is taken.
+pub fn backup_name(place: &Path) -> PathBuf {
+    let name = place.file_name().unwrap_or_default().to_string_lossy();
+    let now = ZonedDateTime::now()
+        .strftime("%Y-%m-%dT%H-%M-%S")
+        .to_string();
+    // The undo command moves the new directory to `NAME.undone`, so that name must be free as well.
+    let is_free = |name: &str| place.with_file_name(name).symlink_metadata().is_err();
+    let mut backup = format!("{name}.old-{now}");
+    let mut number = 1;
+    while !is_free(&backup) || !is_free(&format!("{backup}.undone")) {
+        number += 1;
+        backup = format!("{name}.old-{now}.{number}");
+    }
+    place.with_file_name(backup)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
 
 use boltfs::bolt::{CommitError, CommitOptions, Committed, Disk, Map, commit, empty_database};
+use boltfs::etcd::program::Etcd;
 use boltfs::journal::{Origin, Reader};
 use boltfs::overlay::{FileSet, Ino, NodeKind};
 use boltfs::vfs::{Attr, Error, JournalStorage, RenameMode, Result, SetAttr, Vfs, VfsOptions};
@@ -97,8 +98,9 @@ impl Fs {
     }
 
     /// Creates a file system over the bytes of a database file.
-    pub fn over(bytes: Vec<u8>, options: VfsOptions) -> Fs {
+    pub fn over(bytes: Vec<u8>, mut options: VfsOptions) -> Fs {
         let disk = MemDisk::new(bytes);
+        Arc::make_mut(&mut options.view).program = Etcd::of(&disk.snapshot());
         Fs {
             vfs: Vfs::new(disk.snapshot(), options),
             disk,

@@ -11,6 +11,7 @@ use crate::bolt::Snapshot;
 use crate::bolt::check::{Kind, Place, Severity};
 use crate::bolt::recovery::{Cure, Examination};
 use crate::commands::etcd::check::EtcdReport;
+use crate::commands::programs::program_of;
 use crate::datadir::plan::{MAX_LINES, fit};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
@@ -46,7 +47,7 @@ impl FileCheck {
         let state = opened.snapshot;
         warn_of_edits(file.path());
         let progress = Progress::shown(path);
-        let examination = lost_writes::examine(&state, &progress);
+        let examination = lost_writes::examine(&state, program_of(&state), &progress);
         let cure = lost_writes::choose_cure(&state, &examination, options.state.meta, &progress);
         drop(progress);
         let is_in_data_directory = open::whole_directory(path, options).is_some();

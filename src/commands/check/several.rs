@@ -6,6 +6,7 @@ use std::sync::Arc;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
+use super::discover::Discovered;
 use super::file::FileCheck;
 use super::json;
 use crate::commands::exit::{FAILURE, SUCCESS, TROUBLE};
@@ -13,7 +14,6 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::k8s::encryption::EncryptionKeys;
 use crate::open::Options;
-use crate::store::discover::Discovered;
 use crate::view::plural::{count, subject};
 
 /// The state of one path, from good to bad.

@@ -10,6 +10,7 @@ use os_display::Quotable;
 use super::database_args::{DatabaseArgs, open_as_recorded};
 use crate::commands::args::KeyFileArgs;
 use crate::commands::exit::{SUCCESS, TROUBLE, failure_if, reported};
+use crate::commands::programs::open_store;
 use crate::commands::source_args::EditArgs;
 use crate::etcd::cluster::undelete::{
     IncidentSummary, KeyFinding, Subject, TargetOutcome, UndeletePlan,
@@ -114,6 +115,7 @@ impl UndeleteArgs {
         let source = DatabaseSource {
             force: self.edit.force,
             snapshot: false,
+            opener: open_store,
             database: self.file.database.clone(),
             view: ViewOptions {
                 key_files: self.encryption.key_files.clone(),

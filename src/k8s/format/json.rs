@@ -242,6 +242,17 @@ pub fn write(out: &mut String, node: &Node) {
     }
 }
 
+/// Writes a value as [`write`] does, and indents the result.
+pub fn indented(node: &Node) -> Vec<u8> {
+    let mut compact = String::new();
+    write(&mut compact, node);
+    let mut shown = Vec::new();
+    match crate::view::json::render(compact.as_bytes(), &mut shown) {
+        Some(_) => shown,
+        None => compact.into_bytes(),
+    }
+}
+
 /// Appends a quoted string.
 fn write_text(out: &mut String, text: &str) {
     go_json::push_escaped(out, &serde_json::Value::from(text).to_string());

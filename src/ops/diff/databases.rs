@@ -2,90 +2,37 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use os_display::Quotable;
 
-use crate::datadir::key_files::with_backup_folders;
-use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{self, Phase, Progress};
+use crate::keyspace::TREE;
 use crate::ops::diff::Printer;
-use crate::ops::direct::DatabaseSource;
 use crate::ops::direct::compare::{for_each_difference_with_progress, is_same_entry, sequence};
 use crate::ops::direct::path::{PathEntry, for_each_child, lookup, root};
 use crate::ops::direct::value::read_value;
 use crate::overlay::diff::change_value::ChangeValue;
 use crate::overlay::diff::shown_change::{ShownChange, ShownKind};
 use crate::overlay::{Values, ViewOptions};
-use crate::programs;
-use crate::store::database;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::visible::line;
 
-/// The parameters of a comparison of two databases.
-#[derive(Debug, Clone, Copy)]
-pub struct DatabaseDiff<'a> {
-    /// The first database, as given.
-    pub old: &'a Path,
-    /// The second database, as given.
-    pub new: &'a Path,
-    /// The options for showing keys and values.
-    pub view: &'a ViewOptions,
-    /// Print only a summary.
-    pub stat: bool,
-    /// How long to wait for the lock of each database.
-    pub wait: Duration,
-    /// Compare temporary copies, since the databases may be in use.
-    pub snapshot: bool,
-}
-
-impl DatabaseDiff<'_> {
-    /// Prints the differences. Two etcd databases are compared by keys and objects, not by MVCC
-    /// records. Returns the exit status.
-    ///
-    /// # Errors
-    /// A database cannot be opened or read.
-    pub fn run(&self) -> Result<u8> {
-        let old = self.open(self.old)?;
-        let new = self.open(self.new)?;
-        let printer = Printer::new(self.view.form_in_buckets(), self.stat);
-        print_differences(&old, &new, self.view, printer)
-    }
-
-    fn open(&self, database: &Path) -> Result<Store> {
-        // `--wal-dir` is for the side that has no WAL of its own.
-        let lacks_wal =
-            DataDir::of_database(&database::find(database)?).is_some_and(|found| !found.has_wal());
-        let mut wal = self.view.wal.clone();
-        if !lacks_wal {
-            wal.dir = None;
-        }
-        let source = DatabaseSource {
-            force: false,
-            database: database.to_owned(),
-            view: ViewOptions {
-                wal,
-                key_files: with_backup_folders(&self.view.key_files, &[self.old, self.new]),
-                ..stored_view(self.view)
-            },
-            wait: self.wait,
-            snapshot: self.snapshot,
-        };
-        source.open_to_read()
-    }
-}
-
-/// Prints etcd's keys, if both stores have them, and then the other buckets.
-fn print_differences(
+/// Prints the differences between two stores that were opened with [`stored_view`]; with `stat`
+/// only a summary. If both have a key tree, its keys and objects are compared in place of its
+/// records. Returns the exit status.
+///
+/// # Errors
+/// A database cannot be read.
+pub fn print_differences(
     old_store: &Store,
     new_store: &Store,
     view: &ViewOptions,
-    mut printer: Printer,
+    stat: bool,
 ) -> Result<u8> {
+    let mut printer = Printer::new(view.form_in_buckets(), stat);
     let to_failure = |e: vfs::Error| {
         let old = old_store.path().maybe_quote();
         let new = new_store.path().maybe_quote();
@@ -104,10 +51,10 @@ fn print_differences(
 
     // The MVCC records are not listed again as a bucket if they were compared as keys.
     let mut skipped_bucket = None;
-    if let Some(program) = programs::of(new.snapshot()) {
+    if let Some(program) = new.program() {
         let names = program.names();
-        let old_keys = lookup(&old_objects, names.tree.as_ref());
-        let new_keys = lookup(&new_objects, names.tree.as_ref());
+        let old_keys = lookup(&old_objects, TREE.as_ref());
+        let new_keys = lookup(&new_objects, TREE.as_ref());
         let old_keys = old_keys.map_err(to_failure)?;
         let new_keys = new_keys.map_err(to_failure)?;
         if old_keys.is_some() && new_keys.is_some() {
@@ -147,7 +94,7 @@ fn children_by_name(vfs: &Vfs, parent: &PathEntry) -> vfs::Result<BTreeMap<Vec<u
 
 /// Returns the view in which values are compared. JSON does not show every byte, so only the
 /// printer renders the values that differ.
-fn stored_view(view: &ViewOptions) -> ViewOptions {
+pub fn stored_view(view: &ViewOptions) -> ViewOptions {
     ViewOptions {
         raw: true,
         values: Values::Binary,

@@ -9,16 +9,13 @@ mod spelling;
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
 use std::ops::ControlFlow;
-use std::path::Path;
 
 use os_display::Quotable;
 
 use super::vfs_failure;
 use crate::host::failure::{Failure, Result};
-use crate::open::Opened;
-use crate::overlay::{Ino, NodeKind, ViewOptions};
-use crate::programs;
-use crate::store::commit::destination::Destination;
+use crate::keyspace::TREE;
+use crate::overlay::{Ino, NodeKind};
 use crate::store::open_store::Store;
 use crate::vfs::{self, Attr, Error, Vfs};
 use crate::view::dump::path::printed_key;
@@ -80,22 +77,6 @@ impl PathEntry {
     }
 }
 
-/// Returns a read-only store over `opened`, in which a command that reads pages resolves its paths.
-///
-/// # Errors
-/// As [`Opened::into_store`].
-pub fn store_for_paths(opened: &Opened) -> Result<Store> {
-    let view = ViewOptions {
-        read_only: true,
-        ..ViewOptions::default()
-    };
-    Opened::alone(opened.file.clone(), opened.snapshot.clone()).into_store(
-        view,
-        Destination::DryRun,
-        Path::new(""),
-    )
-}
-
 /// Returns the root of the database.
 ///
 /// # Errors
@@ -122,7 +103,7 @@ pub fn path_components(path: &OsStr) -> Vec<&[u8]> {
 
 /// Returns the name of the application's key tree (`.etcd`), if the database has one.
 pub fn tree_name(store: &Store) -> Option<&'static str> {
-    programs::of(store.vfs().snapshot()).map(|program| program.names().tree)
+    store.vfs().program().map(|_| TREE)
 }
 
 /// Returns `typed`, prefixed with the key tree if it is an etcd key such as `/registry/…`.

@@ -11,12 +11,10 @@ use super::spool::{Spool, SpoolKind, SpoolRecord, SpoolRecords, bad_line};
 use super::spool_writer::spool_failure;
 use crate::bolt::limits::MAX_KEY;
 use crate::bolt::{self, Bucket, Edit, Edits, Source};
-use crate::etcd::buckets::KEY_BUCKET;
-use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
+use crate::keyspace;
 use crate::ops::direct::vfs_failure;
 use crate::overlay::Ino;
-use crate::programs;
 use crate::store::open_store::Store;
 use crate::vfs::{self, BulkContent, Vfs};
 use crate::view::name;
@@ -56,9 +54,11 @@ pub fn stage(store: &Store, spool: Spool, force: bool) -> Result<()> {
     store.set_edited_by_load();
     // The commit does not validate streamed keys. So every key is staged if boltfs knows the
     // application, or if the input has an ID above the sequence of its bucket.
-    let streams_new_buckets =
-        programs::of(vfs.snapshot()).is_none() && spool.summary.low_sequence.is_none();
-    let guards_records = !force && is_etcd(vfs.snapshot());
+    let streams_new_buckets = vfs.program().is_none() && spool.summary.low_sequence.is_none();
+    let guarded_bucket = vfs
+        .program()
+        .filter(|_| !force)
+        .map(|program| program.names().records.as_bytes());
     let mut stager = Stager {
         vfs: &vfs,
         streams_new_buckets,
@@ -77,7 +77,7 @@ pub fn stage(store: &Store, spool: Spool, force: bool) -> Result<()> {
         };
         let record = record.map_err(|e| spool_failure(&e))?;
         let staged = match stack.as_slice() {
-            [_, top] if guards_records && top.key == KEY_BUCKET => refuse_change(top, record),
+            [_, top] if guarded_bucket == Some(top.key) => refuse_change(top, record),
             [.., level] => stager.stage_record(level, record),
             [] => break,
         };
@@ -222,7 +222,7 @@ impl<'a> Stager<'a> {
     }
 
     fn is_key_tree(&self, key: &[u8]) -> bool {
-        programs::of(self.vfs.snapshot()).is_some() && programs::is_tree(key)
+        self.vfs.program().is_some() && keyspace::is_tree(key)
     }
 }
 

@@ -9,17 +9,13 @@ use crate::bolt::check::{Finding, Kind, Severity};
 use crate::bolt::recovery::{Cure, Evidence, Examination, Rollback};
 use crate::bolt::repair::Plan;
 use crate::bolt::{OpenOptions, Snapshot};
-use crate::datadir::member::backup_name;
-use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
-use crate::keyspace::wal::WalOptions;
-use crate::open::{self, TransactionRequest};
-use crate::ops::job::{Job, Start, has_all_keys};
-use crate::ops::salvage::forecast::Forecast;
+use crate::ops::job::{Job, Start, TransactionRequest, has_all_keys};
 use crate::store::commit::destination::Destination;
 use crate::store::commit::notes::unlisted_pages;
 use crate::store::lost_writes;
 use crate::view::plural::count;
+use crate::view::side_file::backup_name;
 use crate::view::size::size;
 
 /// The outcome of the repair of a database file.
@@ -56,27 +52,19 @@ pub struct RepairCommit {
     pub notes: Vec<String>,
 }
 
-/// Repairs the database file of `request`.
+/// Repairs the database file of `job`. For a refusal, `salvage_command` returns the command that
+/// saves the most.
 ///
 /// # Errors
 /// The repair was refused or failed.
-pub fn repair(request: &TransactionRequest, wal: WalOptions) -> Result<RepairedFile> {
-    let mut options = open::Options {
-        wal: wal.clone(),
-        ..open::Options::default()
-    };
-    options.state.meta = request.meta;
-    // A copy of the file has no WAL next to it.
-    let is_copied = request.output.is_some() || request.backup.is_some();
-    let covers_wal = !is_copied && open::whole_directory(&request.database, &options).is_some();
-    let (path, opened, destination) = open::transaction(request, wal, covers_wal)?;
-    let job = Job::start(&path, opened, destination)?;
-    let base = job.base().clone();
+pub fn repair(
+    job: Job,
+    request: &TransactionRequest,
+    salvage_command: impl FnOnce() -> String,
+) -> Result<RepairedFile> {
     let database = job.source.file.path().to_owned();
-    let repair = FileRepair::decide(job, request).map_err(|refusal| {
-        let salvage = Forecast::of(&database, &base, &options).command();
-        explain_refusal(&database, &refusal, &salvage)
-    })?;
+    let repair = FileRepair::decide(job, request)
+        .map_err(|refusal| explain_refusal(&database, &refusal, &salvage_command()))?;
     let job = &repair.job;
     let findings = &job.report.findings;
     let lacks_freelist = findings.iter().any(|found| found.kind == Kind::NoFreelist);
@@ -87,7 +75,7 @@ pub fn repair(request: &TransactionRequest, wal: WalOptions) -> Result<RepairedF
         is_dry_run: request.dry_run,
         trust: repair.trust,
         has_warnings: findings.count(Severity::Warning) > 0,
-        may_need_freelist: lacks_freelist && !is_etcd(job.base()),
+        may_need_freelist: lacks_freelist && job.source.program.is_none(),
         commit: None,
     };
     if repair.plan.is_empty() {
@@ -145,7 +133,12 @@ impl FileRepair {
         let force = request.force;
         let base = job.base();
         let progress = &job.progress;
-        let examination = lost_writes::examine_checked(base, job.report.duplicate(), progress);
+        let examination = lost_writes::examine_checked(
+            base,
+            job.source.program,
+            job.report.duplicate(),
+            progress,
+        );
         let mut is_damaged = has_findings(&examination);
         let structure_plan = Plan::of(base, &job.report);
         let mut trust = trust_in(&examination);
@@ -164,7 +157,7 @@ impl FileRepair {
 
         // With a newer state in the file, keeping `base` is itself a rollback.
         if let Some(current) = newer_state(base) {
-            let current_examination = lost_writes::examine(&current, progress);
+            let current_examination = lost_writes::examine(&current, job.source.program, progress);
             let chosen = Rollback::new(&current, &current_examination, base.clone(), examination);
             is_damaged |= has_findings(&current_examination);
             // The disk that lost a write of the newer state may have lost one of this state, too.

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use crate::datadir::member::backup_name;
 use crate::datadir::notices;
 use crate::datadir::plan::{Invocation, MAX_LINES, Plan};
 use crate::etcd::directory::DataDir;
@@ -16,6 +15,7 @@ use crate::etcd::meta::Member;
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::keyspace::wal::WalOptions;
 use crate::ops::restore::Installed;
+use crate::view::side_file::backup_name;
 use crate::view::visible::{line, visible};
 
 /// The report on a repair that was run, or would be without `--dry-run`.

@@ -15,6 +15,7 @@ use crate::bolt::DbFile;
 use crate::datadir::layout::Layout;
 use crate::datadir::member::Kept;
 use crate::datadir::notices;
+use crate::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::{Cluster, Member};
@@ -22,14 +23,13 @@ use crate::etcd::mvcc::append::last_revision;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
 use crate::open;
-use crate::store::database;
 use crate::store::recovery::refuse_if_journal_exists;
 
 impl Restore {
     /// Restores the files of the source as they are.
     pub(super) fn run_on_files(&self) -> Result<RestoreOutcome> {
         open::require_database(&self.source, &self.wal)?;
-        let path = database::find(&self.source)?;
+        let path = find_file(&self.source)?;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         let is_in_place = target.database() == path;
         let target_db = if is_in_place {

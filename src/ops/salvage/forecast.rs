@@ -9,9 +9,9 @@ use crate::bolt::check::Kind;
 use crate::bolt::recovery::Examination;
 use crate::bolt::salvage::search::Search;
 use crate::bolt::salvage::{Options, Start};
-use crate::etcd::rebuild;
+use crate::etcd::{is_etcd, rebuild};
 use crate::host::terminal::progress::{Phase, Progress};
-use crate::{open, programs};
+use crate::open;
 
 /// The salvage that saves the most of a damaged database file.
 pub struct Forecast<'a> {
@@ -70,7 +70,7 @@ impl<'a> Forecast<'a> {
             return records;
         }
         // No older content is mixed into these.
-        if !examination.is_tree_damaged() || programs::of(self.state).is_some() {
+        if !examination.is_tree_damaged() || is_etcd(self.state) {
             return readable;
         }
         let map = self.state.map();

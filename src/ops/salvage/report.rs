@@ -8,10 +8,6 @@ use serde_json::{Value, json};
 
 use crate::bolt::DbFile;
 use crate::bolt::salvage::{self, Missing, Stray};
-use crate::datadir::plan::Exactness;
-use crate::datadir::recovered::Recovered;
-use crate::etcd::mvcc::record::Revision;
-use crate::etcd::rebuild::report::RevisionRange;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::store::commit::errors::space_advice;
@@ -69,37 +65,8 @@ pub fn of_file(
     })
 }
 
-/// Returns the report on a data directory: the keys of [`of_file`], and the plan.
-pub fn of_directory(recovered: &Recovered, database: &Path, output: &Path) -> Value {
-    let plan = &recovered.plan;
-    let first_of = |main: i64| key_json(&Revision::first_of(main).to_bytes());
-    let missing = plan.report.missing.iter().map(|range| {
-        let RevisionRange { first, last } = *range;
-        json!({
-            "bucket": ["key"],
-            "from": first_of(first),
-            "to": first_of(last.saturating_add(1)),
-            "page": null,
-            "keys": null,
-            "why": format!("neither a page nor the WAL has revisions {first} to {last}"),
-            "found": null,
-        })
-    });
-    json!({
-        "database": database.display().to_string(),
-        "output": output.display().to_string(),
-        "transaction": recovered.snapshot.meta().txid,
-        "root": recovered.snapshot.meta().root,
-        "whole": plan.exactness() == Exactness::Exact,
-        "missing": missing.collect::<Vec<_>>(),
-        "lost+found": [],
-        "older": plan.describe(usize::MAX),
-        "plan": plan.json(),
-    })
-}
-
 /// Returns the file name of `key`.
-fn key_json(key: &[u8]) -> Value {
+pub fn key_json(key: &[u8]) -> Value {
     String::from_utf8_lossy(&name::encode(key, Parent::Other)).into()
 }
 

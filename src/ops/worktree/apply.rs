@@ -14,10 +14,11 @@ use super::merge::{Merge, conflict_failure};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::keyspace::wal::WalOptions;
+use crate::ops::direct::Opener;
 use crate::ops::direct::commit::{self, commit};
 use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::database::{self, OpenMode};
+use crate::store::database::OpenMode;
 use crate::store::open_store::Store;
 use crate::view::plural;
 
@@ -30,12 +31,14 @@ pub struct ApplyRequest {
     pub policy: CommitPolicy,
     /// Merge with changes to the database since the export, unless they conflict.
     pub merge: bool,
-    /// The database's new path; `None`: the path recorded at the export.
+    /// The database's new, canonical path; `None`: the path recorded at the export.
     pub database: Option<PathBuf>,
     /// How long to wait for the database's lock.
     pub wait: Duration,
     /// The options that select the writes to include from a WAL next to the database.
     pub wal: WalOptions,
+    /// Opens the database and the base copy.
+    pub opener: Opener,
 }
 
 /// Commits the changes in an exported `directory` in one transaction, and prints the report.
@@ -51,11 +54,11 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     } else {
         OpenMode::Read
     };
-    let mut exported = Worktree::open_to_apply(directory, mode, request.wait)?;
+    let mut exported = Worktree::open_to_apply(directory, request.opener, mode, request.wait)?;
     exported
         .origin
         .move_database(find_database(&exported, request)?);
-    let mut source = exported.origin.source(request.wait);
+    let mut source = exported.origin.source(request.opener, request.wait);
     source.view.wal = request.wal.clone();
     source.force = request.policy.force;
     let store = source.open_to_edit(&request.destination)?;
@@ -97,7 +100,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
 /// Returns the path of the database of an exported directory.
 fn find_database(exported: &Worktree, request: &ApplyRequest) -> Result<PathBuf> {
     if let Some(database) = &request.database {
-        return database::find(database);
+        return Ok(database.clone());
     }
     let recorded_path = exported.origin.database();
     let directory = exported.directory.maybe_quote();

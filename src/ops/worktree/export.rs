@@ -24,7 +24,7 @@ use crate::host::terminal::progress::{Phase, Progress};
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find, for_each_child, root, stored_keys};
 use crate::ops::direct::value::for_each_piece;
-use crate::ops::direct::{DatabaseSource, vfs_failure};
+use crate::ops::direct::{DatabaseSource, OpenedStore, vfs_failure};
 use crate::store::commit::progress_disk::ProgressDisk;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
@@ -54,7 +54,7 @@ pub fn export_to(
             "Move it away, or give another name.",
         ));
     }
-    let (store, is_inexact) = source.open_to_copy()?;
+    let OpenedStore { store, is_inexact } = source.open_to_copy()?;
     let wanted = resolve_buckets(&store, buckets)?;
     let partial = side_file::path(directory, PARTIAL);
     // Up to here there is nothing to clean up, so signals keep their default action.

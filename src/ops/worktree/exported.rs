@@ -13,8 +13,8 @@ use super::stat_cache::StatCache;
 use crate::bolt::Snapshot;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
-use crate::ops::direct::DatabaseSource;
 use crate::ops::direct::steps::read_failure;
+use crate::ops::direct::{DatabaseSource, Opener, State};
 use crate::store::commit::destination::Destination;
 use crate::store::database::OpenMode;
 use crate::store::open_store::Store;
@@ -27,6 +27,8 @@ pub struct Worktree {
     pub origin: ExportOrigin,
     /// The base copy. The changes of the directory are staged in it.
     pub base: Store,
+    /// Opens the base copy and the database.
+    pub opener: Opener,
     /// Paths that either an interrupted apply or another program may have changed in the database.
     pub doubtful_paths: Vec<String>,
 }
@@ -36,10 +38,11 @@ impl Worktree {
     ///
     /// # Errors
     /// `boltfs export` has not created the directory.
-    pub fn open(directory: &Path) -> Result<Worktree> {
+    pub fn open(directory: &Path, opener: Opener) -> Result<Worktree> {
         let exported = Worktree::open_with(
             directory,
             open_metadata_dir(directory)?,
+            opener,
             OpenMode::Read,
             Duration::ZERO,
         )?;
@@ -63,16 +66,22 @@ impl Worktree {
     ///
     /// # Errors
     /// As [`Worktree::open`], or another user has exported the directory.
-    pub fn open_to_apply(directory: &Path, mode: OpenMode, wait: Duration) -> Result<Worktree> {
+    pub fn open_to_apply(
+        directory: &Path,
+        opener: Opener,
+        mode: OpenMode,
+        wait: Duration,
+    ) -> Result<Worktree> {
         let metadata_dir = open_metadata_dir(directory)?;
         metadata_dir.verify_owner()?;
-        Worktree::open_with(directory, metadata_dir, mode, wait)
+        Worktree::open_with(directory, metadata_dir, opener, mode, wait)
     }
 
     /// Like [`Worktree::open_to_apply`], with the metadata directory already open and verified.
     pub fn open_with(
         directory: &Path,
         metadata_dir: MetadataDir,
+        opener: Opener,
         mode: OpenMode,
         wait: Duration,
     ) -> Result<Worktree> {
@@ -81,14 +90,14 @@ impl Worktree {
             database: metadata_dir.path().join(BASE),
             // Refusals concern the database, not this copy of it.
             force: true,
-            ..origin.source(wait)
+            ..origin.source(opener, wait)
         };
         let destination = match mode {
             OpenMode::Write => Destination::Database { backup: None },
             OpenMode::Read => Destination::DryRun,
         };
         let select_txid = || ExportOrigin::read(&metadata_dir).ok()?.base_txid;
-        let base = source.open_state_to_edit(&destination, &select_txid)?;
+        let base = source.open_state_to_edit(&destination, State::Transaction(&select_txid))?;
         // Another apply may have ended while this one waited.
         let origin = read_origin(&metadata_dir, directory)?;
         if !metadata_dir.is_same_file(BASE, base.file()) {
@@ -105,6 +114,7 @@ impl Worktree {
             metadata_dir,
             origin,
             base,
+            opener,
             doubtful_paths: Vec::new(),
         })
     }

@@ -55,7 +55,13 @@ pub fn recover_interrupted_apply(
     };
     origin.write(&exported.metadata_dir)?;
     drop(exported.base);
-    Worktree::open_with(&exported.directory, exported.metadata_dir, mode, wait)
+    Worktree::open_with(
+        &exported.directory,
+        exported.metadata_dir,
+        exported.opener,
+        mode,
+        wait,
+    )
 }
 
 /// Rebuilds the base copy from the whole of `store`.

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use super::metadata_dir::{MetadataDir, ORIGIN};
 use crate::host::failure::{Failure, Result};
-use crate::ops::direct::DatabaseSource;
+use crate::ops::direct::{DatabaseSource, Opener};
 use crate::overlay::{Values, ViewOptions};
 use crate::store::last_write::LastWrite;
 use crate::store::open_store::Store;
@@ -142,13 +142,14 @@ impl ExportOrigin {
     }
 
     /// Returns the database with the view options of the export.
-    pub fn source(&self, wait: Duration) -> DatabaseSource {
+    pub fn source(&self, opener: Opener, wait: Duration) -> DatabaseSource {
         DatabaseSource {
             database: self.database.clone(),
             view: self.view.clone(),
             wait,
             force: false,
             snapshot: false,
+            opener,
         }
     }
 

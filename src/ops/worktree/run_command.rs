@@ -16,13 +16,11 @@ use super::export::export_to;
 use super::exported::Worktree;
 use super::ignored::has_unknown_files;
 use super::status::is_exported;
-use crate::datadir::key_files::read_keys_for;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::terminal::logging::say;
-use crate::ops::direct::DatabaseSource;
+use crate::ops::direct::{DatabaseSource, Opener};
 use crate::store::commit::finish::list_pending;
-use crate::store::database;
 use crate::view::visible::line;
 
 /// A command, and the database that it runs on.
@@ -48,22 +46,13 @@ pub enum CommandOutcome {
     NotCommitted,
 }
 
-/// Exports the database to a temporary directory, runs the command, and commits its changes if it
+/// Exports the database, whose file is `path`, to a temporary directory, runs the command, and commits its changes if it
 /// exits with 0.
 ///
 /// # Errors
 /// The export fails, or the command cannot be started.
-pub fn run_command(request: &CommandRequest) -> Result<CommandOutcome> {
-    let path = database::find(&request.source.database)?;
-    let view = &request.source.view;
-    if view.keys_only && !read_keys_for(&path, &view.key_files)?.is_empty() {
-        return Err(Failure::new(
-            "nothing can be mounted here, and encrypted objects are not written to temporary files",
-            "Export them yourself, and apply what you have edited: boltfs export --etcd, boltfs \
-             apply",
-        ));
-    }
-    let export = TempExport::new(&path)?;
+pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutcome> {
+    let export = TempExport::new(path, request.source.opener)?;
     say(&format!(
         "nothing can be mounted here: the command works on plain files, as boltfs export \
          writes them, in {}",
@@ -150,17 +139,19 @@ struct TempExport {
     directory: PathBuf,
     /// Held by boltfs and inherited by the command, which may outlive it.
     _lock: File,
+    opener: Opener,
 }
 
 impl TempExport {
-    fn new(database: &Path) -> Result<TempExport> {
+    fn new(database: &Path, opener: Opener) -> Result<TempExport> {
         let temp_dir = std::env::temp_dir();
-        clean_up_stale(&temp_dir);
+        clean_up_stale(&temp_dir, opener);
         let (private_dir, lock) = create_private_directory(&temp_dir).map_err(|e| {
             let what = format!("cannot create a temporary directory: {}", e.desc());
             Failure::new(what, "Choose another location: TMPDIR=DIRECTORY boltfs …")
         })?;
         Ok(TempExport {
+            opener,
             directory: private_dir.join(database.file_name().unwrap_or_default()),
             private_dir,
             _lock: lock,
@@ -170,7 +161,7 @@ impl TempExport {
     /// Reports edits that the command made despite `--read-only`, as root can. Returns true if
     /// there are any.
     fn report_dropped_edits(&self) -> bool {
-        match describe_edits(&self.directory) {
+        match describe_edits(&self.directory, self.opener) {
             Ok(edits) if edits.is_empty() => return false,
             Ok(edits) => say(&format!(
                 "DROPPED the command's edits, because --read-only commits nothing: {}",
@@ -203,8 +194,8 @@ impl Drop for TempExport {
 }
 
 /// Returns the edited paths of an exported directory for a message; empty if there are none.
-fn describe_edits(directory: &Path) -> Result<String> {
-    let exported = Worktree::open(directory)?;
+fn describe_edits(directory: &Path, opener: Opener) -> Result<String> {
+    let exported = Worktree::open(directory, opener)?;
     exported.stage()?;
     Ok(list_pending(&exported.base))
 }
@@ -242,7 +233,7 @@ fn try_lock_directory(private_dir: &Path) -> Option<File> {
 
 /// Removes the temporary directories of killed boltfs processes. A directory with edits is reported
 /// and kept.
-fn clean_up_stale(temp_dir: &Path) {
+fn clean_up_stale(temp_dir: &Path, opener: Opener) {
     for entry in fs::read_dir(temp_dir).into_iter().flatten().flatten() {
         let private_dir = entry.path();
         let is_ours = entry
@@ -261,7 +252,7 @@ fn clean_up_stale(temp_dir: &Path) {
             .find(|path| is_exported(path));
         let has_edits = |directory: &PathBuf| {
             has_unknown_files(directory)
-                || !describe_edits(directory).is_ok_and(|edits| edits.is_empty())
+                || !describe_edits(directory, opener).is_ok_and(|edits| edits.is_empty())
         };
         match exported.filter(has_edits) {
             Some(directory) => {

@@ -13,7 +13,7 @@ use crate::host::mount::mountinfo;
 use crate::host::terminal::stdout::print;
 use crate::ops::diff::Printer;
 use crate::ops::diff::list;
-use crate::ops::direct::vfs_failure;
+use crate::ops::direct::{Opener, vfs_failure};
 use crate::overlay::diff::shown_change::{self, ShownChange};
 use crate::overlay::{Selection, Values};
 
@@ -40,8 +40,8 @@ pub fn export_advice(directory: &Path) -> Option<String> {
 ///
 /// # Errors
 /// As [`run_apply`](super::apply::run_apply).
-pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
-    let exported = Worktree::open(directory)?;
+pub fn run_status(directory: &Path, opener: Opener, as_json: bool) -> Result<u8> {
+    let exported = Worktree::open(directory, opener)?;
     exported.stage()?;
     let mut changes = Vec::new();
     let mut json_changes = Vec::new();
@@ -87,8 +87,13 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
 ///
 /// # Errors
 /// As [`run_status`].
-pub fn run_diff(directory: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
-    let exported = Worktree::open(directory)?;
+pub fn run_diff(
+    directory: &Path,
+    opener: Opener,
+    values: Option<Values>,
+    stat: bool,
+) -> Result<u8> {
+    let exported = Worktree::open(directory, opener)?;
     exported.stage()?;
     let mut view = exported.origin.view.clone();
     view.values = values.unwrap_or(view.values);

@@ -11,6 +11,7 @@ use super::patterns::Patterns;
 use crate::bolt::writer::Committed;
 use crate::bolt::{BucketRef, Disk, Error, OpenOptions, PageSet, Result, Snapshot};
 use crate::decoded::editable::{Lookup, PatternQuery};
+use crate::keyspace::TREE;
 use crate::keyspace::tree::{Appended, Tree};
 use crate::overlay::base::Base;
 use crate::overlay::ino::Ino;
@@ -336,9 +337,7 @@ impl LastCommit {
 /// Returns the key tree of `state`. Only the state of a killed mount has not opened it yet.
 fn open_key_tree(state: &Base) -> Option<&dyn Tree> {
     if state.latest_tree().is_none() {
-        state
-            .open_tree(Ino::ROOT, state.names()?.tree.as_bytes())
-            .ok()?;
+        state.open_tree(Ino::ROOT, TREE.as_bytes()).ok()?;
     }
     state.latest_tree().map(|(_, tree)| tree)
 }

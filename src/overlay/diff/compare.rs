@@ -12,7 +12,6 @@ use crate::overlay::ino::Ino;
 use crate::overlay::key_tree::key_changes::compare_keys;
 use crate::overlay::merged::Merged;
 use crate::overlay::staged::Entry;
-use crate::programs;
 use crate::view::warning::Warning;
 use std::ops::ControlFlow;
 
@@ -35,7 +34,7 @@ pub fn compare(
     selection: Selection,
     each: &mut ChangeVisitor<'_>,
 ) -> Result<()> {
-    let program = programs::of(new.base.snapshot());
+    let program = new.base.program();
     let open_dir = |subdir, depth| -> Result<OpenDir<'_>> {
         let pair = Box::new(DirPair::new(old, new, subdir, rules)?);
         Ok(OpenDir { pair, depth })

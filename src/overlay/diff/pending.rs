@@ -1,7 +1,7 @@
 //! A pending change, and its line in `.boltfs/pending`.
 
-use crate::keyspace::objects::ObjectFormat;
 use crate::overlay::form::Form;
+use crate::overlay::form::Objects;
 use crate::overlay::ino::Ino;
 use crate::overlay::naming;
 use crate::overlay::options::ViewOptions;
@@ -133,8 +133,8 @@ pub struct Change<'a> {
     pub new: Option<&'a [u8]>,
     /// The inode number that a deleted bucket has in the old tree.
     pub deleted_bucket: Option<Ino>,
-    /// The object format, if the values belong to a key tree.
-    pub objects: Option<ObjectFormat>,
+    /// The objects and their format, if the values belong to a key tree.
+    pub objects: Option<Objects>,
 }
 
 impl<'a> Change<'a> {

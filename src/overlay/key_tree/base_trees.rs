@@ -11,12 +11,12 @@ use crate::overlay::ino::Ino;
 impl Base {
     /// Returns the application that owns the database.
     pub fn program(&self) -> Option<&'static dyn Program> {
-        self.program
+        self.view().program
     }
 
     /// Returns the application's well-known names.
     pub fn names(&self) -> Option<&'static WellKnownNames> {
-        self.program.map(Program::names)
+        self.program().map(Program::names)
     }
 
     /// Sets the source of revisions that the snapshot lacks. Only the first call has an effect.
@@ -43,7 +43,7 @@ impl Base {
         if !dir.is_root() {
             return Ok(());
         }
-        let Some(program) = self.program else {
+        let Some(program) = self.program() else {
             return Ok(());
         };
         let opened = self.trees.open(

@@ -6,6 +6,7 @@
 use super::defaults::finish_objects;
 use super::new_keys::{KeyChanges, NewValue, complete_new_keys};
 use crate::bolt::Result;
+use crate::keyspace::TREE;
 use crate::keyspace::step::{self, StepTarget};
 use crate::keyspace::tree::{Appended, Tree};
 use crate::overlay::base::Base;
@@ -155,7 +156,7 @@ pub(in crate::overlay) fn compare_keys(
         let flow = each(Change {
             old: old_value,
             new: new_value,
-            objects: Some(view.objects),
+            objects: view.objects_of_program(),
             ..Change::of(pending)
         });
         if flow.is_break() {
@@ -203,7 +204,7 @@ fn review(
 
 /// Returns the path of the file of `key` from the root of the database.
 fn path_of(tree: Merged<'_>, keys: &dyn Tree, key: &[u8]) -> Vec<Vec<u8>> {
-    let root = tree.base.names().map(|names| names.tree.into());
+    let root = Some(TREE.into());
     let steps = keys.steps(tree.base.snapshot(), key);
     tree.current_steps(root.into_iter().chain(steps).collect())
 }
@@ -237,7 +238,7 @@ impl KeyChange<'_> {
         {
             return [&[warning], reviewed].concat();
         }
-        let mut warnings = warnings_on_key(self.old, &value.stored);
+        let mut warnings = warnings_on_key(view.program, self.old, &value.stored);
         warnings.extend(value.warning.iter().chain(reviewed).cloned());
         warnings
     }

@@ -7,7 +7,6 @@
 
 use crate::keyspace::objects::Saved;
 use crate::keyspace::tree::Original;
-use crate::programs;
 use crate::sync::Mutex;
 use crate::view::warning::Warning;
 use sha2::{Digest, Sha256};
@@ -111,13 +110,18 @@ impl ObjectCache {
         self.originals.get_or_compute(versions, find)
     }
 
-    /// Calls [`programs::save`] through the cache.
-    pub(in crate::overlay) fn save(&self, content: &[u8], stored: Option<&[u8]>) -> Option<Saved> {
+    /// Returns the result of `encode`, which interprets `content` that was saved over `stored`.
+    pub(in crate::overlay) fn save(
+        &self,
+        content: &[u8],
+        stored: Option<&[u8]>,
+        encode: impl FnOnce() -> Option<Saved>,
+    ) -> Option<Saved> {
         let hash = hash_inputs(content, stored);
         if let Some(cached) = self.entries.lock().by_hash.get(&hash) {
             return Some(cached.clone());
         }
-        let saved = programs::save(content, stored)?;
+        let saved = encode()?;
         self.entries.lock().put(hash, &saved);
         Some(saved)
     }
@@ -161,25 +165,19 @@ mod tests {
 
     #[test]
     fn an_answer_depends_on_the_text_and_on_the_value_before() {
-        let one = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: one\n";
-        let two = one.replace("one", "two");
-        let Some(Saved::Changed(value)) = programs::save(one.as_bytes(), None) else {
-            panic!("a ConfigMap must be encoded");
-        };
         let cache = ObjectCache::default();
-        let mut entries = Vec::new();
-        for _ in 0..2 {
-            for stored in [None, Some(&value[..]), Some(b"")] {
-                for content in [one, &two, ""] {
-                    let answer = cache.save(content.as_bytes(), stored);
-                    assert_eq!(answer, programs::save(content.as_bytes(), stored));
-                    entries.push(answer);
+        for is_cached in [false, true] {
+            for stored in [None, Some(&b"one"[..]), Some(b"")] {
+                for content in ["one", "two", ""] {
+                    let expected = Saved::Changed(format!("{content:?} over {stored:?}").into());
+                    let encode = || (!is_cached).then(|| expected.clone());
+                    assert_eq!(
+                        cache.save(content.as_bytes(), stored, encode),
+                        Some(expected)
+                    );
                 }
             }
         }
-        assert_eq!(entries[0], Some(Saved::Changed(value)));
-        assert_eq!(entries[3], Some(Saved::Same));
-        assert!(matches!(entries[4], Some(Saved::Changed(_))));
     }
 
     #[test]

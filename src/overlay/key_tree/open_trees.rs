@@ -11,6 +11,7 @@ use parking_lot::{Mutex, RwLock};
 
 use crate::bolt::page::BUCKET_FLAG;
 use crate::bolt::{Element, Result, Snapshot};
+use crate::keyspace::revision_of_tree;
 use crate::keyspace::tree::{Directory, Tree};
 use crate::keyspace::{HistorySource, OpenError, Program};
 use crate::overlay::ino::{BASE_ROOT_SLOT, Ino, MAX_TREES, ROOT_SLOT, next_slot};
@@ -114,7 +115,7 @@ impl Trees {
         if self.position(parent, name).is_some() {
             return Ok(());
         }
-        let revision = program.names().revision(name).ok_or(OpenError::None)?;
+        let revision = revision_of_tree(name).ok_or(OpenError::None)?;
         // A bucket of this name would be hidden.
         let is_name_free = matches!(snapshot.root().get(name), Ok(None));
         if !is_name_free {

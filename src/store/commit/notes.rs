@@ -8,9 +8,9 @@ use os_display::Quotable;
 use crate::bolt::Snapshot;
 use crate::bolt::writer::Stats;
 use crate::host::terminal::message::WARNING;
+use crate::keyspace::Program;
 use crate::keyspace::StartupError;
 use crate::overlay::Pending;
-use crate::programs;
 use crate::view::info::MountInfo;
 use crate::view::warning::{Class, Warning};
 use crate::view::{dump, name, plural};
@@ -286,9 +286,8 @@ pub fn several_members(members: usize) -> Option<String> {
     })
 }
 
-/// Returns a note if the application could start from the state `before` but cannot from `now`.
-pub fn startup_error(before: &Snapshot, now: &Snapshot) -> Option<String> {
-    let program = programs::of(before)?;
+/// Returns a note if `program` could start from the state `before` but cannot from `now`.
+pub fn startup_error(program: &dyn Program, before: &Snapshot, now: &Snapshot) -> Option<String> {
     if program.find_startup_error(before).is_some() {
         return None;
     }

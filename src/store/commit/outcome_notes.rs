@@ -59,7 +59,7 @@ impl Store {
             let how = self.rollback_advice(committed.slot);
             return Some(format!("the database is now empty. To undo that, {how}"));
         }
-        notes::startup_error(before, &now)
+        notes::startup_error(self.vfs.program()?, before, &now)
     }
 
     /// Collects the warnings for the report. After the first commit of a mount, also counts the

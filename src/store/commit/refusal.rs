@@ -14,7 +14,6 @@ use os_display::Quotable;
 use crate::bolt;
 use crate::host::failure::Failure;
 use crate::overlay::Selection;
-use crate::programs;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::notes::{EditOrigin, NoteCollector};
 use crate::store::commit::policy::CommitPolicy;
@@ -107,7 +106,7 @@ impl Store {
 
     fn refusal_of_unusable(&self, staged: &StagedSnapshot) -> Option<Failure> {
         // Only a known application and --values json have such edits. Others need no inspection.
-        if !self.vfs.options().view.shows_json() && programs::of(self.vfs.snapshot()).is_none() {
+        if !self.vfs.options().view.shows_json() && self.vfs.program().is_none() {
             return None;
         }
         // After an error, the commit reports the corruption and its location.

@@ -15,7 +15,7 @@ use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, OpenError, OpenOp
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
 use crate::host::terminal::progress::{Phase, Progress};
-use crate::programs;
+use crate::keyspace::Program;
 use crate::store::advice::unusable;
 use crate::store::copy::{NewDatabase, StandIn};
 use crate::store::database::{self, OpenDatabase, OpenMode};
@@ -110,7 +110,7 @@ impl SalvageLosses {
 }
 
 /// Salvages the selected `state` of the database at `path` into an unnamed file for `place`. Waits
-/// at most `wait` for the database's lock.
+/// at most `wait` for the database's lock. No older content is mixed into a database of `program`.
 ///
 /// # Errors
 /// The database cannot be opened or locked, has no usable root, or the new file cannot be written.
@@ -118,6 +118,7 @@ pub fn salvage(
     path: &Path,
     place: &Path,
     state: Options,
+    program: &dyn Program,
     wait: Duration,
     progress: &Progress,
 ) -> Result<Salvaged> {
@@ -132,10 +133,13 @@ pub fn salvage(
     let tick = progress.each(Phase::Searching, pages.saturating_mul(4));
     // Only a state that a meta page names can be examined for lost writes.
     let meta_state = start.slot.and_then(|slot| open_slot(&map, slot));
+    let owner = meta_state
+        .as_ref()
+        .and_then(|state| program.owns(state).then_some(program));
     let examination = meta_state.as_ref().map(|state| {
         let doubts = Doubts::without_advice(path);
         doubts.add_from_metas(state);
-        lost_writes::examine_checked(state, doubts.check(state, progress), progress)
+        lost_writes::examine_checked(state, owner, doubts.check(state, progress), progress)
     });
     let has_lost_root = matches!(start.doubt, Some(Doubt::Older(_) | Doubt::NoRoot));
     let mut job = Job {
@@ -146,11 +150,10 @@ pub fn salvage(
     };
 
     // The search below may fill gaps with older values. That guess is never made for etcd.
-    let is_etcd = meta_state.is_some_and(|state| programs::of(&state).is_some());
     let has_sound_tree = examination
         .as_ref()
         .is_some_and(|examination| !examination.is_tree_damaged());
-    let written = if is_etcd || has_sound_tree {
+    let written = if owner.is_some() || has_sound_tree {
         // Read errors here are not lost: the next pass meets them again.
         job.write(
             map.steady(|| Salvage::plan(&map, &start, None, &tick)),

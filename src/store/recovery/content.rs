@@ -12,10 +12,10 @@ use os_display::Quotable;
 
 use crate::host::failure::{Failure, Result};
 use crate::journal::{DirKey, Op, Reader};
+use crate::keyspace;
 use crate::keyspace::keyring::Keyring;
 use crate::keyspace::step;
 use crate::overlay::naming;
-use crate::programs;
 use crate::store::recovery::operations::OperationPrinter;
 use crate::view::name::NameStyle;
 
@@ -126,7 +126,7 @@ fn apply_op<'a>(files: &mut Files<'a>, op: Op<'a>, printer: &OperationPrinter) {
 }
 
 fn is_in_key_tree(keys: &[Vec<u8>]) -> bool {
-    keys.first().is_some_and(|root| programs::is_tree(root))
+    keys.first().is_some_and(|root| keyspace::is_tree(root))
 }
 
 fn write_file(path: &Path, edits: &Edits<'_>, keyring: Option<&dyn Keyring>) -> io::Result<()> {

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use crate::journal::{DirKey, Op, ROOT, Reader};
+use crate::keyspace;
 use crate::overlay::naming;
-use crate::programs;
 use crate::view::name::NameStyle;
 use crate::view::plural;
 
@@ -122,7 +122,7 @@ impl OperationPrinter {
             Op::Resize { at, size } => format!("truncate {} to {size} bytes", self.path(at)),
             Op::Sequence { at, sequence } => {
                 let keys = self.keys(at);
-                if keys.first().is_some_and(|root| programs::is_tree(root)) {
+                if keys.first().is_some_and(|root| keyspace::is_tree(root)) {
                     format!("lease of {} is {sequence:016x}", self.path(at))
                 } else {
                     format!("sequence of {}/ is {sequence}", self.path(at))

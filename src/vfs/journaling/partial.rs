@@ -14,6 +14,7 @@ mod skipped;
 mod staging;
 
 use crate::journal::{Op, Reader};
+use crate::keyspace::TREE;
 use crate::vfs::Vfs;
 use database::Database;
 pub use merge::JournalBase;
@@ -47,7 +48,7 @@ impl Vfs {
     /// Merges the net result of `journal` with the database. Nothing may be staged before, and
     /// nothing is staged afterwards.
     pub fn merge_journal<'a>(&self, journal: &Reader<'a>, base: JournalBase) -> MergedJournal<'a> {
-        let tree_name = self.base.names().map(|names| names.tree.as_bytes());
+        let tree_name = self.program().map(|_| TREE.as_bytes());
         let mut net = NetResult::from_journal(journal.again(), tree_name);
         let replaced = Database::new(self, &net).empty_buckets(&net.maybe_replaced);
         net.finish(replaced);

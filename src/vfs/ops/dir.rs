@@ -6,10 +6,10 @@ use std::ops::ControlFlow;
 
 use crate::bolt::limits::MAX_KEY;
 use crate::journal::Op;
+use crate::keyspace;
 use crate::keyspace::step::Step;
 use crate::overlay::ino::TooManyDirectories;
 use crate::overlay::{FoundNode, Ino, Naming, NodeKind, Position, Staged};
-use crate::programs;
 use crate::vfs::control_dir::nodes;
 use crate::vfs::copy_up::is_displaced;
 use crate::vfs::{Attr, Error, Result, Vfs};
@@ -85,7 +85,7 @@ impl Vfs {
         let root = self.root_shown(dir);
         match self.lookup_in(root, name) {
             // Older revisions are also available if the mount shows only the key tree.
-            Err(Error::NotFound) if root != dir && programs::is_older_tree(name) => {
+            Err(Error::NotFound) if root != dir && keyspace::is_older_tree(name) => {
                 self.lookup_in(dir, name)
             }
             found => found,

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::Snapshot;
+use boltfs::etcd::program::Etcd;
 use boltfs::overlay::{Ino, NodeKind, Selection};
 use boltfs::vfs::{Error, RenameMode, Result, SetAttr, SetXattr, Vfs, VfsOptions};
 use boltfs::view::name::{self, Parent};
@@ -36,6 +37,7 @@ impl Mounted {
     pub fn new(snapshot: Snapshot, before: &Reading, raw: bool) -> Mounted {
         let mut options = VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH);
         std::sync::Arc::make_mut(&mut options.view).raw = raw;
+        std::sync::Arc::make_mut(&mut options.view).program = Etcd::of(&snapshot);
         let displaced = before.lost.iter().chain(&before.doubled);
         Mounted {
             vfs: Vfs::new(snapshot, options),

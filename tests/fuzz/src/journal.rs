@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
+use boltfs::etcd::program::Etcd;
 use boltfs::journal::{DirKey, Journal, Op, Origin, Reader};
 use boltfs::overlay::Selection;
 use boltfs::vfs::{Vfs, VfsOptions};
@@ -50,6 +51,7 @@ fn mount(which: u8) -> Vfs {
         Snapshot::open(Map::from(file), OpenOptions::default()).expect("a fixture that opens");
     let mut options = VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH);
     Arc::make_mut(&mut options.view).raw = which & 0x80 != 0;
+    Arc::make_mut(&mut options.view).program = Etcd::of(&snapshot);
     Vfs::new(snapshot, options)
 }
 

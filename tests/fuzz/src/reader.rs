@@ -6,6 +6,7 @@ use std::time::UNIX_EPOCH;
 use boltfs::bolt::check::{Options as CheckOptions, Severity, check};
 use boltfs::bolt::salvage::{self, Salvage, Start};
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
+use boltfs::etcd::program::Etcd;
 use boltfs::overlay::{Ino, NodeKind};
 use boltfs::vfs::{Error, Vfs, VfsOptions};
 
@@ -95,11 +96,10 @@ fn read_state(snapshot: &Snapshot) {
             "lookup and walk differ, but the check passes: {hidden:?}"
         );
     }
+    let mut options = VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH);
+    std::sync::Arc::make_mut(&mut options.view).program = Etcd::of(&snapshot);
     Walk {
-        vfs: Vfs::new(
-            snapshot.clone(),
-            VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH),
-        ),
+        vfs: Vfs::new(snapshot.clone(), options),
         left: MAX_ENTRIES,
     }
     .visit_all();

@@ -8,6 +8,8 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use crate::bolt::OpenOptions;
+use crate::commands::programs::program_of;
+use crate::datadir::path::{find_file, find_file_to_edit};
 use crate::host::failure::Result;
 use crate::host::mount::syscall::{self, Allow, MountPlan, UnmountMode};
 use crate::host::mount::{mountinfo, mountpoint};
@@ -110,6 +112,7 @@ fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) ->
         prefetch: request.prefetch,
     };
     let mut view = request.view.clone();
+    view.program = program_of(&opened.snapshot);
     view.lost_and_found = losses.as_ref().map(|losses| losses.lost_and_found.clone());
     let mut store = opened.into_store(view, destination, plan.point.path())?;
     store.set_policy(request.policy);
@@ -136,9 +139,9 @@ fn find_source(request: &MountRequest) -> Result<PathBuf> {
         && request.meta.is_none()
         && request.destination == Destination::Database { backup: None };
     if edits_in_place {
-        database::find_to_edit(&request.database)
+        find_file_to_edit(&request.database)
     } else {
-        database::find(&request.database)
+        find_file(&request.database)
     }
 }
 

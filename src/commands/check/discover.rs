@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::bolt::meta::{META_LEN, MIN_PAGE_SIZE, Meta};
 use crate::bolt::page::{BRANCH, FREELIST, HEADER, Header, LEAF};
-use crate::programs;
+use crate::etcd::directory::database_in;
 
 /// The page sizes at which a file without a first meta page is recognized.
 const PAGE_SIZES: [u64; 3] = [4096, 16384, 65536];
@@ -73,7 +73,7 @@ fn visit(
     if !metadata.is_dir() || !seen_dirs.insert((metadata.dev(), metadata.ino())) {
         return Ok(None);
     }
-    if programs::database_in(path).is_some() {
+    if database_in(path).is_some() {
         return Ok(Some(Discovered::DataDirectory(path.to_owned())));
     }
     let mut entries = fs::read_dir(path)?
