@@ -28,6 +28,7 @@ pub mod api;
 pub mod apply_form;
 pub mod columns;
 pub mod convert;
+pub(crate) mod creation_time;
 pub mod custom_resources;
 pub mod deletion_mark;
 pub mod display;

@@ -26,9 +26,9 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::bolt::{Element, Error, Snapshot};
+use crate::bolt::{Element, Snapshot};
 use crate::view::name::NameStyle;
-pub use history::HistorySource;
+pub use history::{HistorySource, OpenError};
 use keyring::Keyring;
 use objects::{ObjectFormat, Saved};
 use tree::Tree;
@@ -175,30 +175,4 @@ pub struct StartupError {
     pub path: Vec<Vec<u8>>,
     /// The reason.
     pub why: String,
-}
-
-/// The reason why a key tree cannot be opened.
-#[derive(Debug)]
-pub enum OpenError {
-    /// The database has no tree with this name.
-    None,
-    /// Too many trees are open in this mount: another one would use too much memory.
-    TooMany,
-    /// The revision cannot be shown, or the keys cannot be read.
-    Refused {
-        /// The reason.
-        why: String,
-        /// The damage that makes the records unreachable.
-        damage: Option<Error>,
-    },
-}
-
-impl fmt::Display for OpenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            OpenError::None => "there is no such tree",
-            OpenError::TooMany => "too many revisions are open; look at this one in another mount",
-            OpenError::Refused { why, .. } => why,
-        })
-    }
 }

@@ -24,9 +24,10 @@ mod related;
 mod sources;
 
 use self::candidate::Candidate;
+use self::options::Goal;
 pub use self::options::RecoveryOptions;
 use self::related::RelatedInputs;
-use self::sources::{Goal, Sources, survey};
+use self::sources::{Sources, survey};
 use super::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
 use super::input::{Input, OtherMember};
 use super::plan::{Plan, Refusal, StateSource};

@@ -7,10 +7,10 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use super::creation_time::is_from_manifest;
 use super::custom_resources::is_same;
 use super::node::{Node, Value};
 use super::object::built_in_kind;
-use super::server_defaults::is_from_manifest;
 use super::{job, scalar, service};
 
 /// A condition that an object does not meet.

@@ -8,30 +8,20 @@
 mod created;
 mod replaced;
 
-use std::sync::LazyLock;
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use sha2::{Digest, Sha256};
 
+use super::creation_time::{NOW, creation_timestamp};
 use super::format::cbor;
 use super::node::{Node, Value};
 use super::object::{self, MAGIC, built_in_kind};
 use super::placement::{Identity, KeyParts};
 use super::resources::Resource;
 use super::schema::Schema;
-use super::well_known_types::{Precision, write_time};
 use super::{custom_resources, job, requirements, scalar, service};
 use crate::codec::protobuf::Fields;
 pub use crate::keyspace::tree::Finished;
-
-/// The creationTimestamp of new objects. It is fixed for the process, so that an edit always
-/// produces the same bytes.
-static NOW: LazyLock<i64> = LazyLock::new(|| {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_secs().cast_signed())
-});
 
 /// Applies the server's changes to `value`, which replaces `before` at `key`. `sibling` is the
 /// value of another object of the same resource.
@@ -78,18 +68,6 @@ pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&
         }
     };
     finished.map_or(Finished::AsWritten, Finished::Value)
-}
-
-/// Returns true for an object that [`finish`] has created from a manifest, and false for one that a
-/// server has stored before.
-pub fn is_from_manifest(object: &Node) -> bool {
-    let created = object.text_at(&["metadata", "creationTimestamp"]);
-    created.is_empty() || creation_timestamp().as_deref() == Some(created)
-}
-
-/// Returns the creationTimestamp of new objects.
-fn creation_timestamp() -> Option<String> {
-    write_time(*NOW, 0, Precision::Seconds)
 }
 
 fn uid(object: &Node) -> &str {

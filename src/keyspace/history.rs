@@ -1,9 +1,9 @@
 //! Access to compacted revisions.
 
 use std::collections::{HashMap, HashSet};
+use std::fmt;
 
-use super::OpenError;
-use crate::bolt::Snapshot;
+use crate::bolt::{Error, Snapshot};
 
 /// A source of revisions that are compacted in the database, such as the WAL next to it.
 pub trait HistorySource: Send + Sync {
@@ -25,4 +25,30 @@ pub trait HistorySource: Send + Sync {
     /// Returns the keys that `values` sets to a value which the same key had before. Can be as slow
     /// as [`state`](Self::state).
     fn stored_before<'k>(&self, values: &HashMap<&'k [u8], &[u8]>) -> HashSet<&'k [u8]>;
+}
+
+/// The reason why a key tree cannot be opened.
+#[derive(Debug)]
+pub enum OpenError {
+    /// The database has no tree with this name.
+    None,
+    /// Too many trees are open in this mount: another one would use too much memory.
+    TooMany,
+    /// The revision cannot be shown, or the keys cannot be read.
+    Refused {
+        /// The reason.
+        why: String,
+        /// The damage that makes the records unreachable.
+        damage: Option<Error>,
+    },
+}
+
+impl fmt::Display for OpenError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            OpenError::None => "there is no such tree",
+            OpenError::TooMany => "too many revisions are open; look at this one in another mount",
+            OpenError::Refused { why, .. } => why,
+        })
+    }
 }

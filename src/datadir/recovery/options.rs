@@ -17,3 +17,15 @@ pub struct RecoveryOptions<'o> {
     /// from pages then lacks its keys.
     pub place: Option<&'o Path>,
 }
+
+/// The state that a recovery looks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Goal {
+    /// The last state, from the best source.
+    Best,
+    /// The only input with the WAL, even if the directory has later writes.
+    Replay {
+        /// The revision at which the replay stops.
+        revision: Option<i64>,
+    },
+}

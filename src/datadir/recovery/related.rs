@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::path::PathBuf;
 
-use super::sources::Goal;
+use super::options::Goal;
 use crate::bolt::Map;
 use crate::datadir::diagnosis::applied_of;
 use crate::datadir::input::Input;

@@ -20,7 +20,7 @@ mod pages;
 use std::path::PathBuf;
 
 use super::candidate::Candidate;
-use super::options::RecoveryOptions;
+use super::options::{Goal, RecoveryOptions};
 use super::related::{Related, RelatedInputs};
 use crate::bolt::check::{Severity, check};
 use crate::bolt::writer::{Shape, write_whole};
@@ -54,18 +54,6 @@ enum Attempt<'a> {
     WalAlone,
     Backup(Related<'a>),
     NewestTree,
-}
-
-/// The state that a recovery looks for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Goal {
-    /// The last state, from the best source.
-    Best,
-    /// The only input with the WAL, even if the directory has later writes.
-    Replay {
-        /// The revision at which the replay stops.
-        revision: Option<i64>,
-    },
 }
 
 /// A candidate, or the reason why a replay gives none.
