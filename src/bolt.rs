@@ -56,7 +56,7 @@ pub(crate) mod db;
 pub(crate) mod edit;
 pub(crate) mod free;
 #[cfg(feature = "cli")]
-pub(crate) mod recovery;
+pub(crate) mod lost_writes;
 pub mod repair;
 pub mod salvage;
 pub mod stats;

@@ -3,7 +3,9 @@
 mod aliases;
 mod args;
 mod command_fallback;
+mod commands;
 mod edit;
+mod exit;
 mod generate;
 #[doc(hidden)]
 pub mod guesses;
@@ -18,6 +20,7 @@ mod mount_options;
 mod mount_request;
 #[cfg(mounts)]
 mod mounted;
+mod programs;
 mod suggestions;
 mod version;
 #[cfg(not(mounts))]
@@ -30,13 +33,13 @@ use clap::FromArgMatches;
 use os_display::Quotable;
 
 use crate::bolt::survive_lost_bytes;
-use crate::commands::exit::{FAILURE, SUCCESS, USAGE, or_trouble, usage};
 use crate::host::failure::Result;
 use crate::host::process::command::{self, EXECUTE};
 use crate::host::terminal::logging::{self, say};
 use crate::host::terminal::stdout::print;
 use args::{Cli, TopCommand};
 use command_fallback::Process;
+use exit::{FAILURE, SUCCESS, USAGE, or_trouble, usage};
 use help::definition;
 use suggestions::Meaning;
 #[cfg(not(mounts))]
@@ -46,7 +49,7 @@ use without_mounts as mounted;
 pub fn run() -> ExitCode {
     survive_lost_bytes();
     #[cfg(mounts)]
-    crate::store::commit::output_lock::set_holder_lookup(crate::control::output::mount_with);
+    crate::fs::commit::output_lock::set_holder_lookup(crate::mount::control::output::mount_with);
     let mut args = std::env::args_os();
     let name = args.next().unwrap_or_default();
     let args: Vec<OsString> = args.collect();

@@ -19,7 +19,7 @@
 //! | [`rebuild`] | etcd's state from all pages and the WAL |
 //! | [`audit`] | whether an input contradicts a recovered state |
 //! | [`salvage`] | the revisions that a salvaged database lacks |
-//! | [`program`] | the implementation of the [`crate::keyspace`] traits |
+//! | [`program`] | the implementation of the [`crate::fs::program`] traits |
 //!
 //! The module keeps no state. A mount keeps one [`Index`](mvcc::index::Index) for the latest
 //! revision, built at the first lookup, and one for each older revision that is accessed:
@@ -36,21 +36,27 @@
 //!    finding is fatal, to [`mvcc::append::append`], which returns the edits of the buckets `key`
 //!    and `meta`.
 
-pub mod audit;
+pub(crate) mod api;
 pub mod buckets;
 pub mod check;
 pub mod cluster;
+pub(crate) mod compact;
+pub(crate) mod datadir;
 pub mod directory;
 pub mod membership;
 pub mod meta;
 pub mod mvcc;
+pub(crate) mod open;
 pub mod program;
 mod proto;
-pub mod rebuild;
+pub mod redact;
 pub mod release;
+pub mod repair;
+pub(crate) mod restore;
 pub mod salvage;
 pub mod startup;
 pub mod tree;
+pub mod undelete;
 pub mod upgrade;
 pub mod wal;
 

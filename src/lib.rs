@@ -14,57 +14,35 @@
 // Mounts and the other commands share modules, so a build without mounts has some unused code.
 #![cfg_attr(all(feature = "cli", not(mounts)), allow(dead_code))]
 
+// From the bottom up: a module imports only from those before it.
 pub mod bolt;
-#[cfg(feature = "cli")]
-#[doc(hidden)]
-pub mod cli;
-#[cfg(feature = "cli")]
-#[doc(hidden)]
-pub mod codec;
-#[cfg(feature = "cli")]
-mod commands;
-#[cfg(feature = "cli")]
-mod control;
-#[cfg(feature = "cli")]
-mod datadir;
-#[cfg(feature = "cli")]
-#[doc(hidden)]
-pub mod decoded;
-#[cfg(feature = "cli")]
-#[doc(hidden)]
-pub mod etcd;
-#[cfg(mounts)]
-#[doc(hidden)]
-pub mod fuse;
+
 #[cfg(feature = "cli")]
 mod host;
+
 #[cfg(feature = "cli")]
 #[doc(hidden)]
-pub mod journal;
+pub mod value;
+
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod fs;
+
+#[cfg(feature = "cli")]
+mod ops;
+
+#[cfg(mounts)]
+#[doc(hidden)]
+pub mod mount;
+
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod k8s;
+
 #[cfg(feature = "cli")]
 #[doc(hidden)]
-pub mod keyspace;
-#[cfg(mounts)]
-mod mount;
-#[cfg(feature = "cli")]
-mod open;
-#[cfg(feature = "cli")]
-mod ops;
+pub mod etcd;
+
 #[cfg(feature = "cli")]
 #[doc(hidden)]
-pub mod overlay;
-#[cfg(feature = "cli")]
-mod panic_message;
-#[cfg(feature = "cli")]
-mod store;
-#[cfg(feature = "cli")]
-mod sync;
-#[cfg(feature = "cli")]
-#[doc(hidden)]
-pub mod vfs;
-#[cfg(feature = "cli")]
-#[doc(hidden)]
-pub mod view;
+pub mod cli;

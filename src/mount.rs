@@ -8,10 +8,12 @@
 //! 3. The database stays locked until the commit is done.
 //! 4. Commands that wait for the outcome get it after the lock is released.
 
-pub mod commit_discard;
-pub mod control_handler;
-pub mod on_command_exit;
-pub mod ready;
-pub mod serve;
-pub mod session;
-pub mod watch;
+mod commit_discard;
+pub(crate) mod control;
+mod control_handler;
+pub mod fuse;
+mod on_command_exit;
+pub(crate) mod ready;
+pub(crate) mod serve;
+mod session;
+mod watch;

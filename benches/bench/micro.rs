@@ -7,7 +7,7 @@ use super::runner::{Runner, thousand};
 use boltfs::bolt::{
     Bucket, BucketEdit, Changes, CommitOptions, DbFile, Disk, Edit, Snapshot, Source, commit,
 };
-use boltfs::view::json;
+use boltfs::value::json;
 use std::borrow::Cow;
 use std::fs;
 use std::hint::black_box;

@@ -19,21 +19,19 @@
 
 use std::ffi::{c_int, c_void};
 use std::fs::File;
-use std::io;
 use std::ops::{Deref, Range};
 use std::os::fd::BorrowedFd;
-use std::ptr;
 use std::sync::atomic::{Ordering, fence};
 use std::sync::{Arc, Once, OnceLock};
-
-use rustix::mm::{MapFlags, ProtFlags};
-
-use self::watch::{FREE, NO_FILE, PAGE_SIZE, Watch, page_size, watches};
+use std::{io, ptr};
 
 #[cfg(not(target_vendor = "apple"))]
 use libc::__errno_location as errno_location;
 #[cfg(target_vendor = "apple")]
 use libc::__error as errno_location;
+use rustix::mm::{MapFlags, ProtFlags};
+
+use watch::{FREE, NO_FILE, PAGE_SIZE, Watch, page_size, watches};
 
 mod watch;
 

@@ -49,5 +49,5 @@ pub use fill::Rule;
 pub use plan::Salvage;
 pub use report::{Found, Kind, Missing, Path, Stray};
 #[cfg(feature = "cli")]
-pub(in crate::bolt) use start::page_size;
+pub(super) use start::page_size;
 pub use start::{About, Candidate, Doubt, Log, Options, Start};

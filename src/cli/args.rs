@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use clap::builder::Resettable;
 use clap::{ArgAction, Args, Parser, Subcommand};
 
+use super::commands::Command;
+use super::commands::args::{LockArgs, ViewArgs};
 use crate::cli::generate::GenerateArgs;
 use crate::cli::version::VERSION;
-use crate::commands::Command;
-use crate::commands::args::{LockArgs, ViewArgs};
+use crate::fs::journal::MAX_BUMP;
+use crate::fs::program::objects::ObjectFormat;
 use crate::host::process::accounts::{group, user};
-use crate::journal::MAX_BUMP;
-use crate::keyspace::objects::ObjectFormat;
-use crate::view::name::NameStyle;
+use crate::value::name::NameStyle;
 
 /// The flags whose purpose a read-only mount cannot serve.
 const NEED_EDITS: [&str; 8] = [

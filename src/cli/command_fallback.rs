@@ -1,20 +1,20 @@
 //! The fallback for `boltfs DB -- COMMAND` where mounting is not possible, and the types that
 //! builds with and without FUSE share.
 
+use super::commands::args::destination;
+use super::exit::FAILURE_WITH_COMMAND;
+use super::programs::open_store;
 use crate::cli::args::{Cli, MountOnlyArgs};
-use crate::commands::args::destination;
-use crate::commands::exit::FAILURE_WITH_COMMAND;
-use crate::commands::programs::open_store;
-use crate::datadir::key_files::read_keys_for;
-use crate::datadir::path::find_file;
+use crate::etcd::datadir::key_files::read_keys_for;
+use crate::etcd::datadir::path::find_file;
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::overlay::{Owner, ViewOptions};
+use crate::fs::recovery::prompt::Decision;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::ops::direct::DatabaseSource;
-use crate::ops::worktree::apply::ApplyRequest;
-use crate::ops::worktree::run_command::{CommandOutcome, CommandRequest, run_command};
-use crate::overlay::{Owner, ViewOptions};
-use crate::store::commit::policy::CommitPolicy;
-use crate::store::recovery::prompt::Decision;
+use crate::ops::export::apply::ApplyRequest;
+use crate::ops::export::run_command::{CommandOutcome, CommandRequest, run_command};
 
 /// The role of this process in a background mount, which has two processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 
 use super::args::Cli;
 use super::command_fallback::{commit_policy, earlier_edits, source};
-use crate::commands::args::destination;
-use crate::commands::exit::FAILURE_WITH_COMMAND;
+use super::commands::args::destination;
+use super::exit::FAILURE_WITH_COMMAND;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;

@@ -9,9 +9,9 @@ use clap::error::ErrorKind;
 use clap::{Args, Command, ValueEnum};
 use os_display::Quotable;
 
+use super::exit::{SUCCESS, usage};
 use super::manual;
 use super::version::VERSION;
-use crate::commands::exit::{SUCCESS, usage};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
 

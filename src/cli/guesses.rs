@@ -11,11 +11,11 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use crate::commands::programs::program_of;
-use crate::open;
+use super::programs::program_of;
+use crate::etcd::open;
 use crate::ops::direct::path::find_one;
-use crate::view::dump::parse::verify_start;
-use crate::view::name::{self, Parent};
+use crate::value::dump::parse::verify_start;
+use crate::value::name::{self, Parent};
 
 /// One form of a guessed command.
 #[derive(Debug, Clone, Copy)]

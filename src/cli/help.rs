@@ -4,8 +4,7 @@
 use clap::{Command, CommandFactory};
 
 use super::args::Cli;
-use super::mount_options;
-use crate::commands;
+use super::{commands, mount_options};
 
 /// The introduction of `-h`, which must fit on one screen.
 const SHORT_INTRO: &str = "\

@@ -2,11 +2,12 @@
 
 use std::ffi::OsString;
 
+use super::commands::args::destination;
+use super::exit::FAILURE_WITH_COMMAND;
+use super::{command_fallback, mount_request};
 use crate::cli::args::Cli;
-use crate::cli::command_fallback::{self, Process};
-use crate::cli::mount_request::{self, MountRequest};
-use crate::commands::args::destination;
-use crate::commands::exit::FAILURE_WITH_COMMAND;
+use crate::cli::command_fallback::Process;
+use crate::cli::mount_request::MountRequest;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::mount::syscall::Allow;
 use crate::host::process::background;

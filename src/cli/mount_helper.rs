@@ -15,12 +15,11 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use super::{exit, mount_options};
 use crate::cli::generate::HELPERS;
 use crate::cli::help::definition;
-use crate::cli::mount_options;
-use crate::commands::exit;
-use crate::control::client::Unmount;
-use crate::store::commit::policy::CommitPolicy;
+use crate::fs::commit::policy::CommitPolicy;
+use crate::mount::control::client::Unmount;
 
 /// Success.
 pub const SUCCESS: u8 = 0;

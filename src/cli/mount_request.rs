@@ -7,25 +7,23 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
+use super::programs::program_of;
 use crate::bolt::OpenOptions;
-use crate::commands::programs::program_of;
-use crate::datadir::path::{find_file, find_file_to_edit};
+use crate::etcd::datadir::path::{find_file, find_file_to_edit};
+use crate::etcd::open::{self, Access, Depth, Idle, Opened, WalMode};
+use crate::fs::commit::destination::Destination;
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::copy::salvaged::SalvageLosses;
+use crate::fs::database::{self, CreatedDatabase, OpenDatabase};
+use crate::fs::overlay::ViewOptions;
+use crate::fs::recovery::prompt::Decision;
+use crate::fs::{damage, recovery};
 use crate::host::failure::Result;
 use crate::host::mount::syscall::{self, Allow, MountPlan, UnmountMode};
 use crate::host::mount::{mountinfo, mountpoint};
-use crate::host::process::root_fs;
-use crate::host::process::signals;
 use crate::host::process::timeout::SlowNotice;
+use crate::host::process::{root_fs, signals};
 use crate::mount::serve::{Ended, ServeMode, serve};
-use crate::open::{self, Access, Depth, Idle, Opened, WalMode};
-use crate::overlay::ViewOptions;
-use crate::store::commit::destination::Destination;
-use crate::store::commit::policy::CommitPolicy;
-use crate::store::copy::salvaged::SalvageLosses;
-use crate::store::damage;
-use crate::store::database::{self, CreatedDatabase, OpenDatabase};
-use crate::store::recovery;
-use crate::store::recovery::prompt::Decision;
 
 /// The arguments of `boltfs [OPTIONS] DB MOUNTPOINT`.
 #[derive(Debug, Clone)]

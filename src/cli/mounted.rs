@@ -3,19 +3,19 @@
 
 use std::ffi::{OsStr, OsString};
 
+use super::commands::mounted::umount;
+use super::exit::{FAILURE, SUCCESS, reported};
+pub use super::mount::mount;
+use super::mount_helper;
 use crate::cli::command_fallback::Process;
-use crate::cli::mount_helper::{self, Helper};
+use crate::cli::mount_helper::Helper;
 use crate::cli::run_with;
-use crate::commands::exit::{FAILURE, SUCCESS, reported};
-use crate::commands::mounted::umount;
-use crate::control::identity;
 use crate::host::failure::Failure;
 use crate::host::process::background;
 use crate::host::process::procfs::LEARN;
 use crate::host::terminal::logging::{self, say};
+use crate::mount::control::identity;
 use crate::mount::ready;
-
-pub use super::mount::mount;
 
 /// Runs an internal subprocess of a mount, or the mount(8) or umount(8) helper if the program was
 /// invoked under that `name`. Returns the exit status, or `None` for an ordinary invocation.

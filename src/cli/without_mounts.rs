@@ -3,9 +3,9 @@
 
 use std::ffi::{OsStr, OsString};
 
+use super::commands::without_mounts::cannot_mount;
 use crate::cli::args::Cli;
 use crate::cli::command_fallback::{Process, request, run};
-use crate::commands::without_mounts::cannot_mount;
 use crate::host::failure::Result;
 
 /// Returns `None`: this build has no mount subprocesses or helpers.

@@ -17,10 +17,10 @@ use super::meta::{self, CONSISTENT_INDEX, FINISHED, SCHEDULED, TERM};
 use super::mvcc::record::{KeyError, Record, RecordError, Revision};
 use super::proto::lease;
 use crate::bolt::{Element, Error, Snapshot};
-use crate::codec::protobuf::{Fields, WireError};
 use crate::k8s::object::MAGIC;
 use crate::k8s::schema::Schema;
 use crate::k8s::verify::{Unreadable, verify};
+use crate::value::codec::protobuf::{Fields, WireError};
 
 /// The consequence of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,15 +11,15 @@ use super::mvcc::append::last_revision;
 use super::mvcc::index::{Index, IndexError};
 use super::tree::mounted::EtcdTree;
 use crate::bolt::{Element, Snapshot};
+use crate::fs::program::keyring::Keyring;
+use crate::fs::program::objects::{ObjectFormat, Saved};
+use crate::fs::program::tree::Tree;
+use crate::fs::program::{OpenError, Program, StartupError, TreeInfo, WellKnownNames};
 use crate::k8s::apply_form;
 use crate::k8s::display::{self, ObjectForm, ShownValue};
 use crate::k8s::encryption::EncryptionKeys;
 use crate::k8s::object::{self, ENCRYPTED};
-use crate::keyspace::keyring::Keyring;
-use crate::keyspace::objects::{ObjectFormat, Saved};
-use crate::keyspace::tree::Tree;
-use crate::keyspace::{OpenError, Program, StartupError, TreeInfo, WellKnownNames};
-use crate::view::name::NameStyle;
+use crate::value::name::NameStyle;
 
 /// etcd, as the application that owns a database.
 pub struct Etcd;

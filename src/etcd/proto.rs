@@ -4,8 +4,9 @@
 //! A message with a `oneof`, or one that is examined field by field, has a module of field numbers
 //! instead of a struct.
 
-use self::raft_request::{HEADER, V2};
-use crate::codec::protobuf::{Field, Fields, WireError, put_bytes, put_number};
+use raft_request::{HEADER, V2};
+
+use crate::value::codec::protobuf::{Field, Fields, WireError, put_bytes, put_number};
 
 /// The type of a field.
 trait FieldType<'a>: Default {

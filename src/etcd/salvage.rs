@@ -1,12 +1,15 @@
 //! The revisions and keys that a salvaged database lacks.
 
+pub(crate) mod directory;
+pub(crate) mod forecast;
+
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
 use super::buckets::{KEY_BUCKET, bucket};
 use super::meta::CompactionState;
 use super::mvcc::record::{Record, Revision};
-use super::rebuild::LOST_AND_FOUND;
+use super::repair::rebuild::LOST_AND_FOUND;
 use crate::bolt::{Bucket, Snapshot};
 
 /// The numbers of etcd's keys in a salvaged database.

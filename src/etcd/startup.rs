@@ -4,11 +4,11 @@
 //! message is quoted because users search for it. The texts are those of etcd 3.4 to 3.8.
 
 use super::membership::members::Membership;
-use super::rebuild::inspect::Defect;
+use super::repair::rebuild::inspect::Defect;
 use super::wal::frame::FrameError;
 use super::wal::read::{IndexRange, Wal, WalDamage};
 use crate::bolt::{Error, OpenError};
-use crate::view::{plural, visible};
+use crate::host::text::{plural, visible};
 
 const NO_SNAPSHOT_DB: &[&str] = &["failed to find database snapshot file"];
 const BAD_PAGE: &[&str] = &[

@@ -24,26 +24,26 @@
 //!
 //! WAL bytes are untrusted input, like database bytes. This module opens no files.
 
-pub(super) mod alarms;
-pub(super) mod answer;
-pub(super) mod apply;
-pub(super) mod buckets;
+mod alarms;
+pub(crate) mod answer;
+pub(crate) mod apply;
+pub(crate) mod buckets;
 pub mod continuity;
 pub mod entry;
-pub(super) mod evaluate;
+pub(crate) mod evaluate;
 pub mod frame;
 pub mod history;
-pub(super) mod key_state;
+pub(crate) mod key_state;
 mod keys;
 pub mod read;
 pub mod replay;
 pub mod request;
 mod resync;
 pub mod snap;
-pub(super) mod timeline;
+pub(crate) mod timeline;
 mod touched_keys;
-pub(super) mod verdicts;
-pub(super) mod verify;
+pub(crate) mod verdicts;
+pub(crate) mod verify;
 
 #[cfg(test)]
 mod tests;

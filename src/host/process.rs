@@ -9,6 +9,7 @@ pub mod fd_reserve;
 #[cfg_attr(not(target_os = "linux"), path = "process/no_freeze.rs")]
 pub mod freeze;
 pub mod limits;
+pub mod panic_message;
 pub mod procfs;
 #[cfg(mounts)]
 pub mod root_fs;

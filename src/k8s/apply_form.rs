@@ -4,11 +4,11 @@ use std::fmt;
 
 use super::convert::{convert, join_api_version, split_api_version, version_priority};
 use super::format::protobuf_decode::UNKNOWN;
-use super::format::{json, yaml_write};
-use super::node::{MapMember, Node, Value};
+use super::format::yaml_write;
 use super::object::built_in_kind;
 pub use super::object::read;
 use super::schema::Schema;
+use crate::value::object::{MapMember, Node, Value, json};
 
 /// Fields of `metadata` that only the server sets. Owner references contain UIDs that do not exist
 /// in another cluster, so the garbage collector would delete the object there.

@@ -8,13 +8,14 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use self::fields::{cell, is_true, number};
-use crate::k8s::node::Node;
-use crate::k8s::object::{self, built_in_kind};
+use super::object;
+use crate::host::text::table::left_aligned;
+use crate::host::text::visible::line;
+use crate::k8s::object::built_in_kind;
 use crate::k8s::object_key::{ObjectKey, Roots};
 use crate::k8s::resources::full_name;
-use crate::view::table::left_aligned;
-use crate::view::visible::line;
+use crate::value::object::Node;
+use fields::{cell, is_true, number};
 
 /// The columns of the common built-in kinds: the kind, its headers, and a function that returns
 /// its cells.

@@ -4,9 +4,9 @@
 //! as v1beta1, and any kind in its previous version for one release after a new version appears.
 
 use super::format::protobuf_encode::Encoder;
-use super::node::{Node, Value};
 use super::schema::Schema;
-use super::validation_error::FieldPath;
+use crate::value::object::error::FieldPath;
+use crate::value::object::{Node, Value};
 
 /// Converts the object to `api_version`. Returns `None` if that version lacks one of its fields.
 pub fn convert(schema: &Schema, object: &Node, api_version: &str) -> Option<Node> {

@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::node::Node;
 use super::well_known_types::{Precision, write_time};
+use crate::value::object::Node;
 
 /// The creationTimestamp of new objects. It is fixed for the process, so that an edit always
 /// produces the same bytes.

@@ -3,13 +3,13 @@
 
 use std::collections::HashMap;
 
+use super::format::cbor;
 use super::format::protobuf_encode::Encoder;
-use super::format::{cbor, json};
-use super::node::{MapMember, Node, Value};
 use super::scalar;
 use super::schema::{FieldType, MessageId, Schema};
-use super::validation_error::{FieldPath, ValidationError};
-use crate::view;
+use crate::value;
+use crate::value::object::error::{FieldPath, ValidationError};
+use crate::value::object::{MapMember, Node, Value, json};
 
 /// Reads a stored value that is an object in JSON or CBOR; `None` for any other value.
 pub fn read(stored: &[u8]) -> Option<Node> {
@@ -52,9 +52,9 @@ pub fn encode(
     let mut compact = String::new();
     json::write(&mut compact, &node);
     let styled = previous
-        .and_then(view::json::inspect)
+        .and_then(value::json::inspect)
         .map(|shown| shown.style)
-        .and_then(|style| view::json::collapse(compact.as_bytes(), style));
+        .and_then(|style| value::json::collapse(compact.as_bytes(), style));
     Ok(styled.unwrap_or_else(|| {
         compact.push('\n');
         compact.into_bytes()

@@ -1,10 +1,10 @@
 //! The mark of an object that is being deleted. kube-apiserver sets `metadata.deletionTimestamp`,
 //! and removes the object once its finalizers have run.
 
-use super::node::{MapMember, Node, Value};
 use super::schema::Schema;
 use super::{object, scalar};
-use crate::codec::protobuf::Fields;
+use crate::value::codec::protobuf::Fields;
+use crate::value::object::{MapMember, Node, Value};
 
 /// The field number of `deletionTimestamp` in `ObjectMeta`.
 const DELETION_TIMESTAMP: u32 = 9;

@@ -1,12 +1,12 @@
 //! Converts a stored value to editable text, and saved text back to a stored value.
 
-use super::format::{cbor, json, yaml_read, yaml_write};
-use super::node::Node;
+use super::custom_resources;
+use super::format::{cbor, yaml_read, yaml_write};
 use super::object::{self, ENCRYPTED, MAGIC};
 use super::schema::Schema;
-use super::validation_error::{Reason, ValidationError};
-use super::{custom_resources, text_encoding};
-pub use crate::keyspace::objects::Saved;
+pub use crate::fs::program::objects::Saved;
+use crate::value::object::error::{Reason, ValidationError};
+use crate::value::object::{Node, json, text_encoding};
 
 /// The form in which objects are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -1,8 +1,7 @@
 //! The serializations of an object: protobuf and CBOR as stored, JSON and YAML as edited.
 
 pub mod cbor;
-pub(super) mod field_numbers;
-pub mod json;
+pub(crate) mod field_numbers;
 pub mod protobuf_decode;
 pub mod protobuf_encode;
 pub mod yaml_read;

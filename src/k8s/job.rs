@@ -1,6 +1,6 @@
 //! The selector and pod labels that kube-apiserver generates from the UID and name of a Job.
 
-use super::node::{MapMember, Node, Value};
+use crate::value::object::{MapMember, Node, Value};
 
 /// The label with the Job's UID that every release of Kubernetes sets.
 const LEGACY_UID_LABEL: &str = "controller-uid";

@@ -10,12 +10,12 @@
 use super::format::field_numbers::METADATA;
 use super::format::protobuf_decode::{DecodeError, Decoder};
 use super::format::protobuf_encode::Encoder;
-use super::node::{MapMember, Node, Value};
 use super::resources::Resource;
 use super::schema::Schema;
-use super::validation_error::{FieldPath, Reason, ValidationError};
 use super::{custom_resources, scalar};
-use crate::codec::protobuf::{Fields, put_bytes};
+use crate::value::codec::protobuf::{Fields, put_bytes};
+use crate::value::object::error::{FieldPath, Reason, ValidationError};
+use crate::value::object::{MapMember, Node, Value};
 
 /// The prefix of every Kubernetes protobuf value.
 pub const MAGIC: &[u8] = b"k8s\0";

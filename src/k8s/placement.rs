@@ -6,9 +6,9 @@
 
 use std::fmt;
 
-use super::node::Node;
 use super::object_key::ObjectKey;
 use super::resources::{Resource, group_of};
+use crate::value::object::Node;
 
 /// Directories with kube-apiserver's own records, whose names differ from their keys.
 const INTERNAL: [&str; 3] = ["ranges", "masterleases", "peerserverleases"];

@@ -9,9 +9,9 @@ use std::net::IpAddr;
 
 use super::creation_time::is_from_manifest;
 use super::custom_resources::is_same;
-use super::node::{Node, Value};
 use super::object::built_in_kind;
 use super::{job, scalar, service};
+use crate::value::object::{Node, Value};
 
 /// A condition that an object does not meet.
 #[derive(Debug, Clone, PartialEq, Eq)]

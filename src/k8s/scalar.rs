@@ -1,10 +1,9 @@
 //! Reads a scalar as the type of its field: string, number or boolean.
 
-use super::format::json;
 use super::format::yaml_read::{Plain, parse_integer};
-use super::node::{MapMember, Node, Value};
 use super::schema::IntType;
-use super::validation_error::{FieldPath, Reason, ValidationError};
+use crate::value::object::error::{FieldPath, Reason, ValidationError};
+use crate::value::object::{MapMember, Node, Value, json};
 
 type Result<T> = std::result::Result<T, ValidationError>;
 
@@ -30,7 +29,7 @@ pub fn describe(node: &Node) -> String {
 }
 
 /// Returns the error for a value of the wrong type.
-pub(super) fn type_error(
+pub(crate) fn type_error(
     wanted: &'static str,
     node: &Node,
     path: &FieldPath<'_>,

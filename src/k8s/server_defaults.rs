@@ -14,14 +14,14 @@ use sha2::{Digest, Sha256};
 
 use super::creation_time::{NOW, creation_timestamp};
 use super::format::cbor;
-use super::node::{Node, Value};
 use super::object::{self, MAGIC, built_in_kind};
 use super::placement::{Identity, KeyParts};
 use super::resources::Resource;
 use super::schema::Schema;
 use super::{custom_resources, job, requirements, scalar, service};
-use crate::codec::protobuf::Fields;
-pub use crate::keyspace::tree::Finished;
+pub use crate::fs::program::tree::Finished;
+use crate::value::codec::protobuf::Fields;
+use crate::value::object::{Node, Value};
 
 /// Applies the server's changes to `value`, which replaces `before` at `key`. `sibling` is the
 /// value of another object of the same resource.

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::node::{Node, Value};
+use crate::value::object::{Node, Value};
 
 const ADDRESS_FIELDS: [&str; 4] = ["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"];
 const HEALTH_CHECK_PORT: &str = "healthCheckNodePort";

@@ -10,8 +10,8 @@ use super::format::protobuf_decode::DecodeError;
 use super::object::{self, ENCRYPTED, MAGIC};
 use super::schema::{Cardinality, FieldType, MessageId, Schema, WellKnownType};
 use super::well_known_types::is_quantity;
-use crate::codec::protobuf::{Fields, Payload, WireError};
-use crate::view;
+use crate::value;
+use crate::value::codec::protobuf::{Fields, Payload, WireError};
 
 /// Deepest nesting of messages, lists and maps.
 const MAX_DEPTH: usize = 200;
@@ -64,7 +64,7 @@ pub fn verify(schema: &Schema, stored: &[u8]) -> Result<()> {
     if !stored.starts_with(MAGIC) {
         let has_type_meta = || contains(stored, b"\"kind\"") && contains(stored, b"\"apiVersion\"");
         return match stored.first() {
-            Some(b'{') if !view::json::is_json(stored) => Err(Unreadable::Json),
+            Some(b'{') if !value::json::is_json(stored) => Err(Unreadable::Json),
             Some(b'{') if has_type_meta() => Ok(()),
             _ => Err(Unreadable::Nothing),
         };

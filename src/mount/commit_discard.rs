@@ -7,18 +7,18 @@ use fuser::Notifier;
 use os_display::Quotable;
 use parking_lot::Mutex;
 
-use crate::control::identity::Secret;
-use crate::control::request::ControlRequest;
-use crate::fuse::{self, Control};
+use super::control::identity::Secret;
+use super::fuse::{self, Control};
+use crate::fs::commit::finish;
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::report::CommitReport;
+use crate::fs::commit::request::ControlRequest;
+use crate::fs::store::Store;
+use crate::fs::vfs::Error;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Listener;
-use crate::store::commit::finish;
-use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::CommitReport;
-use crate::store::open_store::Store;
-use crate::vfs::Error;
 
 /// Handles the commit and discard requests of one mount.
 pub struct CommitDiscardHandler {

@@ -8,9 +8,15 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::control::protocol::{UnmountAnswer, UnmountRefusal};
-use crate::control::request::ControlRequest;
-use crate::control::server::{ChangesError, EachChange, Respond, UnmountAttempt};
+use super::control::protocol::{UnmountAnswer, UnmountRefusal};
+use super::control::server::{ChangesError, EachChange, Respond, UnmountAttempt};
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::report::CommitReport;
+use crate::fs::commit::request::ControlRequest;
+use crate::fs::overlay::diff::shown_change;
+use crate::fs::overlay::{Change, Selection};
+use crate::fs::store::Store;
+use crate::fs::vfs::Vfs;
 use crate::host::mount::busy::users;
 use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
@@ -19,12 +25,6 @@ use crate::host::process::timeout::{self, NOTICE_DELAY};
 use crate::host::terminal::progress::Listener;
 use crate::mount::commit_discard::CommitDiscardHandler;
 use crate::mount::watch::Event;
-use crate::overlay::diff::shown_change;
-use crate::overlay::{Change, Selection};
-use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::CommitReport;
-use crate::store::open_store::Store;
-use crate::vfs::Vfs;
 
 /// Handles the control requests of one mount.
 pub struct ControlHandler {

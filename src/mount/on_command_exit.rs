@@ -5,12 +5,12 @@ use std::sync::mpsc::Receiver;
 
 use os_display::Quotable;
 
+use crate::fs::commit::finish::{self, FinalAction};
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::store::Store;
 use crate::host::process::command::Exit;
 use crate::host::terminal::prompt;
 use crate::mount::watch::Event;
-use crate::store::commit::finish::{self, FinalAction};
-use crate::store::commit::policy::CommitPolicy;
-use crate::store::open_store::Store;
 
 /// Chooses the action from the command's exit status. After a failure, prompts the user if
 /// `can_ask` (standard input is a terminal). Returns `None` for an ordinary commit.

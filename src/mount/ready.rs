@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use os_display::Quotable;
 use rustix::io::Errno;
 
-use crate::fuse::{EVENT_LOOPS, ReadyBarrier};
+use super::fuse::{EVENT_LOOPS, ReadyBarrier};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
 use crate::host::mount::syscall::{self, Refused, UnmountMode};

@@ -8,9 +8,13 @@ use std::sync::{Arc, OnceLock};
 
 use os_display::Quotable;
 
-use crate::control::protocol::MountPhase;
-use crate::control::server::{Server, Socket, Waiters};
-use crate::fuse;
+use super::control::protocol::MountPhase;
+use super::control::server::{Server, Socket, Waiters};
+use super::{fuse, on_command_exit, ready, session};
+use crate::fs::commit::finish::{self, FinalAction};
+use crate::fs::commit::report::CommitReport;
+use crate::fs::damage;
+use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountpoint;
 use crate::host::mount::own_mount::OwnMount;
@@ -24,14 +28,8 @@ use crate::host::terminal::progress::Listener;
 use crate::host::terminal::prompt;
 use crate::mount::commit_discard::CommitDiscardHandler;
 use crate::mount::control_handler::ControlHandler;
-use crate::mount::on_command_exit;
-use crate::mount::ready;
-use crate::mount::session::{self, Session, Undo};
+use crate::mount::session::{Session, Undo};
 use crate::mount::watch::{Event, MountEnd, SessionEnd, wait_for_end};
-use crate::store::commit::finish::{self, FinalAction};
-use crate::store::commit::report::CommitReport;
-use crate::store::damage;
-use crate::store::open_store::Store;
 
 /// The process that serves a mount, and the mount's lifetime.
 #[derive(Debug, Clone)]

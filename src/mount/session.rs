@@ -1,27 +1,26 @@
 //! The FUSE session of one mount: mounts, and starts the threads that serve the kernel's requests.
 
-use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::thread;
+use std::{io, thread};
 
 use fuser::SessionACL;
 use rustix::io::Errno;
 
-use crate::control::identity::Secret;
-use crate::control::server::Socket;
-use crate::fuse::{BusyPoll, EVENT_LOOPS, Fuse, Guarded, MAX_TRANSFER, Prefetch, ReadyBarrier};
+use super::control::identity::Secret;
+use super::control::server::Socket;
+use super::fuse::{BusyPoll, EVENT_LOOPS, Fuse, Guarded, MAX_TRANSFER, Prefetch, ReadyBarrier};
+use super::ready;
+use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::{self, Allow, MountPlan};
 use crate::host::process::limits;
 use crate::mount::commit_discard::CommitDiscardHandler;
-use crate::mount::ready;
 use crate::mount::watch::{Event, SessionEnd};
-use crate::store::open_store::Store;
 
 /// A session whose threads have all answered a request.
 pub struct Session {

@@ -8,12 +8,12 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use os_display::Quotable;
 
+use crate::fs::store::Store;
 use crate::host::mount::busy::users;
 use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::Refused;
 use crate::host::process::command::{Exit, Running};
-use crate::store::open_store::Store;
 
 /// Time limit for the kernel to end the session after an unmount. It takes longer only if another
 /// mount namespace still has the mount.

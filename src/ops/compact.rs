@@ -8,10 +8,10 @@ use super::job::{Job, Start, Written};
 use crate::bolt::check::Report;
 use crate::bolt::compact::{compact, compact_in_place};
 use crate::bolt::{Error, Snapshot};
+use crate::fs::database::lost_writes;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::terminal::progress::Phase;
-use crate::store::lost_writes;
 
 /// Refuses a database that a compaction would lose content of. `force` accepts stale pages.
 ///

@@ -7,16 +7,15 @@ pub mod list;
 mod stat;
 mod unified;
 
-pub use lines::compare;
-
 use std::io::{self, BufWriter, StdoutLock, Write};
 use std::ops::ControlFlow;
 
+use crate::fs::overlay::diff::change_value::ChangeValue;
+use crate::fs::overlay::diff::shown_change::ShownChange;
+use crate::fs::overlay::{Change, Form};
 use crate::host::failure::Result;
 use crate::host::terminal::stdout::{printed, wants_colours};
-use crate::overlay::diff::change_value::ChangeValue;
-use crate::overlay::diff::shown_change::ShownChange;
-use crate::overlay::{Change, Form};
+pub use lines::compare;
 use stat::Stat;
 use unified::Diff;
 

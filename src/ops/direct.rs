@@ -1,5 +1,5 @@
 //! Reads and edits a database without a mount, for `boltfs ls`, `cat`, `put`, `mv`, `rm`,
-//! `sequence` and `etcd put`. [`crate::ops::worktree`] builds on this.
+//! `sequence` and `etcd put`. [`crate::ops::export`] builds on this.
 //!
 //! The operations call the VFS directly, so paths, values, warnings and reports are the same as in
 //! a mount. Only `boltfs edit` has a journal: any other command that fails or is killed has changed
@@ -9,7 +9,6 @@ pub mod commit;
 pub mod compare;
 pub mod edit;
 pub mod editor;
-pub mod objects;
 pub mod path;
 pub mod sequence;
 pub mod steps;
@@ -20,15 +19,14 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
+use crate::fs::commit::destination::Destination;
+use crate::fs::overlay::ViewOptions;
+use crate::fs::recovery::prompt::Decision;
+use crate::fs::store::Store;
+use crate::fs::{damage, recovery, vfs};
 use crate::host::failure::{Failure, Result};
-use crate::overlay::ViewOptions;
-use crate::store::commit::destination::Destination;
-use crate::store::damage;
-use crate::store::open_store::Store;
-use crate::store::recovery::{self, prompt::Decision};
-use crate::vfs;
-use crate::view::name::MAX_NAME;
-use crate::view::visible::line;
+use crate::host::text::visible::line;
+use crate::value::name::MAX_NAME;
 
 /// A database, and how to open it.
 #[derive(Debug, Clone)]

@@ -9,14 +9,14 @@ use std::path::Path;
 use os_display::Quotable;
 
 use crate::bolt::{self, Bucket, Element, Snapshot};
+use crate::fs::database::lost_writes;
+use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
 use crate::ops::direct::path::{find, stored_keys};
 use crate::ops::job::LockedDatabase;
-use crate::store::lost_writes;
-use crate::store::open_store::Store;
-use crate::view::dump::{path, write};
-use crate::view::name::Parent;
+use crate::value::dump::{path, write};
+use crate::value::name::Parent;
 
 /// The reason why a dump ended before its last line.
 #[derive(Debug, thiserror::Error)]

@@ -12,21 +12,21 @@ use os_display::Quotable;
 
 use crate::bolt::check::Report;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
+use crate::fs::commit::destination::{Destination, NewFileOption};
+use crate::fs::commit::dry_run::DryRunDisk;
+use crate::fs::commit::errors::{kind_of, may_be_written, space_advice};
+use crate::fs::commit::output_lock::{self, OutputLock};
+use crate::fs::commit::proof::{ExtraCheck, VerifyingDisk};
+use crate::fs::commit::write::{Target, write};
+use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
+use crate::fs::copy::{self, HASH_LEFT_OUT, Model, Placement};
+use crate::fs::database::doubt::Doubts;
+use crate::fs::program::Program;
+use crate::fs::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::process::signals;
 use crate::host::terminal::progress::Progress;
-use crate::keyspace::Program;
-use crate::store::commit::destination::{Destination, NewFileOption};
-use crate::store::commit::dry_run::DryRunDisk;
-use crate::store::commit::errors::{kind_of, may_be_written, space_advice};
-use crate::store::commit::output_lock::{self, OutputLock};
-use crate::store::copy::snapshot_hash::{self, SnapshotHash};
-use crate::store::copy::{self, HASH_LEFT_OUT, Model, Placement};
-use crate::store::doubt::Doubts;
-use crate::store::proof::{ExtraCheck, VerifyingDisk};
-use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
-use crate::store::write::{Target, write};
 
 /// The content of the disk that a command writes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

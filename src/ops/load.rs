@@ -9,7 +9,7 @@ mod create;
 mod fill;
 pub mod input;
 pub mod spool;
-pub mod spool_writer;
+mod spool_writer;
 
 use std::io;
 use std::path::PathBuf;
@@ -17,17 +17,17 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
-use self::spool::{LowSequence, Spool};
 use super::direct::commit::edit_and_commit;
 use super::direct::{DatabaseSource, Opener};
+use crate::fs::commit::destination::Destination;
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::report::CommitReport;
+use crate::fs::overlay::ViewOptions;
+use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
-use crate::keyspace::wal::WalOptions;
-use crate::overlay::ViewOptions;
-use crate::store::commit::destination::Destination;
-use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::CommitReport;
-use crate::view::dump::write::sequence_advice;
+use crate::value::dump::write::sequence_advice;
+use spool::{LowSequence, Spool};
 
 /// The parameters of a load.
 #[derive(Debug, Clone)]

@@ -1,523 +1,318 @@
-//! Repairs a database. A damaged etcd data directory gets a plan, and a new `member` that is
-//! restored from the recovered state; anything else is repaired as a file.
-
-mod file;
-mod full_disk;
-mod report;
+//! Repairs a database file in one transaction: its structure, or by a rollback to the newest state
+//! that passes all tests.
 
 use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-pub use self::file::{RepairCommit, RepairedFile, Trust};
-pub use self::report::RepairReport;
-use self::report::Reporter;
-use super::restore::{Bump, MemberOptions, Purpose, Restore};
-use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles};
-use crate::datadir::input::Input;
-use crate::datadir::member::backups_of;
-use crate::datadir::outlook::Outlook;
-use crate::datadir::plan::{
-    Backup, Exactness, Invocation, Overrides, Plan, Refusal, StateSource, not_repaired,
-};
-use crate::datadir::recovered::Recovered;
-use crate::datadir::recovery::{RecoveryOptions, recover};
-use crate::etcd::audit::ownership::Ownership;
-use crate::etcd::directory::DataDir;
-use crate::etcd::mvcc::append::last_revision;
-use crate::etcd::program::Etcd;
-use crate::host::failure::{Failure, FailureKind, Result};
-use crate::host::terminal::logging::say;
-use crate::host::terminal::progress::Progress;
-use crate::open::{self, Options};
-use crate::ops::job::{Job, TransactionRequest};
-use crate::ops::salvage::forecast::Forecast;
-use crate::store::commit::destination::NewFileOption;
-use crate::store::copy;
-use crate::store::database::{OpenDatabase, OpenMode};
-use crate::view::plural::count;
+use super::job::{Job, Start, TransactionRequest, has_all_keys};
+use crate::bolt::check::{Finding, Kind, Severity};
+use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback};
+use crate::bolt::repair::Plan;
+use crate::bolt::{OpenOptions, Snapshot};
+use crate::fs::commit::destination::Destination;
+use crate::fs::commit::notes::unlisted_pages;
+use crate::fs::database::lost_writes;
+use crate::host::failure::{Failure, Result};
+use crate::host::file::side_file::backup_name;
+use crate::host::text::plural::count;
+use crate::host::text::size::size;
 
-/// The parameters of a repair.
-#[derive(Debug, Clone)]
-pub struct Repair {
-    /// The database or data directory, as given.
+/// The outcome of the repair of a database file.
+pub struct RepairedFile {
+    /// The database file.
     pub database: PathBuf,
-    /// A new file for the result, or a new data directory instead of a new `member`.
+    /// The new file that has the result, if the database stays as it is.
     pub output: Option<PathBuf>,
-    /// A new file for a copy of the damaged database.
-    pub backup: Option<PathBuf>,
-    /// etcd snapshots, and the data directories of other members.
-    pub from: Vec<PathBuf>,
-    /// Make this member of several the only one.
-    pub force_new_cluster: bool,
-    /// Override the refusals that `--force` overrides.
-    pub force: bool,
-    /// Stop before anything is written.
-    pub dry_run: bool,
-    /// The WAL and lock options, and the meta page to roll back to.
-    pub options: Options,
+    /// True if nothing was written.
+    pub is_dry_run: bool,
+    /// How far the result can be trusted.
+    pub trust: Trust,
+    /// True if the check of the state to keep has warnings.
+    pub has_warnings: bool,
+    /// True if the file had no freelist and is not etcd's, which is known to need none.
+    pub may_need_freelist: bool,
+    /// The transaction; `None` if there was nothing to repair.
+    pub commit: Option<RepairCommit>,
 }
 
-/// The outcome of a repair.
-pub enum Repaired {
-    /// No new `member` was needed, so the database was repaired as a file.
-    File {
-        /// The outcome for the file.
-        file: Box<RepairedFile>,
-        /// True if owners or modes in its data directory were corrected, or would be without
-        /// `--dry-run`.
-        corrected_access: bool,
-    },
-    /// The plan was not run, or its result was not put in place.
-    Stopped {
-        /// The plan.
-        plan: Box<Plan>,
-        /// The refusal or the error.
-        failure: Failure,
-    },
-    /// The plan was run, or would be without `--dry-run`.
-    Done {
-        /// The plan.
-        plan: Box<Plan>,
-        /// The report.
-        report: RepairReport,
-    },
+/// The transaction that has repaired a file.
+pub struct RepairCommit {
+    /// The steps.
+    pub plan: Plan,
+    /// The rollback to another state of the file, if there is one.
+    pub rollback: Option<Box<Rollback>>,
+    /// The transaction whose content is kept.
+    pub old_txid: u64,
+    /// The transaction of the repair.
+    pub new_txid: u64,
+    /// Number of readable keys.
+    pub keys: u64,
+    /// Notes for the user.
+    pub notes: Vec<String>,
 }
 
-/// The verdict on a repair that was not refused.
+/// Repairs the database file of `job`. For a refusal, `salvage_command` returns the command that
+/// saves the most.
+///
+/// # Errors
+/// The repair was refused or failed.
+pub fn repair(
+    job: Job,
+    request: &TransactionRequest,
+    salvage_command: impl FnOnce() -> String,
+) -> Result<RepairedFile> {
+    let database = job.source.file.path().to_owned();
+    let repair = FileRepair::decide(job, request)
+        .map_err(|refusal| explain_refusal(&database, &refusal, &salvage_command()))?;
+    let job = &repair.job;
+    let findings = &job.report.findings;
+    let lacks_freelist = findings.iter().any(|found| found.kind == Kind::NoFreelist);
+    let output = job.destination.output().or(request.output.as_deref());
+    let mut repaired = RepairedFile {
+        database,
+        output: output.map(Path::to_owned),
+        is_dry_run: request.dry_run,
+        trust: repair.trust,
+        has_warnings: findings.count(Severity::Warning) > 0,
+        may_need_freelist: lacks_freelist && job.source.program.is_none(),
+        commit: None,
+    };
+    if repair.plan.is_empty() {
+        job.copy_unchanged()?;
+    } else {
+        repaired.commit = Some(repair.write(request)?);
+    }
+    Ok(repaired)
+}
+
+/// A repair that is decided, and not yet written.
+struct FileRepair {
+    /// The job, which starts from the state to keep.
+    job: Job,
+    /// The steps. An empty plan means that there is nothing to repair.
+    plan: Plan,
+    /// The rollback to another state of the file, if there is one.
+    rollback: Option<Box<Rollback>>,
+    /// How far the result can be trusted.
+    trust: Trust,
+    /// True if the file has errors or warnings, so that a copy of it must be kept.
+    is_damaged: bool,
+}
+
+/// How far the content of a repaired database can be trusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RepairVerdict {
-    /// No repair was needed.
-    NothingToDo,
-    /// The result provably has all content.
-    Exact,
-    /// The database has the older state that the user asked for, which passes all tests.
-    RolledBack,
-    /// The result lacks content, or is not proved to have all of it.
-    WithLosses,
+pub enum Trust {
+    /// The state that was asked for passes every test of a sound file.
+    Verified,
+    /// The file may have lost a write, and a stale page cannot be ruled out.
+    Unverified,
+    /// A page is stale, and `--force` keeps it.
+    Stale,
 }
 
-impl Repaired {
-    /// Returns the verdict, or the failure of a plan that was stopped.
-    pub fn verdict(&self) -> std::result::Result<RepairVerdict, &Failure> {
-        match self {
-            Repaired::Stopped { failure, .. } => Err(failure),
-            Repaired::Done { plan, .. } if plan.exactness() == Exactness::Exact => {
-                Ok(RepairVerdict::Exact)
-            }
-            Repaired::Done { .. } => Ok(RepairVerdict::WithLosses),
-            Repaired::File {
-                file,
-                corrected_access,
-            } => Ok(match (&file.commit, file.trust) {
-                (_, Trust::Stale) | (Some(_), Trust::Unverified) => RepairVerdict::WithLosses,
-                (Some(commit), Trust::Verified) if commit.plan.go_back => RepairVerdict::RolledBack,
-                (Some(_), Trust::Verified) => RepairVerdict::Exact,
-                (None, _) if *corrected_access => RepairVerdict::Exact,
-                (None, _) => RepairVerdict::NothingToDo,
-            }),
-        }
-    }
+/// The reason why a file is not repaired.
+enum Refusal {
+    /// Content is damaged, and no other state passes the tests.
+    Damaged {
+        /// The worst finding.
+        first: Option<Finding>,
+        /// Number of errors.
+        errors: u64,
+        /// True if every key can be read, so that `--force` can repair the structure.
+        can_be_forced: bool,
+    },
+    /// The rollback would lose far more than the damage did.
+    Excessive(Box<Rollback>),
 }
 
-/// The outcome of the first step, which looks at a data directory as a whole.
-enum DirectoryOutcome {
-    /// The directory needs no new `member`.
-    Sound { corrected_access: bool },
-    /// The directory needs a new `member`, and has a plan for that.
-    Planned(Repaired),
-}
-
-impl Repair {
-    /// Repairs the database.
-    ///
-    /// # Errors
-    /// The repair was refused or failed. The content of the database is unchanged, unless the
-    /// message says otherwise. Owners and modes in a data directory may have been corrected, and a
-    /// backup may remain. A failure after a plan was made is [`Repaired::Stopped`] instead.
-    pub fn run(&self) -> Result<Repaired> {
-        let corrected_access = match open::whole_directory(&self.database, &self.options) {
-            // The directory is unlocked again before its database is opened as a file.
-            Some(directory) => match self.repair_directory(directory)? {
-                DirectoryOutcome::Sound { corrected_access } => corrected_access,
-                DirectoryOutcome::Planned(repaired) => return Ok(repaired),
-            },
-            None if self.from.is_empty() && !self.force_new_cluster => false,
-            None => return Err(not_a_data_directory(&self.database)),
-        };
-        let request = TransactionRequest {
-            database: self.database.clone(),
-            meta: self.options.state.meta,
-            backup: self.backup.clone(),
-            output: self.output.clone(),
-            dry_run: self.dry_run,
-            force: self.force,
-            wait: self.options.wait,
-        };
-        // A copy of the file has no WAL next to it.
-        let is_copied = self.output.is_some() || self.backup.is_some();
-        let covers_wal =
-            !is_copied && open::whole_directory(&self.database, &self.options).is_some();
-        let wal = self.options.wal.clone();
-        let (path, opened, destination) = open::transaction(&request, wal, covers_wal)?;
-        let job = Job::start(
-            &path,
-            opened.locked(Etcd::of(&opened.snapshot)),
-            destination,
-        )?;
-        let salvage =
-            || Forecast::of(opened.file.path(), &opened.snapshot, &self.options).command();
-        Ok(Repaired::File {
-            file: Box::new(file::repair(job, &request, salvage)?),
-            corrected_access,
-        })
-    }
-
-    /// Diagnoses `directory`, and gives it a new `member` if it needs one.
-    fn repair_directory(&self, directory: DataDir) -> Result<DirectoryOutcome> {
-        let is_replaced = self.output.is_none() && !self.dry_run;
-        let mode = if is_replaced {
-            OpenMode::Write
-        } else {
-            OpenMode::Read
-        };
-        let files = open::directory_files(directory, mode, &self.options)?;
-        let progress = Progress::shown(&self.database);
-        let diagnosis = files.diagnose(&files.read_wal()?, &progress);
-        let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
-        if diagnosis.faults.is_empty() && !is_split {
-            self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
-            self.warn_of_obstacle(&files, &diagnosis)?;
-            let note = if self.output.is_some() {
-                None
-            } else if self.dry_run {
-                files.directory.preview_access_repair()
-            } else {
-                files.directory.repair_access()?
-            };
-            if let Some(note) = &note {
-                say(note);
-            }
-            let corrected_access = note.is_some();
-            return Ok(DirectoryOutcome::Sound { corrected_access });
-        }
-
-        self.refuse_existing_output()?;
-        let inputs = self.open_inputs(&files.directory)?;
-        // The result is copied into the new `member`, so it is built on the same disk.
-        let place = self.output.as_deref().unwrap_or(files.directory.member());
-        let options = RecoveryOptions {
-            inputs: &inputs,
-            include_uncommitted: self.options.wal.include_uncommitted,
-            keep_later: self.options.wal.keep_later,
-            place: (!self.dry_run).then_some(place),
-        };
-        let recovered = recover(&files, &diagnosis, options, &progress)
-            .map_err(|e| self.explain_full_disk(e, &files, &inputs))?;
-        let plan = Box::new(recovered.plan.clone());
-        let repaired = match self.run_plan(&files, &inputs, recovered, &progress) {
-            Ok(report) => Repaired::Done { plan, report },
-            Err(failure) => Repaired::Stopped { plan, failure },
-        };
-        Ok(DirectoryOutcome::Planned(repaired))
-    }
-
-    /// Runs the plan, unless one of its refusals stands.
-    fn run_plan(
-        &self,
-        files: &DirectoryFiles,
-        inputs: &[Input],
-        recovered: Recovered,
-        progress: &Progress,
-    ) -> Result<RepairReport> {
-        let plan = &recovered.plan;
-        let invocation = self.invocation(inputs);
-
-        let overrides = Overrides {
-            force: self.force,
-            force_new_cluster: self.force_new_cluster,
-        };
-        if let Some(refusal) = plan
-            .refusals
-            .iter()
-            .find(|refusal| refusal.applies_despite(overrides))
-        {
-            return Err(plan.failure(refusal, &invocation));
-        }
-        if !self.dry_run
-            && let (Some(path), Some(file)) = (&self.backup, &files.database)
-        {
-            copy::unchanged(file, path, NewFileOption::Backup, progress)?;
-        }
-        let bump = if plan.exactness() == Exactness::Exact {
-            Bump::Keep
-        } else {
-            Bump::Automatic
-        };
-        let installed =
-            self.restore_request(bump)
-                .run_recovered(files, &recovered, Purpose::Repair);
-        // The temporary file with the recovered state uses disk space until it is closed.
-        let Recovered {
-            plan,
-            file,
-            snapshot,
-            ..
-        } = recovered;
-        drop((file, snapshot));
-        let installed = installed.map_err(|e| self.explain_full_disk(e, files, inputs))?;
-
-        let reporter = Reporter {
-            plan: &plan,
-            installed: &installed,
-            invocation: &invocation,
-            output: self.output.as_deref(),
-        };
-        Ok(if self.dry_run {
-            reporter.dry_run_report()
-        } else {
-            reporter.save()
-        })
-    }
-
-    /// Returns the command-line options that affect the plan.
-    fn options_of_plan(&self) -> Vec<String> {
-        let mut options: Vec<_> = self
-            .from
-            .iter()
-            .map(|path| format!("--from {}", path.maybe_quote()))
-            .collect();
-        if self.force {
-            options.push("--force".to_owned());
-        }
-        if self.force_new_cluster {
-            options.push("--force-new-cluster".to_owned());
-        }
-        options
-    }
-
-    fn invocation(&self, inputs: &[Input]) -> Invocation<'_> {
-        let mut files = Vec::new();
-        if let Some(output) = &self.output {
-            files.push(format!("--output {}", output.maybe_quote()));
-        }
-        if let Some(backup) = &self.backup {
-            files.push(format!("--backup {}", backup.maybe_quote()));
-        }
-        let backups = inputs
-            .iter()
-            .filter(|input| input.member.is_none())
-            .map(|input| Backup {
-                path: input.path.clone(),
-                revision: last_revision(&input.state).unwrap_or(0),
-            });
-        Invocation {
-            options: self.options_of_plan(),
-            files,
-            backup: backups.max_by_key(|backup| backup.revision),
-            ..Invocation::new(&self.database, &self.options.wal)
-        }
-    }
-
-    /// Replaces the failure to write on a full disk by one that says what to do.
-    fn explain_full_disk(
-        &self,
-        failure: Failure,
-        files: &DirectoryFiles,
-        inputs: &[Input],
-    ) -> Failure {
-        if failure.kind() != FailureKind::DiskFull {
-            return failure;
-        }
-        let mut words = vec![self.options.wal.command("repair", &self.database)];
-        words.extend(self.options_of_plan());
-        full_disk::explain(files, inputs, self.output.as_deref(), &words.join(" "))
-            .unwrap_or(failure)
-    }
-
-    /// Warns if etcd cannot serve from the undamaged directory, so that the user does not mistake
-    /// "nothing to repair" for a healthy member.
-    fn warn_of_obstacle(&self, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Result<()> {
-        let Some(OpenDatabase {
-            snapshot: database, ..
-        }) = &diagnosis.database
-        else {
-            return Ok(());
-        };
-        let outlook = Outlook::of(&files.directory, database, &files.read_wal()?);
-        let obstacle = if outlook.is_removed {
-            "this member was removed from its cluster".to_owned()
-        } else if outlook.full_disk.is_some() {
-            "the disk is too full for etcd".to_owned()
-        } else if let Some(alarm) = outlook.alarms.first() {
-            format!("the alarm {} is active, so etcd refuses writes", alarm.kind)
-        } else {
-            return Ok(());
-        };
-        let check = self.options.wal.command("check", &self.database);
-        log::warn!("{obstacle}. A repair does not change that. For the next step: {check}");
-        Ok(())
-    }
-
-    fn refuse_existing_output(&self) -> Result<()> {
-        match &self.output {
-            Some(output) if DataDir::at(output).member().exists() || output.is_file() => {
-                let what = format!("the output {} exists", output.maybe_quote());
-                Err(Failure::new(what, "Give a new directory."))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Refuses `--from` for a sound directory that an earlier repair may have left incomplete, or
-    /// that an input contradicts.
-    fn refuse_unused_inputs(
-        &self,
-        files: &DirectoryFiles,
-        diagnosis: &Diagnosis,
-        progress: &Progress,
-    ) -> Result<()> {
-        let Some(first_input) = self.from.first() else {
-            return Ok(());
-        };
-        let shown = self.database.maybe_quote();
-        let what = format!(
-            "{shown} is not damaged, so {} is not used",
-            first_input.maybe_quote()
+impl FileRepair {
+    /// Decides how to repair the database of `job`. `--force` overrides the refusals
+    /// that leave a choice.
+    fn decide(mut job: Job, request: &TransactionRequest) -> Result<FileRepair, Refusal> {
+        let force = request.force;
+        let base = job.base();
+        let progress = &job.progress;
+        let examination = lost_writes::examine_checked(
+            base,
+            job.source.program,
+            job.report.duplicate(),
+            progress,
         );
-        if let Some(old_member) = backups_of(files.directory.member()).pop() {
-            let from: String = self
-                .from
-                .iter()
-                .map(|path| format!("--from {} ", path.maybe_quote()))
-                .collect();
-            let next = format!(
-                "To repeat an earlier repair with it: boltfs repair {} {from}--output NEWDIR",
-                old_member.maybe_quote()
-            );
-            return Err(Failure::new(what, next));
+        let mut is_damaged = has_findings(&examination);
+        let structure_plan = Plan::of(base, &job.report);
+        let mut trust = trust_in(&examination);
+        let mut rollback = None;
+        match lost_writes::choose_cure(base, &examination, request.meta, progress) {
+            Cure::Keep => {}
+            Cure::RollBack(other) | Cure::Salvage(Some(other)) => {
+                trust = Trust::Unverified;
+                rollback = Some(other);
+            }
+            Cure::Salvage(None) if force && structure_plan.is_some() => trust = Trust::Stale,
+            Cure::Salvage(None) => {
+                return Err(damage_refusal(&examination, structure_plan.is_some()));
+            }
         }
-        let plan_with = |inputs: &[Input]| {
-            let options = RecoveryOptions {
-                inputs,
-                include_uncommitted: self.options.wal.include_uncommitted,
-                keep_later: self.options.wal.keep_later,
-                place: None,
-            };
-            recover(files, diagnosis, options, progress).map(|recovered| recovered.plan)
-        };
-        let plan = plan_with(&self.open_inputs(&files.directory)?)?;
-        // The leader sends a member the writes that it lacks.
-        let differs = plan.source != StateSource::Database || !plan.audit.is_clean();
-        let diverged = plan.refusals.iter().find_map(|refusal| match refusal {
-            Refusal::DivergedInput(path) => Some(path),
-            _ => None,
-        });
-        if !differs && diverged.is_none() || self.force || plan.other_members > 0 {
-            log::warn!("{what}");
-            return Ok(());
+
+        // With a newer state in the file, keeping `base` is itself a rollback.
+        if let Some(current) = newer_state(base) {
+            let current_examination = lost_writes::examine(&current, job.source.program, progress);
+            let chosen = Rollback::new(&current, &current_examination, base.clone(), examination);
+            is_damaged |= has_findings(&current_examination);
+            // The disk that lost a write of the newer state may have lost one of this state, too.
+            if trust == Trust::Verified
+                && !current_examination.is_verified()
+                && chosen.evidence != Evidence::Freelist
+            {
+                trust = Trust::Unverified;
+            }
+            rollback = Some(Box::new(chosen));
+        } else if let Some(other) = &rollback {
+            job.source.snapshot = other.state.clone();
+            job.report = other.examination.report.duplicate();
         }
-        if let Some(input) = diverged.map(|path| path.maybe_quote()) {
-            let arguments = files.directory.arguments();
-            return Err(not_repaired(&[
-                format!(
-                    "{what}: {}. --force keeps {shown} as it is.",
-                    Ownership::Diverged
-                ),
-                format!(
-                    "To drop its writes, and go back to {input}: boltfs etcd restore {input} {arguments}"
-                ),
-            ]));
+        if let Some(excessive) = rollback.take_if(|other| other.is_excessive && !force) {
+            return Err(Refusal::Excessive(excessive));
         }
-        let input = match &plan.source {
-            StateSource::Input(path) | StateSource::Backup(path) => path,
-            _ => first_input,
-        };
-        Err(self.explain_contradiction(&plan_with(&[])?, &plan, input, &files.directory))
+        Ok(FileRepair {
+            // A state is only kept or chosen if its check leaves no doubt about the pages in use.
+            plan: Plan::of(job.base(), &job.report).unwrap_or_default(),
+            job,
+            rollback,
+            trust,
+            is_damaged,
+        })
     }
 
-    /// Explains that `input` contradicts the undamaged `directory`.
-    fn explain_contradiction(
-        &self,
-        plan_without_inputs: &Plan,
-        plan: &Plan,
-        input: &Path,
-        directory: &DataDir,
-    ) -> Failure {
-        let shown = self.database.maybe_quote();
-        let input = input.maybe_quote();
-        let restore = format!("boltfs etcd restore {input} {}", directory.arguments());
-        let keep = format!("--force keeps {shown} as it is.");
-        let revisions_behind = plan
-            .highest_revision
-            .saturating_sub(plan_without_inputs.revision);
-        if revisions_behind > 0 {
-            let revisions = count(revisions_behind.unsigned_abs(), "revision");
-            return not_repaired(&[
-                format!(
-                    "{shown} is not damaged, but lacks writes: {input} is {revisions} ahead. {keep}"
-                ),
-                format!("To continue with {input}: {restore}"),
-            ]);
+    /// Keeps the original and commits. The result is read back, and must have the keys of the
+    /// state to keep.
+    fn write(self, request: &TransactionRequest) -> Result<RepairCommit> {
+        let base = self.job.base();
+        let report = &self.job.report;
+        let mut notes = Vec::new();
+        if let Some(note) = self.keep_original(request)? {
+            notes.push(note);
         }
-        let mut lines = vec![format!(
-            "{shown} and {input} differ in writes that both have: data has changed on the disk, or \
-             they are of different histories. {keep}"
-        )];
-        lines.extend(plan.findings(1, "--json"));
-        lines.push(match plan.source {
-            StateSource::Backup(_) => format!(
-                "To continue with {input} and all later writes of the WAL: {restore} --wal {}",
-                directory.root().maybe_quote()
-            ),
-            StateSource::Input(_) => format!("To continue with {input}: {restore}"),
-            _ => format!("To read a key as {input} has it: boltfs etcd get {input} KEY"),
-        });
-        not_repaired(&lines)
+        let keys = report.counts.keys;
+        let result = self
+            .job
+            .write(Start::Database, &has_all_keys(report), |disk| {
+                let committed = self.plan.commit(disk, base, report)?;
+                Ok((committed.meta, committed))
+            })?;
+        notes.extend(result.notes);
+        notes.extend(unlisted_pages(result.value.pages_unlisted));
+        if report.findings.dropped() > 0 {
+            notes.push("there are more errors than one check lists: repair it again".to_owned());
+        }
+        if self.trust != Trust::Verified {
+            notes.extend(lost_writes::describe_id_gaps(base, &[]));
+        }
+        Ok(RepairCommit {
+            plan: self.plan,
+            rollback: self.rollback,
+            old_txid: base.meta().txid,
+            new_txid: result.value.meta.txid,
+            keys,
+            notes,
+        })
     }
 
-    /// Opens the inputs, and refuses a damaged snapshot.
-    fn open_inputs(&self, directory: &DataDir) -> Result<Vec<Input>> {
-        let mut paths = self.from.clone();
-        // The directory is an input anyway, and is locked.
-        paths.retain(|path| {
-            DataDir::find(path).is_none_or(|dir| dir.member() != directory.member())
-        });
-        let inputs = open::inputs(&paths, &self.options)?;
-        for input in inputs.iter().filter(|input| input.member.is_none()) {
-            let progress = Progress::shown(&input.path);
-            let restore = self.restore_request(Bump::Keep);
-            restore.check(&input.path, &input.state, &progress)?;
+    /// Copies a damaged database to `DB.old-DATE` before it is repaired in place, unless the user
+    /// has named a backup. Returns a note on the copy. Only `--force` continues without one.
+    fn keep_original(&self, request: &TransactionRequest) -> Result<Option<String>> {
+        if !self.is_damaged || self.job.destination != (Destination::Database { backup: None }) {
+            return Ok(None);
         }
-        Ok(inputs)
-    }
-
-    fn restore_request(&self, bump: Bump) -> Restore {
-        let mut wal = self.options.wal.clone();
-        if self.output.is_some() {
-            // The output gets a WAL of its own.
-            wal.dir = None;
-        }
-
-        Restore {
-            source: self.database.clone(),
-            directory: self.output.clone().unwrap_or(self.database.clone()),
-            members: MemberOptions::default(),
-            bump,
-            skip_hash_check: false,
-            old_wal: None,
-            revision: None,
-            wal,
-            force: self.force,
-            dry_run: self.dry_run,
-            wait: self.options.wait,
+        let backup_path = backup_name(self.job.target());
+        match self.job.back_up(&backup_path) {
+            Ok(note) => Ok(Some(note)),
+            Err(why) if request.force => {
+                Ok(Some(format!("the original is not kept: {}", why.what())))
+            }
+            Err(why) => Err(backup_failure(&self.job, &why)),
         }
     }
 }
 
-fn not_a_data_directory(path: &Path) -> Failure {
+fn has_findings(examination: &Examination) -> bool {
+    examination.count(Severity::Error) + examination.count(Severity::Warning) > 0
+}
+
+fn trust_in(examination: &Examination) -> Trust {
+    if examination.is_verified() {
+        Trust::Verified
+    } else {
+        Trust::Unverified
+    }
+}
+
+fn damage_refusal(examination: &Examination, can_be_forced: bool) -> Refusal {
+    Refusal::Damaged {
+        first: examination.report.findings.iter().next().cloned(),
+        errors: examination.count(Severity::Error),
+        can_be_forced,
+    }
+}
+
+/// Returns the current state of the file, if `base` is the older one and the current one opens.
+fn newer_state(base: &Snapshot) -> Option<Snapshot> {
+    // Without a newer meta page, `base` is the current state.
+    base.newer()?;
+    let options = OpenOptions {
+        meta: None,
+        allow_truncated: true,
+    };
+    Snapshot::open(base.map().clone(), options).ok()
+}
+
+/// `salvage` is the command to run instead.
+fn explain_refusal(path: &Path, refusal: &Refusal, salvage: &str) -> Failure {
+    let shown = path.maybe_quote();
+    let (what, force_effect) = match refusal {
+        Refusal::Damaged {
+            first,
+            errors,
+            can_be_forced,
+        } => {
+            let first = first
+                .as_ref()
+                .map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
+            let what = format!(
+                "content of {shown} is damaged ({}), and no complete state was found{first}",
+                count(*errors, "error")
+            );
+            (what, can_be_forced.then_some("keeps the stale content"))
+        }
+        Refusal::Excessive(rollback) => {
+            let what = format!(
+                "a rollback of {shown} to {} loses more than the damage did, and leaves {}",
+                lost_writes::describe_state(rollback),
+                lost_writes::describe_cost(rollback)
+            );
+            (what, Some("rolls back"))
+        }
+    };
+    let force_hint = force_effect.map_or(String::new(), |effect| format!("; --force {effect}"));
     Failure::new(
-        format!("{} is not an etcd data directory", path.maybe_quote()),
-        "--from and --force-new-cluster need one: give the directory that contains member.",
+        what,
+        format!(
+            "Nothing was written{force_hint}. Save what can be read in a new database: {salvage}"
+        ),
+    )
+}
+
+/// Returns the refusal to repair a damaged file in place without a copy of it.
+fn backup_failure(job: &Job, why: &Failure) -> Failure {
+    let shown = job.target().maybe_quote();
+    Failure::new(
+        format!(
+            "a repair keeps a copy of the damaged {shown}, which needs {}, and {}",
+            size(job.base().file_len()),
+            why.what()
+        ),
+        "Nothing was written. Add --backup FILE for a copy elsewhere, or make room; --force \
+         repairs without a copy.",
     )
 }

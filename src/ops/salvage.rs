@@ -1,7 +1,5 @@
 //! Copies the readable content of a damaged database into a new one.
 
-pub mod directory;
-pub mod forecast;
 pub mod report;
 
 use std::path::{Path, PathBuf};
@@ -10,14 +8,14 @@ use os_display::Quotable;
 
 use crate::bolt::Disk;
 use crate::bolt::salvage::{self, Start};
+use crate::fs::commit::destination::{NewFileOption, resolve_new};
+use crate::fs::commit::output_lock;
+use crate::fs::commit::write::{Target, write};
+use crate::fs::copy::salvaged::{SalvageLosses, Salvaged};
+use crate::fs::copy::{self, Model};
+use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
-use crate::store::commit::destination::{NewFileOption, resolve_new};
-use crate::store::commit::output_lock;
-use crate::store::copy::salvaged::{SalvageLosses, Salvaged};
-use crate::store::copy::{self, Model};
-use crate::store::recovery::warn_of_edits;
-use crate::store::write::{Target, write};
 
 /// The parameters of a salvage.
 #[derive(Debug, Clone)]

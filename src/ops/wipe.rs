@@ -8,15 +8,15 @@ use super::job::{Job, Start, has_all_keys};
 use crate::bolt::Error;
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::wipe::{Unused, overwrite, renew};
+use crate::fs::commit::destination::Destination;
+use crate::fs::commit::errors::space_advice;
+use crate::fs::copy::snapshot_hash;
+use crate::fs::database::lost_writes;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Phase;
-use crate::store::commit::destination::Destination;
-use crate::store::commit::errors::space_advice;
-use crate::store::copy::snapshot_hash;
-use crate::store::lost_writes;
-use crate::view::plural::count;
+use crate::host::text::plural::count;
 
 /// The outcome of a wipe.
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use boltfs::view::name::{Decoded, Parent, decode};
+use boltfs::value::name::{Decoded, Parent, decode};
 use serde_json::Value;
 
 use crate::bolt::assertions::assert_output;

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 
 use boltfs::bolt::{CommitError, CommitOptions, Committed, Disk, Map, commit, empty_database};
 use boltfs::etcd::program::Etcd;
-use boltfs::journal::{Origin, Reader};
-use boltfs::overlay::{FileSet, Ino, NodeKind};
-use boltfs::vfs::{Attr, Error, JournalStorage, RenameMode, Result, SetAttr, Vfs, VfsOptions};
+use boltfs::fs::journal::{Origin, Reader};
+use boltfs::fs::overlay::{FileSet, Ino, NodeKind};
+use boltfs::fs::vfs::{Attr, Error, JournalStorage, RenameMode, Result, SetAttr, Vfs, VfsOptions};
 
 use super::commits;
 use super::disk::MemDisk;

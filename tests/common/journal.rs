@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use boltfs::bolt::{Disk, Map};
-use boltfs::vfs::{JournalStorage, ReplacedJournal};
+use boltfs::fs::vfs::{JournalStorage, ReplacedJournal};
 
 use super::disk::MemDisk;
 

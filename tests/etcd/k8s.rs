@@ -17,10 +17,11 @@ use std::process::Command;
 
 use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, read, save};
 use boltfs::k8s::format::protobuf_decode::DecodeError;
-use boltfs::k8s::format::{json, yaml_read, yaml_write};
-use boltfs::k8s::node::{MapMember, Node, Value};
+use boltfs::k8s::format::{yaml_read, yaml_write};
 use boltfs::k8s::schema::Schema;
 use boltfs::k8s::{apply_form, object};
+use boltfs::value::object::json;
+use boltfs::value::object::{MapMember, Node, Value};
 
 use crate::common::process::run;
 use crate::common::{Rng, TempDir};

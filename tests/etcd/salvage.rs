@@ -62,8 +62,8 @@ enum Confidence {
 fn salvage_bytes(bytes: Vec<u8>, confidence: Confidence) -> Snapshot {
     let likely = confidence == Confidence::Likely;
     let map = Map::from(bytes);
-    let salvaged =
-        etcd::rebuild::salvage::salvage(&map, likely, &|| ()).expect("the database is damaged");
+    let salvaged = etcd::repair::rebuild::salvage::salvage(&map, likely, &|| ())
+        .expect("the database is damaged");
     let shape = Shape {
         page_size: 4096,
         txid: 2,

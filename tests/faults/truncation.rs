@@ -12,8 +12,8 @@ use boltfs::bolt::{
     Changes, CommitError, CommitOptions, DbFile, Disk, Map, OpenOptions, Snapshot, commit,
     empty_database, survive_lost_bytes,
 };
-use boltfs::overlay::{Ino, NodeKind};
-use boltfs::vfs::{Vfs, VfsOptions};
+use boltfs::fs::overlay::{Ino, NodeKind};
+use boltfs::fs::vfs::{Vfs, VfsOptions};
 
 use crate::common::build::{Build, paged, plain};
 use crate::common::commits::findings;

@@ -11,9 +11,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, LazyLock};
 
 use boltfs::bolt::{CommitError, CommitOptions, commit};
-use boltfs::overlay::{Ino, Selection};
-use boltfs::vfs::faults::Fault;
-use boltfs::vfs::{Attr, Error};
+use boltfs::fs::overlay::{Ino, Selection};
+use boltfs::fs::vfs::faults::Fault;
+use boltfs::fs::vfs::{Attr, Error};
 use shuttle::thread;
 
 use common::fs::{Fs, bucket, database, options, tree, value};
@@ -126,7 +126,8 @@ fn an_append_racing_with_a_discard_leaves_no_hole() {
 
 fn pending_lines(fs: &Fs) -> Vec<String> {
     let mut lines = Vec::new();
-    let each = &mut |change: boltfs::overlay::Change<'_>| lines.push(change.pending.to_string());
+    let each =
+        &mut |change: boltfs::fs::overlay::Change<'_>| lines.push(change.pending.to_string());
     fs.vfs.pending(Selection::All, each).unwrap();
     lines
 }

@@ -8,8 +8,8 @@ use std::thread;
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::process::WAIT_LIMIT;
 use crate::common::tree::{Node, Tree};
-use boltfs::overlay::Ino;
-use boltfs::view::name::{self, Parent};
+use boltfs::fs::overlay::Ino;
+use boltfs::value::name::{self, Parent};
 
 const MANY: usize = 100_000;
 

@@ -1,10 +1,10 @@
 //! The rebuild of a job queue, which deletes one prefix again and again, takes linear time.
 
 use boltfs::bolt::Map;
-use boltfs::codec::protobuf::{put_bytes, put_number};
-use boltfs::etcd::rebuild::{JoinOptions, Rebuilder};
+use boltfs::etcd::repair::rebuild::{JoinOptions, Rebuilder};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
+use boltfs::value::codec::protobuf::{put_bytes, put_number};
 
 use crate::growth::run_within_limit;
 use crate::targets::proto::{encode_entry, raft_request};

@@ -18,7 +18,7 @@ use crate::targets::commit::{Outcome, mount_and_edit};
 use crate::targets::input::Input;
 use crate::targets::mutant::{self, FIXTURES};
 use crate::targets::reader;
-use boltfs::vfs::Error;
+use boltfs::fs::vfs::Error;
 use rustix::time::{ClockId, clock_gettime};
 
 /// The number of random mutations of sound databases.

@@ -1,6 +1,6 @@
 //! The names of all short keys.
 
-use boltfs::view::name::{Decoded, NameStyle, Parent, decode};
+use boltfs::value::name::{Decoded, NameStyle, Parent, decode};
 
 /// If every name decodes to its key, no two keys share a name.
 // Proves N3.

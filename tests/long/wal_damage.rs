@@ -1,8 +1,8 @@
 //! The WAL reader on damaged and crafted segments. `tests/fuzz/src/wal_damage.rs` has the model.
 
-use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
+use boltfs::value::codec::protobuf::{put_bytes, put_number};
 
 use crate::common::rng::seeded;
 use crate::growth::run_within_limit;

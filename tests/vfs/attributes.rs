@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use boltfs::overlay::{Attrs, Ino};
-use boltfs::vfs::{Error, FreeSpace, SetAttr, SetIdBits, SetTime, SetXattr, VfsOptions};
+use boltfs::fs::overlay::{Attrs, Ino};
+use boltfs::fs::vfs::{Error, FreeSpace, SetAttr, SetIdBits, SetTime, SetXattr, VfsOptions};
 
 use crate::common::fs::{Fs, GID, UID, bucket, options, tree, value};
 use crate::common::tree::Tree;

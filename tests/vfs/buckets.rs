@@ -2,8 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use boltfs::overlay::Ino;
-use boltfs::vfs::{Error, RenameMode};
+use boltfs::fs::overlay::Ino;
+use boltfs::fs::vfs::{Error, RenameMode};
 
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::tree::{Node, Tree};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use boltfs::bolt::CommitError;
-use boltfs::journal::Reader;
-use boltfs::vfs::Error;
+use boltfs::fs::journal::Reader;
+use boltfs::fs::vfs::Error;
 use rustix::io::Errno;
 
 use crate::common::disk::Fail;

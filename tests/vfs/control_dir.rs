@@ -1,7 +1,7 @@
 //! The control directory `.boltfs`.
 
-use boltfs::overlay::NodeKind;
-use boltfs::vfs::Error;
+use boltfs::fs::overlay::NodeKind;
+use boltfs::fs::vfs::Error;
 
 use crate::common::fs::{Fs, bucket, options, tree, value};
 use crate::common::tree::Tree;

@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use std::ops::ControlFlow;
 
 use boltfs::bolt::Damage;
-use boltfs::overlay::Selection;
-use boltfs::vfs::Error;
-use boltfs::view::name::{self, Parent};
+use boltfs::fs::overlay::Selection;
+use boltfs::fs::vfs::Error;
+use boltfs::value::name::{self, Parent};
 
 use crate::common::Fixture;
 use crate::common::build::{Build, paged, plain};
@@ -304,7 +304,7 @@ fn every_damaged_fixture_can_be_walked_and_cleared() {
                 String::from_utf8(name).expect("a name is text")
             );
             match fs.stat(&path) {
-                Ok(attr) if attr.kind == boltfs::overlay::NodeKind::Directory && depth < 40 => {
+                Ok(attr) if attr.kind == boltfs::fs::overlay::NodeKind::Directory && depth < 40 => {
                     clear(fs, &path, depth + 1);
                     let _ = fs.rmdir(&path);
                 }

@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
-use boltfs::overlay::Ino;
-use boltfs::overlay::ino::MAX_SLOTS;
-use boltfs::vfs::{Error, RenameMode};
+use boltfs::fs::overlay::Ino;
+use boltfs::fs::overlay::ino::MAX_SLOTS;
+use boltfs::fs::vfs::{Error, RenameMode};
 
 use crate::common::build::{Build, inline, paged, plain};
 use crate::common::fs::{Fs, options};

@@ -1,6 +1,6 @@
 //! A discard gives each edited file a new inode number, which must work like the old one.
 
-use boltfs::vfs::Error;
+use boltfs::fs::vfs::Error;
 
 use crate::common::Fs;
 use crate::common::fs::{bucket, tree, value};

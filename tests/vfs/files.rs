@@ -3,8 +3,8 @@
 use std::ops::ControlFlow;
 
 use boltfs::bolt::limits::MAX_VALUE;
-use boltfs::overlay::Ino;
-use boltfs::vfs::{Error, SetXattr};
+use boltfs::fs::overlay::Ino;
+use boltfs::fs::vfs::{Error, SetXattr};
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 

@@ -1,7 +1,7 @@
 //! Content that is written sequentially is not kept in memory, but read back from the journal.
 
 use boltfs::bolt::{self, Disk};
-use boltfs::vfs::Error;
+use boltfs::fs::vfs::Error;
 
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::rng::{Rng, seeded};

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use boltfs::journal::Reader;
-use boltfs::overlay::Ino;
-use boltfs::vfs::{RenameMode, SetXattr, VfsOptions};
+use boltfs::fs::journal::Reader;
+use boltfs::fs::overlay::Ino;
+use boltfs::fs::vfs::{RenameMode, SetXattr, VfsOptions};
 
 use crate::common::fs::{Fs, bucket, database, options, tree, value};
 use crate::common::rng::{Rng, seeded};

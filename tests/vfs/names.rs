@@ -1,7 +1,7 @@
 //! File names in directory operations. The unit tests of `view::name` cover the encoding itself.
 
-use boltfs::vfs::Error;
-use boltfs::view::name::{self, Parent};
+use boltfs::fs::vfs::Error;
+use boltfs::value::name::{self, Parent};
 
 use crate::common::fs::{Fs, tree, value};
 use crate::common::tree::{Node, Tree};

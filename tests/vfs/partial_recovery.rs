@@ -4,8 +4,8 @@ mod model;
 
 use std::collections::BTreeMap;
 
-use boltfs::journal::{Journal, Reader};
-use boltfs::vfs::{JournalBase, SetXattr, Skipped};
+use boltfs::fs::journal::{Journal, Reader};
+use boltfs::fs::vfs::{JournalBase, SetXattr, Skipped};
 
 use crate::common::disk::MemDisk;
 use crate::common::fs::{Fs, bucket, tree, value};

@@ -6,8 +6,8 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use boltfs::overlay::Ino;
-use boltfs::vfs::Error;
+use boltfs::fs::overlay::Ino;
+use boltfs::fs::vfs::Error;
 
 use crate::common::Node;
 use crate::common::fs::{Fs, bucket, options, tree, value};
@@ -242,7 +242,7 @@ fn readers_do_not_wait_for_a_commit() {
         assert_eq!(vfs.pending_count().unwrap(), 1);
         vfs.sync().unwrap();
         // An edit must wait for the commit, which a FUSE thread never does.
-        let created = boltfs::vfs::without_blocking(|| vfs.create(c, b"later", 0o644, 0, 0));
+        let created = boltfs::fs::vfs::without_blocking(|| vfs.create(c, b"later", 0o644, 0, 0));
         assert!(matches!(created, Err(Error::Busy)), "{created:?}");
     });
     fs.create("c/later").unwrap();

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, HashMap};
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::append::KeyChange;
 use crate::etcd::mvcc::index::Index;
-use crate::k8s::node::Node;
 use crate::k8s::{object, service};
+use crate::value::object::Node;
 
 /// The cluster IPs and node ports of one cluster.
 pub struct Allocations {

@@ -7,7 +7,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
 use crate::k8s::convert::{join_api_version, version_priority};
 use crate::k8s::custom_resources;
-use crate::k8s::node::{Node, Value};
+use crate::value::object::{Node, Value};
 
 /// The directory of the APIServices, below `/registry/`.
 const SERVICES: &str = "apiregistration.k8s.io/apiservices/";

@@ -5,12 +5,12 @@ use std::collections::HashMap;
 
 use super::discovery::Discovery;
 use crate::bolt::Snapshot;
-use crate::codec::protobuf::Fields;
 use crate::etcd::mvcc::index::Index;
 use crate::k8s::object;
 use crate::k8s::object_key::{MARKER, Roots, may_be_root};
 use crate::k8s::placement::{self, Identity, Location, Misplaced};
 use crate::k8s::resources::{ROOTS, group_of};
+use crate::value::codec::protobuf::Fields;
 
 /// The prefix of the resources that OpenShift's own API servers store.
 const OPENSHIFT: &str = "/openshift.io/";

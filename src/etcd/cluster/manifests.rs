@@ -13,9 +13,9 @@ use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::apply_form::{self, NotApplicable};
 use crate::k8s::convert::split_api_version;
-use crate::k8s::node::{Node, Value};
 use crate::k8s::object::{self, ENCRYPTED, built_in_kind};
 use crate::k8s::object_key::Roots;
+use crate::value::object::{Node, Value};
 
 /// The objects to export.
 #[derive(Debug, Clone, Copy)]

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, HashMap};
 
 use crate::bolt::Snapshot;
-use crate::codec::protobuf::Fields;
 use crate::etcd::mvcc::append::KeyChange;
 use crate::etcd::mvcc::index::Index;
-use crate::k8s::node::Node;
 use crate::k8s::object;
+use crate::value::codec::protobuf::Fields;
+use crate::value::object::Node;
 
 const UID: [&str; 2] = ["metadata", "uid"];
 

@@ -15,17 +15,17 @@ use crate::bolt::Snapshot;
 use crate::etcd::mvcc::append::KeyChange;
 use crate::etcd::mvcc::history::versions::stored_before;
 use crate::etcd::mvcc::index::Index;
+use crate::fs::program::HistorySource;
 use crate::k8s::convert::{join_api_version, split_api_version};
 use crate::k8s::creation_time::is_from_manifest;
 use crate::k8s::encryption::ENCRYPTED;
 use crate::k8s::format::cbor;
-use crate::k8s::node::Node;
 use crate::k8s::object::{self, MAGIC};
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
 use crate::k8s::verify::verify;
-use crate::k8s::{custom_resources, display, requirements, text_encoding};
-use crate::keyspace::HistorySource;
+use crate::k8s::{custom_resources, display, requirements};
+use crate::value::object::{Node, text_encoding};
 
 /// A warning about one changed key.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,11 +10,11 @@ use serde_json::{Map, Value, json};
 use sha1::{Digest, Sha1};
 
 use super::peers::Peers;
-use crate::codec::go_json::push_escaped;
 use crate::etcd::buckets::{MEMBERS_BUCKET, REMOVED_BUCKET};
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::proto::{Attributes, AttributesRequest, ConfChange};
 use crate::etcd::wal::buckets::Buckets;
+use crate::value::codec::go_json::push_escaped;
 
 // The types of a ConfChange.
 const ADD: u64 = 0;

@@ -16,7 +16,7 @@ use crate::bolt::nesting::Descent;
 use crate::bolt::{Bucket, BucketEdit, Edit, Edits, Element, Snapshot, Source};
 use crate::etcd::buckets::{ALARM_BUCKET, KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::meta::{AlarmKind, CompactionState, FINISHED, SCHEDULED, alarm};
-use crate::view::plural;
+use crate::host::text::plural;
 
 /// The effect of a compaction.
 #[derive(Debug, Clone)]

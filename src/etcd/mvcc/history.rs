@@ -5,10 +5,10 @@ pub mod changes;
 pub mod rebuilt;
 pub mod versions;
 
-use self::versions::{KeyVersion, versions};
 use crate::bolt::Snapshot;
 use crate::etcd::meta::CompactionState;
 use crate::k8s::deletion_mark::is_marked;
+use versions::{KeyVersion, versions};
 
 /// The number of revisions that are tried as [`Deleted::before`].
 const MAX_CANDIDATES: usize = 8;

@@ -11,9 +11,9 @@
 
 use std::fmt;
 
-use crate::codec::protobuf::WireError;
 pub use crate::etcd::proto::KeyValue;
-use crate::view::plural;
+use crate::host::text::plural;
+use crate::value::codec::protobuf::WireError;
 
 /// The length of a record key without the tombstone mark.
 pub const KEY_LEN: usize = 17;

@@ -10,8 +10,8 @@ use crate::etcd::meta::CompactionState;
 use crate::etcd::mvcc::append::{self, AppendError, NewRecord};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
+use crate::fs::program::tree::{Appended, KeyStats, NewValues};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
-use crate::keyspace::tree::{Appended, KeyStats, NewValues};
 
 /// The MVCC records that the commits of a mount have appended.
 #[derive(Debug, Clone, Default)]

@@ -6,9 +6,9 @@
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
-use crate::keyspace::names::{self, Beside, KeySegment, Name};
-pub use crate::keyspace::tree::Directory;
-use crate::view::name::NameStyle;
+use crate::fs::program::names::{self, Beside, KeySegment, Name};
+pub use crate::fs::program::tree::Directory;
+use crate::value::name::NameStyle;
 
 /// The target of a directory entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,15 +12,17 @@ use crate::etcd::cluster::validation::{self, Concern};
 use crate::etcd::mvcc::append;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
+use crate::fs::program::HistorySource;
+use crate::fs::program::names::{self, Beside, KeyKind};
+use crate::fs::program::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
+use crate::fs::program::tree::{
+    Appended, Entries, Finished, LeasedValue, NewValues, Original, Tree,
+};
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::ROOTS;
 use crate::k8s::server_defaults::finish;
-use crate::keyspace::HistorySource;
-use crate::keyspace::names::{self, Beside, KeyKind};
-use crate::keyspace::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
-use crate::keyspace::tree::{Appended, Entries, Finished, LeasedValue, NewValues, Original, Tree};
-use crate::view::name::NameStyle;
-use crate::view::warning::Warning;
+use crate::value::name::NameStyle;
+use crate::value::warning::Warning;
 
 /// The keys at one revision, as directories and files. Takes 8 bytes of memory per key.
 pub struct EtcdTree {

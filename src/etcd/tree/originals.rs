@@ -10,9 +10,9 @@ use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::NewRecord;
 use crate::etcd::mvcc::record::{KeyValue, Record};
+use crate::fs::program::tree::{Original, RecordLocation};
 use crate::k8s::display::{ObjectForm, ShownValue};
-use crate::keyspace::tree::{Original, RecordLocation};
-use crate::view::text;
+use crate::value::text;
 
 // Similarity scores: the highest wins. A matching earlier value of the key itself scores
 // `SAME_TEXT` or `SAME_OBJECT`, and so outranks the value of any other key.

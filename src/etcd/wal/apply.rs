@@ -16,9 +16,6 @@ pub mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::auth::Auth;
-pub use self::error::ReplayError;
-use self::rules::{Ambiguity, Assumptions, minor_version, minor_version_of};
 use super::alarms::Alarms;
 use super::answer::Answer;
 use super::buckets::Buckets;
@@ -34,6 +31,9 @@ use crate::etcd::membership::members::Membership;
 use crate::etcd::meta::{CLUSTER_VERSION, Cluster, SCHEDULED};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
+use auth::Auth;
+pub use error::ReplayError;
+use rules::{Ambiguity, Assumptions, minor_version, minor_version_of};
 
 /// For each lease that matters to the replay, the keys that were ever attached to it.
 type Attached<'a> = BTreeMap<i64, BTreeSet<&'a [u8]>>;

@@ -9,7 +9,7 @@ use crate::etcd::meta::{elements, value};
 
 /// Changed keys by root bucket. A value of `None` is a deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(in crate::etcd) struct Buckets {
+pub struct Buckets {
     changed: BTreeMap<&'static [u8], Changed>,
 }
 

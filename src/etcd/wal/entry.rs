@@ -1,8 +1,8 @@
 //! The payloads of WAL records: `etcdserverpb.Metadata`, `raftpb.HardState` and `raftpb.Entry`.
 
-use crate::codec::protobuf::WireError;
 use crate::etcd::proto::Entry;
 pub use crate::etcd::proto::{HardState, Metadata};
+use crate::value::codec::protobuf::WireError;
 
 /// The type of a `raftpb.Entry` with a request.
 const ENTRY_NORMAL: u64 = 0;

@@ -10,9 +10,9 @@
 //! The checksum is a rolling CRC-32C over the data of all records up to this one. Each segment
 //! starts with a CRC record (type 4), which carries the checksum of the earlier segments.
 
-use crate::codec::protobuf::{Fields, WireError};
-use crate::codec::varint;
 use crate::etcd::proto::{RECORD_CRC, RECORD_DATA, RECORD_TYPE, Record};
+use crate::value::codec::protobuf::{Fields, WireError};
+use crate::value::codec::varint;
 
 /// The size of the length field, and the alignment of records.
 pub(super) const UNIT: usize = 8;

@@ -45,11 +45,6 @@ mod uncertainty;
 
 use std::collections::BTreeMap;
 
-use self::evidence::HistoryFacts;
-pub use self::evidence::{CompactedDatabase, Requests};
-use self::simulate::{InitialState, PossibleChange, StepOutcome};
-pub use self::uncertainty::Uncertainty;
-use self::uncertainty::UncertaintyBuilder;
 use super::timeline::{EMPTY_REVISION, Timeline};
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
@@ -57,6 +52,11 @@ use crate::etcd::mvcc::append::root_edits;
 use crate::etcd::mvcc::compact::compacted_at;
 use crate::etcd::mvcc::history::rebuilt::{GUESSED_SUB, UNORDERED_SUB};
 use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
+use evidence::HistoryFacts;
+pub use evidence::{CompactedDatabase, Requests};
+use simulate::{InitialState, PossibleChange, StepOutcome};
+pub use uncertainty::Uncertainty;
+use uncertainty::UncertaintyBuilder;
 
 /// Limits the time for a WAL whose bounds narrow slowly. Stopping early only leaves more guesses.
 const MAX_ROUNDS: usize = 24;

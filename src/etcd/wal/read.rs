@@ -9,8 +9,8 @@ use std::sync::Arc;
 use super::entry::{HardState, Metadata, RaftEntry};
 use super::frame::{self, FrameError, RecordType, UNIT, WalRecord};
 use super::resync::{LastCommitted, RecordSearch, can_follow};
-use crate::codec::protobuf::WireError;
 use crate::etcd::proto::WalSnapshot;
+use crate::value::codec::protobuf::WireError;
 
 /// The bound on the entries in a damaged place whose size is unknown.
 const ANY_NUMBER_OF_ENTRIES: u64 = u64::MAX;

@@ -4,9 +4,9 @@ mod parse;
 
 use std::cmp::Ordering;
 
-pub use self::parse::RequestError;
-pub(in crate::etcd) use self::parse::parse_compare;
 use crate::etcd::proto::raft_request;
+pub use parse::RequestError;
+pub(in crate::etcd) use parse::parse_compare;
 
 /// An `etcdserverpb.InternalRaftRequest`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,15 +14,15 @@ mod values;
 
 use std::collections::BTreeSet;
 
-pub(in crate::etcd) use self::applied::AppliedState;
-use self::last_writes::LaterChanges;
-use self::records::{Records, WriteRequest};
-use self::values::ChangedValue;
 use super::entry::{EntryData, RaftEntry};
 use super::read::Wal;
 use super::request::{Request, Txn};
 use super::touched_keys::TouchedKeys;
 use crate::etcd::mvcc::record::Record;
+pub(in crate::etcd) use applied::AppliedState;
+use last_writes::LaterChanges;
+use records::{Records, WriteRequest};
+use values::ChangedValue;
 
 /// The walk proves nothing more once it follows this many revisions.
 const MAX_REVISIONS: usize = 64;

@@ -17,7 +17,7 @@ use os_display::Quotable;
 
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::process::{procfs, timeout};
-use crate::view::plural;
+use crate::host::text::plural;
 
 /// The end of the path of etcd's database.
 const DATABASE: &str = "snap/db";

@@ -2,22 +2,21 @@
 //! supports that, otherwise under a hidden name, and gets its name when it is complete.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
-use std::thread;
+use std::{io, thread};
 
 use os_display::Quotable;
 use rustix::fs::{AtFlags, CWD, OFlags, RenameFlags};
 use rustix::io::Errno;
 
+use super::{side_file, xattr};
 use crate::host::file::blocks::{copy_range, next_data, share_blocks};
-use crate::host::file::xattr::{self, POSIX_ACL};
+use crate::host::file::xattr::POSIX_ACL;
 use crate::host::process::procfs::path_of_descriptor;
-use crate::view::side_file;
 
 /// A file that is being written, and does not have its final name yet.
 pub struct NewFile {

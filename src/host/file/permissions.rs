@@ -7,7 +7,8 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 
-use crate::host::file::xattr::{self, POSIX_ACL};
+use super::xattr;
+use crate::host::file::xattr::POSIX_ACL;
 
 /// The first bytes of an ACL: its version.
 const ACL_HEADER: [u8; 4] = 2_u32.to_le_bytes();

@@ -1,18 +1,17 @@
 //! Validates the mount point of a database before anything is mounted.
 
 use std::fs::{self, File, TryLockError};
-use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use os_display::Quotable;
 use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
+use super::mountinfo;
 use crate::host::failure::{Failure, Result};
-use crate::host::mount::mountinfo;
 use crate::host::process::procfs::path_of_descriptor;
 
 /// Validates and opens the mount point `requested`.

@@ -15,10 +15,9 @@ use os_display::Quotable;
 use parking_lot::Mutex;
 use rustix::fs::{AtFlags, Mode, OFlags, StatxFlags};
 
-use crate::host::mount::busy;
-use crate::host::mount::mountinfo::{self, Device, Mount};
-use crate::host::mount::mountpoint;
-use crate::host::mount::syscall::{self, Refused, UnmountMode};
+use super::{busy, mountinfo, mountpoint, syscall};
+use crate::host::mount::mountinfo::{Device, Mount};
+use crate::host::mount::syscall::{Refused, UnmountMode};
 use crate::host::process::procfs;
 
 /// The mount that this process serves.

@@ -19,8 +19,9 @@ use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags};
 
+use super::mountinfo;
 use crate::host::failure::{Failure, FailureKind, Result};
-use crate::host::mount::mountinfo::{self, Device, Mount};
+use crate::host::mount::mountinfo::{Device, Mount};
 use crate::host::mount::mountpoint::{MountPoint, no_table};
 use crate::host::process::procfs;
 

@@ -12,11 +12,11 @@ use std::process::{Command, ExitStatus, Stdio};
 
 use os_display::Quotable;
 
+use super::root_fs;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
 use crate::host::mount::syscall::{self, UnmountMode};
-use crate::host::process::root_fs;
 use crate::host::terminal::logging::say;
 
 /// The hidden first argument of the mount daemon.

@@ -1,17 +1,16 @@
 //! Runs the user's command of `boltfs DB -- COMMAND` and of `boltfs etcd shell`.
 
 use std::ffi::{OsStr, OsString};
-use std::io;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::thread;
+use std::{io, thread};
 
 // rustix has no signal masks.
 use nix::sys::signal::{SigSet, Signal};
 use rustix::process::{Pid, WaitOptions, kill_process, waitpid};
 
-use crate::host::process::limits;
+use super::limits;
 
 /// The hidden first argument of the process that executes the command. The limit of open files and
 /// the command follow.

@@ -3,11 +3,9 @@
 //! The processes are stopped with ptrace(2), as by a debugger. So the kernel resumes them when this
 //! process exits, even if it is killed.
 
-use std::fs;
-use std::io;
 use std::marker::PhantomData;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, io, thread};
 
 // rustix has neither ptrace(2) nor signal masks, and its wait status does not decode ptrace events.
 use nix::errno::Errno;
@@ -16,7 +14,7 @@ use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
-use crate::host::process::procfs;
+use super::procfs;
 
 /// How long a process may take to stop: a system call that waits for a disk ends first.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);

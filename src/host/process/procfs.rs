@@ -11,7 +11,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::Signal;
 
 use crate::host::mount::mountinfo::Mount;
-use crate::view::visible::line;
+use crate::host::text::visible::line;
 
 /// The hidden first argument of the process that asks a mount for its identity.
 pub const LEARN: &str = "--learn";

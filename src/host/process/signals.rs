@@ -8,7 +8,7 @@ use std::sync::Arc;
 use nix::sys::signal::{SigSet, Signal};
 use parking_lot::Mutex;
 
-use crate::host::process::limits;
+use super::limits;
 
 /// The signals that unmount and commit.
 const TERMINATING_SIGNALS: [Signal; 4] = [

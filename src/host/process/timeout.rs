@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
+use super::procfs;
 use crate::host::mount::mountinfo::Mount;
-use crate::host::process::procfs;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::{Listener, Phase, ProgressLine};
 

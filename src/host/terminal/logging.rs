@@ -9,10 +9,10 @@ use std::sync::OnceLock;
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
 
+use super::progress;
 use crate::host::failure::plain;
 use crate::host::terminal::message::Message;
-use crate::host::terminal::progress;
-use crate::view::visible::{line, visible};
+use crate::host::text::visible::{line, visible};
 
 /// The socket of the syslog daemon, which need not be running.
 const SOCKET: &str = "/dev/log";

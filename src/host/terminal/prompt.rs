@@ -10,8 +10,8 @@ use std::time::Duration;
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd;
 
-use crate::host::terminal::progress;
-use crate::view::visible::visible;
+use super::progress;
+use crate::host::text::visible::visible;
 
 const TERMINAL: &str = "/dev/tty";
 

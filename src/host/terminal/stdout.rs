@@ -2,9 +2,9 @@
 
 use std::io::{self, IsTerminal, Write};
 
+use super::progress;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::progress;
-use crate::view::visible::visible;
+use crate::host::text::visible::visible;
 
 /// Prints `text`, made safe for a terminal.
 ///

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use crate::k8s::columns::{self, PodCells};
-use crate::k8s::node::{Node, Value};
+use crate::value::object::{Node, Value};
 
 /// The number of hosts or addresses that a cell lists.
 const MAX_LISTED: usize = 3;

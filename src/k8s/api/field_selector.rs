@@ -2,8 +2,8 @@
 //!
 //! kube-apiserver supports a few fields of each kind. Here every scalar field can be selected.
 
-use crate::k8s::node::{Node, Value};
 use crate::k8s::schema::{Cardinality, Field, FieldType, MessageId, Schema, WellKnownType};
+use crate::value::object::{Node, Value};
 
 /// The field labels of kube-apiserver that are not paths: kind, label and path.
 const ALIASES: [(&str, &str, &str); 3] = [

@@ -1,7 +1,7 @@
 //! The subset of Kubernetes' JSONPath that the printer columns of CRDs use: `.a.b`, `.a\.b`,
 //! `['a']`, `[0]`, `[-1]`, `[-1:]`, `[*]`, `[?(@.type=="Ready")]`, `[?(@.a!=1)]` and `[?(@.a)]`.
 
-use crate::k8s::node::{Node, Value};
+use crate::value::object::{Node, Value};
 
 /// A parsed path.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Label selectors, as in `kubectl get -l 'app=web,tier in (a,b),!canary'`.
 
-use crate::k8s::node::Node;
+use crate::value::object::Node;
 
 /// The characters that end a label key or value.
 const SYMBOLS: [char; 7] = ['=', '!', '<', '>', '(', ')', ','];

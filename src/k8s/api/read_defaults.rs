@@ -1,6 +1,6 @@
 //! Common fields that kube-apiserver does not store, but sets each time it reads an object.
 
-use crate::k8s::node::{Node, Value};
+use crate::value::object::{Node, Value};
 
 /// Adjusts a stored object to what kube-apiserver returns for it. Returns `None`, and changes
 /// nothing, if the object lacks a member that a default depends on.

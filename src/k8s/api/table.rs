@@ -8,8 +8,7 @@ use super::built_in_columns::{self, Column, WIDE};
 use super::cells::Row;
 use super::json_path::JsonPath;
 use crate::k8s::columns::age;
-use crate::k8s::format::json;
-use crate::k8s::node::{Node, Value};
+use crate::value::object::{Node, Value, json};
 
 /// The columns of one resource.
 #[derive(Debug, Clone)]

@@ -1,6 +1,6 @@
 //! Reads the scalar fields of an object for the cells of a table.
 
-use crate::k8s::node::{Node, Value};
+use crate::value::object::{Node, Value};
 
 /// Formats the scalar at `path`, or returns `-` if there is none.
 pub(super) fn cell(object: &Node, path: &[&str]) -> String {

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use jiff::Timestamp;
 
 use super::fields::{cell, is_true, number};
-use crate::k8s::node::Node;
+use crate::value::object::Node;
 
 /// The state of a Pod.
 pub(super) struct PodSummary {

@@ -14,8 +14,8 @@ use super::cipher::Provider;
 use super::keyring::EncryptionKeys;
 use super::provider_config::{EncryptionKey, ProviderConfig, ResourceConfig};
 use crate::k8s::display::read as read_object;
-use crate::k8s::node::{Node, Value};
-use crate::k8s::validation_error::ValidationError;
+use crate::value::object::error::ValidationError;
+use crate::value::object::{Node, Value};
 
 /// The flag of kube-apiserver that names its key file.
 const FLAG: &str = "--encryption-provider-config=";

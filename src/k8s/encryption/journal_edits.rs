@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::cipher::{self, Provider};
 use super::keyring::EncryptionKeys;
-use crate::keyspace::keyring::{Keyring, Undecryptable};
+use crate::fs::program::keyring::{Keyring, Undecryptable};
 
 /// The prefix of encrypted content in a journal.
 pub const MARK: &[u8] = b"boltfs:enc:v1:";

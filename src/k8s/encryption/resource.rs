@@ -3,10 +3,10 @@
 use super::cipher;
 use super::provider_config::{EncryptionKey, ResourceConfig};
 use crate::k8s::apply_form;
-use crate::k8s::node::Node;
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::placement::{Identity, KeyParts};
 use crate::k8s::resources::{directory_of, full_name, group_of};
+use crate::value::object::Node;
 
 /// Returns the entry of a key file that applies to the object `plaintext` at `etcd_key`.
 pub(super) fn find_entry<'a>(

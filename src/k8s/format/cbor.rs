@@ -6,11 +6,10 @@
 
 use ciborium_ll::{Decoder, Encoder, Header, simple};
 
-use super::json;
-use super::json::MAX_DEPTH;
-use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::scalar;
-use crate::k8s::validation_error::{FieldPath, ValidationError};
+use crate::value::object::error::{FieldPath, ValidationError};
+use crate::value::object::json::{self, MAX_DEPTH};
+use crate::value::object::{MapMember, Node, Value};
 
 /// The prefix of every CBOR object: the self-described CBOR tag.
 pub const MAGIC: &[u8] = b"\xd9\xd9\xf7";

@@ -7,13 +7,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use super::field_numbers::{CONTENT, MAP_KEY, MAP_VALUE, MAX_WELL_KNOWN, int_or_string};
-use super::json::{self, MAX_DEPTH};
-use crate::codec::protobuf::{self, Fields, Payload, WireError};
-use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::schema::{
     Cardinality, Field, FieldType, IntType, MessageId, MessageType, Schema, WellKnownType,
 };
 use crate::k8s::well_known_types::{Precision, write_duration, write_time};
+use crate::value::codec::protobuf::{self, Fields, Payload, WireError};
+use crate::value::object::json::{self, MAX_DEPTH};
+use crate::value::object::{MapMember, Node, Value};
 
 /// The member that preserves unknown fields: their wire bytes, in base64.
 pub const UNKNOWN: &str = "$unknown";

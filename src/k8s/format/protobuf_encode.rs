@@ -9,16 +9,15 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use super::field_numbers::{
     CONTENT, DURATION_NANOS, MAP_KEY, MAP_VALUE, TIME_NANOS, TIME_SECONDS, int_or_string,
 };
-use super::json;
 use super::protobuf_decode::UNKNOWN;
-use crate::codec::protobuf::{Fields, put_bytes, put_double, put_number};
-use crate::k8s::node::{MapMember, Node, Value};
 use crate::k8s::scalar::{self, type_error};
 use crate::k8s::schema::{
     Cardinality, Field, FieldType, IntType, MessageId, MessageType, Schema, WellKnownType,
 };
-use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 use crate::k8s::well_known_types::{Precision, is_quantity, read_duration, read_time};
+use crate::value::codec::protobuf::{Fields, put_bytes, put_double, put_number};
+use crate::value::object::error::{FieldPath, Reason, ValidationError};
+use crate::value::object::{MapMember, Node, Value, json};
 
 type Result<T> = std::result::Result<T, ValidationError>;
 

@@ -7,9 +7,9 @@ use std::collections::HashMap;
 
 use granit_parser::{Event, Options, Parser, ScalarStyle, Span, Tag};
 
-use super::json::MAX_DEPTH;
-use crate::k8s::node::{MapMember, Node, Value};
-use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
+use crate::value::object::error::{FieldPath, Reason, ValidationError};
+use crate::value::object::json::MAX_DEPTH;
+use crate::value::object::{MapMember, Node, Value};
 
 /// The key whose value is merged into the enclosing map.
 const MERGE_KEY: &str = "<<";
@@ -273,7 +273,7 @@ fn read_key(name: &str, style: ScalarStyle) -> Result<String, Reason> {
     }
     match Plain::of(name) {
         Plain::Text => Ok(name.to_owned()),
-        Plain::Number if super::json::is_number(name) => Ok(name.to_owned()),
+        Plain::Number if crate::value::object::json::is_number(name) => Ok(name.to_owned()),
         Plain::Null | Plain::Bool(_) | Plain::Number => Err(Reason::Quotes(name.to_owned())),
     }
 }

@@ -6,9 +6,8 @@
 
 use std::fmt::Write;
 
-use super::json;
 use super::yaml_read::Plain;
-use crate::k8s::node::{MapMember, Node, Value};
+use crate::value::object::{MapMember, Node, Value, json};
 
 /// The maximum length of an implicit key, in bytes. YAML allows 1024 characters.
 const MAX_NAME_LEN: usize = 1000;

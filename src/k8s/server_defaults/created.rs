@@ -3,8 +3,8 @@
 //! Ordinary defaults, such as `replicas: 1`, are not among them: the server applies those whenever
 //! it reads an object from etcd.
 
-use crate::k8s::node::{Node, Value};
 use crate::k8s::object::built_in_kind;
+use crate::value::object::{Node, Value};
 
 /// The built-in kinds that start with `metadata.generation: 1`, as custom resources do.
 const WITH_GENERATION: [&str; 14] = [

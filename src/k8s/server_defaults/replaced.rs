@@ -7,9 +7,9 @@
 use super::created::add_stored_version;
 use crate::k8s::convert::convert;
 use crate::k8s::custom_resources::is_same;
-use crate::k8s::node::{Node, Value};
 use crate::k8s::object::built_in_kind;
 use crate::k8s::schema::Schema;
+use crate::value::object::{Node, Value};
 
 /// The prefixes of the annotations in which Kubernetes' controllers and Helm keep state.
 const STATE_ANNOTATIONS: [&str; 11] = [

@@ -6,19 +6,19 @@ use std::sync::Arc;
 
 use os_display::Quotable;
 
+use crate::fs::overlay::diff::change_value::ChangeValue;
+use crate::fs::overlay::diff::shown_change::{ShownChange, ShownKind};
+use crate::fs::overlay::{Values, ViewOptions};
+use crate::fs::program::TREE;
+use crate::fs::store::Store;
+use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{self, Phase, Progress};
-use crate::keyspace::TREE;
+use crate::host::text::visible::line;
 use crate::ops::diff::Printer;
 use crate::ops::direct::compare::{for_each_difference_with_progress, is_same_entry, sequence};
 use crate::ops::direct::path::{PathEntry, for_each_child, lookup, root};
 use crate::ops::direct::value::read_value;
-use crate::overlay::diff::change_value::ChangeValue;
-use crate::overlay::diff::shown_change::{ShownChange, ShownKind};
-use crate::overlay::{Values, ViewOptions};
-use crate::store::open_store::Store;
-use crate::vfs::{self, Vfs};
-use crate::view::visible::line;
 
 /// Prints the differences between two stores that were opened with [`stored_view`]; with `stat`
 /// only a summary. If both have a key tree, its keys and objects are compared in place of its

@@ -3,8 +3,8 @@
 use similar::ChangeTag;
 
 use super::lines::compare;
-use crate::decoded::editable::{FieldLine, fields};
-use crate::decoded::render_structure;
+use crate::value::decoded::render_structure;
+use crate::value::editable::{FieldLine, fields};
 
 /// A field that only one of two values has.
 pub enum Changed {

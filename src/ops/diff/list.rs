@@ -1,7 +1,7 @@
 //! Formats changes as a list: one line each, without values.
 
-use crate::overlay::diff::shown_change::ShownChange;
-use crate::view::plural::{count, subject};
+use crate::fs::overlay::diff::shown_change::ShownChange;
+use crate::host::text::plural::{count, subject};
 
 /// Maximum number of changes that are listed.
 pub const MAX_LISTED: usize = 20;

@@ -6,10 +6,10 @@ use similar::ChangeTag;
 
 use super::lines::{compare, split_lines};
 use super::unified::text_of;
-use crate::overlay::Form;
-use crate::overlay::diff::change_value::ChangeValue;
-use crate::overlay::diff::shown_change::{ShownChange, ShownKind};
-use crate::view::plural::count;
+use crate::fs::overlay::Form;
+use crate::fs::overlay::diff::change_value::ChangeValue;
+use crate::fs::overlay::diff::shown_change::{ShownChange, ShownKind};
+use crate::host::text::plural::count;
 
 /// The column of paths is at most this wide, in characters.
 const MAX_WIDTH: usize = 60;

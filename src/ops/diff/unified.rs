@@ -10,11 +10,11 @@ use similar::ChangeTag;
 
 use super::fields::{self, Changed};
 use super::lines::{compare, split_lines};
-use crate::overlay::Form;
-use crate::overlay::diff::change_value::ChangeValue;
-use crate::overlay::diff::shown_change::{ShownChange, ShownKind};
-use crate::view::plural::count;
-use crate::view::visible::visible;
+use crate::fs::overlay::Form;
+use crate::fs::overlay::diff::change_value::ChangeValue;
+use crate::fs::overlay::diff::shown_change::{ShownChange, ShownKind};
+use crate::host::text::plural::count;
+use crate::host::text::visible::visible;
 
 /// Length of the longest value that is shown in hex, in bytes.
 const MAX_HEX: usize = 256;

@@ -1,18 +1,18 @@
 //! Stages and commits edits without a mount, with progress on the terminal.
 
 use super::{DatabaseSource, vfs_failure};
+use crate::fs::commit::destination::Destination;
+use crate::fs::commit::finish::{self, FinalAction};
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::report::CommitReport;
+use crate::fs::damage;
+use crate::fs::overlay::Selection;
+use crate::fs::store::Store;
 use crate::host::failure::Result;
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::prompt;
 use crate::host::terminal::stdout::print;
-use crate::overlay::Selection;
-use crate::store::commit::destination::Destination;
-use crate::store::commit::finish::{self, FinalAction};
-use crate::store::commit::policy::CommitPolicy;
-use crate::store::commit::report::CommitReport;
-use crate::store::damage;
-use crate::store::open_store::Store;
-use crate::view::visible::line;
+use crate::host::text::visible::line;
 
 /// Opens the database, lets `stage` edit it, and commits the edits to `destination`.
 ///

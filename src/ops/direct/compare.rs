@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use super::path::{PathEntry, for_each_child};
 use super::value::{PIECE_LEN, for_each_piece};
-use crate::vfs::{self, Attr, Vfs};
+use crate::fs::vfs::{self, Attr, Vfs};
 
 /// A callback that takes the old and the new entry at one path.
 pub type OnDifference<'f> =

@@ -9,10 +9,10 @@ use super::path::{
 };
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
 use super::vfs_failure;
+use crate::fs::store::Store;
+use crate::fs::vfs::{Error, RenameMode};
 use crate::host::failure::{Failure, Result};
-use crate::store::open_store::Store;
-use crate::vfs::{Error, RenameMode};
-use crate::view::visible::line;
+use crate::host::text::visible::line;
 
 /// The treatment of a missing bucket on the way to a new key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -20,14 +20,14 @@ use super::path::{PathEntry, find_exact, not_found_failure, resolve_etcd_key};
 use super::steps::read_all;
 use super::value::read_value;
 use super::vfs_failure;
+use crate::fs::commit::finish::{self, FinalAction};
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::prompt;
-use crate::store::commit::finish::{self, FinalAction};
-use crate::store::commit::policy::CommitPolicy;
-use crate::store::open_store::Store;
 
 /// A directory in memory, for the plaintext of an encrypted object.
 const MEMORY_DIR: &str = "/dev/shm";

@@ -13,14 +13,14 @@ use std::ops::ControlFlow;
 use os_display::Quotable;
 
 use super::vfs_failure;
+use crate::fs::overlay::{Ino, NodeKind};
+use crate::fs::program::TREE;
+use crate::fs::store::Store;
+use crate::fs::vfs::{self, Attr, Error, Vfs};
 use crate::host::failure::{Failure, Result};
-use crate::keyspace::TREE;
-use crate::overlay::{Ino, NodeKind};
-use crate::store::open_store::Store;
-use crate::vfs::{self, Attr, Error, Vfs};
-use crate::view::dump::path::printed_key;
-use crate::view::name::Parent;
-use crate::view::visible::line;
+use crate::host::text::visible::line;
+use crate::value::dump::path::printed_key;
+use crate::value::name::Parent;
 use pattern::KeyPattern;
 
 /// A key or bucket that a path leads to.

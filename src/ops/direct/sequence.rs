@@ -6,10 +6,10 @@ use os_display::Quotable;
 
 use super::path::{PathEntry, for_each_child};
 use super::vfs_failure;
+use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
-use crate::store::open_store::Store;
-use crate::view::ids;
+use crate::value::ids;
 
 /// Returns the sequence of `bucket`.
 ///

@@ -9,22 +9,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use os_display::Quotable;
+#[cfg(target_os = "linux")]
+use rustix::fs::{CWD, ResolveFlags, openat2};
 use rustix::fs::{Mode, OFlags};
 #[cfg(target_os = "linux")]
-use rustix::{
-    fs::{CWD, ResolveFlags, openat2},
-    io::Errno,
-};
+use rustix::io::Errno;
 
 use super::path::{PathEntry, find_exact, for_each_child, path_components};
 use super::value::read_value;
 use super::vfs_failure;
 use crate::bolt::limits::MAX_VALUE;
+use crate::fs::overlay::{Content, Ino};
+use crate::fs::store::Store;
+use crate::fs::vfs::{self, Error, RenameMode, SetAttr, SetXattr, Vfs};
 use crate::host::failure::{Failure, Result};
-use crate::ops::worktree::sequence_xattr::SEQUENCE;
-use crate::overlay::{Content, Ino};
-use crate::store::open_store::Store;
-use crate::vfs::{self, Error, RenameMode, SetAttr, SetXattr, Vfs};
+use crate::ops::export::sequence_xattr::SEQUENCE;
 
 /// One edit. Paths are relative to the root of a mount.
 #[derive(Debug, Clone)]

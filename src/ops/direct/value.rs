@@ -4,9 +4,9 @@ use std::ops::ControlFlow;
 use std::{io, mem};
 
 use super::path::PathEntry;
-use crate::keyspace::keyring::Undecryptable;
-use crate::overlay::{Ino, NodeKind};
-use crate::vfs::{self, Vfs};
+use crate::fs::overlay::{Ino, NodeKind};
+use crate::fs::program::keyring::Undecryptable;
+use crate::fs::vfs::{self, Vfs};
 
 /// Size of one read, in bytes.
 pub const PIECE_LEN: usize = 1 << 20;

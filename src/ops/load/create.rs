@@ -6,12 +6,12 @@ use super::spool::Spool;
 use crate::bolt::check::Report;
 use crate::bolt::writer::{Shape, write_whole};
 use crate::bolt::{CommitError, Snapshot};
+use crate::fs::commit::proof::VerifyingDisk;
+use crate::fs::commit::write::{Target, write};
+use crate::fs::copy;
+use crate::fs::recovery::refuse_if_journal_exists;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::{Phase, Progress};
-use crate::store::copy;
-use crate::store::proof::VerifyingDisk;
-use crate::store::recovery::refuse_if_journal_exists;
-use crate::store::write::{Target, write};
 
 /// Creates the database `path` with the content of `spool`. An existing file is never replaced.
 ///

@@ -11,13 +11,13 @@ use super::spool::{Spool, SpoolKind, SpoolRecord, SpoolRecords, bad_line};
 use super::spool_writer::spool_failure;
 use crate::bolt::limits::MAX_KEY;
 use crate::bolt::{self, Bucket, Edit, Edits, Source};
+use crate::fs::overlay::Ino;
+use crate::fs::program;
+use crate::fs::store::Store;
+use crate::fs::vfs::{self, BulkContent, Vfs};
 use crate::host::failure::{Failure, Result};
-use crate::keyspace;
 use crate::ops::direct::vfs_failure;
-use crate::overlay::Ino;
-use crate::store::open_store::Store;
-use crate::vfs::{self, BulkContent, Vfs};
-use crate::view::name;
+use crate::value::name;
 
 /// A bucket whose records are being staged.
 struct Level<'a> {
@@ -222,7 +222,7 @@ impl<'a> Stager<'a> {
     }
 
     fn is_key_tree(&self, key: &[u8]) -> bool {
-        self.vfs.program().is_some() && keyspace::is_tree(key)
+        self.vfs.program().is_some() && program::is_tree(key)
     }
 }
 

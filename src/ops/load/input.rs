@@ -8,7 +8,7 @@ use super::spool::{Spool, SpoolKind, bad_line};
 use super::spool_writer::{Numbered, SpoolWriter, spool_failure};
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
-use crate::view::dump::parse::{DumpContent, DumpEntry, Line, LineError, parse, verify_start};
+use crate::value::dump::parse::{DumpContent, DumpEntry, Line, LineError, parse, verify_start};
 
 /// The number of bytes after which the start of a line is verified, before more of it is read.
 const PIECE_LEN: u64 = 1 << 20;

@@ -13,12 +13,13 @@ use super::spool::{
     BODY_LEN_OFFSET, HEADER_LEN, InputSummary, LowSequence, Spool, SpoolKind, bad_line,
 };
 use crate::bolt::Map;
+use crate::fs::copy;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::NewFile;
-use crate::store::copy;
-use crate::view::dump::parse::{DumpContent, DumpEntry};
-use crate::view::ids::IdSurvey;
-use crate::view::{name, side_file};
+use crate::host::file::side_file;
+use crate::value::dump::parse::{DumpContent, DumpEntry};
+use crate::value::ids::IdSurvey;
+use crate::value::name;
 
 /// The buffer is written to the file when it has this many bytes.
 const BUFFER_LEN: usize = 256 << 10;

@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 
 use crate::bolt::DbFile;
 use crate::bolt::salvage::{self, Missing, Stray};
+use crate::fs::commit::errors::space_advice;
+use crate::fs::copy::salvaged::SalvageLosses;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
-use crate::store::commit::errors::space_advice;
-use crate::store::copy::salvaged::SalvageLosses;
-use crate::view::name::{self, Parent};
+use crate::value::name::{self, Parent};
 
 /// Writes `report` on the salvaged database `target` to the new file `place`. The report names
 /// keys, so the file gets the owner and the mode of `source`.

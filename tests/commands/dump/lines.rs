@@ -3,7 +3,7 @@
 #[path = "../../fuzz/src/dump.rs"]
 mod target;
 
-use boltfs::view::dump::parse::{DumpContent, DumpEntry};
+use boltfs::value::dump::parse::{DumpContent, DumpEntry};
 
 use crate::common::Rng;
 use crate::common::rng::seeded;

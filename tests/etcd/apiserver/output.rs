@@ -5,9 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use boltfs::k8s::format::json;
 use boltfs::k8s::object;
 use boltfs::k8s::schema::Schema;
+use boltfs::value::object::json;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 

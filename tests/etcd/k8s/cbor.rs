@@ -6,11 +6,11 @@ use std::fs;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, save};
 use boltfs::k8s::format::cbor::{self, CborError};
-use boltfs::k8s::format::json;
-use boltfs::k8s::node::{MapMember, Node, Value};
 use boltfs::k8s::object;
 use boltfs::k8s::schema::Schema;
 use boltfs::k8s::verify::{Unreadable, verify};
+use boltfs::value::object::json;
+use boltfs::value::object::{MapMember, Node, Value};
 
 use super::{fixture_values, mutate};
 use crate::common::mount::boltfs;

@@ -1,11 +1,11 @@
 //! Redacted objects stay decodable, and keep none of their content.
 
-use boltfs::etcd::cluster::redact::{Redacted, RedactionContext};
-use boltfs::k8s::node::{Node, Value};
+use boltfs::etcd::redact::values::{Redacted, RedactionContext};
 use boltfs::k8s::object;
 use boltfs::k8s::schema::Schema;
 use boltfs::k8s::verify::verify;
 use boltfs::k8s::well_known_types::is_quantity;
+use boltfs::value::object::{Node, Value};
 
 use super::fixture_values;
 

@@ -1,11 +1,11 @@
 //! The fields that kube-apiserver would set in a manifest, and values that it could not decode.
 
 use boltfs::k8s::display::{Saved, save};
-use boltfs::k8s::node::Node;
 use boltfs::k8s::object::{self, MAGIC};
 use boltfs::k8s::schema::Schema;
 use boltfs::k8s::server_defaults::{Finished, finish};
 use boltfs::k8s::verify::verify;
+use boltfs::value::object::Node;
 
 use super::{fixture_values, protobuf_objects, yaml_of};
 

@@ -3,8 +3,8 @@
 use boltfs::k8s::api::field_selector::FieldSelector;
 use boltfs::k8s::api::json_path::JsonPath;
 use boltfs::k8s::api::label_selector::LabelSelector;
-use boltfs::k8s::format::json;
-use boltfs::k8s::node::Node;
+use boltfs::value::object::Node;
+use boltfs::value::object::json;
 use serde_json::{Map, Value, json};
 
 use crate::common::Rng;

@@ -7,8 +7,8 @@ use boltfs::etcd::is_etcd;
 use boltfs::etcd::meta::Cluster;
 use boltfs::etcd::mvcc::index::{Index, IndexError};
 use boltfs::etcd::tree::directories::{self, Directory, TreeNode};
-use boltfs::keyspace::names::{self, KeyKind};
-use boltfs::view::name::NameStyle;
+use boltfs::fs::program::names::{self, KeyKind};
+use boltfs::value::name::NameStyle;
 
 use crate::common::{Etcd, Fixture, Rng, TempDir};
 use crate::etcd::support::keys::{

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use boltfs::keyspace::names::{self, KeyKind};
+use boltfs::fs::program::names::{self, KeyKind};
 use serde_json::Value;
 
 use crate::common::tier::sampled;

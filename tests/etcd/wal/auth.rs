@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use boltfs::codec::protobuf::Fields;
+use boltfs::value::codec::protobuf::Fields;
 use serde_json::{Value, json};
 
 use super::recovery::{

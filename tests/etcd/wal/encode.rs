@@ -2,9 +2,9 @@
 //!
 //! The field numbers are those of etcd's `raft.proto`, `raft_internal.proto` and `rpc.proto`.
 
-use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::wal::entry::{EntryData, RaftEntry};
 use boltfs::etcd::wal::request::{Compare, CompareTarget, KeyRange, Operation, Put, Request, Txn};
+use boltfs::value::codec::protobuf::{put_bytes, put_number};
 
 pub use super::proto::encode_numbers as numbers;
 use super::proto::{compare, delete_range, entry, put, request_op, txn};

@@ -1,7 +1,6 @@
 //! Well-formed protobuf with arbitrary content, in the place of requests, membership changes and
 //! `.snap` files, never makes a replay panic.
 
-use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::membership::members::raft::membership;
 use boltfs::etcd::meta::Cluster;
 use boltfs::etcd::mvcc::index::Index;
@@ -10,6 +9,7 @@ use boltfs::etcd::wal::entry::{EntryData, RaftEntry};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::etcd::wal::replay::{ReplayLimit, replay};
+use boltfs::value::codec::protobuf::{put_bytes, put_number};
 
 use super::encode::{self, request_field};
 use super::recovery::save_backup;

@@ -8,8 +8,8 @@ use std::fs;
 
 use boltfs::bolt::check::{Report, Severity};
 use boltfs::bolt::{CommitError, CommitOptions, FreePages, Snapshot};
-use boltfs::overlay::NodeKind;
-use boltfs::vfs::Error;
+use boltfs::fs::overlay::NodeKind;
+use boltfs::fs::vfs::Error;
 
 use crate::common::commits::findings;
 use crate::common::fs::options;
@@ -136,7 +136,7 @@ fn error_kinds(report: &Report) -> BTreeSet<String> {
         .collect()
 }
 
-fn raw_options() -> boltfs::vfs::VfsOptions {
+fn raw_options() -> boltfs::fs::vfs::VfsOptions {
     let mut raw = options();
     std::sync::Arc::make_mut(&mut raw.view).raw = true;
     raw

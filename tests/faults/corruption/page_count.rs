@@ -6,7 +6,7 @@ use std::fs;
 
 use boltfs::bolt::check::{Kind, Severity};
 use boltfs::bolt::{CommitOptions, Snapshot};
-use boltfs::vfs::Error;
+use boltfs::fs::vfs::Error;
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::commits::findings;

@@ -3,8 +3,8 @@
 use std::fs::{self, File};
 
 use boltfs::bolt::{DbFile, Disk, OpenOptions, Snapshot, survive_lost_bytes};
-use boltfs::overlay::Ino;
-use boltfs::vfs::{SetAttr, Vfs, VfsOptions};
+use boltfs::fs::overlay::Ino;
+use boltfs::fs::vfs::{SetAttr, Vfs, VfsOptions};
 
 use crate::common::TempDir;
 use crate::common::build::{Build, paged, plain};

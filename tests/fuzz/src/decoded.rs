@@ -1,8 +1,8 @@
 //! Any value decodes to text of bounded length, without terminal control characters. The test for
 //! an edit that breaks an encoding never panics.
 
-use boltfs::decoded::{broken, decoded};
-use boltfs::view::text::is_text;
+use boltfs::value::decoded::{broken, decoded};
+use boltfs::value::text::is_text;
 
 /// The maximum length of the decoded text, in bytes.
 const MAX_LEN: usize = 16 << 20;

@@ -1,9 +1,9 @@
 //! The lines of a dump: any key and value are parsed back as they were written, and any line is
 //! either refused or means something that a dump can hold.
 
-use boltfs::view::dump::parse::{DumpContent, DumpEntry, Line, parse};
-use boltfs::view::dump::{path, write};
-use boltfs::view::name::Parent;
+use boltfs::value::dump::parse::{DumpContent, DumpEntry, Line, parse};
+use boltfs::value::dump::{path, write};
+use boltfs::value::name::Parent;
 
 pub fn run(input: &[u8]) {
     as_line(input);

@@ -5,9 +5,9 @@ use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::Snapshot;
 use boltfs::etcd::program::Etcd;
-use boltfs::overlay::{Ino, NodeKind, Selection};
-use boltfs::vfs::{Error, RenameMode, Result, SetAttr, SetXattr, Vfs, VfsOptions};
-use boltfs::view::name::{self, Parent};
+use boltfs::fs::overlay::{Ino, NodeKind, Selection};
+use boltfs::fs::vfs::{Error, RenameMode, Result, SetAttr, SetXattr, Vfs, VfsOptions};
+use boltfs::value::name::{self, Parent};
 
 use super::common::read::{Reading, show};
 use super::common::tree::{Node, Tree};

@@ -4,12 +4,13 @@
 //! The first byte selects the format of the rest.
 
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey};
+use boltfs::fs::program::names::{self, KeyKind};
 use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, read, save};
-use boltfs::k8s::format::{cbor, json};
-use boltfs::k8s::node::Node;
+use boltfs::k8s::format::cbor;
 use boltfs::k8s::object::{self, MAGIC};
 use boltfs::k8s::schema::Schema;
-use boltfs::keyspace::names::{self, KeyKind};
+use boltfs::value::object::Node;
+use boltfs::value::object::json;
 
 pub fn run(input: &[u8]) {
     let Some((mode, rest)) = input.split_first() else {

@@ -7,9 +7,9 @@ use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use boltfs::etcd::program::Etcd;
-use boltfs::journal::{DirKey, Journal, Op, Origin, Reader};
-use boltfs::overlay::Selection;
-use boltfs::vfs::{Vfs, VfsOptions};
+use boltfs::fs::journal::{DirKey, Journal, Op, Origin, Reader};
+use boltfs::fs::overlay::Selection;
+use boltfs::fs::vfs::{Vfs, VfsOptions};
 
 use super::common::disk::MemDisk;
 use super::common::journal::{MemJournal, Shared};

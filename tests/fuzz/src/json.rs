@@ -8,12 +8,12 @@ use std::borrow::Cow;
 use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
-use boltfs::overlay::{Form, Ino};
-use boltfs::vfs::{Vfs, VfsOptions};
-use boltfs::view::encoding::to_plain_utf8 as plain_text;
-use boltfs::view::json::{JsonStyle, MAX_SHOWN, Separators, collapse, inspect, render};
-use boltfs::view::number::rounded;
-use boltfs::view::text::{Note, is_text, shown, shown_len, stored, stored_raw};
+use boltfs::fs::overlay::{Form, Ino};
+use boltfs::fs::vfs::{Vfs, VfsOptions};
+use boltfs::value::encoding::to_plain_utf8 as plain_text;
+use boltfs::value::json::{JsonStyle, MAX_SHOWN, Separators, collapse, inspect, render};
+use boltfs::value::number::rounded;
+use boltfs::value::text::{Note, is_text, shown, shown_len, stored, stored_raw};
 
 use super::common::build::{Build, paged, plain};
 use super::input::Input;

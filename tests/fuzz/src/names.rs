@@ -4,7 +4,7 @@
 //! parent directory, and whether the key is repeated.
 
 use boltfs::bolt::meta::fnv1a;
-use boltfs::view::name::{Decoded, MAX_NAME, NameError, NameStyle, Parent, decode, encode, path};
+use boltfs::value::name::{Decoded, MAX_NAME, NameError, NameStyle, Parent, decode, encode, path};
 
 use super::input::Input;
 

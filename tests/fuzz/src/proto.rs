@@ -1,6 +1,6 @@
 //! The field numbers of etcd's protobuf messages, and encoders for them.
 
-use boltfs::codec::protobuf::{put_bytes, put_number};
+use boltfs::value::codec::protobuf::{put_bytes, put_number};
 
 /// `walpb.Record`.
 pub mod record {

@@ -7,8 +7,8 @@ use boltfs::bolt::check::{Options as CheckOptions, Severity, check};
 use boltfs::bolt::salvage::{self, Salvage, Start};
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use boltfs::etcd::program::Etcd;
-use boltfs::overlay::{Ino, NodeKind};
-use boltfs::vfs::{Error, Vfs, VfsOptions};
+use boltfs::fs::overlay::{Ino, NodeKind};
+use boltfs::fs::vfs::{Error, Vfs, VfsOptions};
 
 use super::common::read::{read_at_most, show};
 use super::input::Input;

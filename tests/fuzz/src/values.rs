@@ -3,8 +3,8 @@
 //!
 //! The input is an edit (offset, length, replacement) and then the value.
 
-use boltfs::decoded::editable::{Address, Catalog, SaveOutcome, fields, save, shown};
-use boltfs::view::text::is_text;
+use boltfs::value::editable::{Address, Catalog, SaveOutcome, fields, save, shown};
+use boltfs::value::text::is_text;
 
 use super::input::Input;
 

@@ -2,13 +2,13 @@
 //! the reported revision.
 
 use boltfs::bolt::{Changes, CommitOptions, Map, OpenOptions, Snapshot, commit, empty_database};
-use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::mvcc::append::last_revision;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::KeyValue;
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::etcd::wal::replay::{ReplayLimit, replay};
+use boltfs::value::codec::protobuf::{put_bytes, put_number};
 
 use super::common::disk::MemDisk;
 use super::input::Input;

@@ -10,10 +10,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use boltfs::codec::protobuf::put_bytes;
 use boltfs::etcd::wal::entry::{EntryData, HardState};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
+use boltfs::value::codec::protobuf::put_bytes;
 
 use super::input::Input;
 use super::proto::{self, encode_numbers};

@@ -1,6 +1,6 @@
 //! The JSON of each format, the bytes that result from an edit, and the edits that are refused.
 
-use boltfs::decoded::editable::{Lookup, SaveOutcome, save, shown};
+use boltfs::value::editable::{Lookup, SaveOutcome, save, shown};
 
 const MEMBER: &[u8] = b"\x08\x01\x12\x0c\x12\x03one\x1a\x05a:820";
 const NOON: &[u8] = b"\x01\0\0\0\x0e\xe1\x0f\xe5\xc0\0\0\0\0\xff\xff";

@@ -1,6 +1,6 @@
 //! A model test with random values and edits. An independent encoder computes the expected bytes.
 
-use boltfs::decoded::editable::{Lookup, SaveOutcome, save, shown};
+use boltfs::value::editable::{Lookup, SaveOutcome, save, shown};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 

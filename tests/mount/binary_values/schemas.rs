@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
-use boltfs::codec::hex;
-use boltfs::decoded::editable::{Lookup, SaveOutcome, save, shown};
+use boltfs::value::codec::hex;
+use boltfs::value::editable::{Lookup, SaveOutcome, save, shown};
 use serde_json::{Value, json};
 
 use crate::common::rng::seeded;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use boltfs::overlay::NodeKind;
-use boltfs::vfs::{Error, RenameMode, SetXattr, Skipped, SkippedEdit};
+use boltfs::fs::overlay::NodeKind;
+use boltfs::fs::vfs::{Error, RenameMode, SetXattr, Skipped, SkippedEdit};
 
 use super::merge_into;
 use crate::common::fs::Fs;

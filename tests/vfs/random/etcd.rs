@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
-use boltfs::overlay::NodeKind;
-use boltfs::vfs::{Error, RenameMode, SetXattr};
+use boltfs::fs::overlay::NodeKind;
+use boltfs::fs::vfs::{Error, RenameMode, SetXattr};
 
 use super::model::View;
 use crate::common::fs::{Fs, bucket, tree, value};

@@ -4,9 +4,9 @@ mod driver;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use boltfs::overlay::{ChangeKind, NodeKind};
-use boltfs::vfs::Error;
-use boltfs::view::text;
+use boltfs::fs::overlay::{ChangeKind, NodeKind};
+use boltfs::fs::vfs::Error;
+use boltfs::value::text;
 
 use crate::common::rng::Rng;
 use crate::common::tree::{Node, Tree};

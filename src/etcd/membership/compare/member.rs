@@ -4,7 +4,7 @@ use super::quorum::{Position, RaftLog, superseded};
 use crate::bolt::Snapshot;
 use crate::etcd::membership::members::raft;
 use crate::etcd::meta::{Cluster, Member};
-use crate::etcd::rebuild::report::Unproved;
+use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::wal::entry::RaftEntry;
 use crate::etcd::wal::read::Wal;
 

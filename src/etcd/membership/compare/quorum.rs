@@ -5,7 +5,7 @@
 //! lacks the entry may be an older copy.
 
 use crate::etcd::meta::Member;
-use crate::etcd::rebuild::report::Unproved;
+use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::wal::entry::{Metadata, RaftEntry};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::carries_request;

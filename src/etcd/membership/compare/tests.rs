@@ -3,11 +3,11 @@
 use super::member::{Health, MemberState};
 use super::quorum::Reach;
 use super::{Choice, MemberComparison, quorum_of};
-use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::meta::Member;
 use crate::etcd::proto::raft_request;
 use crate::etcd::wal::frame::{RecordType, WalWriter};
 use crate::etcd::wal::read::{Segment, Wal};
+use crate::value::codec::protobuf::{put_bytes, put_number};
 
 // Field numbers of `raftpb.Entry`.
 const ENTRY_DATA: u32 = 4;

@@ -8,7 +8,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::k8s::apply_form;
-use crate::k8s::node::{Node, Value};
+use crate::value::object::{Node, Value};
 
 /// The most by which a timestamp may predate a preceding write. kube-apiserver sets the timestamp
 /// before admission, and the clocks of different servers disagree.

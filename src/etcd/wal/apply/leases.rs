@@ -1,10 +1,10 @@
 //! Bucket `lease` during a replay. A value is a `leasepb.Lease`.
 
 use crate::bolt::Snapshot;
-use crate::codec::protobuf::{Fields, put_number};
 use crate::etcd::buckets::LEASE_BUCKET;
 use crate::etcd::proto::lease::{ID, REMAINING_TTL, TTL};
 use crate::etcd::wal::buckets::Buckets;
+use crate::value::codec::protobuf::{Fields, put_number};
 
 /// etcd's shortest TTL in seconds, with the default election timeout.
 const MIN_TTL: i64 = 2;

@@ -3,7 +3,6 @@
 //! A transaction needs the permissions of both branches. Compactions, lease grants, checkpoints and
 //! alarms need none when they are applied.
 
-use crate::codec::protobuf::{Fields, WireError};
 pub use crate::etcd::proto::Caller;
 use crate::etcd::proto::raft_request::{
     AUTH_ENABLE, DELETE_RANGE, HEADER, ID, LEASE_REVOKE, PUT, ROLE_REVOKE_PERMISSION, TXN,
@@ -12,6 +11,7 @@ use crate::etcd::proto::{
     DeleteRequest, PutRequest, RaftRequest, RangeRequest, RevokeRequest, request_op, txn_request,
 };
 use crate::etcd::wal::request::{KeyRange, parse_compare};
+use crate::value::codec::protobuf::{Fields, WireError};
 
 impl<'a> Caller<'a> {
     /// Reads the header of the request in an entry's data.

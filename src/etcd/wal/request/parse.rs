@@ -3,12 +3,12 @@
 use super::{
     AuthChange, Compare, CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn,
 };
-use crate::codec::protobuf::{Field, Fields, Payload, WireError};
 use crate::etcd::proto::{
     AlarmRequest, Checkpoint, CheckpointRequest, CompactionRequest, DeleteRequest, GrantRequest,
     PutRequest, RaftRequest, RangeRequest, RevokeRequest, V2Request, VersionRequest, compare,
     raft_request, request_op, txn_request,
 };
+use crate::value::codec::protobuf::{Field, Fields, Payload, WireError};
 
 /// The deepest Txn nesting that is parsed. Real clients nest one or two levels.
 const MAX_DEPTH: usize = 64;

@@ -8,8 +8,8 @@
 use glob::Pattern;
 
 use crate::bolt::text::is_text;
-use crate::codec::hex;
-use crate::view::name::{NameStyle, Parent};
+use crate::value::codec::hex;
+use crate::value::name::{NameStyle, Parent};
 
 /// A pattern for one component of a path.
 pub struct KeyPattern {

@@ -1,11 +1,11 @@
 //! Finds the encoded name of a key that a user typed as the application sees it: with its slashes,
 //! with a plain `%`, or as a decimal ID.
 
-use crate::codec::hex;
-use crate::overlay::{Ino, NodeKind};
-use crate::vfs::Vfs;
-use crate::view::ids;
-use crate::view::name::{NameStyle, Parent};
+use crate::fs::overlay::{Ino, NodeKind};
+use crate::fs::vfs::Vfs;
+use crate::value::codec::hex;
+use crate::value::ids;
+use crate::value::name::{NameStyle, Parent};
 
 /// Maximum number of lookups in one search: a database can match a path in very many ways.
 const MAX_LOOKUPS: usize = 10_000;

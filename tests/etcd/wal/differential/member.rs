@@ -10,7 +10,7 @@ use boltfs::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, META_BUCKET, bucket};
 use boltfs::etcd::meta::FINISHED;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::{Record, Revision};
-use boltfs::etcd::rebuild::RebuiltContent;
+use boltfs::etcd::repair::rebuild::RebuiltContent;
 use boltfs::etcd::wal::entry::{EntryData, RaftEntry};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};

@@ -5,9 +5,9 @@ mod verify;
 
 use std::collections::{BTreeMap, HashMap};
 
-use boltfs::overlay::{Ino, NodeKind};
-use boltfs::vfs::{Error, RenameMode};
-use boltfs::view::name::{self, Parent};
+use boltfs::fs::overlay::{Ino, NodeKind};
+use boltfs::fs::vfs::{Error, RenameMode};
+use boltfs::value::name::{self, Parent};
 
 use super::{Body, Id, Model, ROOT, Refusal, View, random_key, refusal_of};
 use crate::common::fs::Fs;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use boltfs::overlay::NodeKind;
-use boltfs::vfs::{Error, RenameMode};
-use boltfs::view::name::{self, Parent};
+use boltfs::fs::overlay::NodeKind;
+use boltfs::fs::vfs::{Error, RenameMode};
+use boltfs::value::name::{self, Parent};
 
 use super::super::{Body, Id, ROOT};
 use super::Driver;
@@ -166,7 +166,7 @@ impl Driver {
         let ino = self.ino(dir);
         let new = [0, 7, u64::MAX, rng.next()][rng.below(4)];
         let attribute = b"user.bbolt.sequence";
-        let how = boltfs::vfs::SetXattr::Any;
+        let how = boltfs::fs::vfs::SetXattr::Any;
         let text = new.to_string();
         self.fs
             .vfs

@@ -1,7 +1,7 @@
 //! Comparisons of the file system's content, pending changes and commits with the model.
 
-use boltfs::overlay::{Ino, NodeKind, Selection};
-use boltfs::view::name::{self, Parent};
+use boltfs::fs::overlay::{Ino, NodeKind, Selection};
+use boltfs::value::name::{self, Parent};
 
 use super::super::{Change, Model, ROOT};
 use super::Driver;

@@ -1,0 +1,85 @@
+//! The commands that are not the mount, one file each: its arguments, and what it does.
+
+mod apply;
+pub mod args;
+mod cat;
+mod check;
+mod commit;
+mod compact;
+mod diff;
+mod discard;
+mod dump;
+mod etcd;
+mod export;
+mod grep;
+mod journal;
+mod load;
+mod ls;
+#[cfg(mounts)]
+pub mod mounted;
+mod mv;
+mod names;
+mod put;
+mod redact;
+mod repair;
+mod rm;
+mod salvage;
+mod sequence;
+mod snapshot;
+mod source_args;
+mod stats;
+mod status;
+mod table;
+mod umount;
+mod value;
+mod wipe;
+#[cfg(not(mounts))]
+pub mod without_mounts;
+
+use super::exit::or_trouble;
+#[cfg(not(mounts))]
+use without_mounts as mounted;
+
+table::commands!(Command {
+    "Look" {
+        Ls(ls::LsArgs),
+        Cat(cat::CatArgs),
+        Grep(grep::GrepArgs) or_trouble,
+        Dump(dump::DumpArgs),
+        Diff(diff::DiffArgs) or_trouble,
+        Stats(stats::StatsArgs) or_trouble,
+        Status(status::StatusArgs),
+        Journal(journal::JournalArgs),
+    }
+    "Change" {
+        Put(put::PutArgs),
+        Mv(mv::MvArgs),
+        Rm(rm::RmArgs),
+        Sequence(sequence::SequenceArgs),
+        Load(load::LoadArgs),
+        Export(export::ExportArgs),
+        Apply(apply::ApplyArgs),
+        Commit(commit::CommitArgs),
+        Discard(discard::DiscardArgs),
+        Umount(umount::UmountArgs),
+    }
+    "Repair" {
+        Check(check::CheckArgs) or_trouble,
+        Repair(repair::RepairArgs),
+        Salvage(salvage::SalvageArgs) or_trouble,
+        Snapshot(snapshot::SnapshotArgs),
+        Compact(compact::CompactArgs),
+        Wipe(wipe::WipeArgs),
+        Redact(redact::RedactArgs),
+    }
+    "etcd" {
+        /// Work on etcd's own keys
+        #[command(subcommand)]
+        Etcd(etcd::EtcdCommand),
+    }
+    "Others" {
+        Name(names::NameArgs),
+        Key(names::KeyArgs),
+        Value(value::ValueArgs),
+    }
+});

@@ -1,0 +1,230 @@
+//! Arguments that several commands share.
+
+use std::num::ParseIntError;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+
+use crate::etcd::open;
+use crate::fs::commit::destination::Destination;
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::overlay::{Values, ViewOptions};
+use crate::fs::program::wal::WalOptions;
+use crate::value::name::NameStyle;
+
+// Doc comments of these types would become the help of the commands.
+
+// View options, shared by mounts and by the commands that work without a mount.
+#[derive(Debug, Args)]
+pub struct ViewArgs {
+    /// Show values as stored (do not indent JSON)
+    #[arg(long)]
+    pub raw: bool,
+
+    /// With json: show and edit protobuf, MessagePack and Go times as JSON
+    ///
+    /// JSON after a binary prefix is shown too. A protobuf message is an object by field number.
+    /// Saved JSON is encoded again: unchanged fields keep their bytes, and an edit that cannot be
+    /// encoded is refused. The default, binary, shows these values as they are stored.
+    #[arg(
+        long,
+        value_name = "FORM",
+        value_parser = values_parser(),
+        conflicts_with = "raw",
+        hide_short_help = true
+    )]
+    pub values: Option<Values>,
+
+    #[command(flatten)]
+    pub keys: KeyFileArgs,
+
+    #[command(flatten)]
+    pub wal: WalArgs,
+}
+
+impl ViewArgs {
+    /// Returns the default view with these options applied.
+    pub fn view(&self) -> ViewOptions {
+        ViewOptions {
+            raw: self.raw,
+            values: self.values.unwrap_or_default(),
+            key_files: self.keys.key_files.clone(),
+            wal: self.wal.options(),
+            ..ViewOptions::default()
+        }
+    }
+}
+
+fn values_parser() -> impl TypedValueParser<Value = Values> {
+    let names = [Values::Json, Values::Binary].map(Values::name);
+    PossibleValuesParser::new(names).map(|name| Values::of_name(&name).unwrap_or_default())
+}
+
+// The mount option `names=`, for the commands that work without a mount.
+#[derive(Debug, Default, Args)]
+pub struct NameStyleArgs {
+    /// As for a mount: names=text names all keys as text, names=hex all binary keys in hex
+    #[arg(short = 'o', value_name = "names=STYLE", value_parser = parse_name_style)]
+    name_style: Option<NameStyle>,
+}
+
+impl NameStyleArgs {
+    /// Returns the naming style.
+    pub fn style(&self) -> NameStyle {
+        self.name_style.unwrap_or_default()
+    }
+
+    /// Returns `view` with the naming style.
+    pub fn applied_to(&self, view: ViewOptions) -> ViewOptions {
+        let names = self.style();
+        ViewOptions { names, ..view }
+    }
+}
+
+fn parse_name_style(option: &str) -> Result<NameStyle, &'static str> {
+    option
+        .strip_prefix("names=")
+        .map(str::as_bytes)
+        .and_then(NameStyle::of_option)
+        .ok_or("give names=text or names=hex; the other options of -o are for mounts")
+}
+
+// The keys for encrypted Kubernetes objects.
+#[derive(Debug, Args)]
+pub struct KeyFileArgs {
+    /// Keys for encrypted objects: kube-apiserver's EncryptionConfiguration file
+    #[arg(
+        long = "encryption-config",
+        value_name = "FILE",
+        hide_short_help = true
+    )]
+    pub key_files: Vec<PathBuf>,
+}
+
+// The WAL of an etcd data directory.
+#[derive(Debug, Args)]
+pub struct WalArgs {
+    /// etcd's WAL directory, if etcd runs with --wal-dir
+    #[arg(long, value_name = "DIR", hide_short_help = true)]
+    wal_dir: Option<PathBuf>,
+
+    /// Also replay WAL entries that raft is not known to have committed
+    #[arg(long, hide_short_help = true)]
+    include_uncommitted: bool,
+
+    /// If a damaged data directory has lost a write, keep the later ones that survive; the cluster
+    /// never had that state
+    #[arg(long, conflicts_with = "ignore_wal", hide_short_help = true)]
+    keep_later: bool,
+
+    /// Use etcd's database file alone, without the writes that are only in the WAL
+    #[arg(long, conflicts_with = "include_uncommitted", hide_short_help = true)]
+    ignore_wal: bool,
+}
+
+impl WalArgs {
+    /// Returns the WAL options.
+    pub fn options(&self) -> WalOptions {
+        WalOptions {
+            dir: self.wal_dir.clone(),
+            include_uncommitted: self.include_uncommitted,
+            keep_later: self.keep_later,
+            ignore: self.ignore_wal,
+        }
+    }
+
+    /// Returns the options to open the current state of a database, with the timeout of `lock`.
+    pub fn open_options(&self, lock: &LockArgs) -> open::Options {
+        open::Options {
+            wait: lock.wait,
+            wal: self.options(),
+            ..open::Options::default()
+        }
+    }
+}
+
+// For the commands that rewrite a database in place.
+#[derive(Debug, Args)]
+pub struct ForceArgs {
+    /// Write even if that destroys a commit whose meta page is damaged, or the keys that a repair
+    /// of an etcd data directory would recover
+    #[arg(long, hide_short_help = true)]
+    pub force: bool,
+}
+
+// For every command that commits edits.
+#[derive(Debug, Args)]
+pub struct StrictArgs {
+    /// Commit nothing if an edit is damage, such as broken JSON
+    ///
+    /// Damage is an edit that the application would misread: a rounded number, an emptied value,
+    /// broken JSON or binary data, a lost sequence, or a leftover such as .git. Without this
+    /// option boltfs asks at a terminal, and otherwise commits and prints the undo command. Not
+    /// even --force overrides it.
+    #[arg(long)]
+    strict: bool,
+}
+
+impl StrictArgs {
+    /// Returns the policy of this option and of `--force`.
+    pub fn policy(&self, force: bool) -> CommitPolicy {
+        CommitPolicy {
+            force,
+            strict: self.strict,
+        }
+    }
+}
+
+// For the commands that commit the edits of a mount.
+#[derive(Debug, Args)]
+pub struct PolicyArgs {
+    #[command(flatten)]
+    strict: StrictArgs,
+
+    /// Commit even if that loses data or breaks etcd or kube-apiserver
+    ///
+    /// Commits edits that etcd or kube-apiserver could not read, and gives up a newer commit whose
+    /// meta page is damaged. In an etcd data directory it also drops the keys of the v2 store, and
+    /// ignores edits of cluster members. It does not ask about damage.
+    #[arg(long)]
+    force: bool,
+}
+
+impl PolicyArgs {
+    /// Returns the policy.
+    pub fn policy(&self) -> CommitPolicy {
+        self.strict.policy(self.force)
+    }
+}
+
+// For every command that opens a database.
+#[derive(Debug, Args)]
+pub struct LockArgs {
+    /// Wait up to SECONDS for the database lock
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value = "0",
+        hide_default_value = true,
+        value_parser = parse_seconds
+    )]
+    pub wait: Duration,
+}
+
+/// Returns the destination of a commit for `--output`, `--backup` and `--dry-run`.
+pub fn destination(output: Option<PathBuf>, backup: Option<PathBuf>, dry_run: bool) -> Destination {
+    if dry_run {
+        return Destination::DryRun;
+    }
+    match output {
+        Some(file) => Destination::Output { file, backup },
+        None => Destination::Database { backup },
+    }
+}
+
+/// Parses a number of seconds.
+pub fn parse_seconds(text: &str) -> Result<Duration, ParseIntError> {
+    text.parse().map(Duration::from_secs)
+}

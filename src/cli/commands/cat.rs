@@ -1,0 +1,302 @@
+//! `boltfs cat`: prints values without a mount.
+
+use std::ffi::{OsStr, OsString};
+use std::fmt::Display;
+use std::io::{self, BufWriter, IsTerminal, Write};
+use std::ops::ControlFlow;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::source_args::{SnapshotArgs, SourceArgs};
+use crate::cli::exit::{FAILURE, SUCCESS};
+use crate::fs::store::Store;
+use crate::fs::vfs::{self, Vfs};
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::printed;
+use crate::host::text::visible::line;
+use crate::ops::direct::path::{PathEntry, decoded_root, find_each, root};
+use crate::ops::direct::value::{
+    BATCH_BYTES, BATCH_KEYS, PIECE_LEN, for_each_piece, read_value, undecryptable,
+};
+use crate::ops::direct::vfs_failure;
+use crate::value::decoded::key_line;
+use crate::value::name::{Decoded, Parent};
+use crate::value::text::is_text;
+
+/// Size of the output buffer in bytes: the capacity of a pipe.
+const OUTPUT_BUFFER: usize = 64 << 10;
+
+/// Print the values of keys
+///
+/// Needs no mount, and prints values as a mount shows them. On a terminal, each of several values
+/// is preceded by its path. Exit status: 0 done; 1 a path does not exist, is a bucket or cannot be
+/// read (the other values are still printed).
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs cat db members/dd212e7b59732e04")]
+pub struct CatArgs {
+    #[command(flatten)]
+    read: ReadArgs,
+
+    /// Keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
+    #[arg(value_name = "PATH", required = true)]
+    paths: Vec<OsString>,
+}
+
+// The options of the commands that read values.
+#[derive(Debug, Args)]
+pub struct ReadArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+
+    #[command(flatten)]
+    snapshot: SnapshotArgs,
+
+    /// Decode binary keys and values (a best guess): time, number, protobuf, MessagePack, gzip, …
+    #[arg(long, conflicts_with = "raw")]
+    decoded: bool,
+}
+
+impl ReadArgs {
+    /// Opens the database. Also returns the root of the tree with the selected form of values.
+    ///
+    /// # Errors
+    /// The database cannot be opened.
+    pub fn open(&self) -> Result<(Store, PathEntry)> {
+        let store = self
+            .snapshot
+            .source(&self.source)
+            .open_to_read()
+            .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
+        let root = if self.decoded {
+            decoded_root(&store)?
+        } else {
+            root(&store)?
+        };
+        Ok((store, root))
+    }
+}
+
+impl CatArgs {
+    /// Prints the values in order. Returns the exit status: 1 if any could not be printed.
+    ///
+    /// # Errors
+    /// The database cannot be opened, or a write to standard output fails.
+    pub fn run(self) -> Result<u8> {
+        let (store, root) = self.read.open()?;
+        let mut cat = Cat {
+            store: &store,
+            vfs: &store.vfs(),
+            decoded: self.read.decoded,
+            is_terminal: io::stdout().is_terminal(),
+            out: BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock()),
+            write_result: Ok(()),
+            has_failed: false,
+            has_several_keys: self.paths.len() > 1,
+            has_heading: false,
+        };
+        for path in &self.paths {
+            cat.print_matches(root.clone(), path);
+        }
+        printed(cat.write_result.and_then(|()| cat.out.flush()))?;
+        Ok(if cat.has_failed { FAILURE } else { SUCCESS })
+    }
+}
+
+/// Prints values on standard output.
+struct Cat<'a> {
+    store: &'a Store,
+    vfs: &'a Vfs,
+    decoded: bool,
+    is_terminal: bool,
+    out: BufWriter<io::StdoutLock<'a>>,
+    /// The first write error. Nothing more is printed after it.
+    write_result: io::Result<()>,
+    /// At least one path or value could not be printed.
+    has_failed: bool,
+    /// More than one key was asked for.
+    has_several_keys: bool,
+    /// A heading was printed.
+    has_heading: bool,
+}
+
+impl Cat<'_> {
+    /// Prints the values of the keys that `path` matches. Like cat(1), reports each failure and
+    /// continues.
+    fn print_matches(&mut self, root: PathEntry, path: &OsStr) {
+        let mut batch = Vec::new();
+        let mut batch_bytes = 0;
+        let search_result = find_each(self.store, root, path, &mut |entry| {
+            // A batch is printed only at the next match, so this flag is set before any output.
+            self.has_several_keys |= !batch.is_empty();
+            if batch_bytes >= BATCH_BYTES || batch.len() == BATCH_KEYS {
+                self.print_values(&batch, batch_bytes);
+                batch.clear();
+                batch_bytes = 0;
+            }
+            batch_bytes += entry.attr.size;
+            batch.push(entry);
+            if self.write_result.is_ok() {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        });
+        self.print_values(&batch, batch_bytes);
+        self.report_failure(search_result);
+    }
+
+    fn report_failure(&mut self, result: Result<()>) {
+        if let Err(failure) = result {
+            self.say(&failure);
+            self.has_failed = true;
+        }
+    }
+
+    /// Prints the values of `entries`, whose total size is `bytes`. Short values that need no
+    /// message are read in one batch.
+    fn print_values(&mut self, entries: &[PathEntry], bytes: u64) {
+        let Some(values) = self.read_batch(entries, bytes) else {
+            for entry in entries {
+                let result = self.print_value(entry);
+                self.report_failure(result);
+            }
+            return;
+        };
+        if self.write_result.is_ok() {
+            self.write_result = self.out.write_all(&values);
+        }
+    }
+
+    /// Returns the values of `entries`, joined; `None` if they must be printed one by one.
+    fn read_batch(&self, entries: &[PathEntry], bytes: u64) -> Option<Vec<u8>> {
+        if self.is_terminal || self.decoded || bytes > PIECE_LEN as u64 {
+            return None;
+        }
+        let inos: Vec<_> = entries.iter().map(|entry| entry.attr.ino).collect();
+        let mut values = Vec::with_capacity(bytes as usize);
+        let mut start = 0;
+        for end in self.vfs.read_many(&inos, &mut values)? {
+            if undecryptable(self.vfs, &values[start..end]).is_some() {
+                return None;
+            }
+            start = end;
+        }
+        Some(values)
+    }
+
+    /// Prints a message after the values that precede it.
+    fn say(&mut self, message: &impl Display) {
+        if self.write_result.is_ok() {
+            self.write_result = self.out.flush();
+        }
+        say(message);
+    }
+
+    fn print_value(&mut self, entry: &PathEntry) -> Result<()> {
+        let store = self.store;
+        let database = store.path().maybe_quote();
+        let to_failure = |e| vfs_failure(store, &entry.display_path(), &e);
+        if entry.is_bucket() {
+            let path = entry.display_path();
+            let path = path.maybe_quote();
+            return Err(Failure::new(
+                format!("{path} is a bucket"),
+                format!("List it: boltfs ls {database} {path}"),
+            ));
+        }
+        if self.decoded
+            && let Some(note) = note_on_key(self.vfs, entry)
+        {
+            self.say(&note);
+        }
+        let path = entry.path.maybe_quote();
+        let vfs = self.vfs;
+        if let Ok(Some(why)) = vfs.read(entry.attr.ino, 0, PIECE_LEN, |piece| {
+            undecryptable(vfs, piece)
+        }) {
+            let next = why.advice.clone().unwrap_or_default();
+            let failure = Failure::new(format!("{path} is {why}"), next);
+            if self.is_terminal {
+                return Err(failure);
+            }
+            self.say(&failure);
+        }
+        if self.is_terminal && !is_all_text(self.vfs, entry).map_err(to_failure)? {
+            return Err(Failure::new(
+                format!("{path} is binary"),
+                format!(
+                    "Decode it: boltfs cat --decoded {database} {path}; or print its bytes: \
+                     boltfs cat {database} {path} | xxd"
+                ),
+            ));
+        }
+        if self.write_result.is_ok() {
+            self.write_result = self.write_value(entry).map_err(to_failure)?;
+        }
+        Ok(())
+    }
+
+    /// Prints one value. On a terminal, one of several gets a heading as from head(1), and ends
+    /// with a newline. A pipe gets the bytes alone.
+    fn write_value(&mut self, entry: &PathEntry) -> vfs::Result<io::Result<()>> {
+        if !(self.is_terminal && self.has_several_keys) {
+            return for_each_piece(self.vfs, entry, &mut |piece| self.out.write_all(piece));
+        }
+        let gap = if self.has_heading { "\n" } else { "" };
+        self.has_heading = true;
+        if let Err(e) = writeln!(self.out, "{gap}==> {} <==", line(&entry.path)) {
+            return Ok(Err(e));
+        }
+        let mut last_byte = b'\n';
+        let write_result = for_each_piece(self.vfs, entry, &mut |piece| {
+            last_byte = piece.last().copied().unwrap_or(last_byte);
+            self.out.write_all(piece)
+        })?;
+        let end: &[u8] = if last_byte == b'\n' { b"" } else { b"\n" };
+        Ok(write_result.and_then(|()| self.out.write_all(end)))
+    }
+}
+
+/// Returns the decoded form of a binary key, unless the decoded value already ends with it. Text
+/// and JSON values never do, since they are printed unchanged.
+fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
+    let Ok(Decoded::Key(key)) = vfs.options().view.names.decode(&entry.name, Parent::Other) else {
+        return None;
+    };
+    let line = key_line(&key)?;
+    let text = read_value(vfs, entry).ok().flatten()?;
+    if text.ends_with(line.as_bytes()) {
+        return None;
+    }
+    let name = String::from_utf8_lossy(&entry.name);
+    Some(format!("{name}: {}", line.trim_end()))
+}
+
+/// Returns true if the whole value is text, and so safe for a terminal.
+fn is_all_text(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<bool> {
+    let mut offset = 0;
+    loop {
+        let text_len = |piece: &[u8]| {
+            let text = match piece.len() {
+                PIECE_LEN => whole_characters(piece),
+                _ => piece,
+            };
+            is_text(text).then_some(text.len() as u64)
+        };
+        match vfs.read(entry.attr.ino, offset, PIECE_LEN, text_len)? {
+            None => return Ok(false),
+            Some(0) => return Ok(true),
+            Some(len) => offset += len,
+        }
+    }
+}
+
+/// Returns `piece` without a final UTF-8 character that continues in the next piece.
+fn whole_characters(piece: &[u8]) -> &[u8] {
+    match str::from_utf8(piece) {
+        Err(e) if e.error_len().is_none() => piece.get(..e.valid_up_to()).unwrap_or(piece),
+        _ => piece,
+    }
+}

@@ -1,0 +1,175 @@
+//! `boltfs check DB`: checks a database for corruption, and prints the findings with advice.
+
+mod advice;
+mod directory;
+mod discover;
+mod file;
+mod json;
+mod members;
+mod several;
+mod start;
+mod summary;
+mod upgrade;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+
+use super::args::{KeyFileArgs, LockArgs, WalArgs};
+use crate::bolt::OpenOptions;
+use crate::bolt::check::Severity;
+use crate::etcd::datadir::key_files::read_keys_for;
+use crate::etcd::datadir::path::directory_refusal;
+use crate::etcd::directory::{PathKind, classify};
+use crate::etcd::open;
+use crate::host::failure::Result;
+use crate::host::file::deleted;
+use crate::host::terminal::stdout::print;
+use crate::k8s::encryption::EncryptionKeys;
+use discover::Discovered;
+use file::FileCheck;
+
+/// No errors were found; warnings do not count.
+const NO_ERRORS: u8 = 0;
+/// Errors were found.
+const ERRORS: u8 = 1;
+
+/// Check a database for corruption
+///
+/// Finds damaged and stale pages, and prints the command that repairs or salvages the database,
+/// with its cost in keys. Repeated findings are counted; -v lists each. With several files, or any
+/// other directory, prints one line for each bbolt file.
+///
+/// For an etcd data directory, also checks the WAL and the raft snapshots, and predicts whether
+/// etcd starts with the right keys. With several etcd data directories, compares the members of one
+/// cluster: says whether to start them or which one to continue with, and where they diverge.
+///
+/// Exit status: 0 no errors (there may be warnings), 1 errors, 2 the file could not be checked.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs check db")]
+pub struct CheckArgs {
+    /// Database file, etcd snapshot, etcd data directory, or a directory to search
+    #[arg(value_name = "DB")]
+    database: PathBuf,
+
+    /// More files, or the data directories of other members of the same etcd cluster
+    #[arg(
+        value_name = "PATH",
+        conflicts_with_all = ["meta", "ignore_wal", "include_uncommitted", "keep_later"]
+    )]
+    others: Vec<PathBuf>,
+
+    /// Check the state of this meta page, 0 or 1 (default: the newer one)
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=1))]
+    meta: Option<u8>,
+
+    /// Print the findings, counts and advice as JSON
+    #[arg(long)]
+    json: bool,
+
+    #[arg(from_global)]
+    verbose: u8,
+
+    #[command(flatten)]
+    keys: KeyFileArgs,
+
+    #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
+    lock: LockArgs,
+}
+
+impl CheckArgs {
+    /// Checks the databases, and prints findings and a summary. Returns the exit status.
+    ///
+    /// # Errors
+    /// A single file cannot be opened or locked, or was truncated during the check.
+    pub fn run(self) -> Result<u8> {
+        let paths = [std::slice::from_ref(&self.database), &self.others].concat();
+        let mut options = self.wal.open_options(&self.lock);
+        let kinds: Vec<_> = paths.iter().map(|path| classify(path)).collect();
+        let is_etcd =
+            |kind: &PathKind| !matches!(kind, PathKind::Directory | PathKind::NoDirectory);
+        if paths.len() > 1 && kinds.iter().any(is_etcd) {
+            return members::run(&paths, &options, self.json);
+        }
+
+        let path = &*self.database;
+        let keys = read_keys_for(path, &self.keys.key_files)?;
+        options.state = OpenOptions {
+            meta: self.meta,
+            allow_truncated: true,
+        };
+        let is_one_database = matches!(
+            kinds[..],
+            [PathKind::DataDir | PathKind::Denied | PathKind::NoDirectory]
+        );
+        if !is_one_database {
+            if path.is_dir() {
+                deleted::refuse(path)?;
+            }
+            let databases = discover::databases(&paths);
+            if databases.is_empty() {
+                return Err(directory_refusal(
+                    path,
+                    "No bbolt file was found in it. Give a database file.",
+                ));
+            }
+            // A single directory that holds only etcd data directories falls through, and is
+            // refused below with a message that names them.
+            let has_only_data_directories = databases
+                .iter()
+                .all(|database| matches!(database, Discovered::DataDirectory(_)));
+            if paths.len() > 1 || !has_only_data_directories {
+                return several::run(&databases, &options, &keys, self.json);
+            }
+        }
+        options.covers_wal = open::whole_directory(path, &options).is_some();
+        self.check_one(&options, &keys)
+    }
+
+    /// Checks a single database file or data directory. Returns the exit status.
+    fn check_one(&self, options: &open::Options, keys: &Arc<EncryptionKeys>) -> Result<u8> {
+        let path = &*self.database;
+        let directory = directory::DirectoryVerdict::examine(path, options)?;
+        if let Some(verdict) = &directory
+            && !verdict.is_sound()
+        {
+            verdict.print(path, options, self.json)?;
+            return Ok(ERRORS);
+        }
+
+        let mut check = FileCheck::run(path, options, keys)?;
+        // Damaged pages crash etcd whatever its records hold, so advice on records would mislead.
+        if check.examination.count(Severity::Error) == 0 {
+            if let Some(verdict) = &directory
+                && let Some(start) = &verdict.start
+            {
+                check.advice.extend(start.conclude(&mut check.etcd));
+            } else if check.alteration.is_none()
+                && let Some(advice) = check.etcd.advice(path, &options.wal)
+            {
+                check.advice.push(advice);
+            }
+        }
+
+        if self.json {
+            let mut result = json::file_json(path, &check);
+            if let Some(verdict) = directory {
+                verdict.add_to(path, &mut result);
+            }
+            print(&format!("{result:#}\n"))?;
+        } else if self.verbose > 0 {
+            print(&check.full_text(path))?;
+        } else {
+            print(&check.text(path))?;
+        }
+        Ok(if check.error_count() == 0 {
+            NO_ERRORS
+        } else {
+            ERRORS
+        })
+    }
+}

@@ -1,0 +1,166 @@
+//! `boltfs check a.db b.db` and `boltfs check DIRECTORY`: one line for each bbolt file.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use os_display::Quotable;
+use serde_json::{Value, json};
+
+use super::discover::Discovered;
+use super::file::FileCheck;
+use super::json;
+use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
+use crate::etcd::open::Options;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::stdout::print;
+use crate::host::text::plural::{count, subject};
+use crate::k8s::encryption::EncryptionKeys;
+
+/// The state of one path, from good to bad.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Health {
+    Sound,
+    Warnings,
+    Unchecked,
+    Damaged,
+}
+
+impl Health {
+    fn word(self) -> &'static str {
+        match self {
+            Health::Sound => "sound",
+            Health::Warnings => "with warnings",
+            Health::Unchecked => "not checked",
+            Health::Damaged => "damaged",
+        }
+    }
+}
+
+/// The result for one path.
+struct Row {
+    path: PathBuf,
+    health: Health,
+    /// The line after the path.
+    text: String,
+    json: Value,
+}
+
+/// Checks each of `databases`. Returns the exit status: 1 if a file is damaged, otherwise 2 if one
+/// could not be checked.
+///
+/// # Errors
+/// The output cannot be written.
+pub(super) fn run(
+    databases: &[Discovered],
+    options: &Options,
+    keys: &Arc<EncryptionKeys>,
+    as_json: bool,
+) -> Result<u8> {
+    let mut rows = Vec::new();
+    for database in databases {
+        let row = Row::check(database, options, keys);
+        if !as_json {
+            print(&format!("{}: {}\n", row.path.maybe_quote(), row.text))?;
+        }
+        rows.push(row);
+    }
+    // Reversed, because `max_by_key` returns the last of equal rows, and the first is wanted.
+    let worst = rows
+        .iter()
+        .rev()
+        .max_by_key(|row| row.health)
+        .filter(|row| row.health != Health::Sound);
+    if as_json {
+        let files: Vec<_> = rows.iter().map(|row| &row.json).collect();
+        print(&format!("{:#}\n", json!({ "files": files })))?;
+    } else {
+        print(&summary(&rows, worst))?;
+    }
+    Ok(match worst.map(|row| row.health) {
+        Some(Health::Damaged) => FAILURE,
+        Some(Health::Unchecked) => TROUBLE,
+        _ => SUCCESS,
+    })
+}
+
+fn summary(rows: &[Row], worst: Option<&Row>) -> String {
+    let kinds = [
+        Health::Damaged,
+        Health::Unchecked,
+        Health::Warnings,
+        Health::Sound,
+    ];
+    let mut counts = Vec::new();
+    for health in kinds {
+        let number = rows.iter().filter(|row| row.health == health).count();
+        if number > 0 {
+            counts.push(format!("{number} {}", health.word()));
+        }
+    }
+    let counts = counts.join(", ");
+    let next = worst.map_or(String::new(), |row| {
+        format!("See what to do: boltfs check {}\n", row.path.maybe_quote())
+    });
+    format!("{}: {counts}.\n{next}", count(rows.len() as u64, "path"))
+}
+
+impl Row {
+    fn check(database: &Discovered, options: &Options, keys: &Arc<EncryptionKeys>) -> Row {
+        match database {
+            Discovered::Database(path) => match FileCheck::run(path, options, keys) {
+                Ok(check) => Row::checked(path, &check),
+                Err(failure) => Row::failed(path, Health::Unchecked, &failure),
+            },
+            Discovered::WithoutMetaPages(path) => {
+                let failure = Failure::new("both meta pages are lost", "");
+                Row::failed(path, Health::Damaged, &failure)
+            }
+            Discovered::DataDirectory(path) => {
+                let failure = Failure::new("an etcd data directory has a check of its own", "");
+                Row::failed(path, Health::Unchecked, &failure)
+            }
+            Discovered::Unreadable(path, why) => {
+                Row::failed(path, Health::Unchecked, &Failure::new(why.to_string(), ""))
+            }
+        }
+    }
+
+    fn checked(path: &Path, check: &FileCheck) -> Row {
+        let keys = check.examination.report.counts.keys;
+        let (health, text) = if check.error_count() > 0 {
+            let keys = subject(keys, "key");
+            let text = format!("damaged: {}; {keys} readable", check.verdict());
+            (Health::Damaged, text)
+        } else {
+            let health = match check.warning_count() {
+                0 => Health::Sound,
+                _ => Health::Warnings,
+            };
+            (
+                health,
+                format!("{}; {}", check.verdict(), count(keys, "key")),
+            )
+        };
+        let mut json = json::file_json(path, check);
+        json["status"] = health.word().into();
+        Row {
+            path: path.to_owned(),
+            health,
+            text,
+            json,
+        }
+    }
+
+    fn failed(path: &Path, health: Health, failure: &Failure) -> Row {
+        Row {
+            path: path.to_owned(),
+            health,
+            text: format!("{}: {}", health.word(), failure.what()),
+            json: json!({
+                "database": path.to_string_lossy(),
+                "status": health.word(),
+                "message": failure.what(),
+            }),
+        }
+    }
+}

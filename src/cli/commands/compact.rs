@@ -1,0 +1,139 @@
+//! `boltfs compact DB OUT`: defragments a database, into a new file or in place.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::args::{ForceArgs, LockArgs, WalArgs};
+use crate::cli::exit::finish_copy;
+use crate::cli::programs::program_of;
+use crate::etcd::compact::remaining_values::{self, Scope};
+use crate::etcd::open::{self, Access, WalMode};
+use crate::fs::commit::destination::Destination;
+use crate::fs::commit::lost_commit::damaged_newer_meta;
+use crate::host::failure::Result;
+use crate::host::process::signals;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::message::Message;
+use crate::host::text::size::size;
+use crate::ops::compact;
+use crate::ops::job::{Job, Written};
+
+/// Shrink a database by removing free pages (defragment)
+///
+/// The result has the same content in as few pages as possible, and no deleted data. A damaged
+/// database is refused. Exit status: 0 done; 1 refused or failed, and no new file was created; or
+/// the copy of a damaged etcd data directory may lack writes.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs compact db smaller.db")]
+pub struct CompactArgs {
+    /// Database file, etcd snapshot or etcd data directory
+    #[arg(value_name = "DB")]
+    database: PathBuf,
+
+    /// The new file (must not exist)
+    #[arg(value_name = "OUT", required_unless_present = "in_place")]
+    output: Option<PathBuf>,
+
+    /// Compact DB in place (needs disk space for a second copy)
+    #[arg(long, conflicts_with = "output")]
+    in_place: bool,
+
+    /// How full to pack pages; a lower value leaves space for inserts
+    #[arg(
+        long,
+        value_name = "PERCENT",
+        default_value = "100",
+        value_parser = clap::value_parser!(u8).range(50..=100)
+    )]
+    fill: u8,
+
+    #[command(flatten)]
+    overwrite: ForceArgs,
+
+    #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
+    lock: LockArgs,
+}
+
+impl CompactArgs {
+    /// Compacts the database, and prints its old and new size.
+    ///
+    /// # Errors
+    /// The database is damaged or locked, or the result cannot be written. The content of the
+    /// database is unchanged.
+    pub fn run(self) -> Result<u8> {
+        signals::survive_limits();
+        let options = open::Options {
+            overwrite_lost_commit: self.overwrite.force,
+            force: self.overwrite.force,
+            ..self.wal.open_options(&self.lock)
+        };
+        let path = open::find(&self.database, &options.wal)?;
+        let in_place = self.output.is_none();
+        let destination = match self.output {
+            Some(file) => Destination::Output { file, backup: None }.resolve(&path, None)?,
+            None => Destination::Database { backup: None },
+        };
+        let (access, wal, scope) = if in_place {
+            (
+                Access::Rewrite,
+                WalMode::Leave,
+                Scope::DataDir(&options.wal),
+            )
+        } else {
+            (Access::Copy, WalMode::Replay, Scope::Database)
+        };
+        let opened = open::open(&path, access, wal, &options)?;
+        let job = Job::start(
+            &path,
+            opened.locked(program_of(&opened.snapshot)),
+            destination,
+        )?;
+        compact::prepare(&job, options.force)?;
+
+        // These notes read the old file, which a compaction in place overwrites or replaces.
+        let remaining_notes = remaining_values::notes(&path, job.base(), scope);
+        let Written {
+            size, mut notes, ..
+        } = compact::write(&job, self.fill)?;
+        notes.extend(opened.note_on_copy());
+        notes.extend(remaining_notes);
+        let text = summary(&job, size);
+        // The progress line must be gone before the report.
+        drop(job);
+        say(&Message { text, notes });
+        Ok(finish_copy(
+            !in_place && opened.exactness().may_lack_writes(),
+        ))
+    }
+}
+
+/// Describes the result of `job`, which has `after` bytes.
+fn summary(job: &Job, after: u64) -> String {
+    let base = job.base();
+    let path = job.source.file.path().maybe_quote();
+    let action = match job.destination.output() {
+        Some(output) => {
+            let state = match damaged_newer_meta(base) {
+                Some(_) => format!("transaction {} of ", base.meta().txid),
+                None => String::new(),
+            };
+            format!("{} has all content of {state}{path}", output.maybe_quote())
+        }
+        None => format!("compacted {path}"),
+    };
+    let before = base.file_len();
+    let saved = match before.saturating_sub(after) {
+        0 => "nothing saved".to_owned(),
+        bytes => format!("{} % saved", u128::from(bytes) * 100 / u128::from(before)),
+    };
+    format!(
+        "{action}: {} before, {} now ({saved})",
+        size(before),
+        size(after)
+    )
+}

@@ -1,0 +1,91 @@
+//! `boltfs dump`: prints a database, or parts of it, as JSON Lines.
+
+use std::ffi::OsString;
+use std::io::{self, BufWriter};
+use std::path::PathBuf;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::args::{LockArgs, WalArgs};
+use super::source_args::SnapshotArgs;
+use crate::cli::exit::SUCCESS;
+use crate::cli::programs::program_of;
+use crate::etcd::open::{self, Access, WalMode};
+use crate::fs::database::doubt::Doubt;
+use crate::fs::recovery::warn_of_edits;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::stdout::printed;
+use crate::ops::dump::{DumpError, damage_failure, dump, examine, select};
+
+/// Size of the output buffer in bytes: the capacity of a pipe.
+const OUTPUT_BUFFER: usize = 64 << 10;
+
+/// Print buckets, keys and sequences as JSON Lines
+///
+/// Each line has a path, and a sequence or a value: as JSON, text or base64. boltfs load reads the
+/// lines back byte for byte. Exit status: 0 the dump is complete; 1 the database cannot be read in
+/// full, or may have lost writes.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs dump db > db.jsonl")]
+pub struct DumpArgs {
+    /// Database file, etcd snapshot or etcd data directory
+    #[arg(value_name = "DB")]
+    database: PathBuf,
+
+    /// Only these buckets and keys, with the buckets around them; '*', '?' and '[…]' are wildcards
+    #[arg(value_name = "PATH")]
+    paths: Vec<OsString>,
+
+    #[command(flatten)]
+    snapshot: SnapshotArgs,
+
+    #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
+    lock: LockArgs,
+}
+
+impl DumpArgs {
+    /// Prints the dump. Returns the exit status.
+    ///
+    /// # Errors
+    /// The database is damaged or cannot be opened, or a write to standard output fails.
+    pub fn run(self) -> Result<u8> {
+        let mut options = self.wal.open_options(&self.lock);
+        options.state.allow_truncated = true;
+        let path = open::find(&self.database, &options.wal)?;
+        let opened = self
+            .snapshot
+            .open(&path, Access::Copy, WalMode::Replay, &options)?;
+        warn_of_edits(&path);
+        let program = program_of(&opened.snapshot);
+        examine(&self.database, &opened.locked(program))?;
+        let selected = if self.paths.is_empty() {
+            // The empty path is the root.
+            [Vec::new()].into()
+        } else {
+            select(&opened.store_for_paths(program)?, &self.paths)?
+        };
+        let mut out = BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock());
+        match dump(&opened.snapshot, &selected, &mut out) {
+            Ok(()) => {}
+            Err(DumpError::Write(e)) => printed(Err(e))?,
+            Err(DumpError::Read(e)) => return Err(damage_failure(&self.database, &e.to_string())),
+        }
+        match opened.doubt() {
+            Some(doubt) => Err(self.doubt_failure(doubt)),
+            None => Ok(SUCCESS),
+        }
+    }
+
+    fn doubt_failure(&self, doubt: Doubt) -> Failure {
+        let why = doubt.cause();
+        let effect = doubt.effect();
+        Failure::new(
+            format!("the dump was written, but {effect}: {why}"),
+            format!("Details: boltfs check {}", self.database.maybe_quote()),
+        )
+    }
+}

@@ -1,0 +1,103 @@
+//! The `DB` argument of the read-only etcd commands, and the functions that open it.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+
+use crate::bolt::Snapshot;
+use crate::cli::commands::args::{LockArgs, WalArgs};
+use crate::etcd::datadir::history::HistoryRange;
+use crate::etcd::meta::CompactionState;
+use crate::etcd::open::{Access, Opened, Options, WalMode, verify_etcd};
+use crate::fs::recovery::warn_of_edits;
+use crate::host::failure::Result;
+
+// A doc comment here would become the help of the commands.
+#[derive(Debug, Args)]
+pub struct DatabaseArgs {
+    /// Database file, etcd snapshot, etcd data directory, or a backup: .gz, .zst, .zip, .tar.gz, or
+    /// the backup folder of OpenShift
+    #[arg(value_name = "DB")]
+    pub database: PathBuf,
+
+    #[command(flatten)]
+    pub wal: WalArgs,
+
+    #[command(flatten)]
+    pub lock: LockArgs,
+}
+
+impl DatabaseArgs {
+    /// Returns the command line that runs `subcommand` on the same database and WAL.
+    pub(super) fn command(&self, subcommand: &str) -> String {
+        self.wal.options().command(subcommand, &self.database)
+    }
+
+    /// Returns the options to open the database.
+    pub(super) fn options(&self) -> Options {
+        self.wal.open_options(&self.lock)
+    }
+}
+
+/// Opens an etcd database and replays its WAL. A damaged data directory gives its recovered state.
+pub(super) fn open_with_wal(file: &DatabaseArgs) -> Result<Opened> {
+    open_for(file, Access::Read)
+}
+
+/// Opens like [`open_with_wal`], but never returns a state that was rebuilt from pages: such a
+/// state has no history, and some of its revisions are estimates.
+pub(super) fn open_as_recorded(file: &DatabaseArgs) -> Result<Opened> {
+    open_for(file, Access::ReadHistory)
+}
+
+fn open_for(file: &DatabaseArgs, access: Access) -> Result<Opened> {
+    let path = crate::etcd::open::find(&file.database, &file.wal.options())?;
+    let opened = crate::etcd::open::open(&path, access, WalMode::Replay, &file.options())?;
+    verify_etcd(&path, &opened.snapshot)?;
+    warn_of_edits(&path);
+    Ok(opened)
+}
+
+/// Returns the state with the compacted revisions that the WAL still has, and their range.
+pub(super) fn with_history(opened: Opened) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
+    if let Some(history) = opened.history
+        && let Some((snapshot, range)) = history.read()?
+    {
+        return Ok((snapshot, Some(range)));
+    }
+    Ok((opened.snapshot, None))
+}
+
+/// Returns the state in which to read `revision`. A compacted revision is rebuilt from the WAL if
+/// possible; the range of rebuilt revisions is then returned too.
+pub(super) fn state_at_revision(
+    opened: Opened,
+    revision: Option<i64>,
+) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
+    let compact_revision = CompactionState::read(&opened.snapshot).compact_revision();
+    let Some(revision) = revision else {
+        return Ok((opened.snapshot, None));
+    };
+    let is_compacted = compact_revision.is_some_and(|oldest| revision < oldest);
+    if !is_compacted {
+        return Ok((opened.snapshot, None));
+    }
+    let (snapshot, range) = with_history(opened)?;
+    let Some(range) = range.filter(|range| range.first <= revision) else {
+        return Ok((snapshot, None));
+    };
+    if let Some(failure) = range.refusal(revision) {
+        return Err(failure);
+    }
+    log::warn!("revision {revision} is compacted in the database: it was rebuilt from the WAL");
+    Ok((snapshot, Some(range)))
+}
+
+/// Opens like [`open_with_wal`], with the compacted revisions that the WAL can rebuild, and their
+/// range.
+pub(super) fn open_with_history(
+    file: &DatabaseArgs,
+) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
+    with_history(open_with_wal(file)?)
+}

@@ -1,0 +1,99 @@
+//! `boltfs etcd put DB FILE…`: stores Kubernetes objects at their keys, in one transaction.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::database_args::DatabaseArgs;
+use super::encode::read_manifest;
+use crate::cli::commands::args::{KeyFileArgs, NameStyleArgs, ViewArgs};
+use crate::cli::commands::source_args::{EditArgs, SourceArgs};
+use crate::etcd::cluster::put::{KeyOptions, Manifest, put_objects};
+use crate::etcd::datadir::key_files::read_keys_for;
+use crate::host::failure::Result;
+use crate::host::terminal::prompt;
+
+/// Store Kubernetes objects from manifest files
+///
+/// Derives the key of each object from its kind, namespace and name, and stores all objects in one
+/// transaction. A FILE is YAML or JSON, and may hold several documents or a List. An object that
+/// replaces another keeps the fields that the cluster has assigned, such as its UID and cluster IP.
+/// boltfs runs no validation, admission or allocation: a Pod, or a new Service without a cluster
+/// IP, is refused and must be applied with kubectl. Exit status: 0 done; 1 nothing was changed.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Example: boltfs etcd get db cm/app -n shop >f; boltfs etcd put db f",
+    // -n selects a namespace, as in kubectl.
+    mut_arg("dry_run", |arg| arg.short(None))
+)]
+pub struct PutArgs {
+    #[command(flatten)]
+    file: DatabaseArgs,
+
+    /// Manifest files; - is standard input
+    #[arg(value_name = "FILE", required = true)]
+    manifests: Vec<PathBuf>,
+
+    /// The namespace of objects that name none
+    #[arg(short, long, value_name = "NAME", value_parser = parse_namespace)]
+    namespace: Option<String>,
+
+    /// kube-apiserver's key prefix, if the database holds several clusters
+    #[arg(long, value_name = "PREFIX", hide_short_help = true)]
+    etcd_prefix: Option<String>,
+
+    #[command(flatten)]
+    encryption: KeyFileArgs,
+
+    #[command(flatten)]
+    edit: EditArgs,
+}
+
+impl PutArgs {
+    /// Stores the objects and prints the report. Returns the exit status.
+    ///
+    /// # Errors
+    /// A file cannot be read, or an object cannot be stored. Nothing was changed.
+    pub fn run(self) -> Result<u8> {
+        // Read before locking: the objects may come from a command that holds the database's lock.
+        let mut manifests = Vec::new();
+        for path in &self.manifests {
+            let content = read_manifest(path)?;
+            let shown = path.maybe_quote().to_string();
+            manifests.extend(Manifest::parse_all(&shown, &content)?);
+        }
+        if self.manifests.iter().any(|path| path.as_os_str() == "-") {
+            prompt::reattach_stdin();
+        }
+        let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
+        let target = KeyOptions {
+            namespace: self.namespace.as_deref(),
+            prefix: self.etcd_prefix.as_deref(),
+        };
+        let source = SourceArgs {
+            database: self.file.database,
+            view: ViewArgs {
+                raw: false,
+                values: None,
+                keys: self.encryption,
+                wal: self.file.wal,
+            },
+            names: NameStyleArgs::default(),
+            lock: self.file.lock,
+        };
+        self.edit.run(&source, |store| {
+            put_objects(store, manifests, &target, &keys)
+        })
+    }
+}
+
+/// Accepts the name of a namespace. In `boltfs put`, -n is a dry run, so a file name may follow it.
+fn parse_namespace(name: &str) -> std::result::Result<String, &'static str> {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if name.chars().all(is_allowed) && !name.starts_with('-') {
+        Ok(name.to_owned())
+    } else {
+        Err("this is not the name of a namespace; for a dry run, use --dry-run")
+    }
+}

@@ -1,0 +1,175 @@
+//! `boltfs etcd shell DB [-- COMMAND…]`: runs kubectl, Helm or a shell against a read-only
+//! Kubernetes API that serves the database.
+
+use std::ffi::OsString;
+use std::io;
+
+use clap::Args;
+use os_display::Quotable;
+use tokio::sync::oneshot;
+
+use super::database_args::{DatabaseArgs, open_with_wal, state_at_revision};
+use crate::cli::commands::args::KeyFileArgs;
+use crate::cli::exit::FAILURE_WITH_COMMAND;
+use crate::etcd::api::handler::Api;
+use crate::etcd::api::http::HttpServer;
+use crate::etcd::api::kubeconfig::{self, Password, PrivateDirectory};
+use crate::etcd::api::launch::{Guard, Launch};
+use crate::etcd::api::objects::{Objects, find_roots};
+use crate::etcd::datadir::key_files::read_keys_for;
+use crate::etcd::open::key_index::build_index;
+use crate::host::failure::{Failure, Result};
+use crate::host::process::command::{Exit, Running};
+use crate::host::process::signals::{self, Interrupt};
+use crate::host::terminal::logging::say;
+
+/// Run kubectl, Helm or k9s on the database
+///
+/// Serves the Kubernetes objects as a read-only API on 127.0.0.1, and runs COMMAND, or a shell,
+/// with KUBECONFIG set. Only the holder of that kubeconfig gets an answer. The server ends, and the
+/// kubeconfig is removed, when COMMAND exits. Until then etcd cannot start on the database.
+///
+/// In bash, zsh, fish and sh, kubectl and Helm reach the database whatever the startup files set.
+/// sudo, nested shells, scripts, and a client that is run by its path or through a variable can
+/// still reach the live cluster. So can an alias or function in which boltfs does not see that.
+///
+/// Exit status: that of COMMAND; 125 boltfs failed; 126 COMMAND cannot be run; 127 COMMAND was not
+/// found.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Example: boltfs etcd shell db -- sh -c 'ls -l \"$KUBECONFIG\"'
+
+With kubectl and Helm:
+    boltfs etcd shell /var/lib/etcd -- kubectl describe pod web-0 -n shop
+    boltfs etcd shell backup.db -- helm get values shop"
+)]
+pub struct ShellArgs {
+    #[command(flatten)]
+    file: DatabaseArgs,
+
+    /// Serve this revision
+    #[arg(long, value_name = "REV", value_parser = clap::value_parser!(i64).range(1..))]
+    revision: Option<i64>,
+
+    /// kube-apiserver's --etcd-prefix, if the database holds several clusters
+    #[arg(long, value_name = "PREFIX", hide_short_help = true)]
+    etcd_prefix: Option<String>,
+
+    #[command(flatten)]
+    encryption: KeyFileArgs,
+
+    /// The command and its arguments (default: $SHELL)
+    #[arg(value_name = "COMMAND", last = true)]
+    command: Vec<OsString>,
+}
+
+impl ShellArgs {
+    /// Serves the database while the command runs. Returns the command's exit status, or 125 after
+    /// printing a failure.
+    ///
+    /// # Errors
+    /// Never: the exit status 1 belongs to the command.
+    pub fn run(self) -> Result<u8> {
+        let status = self.open().and_then(|objects| self.serve(objects));
+        Ok(status.unwrap_or_else(|failure| {
+            say(&failure);
+            FAILURE_WITH_COMMAND
+        }))
+    }
+
+    fn open(&self) -> Result<Objects> {
+        let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
+        let opened = open_with_wal(&self.file)?;
+        let is_inexact = opened.exactness_of_recovery().may_lack_writes();
+        let (snapshot, rebuilt) = state_at_revision(opened, self.revision)?;
+        let index = build_index(&snapshot, self.revision)?;
+        let roots = find_roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
+        let unnamed_keys_warning = rebuilt
+            .as_ref()
+            .and_then(|range| range.unnamed_keys_warning(index.revision()));
+        let mut get_command = self.file.command("etcd get");
+        if let Some(revision) = self.revision {
+            get_command.push_str(&format!(" --revision {revision}"));
+        }
+        let objects = Objects {
+            snapshot,
+            index,
+            keys,
+            roots,
+            rebuilt,
+            is_inexact,
+            get_command,
+        };
+        // Responses repeat these warnings, but Helm and k9s do not show them.
+        for warning in unnamed_keys_warning.into_iter().chain(objects.warnings("")) {
+            log::warn!("{warning}");
+        }
+        Ok(objects)
+    }
+
+    fn serve(&self, objects: Objects) -> Result<u8> {
+        let to_failure = |what: &'static str, next: &'static str| {
+            move |e: io::Error| Failure::new(format!("cannot {what}: {e}"), next)
+        };
+        let socket_failure = to_failure("listen on 127.0.0.1", "Bring the loopback interface up.");
+        let process_failure = to_failure("start a process", "Check the limits: ulimit -a");
+        signals::survive_limits();
+        // From here on a signal goes to the command, so that the kubeconfig is always removed.
+        let interrupt = Interrupt::listen().map_err(process_failure)?;
+
+        let server = HttpServer::bind().map_err(socket_failure)?;
+        let secret = Password::new().map_err(to_failure("read /dev/urandom", "Mount /dev."))?;
+        let text = kubeconfig::render(server.address().map_err(socket_failure)?, &secret);
+        let directory =
+            PrivateDirectory::create(&std::env::temp_dir()).map_err(kubeconfig_failure)?;
+        directory
+            .write("kubeconfig", &text)
+            .map_err(kubeconfig_failure)?;
+
+        let launch = Launch::prepare(&self.command, &directory).map_err(kubeconfig_failure)?;
+        self.announce(&launch, objects.index.revision());
+        let (exit_sender, exit_receiver) = oneshot::channel();
+        let on_exit = move |status| {
+            let _ = exit_sender.send(status);
+        };
+        let child = Running::start_with(&launch.command, &launch.environment(), on_exit)
+            .map_err(process_failure)?;
+        interrupt.set_handler(move |signal| child.signal(signal));
+        let exit = server.serve_until(Api::new(objects), secret, exit_receiver);
+        Ok(exit.map_or(FAILURE_WITH_COMMAND, |exit| Exit::of(exit).status))
+    }
+
+    /// Prints the banner of an interactive shell, and warns if the live cluster may be reached.
+    fn announce(&self, launch: &Launch, revision: i64) {
+        let database = self.file.database.maybe_quote();
+        if launch.is_interactive && launch.guard == Guard::StartupFiles {
+            say(&format!(
+                "at the (boltfs) prompt, kubectl, helm and k9s read revision {revision} of \
+                 {database}. sudo, nested shells, scripts, and a client that is run by its path or \
+                 through a variable can still reach the live cluster, and so can an alias or \
+                 function in which boltfs does not see that. Leave the shell (exit, Ctrl-D) before \
+                 you start etcd on that database"
+            ));
+        }
+        if launch.guard == Guard::Unsure {
+            let program = launch.command.first().cloned().unwrap_or_default();
+            log::warn!(
+                "boltfs cannot keep {} from changing KUBECONFIG, so kubectl and helm may reach the \
+                 live cluster instead of {database}. This must print \"boltfs\": kubectl config \
+                 current-context",
+                program.maybe_quote()
+            );
+        }
+    }
+}
+
+fn kubeconfig_failure(e: io::Error) -> Failure {
+    let parent = std::env::temp_dir();
+    Failure::new(
+        format!(
+            "cannot create the kubeconfig in {}: {e}",
+            parent.maybe_quote()
+        ),
+        "Set TMPDIR to a writable directory, such as /dev/shm.",
+    )
+}

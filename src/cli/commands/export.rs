@@ -1,0 +1,68 @@
+//! `boltfs export`: writes a database as a directory of plain files.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::source_args::{SnapshotArgs, SourceArgs};
+use crate::cli::exit::finish_copy;
+use crate::host::failure::Result;
+use crate::host::terminal::logging::say;
+use crate::host::text::plural;
+use crate::ops::export::write::export_to;
+
+/// Write all buckets and keys as plain files
+///
+/// Needs no mount. The files are those that a mount would show. Edit them, then commit with `boltfs
+/// apply`. Exit status: 0 done; 1 the directory was not created, or the copy of a damaged etcd
+/// data directory may lack writes.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs export db files")]
+pub struct ExportArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+
+    #[command(flatten)]
+    snapshot: SnapshotArgs,
+
+    /// The new directory (must not exist)
+    #[arg(value_name = "DIRECTORY")]
+    directory: PathBuf,
+
+    /// Export only these buckets, as a mount names them
+    #[arg(value_name = "BUCKET")]
+    buckets: Vec<OsString>,
+
+    /// Export only etcd's keys, as a mount with --etcd shows them
+    #[arg(long, conflicts_with = "buckets")]
+    etcd: bool,
+}
+
+impl ExportArgs {
+    /// Exports the database and prints a summary. Returns the exit status.
+    ///
+    /// # Errors
+    /// As [`export_to`].
+    pub fn run(self) -> Result<u8> {
+        let mut source = self.snapshot.source(&self.source);
+        source.view.keys_only = self.etcd;
+        let exported = export_to(&source, &self.directory, &self.buckets)
+            .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
+        let shown = self.directory.maybe_quote();
+        let extent = if self.buckets.is_empty() {
+            "all"
+        } else {
+            "a part"
+        };
+        say(&format!(
+            "{shown} has {extent} of {}: {}, {}. Edit it with any tool, and commit with: \
+             boltfs apply {shown}",
+            source.database.maybe_quote(),
+            plural::count(exported.buckets, "bucket"),
+            plural::count(exported.keys, "key"),
+        ));
+        Ok(finish_copy(exported.is_inexact))
+    }
+}

@@ -1,0 +1,112 @@
+//! `boltfs load`: creates or fills a database from JSON Lines, in one transaction.
+
+use std::fs::File;
+use std::io::{self, BufReader, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::args::{LockArgs, WalArgs};
+use super::source_args::EditArgs;
+use crate::cli::exit::{SUCCESS, reported};
+use crate::cli::programs::open_store;
+use crate::fs::commit::destination::Destination;
+use crate::host::failure::Result;
+use crate::host::process::signals;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::prompt;
+use crate::host::text::plural::count;
+use crate::ops::load::spool::Spool;
+use crate::ops::load::{Load, Loaded, input};
+
+/// Size of the input buffer in bytes.
+const INPUT_BUFFER: usize = 256 << 10;
+
+const AFTER_HELP: &str = r#"Each line is one of:
+    {"path":"users/alice","json":{"age":30}}
+    {"path":"users/bob","text":"away"}
+    {"path":"users/0x0001","base64":"AAE="}
+    {"path":"users","bucket":true,"sequence":2}
+
+Example: boltfs dump db | boltfs load copy.db"#;
+
+/// Create or fill a database from JSON Lines
+///
+/// Reads the output of boltfs dump, or lines with a path and a value in any order, and stores them
+/// in one transaction. Missing buckets are created. In an existing database, other keys are kept
+/// and no sequence is lowered; etcd's MVCC records (bucket key) need --force there. Exit status: 0
+/// done; 1 nothing was written.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct LoadArgs {
+    /// Database to create or fill
+    #[arg(value_name = "DB")]
+    database: PathBuf,
+
+    /// File with the lines (default: standard input)
+    #[arg(value_name = "FILE")]
+    file: Option<PathBuf>,
+
+    #[command(flatten)]
+    edit: EditArgs,
+
+    #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
+    lock: LockArgs,
+}
+
+impl LoadArgs {
+    /// Loads the input, and prints the report. Returns the exit status.
+    ///
+    /// # Errors
+    /// The input is not valid, or the database cannot be opened or created. Nothing was written.
+    pub fn run(self) -> Result<u8> {
+        signals::survive_limits();
+        let destination = self.edit.destination();
+        let spool = self.read(destination.output().unwrap_or(&self.database))?;
+        let load = Load {
+            database: self.database,
+            destination,
+            policy: self.edit.policy(),
+            wait: self.lock.wait,
+            wal: self.wal.options(),
+            opener: open_store,
+        };
+        match load.run(spool)? {
+            Loaded::Filled(report) => Ok(reported(report)),
+            Loaded::Created { buckets, keys } => {
+                let verb = if load.destination == Destination::DryRun {
+                    "dry run: would create"
+                } else {
+                    "created"
+                };
+                say(&format!(
+                    "{verb} {}: {}, {}",
+                    load.database.maybe_quote(),
+                    count(buckets, "bucket"),
+                    count(keys, "key")
+                ));
+                Ok(SUCCESS)
+            }
+        }
+    }
+
+    /// Validates the input into a temporary file next to `near`.
+    fn read(&self, near: &Path) -> Result<Spool> {
+        let Some(file) = self.file.as_deref().filter(|file| *file != Path::new("-")) else {
+            if io::stdin().is_terminal() {
+                say(&"type the lines, and end them with Ctrl-D");
+            }
+            let lines = BufReader::with_capacity(INPUT_BUFFER, io::stdin());
+            let spool = input::read(lines, "standard input", near)?;
+            prompt::reattach_stdin();
+            return Ok(spool);
+        };
+        let name = file.maybe_quote().to_string();
+        let file = File::open(file).map_err(|e| input::read_failure(&name, &e))?;
+        input::read(BufReader::with_capacity(INPUT_BUFFER, file), &name, near)
+    }
+}

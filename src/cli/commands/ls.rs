@@ -1,0 +1,213 @@
+//! `boltfs ls`: lists buckets and keys without a mount.
+
+use std::borrow::Cow;
+use std::ffi::OsString;
+use std::io::{self, BufWriter, IsTerminal, Write};
+use std::ops::ControlFlow;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use clap::{ArgAction, Args};
+use serde_json::{Value, json};
+
+use super::source_args::{SnapshotArgs, SourceArgs};
+use crate::cli::exit::{FAILURE, SUCCESS};
+use crate::fs::store::Store;
+use crate::fs::vfs::{self, Vfs};
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::{printed, wants_colours};
+use crate::host::text::size::size;
+use crate::host::text::visible::line;
+use crate::ops::direct::compare::sequence;
+use crate::ops::direct::path::{PathEntry, find, for_each_child, root};
+use crate::ops::direct::value::read_value;
+use crate::ops::direct::vfs_failure;
+
+/// List buckets and keys
+///
+/// Needs no mount. Each line is a path that other commands accept. Exit status: 0 done; 1 a path
+/// does not exist, or the listing is incomplete.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs ls -l db members")]
+#[command(disable_help_flag = true)]
+pub struct LsArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+
+    #[command(flatten)]
+    snapshot: SnapshotArgs,
+
+    /// Buckets and keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
+    #[arg(value_name = "PATH")]
+    paths: Vec<OsString>,
+
+    /// List buckets themselves, not their contents
+    #[arg(short, long = "directory", conflicts_with = "recursive")]
+    directory: bool,
+
+    /// Show the length of each value, in bytes
+    #[arg(short, long)]
+    long: bool,
+
+    /// With -l, show lengths in KiB, MiB or GiB
+    #[arg(short = 'h', long)]
+    human_readable: bool,
+
+    // Accepted out of habit: nothing is hidden, and each name has its own line anyway.
+    #[arg(short = 'a', short_alias = '1', hide = true)]
+    all: bool,
+
+    /// Print help
+    #[arg(long, action = ArgAction::HelpLong)]
+    help: Option<bool>,
+
+    /// List nested buckets recursively
+    #[arg(short = 'R', long)]
+    recursive: bool,
+
+    /// Print one line of JSON for each entry, with its stored value or its sequence
+    #[arg(long, conflicts_with = "long")]
+    json: bool,
+}
+
+impl LsArgs {
+    /// Prints the path of each entry. Returns the exit status: 1 if a path does not exist or cannot
+    /// be listed in full.
+    ///
+    /// # Errors
+    /// The database cannot be opened, or a write to standard output fails.
+    pub fn run(self) -> Result<u8> {
+        let mut source = self.snapshot.source(&self.source);
+        // JSON output always has the stored bytes.
+        source.view.raw |= self.json;
+        let store = source
+            .open_to_read()
+            .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
+        let vfs = store.vfs();
+        let mut list = List {
+            args: &self,
+            vfs: &vfs,
+            out: BufWriter::new(io::stdout().lock()),
+            colours: wants_colours(),
+            write_result: Ok(()),
+        };
+        let mut status = SUCCESS;
+        let mut report = |failure: Failure| {
+            say(&failure);
+            status = FAILURE;
+        };
+        let mut selected = Vec::new();
+        for path in &self.paths {
+            match find(&store, path) {
+                Ok(entries) => selected.extend(entries),
+                Err(failure) => report(failure),
+            }
+        }
+        if self.paths.is_empty() {
+            selected.push(root(&store)?);
+        }
+        for entry in selected {
+            list.print_tree(&store, entry, &mut report);
+        }
+        let List {
+            write_result,
+            mut out,
+            ..
+        } = list;
+        printed(write_result.and_then(|()| out.flush()))?;
+        Ok(status)
+    }
+}
+
+struct List<'a> {
+    args: &'a LsArgs,
+    vfs: &'a Vfs,
+    out: BufWriter<io::StdoutLock<'a>>,
+    colours: bool,
+    /// The first write error. Nothing more is printed after it.
+    write_result: io::Result<()>,
+}
+
+impl List<'_> {
+    /// Prints a key, or the contents of a bucket.
+    fn print_tree(&mut self, store: &Store, entry: PathEntry, report: &mut dyn FnMut(Failure)) {
+        if !entry.is_bucket() || self.args.directory {
+            self.print_entry(&entry);
+            return;
+        }
+        let mut buckets = vec![entry];
+        while let Some(bucket) = buckets.pop()
+            && self.write_result.is_ok()
+        {
+            let first_child = buckets.len();
+            let list_result = for_each_child(self.vfs, &bucket, &mut |entry| {
+                self.print_entry(&entry);
+                if entry.is_bucket() && self.args.recursive {
+                    buckets.push(entry);
+                }
+                if self.write_result.is_ok() {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
+            });
+            // `buckets` is a stack: visit the first nested bucket next.
+            if let Some(children) = buckets.get_mut(first_child..) {
+                children.reverse();
+            }
+            if let Err(e) = list_result {
+                report(vfs_failure(store, &bucket.display_path(), &e));
+            }
+        }
+    }
+
+    fn print_entry(&mut self, entry: &PathEntry) {
+        let path = entry.display_path();
+        // Escape for a terminal only: another command needs the exact path.
+        let shown = if !self.out.get_ref().is_terminal() {
+            Cow::Borrowed(&*path)
+        } else if self.colours && entry.is_bucket() {
+            // The colour that ls(1) gives directories.
+            Cow::Owned(format!("\x1b[1;34m{}\x1b[m", line(&path)))
+        } else {
+            line(&path)
+        };
+        self.write_result = if self.args.json {
+            let object = as_json(self.vfs, entry)
+                .unwrap_or_else(|e| json!({ "path": entry.path, "error": e.to_string() }));
+            writeln!(self.out, "{object}")
+        } else if self.args.long {
+            let length = self.length(entry);
+            writeln!(self.out, "{length:>12}  {shown}")
+        } else {
+            writeln!(self.out, "{shown}")
+        };
+    }
+
+    /// Returns the first column of `-l`.
+    fn length(&self, entry: &PathEntry) -> String {
+        if entry.is_bucket() {
+            "-".to_owned()
+        } else if self.args.human_readable {
+            size(entry.attr.size)
+        } else {
+            entry.attr.size.to_string()
+        }
+    }
+}
+
+/// Returns an entry as JSON. A value that is not UTF-8 is encoded in base64.
+fn as_json(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Value> {
+    let Some(value) = read_value(vfs, entry)? else {
+        // A directory of etcd's keys has no sequence.
+        return Ok(match sequence(vfs, entry)? {
+            Some(sequence) => json!({ "path": entry.path, "bucket": true, "sequence": sequence }),
+            None => json!({ "path": entry.path, "bucket": true }),
+        });
+    };
+    Ok(match str::from_utf8(&value) {
+        Ok(text) => json!({ "path": entry.path, "text": text }),
+        Err(_) => json!({ "path": entry.path, "base64": STANDARD.encode(&value) }),
+    })
+}

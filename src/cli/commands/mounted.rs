@@ -1,0 +1,32 @@
+//! The client side of the commands that talk to a mount daemon. `commands::without_mounts` replaces
+//! this module in a build that cannot mount.
+
+mod commit_discard;
+mod confirm;
+mod connect;
+mod diff;
+mod status;
+pub mod umount;
+
+use std::path::Path;
+
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::report::CommitReport;
+use crate::host::failure::Result;
+use crate::mount::control::client::Unmount;
+pub use commit_discard::send_request;
+pub use diff::run_diff;
+pub use status::run_status;
+
+/// Unmounts `point`. `discard` drops the edits; otherwise they are committed under `policy`.
+///
+/// # Errors
+/// The unmount was refused or failed, or the mount daemon exited without a report.
+pub fn umount(point: &Path, discard: bool, policy: CommitPolicy) -> Result<CommitReport> {
+    let how = Unmount {
+        discard,
+        policy,
+        ..Unmount::default()
+    };
+    umount::umount(point, how)
+}

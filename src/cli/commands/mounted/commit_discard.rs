@@ -1,0 +1,63 @@
+//! `boltfs commit MNT` and `boltfs discard MNT`: commit or discard the pending edits without
+//! unmounting.
+
+use std::io;
+use std::path::Path;
+
+use os_display::Quotable;
+
+use super::{confirm, connect};
+use crate::fs::commit::report::CommitReport;
+use crate::fs::commit::request::ControlRequest;
+use crate::host::failure::{Failure, Result};
+use crate::host::process::timeout::{self, SlowNotice};
+use crate::mount::control::protocol::MountPhase;
+
+/// Sends `request` to the daemon of the mount that contains `path`, and returns its report.
+///
+/// # Errors
+/// No database is mounted there, or the mount daemon cannot be reached.
+pub fn send_request(path: &Path, request: ControlRequest) -> Result<CommitReport> {
+    let mount = connect::mount_at(path, request.word())?;
+    if request == ControlRequest::Discard {
+        connect::require_mount_point(path, &mount, "discard")?;
+    }
+    let point = mount.point.maybe_quote();
+    let fallback_advice = || {
+        let control = mount.point.join(".boltfs/control");
+        format!("Try: echo {request} > {}", control.maybe_quote())
+    };
+    let mut client = connect::connect(&mount, &fallback_advice)?;
+    if let ControlRequest::Commit(policy) = request {
+        confirm::ask_if_damage(&mut client, &mount, policy)?;
+    }
+    let slow_notice = SlowNotice::new();
+    if request != ControlRequest::Discard {
+        let source = mount.source.clone();
+        slow_notice.wait_for(move || Some(timeout::slow_work_notice(&source)));
+    }
+    let listener = slow_notice.listener(&mount.source);
+    let mut on_phase = |phase| {
+        if let MountPhase::Progress { doing, percent } = phase {
+            listener(doing, percent);
+        }
+    };
+    let result = client.execute(request, &mut on_phase);
+    drop((listener, slow_notice));
+    result.map_err(|e| match e.kind() {
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => Failure::new(
+            format!(
+                "the process that serves {point} ended without saying what became of the edits"
+            ),
+            "The database holds all of them or none: look with boltfs status, or mount it again.",
+        ),
+        _ => Failure::new(
+            format!(
+                "the process that serves {point} did not {}: {}",
+                request.word(),
+                connect::describe_error(&e)
+            ),
+            "See what is pending: boltfs status",
+        ),
+    })
+}

@@ -1,0 +1,37 @@
+//! Asks the user at a terminal before a mount commits edits that would damage the data.
+
+use os_display::Quotable;
+
+use crate::fs::commit::policy::CommitPolicy;
+use crate::host::failure::{Failure, Result};
+use crate::host::mount::mountinfo::Mount;
+use crate::host::process::timeout::{SlowNotice, unanswered};
+use crate::host::terminal::prompt;
+use crate::mount::control::client::Client;
+
+/// Asks whether to commit, if the edits of `mount` would damage the data and a user can answer.
+///
+/// # Errors
+/// The user has declined.
+pub fn ask_if_damage(client: &mut Client, mount: &Mount, policy: CommitPolicy) -> Result<()> {
+    if !policy.needs_confirmation() || !prompt::is_possible() {
+        return Ok(());
+    }
+    let slow_notice = SlowNotice::new();
+    let owned_mount = mount.clone();
+    slow_notice.wait_for(move || {
+        let cancel_hint = "Ctrl-C gives up: nothing is committed";
+        Some(unanswered(&owned_mount, cancel_hint))
+    });
+    // The next request reports a connection or a mount that has ended.
+    let damage = client.damage_to_confirm().unwrap_or_default();
+    drop(slow_notice);
+    if damage.is_none_or(|damage| prompt::confirm_damage(&damage)) {
+        return Ok(());
+    }
+    let point = mount.point.maybe_quote();
+    Err(Failure::new(
+        format!("NOT COMMITTED: {point} stays mounted, and the edits are still pending"),
+        format!("See them: boltfs diff {point}"),
+    ))
+}

@@ -1,0 +1,360 @@
+//! Finds the mount at a path given by the user, and connects to its mount daemon.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use crate::fs::journal;
+use crate::fs::recovery::journal_file::abandoned_output;
+use crate::host::failure::{Failure, Result};
+use crate::host::mount::mountinfo::{self, Mount, PathLocation};
+use crate::host::mount::mountpoint::no_table;
+use crate::host::mount::own_mount;
+use crate::host::process::procfs;
+use crate::host::process::timeout::{SlowNotice, unanswered};
+use crate::mount::control::client::Client;
+use crate::mount::control::identity::Unreachable;
+use crate::ops::export::status;
+
+/// Returns the boltfs mount that contains `path`. `command` names the subcommand in error
+/// messages.
+///
+/// # Errors
+/// There is no such mount.
+pub fn mount_at(path: &Path, command: &str) -> Result<Mount> {
+    let shown = path.maybe_quote();
+    let table = mountinfo::table().map_err(|e| no_table(&e))?;
+    let place = mountinfo::locate(path, &table).map_err(|e| {
+        Failure::new(
+            format!("{shown}: {}", describe_error(&e)),
+            "Give the directory it is mounted on.",
+        )
+    })?;
+    let point = match place {
+        PathLocation::Ours(mount) => return Ok(*mount),
+        PathLocation::Elsewhere(point) => point,
+    };
+    match table.iter().rfind(|mount| mount.point == point) {
+        Some(mount) => Err(Failure::new(
+            format!(
+                "the file system mounted on {shown} is not boltfs (type {})",
+                mount.fstype
+            ),
+            match command {
+                "umount" => format!("Unmount it with: umount {}", point.maybe_quote()),
+                _ => "Give the directory that a database is mounted on.".to_owned(),
+            },
+        )),
+        None => Err(not_mounted(path, command, &point, &table)),
+    }
+}
+
+/// Refuses to discard all edits of `mount` if the user named only a path inside it.
+///
+/// # Errors
+/// `path` is not the mount point.
+pub fn require_mount_point(path: &Path, mount: &Mount, command: &str) -> Result<()> {
+    let part = mountinfo::resolve(path).unwrap_or_else(|_| path.to_owned());
+    let point = mount.point.maybe_quote();
+    let base = mount.point.join(".boltfs/base");
+    let undo = match part.strip_prefix(&mount.point) {
+        Ok(below) if below.as_os_str().is_empty() => return Ok(()),
+        Ok(below) => {
+            let original = base.join(below);
+            let part = part.maybe_quote();
+            // Without its extended attributes, a bucket would lose its sequence.
+            let options = if original.is_dir() {
+                "-r --preserve=xattr"
+            } else {
+                "-r"
+            };
+            let copy = if original.exists() {
+                format!("; cp {options} {} {part}", original.maybe_quote())
+            } else {
+                String::new()
+            };
+            format!("To undo this alone: rm -rf {part}{copy}")
+        }
+        Err(_) => format!("The original content is in {}.", base.maybe_quote()),
+    };
+    Err(Failure::new(
+        format!(
+            "boltfs {command} drops every edit in {point}, not only those in {}",
+            path.maybe_quote()
+        ),
+        format!("Nothing was dropped. {undo}\nTo drop all: boltfs {command} {point}"),
+    ))
+}
+
+/// Formats an OS error without the "(os error N)" suffix, in the same words with every C library.
+pub fn describe_error(e: &io::Error) -> String {
+    match e.raw_os_error() {
+        Some(number) => nix::errno::Errno::from_raw(number).desc().to_owned(),
+        None => e.to_string(),
+    }
+}
+
+fn not_mounted(path: &Path, command: &str, point: &Path, table: &[Mount]) -> Failure {
+    let what = format!("nothing is mounted on {}", path.maybe_quote());
+    // Users often pass the database instead of the mount point.
+    let mount_of_database = table.iter().rfind(|m| m.is_ours() && m.source == point);
+    if let Some(mount) = mount_of_database {
+        let source = mount.source.maybe_quote();
+        let point = mount.point.maybe_quote();
+        return Failure::new(
+            what,
+            format!("{source} is mounted on {point}: boltfs {command} {point}"),
+        );
+    }
+    if let Some(next) = status::export_advice(path) {
+        return Failure::new(what, next);
+    }
+    if command == "diff" && path.is_file() {
+        let path = path.maybe_quote();
+        return Failure::new(
+            what,
+            format!("To compare it with another database: boltfs diff {path} OTHER"),
+        );
+    }
+    let mount_points: Vec<_> = table
+        .iter()
+        .filter(|mount| mount.is_ours())
+        .map(|mount| mount.point.maybe_quote().to_string())
+        .collect();
+    let next = if mount_points.is_empty() {
+        "No database is mounted by boltfs at the moment.".to_owned()
+    } else {
+        format!("Mounted by boltfs: {}", mount_points.join(", "))
+    };
+    Failure::new(what, next)
+}
+
+/// The description of a mount whose daemon has died.
+pub struct DeadMount {
+    /// The state of the mount and of its database.
+    pub what: String,
+    /// The way to recover the edits.
+    pub next: String,
+}
+
+/// Describes a mount whose daemon has died, and how to recover its edits.
+pub fn describe_dead_mount(mount: &Mount) -> DeadMount {
+    let point = mount.point.maybe_quote();
+    let source = mount.source.maybe_quote();
+    let what =
+        format!("the process that served {point} has died; {source} is as its last commit left it");
+    let journal = journal::path_of(&mount.source);
+    let next = if journal.exists() {
+        format!(
+            "The uncommitted edits are in {}: mount {source} again with --recover.",
+            journal.maybe_quote()
+        )
+    } else if let Some(output) = output_of(mount) {
+        format!(
+            "The uncommitted edits are in {}: mount {source} again with --output {} --recover.",
+            journal::path_of(&output).maybe_quote(),
+            output.maybe_quote()
+        )
+    } else {
+        format!(
+            "Mount it again. (A mount with --output FILE keeps its edits in FILE{}.)",
+            journal::SUFFIX
+        )
+    };
+    DeadMount { what, next }
+}
+
+/// Returns the `--output` file of a mount whose daemon has died, if its journal can be found.
+pub fn output_of(mount: &Mount) -> Option<PathBuf> {
+    let directories = [mount.source.parent(), mount.point.parent()];
+    let directories: Vec<&Path> = directories.into_iter().flatten().collect();
+    abandoned_output(&mount.source, &directories)
+}
+
+/// Returns the failure for a mount that another process has just unmounted; `None` if it is still
+/// mounted.
+pub fn failure_if_unmounted(mount: &Mount) -> Option<Failure> {
+    let is_unmounted =
+        mountinfo::table().is_ok_and(|table| !table.iter().any(|m| m.is_same(mount)));
+    is_unmounted.then(|| {
+        let what = format!(
+            "nothing is mounted on {} any more: somebody else has just unmounted it",
+            mount.point.maybe_quote()
+        );
+        Failure::new(what, "That command reported the outcome of the edits.")
+    })
+}
+
+/// Returns the failure for a stale mount, whose daemon has died.
+fn stale_mount(mount: &Mount) -> Failure {
+    let DeadMount { what, next } = describe_dead_mount(mount);
+    let point = mount.point.maybe_quote();
+    Failure::new(what, format!("Remove it: boltfs umount {point}. {next}"))
+}
+
+/// The owner of a mount whose daemon this user may not contact.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ForeignMount {
+    /// The user with this UID. The daemon answers only that user and root.
+    User(u32),
+    /// A user outside this user namespace.
+    Outside,
+}
+
+/// Returns the owner of `mount` if this user may not contact its daemon. Uses only the mount table.
+fn foreign_owner(mount: &Mount) -> Option<ForeignMount> {
+    let own_uid = rustix::process::geteuid().as_raw();
+    let owner = mount.user_id()?;
+    let is_root = own_uid == 0;
+    if owner == own_uid || is_root {
+        return None;
+    }
+    Some(ForeignMount::User(owner))
+}
+
+/// Returns true if access was denied because this process is in a user namespace, where its UID
+/// differs from the one that the daemon sees.
+fn is_denied_by_user_namespace(e: &io::Error) -> bool {
+    // The initial user namespace maps all UIDs to themselves.
+    let uid_map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
+    e.kind() == io::ErrorKind::PermissionDenied
+        && !uid_map.split_whitespace().eq(["0", "0", "4294967295"])
+}
+
+impl ForeignMount {
+    /// Describes the owner, as the rest of a sentence that starts with the mount point.
+    pub fn describe(self) -> String {
+        match self {
+            ForeignMount::User(user) => {
+                format!("was mounted by user {user}, and answers to that user and to root alone")
+            }
+            ForeignMount::Outside => {
+                "belongs to a user outside this namespace; not asked".to_owned()
+            }
+        }
+    }
+}
+
+/// The reason why a mount daemon gave no answer.
+#[derive(Debug)]
+pub enum NoAnswer {
+    /// The daemon has died.
+    Dead,
+    /// The daemon did not answer in time.
+    Silent,
+    /// The daemon belongs to another user.
+    Foreign(ForeignMount),
+    /// Another reason.
+    Other(Failure),
+}
+
+/// Connects to the daemon of `mount`. `fallback_advice` says what to do if that fails.
+///
+/// Waits for an answer for at most `timeout`. Without one it waits indefinitely, and after a while
+/// prints which process it is waiting for.
+///
+/// # Errors
+/// The daemon belongs to another user, does not answer, cannot prove that it serves the mount, or
+/// has died.
+pub fn try_connect(
+    mount: &Mount,
+    timeout: Option<Duration>,
+    fallback_advice: &dyn Fn() -> String,
+) -> std::result::Result<Client, NoAnswer> {
+    let other_failure = |what: String, next: String| NoAnswer::Other(Failure::new(what, next));
+    let point = mount.point.maybe_quote();
+    if let Some(owner) = foreign_owner(mount) {
+        return Err(NoAnswer::Foreign(owner));
+    }
+    let slow_notice = SlowNotice::new();
+    if timeout.is_none() {
+        let mount = mount.clone();
+        slow_notice.wait_for(move || {
+            let cancel_hint = "Ctrl-C gives up; nothing has been done yet";
+            Some(unanswered(&mount, cancel_hint))
+        });
+    }
+    Client::connect(mount, timeout).map_err(|e| match e {
+        Unreachable::Dead => NoAnswer::Dead,
+        Unreachable::Silent => NoAnswer::Silent,
+        Unreachable::Covered(by) => match failure_if_unmounted(mount) {
+            Some(failure) => NoAnswer::Other(failure),
+            None => {
+                let (what, next) = own_mount::covered(&mount.point, by.as_deref());
+                other_failure(what, next)
+            }
+        },
+        Unreachable::Nobody => NoAnswer::Other(failure_if_unmounted(mount).unwrap_or_else(|| {
+            let what = format!("the process that serves {point} does not answer");
+            Failure::new(what, fallback_advice())
+        })),
+        Unreachable::Impostor => other_failure(
+            format!(
+                "a process answers for {point} but does not know its secret, and is not trusted"
+            ),
+            fallback_advice(),
+        ),
+        Unreachable::Io(e) if is_denied_by_user_namespace(&e) => {
+            NoAnswer::Foreign(ForeignMount::Outside)
+        }
+        Unreachable::Io(e) => NoAnswer::Other(failure_if_unmounted(mount).unwrap_or_else(|| {
+            let what = format!(
+                "cannot ask the process that serves {point}: {}",
+                describe_error(&e)
+            );
+            Failure::new(what, fallback_advice())
+        })),
+    })
+}
+
+/// Connects like [`try_connect`], without a timeout.
+///
+/// # Errors
+/// As [`try_connect`].
+pub fn connect(mount: &Mount, fallback_advice: &dyn Fn() -> String) -> Result<Client> {
+    try_connect(mount, None, fallback_advice).map_err(|e| e.into_failure(mount))
+}
+
+impl NoAnswer {
+    /// Converts the reason into the failure of a command that has changed nothing.
+    pub fn into_failure(self, mount: &Mount) -> Failure {
+        match self {
+            NoAnswer::Dead => stale_mount(mount),
+            NoAnswer::Silent => no_answer_failure(mount),
+            NoAnswer::Foreign(owner) => {
+                let point = mount.point.maybe_quote();
+                let what = format!("{point} {}", owner.describe());
+                let next = "Nothing was done. Do this as that user, or as root (sudo).";
+                Failure::new(what, next)
+            }
+            NoAnswer::Other(failure) => failure,
+        }
+    }
+}
+
+/// Returns the failure for a daemon that is stopped or does not answer.
+pub fn no_answer_failure(mount: &Mount) -> Failure {
+    let point = mount.point.maybe_quote();
+    match procfs::serving(mount) {
+        Some(daemon) if daemon.stopped => Failure::new(
+            format!(
+                "the process that serves {point}, boltfs (pid {}), is stopped",
+                daemon.pid
+            ),
+            format!("Resume it: kill -CONT {}.", daemon.pid),
+        ),
+        Some(daemon) => Failure::new(
+            format!(
+                "the process that serves {point}, boltfs (pid {}), does not answer",
+                daemon.pid
+            ),
+            "Try again.",
+        ),
+        None => Failure::new(
+            format!("the process that serves {point} does not answer"),
+            "Try again.",
+        ),
+    }
+}

@@ -1,0 +1,102 @@
+//! `boltfs put`: stores one value in one transaction.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, IsTerminal, Read};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use rustix::fs::OFlags;
+
+use super::source_args::{EditArgs, SourceArgs};
+use crate::bolt::limits::MAX_VALUE;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
+use crate::host::terminal::prompt;
+use crate::host::text::visible::line;
+use crate::ops::direct::edit::{MissingBucket, put};
+use crate::ops::direct::steps::read_all;
+
+/// Store a value
+///
+/// Needs no mount. Stores the value as a mount would, in one transaction. Exit status: 0 done; 1
+/// nothing was changed.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs put db cluster/note note.txt")]
+pub struct PutArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+
+    /// The key: BUCKET/KEY, as a mount names it
+    #[arg(value_name = "PATH")]
+    path: OsString,
+
+    /// File with the value (default: standard input)
+    #[arg(value_name = "FILE")]
+    file: Option<PathBuf>,
+
+    /// Create missing buckets
+    #[arg(short, long)]
+    parents: bool,
+
+    #[command(flatten)]
+    edit: EditArgs,
+}
+
+impl PutArgs {
+    /// Stores the value and prints the report. Returns the exit status.
+    ///
+    /// # Errors
+    /// The value cannot be read or stored. Nothing was changed.
+    pub fn run(self) -> Result<u8> {
+        // Read before locking: the value may come from a command that holds the database's lock.
+        let value = read_value(self.file.as_deref())?;
+        let missing = if self.parents {
+            MissingBucket::Create
+        } else {
+            MissingBucket::SuggestParents
+        };
+        self.edit
+            .run(&self.source, |store| put(store, &self.path, value, missing))
+    }
+}
+
+fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
+    let read = match file.filter(|file| *file != Path::new("-")) {
+        Some(file) => File::open(file).and_then(read_all),
+        None => {
+            if is_closed(&io::stdin()) {
+                let next = "Pass the value on standard input or in a file (/dev/null if empty).";
+                return Err(Failure::new("the standard input is closed", next));
+            }
+            let input = io::stdin().lock();
+            if input.is_terminal() {
+                say(&"type the value, and end it with Ctrl-D");
+            }
+            // One extra byte reveals a value that is too long.
+            let mut value = Vec::new();
+            let read = input
+                .take(MAX_VALUE.saturating_add(1))
+                .read_to_end(&mut value);
+            prompt::reattach_stdin();
+            read.map(|_| value)
+        }
+    };
+    let shown = file.map_or("standard input".into(), Path::to_string_lossy);
+    read.map_err(|e| {
+        let what = format!("cannot read {}: {e}", line(&shown));
+        Failure::new(
+            what,
+            "Give a file, or the value on standard input: printf VALUE | boltfs put …",
+        )
+    })
+}
+
+/// Returns true if standard input was closed at startup. Rust's runtime then opens `/dev/null` for
+/// reading and writing, which a shell does not do for `< /dev/null`.
+fn is_closed(input: &io::Stdin) -> bool {
+    let null = rustix::fs::stat("/dev/null").map(|null| null.st_rdev);
+    let is_null = rustix::fs::fstat(input).is_ok_and(|stat| Ok(stat.st_rdev) == null);
+    let mode = rustix::fs::fcntl_getfl(input).map(|flags| flags & OFlags::RWMODE);
+    is_null && mode == Ok(OFlags::RDWR)
+}

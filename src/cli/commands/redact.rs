@@ -1,0 +1,128 @@
+//! `boltfs redact DB OUT`: creates a copy without secrets that can be shared.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::args::{KeyFileArgs, LockArgs, WalArgs};
+use crate::cli::exit::finish_copy;
+use crate::etcd::redact::RedactRequest;
+use crate::etcd::redact::values::{Remaining, Sensitive};
+use crate::host::failure::Result;
+use crate::host::process::signals;
+use crate::host::terminal::logging::say;
+use crate::host::text::plural;
+use crate::host::text::visible::line;
+
+/// Create a copy without Secrets and passwords, to share with others
+///
+/// The copy has the same buckets, keys, revisions and value lengths. Every byte of a redacted value
+/// is replaced by `x`, in every revision. In an etcd database, boltfs redacts the passwords of
+/// etcd's users, Kubernetes Secrets, and everything that kube-apiserver has encrypted. Redacted
+/// objects keep their names, and kube-apiserver can still read them.
+///
+/// Everything else stays readable unless a PATH or --all selects it: env values and arguments of
+/// containers, ConfigMaps, custom resources, labels and annotations. This includes old revisions
+/// and deleted objects that etcd has not compacted; only the file's free pages are left out. The
+/// report lists the PATHs to add. In a selected object, numbers, quantities and times keep their
+/// form, and each of their digits becomes 1. Booleans and field names stay.
+///
+/// With --encryption-config, encrypted objects are decrypted and redacted, so the recipient needs
+/// no key. Without it, only their names remain.
+///
+/// Key names are not redacted: review them before you send the file. Exit status: 0 done; 1 refused
+/// or failed, and no file was created; or the copy of a damaged etcd data directory may lack
+/// writes.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs redact db to-send.db")]
+pub struct RedactArgs {
+    /// Database file, etcd snapshot or etcd data directory
+    #[arg(value_name = "DB")]
+    database: PathBuf,
+
+    /// The new file (must not exist)
+    #[arg(value_name = "OUT")]
+    output: PathBuf,
+
+    /// Also redact these values: a bucket, BUCKET/KEY, or a prefix of etcd keys such as
+    /// /registry/configmaps/shop
+    #[arg(value_name = "PATH")]
+    paths: Vec<String>,
+
+    /// Redact all values (numbers become ones); kube-apiserver cannot start from such a copy
+    #[arg(long, conflicts_with = "paths")]
+    all: bool,
+
+    #[command(flatten)]
+    encryption: KeyFileArgs,
+
+    #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
+    lock: LockArgs,
+}
+
+impl RedactArgs {
+    /// Creates the copy, and prints how many values were replaced.
+    ///
+    /// # Errors
+    /// The database cannot be read, a path matches nothing, there is nothing to redact, or the copy
+    /// cannot be written.
+    pub fn run(self) -> Result<u8> {
+        signals::survive_limits();
+        let request = RedactRequest {
+            database: self.database,
+            output: self.output,
+            paths: self.paths,
+            all: self.all,
+            key_files: self.encryption.key_files,
+            options: self.wal.open_options(&self.lock),
+        };
+        let outcome = request.run()?;
+        for (why, count) in &outcome.undecoded.values {
+            let values = plural::subject(*count, "value");
+            say(&format!(
+                "{values} {why}: nothing but the name is left there"
+            ));
+        }
+        outcome.undecoded.advice.iter().for_each(say);
+        say(&format!(
+            "{} is a copy of {} where {} replaced. Key names are unchanged: review them before \
+             you send it",
+            outcome.output.maybe_quote(),
+            outcome.database.maybe_quote(),
+            plural::subject(outcome.replaced, "value"),
+        ));
+        if !self.all {
+            say(&describe_unredacted(&outcome.remaining));
+        }
+        Ok(finish_copy(outcome.is_inexact))
+    }
+}
+
+/// Describes the content that was not redacted, and how to redact it.
+fn describe_unredacted(remaining: &Remaining) -> String {
+    if remaining.0.is_empty() {
+        return "all other values are still readable. To redact more, remove the copy, and repeat \
+                the command with more paths or with --all"
+            .to_owned();
+    }
+    let mut text = "all other values are still readable, also in old revisions and in deleted \
+                    objects that etcd has not compacted. These often contain credentials:\n"
+        .to_owned();
+    for (content, prefixes) in &remaining.0 {
+        text.push_str(match content {
+            Sensitive::Workloads => "  env values and arguments:",
+            Sensitive::ConfigMaps => "  ConfigMaps:",
+            Sensitive::CustomResources => "  custom resources:",
+        });
+        for prefix in prefixes {
+            text.push_str(&format!(" {}", line(prefix).maybe_quote()));
+        }
+        text.push('\n');
+    }
+    text + "To redact them, remove the copy, and repeat the command with these paths or with \
+            --all. A path replaces every value of its objects, numbers and status too."
+}

@@ -1,0 +1,149 @@
+//! `boltfs repair DB`: makes a database file usable in one transaction, which mends its structure
+//! or rolls back to a complete state. A damaged etcd data directory gets a new `member` instead.
+
+mod file;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::args::{LockArgs, WalArgs};
+use crate::cli::exit::SUCCESS;
+use crate::etcd::repair::{Repair, RepairReport, RepairVerdict, Repaired};
+use crate::host::failure::{Failure, Result};
+use crate::host::process::signals;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::print;
+
+/// Exit status: the database was repaired, and the result is not provably exact.
+const NOT_EXACT: u8 = 1;
+
+/// Repair a database file or an etcd data directory
+///
+/// If etcd would not start from a data directory, or would serve wrong keys, writes a new member
+/// from the database, the WAL and free pages. The old one is kept as member.old-DATE, and
+/// repair-DATE.txt next to it lists the losses and the way back.
+///
+/// In a database file, rebuilds the freelist and the meta pages. If content is damaged or stale,
+/// rolls back to the newest complete state in the file; without one, the repair is refused. A
+/// damaged original is kept as DB.old-DATE. See the cost first with --dry-run.
+///
+/// Exit status: 0 repaired exactly, or nothing to do; 1 refused, failed, or repaired with a result
+/// that is not provably exact.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs repair db --backup db.before")]
+pub struct RepairArgs {
+    /// Database file, etcd snapshot or etcd data directory
+    #[arg(value_name = "DB")]
+    database: PathBuf,
+
+    /// Roll back to the state of this meta page, 0 or 1
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=1))]
+    meta: Option<u8>,
+
+    /// Copy DB to a new FILE before the repair
+    #[arg(long, value_name = "FILE")]
+    backup: Option<PathBuf>,
+
+    /// Write the result to a new FILE instead of DB; a new directory if DB needs a new member
+    #[arg(long, value_name = "FILE")]
+    output: Option<PathBuf>,
+
+    /// An etcd snapshot or another member's data directory, to fill and verify the result; can be
+    /// repeated
+    #[arg(long, value_name = "SNAPSHOT", conflicts_with_all = ["meta", "ignore_wal"])]
+    from: Vec<PathBuf>,
+
+    /// Make this member of several the only member of a new cluster
+    #[arg(long, conflicts_with_all = ["meta", "ignore_wal"])]
+    force_new_cluster: bool,
+
+    /// Print the outcome and the plan as JSON
+    #[arg(long)]
+    json: bool,
+
+    /// Show what would be done, and write nothing
+    #[arg(short = 'n', long)]
+    dry_run: bool,
+
+    /// Repair even if the database, WAL entries or v2 keys are lost, a commit with a damaged meta
+    /// page is overwritten, a rollback loses many keys or does not match etcd's WAL, or the
+    /// original cannot be kept
+    #[arg(long)]
+    force: bool,
+
+    #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
+    lock: LockArgs,
+}
+
+impl RepairArgs {
+    /// Repairs the database, and prints what was done.
+    ///
+    /// # Errors
+    /// As [`Repair::run`]. Also if a plan was stopped, or standard output cannot be written.
+    pub fn run(self) -> Result<u8> {
+        let mut options = self.wal.open_options(&self.lock);
+        options.state.meta = self.meta;
+        signals::survive_limits();
+        let repair = Repair {
+            database: self.database,
+            output: self.output,
+            backup: self.backup,
+            from: self.from,
+            force_new_cluster: self.force_new_cluster,
+            force: self.force,
+            dry_run: self.dry_run,
+            options,
+        };
+        let result = repair.run();
+        match &result {
+            Ok(Repaired::File { file, .. }) => say(&file::describe(file)),
+            // Standard output is for the JSON alone.
+            Ok(Repaired::Done { report, .. }) if self.json => say(&report.summary.join("\n")),
+            Ok(Repaired::Done { report, .. }) => print(&(report.summary.join("\n") + "\n"))?,
+            Ok(Repaired::Stopped { .. }) | Err(_) => {}
+        }
+        if self.json {
+            print(&format!("{:#}\n", to_json(&repair, &result)))?;
+        }
+        Ok(match result?.verdict().map_err(Failure::clone)? {
+            RepairVerdict::WithLosses => NOT_EXACT,
+            RepairVerdict::NothingToDo | RepairVerdict::Exact | RepairVerdict::RolledBack => {
+                SUCCESS
+            }
+        })
+    }
+}
+
+fn to_json(repair: &Repair, result: &Result<Repaired>) -> Value {
+    let verdict = result.as_ref().and_then(Repaired::verdict);
+    let outcome = match verdict {
+        Ok(RepairVerdict::NothingToDo) => "nothing_to_repair",
+        Ok(RepairVerdict::Exact) => "repaired_exactly",
+        Ok(RepairVerdict::WithLosses | RepairVerdict::RolledBack) => "repaired_with_losses",
+        Err(_) => "refused",
+    };
+    let failure = verdict
+        .err()
+        .map(|e| json!({"kind": e.kind().name(), "message": e.to_string()}));
+    let (plan, report) = match result {
+        Ok(Repaired::Done { plan, report }) => (Some(plan.json()), report),
+        Ok(Repaired::Stopped { plan, .. }) => (Some(plan.json()), &RepairReport::default()),
+        Ok(Repaired::File { .. }) | Err(_) => (None, &RepairReport::default()),
+    };
+    json!({
+        "database": repair.database.to_string_lossy(),
+        "outcome": outcome,
+        "dry_run": repair.dry_run,
+        "failure": failure,
+        "plan": plan,
+        "report": report.file.as_ref().map(|path| path.to_string_lossy()),
+        "old_member": report.old_member.as_ref().map(|path| path.to_string_lossy()),
+        "way_back": report.way_back,
+        "notes": report.notes,
+    })
+}

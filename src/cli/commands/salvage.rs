@@ -1,0 +1,195 @@
+//! `boltfs salvage DB OUT`: copies the readable content of a damaged database into a new one, and
+//! lists the losses.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::args::{LockArgs, WalArgs};
+use crate::bolt::check::show_path;
+use crate::bolt::salvage::{Doubt, Options, Start};
+use crate::etcd::datadir::path::find_file;
+use crate::etcd::open;
+use crate::etcd::repair::plan::Exactness;
+use crate::etcd::salvage::directory::{SalvagedDirectory, salvage_directory};
+use crate::fs::database::lost_writes;
+use crate::host::failure::Result;
+use crate::host::process::signals;
+use crate::host::terminal::stdout::print;
+use crate::host::text::plural::count;
+use crate::host::text::size::size;
+use crate::ops::salvage::{SalvageRequest, SalvagedFile};
+
+/// Exit status: the new file has all content.
+const COMPLETE: u8 = 0;
+/// Exit status: keys are missing, orphaned or unverified.
+const INCOMPLETE: u8 = 1;
+
+/// Maximum number of printed lines of each kind. The `--report` file has all of them.
+const MAX_SHOWN_LINES: usize = 10;
+
+/// Recover the readable data of a damaged database
+///
+/// Copies everything readable into OUT, a valid database, fills holes from earlier states, and
+/// lists what is missing or older. Orphaned keys go into the bucket lost+found, which may also
+/// contain recently deleted keys. DB is not changed. Exit status: 0 DB passes all tests and nothing
+/// is missing, 1 something is missing, older or unverified, 2 no file was created.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs salvage db saved.db --report missing.json")]
+pub struct SalvageArgs {
+    /// Database file, etcd snapshot or etcd data directory
+    #[arg(value_name = "DB")]
+    database: PathBuf,
+
+    /// The new file (must not exist)
+    #[arg(value_name = "OUT")]
+    output: PathBuf,
+
+    /// Also write the list of losses to a new FILE, as JSON
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
+
+    /// Salvage the state of this meta page, 0 or 1 (default: the newer one)
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=1))]
+    meta: Option<u8>,
+
+    /// Start from this root page; candidates are listed if no meta page is usable
+    #[arg(long, value_name = "PAGE", conflicts_with = "meta")]
+    root: Option<u64>,
+
+    /// Also restore etcd records that are probably, not certainly, live
+    #[arg(long)]
+    likely: bool,
+
+    #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
+    lock: LockArgs,
+}
+
+impl SalvageArgs {
+    /// Salvages the database, and prints what is missing. Returns the exit status.
+    ///
+    /// # Errors
+    /// The database cannot be read at all, or the new file or the report cannot be written.
+    pub fn run(self) -> Result<u8> {
+        signals::survive_limits();
+        let request = SalvageRequest {
+            database: self.database,
+            output: self.output,
+            report: self.report,
+            state: Options {
+                meta: self.meta,
+                root: self.root,
+                likely: self.likely,
+            },
+        };
+        let options = self.wal.open_options(&self.lock);
+        let (text, is_complete) = if let Some(directory) = salvage_directory(&request, &options)? {
+            (
+                describe_directory(&directory),
+                directory.plan.exactness() == Exactness::Exact,
+            )
+        } else {
+            let path = find_file(&request.database)?;
+            let file = request.run(&path, |place, progress| {
+                open::salvage(&path, place, request.state, &options, progress)
+            })?;
+            (describe_file(&file), file.lost.is_complete())
+        };
+        print(&text)?;
+        Ok(if is_complete { COMPLETE } else { INCOMPLETE })
+    }
+}
+
+/// Describes the plan for a damaged data directory, and the new file.
+fn describe_directory(salvaged: &SalvagedDirectory) -> String {
+    let mut lines = salvaged.plan.describe(usize::MAX);
+    let verdict = if salvaged.plan.exactness() == Exactness::Exact {
+        "nothing is lost"
+    } else {
+        "it is not provably exact"
+    };
+    lines.push(format!(
+        "{} has the state that a repair of {} would write: {verdict}\n",
+        salvaged.output.maybe_quote(),
+        salvaged.directory.maybe_quote(),
+    ));
+    lines.join("\n")
+}
+
+/// Lists the losses, and describes the new file.
+fn describe_file(salvaged: &SalvagedFile) -> String {
+    let losses = &salvaged.lost;
+    let mut lines = Vec::new();
+    add_capped(&mut lines, &losses.missing, ToString::to_string);
+    add_capped(&mut lines, &losses.older, String::clone);
+    let folder = show_path(std::slice::from_ref(&losses.lost_and_found));
+    add_capped(&mut lines, &losses.strays, |stray| {
+        format!("{folder}/{stray}")
+    });
+    lines.extend(describe_candidates(&salvaged.start));
+    lines.push(format!(
+        "{}: {} of {}, transaction {}: {}",
+        salvaged.output.maybe_quote(),
+        size(salvaged.size),
+        salvaged.database.maybe_quote(),
+        salvaged.txid,
+        losses.verdict()
+    ));
+    if !losses.damaged_buckets.is_empty() {
+        let buckets = &losses.damaged_buckets;
+        let total = losses.damaged_buckets.len();
+        lines.push(format!(
+            "Buckets that may be stale or incomplete: {}. A stale page in another bucket \
+             cannot be ruled out.",
+            lost_writes::list_buckets(buckets, total as u64)
+        ));
+    }
+    if let Some(report) = &salvaged.report {
+        lines.push(format!("Full list as JSON: {}", report.maybe_quote()));
+    }
+    if !losses.is_complete() {
+        lines.push(lost_writes::COPY_DATA_DIRECTORY.to_owned());
+    }
+    lines.push(String::new());
+    lines.join("\n")
+}
+
+/// Lists the candidate root pages, for a file without a usable meta page.
+fn describe_candidates(start: &Start) -> Vec<String> {
+    let cause = match start.doubt {
+        Some(Doubt::NoMeta) => "both meta pages are lost",
+        _ => "the last root page is lost",
+    };
+    start
+        .candidates
+        .iter()
+        .map(|candidate| {
+            let holes = match candidate.holes {
+                0 => "nothing missing".to_owned(),
+                n => format!("{} missing", count(n as u64, "place")),
+            };
+            let taken = if candidate.page == start.root {
+                "; this was taken"
+            } else {
+                ""
+            };
+            format!(
+                "{cause}: --root {} gives {} keys and buckets, {holes}{taken}",
+                candidate.page, candidate.elements
+            )
+        })
+        .collect()
+}
+
+/// Adds a line for each of the first [`MAX_SHOWN_LINES`] items, and one that counts the rest.
+fn add_capped<T>(lines: &mut Vec<String>, items: &[T], line: impl Fn(&T) -> String) {
+    lines.extend(items.iter().take(MAX_SHOWN_LINES).map(line));
+    if items.len() > MAX_SHOWN_LINES {
+        let more = items.len() - MAX_SHOWN_LINES;
+        lines.push(format!("… and {more} more: --report FILE has all"));
+    }
+}

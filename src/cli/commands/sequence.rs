@@ -1,0 +1,68 @@
+//! `boltfs sequence`: prints or sets the sequence of a bucket.
+
+use std::ffi::OsString;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::source_args::{EditArgs, SourceArgs, force_long_help};
+use crate::cli::exit::SUCCESS;
+use crate::fs::commit::destination::Destination;
+use crate::host::failure::Result;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::print;
+use crate::ops::direct::path::find_one;
+use crate::ops::direct::sequence;
+
+/// The refusal that only this command has, for the help of `--force`.
+const REUSE: &str = "- the application would assign IDs twice\n";
+
+/// Print or set the sequence of a bucket
+///
+/// The sequence is the last ID that bbolt's NextSequence has assigned. After you add a record with
+/// a new ID, raise the sequence to that ID, or the application assigns it again. In a mount the
+/// sequence is the directory's attribute user.bbolt.sequence. Exit status: 0 done; 1 nothing was
+/// changed.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs sequence db cluster 14")]
+#[command(mut_arg("force", |force| force.long_help(force_long_help(REUSE))))]
+pub struct SequenceArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+
+    /// The bucket, as a mount names it
+    #[arg(value_name = "BUCKET")]
+    bucket: OsString,
+
+    /// The new sequence (default: print the current one)
+    #[arg(value_name = "NUMBER")]
+    number: Option<u64>,
+
+    #[command(flatten)]
+    edit: EditArgs,
+}
+
+impl SequenceArgs {
+    /// Prints the sequence, or sets it in one transaction. Returns the exit status.
+    ///
+    /// # Errors
+    /// The bucket does not exist, or the new sequence is refused. Nothing was changed.
+    pub fn run(self) -> Result<u8> {
+        let Some(number) = self.number else {
+            let store = self.source.source().open_to_read()?;
+            let current = sequence::get(&store, &find_one(&store, &self.bucket)?)?;
+            print(&format!("{current}\n"))?;
+            return Ok(SUCCESS);
+        };
+        let status = self.edit.run(&self.source, |store| {
+            let bucket = find_one(store, &self.bucket)?;
+            sequence::set(store, &bucket, number, self.edit.force)
+        })?;
+        // The report of the commit counts keys and buckets only.
+        if status == SUCCESS && self.edit.destination() != Destination::DryRun {
+            let bucket = self.bucket.maybe_quote();
+            say(&format!("the sequence of {bucket} is {number}"));
+        }
+        Ok(status)
+    }
+}

@@ -1,0 +1,90 @@
+//! `boltfs snapshot DB OUT`: creates a consistent copy of a database, even while an application
+//! writes to it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::args::{WalArgs, parse_seconds};
+use crate::cli::exit::finish_copy;
+use crate::etcd::open::{self, Idle};
+use crate::etcd::repair::state::save;
+use crate::host::failure::Result;
+use crate::host::process::signals;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::progress::Progress;
+use crate::host::text::size::size;
+use crate::ops::snapshot::Output;
+
+/// Copy a database that is in use
+///
+/// Copies the last committed state between two commits of the application, and uses both meta pages
+/// to verify that the copy is consistent. If the application commits too often for that, --freeze
+/// pauses it during the copy, and always resumes it. Exit status: 0 done; 1 refused or failed, and
+/// no file was created; or the copy of a damaged etcd data directory may lack writes.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs snapshot db copy.db")]
+pub struct SnapshotArgs {
+    /// Database file, etcd snapshot or etcd data directory
+    #[arg(value_name = "DB")]
+    database: PathBuf,
+
+    /// The new file (must not exist)
+    #[arg(value_name = "OUT")]
+    output: PathBuf,
+
+    /// Keep trying for up to SECONDS to copy between two commits
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_seconds)]
+    wait: Duration,
+
+    /// Pause the application that has DB open during the copy
+    #[arg(long)]
+    freeze: bool,
+
+    #[command(flatten)]
+    wal: WalArgs,
+}
+
+impl SnapshotArgs {
+    /// Copies the database, and prints which state was copied and how.
+    ///
+    /// # Errors
+    /// No consistent copy was obtained in time, or the new file cannot be written.
+    pub fn run(self) -> Result<u8> {
+        signals::survive_limits();
+        let options = open::Options {
+            wal: self.wal.options(),
+            ..open::Options::default()
+        };
+        let path = open::find(&self.database, &options.wal)?;
+        let output = Output::claim(&self.output, &path)?;
+        let target = &output.path;
+        let is_inexact = match open::diagnose_if_idle(&path, &options)? {
+            Idle::Recovered(opened) => {
+                let model = opened.original.as_ref().unwrap_or(&opened.file);
+                save(&opened.file, None, model, target, &Progress::shown(target))?;
+                say(&format!("{} has the recovered state", target.maybe_quote()));
+                return Ok(finish_copy(opened.exactness().may_lack_writes()));
+            }
+            Idle::Replayable(plan) => plan.exactness().may_lack_writes(),
+            Idle::NoDamage => false,
+        };
+        let (verified, wal_note) =
+            open::snapshot(&path, target, self.wait, self.freeze, &options.wal)?;
+        let copy = output.publish(&path, verified)?;
+        say(&format!(
+            "{} is transaction {} of {} ({}): {}",
+            target.maybe_quote(),
+            copy.txid,
+            path.maybe_quote(),
+            size(copy.size),
+            copy.method,
+        ));
+        for note in wal_note.as_deref().into_iter().chain(copy.note) {
+            say(&format!("note: {note}"));
+        }
+        Ok(finish_copy(is_inexact))
+    }
+}

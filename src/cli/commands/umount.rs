@@ -1,0 +1,36 @@
+//! `boltfs umount MOUNTPOINT`: unmounts, and waits until the edits are committed.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use super::args::PolicyArgs;
+use super::mounted;
+use crate::cli::exit::reported;
+use crate::host::failure::Result;
+
+/// Commit pending edits and unmount (--discard: drop them)
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs umount mnt")]
+pub struct UmountArgs {
+    /// Where the database is mounted
+    #[arg(value_name = "MOUNTPOINT")]
+    point: PathBuf,
+
+    /// Discard the edits instead of committing them
+    #[arg(long, conflicts_with_all = ["force", "strict"])]
+    discard: bool,
+
+    #[command(flatten)]
+    policy: PolicyArgs,
+}
+
+impl UmountArgs {
+    /// Unmounts, and prints the mount daemon's report. Returns the exit status.
+    ///
+    /// # Errors
+    /// The unmount was refused or failed, or the mount daemon exited without a report.
+    pub fn run(self) -> Result<u8> {
+        mounted::umount(&self.point, self.discard, self.policy.policy()).map(reported)
+    }
+}

@@ -1,0 +1,131 @@
+//! `boltfs wipe DB`: overwrites deleted data, for secrets that must not stay in the file.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::args::{ForceArgs, LockArgs, WalArgs};
+use crate::cli::exit::SUCCESS;
+use crate::cli::programs::program_of;
+use crate::etcd::compact::remaining_values::{self, Scope};
+use crate::etcd::open;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
+use crate::host::terminal::message::Message;
+use crate::host::text::plural::count;
+use crate::host::text::size::size;
+use crate::ops::job::{Job, TransactionRequest};
+use crate::ops::wipe::{WipeEffect, Wiped, wipe};
+
+/// Erase deleted data: overwrite free pages with zeros
+///
+/// Use this for secrets that must not stay in the file. The current content is safe even if the
+/// machine crashes; the state before the last commit is erased. A damaged database is refused. Exit
+/// status: 0 done; 1 refused, or some deleted data remains.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs wipe db --backup db.before")]
+pub struct WipeArgs {
+    /// Database file, etcd snapshot or etcd data directory
+    #[arg(value_name = "DB")]
+    database: PathBuf,
+
+    /// Copy DB to a new FILE first, including the deleted data
+    #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
+    backup: Option<PathBuf>,
+
+    /// Show how much would be overwritten, and write nothing
+    #[arg(short = 'n', long)]
+    dry_run: bool,
+
+    #[command(flatten)]
+    overwrite: ForceArgs,
+
+    #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
+    lock: LockArgs,
+}
+
+impl WipeArgs {
+    /// Overwrites the unreferenced parts of the database, and prints what was done.
+    ///
+    /// # Errors
+    /// The wipe was refused or is incomplete. The current content is intact in either case.
+    pub fn run(self) -> Result<u8> {
+        let request = TransactionRequest {
+            database: self.database,
+            meta: None,
+            backup: self.backup,
+            output: None,
+            dry_run: self.dry_run,
+            force: self.overwrite.force,
+            wait: self.lock.wait,
+        };
+        let wal = self.wal.options();
+        let (path, opened, destination) = open::transaction(&request, wal.clone(), false)?;
+        let job = Job::start(
+            &path,
+            opened.locked(program_of(&opened.snapshot)),
+            destination,
+        )?;
+        let mut wiped = wipe(&job, request.force)?;
+        wiped.notes.extend(remaining_values::notes(
+            job.target(),
+            job.base(),
+            Scope::DataDir(&wal),
+        ));
+        // The progress line must be gone before the report.
+        drop(job);
+        print_report(&wiped);
+        fail_on_slack(&wiped.database, wiped.pages_with_slack)?;
+        Ok(SUCCESS)
+    }
+}
+
+fn print_report(wiped: &Wiped) {
+    let path = wiped.database.maybe_quote();
+    match wiped.effect {
+        WipeEffect::NothingToDo => say(&format!("nothing to wipe in {path}")),
+        WipeEffect::DryRun { bytes } => say(&format!(
+            "dry run, nothing was written; {} of {path} hold deleted or replaced data",
+            size(bytes)
+        )),
+        WipeEffect::Overwritten {
+            bytes,
+            old_txid,
+            new_txid,
+        } => {
+            let text = format!(
+                "wiped {path}: {} of unused space overwritten with zeros; transaction {new_txid} \
+                 has all content of transaction {old_txid}",
+                size(bytes)
+            );
+            let notes = wiped.notes.clone();
+            say(&Message { text, notes });
+            return;
+        }
+    }
+    for note in &wiped.notes {
+        say(&format!("note: {note}"));
+    }
+}
+
+/// Fails if pages in use have stale bytes after their content. Those bytes cannot be overwritten in
+/// place, because a power failure might damage the page.
+fn fail_on_slack(path: &Path, pages: u64) -> Result<()> {
+    let shown = path.maybe_quote();
+    if pages == 0 {
+        return Ok(());
+    }
+    let (hold, their) = match pages {
+        1 => ("holds", "its"),
+        _ => ("hold", "their"),
+    };
+    let pages = count(pages, "page");
+    Err(Failure::new(
+        format!("{pages} in use of {shown} still {hold} stale data after {their} content"),
+        format!("To rewrite all pages: boltfs compact --in-place {shown}"),
+    ))
+}

@@ -1,0 +1,68 @@
+//! Replaces `mounted` in a build that cannot mount: one for a system other than Linux, or one
+//! without FUSE. Every function fails with advice.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::report::CommitReport;
+use crate::fs::commit::request::ControlRequest;
+use crate::fs::overlay::Values;
+use crate::host::failure::{Failure, Result};
+use crate::ops::export::status;
+
+/// Refuses to unmount.
+///
+/// # Errors
+/// Always.
+pub fn umount(point: &Path, _discard: bool, _policy: CommitPolicy) -> Result<CommitReport> {
+    Err(no_mount_at(point))
+}
+
+/// Refuses to commit or discard.
+///
+/// # Errors
+/// Always.
+pub fn send_request(point: &Path, _request: ControlRequest) -> Result<CommitReport> {
+    Err(no_mount_at(point))
+}
+
+/// Refuses to list mounts.
+///
+/// # Errors
+/// Always.
+pub fn run_status(path: Option<&Path>, _as_json: bool) -> Result<u8> {
+    Err(path.map_or_else(cannot_mount, no_mount_at))
+}
+
+/// Refuses to show pending changes.
+///
+/// # Errors
+/// Always.
+pub fn run_diff(path: &Path, _values: Option<Values>, _stat: bool) -> Result<u8> {
+    Err(no_mount_at(path))
+}
+
+/// Explains why this build cannot mount, and which commands to use instead.
+pub fn cannot_mount() -> Failure {
+    let why = if cfg!(target_os = "linux") {
+        "this boltfs was built without FUSE, and cannot mount"
+    } else {
+        "boltfs can only mount on Linux"
+    };
+    Failure::new(
+        why,
+        "Use boltfs ls, cat, put, mv and rm, or boltfs export and apply.",
+    )
+}
+
+fn no_mount_at(path: &Path) -> Failure {
+    match status::export_advice(path) {
+        Some(next) => Failure::new(
+            format!("nothing is mounted on {}", path.maybe_quote()),
+            next,
+        ),
+        None => cannot_mount(),
+    }
+}

@@ -1,0 +1,59 @@
+//! The exit statuses of `boltfs`.
+
+use clap::error::{ContextKind, ErrorKind};
+
+use crate::fs::commit::report::CommitReport;
+use crate::host::failure::Result;
+use crate::host::terminal::logging::say;
+
+/// The command succeeded, and any edits are committed.
+pub const SUCCESS: u8 = 0;
+/// Nothing was mounted, the commit failed, or `check` found errors.
+pub const FAILURE: u8 = 1;
+/// The command line is invalid.
+pub const USAGE: u8 = 2;
+/// `diff` or `check` could not do their work, as with diff(1).
+pub const TROUBLE: u8 = 2;
+/// With `-- COMMAND`: boltfs itself failed, before the command ran or during the commit.
+pub const FAILURE_WITH_COMMAND: u8 = 125;
+
+/// Returns [`FAILURE`] if `has_failed`, and otherwise [`SUCCESS`].
+pub fn failure_if(has_failed: bool) -> u8 {
+    if has_failed { FAILURE } else { SUCCESS }
+}
+
+/// Prints a failure and maps it to [`TROUBLE`], for commands whose statuses 0 and 1 are answers.
+pub fn or_trouble(answer: Result<u8>) -> u8 {
+    answer.unwrap_or_else(|failure| {
+        say(&failure);
+        TROUBLE
+    })
+}
+
+/// Prints the report of a commit or discard, and returns its exit status.
+pub fn reported(report: CommitReport) -> u8 {
+    say(&report.message);
+    report.exit_status()
+}
+
+/// Prints clap's usage error, help or version, and returns the exit status.
+pub fn usage(mut e: clap::Error) -> u8 {
+    // Drop clap's tip "To pass it as a value, use --": in boltfs, `--` introduces a command.
+    if e.kind() != ErrorKind::ArgumentConflict {
+        e.remove(ContextKind::Suggested);
+    }
+    let _ = e.print();
+    match e.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => SUCCESS,
+        _ => USAGE,
+    }
+}
+
+/// Returns the exit status of a command that has made a copy, and says why it is not 0.
+pub fn finish_copy(is_inexact: bool) -> u8 {
+    if !is_inexact {
+        return SUCCESS;
+    }
+    log::warn!("the copy was made, but may lack writes: the data directory is damaged");
+    FAILURE
+}

@@ -1,0 +1,258 @@
+//! Compacts and defragments the database of an etcd that is down, and clears its NOSPACE alarm.
+
+mod defragment;
+pub mod remaining_values;
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use super::directory::DataDir;
+use super::meta::{AlarmKind, Cluster};
+use super::mvcc::compact::{CompactError, plan};
+use super::open::key_index::index_failure;
+use super::open::{self, Access, Opened, WalMode, verify_etcd};
+use super::program::Etcd;
+use crate::bolt::Snapshot;
+use crate::bolt::check::{Report, Severity};
+use crate::fs::commit::destination::Destination;
+use crate::fs::copy::snapshot_hash;
+use crate::fs::database::archive;
+use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::text::size::size;
+use crate::ops::job::{Job, Written};
+use defragment::Defragmentation;
+
+/// The parameters of an MVCC compaction.
+#[derive(Debug, Clone)]
+pub struct EtcdCompaction {
+    /// The database, as given.
+    pub database: PathBuf,
+    /// The place of the result, as given.
+    pub destination: Destination,
+    /// The oldest revision to keep; `None` for the latest.
+    pub revision: Option<i64>,
+    /// Override the refusals that `--force` overrides.
+    pub force: bool,
+    /// The WAL and lock options.
+    pub options: open::Options,
+}
+
+/// The outcome of an MVCC compaction, or of its dry run.
+#[derive(Debug)]
+pub struct EtcdCompacted {
+    /// The database file.
+    pub database: PathBuf,
+    /// The file that was written, if any.
+    pub effect: CompactionEffect,
+    /// The oldest revision that is kept.
+    pub revision: i64,
+    /// Number of dropped MVCC records.
+    pub dropped: u64,
+    /// Number of MVCC records that are kept.
+    pub kept: u64,
+    /// The size of the database in bytes.
+    pub size_before: u64,
+    /// True if the database has a NOSPACE alarm, and the result has none.
+    pub clears_alarm: bool,
+    /// Notes for the user.
+    pub notes: Vec<String>,
+    /// True if the result is a copy of a damaged data directory, and may lack writes.
+    pub is_inexact: bool,
+}
+
+/// The effect of a compaction on the disk. Sizes are in bytes.
+#[derive(Debug)]
+pub enum CompactionEffect {
+    /// The database is as small as it can be, and has no alarm to clear.
+    NothingToDo,
+    /// Nothing was written.
+    DryRun {
+        /// The size that the result would have, if it can be computed.
+        size: Option<u64>,
+    },
+    /// The result has replaced the database.
+    Replaced {
+        /// The size of the result.
+        size: u64,
+    },
+    /// The result is a new file.
+    Copied {
+        /// The new file.
+        output: PathBuf,
+        /// The size of the result.
+        size: u64,
+    },
+}
+
+impl EtcdCompaction {
+    /// Compacts the database.
+    ///
+    /// # Errors
+    /// The compaction was refused or failed; the message says whether the database has changed.
+    pub fn run(&self) -> Result<EtcdCompacted> {
+        let path = open::find(&self.database, &self.options.wal)?;
+        let destination = self.destination.resolve(&path, None)?;
+        let opened = self.open(&path, &destination)?;
+        let job = Job::start(
+            &path,
+            opened.locked(Etcd::of(&opened.snapshot)),
+            destination.clone(),
+        )?;
+        let file = &opened.file;
+        let base = job.base();
+        let keeps_alarm = stays_in_cluster(&path, &destination, base);
+        refuse_damaged(&path, &job.report)?;
+        verify_etcd(&path, base)?;
+        let plan = plan(base, self.revision).map_err(|e| plan_failure(&e))?;
+        let alarms = Cluster::read(base).alarms;
+        let has_alarm = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace);
+        let defrag = Defragmentation {
+            base,
+            plan: &plan,
+            disarm: has_alarm && !keeps_alarm,
+        };
+        let size_before = file.file().metadata().map_or(0, |metadata| metadata.len());
+        let mut notes = alarm_notes(&defrag);
+        let output = destination.output();
+        let effect = if output.is_none() && gains_nothing(&defrag) {
+            CompactionEffect::NothingToDo
+        } else if destination == Destination::DryRun {
+            CompactionEffect::DryRun {
+                size: defrag.size(),
+            }
+        } else {
+            let written = write_result(&defrag, &job)?;
+            let size = written.size;
+            notes.extend(written.notes);
+            match output {
+                Some(output) => CompactionEffect::Copied {
+                    output: output.to_owned(),
+                    size,
+                },
+                None => CompactionEffect::Replaced { size },
+            }
+        };
+        notes.extend(match output {
+            Some(_) => opened.note_on_copy(),
+            None => remaining_values::data_dir_note(&path, &self.options.wal),
+        });
+        Ok(EtcdCompacted {
+            database: path,
+            effect,
+            revision: plan.revision,
+            dropped: plan.dropped,
+            kept: plan.kept,
+            size_before,
+            clears_alarm: defrag.disarm,
+            notes,
+            is_inexact: output.is_some() && opened.exactness().may_lack_writes(),
+        })
+    }
+
+    /// Opens and locks the database.
+    fn open(&self, path: &Path, destination: &Destination) -> Result<Opened> {
+        let access = if destination.writes_database() {
+            Access::Rewrite
+        } else {
+            Access::Copy
+        };
+        let leaves_wal =
+            open::peek(path).is_some_and(|state| stays_in_cluster(path, destination, &state));
+        let wal = if leaves_wal {
+            WalMode::Leave
+        } else {
+            WalMode::Replay
+        };
+        let options = open::Options {
+            overwrite_lost_commit: self.force || destination.backup().is_some(),
+            force: self.force,
+            ..self.options.clone()
+        };
+        let opened = open::open(path, access, wal, &options)?;
+        match destination {
+            Destination::DryRun => archive::warn_of_dry_run(&opened.file),
+            Destination::Output { .. } if !self.force => {
+                open::refuse_untested(path, &opened.snapshot)?;
+            }
+            _ => {}
+        }
+        Ok(opened)
+    }
+}
+
+/// Returns true if a member of a multi-member cluster is compacted in place.
+///
+/// Such a member keeps its alarm, which raft replicates: without it, this member would apply writes
+/// that the others refuse. Its WAL is left to etcd, which knows what the others have committed.
+fn stays_in_cluster(path: &Path, destination: &Destination, state: &Snapshot) -> bool {
+    destination.output().is_none()
+        && DataDir::of_database(path).is_some()
+        && Cluster::read(state).members.len() > 1
+}
+
+/// Returns true if `defrag` drops no record, clears no alarm, and frees no space.
+fn gains_nothing(defrag: &Defragmentation<'_>) -> bool {
+    defrag.plan.is_empty(defrag.base)
+        && !defrag.disarm
+        && defrag
+            .size()
+            .is_some_and(|size| size >= snapshot_hash::len_without_hash(defrag.base))
+}
+
+fn refuse_damaged(path: &Path, report: &Report) -> Result<()> {
+    if report.findings.count(Severity::Error) == 0 {
+        return Ok(());
+    }
+    let shown = path.maybe_quote();
+    Err(Failure::new(
+        format!("{shown} is damaged"),
+        format!("Nothing was written. See where, and what to do: boltfs check {shown}"),
+    ))
+}
+
+/// Writes the backup and the result. On a full disk, says how much room the result needs.
+fn write_result(defrag: &Defragmentation<'_>, job: &Job) -> Result<Written<()>> {
+    defrag.write(job).map_err(|failure| {
+        if failure.kind() != FailureKind::DiskFull {
+            return failure;
+        }
+        let needed = defrag.size().map_or("more".to_owned(), size);
+        Failure::new(
+            format!("the compacted database needs {needed} of free room, and the disk is full"),
+            format!(
+                "{} is unchanged. Make room, or write the result to another disk: --output FILE",
+                job.path.maybe_quote()
+            ),
+        )
+    })
+}
+
+/// Names the alarms that stay.
+fn alarm_notes(defrag: &Defragmentation<'_>) -> Vec<String> {
+    let mut notes = Vec::new();
+    for alarm in Cluster::read(defrag.base).alarms {
+        match alarm.kind {
+            AlarmKind::NoSpace if defrag.disarm => {}
+            AlarmKind::NoSpace => notes.push(
+                "the NOSPACE alarm stays: all members of a cluster must clear it together. Compact \
+                 the other members too, start them, and run: etcdctl alarm disarm"
+                    .to_owned(),
+            ),
+            kind => notes.push(format!(
+                "the alarm {kind} stays. When its cause is fixed: etcdctl alarm disarm"
+            )),
+        }
+    }
+    notes.dedup();
+    notes
+}
+
+fn plan_failure(e: &CompactError) -> Failure {
+    let next = match e {
+        CompactError::Index(e) => return index_failure(e),
+        CompactError::Done { .. } => "Give a later revision, or none for the latest.",
+        CompactError::Edit(_) | CompactError::Damaged(_) => "Look for damage: boltfs check DB",
+    };
+    Failure::new(e.to_string(), next)
+}

@@ -1,0 +1,237 @@
+//! Examines all files of a data directory, and whether they fit together.
+
+use super::broken_segment::Discarded;
+use super::wal_files::WalFiles;
+use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
+use crate::etcd::directory::DataDir;
+use crate::etcd::membership::compare::quorum::RaftLog;
+use crate::etcd::membership::members::{Membership, raft};
+use crate::etcd::meta::Cluster;
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::repair::audit::history::{ends_like_wal, prove_foreign};
+use crate::etcd::repair::rebuild::inspect::{Defect, inspect};
+use crate::etcd::repair::rebuild::report::Unproved;
+use crate::etcd::startup::{Fault, StartingSnapshot, Symptom, wal_faults};
+use crate::etcd::wal::read::Wal;
+use crate::fs::database::OpenDatabase;
+use crate::host::failure::Result;
+use crate::host::terminal::progress::{Phase, Progress};
+
+/// The size of database and WAL up to which a diagnosis takes no noticeable time, in bytes.
+const SMALL_SIZE: u64 = 16 << 20;
+
+/// The locked files of a data directory, any of which may be missing or damaged.
+pub struct DirectoryFiles {
+    /// The paths.
+    pub directory: DataDir,
+    /// The file `member/snap/db`.
+    pub database: Option<DbFile>,
+    /// Its bytes; empty if it is missing.
+    pub map: Map,
+    /// The readable databases that the leader has sent, newest first.
+    pub received: Vec<ReceivedDatabase>,
+    /// The WAL, if its directory exists.
+    pub wal: Option<WalFiles>,
+}
+
+/// A database that the leader has sent: the file `INDEX.snap.db`.
+pub struct ReceivedDatabase {
+    /// The raft index in the file's name.
+    pub index: u64,
+    /// The database.
+    pub database: OpenDatabase,
+}
+
+/// The result of an examination.
+#[derive(Default)]
+pub struct Diagnosis {
+    /// The faults, in the order in which etcd meets them.
+    pub faults: Vec<Fault>,
+    /// The database that etcd starts with, if it is undamaged.
+    pub database: Option<OpenDatabase>,
+    /// The same database, if its only defect is that it does not reflect an applied entry.
+    pub contradicted: Option<OpenDatabase>,
+    /// The WAL provably belongs to a different database.
+    pub is_foreign: bool,
+    /// There is a fault other than a lost quorum, or a WAL directory that may be elsewhere.
+    pub has_damaged_data: bool,
+    /// The members at the committed index, if the database is undamaged.
+    pub members: Membership,
+    /// The entries that etcd has removed from the WAL. They are among the faults.
+    pub discarded: Option<Discarded>,
+}
+
+impl DirectoryFiles {
+    /// Reads the WAL; an empty one if there is none.
+    ///
+    /// # Errors
+    /// As [`WalFiles::read`].
+    pub fn read_wal(&self) -> Result<Wal<'_>> {
+        self.wal.as_ref().map_or(Ok(Wal::default()), WalFiles::read)
+    }
+
+    /// Opens the database, even if it is truncated. Returns `None` if it is unreadable.
+    pub fn peek(&self) -> Option<Snapshot> {
+        let options = OpenOptions {
+            meta: None,
+            allow_truncated: true,
+        };
+        Snapshot::open(self.map.clone(), options).ok()
+    }
+
+    /// Outlines `wal`. `doubts` are those of the state that was recovered from these files.
+    pub fn raft_log(&self, wal: &Wal<'_>, doubts: &[Unproved]) -> RaftLog {
+        RaftLog::of(wal, self.peek().as_ref().map_or(0, applied_of), doubts)
+    }
+
+    /// Returns true if a diagnosis would take a noticeable time, and the tests that read only a few
+    /// pages find nothing.
+    pub fn is_large_and_plausible(&self, wal: &Wal<'_>) -> bool {
+        let Ok(OpenDatabase {
+            snapshot: state, ..
+        }) = self.starting_database(self.starting_snapshot(wal), wal)
+        else {
+            return false;
+        };
+        let database_size = state.meta().bytes_in_use().unwrap_or(u64::MAX);
+        let total_size =
+            database_size.saturating_add(self.wal.as_ref().map_or(0, WalFiles::written));
+        let Some(applied_index) = Cluster::read(&state).consistent_index else {
+            return false;
+        };
+        let wal = wal.continuing(applied_index);
+        let next_index = applied_index.saturating_add(1);
+        let is_continued = wal.range().is_none_or(|run| run.first <= next_index);
+        total_size > SMALL_SIZE
+            && is_continued
+            && wal.behind_gap().next().is_none()
+            && ends_like_wal(&state, applied_index, &wal)
+    }
+
+    /// Returns the raft snapshot that etcd starts from.
+    fn starting_snapshot(&self, wal: &Wal<'_>) -> StartingSnapshot {
+        self.directory.starting_snapshot(self.peek().as_ref(), wal)
+    }
+
+    /// Returns the database that etcd starts with.
+    fn starting_database(
+        &self,
+        snapshot: StartingSnapshot,
+        wal: &Wal<'_>,
+    ) -> Result<OpenDatabase, Fault> {
+        let opened = Snapshot::open(self.map.clone(), OpenOptions::default());
+        let has_no_writes =
+            |state: &Snapshot| last_revision(state).is_ok_and(|revision| revision <= 1);
+        let applied_index = opened.as_ref().map_or(0, applied_of);
+        // etcd opens `db` before it looks for a database from the leader.
+        let can_open = opened.is_ok() || self.map.is_empty();
+        let is_pending = |received: &&ReceivedDatabase| {
+            can_open && received.index == snapshot.index && applied_index < snapshot.index
+        };
+        if let Some(received) = self.received.iter().find(is_pending) {
+            return Ok(received.database.clone());
+        }
+
+        match (&self.database, opened) {
+            // A failed start leaves a new, empty database in place of a missing one.
+            (Some(_), Ok(state))
+                if applied_index == 0 && wal.is_restored() && has_no_writes(&state) =>
+            {
+                Err(Fault::empty_database(snapshot, wal))
+            }
+            (Some(file), Ok(state)) => Ok(OpenDatabase {
+                file: file.clone(),
+                snapshot: state,
+            }),
+            (Some(_), Err(e)) if !self.map.is_empty() => Err(Fault::unopenable(&e)),
+            (Some(_), Err(_)) => Err(Fault::empty_database(snapshot, wal)),
+            (None, _) => Err(Fault::missing_database(snapshot, wal)),
+        }
+    }
+
+    /// Predicts etcd's start. `wal` is the result of [`read_wal`](Self::read_wal).
+    pub fn diagnose(&self, wal: &Wal<'_>, progress: &Progress) -> Diagnosis {
+        let snapshot = self.starting_snapshot(wal);
+        let database = self.starting_database(snapshot, wal);
+        let applied_index = database.as_ref().map_or(0, |db| applied_of(&db.snapshot));
+        let wal = &wal.continuing(applied_index);
+        let mut diagnosis = Diagnosis {
+            faults: wal_faults(
+                wal,
+                snapshot,
+                self.directory.last_own_snapshot(),
+                applied_index,
+            ),
+            discarded: self.directory.discarded_entries(wal, applied_index),
+            ..Diagnosis::default()
+        };
+        if let Some(discarded) = &diagnosis.discarded {
+            diagnosis.faults.push(Fault {
+                symptom: Symptom::WrongKeys,
+                cause: discarded.describe() + ".",
+            });
+        }
+        diagnosis.has_damaged_data = self.wal.is_some() && !diagnosis.faults.is_empty();
+
+        let database_fault = match database {
+            Ok(database) => diagnosis.examine(database, wal, progress),
+            Err(fault) => Some(fault),
+        };
+        if let Some(fault) = database_fault {
+            diagnosis.has_damaged_data = true;
+            // The sort below is stable, so this fault precedes the others of its rank.
+            diagnosis.faults.insert(0, fault);
+        }
+        let is_readable = diagnosis.database.is_some() || diagnosis.is_foreign;
+        if is_readable && applied_index < snapshot.index {
+            diagnosis.has_damaged_data = true;
+            let behind = Fault::behind_snapshot(applied_index, snapshot, wal);
+            diagnosis.faults.push(behind);
+        }
+
+        if let Some(database) = &diagnosis.database {
+            let commit_index = wal.hard_state.commit.max(applied_index);
+            diagnosis.members =
+                raft::membership(&Cluster::read(&database.snapshot), wal, commit_index);
+            if let Some(fault) = Fault::lost_quorum(&diagnosis.members) {
+                diagnosis.faults.push(fault);
+            }
+        }
+        diagnosis.faults.sort_by_key(|fault| fault.symptom.rank());
+        diagnosis
+    }
+}
+
+impl Diagnosis {
+    /// Compares the database that etcd starts with and `wal`. Returns its fault, if any.
+    fn examine(
+        &mut self,
+        database: OpenDatabase,
+        wal: &Wal<'_>,
+        progress: &Progress,
+    ) -> Option<Fault> {
+        let state = &database.snapshot;
+        let tick = progress.each(Phase::Checking, state.meta().hwm);
+        let defect = inspect(state.map(), state.meta().root, wal, &tick);
+        let is_well_formed = matches!(defect, None | Some(Defect::Write(_)));
+        if is_well_formed && let Some(proof) = prove_foreign(state, applied_of(state), wal) {
+            self.is_foreign = true;
+            return Some(Fault {
+                symptom: Symptom::WrongKeys,
+                cause: proof.to_string(),
+            });
+        }
+        if defect.is_none() {
+            self.database = Some(database);
+        } else if is_well_formed {
+            self.contradicted = Some(database);
+        }
+        defect.as_ref().map(Fault::of_defect)
+    }
+}
+
+/// Returns the `consistent_index` of `state`. etcd takes a missing one for 0, and applies all
+/// entries.
+pub(in crate::etcd) fn applied_of(state: &Snapshot) -> u64 {
+    Cluster::read(state).consistent_index.unwrap_or(0)
+}

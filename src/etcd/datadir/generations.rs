@@ -1,0 +1,69 @@
+//! The other `member` directories of a data directory, which earlier repairs, restores and commits
+//! have written or replaced. Clients may have seen their revisions.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::wal_files::WalFiles;
+use crate::bolt::{Map, OpenOptions, Snapshot};
+use crate::etcd::directory::DataDir;
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::repair::audit::last_revision_on_pages;
+use crate::etcd::repair::plan::ServedRevision;
+
+impl DataDir {
+    /// Lists the directories next to `member` whose names are `member` or `member.old-…`.
+    pub fn other_generations(&self) -> Vec<PathBuf> {
+        let Some(Ok(entries)) = self.member().parent().map(fs::read_dir) else {
+            return Vec::new();
+        };
+        let is_generation = |path: &Path| {
+            let name = path.file_name().unwrap_or_default().as_encoded_bytes();
+            name == b"member" || name.starts_with(b"member.old-")
+        };
+        entries
+            .flatten()
+            .map(|entry| entry.path())
+            .filter(|path| is_generation(path) && path != self.member())
+            .collect()
+    }
+
+    /// Returns the highest revision of the other generations on which etcd has run.
+    pub fn served_revision(&self) -> Option<ServedRevision> {
+        let served = self.other_generations().into_iter().filter_map(|member| {
+            let other = DataDir::of_member(&member);
+            if !other.has_run() {
+                return None;
+            }
+            let revision = other.revision_on_disk()?;
+            Some(ServedRevision { member, revision })
+        });
+        served.max_by_key(|served| served.revision)
+    }
+
+    /// Returns the [`served_revision`](Self::served_revision) if it is higher than `revision`.
+    pub(in crate::etcd) fn served_revision_after(&self, revision: i64) -> Option<ServedRevision> {
+        self.served_revision()
+            .filter(|served| served.revision > revision)
+    }
+
+    /// Returns false if the WAL shows that etcd has never run here: a new WAL is in term 1 until
+    /// the first election.
+    pub fn has_run(&self) -> bool {
+        let files = WalFiles::open(self.wal()).ok();
+        let wal = files.as_ref().and_then(|files| files.read().ok());
+        self.member().exists() && wal.is_none_or(|wal| wal.hard_state.term != 1)
+    }
+
+    /// Returns the revision of the database or, if its B+tree is unreadable, of its newest page.
+    pub fn revision_on_disk(&self) -> Option<i64> {
+        let file = fs::File::open(self.database()).ok()?;
+        let map = Map::of(&file).ok()?;
+        let revision = Snapshot::open(map.clone(), OpenOptions::default())
+            .ok()
+            .and_then(|state| last_revision(&state).ok())
+            .unwrap_or_else(|| last_revision_on_pages(&map));
+        // A failed start leaves an empty database, at revision 1, in place of a missing one.
+        (revision > 1).then_some(revision)
+    }
+}

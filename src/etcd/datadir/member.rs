@@ -1,0 +1,448 @@
+//! A new `member` of etcd's data directory: a database, and the WAL of a new cluster.
+//!
+//! # Invariant
+//!
+//! Whenever the process is killed or the power fails, etcd finds the old database with the old WAL,
+//! finds the new database with the new WAL, or refuses to start. A mixed pair would apply the
+//! entries of one cluster to the keys of another. The old database and WAL are kept.
+//!
+//! 1. The new directory is filled and synced under a hidden name.
+//! 2. It is renamed to `member.old-DATE`, and then exchanged for `member` in one `renameat2`. So
+//!    `member` exists at all times, and the old one has its final name as soon as it is replaced.
+//! 3. A WAL outside of `member` takes a second exchange. From before the first exchange until the
+//!    second, the old WAL directory holds a durable [`GUARD`], with which etcd does not start.
+//! 4. A process that has the old database open would pair it with the new WAL. [`waiters`] makes
+//!    the file that it holds invalid, before the exchange and again after it.
+//!
+//! Before the first exchange, a failure removes the new directories. After it they are needed, and
+//! a failure to sync or to put the WAL in place is reported as [`CommitError::Unknown`]. So is
+//! a failure of the second attempt in step 4: the invariant then does not cover a process that has
+//! opened the old database between the first attempt and the exchange, and the message names it.
+
+use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::{
+    DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink,
+};
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
+use rustix::io::Errno;
+
+use super::access::{EtcdUser, KEPT_MODE_BITS};
+use super::layout::Layout;
+use super::waiters;
+use super::wal_files::GUARD;
+use crate::bolt::{CommitError, DbFile, Error, Meta};
+use crate::etcd::membership::new_cluster::{FIRST_SEGMENT, NewCluster, SEGMENT};
+use crate::fs::copy::early::EarlyCopy;
+use crate::fs::copy::{self, NewDatabase};
+use crate::fs::journal;
+use crate::host::file::new_file::{self, PutError, Replace};
+use crate::host::file::side_file::backup_name;
+use crate::host::terminal::progress::Progress;
+
+/// A `member` under construction.
+pub struct NewMember {
+    member: StagedDirectory,
+    /// The new WAL directory, if it lies outside of `member`.
+    wal: Option<StagedDirectory>,
+    wal_link: Option<PathBuf>,
+    database: NewDatabase,
+}
+
+/// The paths at which the replaced directories are kept.
+#[derive(Debug, Clone, Default)]
+pub struct Kept {
+    /// The old `member`.
+    pub member: Option<PathBuf>,
+    /// The old WAL directory, if it lay outside of `member`.
+    pub wal: Option<PathBuf>,
+}
+
+impl NewMember {
+    /// Starts a `member` for `layout`, with a copy of `source` that is at least `min_len` bytes
+    /// long. `early` is a copy that was begun in the parent directory of `member`.
+    ///
+    /// # Errors
+    /// A directory or the copy cannot be made.
+    pub fn start(
+        layout: &Layout,
+        source: &DbFile,
+        early: Option<EarlyCopy>,
+        min_len: u64,
+        progress: &Progress,
+    ) -> Result<NewMember, CommitError> {
+        let stage =
+            |place: &PathBuf| StagedDirectory::start(place).map_err(|e| cannot_make(place, e));
+        let member = stage(&layout.member)?;
+        let wal = match &layout.separate_wal {
+            Some(place) => Some(stage(place)?),
+            None => None,
+        };
+        let snap = member.path.join("snap");
+        make_directory(&snap).map_err(|e| cannot_make(&layout.member, e))?;
+        let database = copy::resume(early, source, &snap.join("db"), min_len, progress)?;
+        Ok(NewMember {
+            member,
+            wal,
+            wal_link: layout.wal_link.clone(),
+            database,
+        })
+    }
+
+    /// Returns the new database, for edits.
+    pub fn database(&self) -> &DbFile {
+        &self.database.file
+    }
+
+    /// Writes the WAL of `cluster`, and puts the new directories in place. `meta` is the new
+    /// database's meta page; `old` is the locked database that is replaced.
+    ///
+    /// # Errors
+    /// [`CommitError::Unknown`] if `member` was exchanged; the message names the old one. After any
+    /// other error the data directory is unchanged.
+    pub fn finish(
+        self,
+        cluster: &NewCluster,
+        meta: &Meta,
+        old: Option<&DbFile>,
+    ) -> Result<Kept, CommitError> {
+        let place = self.member.place.clone();
+        let (mut member, mut wal) = self
+            .write_files(cluster)
+            .map_err(|e| cannot_make(&place, e))?;
+        let database = place.join("snap/db");
+        if old.is_none() && database.exists() {
+            let e = io::Error::other("etcd has started there in the meantime; stop it");
+            return Err(cannot_make(&place, e));
+        }
+        let old_copy = match old {
+            Some(old) => waiters::replace_if_open(old, &database, meta)?,
+            None => None,
+        };
+
+        // The guard keeps etcd from starting with the new `member` and the old WAL.
+        let guard_result = match &mut wal {
+            Some(wal) => wal.guard_old_wal(),
+            None => Ok(()),
+        };
+        let kept_member = guard_result.and_then(|()| member.put()).map_err(|e| {
+            // The old `member` is still in place, and needs its WAL.
+            if let Some(wal) = &wal {
+                let _ = fs::remove_file(wal.place.join(GUARD));
+            }
+            cannot_make(&place, e)
+        })?;
+
+        // The new `member` is in place from here on.
+        let unknown_outcome = |e| CommitError::Unknown {
+            why: Error::io(describe_last_step(&place, kept_member.as_deref()), e),
+            shows: Some(meta.txid),
+            txid: meta.txid,
+        };
+        if let Some(kept_member) = &kept_member {
+            // The journal belongs to the new `member`, which has a hard link to it.
+            let _ = fs::remove_file(journal::path_of(&kept_member.join("snap/db")));
+        }
+        // The new database needs this WAL now, whatever fails.
+        if let Some(wal) = &mut wal {
+            wal.keep_on_drop = true;
+        }
+        // A process may have opened the old database since the first `replace_if_open`.
+        let invalidated = match (old_copy.as_ref().or(old), &kept_member) {
+            (Some(old), Some(kept_member)) => {
+                waiters::replace_if_open(old, &kept_member.join("snap/db"), meta).map(drop)
+            }
+            _ => Ok(()),
+        };
+        sync_parent(&place).map_err(unknown_outcome)?;
+        let kept_wal = match wal {
+            Some(wal) => wal
+                .put_wal(kept_member.as_deref())
+                .map_err(unknown_outcome)?,
+            None => None,
+        };
+        invalidated.map_err(|e| e.after_commit(meta.txid))?;
+        Ok(Kept {
+            member: kept_member,
+            wal: kept_wal,
+        })
+    }
+
+    /// Writes all files durably, with the owners and modes of those that they replace.
+    fn write_files(
+        self,
+        cluster: &NewCluster,
+    ) -> io::Result<(StagedDirectory, Option<StagedDirectory>)> {
+        let member = &self.member;
+        let wal = &self.wal;
+        let old = &member.place;
+        let old_snap = old.join("snap");
+        let parent = fs::metadata(old).or_else(|_| fs::metadata(parent_of(old)))?;
+        let owner = &Owner {
+            etcd: EtcdUser::of(old),
+            directory: parent,
+        };
+
+        let snap = member.path.join("snap");
+        let (old_wal, new_wal) = match wal {
+            Some(wal) => (wal.place.clone(), wal.path.clone()),
+            None => (old.join("wal"), member.path.join("wal")),
+        };
+        match (wal, &self.wal_link) {
+            (None, _) => make_directory(&new_wal)?,
+            (Some(_), Some(link)) => symlink(link, member.path.join("wal"))?,
+            (Some(_), None) => {}
+        }
+
+        let (name, content) = cluster.snapshot();
+        let mut file = create_file(&snap.join(name), 0o666)?;
+        file.write_all(&content)?;
+        inherit_owner_and_mode(
+            &file,
+            find_file_with_extension(&old_snap, "snap").as_deref(),
+            owner,
+        )?;
+        let content = cluster.wal();
+        let mut file = create_file(&new_wal.join(FIRST_SEGMENT), 0o600)?;
+        preallocate(&file, SEGMENT)?;
+        file.write_all(&content)?;
+        inherit_owner_and_mode(
+            &file,
+            find_file_with_extension(&old_wal, "wal").as_deref(),
+            owner,
+        )?;
+
+        inherit_owner_and_mode(
+            self.database.unnamed.file(),
+            Some(&old_snap.join("db")),
+            owner,
+        )?;
+        self.database
+            .unnamed
+            .put(Replace::Nothing)
+            .map_err(|e| match e {
+                PutError::NotNamed(e) | PutError::NotDurable(e) => e,
+            })?;
+        link_journals(&old_snap, &snap)?;
+
+        for (new, old) in [
+            (&snap, &old_snap),
+            (&new_wal, &old_wal),
+            (&member.path, old),
+        ] {
+            inherit_owner_and_mode(&File::open(new)?, Some(old), owner)?;
+        }
+        Ok((self.member, self.wal))
+    }
+}
+
+/// Links the journal, and the copies that a recovery has kept, from the directory `old` into `new`.
+/// Edits that are not committed yet belong to whichever database is in place.
+fn link_journals(old: &Path, new: &Path) -> io::Result<()> {
+    let entries = match fs::read_dir(old) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries?,
+    };
+    let prefix = format!("db{}", journal::SUFFIX);
+    for entry in entries {
+        let entry = entry?;
+        let name = entry.file_name();
+        if name.as_encoded_bytes().starts_with(prefix.as_bytes()) && !entry.file_type()?.is_dir() {
+            fs::hard_link(entry.path(), new.join(name))?;
+        }
+    }
+    Ok(())
+}
+
+/// A new directory that will replace `place`. It is removed on drop by default.
+struct StagedDirectory {
+    place: PathBuf,
+    /// The path of the new directory and, after the exchange, of the old one.
+    path: PathBuf,
+    keep_on_drop: bool,
+    /// Locked, so that no other process removes it as a leftover.
+    _lock: File,
+}
+
+impl StagedDirectory {
+    fn start(place: &Path) -> io::Result<StagedDirectory> {
+        let name = place.file_name().unwrap_or_default().to_string_lossy();
+        let path = place.with_file_name(format!(".{name}.boltfs-new"));
+        Ok(StagedDirectory {
+            _lock: new_file::create_locked_directory(&path)?,
+            place: place.to_owned(),
+            path,
+            keep_on_drop: false,
+        })
+    }
+
+    /// Gives the directory the name that the old one will have: then one exchange does the rest.
+    fn move_aside(&mut self) -> io::Result<()> {
+        let aside = backup_name(&self.place);
+        renameat_with(CWD, &self.path, CWD, &aside, RenameFlags::NOREPLACE)?;
+        self.path = aside;
+        Ok(())
+    }
+
+    fn exchange(&mut self) -> io::Result<()> {
+        renameat_with(CWD, &self.path, CWD, &self.place, RenameFlags::EXCHANGE)?;
+        self.keep_on_drop = true;
+        Ok(())
+    }
+
+    /// Puts the directory in place. Returns the new path of the old one, if there was one.
+    fn put(&mut self) -> io::Result<Option<PathBuf>> {
+        match self.place.symlink_metadata() {
+            Ok(_) => {
+                self.move_aside()?;
+                self.exchange()?;
+                Ok(Some(self.path.clone()))
+            }
+            Err(e) if e.kind() == io::ErrorKind::NotFound => {
+                renameat_with(CWD, &self.path, CWD, &self.place, RenameFlags::NOREPLACE)?;
+                self.keep_on_drop = true;
+                Ok(None)
+            }
+            Err(e) => Err(e),
+        }
+    }
+
+    /// Keeps etcd from starting with the old WAL, by a link to this new one.
+    fn guard_old_wal(&mut self) -> io::Result<()> {
+        if !self.place.exists() {
+            make_directory(&self.place)?;
+        }
+        self.move_aside()?;
+        sync_parent(&self.path)?;
+        let guard = self.place.join(GUARD);
+        // An interrupted run may have left one. It is replaced without a gap.
+        let new_guard = guard.with_extension("tmp");
+        let _ = fs::remove_file(&new_guard);
+        symlink(&self.path, &new_guard)?;
+        fs::rename(&new_guard, &guard)?;
+        sync_parent(&guard)
+    }
+
+    /// Puts the guarded WAL directory in place, and links the old one into `old_member`, so that
+    /// the backup is complete. Returns the new path of the old one, unless it was empty.
+    fn put_wal(mut self, old_member: Option<&Path>) -> io::Result<Option<PathBuf>> {
+        self.exchange()?;
+        sync_parent(&self.place)?;
+        fs::remove_file(self.path.join(GUARD))?;
+        if let Some(link) = old_member.map(|member| member.join("wal")) {
+            // A directory of that name is a stale WAL from before `--wal-dir`; it stays.
+            let _ = fs::remove_file(&link);
+            let _ = symlink(&self.path, &link);
+        }
+        let was_empty = fs::remove_dir(&self.path).is_ok();
+        Ok((!was_empty).then(|| self.path.clone()))
+    }
+}
+
+impl Drop for StagedDirectory {
+    fn drop(&mut self) {
+        if !self.keep_on_drop {
+            let _ = fs::remove_dir_all(&self.path);
+        }
+    }
+}
+
+fn parent_of(path: &Path) -> &Path {
+    path.parent().unwrap_or(Path::new("/"))
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(parent_of(path))?.sync_all()
+}
+
+fn make_directory(path: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).create(path)
+}
+
+/// Returns some regular file in `directory` with this extension.
+fn find_file_with_extension(directory: &Path, extension: &str) -> Option<PathBuf> {
+    fs::read_dir(directory)
+        .ok()?
+        .flatten()
+        .map(|entry| entry.path())
+        .find(|path| path.extension() == Some(extension.as_ref()) && path.is_file())
+}
+
+/// The owner of a new file that has no model, or a model that etcd cannot open.
+struct Owner {
+    etcd: Option<EtcdUser>,
+    /// The old `member`, or else the data directory.
+    directory: Metadata,
+}
+
+/// Gives `file` the owner and mode of `model` as far as etcd can then open it, and syncs it.
+fn inherit_owner_and_mode(file: &File, model: Option<&Path>, owner: &Owner) -> io::Result<()> {
+    let metadata = model.and_then(|model| fs::metadata(model).ok());
+    let is_usable = |etcd: EtcdUser| metadata.is_some() && model.is_some_and(|m| etcd.can_open(m));
+    let (user, group) = match owner.etcd {
+        Some(etcd) if !is_usable(etcd) => (etcd.uid, etcd.gid),
+        _ => {
+            let template = metadata.as_ref().unwrap_or(&owner.directory);
+            (template.uid(), template.gid())
+        }
+    };
+    let current = file.metadata()?;
+    if (current.uid(), current.gid()) != (user, group) {
+        fchown(file, Some(user), Some(group))?;
+    }
+    if let Some(model) = metadata {
+        // etcd must be able to write, whatever protected the damaged file.
+        let needed_bits = if current.is_dir() { 0o700 } else { 0o600 };
+        file.set_permissions(Permissions::from_mode(
+            (model.mode() & KEPT_MODE_BITS) | needed_bits,
+        ))?;
+    }
+    file.sync_all()
+}
+
+fn create_file(path: &Path, mode: u32) -> io::Result<File> {
+    OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(mode)
+        .open(path)
+}
+
+/// Extends `file` to `len` bytes, and reserves the disk space if the file system can.
+fn preallocate(file: &File, len: u64) -> io::Result<()> {
+    match fallocate(file, FallocateFlags::empty(), 0, len) {
+        Ok(()) => Ok(()),
+        Err(Errno::NOSPC) => Err(Errno::NOSPC.into()),
+        Err(_) => file.set_len(len),
+    }
+}
+
+/// Lists the backups of the directory `place` that commits and restores have left, oldest first.
+pub fn backups_of(place: &Path) -> Vec<PathBuf> {
+    let name = place.file_name().unwrap_or_default().to_string_lossy();
+    let prefix = format!("{name}.old-");
+    let mut backups: Vec<_> = fs::read_dir(parent_of(place))
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(|entry| entry.file_name().to_string_lossy().starts_with(&prefix))
+        .map(|entry| entry.path())
+        .collect();
+    backups.sort_unstable();
+    backups
+}
+
+/// Describes the step after the exchange of `member`, for an error message.
+fn describe_last_step(place: &Path, kept: Option<&Path>) -> String {
+    let kept = kept.map(|kept| format!(", and the old one is {}", kept.maybe_quote()));
+    let place = place.maybe_quote();
+    let kept = kept.unwrap_or_default();
+    format!("make the new directory durable (the new {place} is in place{kept})")
+}
+
+fn cannot_make(place: &Path, e: io::Error) -> CommitError {
+    CommitError::NotCommitted(Error::io(format!("make a new {}", place.maybe_quote()), e))
+}

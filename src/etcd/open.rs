@@ -1,0 +1,48 @@
+//! Opens the database of a command. No module above this one opens a database file by itself;
+//! `tests/project/architecture/entry_points.rs` checks that.
+//!
+//! After a crash, the last acknowledged writes of etcd are only in its WAL, and a command that read
+//! the file alone would lose them. So most commands call [`open`], and say what becomes of the WAL.
+//! [`open`] also diagnoses a data directory, so that no command shows, copies or overwrites a
+//! damaged one unawares. The other entry points are for commands with special needs:
+//!
+//! | functions | for |
+//! | --- | --- |
+//! | [`transaction`] | one transaction on the pages of the file |
+//! | [`in_use`], [`snapshot`] | a copy of a database that another program has open |
+//! | [`salvage`], `salvaged` | a copy of what is left of a corrupted database |
+//! | [`directory_files`], [`Diagnosed`], [`inputs`] | the files of a damaged data directory |
+//! | [`to_check`], [`to_replace`], [`peek`] | a file that may be unreadable |
+
+mod copies;
+mod damaged;
+mod data_dir;
+mod database;
+mod etcd;
+pub mod inputs;
+pub mod key_index;
+mod member;
+mod opened;
+mod options;
+mod rebuilt_file;
+pub mod source;
+mod store;
+mod untested;
+
+#[cfg(mounts)]
+pub use copies::salvaged;
+pub use copies::{in_use, salvage, snapshot};
+pub use damaged::{
+    Diagnosed, Idle, diagnose_if_idle, directory_files, files_beside_wal, find, refusal,
+    require_database, warn_of_damage, whole_directory,
+};
+pub use data_dir::peek;
+pub use database::open;
+pub use etcd::verify_etcd;
+pub use inputs::inputs;
+pub use member::find_member;
+pub use opened::{Opened, to_check, to_replace};
+pub use options::{Access, Depth, Options, WalMode};
+pub use rebuilt_file::directory_with_wal;
+pub use store::transaction;
+pub use untested::refuse_untested;

@@ -1,0 +1,184 @@
+//! Databases that are copied before they are read: one that is in use, and a corrupted one. The WAL
+//! is read after the copy was made, so it reaches at least as far as the copy.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::damaged::{Idle, diagnose_if_idle};
+use super::data_dir::{
+    WalRead, find_data_dir, note_on_included_writes, pending_snap_db, wal_files,
+};
+use super::opened::Opened;
+use super::options::{Access, Options, WalMode};
+use super::rebuilt_file;
+use super::untested::warn_if_untested;
+use crate::bolt::salvage::Options as SalvageOptions;
+use crate::bolt::{DbFile, Meta};
+use crate::etcd::datadir::layer::{commit_to, state_of};
+use crate::fs::copy::in_use::{self, VerifiedCopy, Writers};
+use crate::fs::copy::salvaged::{self, SalvageLosses, Salvaged};
+use crate::fs::copy::{self, live};
+use crate::fs::program::wal::WalOptions;
+use crate::host::failure::Result;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::progress::Progress;
+
+/// Opens a temporary copy of the database at `path`, which may be in use.
+///
+/// # Errors
+/// No consistent copy can be made.
+pub fn in_use(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
+    let without_waiting = Options {
+        wait: Duration::ZERO,
+        ..options.clone()
+    };
+    let plan = match diagnose_if_idle(path, &without_waiting)? {
+        Idle::Recovered(opened) => return Ok(*opened),
+        Idle::Replayable(plan) => Some(*plan),
+        Idle::NoDamage => None,
+    };
+    let stand_in = in_use::open_copy(path, options.wait.max(live::WAIT_LIMIT))?;
+    let opened = Opened {
+        plan,
+        ..Opened::from_stand_in(stand_in)
+    };
+    opened.with_data_dir(access, wal, options)
+}
+
+/// Opens a temporary database with all that can be salvaged of the one at `path`.
+///
+/// # Errors
+/// Nothing can be salvaged.
+pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, SalvageLosses)> {
+    let state = SalvageOptions {
+        meta: options.state.meta,
+        ..SalvageOptions::default()
+    };
+    let place = copy::temporary();
+    let salvaged = rebuilt_file::salvage(path, &place, state, options, &Progress::default())?;
+    let (stand_in, lost) = salvaged::open_copy(path, &place, salvaged)?;
+    let opened = Opened::from_stand_in(stand_in);
+    // Replay over incomplete data would take the wrong branch of a transaction.
+    let wal = if lost.is_whole {
+        WalMode::Replay
+    } else {
+        WalMode::Leave
+    };
+    Ok((opened.with_data_dir(Access::Read, wal, options)?, lost))
+}
+
+/// Copies the database at `path`, which may be in use, to a file that will be named `place`, with
+/// the writes of its WAL. Returns a note on these, too.
+///
+/// # Errors
+/// No consistent copy can be made, or the WAL cannot be replayed.
+pub fn snapshot(
+    path: &Path,
+    place: &Path,
+    patience: Duration,
+    freeze: bool,
+    wal: &WalOptions,
+) -> Result<(VerifiedCopy, Option<String>)> {
+    let received = pending_snap_db(path, wal);
+    let source = received.as_deref().unwrap_or(path);
+    let writers = if freeze {
+        Writers::Freeze
+    } else {
+        Writers::LeaveRunning
+    };
+    let verified = in_use::take(source, place, patience, writers)?;
+    let mode = if wal.ignore {
+        WalMode::Leave
+    } else {
+        WalMode::Replay
+    };
+    let note = match add_wal(path, &verified.copied.new.file, mode, wal)? {
+        FromWal::Nothing => None,
+        FromWal::Included(_, note) => note,
+        FromWal::LeftOut(note) => Some(note),
+    };
+    Ok((verified, note))
+}
+
+/// Salvages the database at `path` into a file that will be named `place`. The writes of its WAL
+/// are included if nothing else is missing, and otherwise counted as missing.
+///
+/// # Errors
+/// Nothing can be salvaged.
+pub fn salvage(
+    path: &Path,
+    place: &Path,
+    state: SalvageOptions,
+    options: &Options,
+    progress: &Progress,
+) -> Result<Salvaged> {
+    let is_latest = state.meta.is_none() && state.root.is_none();
+    let received = if is_latest {
+        pending_snap_db(path, &options.wal)
+    } else {
+        None
+    };
+    let source = received.as_deref().unwrap_or(path);
+    let mut salvaged = rebuilt_file::salvage(source, place, state, options, progress)?;
+    let can_replay = salvaged.lost.is_whole && is_latest && !options.wal.ignore;
+    let mode = if can_replay {
+        WalMode::Replay
+    } else {
+        WalMode::Leave
+    };
+    let missing = match add_wal(path, &salvaged.new.file, mode, &options.wal) {
+        Ok(FromWal::Nothing) => return Ok(salvaged),
+        Ok(FromWal::Included(meta, note)) => {
+            salvaged.meta = meta;
+            if let Some(note) = note {
+                say(&format!("note: {note}"));
+            }
+            return Ok(salvaged);
+        }
+        Ok(FromWal::LeftOut(note)) => note,
+        Err(failure) => failure.what().to_owned(),
+    };
+    // Writes that the user has chosen to ignore do not count as a loss.
+    if !options.wal.ignore {
+        salvaged.lost.is_whole = false;
+    }
+    salvaged.lost.older.push(format!("etcd: {missing}"));
+    Ok(salvaged)
+}
+
+/// The outcome of replaying a WAL into a copy.
+enum FromWal {
+    /// There is no WAL, or the copy had all of its entries.
+    Nothing,
+    /// The WAL's writes were committed to the copy with this meta page. The note counts them.
+    Included(Meta, Option<String>),
+    /// The copy lacks the WAL's writes. The note counts them.
+    LeftOut(String),
+}
+
+/// Commits to `copy` the writes that only the WAL of the database at `path` has. With
+/// [`WalMode::Leave`] they are only counted.
+fn add_wal(path: &Path, copy: &DbFile, mode: WalMode, options: &WalOptions) -> Result<FromWal> {
+    let to_failure = |e| copy::failed(copy.path(), &e);
+    let base = state_of(copy).map_err(to_failure)?;
+    warn_if_untested(&base);
+    let Some(directory) = find_data_dir(path, &base, Access::Copy, WalMode::Replay, options)?
+    else {
+        return Ok(FromWal::Nothing);
+    };
+    let files = wal_files(&directory, &base, options)?;
+    let mut wal = WalRead::new(&directory, &files, &base)?;
+    if mode == WalMode::Leave {
+        wal.warn_of_v2_keys();
+        let writes = wal.describe_unapplied_writes(copy, &base, options);
+        return Ok(writes.map_or(FromWal::Nothing, |writes| {
+            FromWal::LeftOut(format!("the copy lacks the {writes} that only the WAL has"))
+        }));
+    }
+    let new_meta = wal.replay(copy, &base, Access::Copy, options, |replayed| {
+        commit_to(copy, &base, replayed.edits()).map_err(to_failure)
+    })?;
+    files.verify()?;
+    let note = wal.summary.as_ref().and_then(note_on_included_writes);
+    Ok(new_meta.map_or(FromWal::Nothing, |meta| FromWal::Included(meta, note)))
+}

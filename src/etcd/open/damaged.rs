@@ -1,0 +1,422 @@
+//! Diagnoses the data directory of a database, and decides what a command gets from a damaged one.
+//!
+//! | access | the database and the WAL are the plan's source | any other source |
+//! | --- | --- | --- |
+//! | read, copy | the files, with a warning | the recovered state, with a warning |
+//! | edit, rewrite | the files, with a warning | refused without `--force` |
+//!
+//! Invariant: without `--force`, an edit or a rewrite never writes to a directory whose diagnosis
+//! shows that its state has to be recovered from a source other than its database and its WAL. The
+//! keys that such a recovery finds may exist only on free or stale pages, which a commit or a
+//! compaction would overwrite or drop. `--ignore-wal` lets an edit go on over a sound database,
+//! since the old `member` is kept. The table does not apply to `boltfs repair` and `boltfs etcd
+//! restore`, which replace `member` and keep the old one. `repair` needs `--force` only for certain
+//! refusals of its plan.
+//!
+//! The source itself is chosen by [`recover`], in the same way for every command. So the recovered
+//! state that a reader gets is the one that `boltfs repair` would write without `--from`. A reader
+//! gets the files instead:
+//!
+//! - with `--ignore-wal`, `--meta` or [`Depth::Skip`], which skip the diagnosis;
+//! - with [`Depth::Quick`], if the directory is large and the end of its database matches the WAL;
+//! - with any other mode than [`WalMode::Replay`];
+//! - with [`Access::ReadHistory`], if the source is [`StateSource::Pages`], which has no history.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use super::data_dir::wal_files;
+use super::opened::Opened;
+use super::options::{Access, Depth, Options, WalMode};
+use super::untested::warn_if_untested;
+use crate::bolt::file::Disk;
+use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::datadir::diagnosis::{DirectoryFiles, ReceivedDatabase};
+use crate::etcd::datadir::path::{find_file, without_database};
+use crate::etcd::datadir::wal_files::WalFiles;
+use crate::etcd::datadir::{running, state};
+use crate::etcd::directory::DataDir;
+use crate::etcd::repair::plan::{Plan, StateSource};
+use crate::etcd::repair::planner::{PlannerOptions, recover};
+use crate::etcd::repair::state::Recovered;
+use crate::fs::copy;
+use crate::fs::database::{self, OpenDatabase, OpenMode};
+use crate::fs::program::wal::WalOptions;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
+use crate::host::terminal::progress::Progress;
+use crate::host::text::plural;
+
+/// The number of keys of each kind that a warning lists.
+const SHOWN_KEYS: usize = 5;
+
+/// Returns the data directory at `path`, unless `options` ask for the database file alone.
+pub fn whole_directory(path: &Path, options: &Options) -> Option<DataDir> {
+    let directory = DataDir::find(path)?;
+    if options.state.meta.is_some() || options.wal.ignore {
+        return None;
+    }
+    Some(directory.with_wal_dir(options.wal.dir.as_deref()))
+}
+
+/// Like [`find_file`], but a data directory may have lost its database.
+///
+/// # Errors
+/// As [`find_file`].
+pub fn find(path: &Path, wal: &WalOptions) -> Result<PathBuf> {
+    let directory = DataDir::find(path).map(|directory| directory.with_wal_dir(wal.dir.as_deref()));
+    match directory.filter(DataDir::has_wal) {
+        Some(directory) if !directory.database().exists() => Ok(directory.database()),
+        _ => find_file(path),
+    }
+}
+
+/// Refuses a data directory without a database, for a command that needs that file. Unlike the
+/// error of [`find_file`], the advice repeats `--wal-dir`.
+///
+/// # Errors
+/// `path` is such a directory.
+pub fn require_database(path: &Path, wal: &WalOptions) -> Result<()> {
+    match DataDir::find(path) {
+        Some(directory) if matches!(directory.database().try_exists(), Ok(false)) => {
+            directory.refuse_deleted_files()?;
+            Err(without_database(path, wal))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Opens the files of `directory` that exist, and locks the database.
+///
+/// # Errors
+/// A file cannot be read or locked, etcd is running, or the WAL is that of another member.
+pub fn directory_files(
+    directory: DataDir,
+    mode: OpenMode,
+    options: &Options,
+) -> Result<DirectoryFiles> {
+    let mut files = open_without_wal(directory, mode, options)?;
+    files.wal = open_wal(&files, options)?;
+    Ok(files)
+}
+
+/// Opens the WAL of `directory` for a replay over `base`, and its database as a witness, without a
+/// lock. The database of a running etcd, or of another member, is left out.
+///
+/// # Errors
+/// The WAL cannot be read.
+pub fn files_beside_wal(directory: &DataDir, base: &Snapshot) -> Result<DirectoryFiles> {
+    let wal = state::open_wal(directory, base)?;
+    let database = database::open_file(&directory.database(), OpenMode::Read).ok();
+    let map = database.as_ref().and_then(|file| file.map().ok());
+    let member = wal.metadata().member;
+    let is_in_use = wal.is_in_use;
+    let mut files = DirectoryFiles {
+        directory: directory.clone(),
+        database,
+        map: map.unwrap_or_else(|| Map::from(Vec::new())),
+        received: Vec::new(),
+        wal: Some(wal),
+    };
+    if is_in_use
+        || files
+            .peek()
+            .is_some_and(|db| !state::is_member(&db, member))
+    {
+        files.database = None;
+        files.map = Map::from(Vec::new());
+    }
+    Ok(files)
+}
+
+fn open_without_wal(
+    directory: DataDir,
+    mode: OpenMode,
+    options: &Options,
+) -> Result<DirectoryFiles> {
+    directory.refuse_deleted_files()?;
+    let path = directory.database();
+    let file = if matches!(path.try_exists(), Ok(false)) {
+        None
+    } else {
+        let locked = database::lock(&path, mode, options.wait);
+        Some(locked.map_err(|failure| running::with_wal_dir(failure, &path, &options.wal))?)
+    };
+    let has_content = |file: &DbFile| {
+        file.file()
+            .metadata()
+            .is_ok_and(|metadata| metadata.len() > 0)
+    };
+    let map = match &file {
+        Some(file) if has_content(file) => database::map(file)?,
+        _ => Map::from(Vec::new()),
+    };
+    let files = DirectoryFiles {
+        received: open_received(&directory),
+        directory,
+        database: file,
+        map,
+        wal: None,
+    };
+    if let Some(database) = files.peek() {
+        warn_if_untested(&database);
+    }
+    Ok(files)
+}
+
+/// Opens the readable databases that the leader has sent, without locking them.
+fn open_received(directory: &DataDir) -> Vec<ReceivedDatabase> {
+    directory
+        .received_databases()
+        .into_iter()
+        .filter_map(|(index, path)| {
+            let file = database::open_file(&path, OpenMode::Read).ok()?;
+            let map = database::map(&file).ok()?;
+            let snapshot = Snapshot::open(map, OpenOptions::default()).ok()?;
+            let database = OpenDatabase { file, snapshot };
+            Some(ReceivedDatabase { index, database })
+        })
+        .collect()
+}
+
+fn open_wal(files: &DirectoryFiles, options: &Options) -> Result<Option<WalFiles>> {
+    let directory = &files.directory;
+    if !directory.has_wal() && options.wal.dir.is_none() {
+        return Ok(None);
+    }
+    let mut wal = match files.peek() {
+        Some(base) => wal_files(directory, &base, &options.wal)?,
+        None => WalFiles::open(directory.wal())?,
+    };
+    if wal.is_in_use {
+        return Err(directory.in_use());
+    }
+    wal.snap_file = directory.newest_snap_file();
+    Ok(Some(wal))
+}
+
+/// The locked files of a data directory, and the result of their diagnosis.
+pub struct Diagnosed {
+    /// The files.
+    pub files: DirectoryFiles,
+    /// The state that `boltfs repair` would write; `None` if the data is undamaged.
+    pub damage: Option<Recovered>,
+}
+
+impl Diagnosed {
+    /// Locks and diagnoses `directory`. The recovered state of a damaged one gets an unnamed file
+    /// for `place`; with `None`, only its plan is complete.
+    ///
+    /// # Errors
+    /// The database cannot be locked, or the recovered state cannot be written.
+    pub fn of(
+        directory: DataDir,
+        mode: OpenMode,
+        place: Option<&Path>,
+        options: &Options,
+    ) -> Result<Diagnosed> {
+        Diagnosed::of_locked(open_without_wal(directory, mode, options)?, place, options)
+    }
+
+    fn of_locked(
+        mut files: DirectoryFiles,
+        place: Option<&Path>,
+        options: &Options,
+    ) -> Result<Diagnosed> {
+        let database = files.peek();
+        match open_wal(&files, options) {
+            Ok(wal) => files.wal = wal,
+            Err(failure) if database.is_none() => return Err(failure),
+            // The replay reports an unusable WAL, unless the command can do without.
+            Err(_) => {}
+        }
+
+        // A database of another application can lie in a directory of the same shape.
+        let is_not_etcd = database.is_some_and(|db| matches!(bucket(&db, KEY_BUCKET), Ok(None)));
+        let mut diagnosed = Diagnosed {
+            files,
+            damage: None,
+        };
+        let files = &diagnosed.files;
+        if is_not_etcd && files.wal.as_ref().is_none_or(WalFiles::is_empty) {
+            return Ok(diagnosed);
+        }
+
+        let wal = files.read_wal()?;
+        let progress = Progress::shown(files.directory.root());
+        if options.depth == Depth::Quick && files.is_large_and_plausible(&wal) {
+            let check = options.wal.command("check", files.directory.root());
+            let note = "only the end of this large database was verified";
+            say(&format!("note: {note}. To verify all: {check}"));
+            return Ok(diagnosed);
+        }
+        let diagnosis = files.diagnose(&wal, &progress);
+        if !diagnosis.has_damaged_data {
+            return Ok(diagnosed);
+        }
+
+        let recovery = PlannerOptions {
+            include_uncommitted: options.wal.include_uncommitted,
+            inputs: &[],
+            keep_later: options.wal.keep_later,
+            place,
+        };
+        let recovered = recover(files, &diagnosis, recovery, &progress)?;
+        let has_no_data = recovered.plan.report.lacks_database && recovered.plan.keys == 0;
+        drop(wal);
+        if !has_no_data {
+            diagnosed.damage = Some(recovered);
+        }
+        Ok(diagnosed)
+    }
+
+    /// Diagnoses the data directory of the database at `path`. Returns `None` if there is none, or
+    /// if the command shows or copies the file alone. `on_locked` is called before the diagnosis.
+    pub(super) fn of_database(
+        path: &Path,
+        access: Access,
+        mode: WalMode,
+        options: &Options,
+        on_locked: impl FnOnce(&DirectoryFiles),
+    ) -> Result<Option<Diagnosed>> {
+        let is_file_alone = options.wal.ignore && !access.writes();
+        let needs_diagnosis = options.depth != Depth::Skip && options.state.meta.is_none();
+        let Some(directory) = DataDir::of_database(path) else {
+            return Ok(None);
+        };
+        if !needs_diagnosis || is_file_alone {
+            return Ok(None);
+        }
+        let directory = directory.with_wal_dir(options.wal.dir.as_deref());
+        let place = (!access.writes() && mode == WalMode::Replay).then(copy::temporary);
+        let files = open_without_wal(directory, access.open_mode(), options)?;
+        on_locked(&files);
+        Diagnosed::of_locked(files, place.as_deref(), options).map(Some)
+    }
+
+    /// Takes the recovered state if the command gets it in place of the files. Warns of any damage.
+    ///
+    /// # Errors
+    /// The command would write to a damaged directory, or edit a copy that is not exact.
+    pub(super) fn resolve_damage(
+        &mut self,
+        access: Access,
+        mode: WalMode,
+        options: &Options,
+    ) -> Result<Option<Opened>> {
+        let Some(recovered) = &self.damage else {
+            return Ok(None);
+        };
+        let plan = &recovered.plan;
+        let directory = &self.files.directory;
+        let is_recovered = plan.source != StateSource::Database;
+        let is_refused = match access {
+            // With --ignore-wal, the user gives up the WAL's writes, and the old `member` is kept.
+            Access::Edit if options.wal.ignore => !plan.has_sound_database,
+            Access::Edit | Access::Rewrite => is_recovered,
+            Access::EditCopy => is_recovered && plan.exactness().may_lack_writes(),
+            Access::Read | Access::ReadHistory | Access::Copy => false,
+        };
+        if is_refused && !options.force {
+            return Err(refusal(plan, directory));
+        }
+        // A state from pages has no history.
+        let lacks_history = access == Access::ReadHistory && plan.source == StateSource::Pages;
+        let can_use_recovered = !lacks_history && !access.writes() && mode == WalMode::Replay;
+        if is_recovered && can_use_recovered {
+            return Ok(self.take_recovered());
+        }
+        warn_of_damage(plan, directory);
+        Ok(None)
+    }
+
+    /// Takes the recovered state, with a warning that describes it.
+    fn take_recovered(&mut self) -> Option<Opened> {
+        let recovered = self.damage.take()?;
+        let directory = &self.files.directory;
+        log::warn!(
+            "{} is damaged (see boltfs check {}). This is the state that `boltfs repair` would \
+             write:\n  {}",
+            directory.root().maybe_quote(),
+            directory.arguments(),
+            recovered.plan.describe(SHOWN_KEYS).join("\n  ")
+        );
+        Some(Opened {
+            original: self.files.database.take(),
+            plan: Some(recovered.plan),
+            ..Opened::alone(recovered.file, recovered.snapshot)
+        })
+    }
+}
+
+/// The diagnosis for a command that can also read the database of a running etcd.
+pub enum Idle {
+    /// The data is undamaged, or is in use, or is not in a data directory.
+    NoDamage,
+    /// The database and the WAL are the source of this plan.
+    Replayable(Box<Plan>),
+    /// The state comes from another source.
+    Recovered(Box<Opened>),
+}
+
+/// Diagnoses the data directory of the database at `path`, unless etcd is running there.
+///
+/// # Errors
+/// The directory is damaged, and its state cannot be recovered.
+pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
+    let is_locked = || path.exists() && database::lock(path, OpenMode::Read, options.wait).is_err();
+    if DataDir::of_database(path).is_none() || is_locked() {
+        return Ok(Idle::NoDamage);
+    }
+    let access = Access::Copy;
+    let mode = WalMode::Replay;
+    let Some(mut diagnosed) = Diagnosed::of_database(path, access, mode, options, |_| {})? else {
+        return Ok(Idle::NoDamage);
+    };
+    if let Some(opened) = diagnosed.resolve_damage(access, mode, options)? {
+        return Ok(Idle::Recovered(Box::new(opened)));
+    }
+    Ok(match diagnosed.damage {
+        Some(recovered) => Idle::Replayable(Box::new(recovered.plan)),
+        None => Idle::NoDamage,
+    })
+}
+
+/// Returns the failure for a command that would lose the data that `plan` recovers.
+pub fn refusal(plan: &Plan, directory: &DataDir) -> Failure {
+    let keys = plural::count(plan.keys, "key");
+    let arguments = directory.arguments();
+    // A repair that needs flags also needs the explanation that `check` gives with them.
+    let next = if plan.refusals.is_empty() {
+        format!("A repair saves {keys}: boltfs repair {arguments}")
+    } else {
+        format!("`boltfs repair` saves {keys}. For its flags: boltfs check {arguments}")
+    };
+    Failure::new(
+        describe_damage(plan, directory),
+        format!("Nothing was written; --force goes on regardless. {next}"),
+    )
+}
+
+/// Warns that a command works on the files of the damaged `directory` as they are.
+pub fn warn_of_damage(plan: &Plan, directory: &DataDir) {
+    let shown = directory.root().maybe_quote();
+    // The replay describes the damage of a WAL itself.
+    let what = if plan.source != StateSource::Database {
+        let damage = describe_damage(plan, directory);
+        format!("{damage} This command works without the keys that a repair would recover")
+    } else if !plan.exactness().may_lack_writes() {
+        format!("{shown} is damaged, but has all writes")
+    } else {
+        format!("{shown} is damaged, and may have lost writes")
+    };
+    let arguments = directory.arguments();
+    log::warn!("{what}. For the next step: boltfs check {arguments}");
+}
+
+fn describe_damage(plan: &Plan, directory: &DataDir) -> String {
+    let cause = plan.faults.first().map_or("", |fault| &fault.cause);
+    format!("{} is damaged. {cause}", directory.root().maybe_quote())
+}

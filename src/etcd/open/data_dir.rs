@@ -1,0 +1,264 @@
+//! Finds the data directory and the WAL of a database, and reports what replay leaves out.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use super::options::{Access, WalMode};
+use crate::bolt::{DbFile, Disk, OpenOptions, Snapshot};
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::datadir::member::backups_of;
+use crate::etcd::datadir::notices;
+use crate::etcd::datadir::replay::ReplayOptions;
+use crate::etcd::datadir::state::{self, WalSummary};
+use crate::etcd::datadir::wal_files::WalFiles;
+use crate::etcd::directory::DataDir;
+use crate::etcd::is_etcd;
+use crate::etcd::meta::Cluster;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::replay::Replayed;
+use crate::fs::database::{self, OpenMode};
+use crate::fs::program::wal::WalOptions;
+use crate::host::failure::{Failure, Result};
+use crate::host::text::plural;
+
+/// Reads the file at `path` without its lock and without its WAL, for a lower bound of its
+/// `consistent_index` or revision. Returns `None` if it is unreadable.
+pub fn peek(path: &Path) -> Option<Snapshot> {
+    let file = database::open_file(path, OpenMode::Read).ok()?;
+    let map = file.map().ok()?;
+    let options = OpenOptions {
+        meta: None,
+        allow_truncated: true,
+    };
+    Snapshot::open(map, options).ok()
+}
+
+/// Returns the file that etcd will rename to the database at `path` when it starts, if any.
+pub(super) fn pending_snap_db(path: &Path, options: &WalOptions) -> Option<PathBuf> {
+    let directory = DataDir::of_database(path)?.with_wal_dir(options.dir.as_deref());
+    if options.ignore || directory.received_databases().is_empty() {
+        return None;
+    }
+    let applied = peek(path).and_then(|db| Cluster::read(&db).consistent_index);
+    let files = WalFiles::open(directory.wal()).ok()?;
+    let wal = files.read().ok()?;
+    let received = directory.pending_snap_db(&wal, applied.unwrap_or(0))?;
+    log::warn!(
+        "{} is out of date: etcd replaces it by {}, which it had received from the leader. That \
+         file is used here too",
+        path.maybe_quote(),
+        received.maybe_quote()
+    );
+    Some(received)
+}
+
+/// Finds the data directory of `base`, which was read from `path`. Returns `None` if there is none,
+/// or if it has no WAL.
+pub(super) fn find_data_dir(
+    path: &Path,
+    base: &Snapshot,
+    access: Access,
+    wal: WalMode,
+    options: &WalOptions,
+) -> Result<Option<DataDir>> {
+    // A database of another application can lie in a directory of the same shape.
+    let may_be_etcd = || !matches!(bucket(base, KEY_BUCKET), Ok(None));
+    let directory = match DataDir::of_database(path) {
+        Some(directory) if may_be_etcd() => directory,
+        _ => {
+            if options.dir.is_some() {
+                let path = path.maybe_quote();
+                log::warn!(
+                    "--wal-dir is not used for {path}, which is not in an etcd data directory"
+                );
+            }
+            return Ok(None);
+        }
+    };
+    let directory = directory.with_wal_dir(options.dir.as_deref());
+    if directory.has_wal() || options.dir.is_some() {
+        return Ok(Some(directory));
+    }
+    if options.ignore || wal == WalMode::Given || !is_etcd(base) {
+        return Ok(None);
+    }
+    let what = format!(
+        "{} has no WAL, and etcd's last writes may be only there",
+        directory.member().maybe_quote()
+    );
+    let next = "If etcd runs with --wal-dir, give boltfs the same option";
+    if access == Access::Edit {
+        let shown = directory.root().maybe_quote();
+        let if_lost = format!(
+            "If the WAL is lost, create a new one first: boltfs etcd restore {shown} {shown} \
+             --force"
+        );
+        return Err(Failure::new(what, format!("{next}. {if_lost}")));
+    }
+    log::warn!("{what}. {next}");
+    Ok(None)
+}
+
+/// Maps the WAL of `directory`, and refuses a separate WAL directory of another member.
+pub(super) fn wal_files(
+    directory: &DataDir,
+    base: &Snapshot,
+    options: &WalOptions,
+) -> Result<WalFiles> {
+    let files = state::open_wal(directory, base)?;
+    let id = files.metadata().member;
+    let wal = directory.wal();
+    let member = directory.member().maybe_quote();
+    let advice = "Give the --wal-dir that etcd was started with.";
+    if options.dir.is_some() && files.is_empty() {
+        let what = format!("{} has no *.wal file", wal.maybe_quote());
+        return Err(Failure::new(what, advice));
+    }
+
+    let is_separate = options.dir.is_some() || wal.is_symlink();
+    if is_separate && !files.is_empty() && is_foreign_member(base, id) {
+        let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
+        let belongs_to_base = |backup: &PathBuf| {
+            WalFiles::open(backup)
+                .is_ok_and(|files| state::is_member(base, files.metadata().member))
+        };
+        let own_wal = backups_of(&wal).into_iter().rfind(belongs_to_base);
+        let wal = wal.maybe_quote();
+        return Err(Failure::new(
+            format!("{wal} is the WAL of member {id:x}, which the database in {member} lacks"),
+            own_wal.map_or(advice.to_owned(), |own_wal| {
+                let own_wal = own_wal.maybe_quote();
+                format!(
+                    "Its own WAL is {own_wal}. Put that back before etcd starts: mv -T {wal} \
+                     {wal}.undone && mv -T {own_wal} {wal}"
+                )
+            }),
+        ));
+    }
+    Ok(files)
+}
+
+fn replay_options(options: &WalOptions) -> ReplayOptions {
+    ReplayOptions {
+        include_uncommitted: options.include_uncommitted,
+        ..ReplayOptions::default()
+    }
+}
+
+/// Returns true if the member ID `id` does not belong to the cluster of `base`.
+pub(super) fn is_foreign_member(base: &Snapshot, id: u64) -> bool {
+    // A member that has just joined has no members in its database yet.
+    !Cluster::read(base).members.is_empty() && !state::is_member(base, id)
+}
+
+/// The WAL of a data directory, compared with one state of its database.
+pub(super) struct WalRead<'a> {
+    directory: &'a DataDir,
+    files: &'a WalFiles,
+    wal: Wal<'a>,
+    /// A summary, if the WAL has entries.
+    pub summary: Option<WalSummary>,
+    /// The number of keys in the v2 store.
+    pub v2_keys: u64,
+}
+
+impl<'a> WalRead<'a> {
+    /// Reads `files`, the WAL of `directory`, whose database is `base`.
+    pub fn new(directory: &'a DataDir, files: &'a WalFiles, base: &Snapshot) -> Result<Self> {
+        let wal = files.read()?;
+        Ok(WalRead {
+            summary: state::summarize(files, &wal, base),
+            v2_keys: directory.count_v2_keys(&wal),
+            directory,
+            files,
+            wal,
+        })
+    }
+
+    /// Returns the ID of the member that wrote the WAL.
+    pub fn member_id(&self) -> u64 {
+        self.wal.metadata.member
+    }
+
+    /// Replays the entries that `base` lacks, hands the result to `store`, and warns of all
+    /// that is left out. Returns `None` if the database needs no change.
+    pub fn replay<T>(
+        &mut self,
+        file: &DbFile,
+        base: &Snapshot,
+        access: Access,
+        options: &WalOptions,
+        store: impl FnOnce(&Replayed<'_>) -> Result<T>,
+    ) -> Result<Option<T>> {
+        let mut stored = None;
+        if let Some(summary) = &mut self.summary {
+            if !access.only_shows() {
+                state::refuse_gap(self.directory, &self.wal)?;
+            }
+            stored = state::replay(
+                file,
+                base,
+                &self.wal,
+                replay_options(options),
+                summary,
+                store,
+            )?;
+        }
+        let applied_index = self.summary.map_or(0, |summary| summary.applied);
+        state::warn_of_damage(self.files, &self.wal, applied_index);
+        if let Some(discarded) = self.directory.discarded_entries(&self.wal, applied_index) {
+            let what = discarded.describe();
+            let check = self.directory.arguments();
+            log::warn!("{what}. They are not replayed. For the next step: boltfs check {check}");
+        }
+        state::warn_of_uncommitted(self.summary.map_or(0, |summary| summary.left_out));
+        self.warn_of_v2_keys();
+        Ok(stored)
+    }
+
+    /// Counts the writes that `base` lacks: "3 writes". Returns `None` if it lacks none.
+    pub fn describe_unapplied_writes(
+        &mut self,
+        file: &DbFile,
+        base: &Snapshot,
+        options: &WalOptions,
+    ) -> Option<String> {
+        let summary = self.summary.as_mut()?;
+        let options = replay_options(options);
+        match state::replay(file, base, &self.wal, options, summary, |_| Ok(())) {
+            Ok(_) if summary.writes == 0 => None,
+            Ok(_) => Some(plural::count(summary.writes, "write")),
+            Err(_) => {
+                let entries = summary.last_entry.saturating_sub(summary.applied);
+                Some(format!("up to {}", plural::count(entries, "request")))
+            }
+        }
+    }
+
+    /// Warns if the v2 store has keys.
+    pub fn warn_of_v2_keys(&self) {
+        if self.v2_keys > 0 {
+            let keys = notices::v2_keys(self.directory.member(), self.v2_keys);
+            log::warn!("{keys}, which boltfs does not show, copy or keep in a commit");
+        }
+    }
+}
+
+/// Returns a note on the writes that were replayed into a copy, if any.
+pub(super) fn note_on_included_writes(wal: &WalSummary) -> Option<String> {
+    (wal.writes > 0).then(|| {
+        format!(
+            "the copy includes {} that only etcd's WAL had, up to revision {}",
+            plural::count(wal.writes, "write"),
+            wal.revision_after_replay
+        )
+    })
+}
+
+pub(super) fn warn_of_unapplied(directory: &DataDir, writes: &str) {
+    log::warn!(
+        "this is the database file alone, without the {writes} that only the WAL in {} has",
+        directory.wal().maybe_quote()
+    );
+}

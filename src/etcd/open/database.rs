@@ -1,0 +1,89 @@
+//! Opens a database for a command: locks it, diagnoses its data directory, and replays its WAL.
+
+use std::path::Path;
+
+use super::damaged::Diagnosed;
+use super::opened::Opened;
+use super::options::{Access, Options, WalMode};
+use super::untested::{refuse_untested, warn_if_untested};
+use crate::etcd::datadir::diagnosis::DirectoryFiles;
+use crate::etcd::datadir::running;
+use crate::etcd::repair::plan::StateSource;
+use crate::fs::commit::lost_commit;
+use crate::fs::copy::early::EarlyCopy;
+use crate::fs::database;
+use crate::fs::database::doubt::{self, Doubts};
+use crate::host::failure::Result;
+use crate::host::terminal::progress::Progress;
+
+/// Opens and locks the database at `path`, as [`find`](super::find) returns it, and diagnoses its
+/// data directory. Reports the [doubts](doubt) that are quick to find.
+///
+/// # Errors
+/// The database cannot be opened, locked or read; a WAL that is needed cannot be replayed; the
+/// data directory is damaged, and `access` would lose data; or `access` writes, and the database is
+/// from an untested release of etcd.
+pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
+    let mut opened = open_state(path, access, wal, options)?;
+    warn_if_untested(&opened.snapshot);
+    // Every other command goes on to check the database, whatever its size.
+    if access.only_shows() && doubt::is_small(&opened.snapshot) {
+        opened.check(&Progress::default());
+    }
+    if access.writes() && !options.force {
+        refuse_untested(path, &opened.snapshot)?;
+    } else if access == Access::EditCopy && !options.force {
+        opened.refusal = refuse_untested(path, &opened.snapshot).err();
+    }
+    Ok(opened)
+}
+
+fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
+    // A diagnosis has already locked the database and parsed the WAL.
+    let mut locked_file = None;
+    let mut parsed_wal = None;
+    let mut plan = None;
+    let mut early_copy = None;
+    let copy_early = |files: &DirectoryFiles| {
+        if access == Access::Edit
+            && options.commits_at_once
+            && let Some(database) = &files.database
+            && let Some(parent) = files.directory.member().parent()
+        {
+            early_copy = EarlyCopy::start(database, parent);
+        }
+    };
+    if let Some(mut diagnosed) = Diagnosed::of_database(path, access, wal, options, copy_early)? {
+        if let Some(recovered) = diagnosed.resolve_damage(access, wal, options)? {
+            return Ok(recovered);
+        }
+        locked_file = diagnosed.files.database;
+        parsed_wal = diagnosed.files.wal;
+        plan = diagnosed.damage.map(|recovered| recovered.plan);
+    }
+    let file = match locked_file {
+        Some(file) => file,
+        None => database::lock(path, access.open_mode(), options.wait)
+            .map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?,
+    };
+    let snapshot = database::read(&file, options.state)?;
+    let doubts = if access.writes() {
+        Doubts::without_advice(path)
+    } else {
+        Doubts::about(path)
+    };
+    doubts.add_from_metas(&snapshot);
+    // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
+    if access == Access::Rewrite && !options.overwrite_lost_commit {
+        lost_commit::refuse_overwriting(path, &snapshot)?;
+    }
+    let source = plan.as_ref().map(|plan| &plan.source);
+    let opened = Opened {
+        lacks_recovered_keys: source.is_some_and(|source| *source != StateSource::Database),
+        plan,
+        doubts,
+        early_copy,
+        ..Opened::alone(file, snapshot)
+    };
+    opened.with_wal(parsed_wal, access, wal, options)
+}

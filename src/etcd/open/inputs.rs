@@ -1,0 +1,70 @@
+//! Opens the inputs that `boltfs repair --from` names.
+
+use std::path::{Path, PathBuf};
+
+use super::damaged::directory_files;
+use super::database::open;
+use super::etcd::verify_etcd;
+use super::options::{Access, Depth, Options, WalMode};
+use crate::etcd::datadir::path::find_file;
+use crate::etcd::directory::DataDir;
+use crate::etcd::repair::input::{Input, OtherMember};
+use crate::etcd::repair::planner::{PlannerOptions, recover};
+use crate::fs::copy;
+use crate::fs::database::OpenMode;
+use crate::host::failure::Result;
+use crate::host::terminal::progress::Progress;
+
+/// Opens each of `paths`: an etcd snapshot, or a data directory, which may be damaged.
+///
+/// # Errors
+/// A path is neither, or cannot be read or locked.
+pub fn inputs(paths: &[PathBuf], options: &Options) -> Result<Vec<Input>> {
+    // --wal-dir belongs to the directory that is repaired.
+    let mut input_options = Options {
+        wait: options.wait,
+        depth: Depth::Skip,
+        ..Options::default()
+    };
+    input_options.wal.include_uncommitted = options.wal.include_uncommitted;
+    let open_input = |path: &PathBuf| match DataDir::find(path) {
+        Some(directory) => open_member(path, directory, &input_options),
+        None => open_snapshot(path, &input_options),
+    };
+    paths.iter().map(open_input).collect()
+}
+
+fn open_snapshot(user_path: &Path, options: &Options) -> Result<Input> {
+    let path = find_file(user_path)?;
+    let opened = open(&path, Access::Copy, WalMode::Given, options)?;
+    verify_etcd(&path, &opened.snapshot)?;
+    Ok(Input {
+        path: user_path.to_owned(),
+        file: opened.file,
+        state: opened.snapshot,
+        member: None,
+    })
+}
+
+fn open_member(user_path: &Path, directory: DataDir, options: &Options) -> Result<Input> {
+    let files = directory_files(directory, OpenMode::Read, options)?;
+    let wal = files.read_wal()?;
+    let progress = Progress::shown(user_path);
+    let recovery = PlannerOptions {
+        inputs: &[],
+        include_uncommitted: options.wal.include_uncommitted,
+        keep_later: false,
+        place: Some(&copy::temporary()),
+    };
+    let diagnosis = files.diagnose(&wal, &progress);
+    let recovered = recover(&files, &diagnosis, recovery, &progress)?;
+    Ok(Input {
+        path: user_path.to_owned(),
+        file: recovered.file,
+        state: recovered.snapshot,
+        member: Some(OtherMember {
+            log: files.raft_log(&wal, &recovered.plan.report.unproved),
+            plan: recovered.plan,
+        }),
+    })
+}

@@ -1,0 +1,309 @@
+//! An open, locked database, and the replay of its WAL.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use super::data_dir::{
+    WalRead, find_data_dir, note_on_included_writes, pending_snap_db, wal_files, warn_of_unapplied,
+};
+use super::options::{Access, Options, WalMode};
+use super::untested::warn_if_untested;
+use crate::bolt::check::Report;
+use crate::bolt::{DbFile, Snapshot};
+use crate::etcd::datadir::history::WalHistory;
+use crate::etcd::datadir::path::find_file;
+use crate::etcd::datadir::state::{self, WalSummary};
+use crate::etcd::datadir::target::MemberFacts;
+use crate::etcd::datadir::wal_files::WalFiles;
+use crate::etcd::directory::DataDir;
+use crate::etcd::meta::Cluster;
+use crate::etcd::repair::plan::{Exactness, Plan, StateSource};
+use crate::etcd::wal::replay::Replayed;
+use crate::fs::copy::StandIn;
+use crate::fs::copy::early::EarlyCopy;
+use crate::fs::database::advice::unusable;
+use crate::fs::database::doubt::{Doubt, Doubts};
+use crate::fs::database::{self, OpenDatabase, OpenMode};
+use crate::host::failure::{Failure, Result};
+use crate::host::file::lock;
+use crate::host::terminal::progress::Progress;
+use crate::host::text::plural;
+
+/// An open, locked database.
+pub struct Opened {
+    /// The file that `snapshot` was read from, with the WAL's writes in a layer over it.
+    pub file: DbFile,
+    /// The state to work on.
+    pub snapshot: Snapshot,
+    /// The file at the database's path, if `file` is a copy or has a layer.
+    pub original: Option<DbFile>,
+    /// The etcd member, if the database is in a data directory with a WAL.
+    pub member: Option<MemberFacts>,
+    /// A summary of the WAL, if it has entries.
+    pub wal: Option<WalSummary>,
+    /// Compacted revisions, as far as the replayed WAL has them.
+    pub history: Option<Arc<WalHistory>>,
+    /// The plan for the data directory, if that is damaged.
+    pub plan: Option<Plan>,
+    /// The state was read from the damaged files, although a repair would use another source.
+    pub lacks_recovered_keys: bool,
+    /// The doubts about the database file.
+    pub doubts: Doubts,
+    /// The copy of the database for a new `member`, if one was begun.
+    pub early_copy: Option<EarlyCopy>,
+    /// The reason not to commit to a copy of this state. A dry run only warns of it.
+    pub refusal: Option<Failure>,
+}
+
+/// Opens the file alone for `boltfs check`, which reports damaged meta pages itself. Messages use
+/// `user_path`, not the canonical path.
+///
+/// # Errors
+/// The database cannot be opened, locked or read.
+pub fn to_check(user_path: &Path, options: &Options) -> Result<Opened> {
+    let file = database::open_file(&find_file(user_path)?, OpenMode::Read)?;
+    lock::take(&file, options.wait)?;
+    let map = database::map(&file)?;
+    let snapshot = Snapshot::open(map.clone(), options.state);
+    let snapshot = snapshot.map_err(|e| unusable(user_path, &map, options.state.meta, &e))?;
+    Opened::alone(file, snapshot).with_data_dir(Access::Read, WalMode::Leave, options)
+}
+
+/// Locks the database at `path`, which is about to be replaced and may be unreadable.
+///
+/// # Errors
+/// The file cannot be opened, or another process has the lock.
+pub fn to_replace(path: &Path, wait: Duration) -> Result<DbFile> {
+    database::lock(path, OpenMode::Write, wait)
+}
+
+impl Opened {
+    /// Wraps a database without a data directory.
+    pub fn alone(file: DbFile, snapshot: Snapshot) -> Opened {
+        Opened {
+            doubts: Doubts::about(file.path()),
+            file,
+            snapshot,
+            original: None,
+            member: None,
+            wal: None,
+            history: None,
+            plan: None,
+            lacks_recovered_keys: false,
+            early_copy: None,
+            refusal: None,
+        }
+    }
+
+    /// Wraps a temporary copy of a database, without its data directory.
+    pub(super) fn from_stand_in(stand_in: StandIn) -> Opened {
+        let StandIn {
+            original,
+            copy,
+            doubts,
+        } = stand_in;
+        Opened {
+            original: Some(original),
+            doubts,
+            ..Opened::alone(copy.file, copy.snapshot)
+        }
+    }
+
+    /// Checks the whole state, and reports the doubts that the check raises.
+    pub fn check(&self, progress: &Progress) -> Report {
+        self.doubts.check(&self.snapshot, progress)
+    }
+
+    /// Returns a reason why the state may not be the one that was last written, if one is known.
+    pub fn doubt(&self) -> Option<Doubt> {
+        if self.exactness().may_lack_writes() {
+            return Some(Doubt::DamagedDirectory);
+        }
+        self.doubts.first()
+    }
+
+    /// Returns how much is proved about the state. Only a damaged data directory is not exact.
+    pub fn exactness(&self) -> Exactness {
+        if self.lacks_recovered_keys {
+            return Exactness::Mixture;
+        }
+        self.plan.as_ref().map_or(Exactness::Exact, Plan::exactness)
+    }
+
+    /// Like [`exactness`](Self::exactness), but the state that etcd itself would have, that of the
+    /// database and its WAL, counts as exact.
+    pub fn exactness_of_recovery(&self) -> Exactness {
+        match &self.plan {
+            Some(plan) if plan.source != StateSource::Database => self.exactness(),
+            _ => Exactness::Exact,
+        }
+    }
+
+    /// Finds the data directory of the database, and handles its WAL as `wal` says.
+    pub(super) fn with_data_dir(
+        self,
+        access: Access,
+        wal: WalMode,
+        options: &Options,
+    ) -> Result<Opened> {
+        warn_if_untested(&self.snapshot);
+        self.with_wal(None, access, wal, options)
+    }
+
+    /// Like [`with_data_dir`](Self::with_data_dir). `parsed` is the WAL, if it was read before.
+    pub(super) fn with_wal(
+        mut self,
+        parsed: Option<WalFiles>,
+        access: Access,
+        wal: WalMode,
+        options: &Options,
+    ) -> Result<Opened> {
+        let path = self.file.path().to_owned();
+        let directory = find_data_dir(&path, &self.snapshot, access, wal, &options.wal)?;
+        let Some(directory) = directory else {
+            return Ok(self);
+        };
+        let has_chosen_meta = options.state.meta.is_some();
+        if !has_chosen_meta && let Some(received) = pending_snap_db(&path, &options.wal) {
+            self.continue_with_received(&received, access, wal, options)?;
+        }
+
+        let wal = match wal {
+            WalMode::Given => return Ok(self),
+            WalMode::Replay if has_chosen_meta || options.wal.ignore => WalMode::Leave,
+            wal => wal,
+        };
+        let files = match parsed {
+            Some(mut files) => {
+                files.applied = Some(Cluster::read(&self.snapshot).consistent_index.unwrap_or(0));
+                Ok(files)
+            }
+            None => wal_files(&directory, &self.snapshot, &options.wal),
+        };
+        let result = files.and_then(|files| self.read_wal(directory, files, access, wal, options));
+        if let Err(failure) = result {
+            // A result that outlives the command must not silently lack the WAL's writes.
+            let needs_wal =
+                access == Access::Edit || (!access.only_shows() && wal == WalMode::Replay);
+            if needs_wal {
+                return Err(failure);
+            }
+            log::warn!("this is the database without its WAL: {failure}");
+        }
+        Ok(self)
+    }
+
+    /// Continues with the database at `path`, which the leader has sent, and keeps the lock of the
+    /// one that it replaces.
+    fn continue_with_received(
+        &mut self,
+        path: &Path,
+        access: Access,
+        wal: WalMode,
+        options: &Options,
+    ) -> Result<()> {
+        let mode = if access == Access::Rewrite {
+            OpenMode::Write
+        } else {
+            OpenMode::Read
+        };
+        let mut received = database::open(path, mode, options.state, options.wait)?;
+        Doubts::about(path).add_from_metas(&received.snapshot);
+        if wal != WalMode::Leave {
+            // Commits and their journal belong to the path of the database.
+            let duplicate = received.file.file().try_clone().map_err(|e| {
+                let what = format!("cannot open {}: {e}", path.maybe_quote());
+                Failure::new(what, "Try again.")
+            })?;
+            received.file = DbFile::from_file(duplicate, self.file.path());
+        }
+        self.continue_with(received);
+        Ok(())
+    }
+
+    /// Continues with a later state of the same database, whose file stays locked.
+    pub fn continue_with(&mut self, later: OpenDatabase) {
+        let before = std::mem::replace(&mut self.file, later.file);
+        self.original.get_or_insert(before);
+        self.snapshot = later.snapshot;
+    }
+
+    /// Replays the WAL of `directory`, or says how many of its writes are left out.
+    fn read_wal(
+        &mut self,
+        directory: DataDir,
+        files: WalFiles,
+        access: Access,
+        mode: WalMode,
+        options: &Options,
+    ) -> Result<()> {
+        let file = &self.file;
+        let base = &self.snapshot;
+        let mut wal_read = WalRead::new(&directory, &files, base)?;
+        let mut replayed = None;
+        let mut lacks_writes = false;
+        if mode == WalMode::Replay {
+            let store_in_layer = |replayed: &Replayed<'_>| state::layered(file, base, replayed);
+            replayed = wal_read.replay(file, base, access, &options.wal, store_in_layer)?;
+        } else if !options.covers_wal
+            && let Some(writes) = wal_read.describe_unapplied_writes(file, base, &options.wal)
+        {
+            warn_of_unapplied(&directory, &writes);
+            lacks_writes = true;
+        }
+
+        let summary = wal_read.summary;
+        let id = wal_read.member_id();
+        let v2_keys = wal_read.v2_keys;
+        lacks_writes |= self.exactness().may_lack_writes() || summary.is_some_and(|wal| wal.is_cut);
+        drop(wal_read);
+        files.verify()?;
+
+        if let Some(replayed) = replayed {
+            self.continue_with(replayed);
+        }
+        self.member = Some(MemberFacts {
+            directory,
+            id,
+            v2_keys,
+            lacks_writes,
+            skipped: summary.map_or(0, |summary| summary.left_out),
+        });
+        self.wal = summary;
+        if let Some(summary) = summary
+            && mode == WalMode::Replay
+        {
+            self.finish_replay(files, &summary);
+        }
+        Ok(())
+    }
+
+    fn finish_replay(&mut self, files: WalFiles, wal: &WalSummary) {
+        let from = wal.revision_in_database;
+        let to = wal.revision_after_replay;
+        if from != to {
+            log::info!(
+                "{} ends at revision {from}; the WAL adds {}, up to revision {to}",
+                self.file.path().maybe_quote(),
+                plural::count(wal.writes, "write")
+            );
+        }
+        let replayed = OpenDatabase {
+            file: self.file.clone(),
+            snapshot: self.snapshot.clone(),
+        };
+        self.history = Some(Arc::new(WalHistory::new(files, replayed)));
+    }
+
+    /// Returns a note on the writes of the WAL that a copy of this database includes, if any.
+    pub fn note_on_copy(&self) -> Option<String> {
+        // Only a replay sets the history.
+        match (&self.history, &self.wal) {
+            (Some(_), Some(wal)) => note_on_included_writes(wal),
+            _ => None,
+        }
+    }
+}

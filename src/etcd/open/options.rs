@@ -1,0 +1,93 @@
+//! The options with which a command opens a database.
+
+use std::time::Duration;
+
+use crate::bolt::OpenOptions;
+use crate::fs::database::OpenMode;
+use crate::fs::program::wal::WalOptions;
+
+/// The purpose for which a command opens a database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    /// Shows the database. If the WAL cannot be replayed, the file alone is shown, with a warning.
+    Read,
+    /// Like `Read`, for the older revisions too, which a state that is rebuilt from pages lacks.
+    ReadHistory,
+    /// Copies the database. The copy must not lack the WAL's writes.
+    Copy,
+    /// Commits edits to a copy of the database, or to nothing.
+    EditCopy,
+    /// Rewrites or replaces the file. Takes the exclusive lock.
+    Rewrite,
+    /// Commits edits, which in a data directory makes a new `member`. Takes the exclusive lock.
+    Edit,
+}
+
+impl Access {
+    /// Returns true if the command writes to the database or replaces it.
+    pub(super) fn writes(self) -> bool {
+        matches!(self, Access::Rewrite | Access::Edit)
+    }
+
+    /// Returns the mode in which the database file is opened and locked.
+    pub(super) fn open_mode(self) -> OpenMode {
+        if self.writes() {
+            OpenMode::Write
+        } else {
+            OpenMode::Read
+        }
+    }
+
+    /// Returns true if the command only shows the database.
+    pub(super) fn only_shows(self) -> bool {
+        matches!(self, Access::Read | Access::ReadHistory)
+    }
+}
+
+/// The depth to which a data directory is diagnosed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Depth {
+    /// Every record is read, and compared with the WAL.
+    #[default]
+    Full,
+    /// As `Full`, unless the directory is large and the end of its database matches the WAL.
+    Quick,
+    /// The caller has diagnosed the directory, or audits what it takes from it.
+    Skip,
+}
+
+/// The handling of the WAL entries that the database file lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WalMode {
+    /// The entries are replayed, as etcd does at its start.
+    Replay,
+    /// The command works on the pages of the file alone, and says how many writes it leaves out.
+    Leave,
+    /// The command replays a WAL itself.
+    Given,
+}
+
+/// The options of a command that say how to open its database.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// The meta page to read, and whether the file may be truncated.
+    pub state: OpenOptions,
+    /// How long to wait for the lock.
+    pub wait: Duration,
+    /// The location of the WAL, and how much of the WAL to replay.
+    pub wal: WalOptions,
+    /// Lets [`Access::Rewrite`] overwrite a commit whose meta page is damaged: the user has forced
+    /// it, or the command keeps the old file. See [`lost_commit`].
+    pub overwrite_lost_commit: bool,
+    /// With [`Access::Edit`], the command commits at once. So the database of a data directory is
+    /// copied for the new `member` while it is diagnosed.
+    pub commits_at_once: bool,
+    /// With [`WalMode::Leave`], the command has examined the whole data directory, and its WAL stays
+    /// in place. So no write is left out.
+    pub covers_wal: bool,
+    /// The depth of the diagnosis of a data directory.
+    pub depth: Depth,
+    /// Lets a command write to a damaged data directory, edit an inexact copy of its state, or
+    /// write the database of an untested release of etcd.
+    pub force: bool,
+}

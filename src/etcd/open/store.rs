@@ -1,0 +1,241 @@
+//! Turns an opened database into something that commits: a file system, or a single transaction.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use super::data_dir::{is_foreign_member, peek};
+use super::{Access, Opened, Options, WalMode, open, whole_directory};
+use crate::bolt::OpenOptions;
+use crate::etcd::datadir::key_files::read_keys_for;
+use crate::etcd::datadir::path::find_file;
+use crate::etcd::datadir::target::DataDirTarget;
+use crate::etcd::directory::DataDir;
+use crate::etcd::is_etcd;
+use crate::etcd::meta::Cluster;
+use crate::fs::commit::destination::Destination;
+use crate::fs::commit::lost_commit;
+use crate::fs::database::{OpenDatabase, archive};
+use crate::fs::overlay::ViewOptions;
+use crate::fs::program::Program;
+use crate::fs::program::wal::WalOptions;
+use crate::fs::store::{CommitTarget, Store};
+use crate::host::failure::{Failure, Result};
+use crate::ops::job::{LockedDatabase, TransactionRequest};
+
+impl Access {
+    /// Returns the access that a file system with these options needs.
+    pub fn of(view: &ViewOptions, destination: &Destination) -> Access {
+        if view.read_only {
+            return Access::Read;
+        }
+        match destination {
+            Destination::Database { .. } => Access::Edit,
+            Destination::Output { .. } | Destination::DryRun => Access::EditCopy,
+        }
+    }
+}
+
+impl Opened {
+    /// Returns the database, which belongs to `program`, for a command on its pages. `self` holds
+    /// the locks, and must outlive the command.
+    pub fn locked(&self, program: Option<&'static dyn Program>) -> LockedDatabase {
+        LockedDatabase {
+            file: self.file.clone(),
+            snapshot: self.snapshot.clone(),
+            doubts: self.doubts.clone(),
+            program,
+        }
+    }
+
+    /// Returns a read-only store, in which a command that reads pages resolves its paths.
+    ///
+    /// # Errors
+    /// As [`Opened::into_store`].
+    pub fn store_for_paths(&self, program: Option<&'static dyn Program>) -> Result<Store> {
+        let view = ViewOptions {
+            program,
+            read_only: true,
+            ..ViewOptions::default()
+        };
+        let alone = Opened::alone(self.file.clone(), self.snapshot.clone());
+        alone.into_store(view, Destination::DryRun, Path::new(""))
+    }
+
+    /// Makes the file system over the database, to be mounted at `point`. In a data directory its
+    /// commits replace `member`.
+    ///
+    /// # Errors
+    /// A key file cannot be read, or no commit could be made; and as [`Store::new`].
+    pub fn into_store(
+        self,
+        mut view: ViewOptions,
+        destination: Destination,
+        point: &Path,
+    ) -> Result<Store> {
+        match self.refusal {
+            Some(failure) if destination == Destination::DryRun => {
+                log::warn!("without --dry-run this is refused: {}", failure.what());
+            }
+            Some(failure) => return Err(failure),
+            None => {}
+        }
+        if destination == Destination::DryRun && !view.read_only {
+            archive::warn_of_dry_run(&self.file);
+        }
+        view.keyring = Some(read_keys_for(self.file.path(), &view.key_files)?);
+
+        let is_edited =
+            !view.read_only && destination.output().is_none() && is_etcd(&self.snapshot);
+        let mut commit_target: Option<Box<dyn CommitTarget>> = None;
+        if is_edited && let Some(member) = self.member {
+            match DataDirTarget::new(member, &self.snapshot, self.early_copy) {
+                Ok(target) => commit_target = Some(Box::new(target)),
+                Err(failure) if destination == Destination::DryRun => {
+                    log::warn!("without --dry-run this is refused: {failure}");
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+
+        let mut store = Store::new(
+            view,
+            destination,
+            point,
+            OpenDatabase {
+                file: self.file,
+                snapshot: self.snapshot,
+            },
+            self.doubts,
+            commit_target,
+        )?;
+        store.keep_original(self.original);
+        if let Some(history) = self.history {
+            store.vfs().set_history_source(history);
+        }
+        Ok(store)
+    }
+}
+
+/// Opens a database for one transaction on its pages. A WAL stays valid, and is left as it is.
+/// Returns the path of the database, the database, and the destination.
+/// `covers_wal` is [`Options::covers_wal`].
+///
+/// # Errors
+/// The database cannot be used, or a requested file cannot be created.
+pub fn transaction(
+    request: &TransactionRequest,
+    wal: WalOptions,
+    covers_wal: bool,
+) -> Result<(PathBuf, Opened, Destination)> {
+    super::damaged::require_database(&request.database, &wal)?;
+    let path = find_file(&request.database)?;
+    let backup = request.backup.clone();
+    let destination = match request.output.clone() {
+        Some(file) => Destination::Output { file, backup },
+        None => Destination::Database { backup },
+    };
+    let mut destination = destination.resolve(&path, None)?;
+    if request.dry_run {
+        destination = Destination::DryRun;
+    }
+    let options = Options {
+        state: OpenOptions {
+            meta: request.meta,
+            allow_truncated: true,
+        },
+        wait: request.wait,
+        wal,
+        overwrite_lost_commit: request.force || request.backup.is_some(),
+        force: request.force,
+        covers_wal,
+        ..Options::default()
+    };
+    let access = if destination.writes_database() {
+        Access::Rewrite
+    } else {
+        Access::Read
+    };
+    let opened = open(&path, access, WalMode::Leave, &options)?;
+    if request.dry_run && request.output.is_none() {
+        archive::warn_of_dry_run(&opened.file);
+    }
+    if request.output.is_none() && !request.force {
+        refuse_rollback_past_wal(&opened)?;
+    }
+    if let Some(output) = &request.output {
+        refuse_copy_without_wal(request, output, &opened, &options)?;
+    } else if request.dry_run
+        && !options.overwrite_lost_commit
+        && let Err(failure) = lost_commit::refuse_overwriting(&path, &opened.snapshot)
+    {
+        log::warn!("without --dry-run this is refused: {failure}");
+    }
+    Ok((path, opened, destination))
+}
+
+/// Refuses to make the older state of a data directory's database current, if the WAL does not
+/// belong to that state.
+fn refuse_rollback_past_wal(opened: &Opened) -> Result<()> {
+    let Some(directory) = DataDir::of_database(opened.file.path()) else {
+        return Ok(());
+    };
+    if opened.snapshot.newer().is_none() || !predates_wal(opened) {
+        return Ok(());
+    }
+    Err(Failure::new(
+        format!(
+            "the WAL of {} does not belong to transaction {}, so a rollback would damage the data \
+             directory",
+            directory.member().maybe_quote(),
+            opened.snapshot.meta().txid
+        ),
+        "Nothing was written; --force rolls back anyway. To undo a commit or a restore by boltfs, \
+         put member.old-DATE back with the `mv` command that boltfs printed then.",
+    ))
+}
+
+/// Returns true if the WAL was replaced after the opened state. A commit or a restore writes a new
+/// WAL, which has another member ID and starts again at a low raft index.
+fn predates_wal(opened: &Opened) -> bool {
+    let is_unknown = |id| is_foreign_member(&opened.snapshot, id);
+    if let Some(member) = &opened.member {
+        let is_ahead_of_wal = opened.wal.is_some_and(|wal| wal.applied > wal.last_entry);
+        return is_ahead_of_wal || is_unknown(member.id);
+    }
+    // The WAL was not read, as with a separate WAL directory. The current state lists its member.
+    let Some(current) = peek(opened.file.path()) else {
+        return false;
+    };
+    let members = Cluster::read(&current).members;
+    !members.is_empty() && members.iter().all(|member| is_unknown(member.id))
+}
+
+/// Refuses to write the database file of a data directory to `output` if the WAL has more writes.
+fn refuse_copy_without_wal(
+    request: &TransactionRequest,
+    output: &Path,
+    opened: &Opened,
+    options: &Options,
+) -> Result<()> {
+    let lacks_writes = opened
+        .member
+        .as_ref()
+        .is_some_and(|facts| facts.lacks_writes);
+    if !lacks_writes || request.force || whole_directory(&request.database, options).is_none() {
+        return Ok(());
+    }
+    let database = request.database.maybe_quote();
+    let output = output.maybe_quote();
+    let mut paths = format!("{database} {output}");
+    if let Some(dir) = &options.wal.dir {
+        paths.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));
+    }
+    Err(Failure::new(
+        format!("{output} would be the database file of {database}, without the writes in the WAL"),
+        format!(
+            "Nothing was written; --force writes that file. For a file with all writes: boltfs \
+             compact {paths}"
+        ),
+    ))
+}

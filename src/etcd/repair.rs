@@ -1,0 +1,527 @@
+//! Repairs a database. A damaged etcd data directory gets a plan, and a new `member` that is
+//! restored from the recovered state; anything else is repaired as a file.
+
+pub mod audit;
+mod full_disk;
+pub(crate) mod input;
+pub(crate) mod plan;
+pub(crate) mod planner;
+pub mod rebuild;
+mod report;
+pub(crate) mod state;
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use super::datadir::diagnosis::{Diagnosis, DirectoryFiles};
+use super::datadir::member::backups_of;
+use super::datadir::outlook::Outlook;
+use super::directory::DataDir;
+use super::mvcc::append::last_revision;
+use super::open::{self, Options};
+use super::program::Etcd;
+use super::restore::{Bump, MemberOptions, Purpose, Restore};
+use super::salvage::forecast::Forecast;
+use crate::fs::commit::destination::NewFileOption;
+use crate::fs::copy;
+use crate::fs::database::{OpenDatabase, OpenMode};
+use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::terminal::logging::say;
+use crate::host::terminal::progress::Progress;
+use crate::host::text::plural::count;
+use crate::ops::job::{Job, TransactionRequest};
+use crate::ops::repair;
+pub use crate::ops::repair::{RepairCommit, RepairedFile, Trust};
+use audit::ownership::Ownership;
+use input::Input;
+use plan::{Backup, Exactness, Invocation, Overrides, Plan, Refusal, StateSource, not_repaired};
+use planner::{PlannerOptions, recover};
+pub use report::RepairReport;
+use report::Reporter;
+use state::Recovered;
+
+/// The parameters of a repair.
+#[derive(Debug, Clone)]
+pub struct Repair {
+    /// The database or data directory, as given.
+    pub database: PathBuf,
+    /// A new file for the result, or a new data directory instead of a new `member`.
+    pub output: Option<PathBuf>,
+    /// A new file for a copy of the damaged database.
+    pub backup: Option<PathBuf>,
+    /// etcd snapshots, and the data directories of other members.
+    pub from: Vec<PathBuf>,
+    /// Make this member of several the only one.
+    pub force_new_cluster: bool,
+    /// Override the refusals that `--force` overrides.
+    pub force: bool,
+    /// Stop before anything is written.
+    pub dry_run: bool,
+    /// The WAL and lock options, and the meta page to roll back to.
+    pub options: Options,
+}
+
+/// The outcome of a repair.
+pub enum Repaired {
+    /// No new `member` was needed, so the database was repaired as a file.
+    File {
+        /// The outcome for the file.
+        file: Box<RepairedFile>,
+        /// True if owners or modes in its data directory were corrected, or would be without
+        /// `--dry-run`.
+        corrected_access: bool,
+    },
+    /// The plan was not run, or its result was not put in place.
+    Stopped {
+        /// The plan.
+        plan: Box<Plan>,
+        /// The refusal or the error.
+        failure: Failure,
+    },
+    /// The plan was run, or would be without `--dry-run`.
+    Done {
+        /// The plan.
+        plan: Box<Plan>,
+        /// The report.
+        report: RepairReport,
+    },
+}
+
+/// The verdict on a repair that was not refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RepairVerdict {
+    /// No repair was needed.
+    NothingToDo,
+    /// The result provably has all content.
+    Exact,
+    /// The database has the older state that the user asked for, which passes all tests.
+    RolledBack,
+    /// The result lacks content, or is not proved to have all of it.
+    WithLosses,
+}
+
+impl Repaired {
+    /// Returns the verdict, or the failure of a plan that was stopped.
+    pub fn verdict(&self) -> std::result::Result<RepairVerdict, &Failure> {
+        match self {
+            Repaired::Stopped { failure, .. } => Err(failure),
+            Repaired::Done { plan, .. } if plan.exactness() == Exactness::Exact => {
+                Ok(RepairVerdict::Exact)
+            }
+            Repaired::Done { .. } => Ok(RepairVerdict::WithLosses),
+            Repaired::File {
+                file,
+                corrected_access,
+            } => Ok(match (&file.commit, file.trust) {
+                (_, Trust::Stale) | (Some(_), Trust::Unverified) => RepairVerdict::WithLosses,
+                (Some(commit), Trust::Verified) if commit.plan.go_back => RepairVerdict::RolledBack,
+                (Some(_), Trust::Verified) => RepairVerdict::Exact,
+                (None, _) if *corrected_access => RepairVerdict::Exact,
+                (None, _) => RepairVerdict::NothingToDo,
+            }),
+        }
+    }
+}
+
+/// The outcome of the first step, which looks at a data directory as a whole.
+enum DirectoryOutcome {
+    /// The directory needs no new `member`.
+    Sound { corrected_access: bool },
+    /// The directory needs a new `member`, and has a plan for that.
+    Planned(Repaired),
+}
+
+impl Repair {
+    /// Repairs the database.
+    ///
+    /// # Errors
+    /// The repair was refused or failed. The content of the database is unchanged, unless the
+    /// message says otherwise. Owners and modes in a data directory may have been corrected, and a
+    /// backup may remain. A failure after a plan was made is [`Repaired::Stopped`] instead.
+    pub fn run(&self) -> Result<Repaired> {
+        let corrected_access = match open::whole_directory(&self.database, &self.options) {
+            // The directory is unlocked again before its database is opened as a file.
+            Some(directory) => match self.repair_directory(directory)? {
+                DirectoryOutcome::Sound { corrected_access } => corrected_access,
+                DirectoryOutcome::Planned(repaired) => return Ok(repaired),
+            },
+            None if self.from.is_empty() && !self.force_new_cluster => false,
+            None => return Err(not_a_data_directory(&self.database)),
+        };
+        let request = TransactionRequest {
+            database: self.database.clone(),
+            meta: self.options.state.meta,
+            backup: self.backup.clone(),
+            output: self.output.clone(),
+            dry_run: self.dry_run,
+            force: self.force,
+            wait: self.options.wait,
+        };
+        // A copy of the file has no WAL next to it.
+        let is_copied = self.output.is_some() || self.backup.is_some();
+        let covers_wal =
+            !is_copied && open::whole_directory(&self.database, &self.options).is_some();
+        let wal = self.options.wal.clone();
+        let (path, opened, destination) = open::transaction(&request, wal, covers_wal)?;
+        let job = Job::start(
+            &path,
+            opened.locked(Etcd::of(&opened.snapshot)),
+            destination,
+        )?;
+        let salvage =
+            || Forecast::of(opened.file.path(), &opened.snapshot, &self.options).command();
+        Ok(Repaired::File {
+            file: Box::new(repair::repair(job, &request, salvage)?),
+            corrected_access,
+        })
+    }
+
+    /// Diagnoses `directory`, and gives it a new `member` if it needs one.
+    fn repair_directory(&self, directory: DataDir) -> Result<DirectoryOutcome> {
+        let is_replaced = self.output.is_none() && !self.dry_run;
+        let mode = if is_replaced {
+            OpenMode::Write
+        } else {
+            OpenMode::Read
+        };
+        let files = open::directory_files(directory, mode, &self.options)?;
+        let progress = Progress::shown(&self.database);
+        let diagnosis = files.diagnose(&files.read_wal()?, &progress);
+        let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
+        if diagnosis.faults.is_empty() && !is_split {
+            self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
+            self.warn_of_obstacle(&files, &diagnosis)?;
+            let note = if self.output.is_some() {
+                None
+            } else if self.dry_run {
+                files.directory.preview_access_repair()
+            } else {
+                files.directory.repair_access()?
+            };
+            if let Some(note) = &note {
+                say(note);
+            }
+            let corrected_access = note.is_some();
+            return Ok(DirectoryOutcome::Sound { corrected_access });
+        }
+
+        self.refuse_existing_output()?;
+        let inputs = self.open_inputs(&files.directory)?;
+        // The result is copied into the new `member`, so it is built on the same disk.
+        let place = self.output.as_deref().unwrap_or(files.directory.member());
+        let options = PlannerOptions {
+            inputs: &inputs,
+            include_uncommitted: self.options.wal.include_uncommitted,
+            keep_later: self.options.wal.keep_later,
+            place: (!self.dry_run).then_some(place),
+        };
+        let recovered = recover(&files, &diagnosis, options, &progress)
+            .map_err(|e| self.explain_full_disk(e, &files, &inputs))?;
+        let plan = Box::new(recovered.plan.clone());
+        let repaired = match self.run_plan(&files, &inputs, recovered, &progress) {
+            Ok(report) => Repaired::Done { plan, report },
+            Err(failure) => Repaired::Stopped { plan, failure },
+        };
+        Ok(DirectoryOutcome::Planned(repaired))
+    }
+
+    /// Runs the plan, unless one of its refusals stands.
+    fn run_plan(
+        &self,
+        files: &DirectoryFiles,
+        inputs: &[Input],
+        recovered: Recovered,
+        progress: &Progress,
+    ) -> Result<RepairReport> {
+        let plan = &recovered.plan;
+        let invocation = self.invocation(inputs);
+
+        let overrides = Overrides {
+            force: self.force,
+            force_new_cluster: self.force_new_cluster,
+        };
+        if let Some(refusal) = plan
+            .refusals
+            .iter()
+            .find(|refusal| refusal.applies_despite(overrides))
+        {
+            return Err(plan.failure(refusal, &invocation));
+        }
+        if !self.dry_run
+            && let (Some(path), Some(file)) = (&self.backup, &files.database)
+        {
+            copy::unchanged(file, path, NewFileOption::Backup, progress)?;
+        }
+        let bump = if plan.exactness() == Exactness::Exact {
+            Bump::Keep
+        } else {
+            Bump::Automatic
+        };
+        let installed =
+            self.restore_request(bump)
+                .run_recovered(files, &recovered, Purpose::Repair);
+        // The temporary file with the recovered state uses disk space until it is closed.
+        let Recovered {
+            plan,
+            file,
+            snapshot,
+            ..
+        } = recovered;
+        drop((file, snapshot));
+        let installed = installed.map_err(|e| self.explain_full_disk(e, files, inputs))?;
+
+        let reporter = Reporter {
+            plan: &plan,
+            installed: &installed,
+            invocation: &invocation,
+            output: self.output.as_deref(),
+        };
+        Ok(if self.dry_run {
+            reporter.dry_run_report()
+        } else {
+            reporter.save()
+        })
+    }
+
+    /// Returns the command-line options that affect the plan.
+    fn options_of_plan(&self) -> Vec<String> {
+        let mut options: Vec<_> = self
+            .from
+            .iter()
+            .map(|path| format!("--from {}", path.maybe_quote()))
+            .collect();
+        if self.force {
+            options.push("--force".to_owned());
+        }
+        if self.force_new_cluster {
+            options.push("--force-new-cluster".to_owned());
+        }
+        options
+    }
+
+    fn invocation(&self, inputs: &[Input]) -> Invocation<'_> {
+        let mut files = Vec::new();
+        if let Some(output) = &self.output {
+            files.push(format!("--output {}", output.maybe_quote()));
+        }
+        if let Some(backup) = &self.backup {
+            files.push(format!("--backup {}", backup.maybe_quote()));
+        }
+        let backups = inputs
+            .iter()
+            .filter(|input| input.member.is_none())
+            .map(|input| Backup {
+                path: input.path.clone(),
+                revision: last_revision(&input.state).unwrap_or(0),
+            });
+        Invocation {
+            options: self.options_of_plan(),
+            files,
+            backup: backups.max_by_key(|backup| backup.revision),
+            ..Invocation::new(&self.database, &self.options.wal)
+        }
+    }
+
+    /// Replaces the failure to write on a full disk by one that says what to do.
+    fn explain_full_disk(
+        &self,
+        failure: Failure,
+        files: &DirectoryFiles,
+        inputs: &[Input],
+    ) -> Failure {
+        if failure.kind() != FailureKind::DiskFull {
+            return failure;
+        }
+        let mut words = vec![self.options.wal.command("repair", &self.database)];
+        words.extend(self.options_of_plan());
+        full_disk::explain(files, inputs, self.output.as_deref(), &words.join(" "))
+            .unwrap_or(failure)
+    }
+
+    /// Warns if etcd cannot serve from the undamaged directory, so that the user does not mistake
+    /// "nothing to repair" for a healthy member.
+    fn warn_of_obstacle(&self, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Result<()> {
+        let Some(OpenDatabase {
+            snapshot: database, ..
+        }) = &diagnosis.database
+        else {
+            return Ok(());
+        };
+        let outlook = Outlook::of(&files.directory, database, &files.read_wal()?);
+        let obstacle = if outlook.is_removed {
+            "this member was removed from its cluster".to_owned()
+        } else if outlook.full_disk.is_some() {
+            "the disk is too full for etcd".to_owned()
+        } else if let Some(alarm) = outlook.alarms.first() {
+            format!("the alarm {} is active, so etcd refuses writes", alarm.kind)
+        } else {
+            return Ok(());
+        };
+        let check = self.options.wal.command("check", &self.database);
+        log::warn!("{obstacle}. A repair does not change that. For the next step: {check}");
+        Ok(())
+    }
+
+    fn refuse_existing_output(&self) -> Result<()> {
+        match &self.output {
+            Some(output) if DataDir::at(output).member().exists() || output.is_file() => {
+                let what = format!("the output {} exists", output.maybe_quote());
+                Err(Failure::new(what, "Give a new directory."))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses `--from` for a sound directory that an earlier repair may have left incomplete, or
+    /// that an input contradicts.
+    fn refuse_unused_inputs(
+        &self,
+        files: &DirectoryFiles,
+        diagnosis: &Diagnosis,
+        progress: &Progress,
+    ) -> Result<()> {
+        let Some(first_input) = self.from.first() else {
+            return Ok(());
+        };
+        let shown = self.database.maybe_quote();
+        let what = format!(
+            "{shown} is not damaged, so {} is not used",
+            first_input.maybe_quote()
+        );
+        if let Some(old_member) = backups_of(files.directory.member()).pop() {
+            let from: String = self
+                .from
+                .iter()
+                .map(|path| format!("--from {} ", path.maybe_quote()))
+                .collect();
+            let next = format!(
+                "To repeat an earlier repair with it: boltfs repair {} {from}--output NEWDIR",
+                old_member.maybe_quote()
+            );
+            return Err(Failure::new(what, next));
+        }
+        let plan_with = |inputs: &[Input]| {
+            let options = PlannerOptions {
+                inputs,
+                include_uncommitted: self.options.wal.include_uncommitted,
+                keep_later: self.options.wal.keep_later,
+                place: None,
+            };
+            recover(files, diagnosis, options, progress).map(|recovered| recovered.plan)
+        };
+        let plan = plan_with(&self.open_inputs(&files.directory)?)?;
+        // The leader sends a member the writes that it lacks.
+        let differs = plan.source != StateSource::Database || !plan.audit.is_clean();
+        let diverged = plan.refusals.iter().find_map(|refusal| match refusal {
+            Refusal::DivergedInput(path) => Some(path),
+            _ => None,
+        });
+        if !differs && diverged.is_none() || self.force || plan.other_members > 0 {
+            log::warn!("{what}");
+            return Ok(());
+        }
+        if let Some(input) = diverged.map(|path| path.maybe_quote()) {
+            let arguments = files.directory.arguments();
+            return Err(not_repaired(&[
+                format!(
+                    "{what}: {}. --force keeps {shown} as it is.",
+                    Ownership::Diverged
+                ),
+                format!(
+                    "To drop its writes, and go back to {input}: boltfs etcd restore {input} {arguments}"
+                ),
+            ]));
+        }
+        let input = match &plan.source {
+            StateSource::Input(path) | StateSource::Backup(path) => path,
+            _ => first_input,
+        };
+        Err(self.explain_contradiction(&plan_with(&[])?, &plan, input, &files.directory))
+    }
+
+    /// Explains that `input` contradicts the undamaged `directory`.
+    fn explain_contradiction(
+        &self,
+        plan_without_inputs: &Plan,
+        plan: &Plan,
+        input: &Path,
+        directory: &DataDir,
+    ) -> Failure {
+        let shown = self.database.maybe_quote();
+        let input = input.maybe_quote();
+        let restore = format!("boltfs etcd restore {input} {}", directory.arguments());
+        let keep = format!("--force keeps {shown} as it is.");
+        let revisions_behind = plan
+            .highest_revision
+            .saturating_sub(plan_without_inputs.revision);
+        if revisions_behind > 0 {
+            let revisions = count(revisions_behind.unsigned_abs(), "revision");
+            return not_repaired(&[
+                format!(
+                    "{shown} is not damaged, but lacks writes: {input} is {revisions} ahead. {keep}"
+                ),
+                format!("To continue with {input}: {restore}"),
+            ]);
+        }
+        let mut lines = vec![format!(
+            "{shown} and {input} differ in writes that both have: data has changed on the disk, or \
+             they are of different histories. {keep}"
+        )];
+        lines.extend(plan.findings(1, "--json"));
+        lines.push(match plan.source {
+            StateSource::Backup(_) => format!(
+                "To continue with {input} and all later writes of the WAL: {restore} --wal {}",
+                directory.root().maybe_quote()
+            ),
+            StateSource::Input(_) => format!("To continue with {input}: {restore}"),
+            _ => format!("To read a key as {input} has it: boltfs etcd get {input} KEY"),
+        });
+        not_repaired(&lines)
+    }
+
+    /// Opens the inputs, and refuses a damaged snapshot.
+    fn open_inputs(&self, directory: &DataDir) -> Result<Vec<Input>> {
+        let mut paths = self.from.clone();
+        // The directory is an input anyway, and is locked.
+        paths.retain(|path| {
+            DataDir::find(path).is_none_or(|dir| dir.member() != directory.member())
+        });
+        let inputs = open::inputs(&paths, &self.options)?;
+        for input in inputs.iter().filter(|input| input.member.is_none()) {
+            let progress = Progress::shown(&input.path);
+            let restore = self.restore_request(Bump::Keep);
+            restore.check(&input.path, &input.state, &progress)?;
+        }
+        Ok(inputs)
+    }
+
+    fn restore_request(&self, bump: Bump) -> Restore {
+        let mut wal = self.options.wal.clone();
+        if self.output.is_some() {
+            // The output gets a WAL of its own.
+            wal.dir = None;
+        }
+
+        Restore {
+            source: self.database.clone(),
+            directory: self.output.clone().unwrap_or(self.database.clone()),
+            members: MemberOptions::default(),
+            bump,
+            skip_hash_check: false,
+            old_wal: None,
+            revision: None,
+            wal,
+            force: self.force,
+            dry_run: self.dry_run,
+            wait: self.options.wait,
+        }
+    }
+}
+
+fn not_a_data_directory(path: &Path) -> Failure {
+    Failure::new(
+        format!("{} is not an etcd data directory", path.maybe_quote()),
+        "--from and --force-new-cluster need one: give the directory that contains member.",
+    )
+}

@@ -1,0 +1,285 @@
+//! Recovers etcd's last state from a damaged data directory, and makes the plan for it.
+//!
+//! Each source gives a candidate, and each candidate is audited against all inputs. The first one
+//! with a clean audit is taken, or else the one with the fewest contradictions. An input that is
+//! ahead of the directory can then take its place.
+//!
+//! # Invariant
+//!
+//! The choice of a source can make the result worse, but cannot make it look better than it is.
+//! Whichever candidate is taken, the plan carries that candidate's own doubts and its audit, and
+//! [`Plan::exactness`] is the least that both allow. The audit compares keys and executes no
+//! request, so it does not repeat a mistake of the replay or the rebuild.
+//!
+//! The WALs of the members can prove that the state has every acknowledged write. With that proof,
+//! the plan has no doubt about a lost end of the WAL, nor about other members. Without it, the plan
+//! has the second doubt if other members may be ahead. An input's own doubt about other members is
+//! always dropped first, because its plan has compared no other WAL.
+//!
+//! The files of the directory are only read.
+
+mod candidate;
+mod options;
+mod related;
+mod sources;
+
+use super::audit::AuditEvidence;
+use super::input::{Input, OtherMember};
+use super::plan::{Plan, Refusal, StateSource};
+use super::rebuild::report::Unproved;
+use super::state::Recovered;
+use crate::etcd::datadir::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
+use crate::etcd::membership::compare::quorum::{Quorum, RaftLog};
+use crate::etcd::membership::peers::Peers;
+use crate::etcd::meta::Cluster;
+use crate::etcd::wal::read::Wal;
+use crate::host::failure::Result;
+use crate::host::terminal::progress::Progress;
+use candidate::Candidate;
+use options::Goal;
+pub use options::PlannerOptions;
+use related::RelatedInputs;
+use sources::{Sources, survey};
+
+/// Recovers the last state of the directory, which need not be damaged.
+///
+/// # Errors
+/// A file cannot be read, or the result cannot be written.
+pub fn recover(
+    files: &DirectoryFiles,
+    diagnosis: &Diagnosis,
+    options: PlannerOptions<'_>,
+    progress: &Progress,
+) -> Result<Recovered> {
+    // The state of a member that is too damaged for a true one is a guess. A guess cannot refute a
+    // true state that has reached the member's raft index and every revision on its pages.
+    let (true_inputs, guesses): (Vec<_>, Vec<_>) = options
+        .inputs
+        .iter()
+        .cloned()
+        .partition(Input::is_true_state);
+    if !guesses.is_empty() {
+        let recovered = recover_from(
+            files,
+            diagnosis,
+            options,
+            &true_inputs,
+            Goal::Best,
+            progress,
+        )?;
+        let plan = &recovered.plan;
+        let mut members = guesses.iter().flat_map(|guess| &guess.member);
+        let is_reached = |other: &OtherMember| {
+            other.log.last_request.index <= plan.index
+                && other.plan.highest_revision <= plan.revision
+        };
+        if plan.is_true_state() && members.all(is_reached) {
+            return Ok(recovered);
+        }
+    }
+    recover_from(
+        files,
+        diagnosis,
+        options,
+        options.inputs,
+        Goal::Best,
+        progress,
+    )
+}
+
+/// Replays the WAL of the directory over the only input of `options`, to its end or to `revision`.
+/// The plan has the same audit as that of [`recover`].
+///
+/// # Errors
+/// As [`recover`]; or the WAL does not continue the input.
+pub fn replay_over_input(
+    files: &DirectoryFiles,
+    diagnosis: &Diagnosis,
+    options: PlannerOptions<'_>,
+    revision: Option<i64>,
+    progress: &Progress,
+) -> Result<Recovered> {
+    let goal = Goal::Replay { revision };
+    recover_from(files, diagnosis, options, options.inputs, goal, progress)
+}
+
+/// Recovers the state from the directory and those of the `candidates` that no record contradicts.
+/// The WALs of all inputs of `options` count for quorum.
+fn recover_from(
+    files: &DirectoryFiles,
+    diagnosis: &Diagnosis,
+    options: PlannerOptions<'_>,
+    candidates: &[Input],
+    goal: Goal,
+    progress: &Progress,
+) -> Result<Recovered> {
+    let wal = files.read_wal()?;
+    let rebuilder = survey(files, &wal, progress);
+    let received = files
+        .received
+        .iter()
+        .map(|file| file.database.snapshot.map());
+    let received: Vec<_> = received.collect();
+    // The records of a foreign or recreated database say nothing about the history of the WAL.
+    let own_database = (!diagnosis.is_foreign && !rebuilder.is_recreated).then_some(&files.map);
+    let related = RelatedInputs::new(candidates, own_database, &received, &wal, goal);
+    let usable = related.usable.iter().map(|usable| usable.input.clone());
+    let inputs: Vec<_> = usable.collect();
+    let evidence = AuditEvidence::read(&files.map, &received, &wal, &related.witnesses(&wal));
+    let peers = peer_logs(options.inputs, &wal);
+    let mut sources = Sources::new(
+        files, rebuilder, &evidence, &related, options, &wal, progress,
+    );
+    // The replay of a state writes raft's membership to its database.
+    if let Some(input) = options.inputs.iter().find(|input| input.member.is_some()) {
+        let log = files.raft_log(&wal, &[]);
+        let logs = peers.iter().copied().chain([&log]);
+        let quorum = Quorum::new(logs, &Cluster::read(&input.state).members);
+        sources.peer_commit_index = quorum.committed_index(&log);
+    }
+    let mut best = sources.candidate_for(goal, diagnosis)?;
+    let own_log = files.raft_log(&wal, &best.report.unproved);
+    let chosen_input = (goal == Goal::Best)
+        .then(|| prefer_inputs(&mut best, &sources, &related))
+        .flatten();
+    let chosen_member = chosen_input.and_then(|input| input.member.as_ref());
+    let source_log = chosen_member.map_or(&own_log, |member| &member.log);
+    if let Some(wal_files) = &files.wal {
+        wal_files.verify()?;
+    }
+
+    let index = applied_of(&best.snapshot);
+    let logs = peers.iter().copied().chain([&own_log]);
+    let quorum = Quorum::new(logs, &Cluster::read(&best.snapshot).members);
+    let members = files.members(&best.snapshot, &wal, &inputs);
+    let member_id = infer_member_id(&wal, &quorum.voters, &peers);
+    let other_members = Peers::of(&members, member_id).possibly_ahead();
+    let doubts = &mut best.report.unproved;
+    if quorum.has_every_write(source_log, index) {
+        doubts.retain(|doubt| !matches!(doubt, Unproved::LostWalEnd { .. }));
+    } else if other_members > 0 {
+        let members = other_members as u64;
+        doubts.push(Unproved::OtherMembers { members });
+    }
+
+    let served = files.directory.served_revision_after(best.revision);
+    let served_revision = served.as_ref().map_or(0, |served| served.revision);
+    let mut plan = Plan {
+        faults: diagnosis.faults.clone(),
+        has_sound_database: diagnosis.database.is_some(),
+        source: best.source,
+        keys: best.keys,
+        revision: best.revision,
+        index,
+        member_id,
+        members,
+        other_members,
+        v2_keys: files.directory.count_v2_keys(&wal),
+        report: best.report,
+        audit: best.audit,
+        served,
+        highest_revision: served_revision.max(evidence.revision()),
+        inputs: candidates.iter().map(|input| input.path.clone()).collect(),
+        not_replayed: sources.not_replayed,
+        refusals: Vec::new(),
+    };
+    plan.refusals = collect_refusals(&plan, files, diagnosis, &related);
+    Ok(Recovered {
+        plan,
+        file: best.file,
+        snapshot: best.snapshot,
+        checksum: best.checksum,
+    })
+}
+
+/// Replaces `best` by each better state of the `inputs`. Returns the last such input.
+fn prefer_inputs<'a>(
+    best: &mut Candidate,
+    sources: &Sources<'_>,
+    inputs: &RelatedInputs<'a>,
+) -> Option<&'a Input> {
+    let mut chosen = None;
+    for &related in &inputs.usable {
+        if let Some(candidate) = sources.candidate_without_replay(related)
+            && candidate.should_replace(best)
+        {
+            *best = candidate;
+            chosen = Some(related.input);
+        }
+    }
+    chosen
+}
+
+/// Returns the logs of the inputs that are other members of the cluster of `wal`. If `wal` has lost
+/// its cluster ID, any cluster matches.
+fn peer_logs<'a>(inputs: &'a [Input], wal: &Wal<'_>) -> Vec<&'a RaftLog> {
+    inputs
+        .iter()
+        .filter_map(|input| input.member.as_ref())
+        .map(|member| &member.log)
+        .filter(|log| log.metadata.member != wal.metadata.member)
+        .filter(|log| wal.metadata.cluster == 0 || log.metadata.cluster == wal.metadata.cluster)
+        .collect()
+}
+
+/// Returns the member ID of `wal`. If that is lost, returns the only voter that is none of the
+/// `peers`, or else 0.
+fn infer_member_id(wal: &Wal<'_>, voters: &[u64], peers: &[&RaftLog]) -> u64 {
+    if wal.metadata.member != 0 || peers.is_empty() {
+        return wal.metadata.member;
+    }
+    let is_peer = |id: u64| peers.iter().any(|peer| peer.metadata.member == id);
+    let remaining: Vec<_> = voters.iter().copied().filter(|&id| !is_peer(id)).collect();
+    match remaining[..] {
+        [id] => id,
+        _ => 0,
+    }
+}
+
+/// Returns the reasons not to write the state of `plan`, the gravest first.
+fn collect_refusals(
+    plan: &Plan,
+    files: &DirectoryFiles,
+    diagnosis: &Diagnosis,
+    inputs: &RelatedInputs<'_>,
+) -> Vec<Refusal> {
+    let mut refusals = Vec::new();
+    if let Some(discarded) = &diagnosis.discarded
+        && !matches!(plan.source, StateSource::Input(_))
+    {
+        refusals.push(Refusal::DiscardedEntries(discarded.clone()));
+    }
+    if plan.report.has_lost_auth || plan.audit.lacks_users {
+        refusals.push(Refusal::LostUsers);
+    }
+    if plan.report.lacks_database {
+        refusals.push(Refusal::LostDatabase);
+    }
+    refusals.extend(inputs.refusals.iter().cloned());
+    let is_unknown = |doubt: &Unproved| matches!(doubt, Unproved::UnknownPermissions { .. });
+    if plan.report.unproved.iter().any(is_unknown) {
+        refusals.push(Refusal::UnknownPermissions);
+    }
+    if plan.audit.drops_most_of_tree || plan.dropped_keys() > plan.keys {
+        refusals.push(Refusal::MostKeysDropped);
+    }
+    if plan.other_members > 0 {
+        refusals.push(Refusal::OtherMembers);
+    }
+    if files.wal.is_none() {
+        refusals.push(Refusal::NoWalDirectory);
+    }
+    if !has_member_name(plan) {
+        refusals.push(Refusal::NoMemberName);
+    }
+    if plan.v2_keys > 0 {
+        refusals.push(Refusal::V2Keys);
+    }
+    refusals
+}
+
+/// Returns true if the directory's member has a name, or if exactly one member has one.
+fn has_member_name(plan: &Plan) -> bool {
+    let mut named_members = plan.members.iter().filter(|member| !member.name.is_empty());
+    named_members.clone().count() == 1 || named_members.any(|member| member.id == plan.member_id)
+}

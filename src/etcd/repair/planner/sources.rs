@@ -1,0 +1,529 @@
+//! Builds a candidate for the recovered state from each source, in this order:
+//!
+//! 1. the database, with the WAL;
+//! 2. a database that the leader has sent (`.snap.db`), with the WAL;
+//! 3. the WAL alone, if it begins with the cluster;
+//! 4. an input, with the WAL;
+//! 5. the newest B+tree in the file, if only the reference to its root is lost, with the WAL;
+//! 6. the records of all pages, joined with the WAL and with an input;
+//! 7. a database that contradicts the WAL, with the entries after its `consistent_index`.
+//!
+//! All but the sixth are replayed exactly as etcd would. A replay counts only if it reaches every
+//! revision that a page shows: the WAL may have lost its end.
+//!
+//! The first of the sources 1 to 5 whose audit is clean is taken, and later ones are not built. If
+//! none is clean, the sixth always gives a candidate, and the least contradicted of all wins. The
+//! exception is a database of another history: its pages are used only if no replay was possible.
+
+mod pages;
+
+use std::path::PathBuf;
+
+use super::candidate::Candidate;
+use super::options::{Goal, PlannerOptions};
+use super::related::{Related, RelatedInputs};
+use crate::bolt::check::{Severity, check};
+use crate::bolt::writer::{Shape, write_whole};
+use crate::bolt::{CommitError, DbFile, Error, OpenOptions, Snapshot};
+use crate::etcd::datadir::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
+use crate::etcd::datadir::layer::state_of;
+use crate::etcd::datadir::replay::{
+    ReplayOptions, committed_limit, find_assumptions, warn_of_ambiguities,
+};
+use crate::etcd::datadir::state::{layered, warn_of_uncommitted};
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::repair::audit::ownership::{Ownership, Position};
+use crate::etcd::repair::audit::{AuditEvidence, Horizon, LiveKeys};
+use crate::etcd::repair::plan::{Exactness, NotReplayed, StateSource, not_continued};
+use crate::etcd::repair::rebuild::inspect::inspect;
+use crate::etcd::repair::rebuild::report::{RebuildReport, Unproved};
+use crate::etcd::repair::rebuild::{Rebuilder, RebuiltContent};
+use crate::etcd::wal::continuity::Continuity;
+use crate::etcd::wal::frame::FrameError;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::replay::{self, ReplayError};
+use crate::fs::copy;
+use crate::fs::database::OpenDatabase;
+use crate::host::failure::Result;
+use crate::host::terminal::progress::{Phase, Progress};
+
+/// A source to try.
+enum Attempt<'a> {
+    Database(&'a OpenDatabase),
+    Received(&'a OpenDatabase),
+    WalAlone,
+    Backup(Related<'a>),
+    NewestTree,
+}
+
+/// A candidate, or the reason why a replay gives none.
+type Replay = std::result::Result<Candidate, NotReplayed>;
+
+/// The sources of one directory.
+pub struct Sources<'a> {
+    files: &'a DirectoryFiles,
+    wal: Wal<'a>,
+    rebuilder: Rebuilder<'a>,
+    evidence: &'a AuditEvidence<'a>,
+    inputs: &'a RelatedInputs<'a>,
+    goal: Goal,
+    options: PlannerOptions<'a>,
+    progress: &'a Progress,
+    /// The `consistent_index` of the database, or 0 if it is unreadable.
+    applied: u64,
+    /// The WAL begins at entry 1, but the database is older: etcd has started a new WAL beside it.
+    is_new_wal: bool,
+    /// The highest raft index that is committed according to the WALs of other members.
+    pub peer_commit_index: u64,
+    /// The inputs over which the WAL was not replayed.
+    pub not_replayed: Vec<(PathBuf, NotReplayed)>,
+}
+
+impl<'a> Sources<'a> {
+    /// Collects the sources. `rebuilder` has surveyed the pages of the database.
+    pub fn new(
+        files: &'a DirectoryFiles,
+        rebuilder: Rebuilder<'a>,
+        evidence: &'a AuditEvidence<'a>,
+        inputs: &'a RelatedInputs<'a>,
+        options: PlannerOptions<'a>,
+        wal: &Wal<'a>,
+        progress: &'a Progress,
+    ) -> Sources<'a> {
+        Sources {
+            rebuilder,
+            wal: wal.clone(),
+            files,
+            evidence,
+            inputs,
+            goal: Goal::Best,
+            options,
+            progress,
+            applied: applied_of_database(files),
+            is_new_wal: false,
+            peer_commit_index: 0,
+            not_replayed: inputs.contradicted.clone(),
+        }
+    }
+
+    /// Returns the candidate for `goal`.
+    ///
+    /// # Errors
+    /// The candidate cannot be written, or the WAL of [`Goal::Replay`] does not continue the input.
+    pub fn candidate_for(&mut self, goal: Goal, diagnosis: &Diagnosis) -> Result<Candidate> {
+        self.goal = goal;
+        if goal == Goal::Best {
+            return self.best_candidate(diagnosis);
+        }
+        let Some(&related) = self.inputs.usable.first() else {
+            return self.best_candidate(diagnosis);
+        };
+        match self.replay_backup(related, diagnosis)? {
+            Ok(candidate) => Ok(self.add_directory_doubts(candidate, diagnosis)),
+            Err(reason) => Err(not_continued(&related.input.path, &reason)),
+        }
+    }
+
+    /// Returns the first candidate with a clean audit, or else the least contradicted one.
+    fn best_candidate(&mut self, diagnosis: &Diagnosis) -> Result<Candidate> {
+        let mut refuted = Vec::new();
+        for attempt in self.attempts(diagnosis) {
+            let Some(candidate) = self.build_candidate(&attempt, diagnosis)? else {
+                continue;
+            };
+            if candidate.audit.is_clean() {
+                return Ok(self.add_directory_doubts(candidate, diagnosis));
+            }
+            // etcd also starts a WAL at entry 1 beside an existing database.
+            if candidate.source == StateSource::WalAlone && candidate.audit.is_refuted_by_pages() {
+                self.wal = self.wal.without_beginning();
+                self.is_new_wal = true;
+            }
+            refuted.push(candidate);
+        }
+        // The pages of a foreign database refute the right state, and are no source for it.
+        if diagnosis.is_foreign && !refuted.is_empty() {
+            return Ok(self.add_directory_doubts(refuted.swap_remove(0), diagnosis));
+        }
+        let best = self.least_contradicted(refuted, diagnosis)?;
+        // An input that the join has used as its base was of use after all.
+        self.not_replayed
+            .retain(|(path, _)| best.report.base.as_ref() != Some(path));
+        Ok(self.add_directory_doubts(best, diagnosis))
+    }
+
+    /// Chooses among the join of all pages, a contradicted database, and the `refuted` replays.
+    fn least_contradicted(
+        &self,
+        refuted: Vec<Candidate>,
+        diagnosis: &Diagnosis,
+    ) -> Result<Candidate> {
+        let mut best = self.join_pages()?;
+        if let Some(OpenDatabase { file, snapshot }) = &diagnosis.contradicted
+            && is_well_formed(snapshot)
+            && let Ok(mut candidate) =
+                self.replay(file, snapshot, StateSource::ContradictedDatabase)?
+        {
+            candidate.report.unproved.push(Unproved::OtherHistory);
+            // The join applies every request, also those that the database has never seen.
+            let order = candidate.cmp_contradictions(&best);
+            if order.is_lt() || (order.is_eq() && self.is_new_wal) {
+                best = candidate;
+            }
+        }
+        // In reverse, so that the earliest source wins a tie. A new WAL by itself never wins one,
+        // because its revisions start again from 1.
+        for candidate in refuted.into_iter().rev() {
+            let wins_tie = !self.is_new_wal || candidate.source != StateSource::WalAlone;
+            let order = candidate.cmp_contradictions(&best);
+            if order.is_lt() || (order.is_eq() && wins_tie) {
+                best = candidate;
+            }
+        }
+        Ok(best)
+    }
+
+    /// Lists the sources that are replayed exactly.
+    fn attempts<'d>(&self, diagnosis: &'d Diagnosis) -> Vec<Attempt<'d>>
+    where
+        'a: 'd,
+    {
+        let mut attempts = Vec::new();
+        if let Some(database) = &diagnosis.database
+            && is_well_formed(&database.snapshot)
+        {
+            attempts.push(Attempt::Database(database));
+        }
+        // If the database is an attempt already, the newest B+tree must be strictly newer.
+        let min_applied = if attempts.is_empty() {
+            self.applied
+        } else {
+            self.applied.saturating_add(1)
+        };
+        let has_newer_tree = self.rebuilder.applied() >= min_applied;
+        let received = self.files.received.iter();
+        attempts.extend(received.map(|received| Attempt::Received(&received.database)));
+        attempts.push(Attempt::WalAlone);
+        attempts.extend(self.inputs.true_states().into_iter().map(Attempt::Backup));
+        if has_newer_tree && !diagnosis.is_foreign {
+            attempts.push(Attempt::NewestTree);
+        }
+        attempts
+    }
+
+    /// Builds the candidate of one source. Returns `None` if the source gives none.
+    fn build_candidate(
+        &mut self,
+        attempt: &Attempt<'_>,
+        diagnosis: &Diagnosis,
+    ) -> Result<Option<Candidate>> {
+        // An older source needs the WAL up to where the database was.
+        let wal_last_index = self.wal.last_entry().map_or(0, |entry| entry.index);
+        let replay = match *attempt {
+            Attempt::Database(OpenDatabase { file, snapshot }) => {
+                self.replay(file, snapshot, StateSource::Database)
+            }
+            Attempt::Received(OpenDatabase {
+                file,
+                snapshot: state,
+            }) => {
+                let index = applied_of(state);
+                let wal = self.wal.continuing(index);
+                if wal_last_index.max(index) < self.applied
+                    || inspect(state.map(), state.meta().root, &wal, &|| {}).is_some()
+                {
+                    return Ok(None);
+                }
+                self.replay(file, state, StateSource::Received)
+            }
+            Attempt::WalAlone => {
+                let is_whole = self.wal.begins_with_cluster() && self.wal.unread_up_to().is_none();
+                if wal_last_index < self.applied || !is_whole {
+                    return Ok(None);
+                }
+                let empty = self.write_database(&RebuiltContent::default())?;
+                self.replay(&empty.file, &empty.snapshot, StateSource::WalAlone)
+            }
+            Attempt::Backup(related) => self.replay_backup(related, diagnosis),
+            Attempt::NewestTree => {
+                let wal = self.wal.continuing(self.rebuilder.applied());
+                let Some(content) = self.rebuilder.undamaged_tree(&wal) else {
+                    return Ok(None);
+                };
+                let tree = self.write_database(&content)?;
+                self.replay(&tree.file, &tree.snapshot, StateSource::NewestTree)
+            }
+        }?;
+        if let (Attempt::Backup(related), Err(reason)) = (attempt, &replay) {
+            let path = related.input.path.clone();
+            self.not_replayed.push((path, reason.clone()));
+        }
+        Ok(replay.ok())
+    }
+
+    /// Adds the doubts that concern the directory, whatever the source.
+    fn add_directory_doubts(&self, mut best: Candidate, diagnosis: &Diagnosis) -> Candidate {
+        let wal = self.wal.continuing(self.applied);
+        let has_run_truncated = self.files.directory.has_run_truncated(&wal, self.applied);
+        let is_from_file = matches!(best.source, StateSource::NewestTree | StateSource::Pages);
+        let doubts = &mut best.report.unproved;
+        if is_from_file && let Some(doubt) = self.rebuilder.doubt() {
+            doubts.push(doubt);
+        }
+        if is_from_file && (self.is_new_wal || diagnosis.is_foreign) {
+            doubts.push(Unproved::OtherHistory);
+        }
+        if self.rebuilder.is_recreated {
+            doubts.push(Unproved::RanWithoutKeys);
+        }
+        if diagnosis.discarded.is_some() {
+            doubts.push(Unproved::DiscardedEntries);
+        }
+        if has_run_truncated {
+            doubts.push(Unproved::RanTruncated);
+        }
+        best
+    }
+
+    /// Returns the state of an input without the WAL, unless it is older than the whole raft log.
+    pub fn candidate_without_replay(&self, related: Related<'_>) -> Option<Candidate> {
+        let Related { input, relation } = related;
+        if let Position::Earlier(_) = relation.position {
+            return None;
+        }
+        let live = LiveKeys::read(&input.state).ok()?;
+        let mut report = match &input.member {
+            Some(member) if member.plan.exactness() < Exactness::TrueState => return None,
+            Some(member) => member.plan.report.clone(),
+            None => RebuildReport {
+                unproved: vec![Unproved::AfterSnapshot {
+                    revision: live.revision,
+                }],
+                ..RebuildReport::default()
+            },
+        };
+        let doubts = &mut report.unproved;
+        doubts.retain(|doubt| !matches!(doubt, Unproved::OtherMembers { .. }));
+        Some(Candidate::new(
+            StateSource::Input(input.path.clone()),
+            &input.file,
+            &input.state,
+            &live,
+            report,
+            self.evidence,
+        ))
+    }
+
+    fn replay_backup(&self, related: Related<'_>, diagnosis: &Diagnosis) -> Result<Replay> {
+        let Related { input, relation } = related;
+        let continuity = match relation.position {
+            Position::Continued(continuity) => continuity,
+            Position::Ahead(mismatch) | Position::Earlier(mismatch) => {
+                return Ok(Err(NotReplayed::Mismatch {
+                    mismatch,
+                    is_restored: self.wal.is_restored(),
+                }));
+            }
+        };
+        let wal_last_index = self.wal.last_entry().map_or(0, |entry| entry.index);
+        if self.goal == Goal::Best && wal_last_index < self.applied {
+            return Ok(Err(NotReplayed::WalEndsEarly));
+        }
+        let source = StateSource::Backup(input.path.clone());
+        let mut replay = self.replay(&input.file, &input.state, source)?;
+        // The audit compares the state with every key of an undamaged database.
+        let is_confirmed = diagnosis.database.is_some() && relation.ownership == Ownership::Own;
+        if let Ok(candidate) = &mut replay
+            && continuity == Continuity::SharesMembers
+            && !is_confirmed
+        {
+            candidate.report.unproved.push(Unproved::OnlyMemberIdsMatch);
+        }
+        Ok(replay)
+    }
+
+    /// Replays the WAL over `base`, and audits the result.
+    fn replay(&self, file: &DbFile, base: &Snapshot, source: StateSource) -> Result<Replay> {
+        let base_applied = applied_of(base);
+        let wal = self.wal.continuing(base_applied);
+        let revision = match self.goal {
+            Goal::Best => None,
+            Goal::Replay { revision } => revision,
+        };
+        // The first entry of a restored cluster was not applied to an empty database.
+        let lacks_start = base_applied == 0 && wal.is_restored();
+        if lacks_start || revision.is_none() && wal.behind_gap().next().is_some() {
+            return Ok(Err(NotReplayed::Gap));
+        }
+        let index = match replay::index(base, &wal) {
+            Ok(index) => index,
+            Err(e) => return Ok(Err(failed(&ReplayError::Index(e)))),
+        };
+
+        let database = Snapshot::open(self.files.map.clone(), OpenOptions::default()).ok();
+        let mut options = ReplayOptions {
+            include_uncommitted: self.options.include_uncommitted,
+            applied_beside_wal: Some(self.applied),
+            revision_beside_wal: database.and_then(|database| last_revision(&database).ok()),
+            revision,
+        };
+        let confirmed_assumptions = if base_applied < self.applied {
+            find_assumptions(base, &index, &wal, options)
+        } else {
+            None
+        };
+        options.applied_beside_wal = Some(self.known_committed(&source));
+        let limit = committed_limit(base, &wal, options);
+        let assumptions = confirmed_assumptions.unwrap_or_default();
+        let replayed = match replay::replay_assuming(base, &index, &wal, limit, assumptions) {
+            Ok(replayed) => replayed,
+            Err(e) => return Ok(Err(failed(&e))),
+        };
+
+        // A WAL that runs from entry 1 to the last entry that the pages have applied has not lost
+        // its end. Any later revisions on the pages belong to another history, as the audit shows.
+        let has_whole_wal =
+            source == StateSource::WalAlone && self.rebuilder.applied() <= replayed.applied;
+        let is_behind = replayed.revision < self.rebuilder.last_revision();
+        if self.goal == Goal::Best && is_behind && replayed.uncommitted == 0 && !has_whole_wal {
+            return Ok(Err(NotReplayed::WalEndsEarly));
+        }
+
+        // The revision of the database confirms only the entries that it has applied.
+        let mut ambiguities = replayed.ambiguities.clone();
+        ambiguities.retain(|open| confirmed_assumptions.is_none() || open.entry > self.applied);
+        let mut report = RebuildReport::default();
+        let doubts = &mut report.unproved;
+        if self.goal == Goal::Best {
+            doubts.extend(ambiguities.into_iter().map(Unproved::Ambiguous));
+            doubts.extend(self.doubts_about_end(replayed.applied, replayed.uncommitted));
+        } else {
+            // An undamaged directory has these two as well, and every command only warns of them.
+            warn_of_ambiguities(&ambiguities);
+            if revision.is_none() {
+                warn_of_uncommitted(replayed.uncommitted);
+                doubts.extend(self.doubts_about_end(replayed.applied, 0));
+            }
+        }
+        let OpenDatabase { file, snapshot } = layered(file, base, &replayed)?;
+        let live = match LiveKeys::read(&snapshot) {
+            Ok(live) => live,
+            Err(e) => return Ok(Err(failed(&ReplayError::Index(e)))),
+        };
+        let earlier_evidence = revision.map(|_| {
+            self.evidence.up_to(Horizon {
+                revision: replayed.revision,
+                entry: replayed.applied,
+                wal_revision: replayed.revision,
+            })
+        });
+        let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
+        let candidate = Candidate::new(source, &file, &snapshot, &live, report, evidence);
+        Ok(Ok(candidate))
+    }
+
+    /// Returns the highest committed index according to the database, its pages and other members.
+    fn known_committed(&self, source: &StateSource) -> u64 {
+        let on_pages = match source {
+            StateSource::WalAlone | StateSource::NewestTree | StateSource::Pages => {
+                self.rebuilder.applied()
+            }
+            _ => 0,
+        };
+        self.applied.max(self.peer_commit_index).max(on_pages)
+    }
+
+    /// Returns the reasons why there may have been writes after the entry `last`. `requests` is the
+    /// number of later requests that are not known to be committed.
+    fn doubts_about_end(&self, last: u64, requests: u64) -> Vec<Unproved> {
+        let mut doubts = Vec::new();
+        if self.has_lost_end(last) {
+            doubts.push(Unproved::LostWalEnd { last });
+        }
+        if requests > 0 {
+            doubts.push(Unproved::Uncommitted { requests });
+        }
+        doubts
+    }
+
+    /// Returns true if the WAL may have had more entries, given a state that ends at entry
+    /// `state_index`.
+    fn has_lost_end(&self, state_index: u64) -> bool {
+        let wal = &self.wal;
+        let wal_end = wal
+            .last_entry()
+            .map_or(0, |entry| entry.index)
+            .max(wal.snapshot);
+        let last_damage = wal.damage.last().filter(|damage| damage.is_last);
+        // etcd preallocates a segment, so an interrupted write does not end the file.
+        if last_damage.is_some_and(|damage| damage.error == FrameError::Truncated) {
+            return true;
+        }
+        // The member had reached the index of each raft snapshot that it has taken.
+        if state_index.max(wal_end) < self.files.directory.last_own_snapshot() {
+            return true;
+        }
+        if let Some(last_unread_index) = wal.unread_up_to()
+            && !wal.has_torn_end()
+        {
+            // Unreadable entries follow the state, or the state is ahead of all that the WAL shows.
+            return last_unread_index > state_index
+                || wal_end.max(wal.hard_state.commit) < state_index;
+        }
+        let is_empty = wal_end == 0;
+        is_empty || wal_end < state_index || wal_end < wal.hard_state.commit
+    }
+
+    /// Writes `content` to an unnamed file. Messages and journals use the path of the database.
+    fn write_database(&self, content: &RebuiltContent<'_>) -> Result<OpenDatabase> {
+        let temporary = copy::temporary();
+        let place = self.options.place.unwrap_or(&temporary);
+        let write = || -> std::result::Result<_, CommitError> {
+            let file = copy::start_empty(place)?.file;
+            let shape = Shape {
+                page_size: 4096,
+                txid: 2,
+                fill: 90,
+            };
+            let records = content.records.len() as u64;
+            let tick = self.progress.each(Phase::Writing, records);
+            write_whole(&file, shape, content.edits(), &mut || tick())?;
+            let file = file
+                .file()
+                .try_clone()
+                .map_err(|e| Error::io("open the new database", e))?;
+            let file = DbFile::from_file(file, &self.files.directory.database());
+            let snapshot = state_of(&file)?;
+            Ok(OpenDatabase { file, snapshot })
+        };
+        write().map_err(|e| copy::failed(place, &e))
+    }
+}
+
+/// Surveys the pages of the database.
+pub fn survey<'a>(files: &'a DirectoryFiles, wal: &Wal<'a>, progress: &Progress) -> Rebuilder<'a> {
+    let tick = progress.each(Phase::Searching, Rebuilder::pages(&files.map));
+    let wal = wal.continuing(applied_of_database(files));
+    Rebuilder::new(&files.map, &wal, &tick)
+}
+
+fn applied_of_database(files: &DirectoryFiles) -> u64 {
+    let database = Snapshot::open(files.map.clone(), OpenOptions::default());
+    database.as_ref().map_or(0, applied_of)
+}
+
+fn failed(e: &ReplayError) -> NotReplayed {
+    NotReplayed::Failed {
+        why: e.to_string(),
+        revision: match e {
+            ReplayError::Ambiguous(ambiguity) => Some(ambiguity.revision),
+            _ => None,
+        },
+    }
+}
+
+/// Returns true if a copy of the file with `state` would pass the check before its activation.
+fn is_well_formed(state: &Snapshot) -> bool {
+    let report = check(state, Default::default(), &mut |_| {});
+    report.findings.count(Severity::Error) == 0
+}

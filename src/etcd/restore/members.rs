@@ -1,0 +1,183 @@
+//! The members of a restored cluster, and their IDs.
+//!
+//! etcd derives member IDs from peer URLs and a cluster token, and the cluster ID from the member
+//! IDs. With the IDs of an earlier generation, members that start with their old data directories
+//! would be accepted, and would overwrite the restored data.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::etcd::datadir::state::BUMP;
+use crate::etcd::datadir::target::unique_token;
+use crate::etcd::membership::new_cluster::NewCluster;
+use crate::etcd::meta::{Cluster, Member};
+use crate::host::failure::{Failure, Result};
+
+/// The options that describe the new cluster.
+#[derive(Debug, Clone, Default)]
+pub struct MemberOptions {
+    /// `--name`: the member whose data directory is made.
+    pub name: Option<String>,
+    /// `--peer-url`: that member's peer URLs, in a one-member cluster.
+    pub peer_urls: Vec<String>,
+    /// `--initial-cluster`: all members, as `NAME=URL`.
+    pub initial_cluster: Vec<String>,
+    /// `--token`: the cluster token.
+    pub token: Option<String>,
+}
+
+/// The parts of the restored state that all members must agree on.
+pub struct Restored<'a> {
+    /// Members and raft position of the source.
+    pub source: &'a Cluster,
+    /// The revision before it is raised.
+    pub revision: i64,
+    /// The number of revisions that are skipped.
+    pub bump: Option<i64>,
+}
+
+impl MemberOptions {
+    /// Builds the new cluster. Without options its only member is `wal_member_id`, which wrote the
+    /// WAL, or else the only member of the source at `path`.
+    ///
+    /// # Errors
+    /// The options do not describe a cluster.
+    pub fn new_cluster(
+        &self,
+        path: &Path,
+        restored: &Restored<'_>,
+        wal_member_id: Option<u64>,
+    ) -> Result<NewCluster> {
+        let source_members = &restored.source.members;
+        let wal_member = source_members
+            .iter()
+            .find(|m| Some(m.id) == wal_member_id && !m.name.is_empty());
+        let (name, members) = if self.initial_cluster.is_empty() {
+            let (name, urls) = self.only_member(path, source_members, wal_member)?;
+            (name.clone(), vec![(name, urls)])
+        } else {
+            let members = parse_members(&self.initial_cluster)?;
+            let name = match (&self.name, &members[..]) {
+                (Some(name), _) | (None, [(name, _)]) => name.clone(),
+                (None, all) => {
+                    return Err(missing_name_failure(
+                        path,
+                        all.iter().map(|(name, _)| &name[..]),
+                    ));
+                }
+            };
+            (name, members)
+        };
+        let token = self.token(restored, members.len());
+        NewCluster::new(members, &name, &token).map_err(|e| {
+            let next = "Give each member as NAME=URL: --initial-cluster a=https://10.0.0.1:2380,…";
+            Failure::new(e.to_string(), next)
+        })
+    }
+
+    /// Chooses the cluster token. Several members are restored one by one, so their token must
+    /// follow from the restored state: members with different data then refuse each other.
+    fn token(&self, restored: &Restored<'_>, member_count: usize) -> String {
+        match (&self.token, restored.bump) {
+            // A bump other than the default one becomes part of the token, for the same reason.
+            (Some(token), None | Some(BUMP)) => token.clone(),
+            (Some(token), Some(bump)) => format!("{token}+{bump}"),
+            (None, _) if member_count == 1 => unique_token(),
+            (None, bump) => {
+                let ids: Vec<_> = restored.source.members.iter().map(|m| m.id).collect();
+                let revision = restored.revision;
+                let bump = bump.unwrap_or(0);
+                format!("boltfs-{ids:x?}-{revision}+{bump}")
+            }
+        }
+    }
+
+    /// Returns the name and peer URLs of the only member. Options override `source_members`.
+    fn only_member(
+        &self,
+        path: &Path,
+        source_members: &[Member],
+        wal_member: Option<&Member>,
+    ) -> Result<(String, Vec<String>)> {
+        // A member that has never started has no name.
+        let started_members: Vec<_> = source_members
+            .iter()
+            .filter(|m| !m.name.is_empty())
+            .collect();
+        let chosen_member = match (&self.name, &started_members[..]) {
+            (None, [one]) => Some(*one),
+            (None, _) => wal_member,
+            (Some(name), members) => members.iter().copied().find(|member| member.name == *name),
+        };
+        let name = self.name.clone().or(chosen_member.map(|m| m.name.clone()));
+        let Some(name) = name else {
+            return Err(missing_name_failure(
+                path,
+                started_members.iter().map(|member| &member.name[..]),
+            ));
+        };
+        let urls = match &self.peer_urls[..] {
+            [] => chosen_member.map_or(Vec::new(), |member| member.peer_urls.clone()),
+            urls => urls.to_vec(),
+        };
+        if urls.is_empty() {
+            return Err(Failure::new(
+                format!("{} has no peer URL for {name}", path.maybe_quote()),
+                "Give it as etcd has it in --initial-advertise-peer-urls: --peer-url URL",
+            ));
+        }
+        Ok((name, urls))
+    }
+}
+
+/// Refuses a cluster with the ID of one of the `source_members`, or with one of the `replaced_ids`.
+///
+/// # Errors
+/// There is such a member.
+pub fn refuse_earlier_ids(
+    cluster: &NewCluster,
+    source_members: &[Member],
+    replaced_ids: &[u64],
+) -> Result<()> {
+    let was_used = |id| replaced_ids.contains(&id) || source_members.iter().any(|old| old.id == id);
+    match cluster.members().iter().find(|member| was_used(member.id)) {
+        None => Ok(()),
+        Some(member) => Err(Failure::new(
+            format!(
+                "{} would get the member ID {:x} again, so members with old data directories \
+                 could overwrite the restored data",
+                member.name, member.id
+            ),
+            "Give a --token that was not used before, the same on all members. If every old data \
+             directory is wiped, --force keeps the ID.",
+        )),
+    }
+}
+
+fn missing_name_failure<'a>(path: &Path, names: impl Iterator<Item = &'a str>) -> Failure {
+    let names: Vec<_> = names.collect();
+    let what = if names.is_empty() {
+        format!("{} has no member that ever started", path.maybe_quote())
+    } else {
+        format!("the cluster has several members: {}", names.join(", "))
+    };
+    Failure::new(what, "Say whose directory this is: --name NAME")
+}
+
+/// Parses `NAME=URL` pairs. A name may occur once for each of its URLs.
+fn parse_members(pairs: &[String]) -> Result<Vec<(String, Vec<String>)>> {
+    let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for member in pairs {
+        let Some((name, url)) = member.split_once('=').filter(|(name, _)| !name.is_empty()) else {
+            return Err(Failure::new(
+                format!("{} is not a member", member.quote()),
+                "Give NAME=URL, as etcd has it in --initial-cluster.",
+            ));
+        };
+        let urls = members.entry(name.to_owned()).or_default();
+        urls.push(url.to_owned());
+    }
+    Ok(members.into_iter().collect())
+}

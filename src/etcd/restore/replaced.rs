@@ -1,0 +1,247 @@
+//! The data directory that a restore replaces: the revisions that it may have served to clients,
+//! and the data that would be lost with it.
+
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::etcd::datadir::state::BUMP;
+use crate::etcd::datadir::wal_files::WalFiles;
+use crate::etcd::directory::DataDir;
+use crate::etcd::meta::Cluster;
+use crate::etcd::open;
+use crate::etcd::repair::plan::Plan;
+use crate::fs::database::advice::for_path_error;
+use crate::host::failure::{Failure, Result};
+
+/// The number of revisions by which the WAL or other members may be ahead of a database.
+const REVISION_MARGIN: i64 = BUMP / 2;
+
+/// The facts about the data directory that is replaced. The whole directory may be unreadable.
+#[derive(Debug, Default)]
+pub struct ReplacedDirectory {
+    /// The revision of its database.
+    pub revision: Option<i64>,
+    /// The highest revision that other generations of `member`, or its lost database, may have
+    /// served. 0 if there are none.
+    pub served_revision: i64,
+    /// etcd has run on the directory, as far as is known, and may have assigned later revisions.
+    pub has_run: bool,
+    /// The member IDs of its cluster, if it has run.
+    pub member_ids: Vec<u64>,
+    /// Number of keys in its v2 store.
+    pub v2_keys: u64,
+}
+
+impl ReplacedDirectory {
+    /// Reads the facts from `directory`, skipping unreadable parts.
+    pub fn read(directory: &DataDir) -> ReplacedDirectory {
+        let database = open::peek(&directory.database());
+        let files = WalFiles::open(directory.wal()).ok();
+        let wal = files.as_ref().and_then(|files| files.read().ok());
+        let has_run = directory.has_run();
+        let revision = directory.revision_on_disk();
+        let mut member_ids = Vec::new();
+        if let Some(database) = &database {
+            member_ids.extend(
+                Cluster::read(database)
+                    .members
+                    .iter()
+                    .map(|member| member.id),
+            );
+        }
+        if let Some(wal) = &wal {
+            member_ids.push(wal.metadata.member);
+        }
+        ReplacedDirectory {
+            revision,
+            served_revision: estimate_served_revision(directory, revision),
+            has_run,
+            member_ids: if has_run { member_ids } else { Vec::new() },
+            v2_keys: wal.map_or(0, |wal| directory.count_v2_keys(&wal)),
+        }
+    }
+
+    /// Returns how many revisions to skip after `restored_revision`, so that no revision is reused.
+    /// The source's cluster may have served revisions up to `source_served_revision`.
+    ///
+    /// The count is a positive multiple of [`BUMP`], so that members whose directories differ a
+    /// little still agree.
+    pub fn bump_after(&self, restored_revision: i64, source_served_revision: i64) -> i64 {
+        // Each bound is a revision that a client may have seen. The new revision must reach all.
+        let database_margin = if self.has_run { REVISION_MARGIN } else { 0 };
+        let database_bound = self.revision.unwrap_or(0).saturating_add(database_margin);
+        let generations_bound = self.served_revision.saturating_add(REVISION_MARGIN);
+        let source_bound = source_served_revision.saturating_add(REVISION_MARGIN);
+        let required_revision = database_bound.max(generations_bound).max(source_bound);
+
+        let gap = required_revision.saturating_sub(restored_revision);
+        if gap <= BUMP {
+            return BUMP;
+        }
+        // Rounds up without an overflow.
+        let bump_count = (gap - 1) / BUMP + 1;
+        bump_count.saturating_mul(BUMP)
+    }
+}
+
+/// Returns the highest revision that the other generations of `member` have served. If etcd has run
+/// on `directory` and `database_revision` is unknown, the result also allows for earlier bumps.
+fn estimate_served_revision(directory: &DataDir, database_revision: Option<i64>) -> i64 {
+    let generations_revision = directory
+        .served_revision()
+        .map_or(0, |served| served.revision);
+    if database_revision.is_some() || !directory.has_run() {
+        return generations_revision;
+    }
+    let restore_count = count_restores(directory);
+    if restore_count == 0 {
+        return generations_revision;
+    }
+    // The database is lost, and each restore or repair that led to it may have raised its revision.
+    let sum_of_bumps = BUMP.saturating_mul(restore_count);
+    // The other generations may predate the last restore, which has added one bump.
+    let revision_after_last_restore = generations_revision.saturating_add(BUMP);
+    sum_of_bumps.max(revision_after_last_restore)
+}
+
+/// Estimates the number of restores and repairs that have led to the `member` of `directory`. Each
+/// leaves an old generation. If none is left, the WAL can still show that there was one restore.
+fn count_restores(directory: &DataDir) -> i64 {
+    let files = WalFiles::open(directory.wal()).ok();
+    let is_restored = files.is_some_and(|files| files.read().is_ok_and(|wal| wal.is_restored()));
+    let generations = directory.other_generations();
+    if generations.is_empty() && is_restored {
+        return 1;
+    }
+    i64::try_from(generations.len()).unwrap_or(i64::MAX)
+}
+
+/// Returns the highest revision that the source `directory` may have served. `plan` is the plan of
+/// its recovery.
+pub fn served_by_source(directory: &DataDir, plan: &Plan) -> i64 {
+    estimate_served_revision(directory, directory.revision_on_disk()).max(plan.highest_revision)
+}
+
+/// Locates the data `directory`, which need not exist. `wal_dir` is its `--wal-dir`.
+///
+/// # Errors
+/// `directory` is not a directory.
+pub fn locate(directory: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
+    let shown = directory.maybe_quote();
+    let path = directory
+        .canonicalize()
+        .or_else(|_| std::path::absolute(directory));
+    let path = path.map_err(|e| Failure::new(format!("{shown}: {e}"), for_path_error(&e)))?;
+    if path.exists() && !path.is_dir() {
+        let next = "Give the data directory of etcd, or a new one.";
+        return Err(Failure::new(format!("{shown} is a file"), next));
+    }
+    Ok(data_dir_at(&path).with_wal_dir(wal_dir))
+}
+
+/// Describes the data directory at `path`, or the one whose `member` that is.
+pub fn data_dir_at(path: &Path) -> DataDir {
+    let is_member = !path.join("member").exists() && path.join("snap").is_dir();
+    if is_member {
+        DataDir::of_member(path)
+    } else {
+        DataDir::of_member(&path.join("member"))
+    }
+}
+
+/// Creates `directory` with the owner of `model`, if it does not exist. A failure is reported by
+/// the step that needs the directory.
+pub fn create_like(directory: &Path, model: &Path) {
+    if let Ok(model) = fs::metadata(model)
+        && DirBuilder::new().mode(0o700).create(directory).is_ok()
+    {
+        let _ = chown(directory, Some(model.uid()), Some(model.gid()));
+    }
+}
+
+/// A data directory that was created for a restore. It is removed on drop if it is still empty.
+pub struct CreatedDirectory(Option<PathBuf>);
+
+impl CreatedDirectory {
+    /// Creates the directory around `member` if there is none, with the owner of `source`.
+    ///
+    /// # Errors
+    /// The directory cannot be created.
+    pub fn for_member(member: &Path, source: &File) -> Result<CreatedDirectory> {
+        let Some(directory) = member.parent().filter(|directory| !directory.exists()) else {
+            return Ok(CreatedDirectory(None));
+        };
+        let shown = directory.maybe_quote();
+        let to_failure = |e: io::Error| {
+            let what = format!("{shown} cannot be made: {e}");
+            Failure::new(what, "Give a directory that you can write to.")
+        };
+        let owner = source.metadata().map_err(to_failure)?;
+        let mut builder = DirBuilder::new();
+        builder
+            .recursive(true)
+            .mode(0o700)
+            .create(directory)
+            .map_err(to_failure)?;
+        if let Err(e) = chown(directory, Some(owner.uid()), Some(owner.gid())) {
+            log::debug!("{shown} keeps its owner: {e}");
+        }
+        Ok(CreatedDirectory(Some(directory.to_owned())))
+    }
+}
+
+impl Drop for CreatedDirectory {
+    fn drop(&mut self) {
+        if let Some(directory) = &self.0 {
+            let _ = fs::remove_dir(directory);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bump_passes_the_replaced_revision_in_whole_steps() {
+        let bump = |revision, has_run| {
+            let replaced = ReplacedDirectory {
+                revision,
+                has_run,
+                ..ReplacedDirectory::default()
+            };
+            replaced.bump_after(100, 0)
+        };
+        assert_eq!(bump(None, true), BUMP);
+        assert_eq!(bump(Some(5_000), true), BUMP);
+        assert_eq!(bump(Some(BUMP + 100), true), 2 * BUMP);
+        // A restore that is repeated before etcd has started gives the same result.
+        assert_eq!(bump(Some(2 * BUMP + 100), false), 2 * BUMP);
+        assert!(bump(Some(i64::MAX), true) > 0);
+    }
+
+    #[test]
+    fn the_bump_passes_each_served_revision_by_the_margin() {
+        let restored_revision = 100;
+        let bump = |served_revision, source_served_revision| {
+            let replaced = ReplacedDirectory {
+                served_revision,
+                ..ReplacedDirectory::default()
+            };
+            replaced.bump_after(restored_revision, source_served_revision)
+        };
+        let limit_of_one_bump = restored_revision + BUMP - REVISION_MARGIN;
+        assert_eq!(bump(limit_of_one_bump, limit_of_one_bump), BUMP);
+        assert_eq!(bump(limit_of_one_bump + 1, 0), 2 * BUMP);
+        assert_eq!(bump(0, limit_of_one_bump + 1), 2 * BUMP);
+    }
+
+    #[test]
+    fn a_revision_that_is_already_the_highest_gets_one_bump() {
+        assert_eq!(ReplacedDirectory::default().bump_after(3 * BUMP, 0), BUMP);
+    }
+}

@@ -1,0 +1,381 @@
+//! Reads the state to restore: opens and checks the source, and replays WALs on top of it.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use super::installed::Purpose;
+use super::replaced;
+use super::request::Restore;
+use super::write::NewState;
+use crate::bolt::Snapshot;
+use crate::bolt::check::Severity;
+use crate::etcd::check::{self, Finding, Severity as Consequence};
+use crate::etcd::datadir::wal_files::WalFiles;
+use crate::etcd::datadir::{notices, state};
+use crate::etcd::directory::DataDir;
+use crate::etcd::meta::Member;
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::open::{self, Access, Depth, Opened, WalMode, verify_etcd};
+use crate::etcd::repair::audit::ownership::Ownership;
+use crate::etcd::repair::input::Input;
+use crate::etcd::repair::plan::{MAX_LINES, Plan, Refusal};
+use crate::etcd::repair::planner::{PlannerOptions, replay_over_input};
+use crate::etcd::salvage::SalvagedKeys;
+use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
+use crate::fs::database::OpenDatabase;
+use crate::fs::database::doubt::Doubts;
+use crate::fs::program::wal::WalOptions;
+use crate::fs::recovery::warn_of_edits;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::Progress;
+use crate::host::text::{plural, visible};
+
+/// The state to restore.
+pub(super) struct RestoreSource {
+    pub opened: Opened,
+    /// Size of the database without the hash of a snapshot, if the file ends in one.
+    pub len_without_hash: Option<u64>,
+    /// The member that wrote the replayed WAL.
+    pub member_id: Option<u64>,
+    /// No other voting member has ever started, so no cluster is split.
+    pub is_alone: bool,
+    pub notes: Vec<String>,
+    /// The checksum of the live keys, if they were audited.
+    pub checksum: Option<u64>,
+    /// The highest revision that the source's cluster may have served; 0 if it is not known.
+    pub served_revision: i64,
+    /// The members, if the state may have lost them.
+    pub members: Option<Vec<Member>>,
+    pub purpose: Purpose,
+    /// The replay of `--wal` may lack writes.
+    pub is_inexact: bool,
+}
+
+impl RestoreSource {
+    /// Returns the state to write, with `bump` revisions skipped.
+    pub(super) fn new_state(&self, bump: Option<i64>) -> NewState<'_> {
+        NewState {
+            file: &self.opened.file,
+            snapshot: &self.opened.snapshot,
+            len_without_hash: self.len_without_hash,
+            checksum: self.checksum,
+            bump,
+        }
+    }
+}
+
+impl Restore {
+    /// Opens and checks the source, and replays its own WAL and the WAL that `--wal` names.
+    pub(super) fn read_source(
+        &self,
+        path: &Path,
+        target: &DataDir,
+        progress: &Progress,
+    ) -> Result<RestoreSource> {
+        let is_in_place = target.database() == path;
+        let old_wal = match &self.old_wal {
+            Some(wal_path) => Some(locate_wal(wal_path, target)?),
+            None => None,
+        };
+        let source_dir = DataDir::of_database(path);
+        let wal_dir = source_dir
+            .as_ref()
+            .and_then(|dir| self.wal_dir_of_source(dir, target));
+        let source_dir = source_dir.map(|dir| dir.with_wal_dir(wal_dir.as_deref()));
+
+        let mode = wal_mode(source_dir.as_ref(), old_wal.as_ref());
+        let options = open::Options {
+            wait: self.wait,
+            wal: WalOptions {
+                dir: wal_dir,
+                ..self.wal.clone()
+            },
+            // The old `member` is kept.
+            overwrite_lost_commit: true,
+            depth: Depth::Skip,
+            force: self.force,
+            ..open::Options::default()
+        };
+        let access = if is_in_place {
+            Access::Rewrite
+        } else {
+            Access::Copy
+        };
+        let opened = open::open(path, access, mode, &options)?;
+        verify_etcd(path, &opened.snapshot)?;
+        warn_of_edits(path);
+        self.check(path, &opened.snapshot, progress)?;
+        let base = &opened.snapshot;
+        if let Some(member) = &opened.member {
+            self.refuse_v2_keys(&member.directory, member.v2_keys)?;
+        }
+        let skipped_note = opened
+            .wal
+            .and_then(|wal| notices::skipped_entries(wal.left_out));
+        let mut source = RestoreSource {
+            len_without_hash: len_without_hash(base),
+            checksum: None,
+            served_revision: 0,
+            members: None,
+            purpose: Purpose::Restore,
+            is_alone: false,
+            is_inexact: false,
+            member_id: opened.member.as_ref().map(|member| member.id),
+            notes: opened
+                .note_on_copy()
+                .into_iter()
+                .chain(skipped_note)
+                .collect(),
+            opened,
+        };
+        if let Some(old_wal) = &old_wal {
+            self.replay(path, &mut source, old_wal, progress)?;
+        }
+        Ok(source)
+    }
+
+    /// Returns `--wal-dir` if it holds the WAL of `source_dir`. The option describes `target`, so
+    /// it applies to the source only in a restore in place, or if the source has no other WAL.
+    pub(super) fn wal_dir_of_source(
+        &self,
+        source_dir: &DataDir,
+        target: &DataDir,
+    ) -> Option<PathBuf> {
+        let has_segments = || WalFiles::open(target.wal()).is_ok_and(|files| !files.is_empty());
+        let shares_wal = source_dir.member() == target.member() || !source_dir.has_wal();
+        let dir = self.wal.dir.as_ref()?;
+        (shares_wal && has_segments()).then(|| dir.clone())
+    }
+
+    /// Replays the WAL of `old_wal` on top of `source`: point-in-time recovery. The replay, its
+    /// audit and the test of the source's ownership are those of `repair --from`.
+    fn replay(
+        &self,
+        path: &Path,
+        source: &mut RestoreSource,
+        old_wal: &DataDir,
+        progress: &Progress,
+    ) -> Result<()> {
+        let backup = Input {
+            path: path.to_owned(),
+            file: source.opened.file.clone(),
+            state: source.opened.snapshot.clone(),
+            member: None,
+        };
+        let from = last_revision(&backup.state).map_err(|e| damage_failure(path, &e))?;
+        if let Some(asked) = self.revision.filter(|&asked| asked < from) {
+            let shown = path.maybe_quote();
+            return Err(Failure::new(
+                format!("{shown} is at revision {from} already, after {asked}"),
+                "Give an older snapshot, or a later revision.",
+            ));
+        }
+        let files = open::files_beside_wal(old_wal, &backup.state)?;
+        let wal = files.read_wal()?;
+        self.refuse_v2_keys(old_wal, old_wal.count_v2_keys(&wal))?;
+        if self.revision.is_none() {
+            state::refuse_gap(old_wal, &wal)?;
+        }
+        let options = PlannerOptions {
+            inputs: std::slice::from_ref(&backup),
+            include_uncommitted: self.wal.include_uncommitted,
+            ..PlannerOptions::default()
+        };
+        let diagnosis = files.diagnose(&wal, progress);
+        let recovered = replay_over_input(&files, &diagnosis, options, self.revision, progress)?;
+        let plan = &recovered.plan;
+        self.refuse_replay(path, plan, old_wal)?;
+
+        let to = plan.revision;
+        let revisions = plural::count(to.abs_diff(from), "revision");
+        let note = format!("the WAL added {revisions}: revision {from} became {to}");
+        source.notes.push(note);
+        source.is_inexact = plan.exactness().may_lack_writes();
+        if source.is_inexact {
+            let mut lines = vec![format!("the restore gives {}", plan.outcome())];
+            lines.extend(plan.findings(MAX_LINES, "boltfs repair --dry-run --json"));
+            log::warn!("{}", lines.join("\n  "));
+        }
+        source.member_id = Some(wal.metadata.member);
+        source.checksum = Some(recovered.checksum);
+        // The replay may have added pages, which must not be cut off with the hash.
+        if let Some(old_len) = source.len_without_hash
+            && let Some(new_len) = recovered.snapshot.meta().bytes_in_use()
+        {
+            source.len_without_hash = Some(old_len.max(new_len));
+        }
+        source.opened.continue_with(OpenDatabase {
+            file: recovered.file,
+            snapshot: recovered.snapshot,
+        });
+        Ok(())
+    }
+
+    /// Refuses the `plan` of a replay over the snapshot at `path` if it misses `--revision`, if the
+    /// files of `old_wal` refute it, or if nothing ties the snapshot to them.
+    fn refuse_replay(&self, path: &Path, plan: &Plan, old_wal: &DataDir) -> Result<()> {
+        if let Some(asked) = self.revision.filter(|&asked| plan.revision < asked) {
+            return Err(Failure::new(
+                format!("the WAL ends at revision {}, before {asked}", plan.revision),
+                "Leave out --revision to go to its end.",
+            ));
+        }
+        if self.force {
+            return Ok(());
+        }
+        let shown = path.maybe_quote();
+        let old = old_wal.root().maybe_quote();
+        let is_unproved = |refusal: &Refusal| matches!(refusal, Refusal::UnprovedInput(_));
+        if plan.refusals.iter().any(is_unproved) {
+            return Err(Failure::new(
+                format!("{shown} may not belong to {old}: {}", Ownership::Unproved),
+                "If the snapshot was taken from that directory, add --force.",
+            ));
+        }
+        let is_diverged = |refusal: &Refusal| matches!(refusal, Refusal::DivergedInput(_));
+        if plan.refusals.iter().any(is_diverged) {
+            return Err(Failure::new(
+                format!("the WAL does not continue {shown}: the records of {old} contradict it"),
+                "Give the directory that the snapshot was taken from, perhaps a member.old-…. \
+                 --force replays this WAL all the same.",
+            ));
+        }
+        if plan.audit.is_clean() {
+            return Ok(());
+        }
+        Err(Failure::new(
+            format!(
+                "the files of {old} refute {shown} with the WAL, which gives {}",
+                plan.outcome().trim_end_matches('.')
+            ),
+            format!(
+                "Nothing was written; --force restores that state. To see what a repair keeps: \
+                 boltfs repair {} --from {shown} --dry-run",
+                old_wal.arguments()
+            ),
+        ))
+    }
+
+    /// Refuses a source whose hash is wrong, or that is corrupted.
+    pub(crate) fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
+        if !self.skip_hash_check && snapshot_hash::of(base, progress) == SnapshotHash::Wrong {
+            return Err(Failure::new(
+                format!("{}: {}", path.maybe_quote(), snapshot_hash::WRONG_HASH),
+                "It was changed or damaged after it was taken. Take another snapshot, or take this \
+                 one as it is: --skip-hash-check",
+            ));
+        }
+        let report = Doubts::about(path).check(base, progress);
+        match report.findings.count(Severity::Error) {
+            0 if self.force => Ok(()),
+            0 => {
+                refuse_orphaned_keys(path, base).and_then(|()| refuse_unusable_records(path, base))
+            }
+            count => Err(damage_failure(path, &plural::count(count, "error"))),
+        }
+    }
+}
+
+/// Chooses how the source is opened. If `old_wal`, from `--wal`, is the source's own WAL or stands
+/// in for a missing one, the restore replays it itself.
+fn wal_mode(source_dir: Option<&DataDir>, old_wal: Option<&DataDir>) -> WalMode {
+    if let (Some(source_dir), Some(old_wal)) = (source_dir, old_wal)
+        && (!source_dir.has_wal() || is_same_path(source_dir.wal(), old_wal.wal()))
+    {
+        return WalMode::Given;
+    }
+    WalMode::Replay
+}
+
+/// Finds the WAL that `--wal` names: a data directory's WAL, or a directory of segments.
+pub(super) fn locate_wal(wal_path: &Path, target: &DataDir) -> Result<DataDir> {
+    let has_segments = |wal: &Path| WalFiles::open(wal).map(|files| !files.is_empty());
+    let directory = replaced::data_dir_at(wal_path);
+    let is_target = is_same_path(directory.member(), target.member()) && target.has_wal();
+    if is_target || is_same_path(wal_path, target.wal()) {
+        return Ok(target.clone());
+    }
+    if directory.has_wal() {
+        return Ok(directory);
+    }
+    if wal_path.join("wal").is_dir() {
+        return Ok(DataDir::of_member(wal_path));
+    }
+    if wal_path.is_dir() && has_segments(wal_path)? {
+        // For `member/wal` itself, the parent is the member.
+        return Ok(DataDir::of_member(&wal_path.join("..")).with_wal_dir(Some(wal_path)));
+    }
+    Err(Failure::new(
+        format!("{} has no WAL", wal_path.maybe_quote()),
+        "Give --wal a data directory with member/wal, or the directory with the *.wal files.",
+    ))
+}
+
+/// Returns true if both paths exist, and lead to the same place.
+pub(super) fn is_same_path(one: &Path, other: &Path) -> bool {
+    one.canonicalize()
+        .is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
+}
+
+/// Returns the size of a snapshot without the hash at its end; `None` for any other database.
+pub(super) fn len_without_hash(state: &Snapshot) -> Option<u64> {
+    snapshot_hash::is_snapshot(state).then(|| snapshot_hash::len_without_hash(state))
+}
+
+pub(super) fn damage_failure(path: &Path, why: &dyn std::fmt::Display) -> Failure {
+    let shown = path.maybe_quote();
+    Failure::new(
+        format!("{shown} is damaged: {why}"),
+        format!("See where, and what can be saved: boltfs check {shown}"),
+    )
+}
+
+/// Refuses a salvaged database that has most of its keys in `lost+found`, which etcd ignores.
+fn refuse_orphaned_keys(path: &Path, base: &Snapshot) -> Result<()> {
+    let Some(keys) = SalvagedKeys::count(base).filter(|keys| keys.orphaned > keys.in_place) else {
+        return Ok(());
+    };
+    Err(Failure::new(
+        format!(
+            "etcd would serve at most {} of {}: {} more are only in lost+found",
+            plural::count(keys.in_place as u64, "key"),
+            path.maybe_quote(),
+            keys.orphaned
+        ),
+        "If those were deleted, add --force. Otherwise salvage the damaged file again, and restore \
+         the result: boltfs salvage --likely DAMAGED OUT",
+    ))
+}
+
+/// Refuses a database with data that etcd or kube-apiserver cannot start from. A restore replaces
+/// bucket `members`.
+fn refuse_unusable_records(path: &Path, base: &Snapshot) -> Result<()> {
+    let mut worst: Option<Finding> = None;
+    check::check(base, &mut |finding| {
+        // etcd starts despite `ServedWrongly`, so only a graver finding counts.
+        let threshold = match &worst {
+            Some(worst) => worst.problem.severity(),
+            None => Consequence::ServedWrongly,
+        };
+        let is_worse = finding.problem.severity() > threshold;
+        if is_worse && finding.bucket != b"members" {
+            worst = Some(finding);
+        }
+    });
+    let Some(finding) = worst else {
+        return Ok(());
+    };
+    let shown = path.maybe_quote();
+    let what = match &finding.key {
+        Some(key) => format!("{shown} has the object {}", visible::key(key)),
+        None => {
+            let bucket = finding.bucket.escape_ascii();
+            format!("etcd would not start from {shown}: bucket {bucket}")
+        }
+    };
+    Err(Failure::new(
+        format!("{what}: {}", finding.problem),
+        format!("See what to do: boltfs check {shown}. To restore it all the same, add --force."),
+    ))
+}

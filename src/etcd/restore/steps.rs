@@ -1,0 +1,243 @@
+//! The steps of a restore: read the source, then install it as a new `member`.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use super::installed::{Installed, Purpose};
+use super::members::{Restored, refuse_earlier_ids};
+use super::recovered::RestoreOutcome;
+use super::replaced::{self, CreatedDirectory, ReplacedDirectory};
+use super::request::{Bump, Restore};
+use super::source::{RestoreSource, damage_failure};
+use super::write::{explain, write_member};
+use crate::bolt::DbFile;
+use crate::etcd::datadir::layout::Layout;
+use crate::etcd::datadir::member::Kept;
+use crate::etcd::datadir::notices;
+use crate::etcd::datadir::path::find_file;
+use crate::etcd::directory::DataDir;
+use crate::etcd::membership::new_cluster::NewCluster;
+use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::open;
+use crate::fs::recovery::refuse_if_journal_exists;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::Progress;
+
+impl Restore {
+    /// Restores the files of the source as they are.
+    pub(super) fn run_on_files(&self) -> Result<RestoreOutcome> {
+        open::require_database(&self.source, &self.wal)?;
+        let path = find_file(&self.source)?;
+        let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
+        let is_in_place = target.database() == path;
+        let target_db = if is_in_place {
+            None
+        } else {
+            self.lock_replaced(&target)?
+        };
+        let progress = Progress::shown(&path);
+        let source = self.read_source(&path, &target, &progress)?;
+        let source_db = source
+            .opened
+            .original
+            .as_ref()
+            .unwrap_or(&source.opened.file);
+        let replaced_db = if is_in_place {
+            Some(source_db.clone())
+        } else {
+            target_db
+        };
+        let is_inexact = source.is_inexact;
+        let installed = self.install(&path, source, &target, replaced_db.as_ref(), &progress)?;
+        Ok(RestoreOutcome {
+            message: installed.message,
+            is_inexact,
+        })
+    }
+
+    /// Locks the database of `target`, if there is one.
+    pub(super) fn lock_replaced(&self, target: &DataDir) -> Result<Option<DbFile>> {
+        let database = target.database();
+        if !database.exists() {
+            return Ok(None);
+        }
+        open::to_replace(&database, self.wait).map(Some)
+    }
+
+    /// Makes `target` a data directory with the state `source`, which was read from `path`.
+    /// The caller holds the lock of `replaced_db`.
+    pub(super) fn install(
+        &self,
+        path: &Path,
+        mut source: RestoreSource,
+        target: &DataDir,
+        replaced_db: Option<&DbFile>,
+        progress: &Progress,
+    ) -> Result<Installed> {
+        let layout = Layout::of(target)?;
+        let replaced = ReplacedDirectory::read(target);
+        self.refuse_losses(target, replaced.v2_keys)?;
+
+        let state = &source.opened.snapshot;
+        let revision = last_revision(state).map_err(|e| damage_failure(path, &e))?;
+        let mut old_cluster = Cluster::read(state);
+        old_cluster.members = source.members.take().unwrap_or(old_cluster.members);
+        let restored = Restored {
+            source: &old_cluster,
+            revision,
+            bump: self.bump(&replaced, revision, source.served_revision),
+        };
+        let cluster = self
+            .members
+            .new_cluster(path, &restored, source.member_id)?;
+        if !self.force {
+            open::refuse_untested(path, state)?;
+            refuse_earlier_ids(&cluster, &old_cluster.members, &replaced.member_ids)?;
+        }
+        let split_members = split_members(&old_cluster, &cluster, &source);
+        let is_restore = source.purpose == Purpose::Restore;
+        if is_restore {
+            notices::warn_of_split(&self.source, split_members.len());
+        }
+        let mut notes = std::mem::take(&mut source.notes);
+        notes.extend(notes_on_revision(&restored, &replaced, &cluster, self.bump));
+        let alarm = notices::alarms(state);
+        let later_writes = self.warn_of_later_writes(target, state);
+        let mut installed = Installed::new(&cluster, split_members, layout, notes);
+        if let Some(alarm) = alarm {
+            installed.warn(alarm);
+        }
+        let shown = target.root().maybe_quote();
+        let identity = notices::identity(&cluster);
+        if self.dry_run {
+            installed.message.text =
+                format!("dry run: {shown} would be the data directory of {identity}");
+            return Ok(installed);
+        }
+
+        let layout = &installed.layout;
+        let _created = CreatedDirectory::for_member(&layout.member, source.opened.file.file())?;
+        let new_state = source.new_state(restored.bump);
+        let kept =
+            write_member(&new_state, layout, replaced_db, &cluster, progress).map_err(explain)?;
+        installed.message.text = format!("{shown} is the data directory of {identity}");
+        let notes = &mut installed.message.notes;
+        if is_restore {
+            let member_count = split_members.len();
+            notes.extend(notices::after_replacement(layout, &kept, member_count));
+        }
+        notes.extend(self.note_on_later_writes(later_writes, &kept));
+        repair_access(target, &mut installed);
+        if is_restore {
+            let step = next_step(&installed.layout, &kept);
+            installed.message.notes.push(step);
+        }
+        installed.kept = kept;
+        Ok(installed)
+    }
+
+    /// Refuses to replace `target` if that would lose data, or be undone by etcd's next start.
+    fn refuse_losses(&self, target: &DataDir, v2_keys: u64) -> Result<()> {
+        self.refuse_v2_keys(target, v2_keys)?;
+        if self.force {
+            return Ok(());
+        }
+        refuse_if_journal_exists(&target.database())?;
+        target.refuse_debian_parent()?;
+        if self.wal.dir.is_none() && target.snap().exists() && !target.has_wal() {
+            return Err(Failure::new(
+                format!(
+                    "{} has no WAL. If etcd runs with --wal-dir, it would replay the old WAL over \
+                     the restored data",
+                    target.member().maybe_quote()
+                ),
+                "Give boltfs the same --wal-dir DIR. If etcd runs without that option, add \
+                 --force.",
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn refuse_v2_keys(&self, directory: &DataDir, count: u64) -> Result<()> {
+        if count > 0 && !self.force {
+            return Err(notices::refuse_to_drop_v2_keys(directory.member(), count));
+        }
+        Ok(())
+    }
+
+    fn bump(
+        &self,
+        replaced: &ReplacedDirectory,
+        revision: i64,
+        served_revision: i64,
+    ) -> Option<i64> {
+        match self.bump {
+            Bump::Keep => None,
+            Bump::Automatic => Some(replaced.bump_after(revision, served_revision)),
+            Bump::By(by) => Some(by),
+        }
+    }
+}
+
+/// Returns the members of the `old` cluster if the restore splits one member off it; else none.
+/// With several members in `--initial-cluster`, the operator rebuilds all of them.
+fn split_members<'a>(old: &'a Cluster, new: &NewCluster, source: &RestoreSource) -> &'a [Member] {
+    let is_split = new.members().len() == 1 && !source.is_alone;
+    if is_split { &old.members } else { &[] }
+}
+
+/// Corrects owners and modes in `target`. The new `member` is in place, so a failure is a warning.
+fn repair_access(target: &DataDir, installed: &mut Installed) {
+    match target.repair_access() {
+        Ok(None) => {}
+        Ok(Some(note)) => installed.message.notes.push(note),
+        Err(failure) => installed.warn(failure.to_string()),
+    }
+}
+
+fn notes_on_revision(
+    restored: &Restored<'_>,
+    replaced: &ReplacedDirectory,
+    cluster: &NewCluster,
+    bump: Bump,
+) -> Vec<String> {
+    let is_automatic = bump == Bump::Automatic;
+    let revision = restored.revision.saturating_add(restored.bump.unwrap_or(0));
+    let mut notes = Vec::new();
+    if restored.bump.is_some() {
+        notes.push(format!(
+            "the revision is raised to {revision}, and older ones are marked as compacted, so that \
+             clients list again"
+        ));
+    }
+    match replaced.revision {
+        Some(old_revision) if old_revision > revision => notes.push(format!(
+            "the revision goes back from {old_revision} to {revision}: restart every client"
+        )),
+        None if replaced.has_run && is_automatic => notes.push(format!(
+            "the revision of the replaced database cannot be read. If clients saw revisions above \
+             {revision}, run boltfs etcd restore with a greater --bump-revision"
+        )),
+        _ => {}
+    }
+    if cluster.members().len() > 1 {
+        let option = restored.bump.map_or("--keep-revisions".to_owned(), |by| {
+            format!("--bump-revision {by}")
+        });
+        notes.push(format!(
+            "restore the other members from the same source, with {option}: each must print the \
+             same cluster ID. If they print different options, restore all with the greatest"
+        ));
+    }
+    notes
+}
+
+fn next_step(layout: &Layout, kept: &Kept) -> String {
+    let flags = match (&layout.separate_wal, &kept.member) {
+        (None, None) => "without --wal-dir (or restore again, with that option)",
+        _ => "with its usual flags",
+    };
+    format!("start etcd {flags}, then restart kube-apiserver: its watch cache is stale")
+}

@@ -1,0 +1,106 @@
+//! Writes the `member` of a restore or a repair.
+
+use std::panic::resume_unwind;
+use std::thread;
+
+use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Snapshot};
+use crate::etcd::datadir::layer::{commit_to, state_of};
+use crate::etcd::datadir::layout::Layout;
+use crate::etcd::datadir::member::{Kept, NewMember};
+use crate::etcd::datadir::state::bump_record;
+use crate::etcd::membership::new_cluster::NewCluster;
+use crate::etcd::repair::state::{checksum_of, read_back};
+use crate::fs::commit::errors::{kind_of, space_advice};
+use crate::host::failure::Failure;
+use crate::host::terminal::progress::Progress;
+
+/// The state of a new `member`.
+pub struct NewState<'a> {
+    pub file: &'a DbFile,
+    pub snapshot: &'a Snapshot,
+    /// Size of the database without the hash of a snapshot, if the file ends in one.
+    pub len_without_hash: Option<u64>,
+    /// The checksum of the live keys, if they were audited.
+    pub checksum: Option<u64>,
+    /// The number of revisions to skip.
+    pub bump: Option<i64>,
+}
+
+/// Writes the new `member`, reads its database back, and exchanges it for the old one. The caller
+/// holds the lock of `replaced_db`.
+pub fn write_member(
+    state: &NewState<'_>,
+    layout: &Layout,
+    replaced_db: Option<&DbFile>,
+    cluster: &NewCluster,
+    progress: &Progress,
+) -> Result<Kept, CommitError> {
+    let source = state.snapshot;
+    let audited = state.checksum;
+    let checksum = move || audited.map_or_else(|| checksum_of(source), Ok);
+    // The keys of the source are read while the copy is written.
+    let (written, checksum) = thread::scope(|scope| {
+        let reader = thread::Builder::new().spawn_scoped(scope, checksum);
+        let written = write_database(state, layout, cluster, progress);
+        let checksum = match reader {
+            Ok(reader) => reader.join().unwrap_or_else(|panic| resume_unwind(panic)),
+            Err(_) => checksum(),
+        };
+        (written, checksum)
+    });
+    let (new_member, meta) = written?;
+    read_back(&state_of(new_member.database())?, checksum?, progress)?;
+    new_member.finish(cluster, &meta, replaced_db)
+}
+
+/// Starts a `member` with the database of `cluster`. Everything is written under a hidden name, so
+/// the data directory is unchanged.
+fn write_database(
+    state: &NewState<'_>,
+    layout: &Layout,
+    cluster: &NewCluster,
+    progress: &Progress,
+) -> Result<(NewMember, Meta), CommitError> {
+    let new_member = NewMember::start(layout, state.file, None, 0, progress)?;
+    let disk = new_member.database();
+    if let Some(len) = state.len_without_hash {
+        disk.set_len(len)
+            .map_err(|e| Error::io("cut the hash off the copy", e))?;
+    }
+    if let Some(bump) = state.bump {
+        let base = state_of(disk)?;
+        let record = bump_record(&base, bump)
+            .map_err(|e| Error::io("raise the revision", std::io::Error::other(e)))?;
+        commit_to(disk, &base, record.edits())?;
+    }
+    let base = state_of(disk)?;
+    let meta = commit_to(disk, &base, cluster.in_database(&base).edits(&base))?;
+    Ok((new_member, meta))
+}
+
+/// Explains an error of [`write_member`].
+pub fn explain(e: CommitError) -> Failure {
+    match &e {
+        CommitError::Unknown { why, .. } if e.is_committed() => Failure::new(
+            format!("the new member is in place, but a later step failed: {why}"),
+            "Stop that process before you start etcd.",
+        ),
+        CommitError::Unknown { why, .. } => Failure::new(
+            why.to_string(),
+            "The restore may not survive a power cut. Check the disk, and run the restore again \
+             before you start etcd.",
+        ),
+        CommitError::NotCommitted(why) => {
+            let advice = match why {
+                Error::Io { source, .. } => space_advice(source),
+                _ => None,
+            };
+            let next = format!(
+                "The data directory is unchanged. {}",
+                advice.unwrap_or_default()
+            );
+            Failure::new(why.to_string(), next.trim_end()).with_kind(kind_of(why))
+        }
+        e => Failure::new(e.to_string(), "The data directory is unchanged."),
+    }
+}

@@ -1,0 +1,316 @@
+//! The deletions in the history: where each began, and what its object says about the cause.
+
+use std::collections::HashMap;
+use std::ops::RangeInclusive;
+
+use super::helm::{self, HelmRelease};
+use super::history::{DeletionStart, History};
+use super::sources::PastChange;
+use super::target::DEFINITIONS;
+use crate::etcd::mvcc::record::Revision;
+use crate::k8s::deletion_mark::has_lost_content;
+use crate::k8s::object_key::ObjectKey;
+use crate::value::object::Node;
+
+/// The resources that expire, or that Kubernetes creates and deletes for its own bookkeeping.
+pub const BOOKKEEPING: [&str; 7] = [
+    "certificatesigningrequests",
+    "csistoragecapacities",
+    "events",
+    "ipaddresses",
+    "leasecandidates",
+    "leases",
+    "volumeattachments",
+];
+
+/// The resources whose objects a controller replaces or prunes while their owner lives.
+const REPLACED: [&str; 6] = [
+    "controllerrevisions",
+    "endpointslices",
+    "jobs",
+    "pods",
+    "replicasets",
+    "resourceclaims",
+];
+
+/// A point after all changes.
+const NEVER: Revision = Revision {
+    main: i64::MAX,
+    sub: 0,
+};
+
+/// One deletion of one key, from its first write on. The object may still be terminating.
+pub struct Deletion<'a> {
+    /// The key, if it is that of a Kubernetes object.
+    pub place: Option<ObjectKey<'a>>,
+    /// The mark or, without one, the tombstone.
+    pub first: PastChange<'a>,
+    /// The change before `first`.
+    pub before: Option<PastChange<'a>>,
+    /// The first write; for a namespace or a CRD without a mark, that of its content.
+    pub begin: Revision,
+    /// The last write, or a point after all changes while the object is terminating.
+    pub end: Revision,
+    /// The write that brought the same object or value back.
+    pub undone_at: Option<Revision>,
+    /// Earlier writes of the deletion may have been compacted.
+    pub is_before_history: bool,
+    /// The key is an Event, a Lease or the like, or its etcd lease has ended.
+    pub is_bookkeeping: bool,
+    /// The content of the object; `None` if its value is unknown or cannot be decoded.
+    pub facts: Option<Facts>,
+    /// The position of the deletion that caused this one.
+    pub cause: Option<usize>,
+    /// The positions of the deletions that this one caused.
+    pub dependents: Vec<usize>,
+}
+
+/// The fields of a deleted object that link it to other objects.
+pub struct Facts {
+    pub uid: String,
+    /// The owners; for a volume that is deleted with its claim, that claim.
+    pub owners: Vec<OwnerReference>,
+    pub release: Option<HelmRelease>,
+    /// The status, if the object is the record of a Helm release.
+    pub release_status: String,
+    /// Kubernetes or Helm deletes such an object in normal operation.
+    is_replaced: bool,
+}
+
+/// A reference to an owner.
+pub struct OwnerReference {
+    pub uid: String,
+    pub name: String,
+}
+
+/// All deletions, ordered by their first writes.
+pub struct Deletions<'a> {
+    pub all: Vec<Deletion<'a>>,
+    by_key: HashMap<&'a [u8], Vec<usize>>,
+}
+
+impl<'a> Deletions<'a> {
+    /// Finds the deletions of all keys. They have no causes yet.
+    pub fn find(history: &History<'a>) -> Deletions<'a> {
+        let mut all = Vec::new();
+        for (&key, changes) in &history.keys {
+            // Only these keys are worth decoding in every version.
+            let is_marked = |last: &PastChange<'_>| history.is_marked(key, last.kv.value);
+            if changes.iter().any(|change| change.is_tombstone)
+                || changes.last().is_some_and(is_marked)
+            {
+                let ranges = deletion_ranges(history, changes).into_iter();
+                all.extend(ranges.filter_map(|range| Deletion::new(history, changes, range)));
+            }
+        }
+        all.sort_by_key(|deletion| deletion.begin);
+        let mut by_key: HashMap<_, Vec<_>> = HashMap::new();
+        for (position, deletion) in all.iter().enumerate() {
+            by_key.entry(deletion.key()).or_default().push(position);
+        }
+        Deletions { all, by_key }
+    }
+
+    /// Returns the positions of the deletions of `key`, oldest first.
+    pub fn of(&self, key: &[u8]) -> &[usize] {
+        self.by_key.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the deletion at `position`, followed by all that it has caused, also indirectly.
+    pub fn with_dependents(&self, position: usize) -> Vec<usize> {
+        let mut positions = vec![position];
+        let mut visited = 0;
+        while let Some(&next) = positions.get(visited) {
+            positions.extend(&self.all[next].dependents);
+            visited += 1;
+        }
+        positions
+    }
+}
+
+/// Returns the positions in `changes` that belong to each deletion of their key, oldest first.
+fn deletion_ranges(
+    history: &History<'_>,
+    changes: &[PastChange<'_>],
+) -> Vec<RangeInclusive<usize>> {
+    let mut ranges = Vec::new();
+    // The first change of the deletion that is in progress.
+    let mut deletion_start: Option<usize> = None;
+    let mut follows_tombstone = false;
+    for (position, change) in changes.iter().enumerate() {
+        let is_marked = history.is_marked(change.kv.key, change.kv.value);
+        // An update that conflicts with the mark fails, but is in the WAL.
+        let is_certain = deletion_start.is_some_and(|first| !changes[first].is_guess());
+        let has_failed = change.is_guess() && is_certain;
+        let is_live_again =
+            !change.is_tombstone && (follows_tombstone || !is_marked && !has_failed);
+        if is_live_again {
+            // A guessed mark that no tombstone has followed does not count as a deletion.
+            if let Some(first) = deletion_start
+                && (follows_tombstone || is_certain)
+            {
+                ranges.push(first..=position - 1);
+            }
+            deletion_start = None;
+        }
+        if change.is_tombstone || is_marked {
+            deletion_start.get_or_insert(position);
+        }
+        follows_tombstone = change.is_tombstone;
+    }
+    if let Some(first) = deletion_start {
+        ranges.push(first..=changes.len() - 1);
+    }
+    ranges
+}
+
+impl<'a> Deletion<'a> {
+    fn new(
+        history: &History<'a>,
+        changes: &[PastChange<'a>],
+        range: RangeInclusive<usize>,
+    ) -> Option<Deletion<'a>> {
+        let first = *changes.get(*range.start())?;
+        let last = changes.get(*range.end())?;
+        let before = changes[..*range.start()].last();
+        let next = changes.get(range.end() + 1);
+        let key = first.kv.key;
+        // The marked value, or else the one before the tombstone.
+        let value = [Some(&first), before]
+            .into_iter()
+            .flatten()
+            .find(|change| !change.is_tombstone)
+            .map(|put| put.kv.value);
+        let is_back = |next: &&PastChange<'_>| {
+            value.is_none_or(|value| history.is_same_object(key, value, next.kv.value))
+        };
+        let place = history.place_in_cluster(key);
+        let is_bookkeeping = match place {
+            Some(place) => BOOKKEEPING.contains(&place.directory),
+            None => {
+                let split = history.databases.roots.split(key);
+                split.is_some_and(|split| split.directory == "masterleases")
+                    || before.is_some_and(|before| history.has_lease_ended(before.kv.lease))
+            }
+        };
+
+        let mut deletion = Deletion {
+            place,
+            is_bookkeeping,
+            first,
+            before: before.copied(),
+            begin: first.revision,
+            end: next.map_or(NEVER, |next| next.revision),
+            undone_at: next.filter(is_back).map(|next| next.revision),
+            is_before_history: first.revision.main < history.oldest && !first.is_inferred,
+            facts: None,
+            cause: None,
+            dependents: Vec::new(),
+        };
+        // `helm uninstall --keep-history` ends with a second write of the record.
+        if last.is_tombstone || range.start() < range.end() && helm::is_record(key) {
+            deletion.end = last.revision;
+        }
+        if !is_bookkeeping && let Some(place) = place {
+            let object = value.and_then(|value| history.object(key, value));
+            deletion.facts = object.map(|object| Facts::of(&place, &object));
+        }
+        let follows_gap = before
+            .is_none_or(|before| history.is_before_gap(before) && before.source > first.source);
+        if deletion.is_container() && follows_gap && !first.is_inferred {
+            let value = history.plaintext(key, first.kv.value);
+            // A namespace whose only record is its tombstone has lost its marks in a compaction.
+            deletion.is_before_history |= first.is_tombstone && history.oldest > 0
+                || value.is_some_and(|value| has_lost_content(&value));
+        }
+        Some(deletion)
+    }
+
+    pub fn key(&self) -> &'a [u8] {
+        self.first.kv.key
+    }
+
+    pub fn namespace(&self) -> Option<&'a str> {
+        self.place?.namespace
+    }
+
+    /// Returns the point before which the deleted values are taken.
+    pub fn start(&self, history: &History<'_>) -> DeletionStart {
+        let mut at = self.begin;
+        // The content of a namespace is known from the oldest revision on.
+        if self.is_before_history && self.is_container() {
+            at = Revision::first_of(history.oldest).min(self.end);
+        }
+        DeletionStart {
+            at,
+            is_before_history: self.is_before_history,
+        }
+    }
+
+    /// Returns true for a namespace or a CRD.
+    pub fn is_container(&self) -> bool {
+        let directory = self.place.map(|place| place.directory);
+        directory.is_some_and(|directory| ["namespaces", DEFINITIONS].contains(&directory))
+    }
+
+    /// Returns the release, if this deletion is the start of a `helm uninstall`.
+    pub fn uninstalled_release(&self) -> Option<&HelmRelease> {
+        let facts = self.facts.as_ref()?;
+        let status = &facts.release_status[..];
+        let is_vanished = self.first.is_inferred && status == "deployed";
+        let is_uninstall = status.starts_with("uninstall") || is_vanished;
+        if is_uninstall {
+            facts.release.as_ref()
+        } else {
+            None
+        }
+    }
+
+    /// Returns true for a kind that usually has dependents.
+    pub fn may_own(&self) -> bool {
+        let is_owner = |place: ObjectKey<'_>| {
+            let known = place.known;
+            known.is_none_or(|known| ["apps", "batch"].contains(&&known.group[..]))
+        };
+        self.place.is_some_and(is_owner) || self.uninstalled_release().is_some()
+    }
+
+    /// Returns true if such a deletion is no mistake, unless another one has caused it.
+    pub fn is_routine(&self) -> bool {
+        let is_replaced = match &self.facts {
+            Some(facts) => facts.is_replaced,
+            // A Job is often created by hand; the other kinds are not.
+            None => self.place.is_some_and(|place| {
+                place.directory != "jobs" && REPLACED.contains(&place.directory)
+            }),
+        };
+        is_replaced || self.is_bookkeeping
+    }
+}
+
+impl Facts {
+    fn of(place: &ObjectKey<'_>, object: &Node) -> Facts {
+        let references = object.items_at(&["metadata", "ownerReferences"]);
+        let is_erased = place.directory == "persistentvolumes"
+            && object.text_at(&["spec", "persistentVolumeReclaimPolicy"]) == "Delete";
+        let claim = if is_erased {
+            object.at(&["spec", "claimRef"])
+        } else {
+            None
+        };
+        let owners = references.iter().chain(claim).map(|owner| OwnerReference {
+            uid: owner.text_at(&["uid"]).to_owned(),
+            name: owner.text_at(&["name"]).to_owned(),
+        });
+        let has_ttl = object.at(&["spec", "ttlSecondsAfterFinished"]).is_some();
+        let release_status = helm::status(object).to_owned();
+        Facts {
+            uid: object.text_at(&["metadata", "uid"]).to_owned(),
+            owners: owners.collect(),
+            release: helm::release(object),
+            is_replaced: REPLACED.contains(&place.directory) && (has_ttl || !references.is_empty())
+                || release_status == "superseded",
+            release_status,
+        }
+    }
+}

@@ -1,0 +1,407 @@
+//! The changes of all keys, from all sources, and the value that a key had before a deletion.
+//!
+//! Rebuilt records are in the order of the WAL even where their revisions are uncertain. So a point
+//! in the history is a [`Revision`] with its sub revision, and records are compared with that.
+//!
+//! **Invariant.** The sources are numbered from the newest, and an older one only adds changes
+//! before the first that a key already has. So a newer source is never overruled.
+
+use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::collections::HashMap;
+use std::ops::Bound;
+
+use super::helm;
+use super::plan::{Databases, HistoryOrigin, ValueLocation};
+use super::sources::{Changes, DatabaseHistory, HistorySources, PastChange, is_same_history, join};
+use super::target::Target;
+use crate::etcd::buckets::{LEASE_BUCKET, bucket};
+use crate::etcd::meta::CompactionState;
+use crate::etcd::mvcc::record::Revision;
+use crate::etcd::wal::history::Uncertainty;
+use crate::k8s::deletion_mark::is_marked;
+use crate::k8s::object;
+use crate::k8s::object_key::ObjectKey;
+use crate::value::object::Node;
+
+/// The position of the edited database among the sources. Old members follow, and then the backup.
+const EDITED_SOURCE: usize = 0;
+
+/// The history of all sources, and the live keys of the database.
+pub struct History<'a> {
+    pub(super) databases: Databases<'a>,
+    pub(super) keys: Changes<'a>,
+    /// The oldest revision from which on all changes are known.
+    pub(super) oldest: i64,
+    /// The last revision of the database.
+    pub(super) latest: i64,
+    /// The last revision of the backup.
+    pub(super) backup_end: Option<i64>,
+    /// Some records of a source cannot be read.
+    pub(super) is_damaged: bool,
+    /// The sources that were joined, newest first.
+    sources: Vec<DatabaseHistory<'a>>,
+    /// The number of sources at the start that leave no revision out.
+    continuous_sources: usize,
+    /// The number of continuous sources that are not a backup.
+    own_sources: usize,
+    /// The revision and key of each put, in order.
+    puts: Vec<(Revision, &'a [u8])>,
+    /// The keys by each of their last two segments: an object's namespace and name.
+    by_segment: OnceCell<HashMap<&'a [u8], Vec<&'a [u8]>>>,
+}
+
+/// The point in the history at which a deletion began.
+#[derive(Debug, Clone, Copy)]
+pub struct DeletionStart {
+    /// The first record that belongs to the deletion.
+    pub at: Revision,
+    /// The deletion began even earlier, before the oldest revision.
+    pub is_before_history: bool,
+}
+
+/// The state of a key when a deletion began.
+pub enum State<'a> {
+    /// The key was created later.
+    Absent,
+    /// The key had been deleted.
+    Deleted,
+    /// The key existed, and its value is older than the history.
+    Unknown,
+    /// The key had this value.
+    Value(PastChange<'a>),
+    /// The key existed, and this is the first value that was written afterwards.
+    Later(PastChange<'a>),
+}
+
+impl<'a> History<'a> {
+    /// Reads each source once.
+    pub fn read(databases: Databases<'a>, sources: &HistorySources<'a>) -> History<'a> {
+        let mut is_damaged = false;
+        let mut history = History {
+            databases,
+            keys: sources.own.read(EDITED_SOURCE, &mut is_damaged),
+            oldest: sources.own.oldest(),
+            latest: sources.own.latest(),
+            backup_end: sources.backup.as_ref().map(DatabaseHistory::latest),
+            is_damaged,
+            sources: vec![sources.own],
+            continuous_sources: 1,
+            own_sources: 1,
+            puts: Vec::new(),
+            by_segment: OnceCell::new(),
+        };
+        for &old in &sources.old_members {
+            let changes = old.read(history.sources.len(), &mut is_damaged);
+            if is_damaged || !is_same_history(&history.keys, &changes, old.latest()) {
+                break;
+            }
+            history.add_source(old, changes);
+            history.own_sources = history.continuous_sources;
+        }
+        if let Some(backup) = sources.backup {
+            let changes = backup.read(history.sources.len(), &mut history.is_damaged);
+            history.add_source(backup, changes);
+        }
+        let puts = history
+            .keys
+            .values()
+            .flatten()
+            .filter(|change| !change.is_tombstone);
+        history.puts = puts.map(|put| (put.revision, put.kv.key)).collect();
+        history.puts.sort_unstable_by_key(|&(revision, _)| revision);
+        history
+    }
+
+    fn add_source(&mut self, older: DatabaseHistory<'a>, changes: Changes<'a>) {
+        let newer = self.sources.last();
+        let uncertainty = newer.and_then(|newer| newer.uncertainty);
+        let has_no_gap = self.continuous_sources == self.sources.len();
+        if has_no_gap && newer.is_some_and(|newer| newer.continues(&older)) {
+            self.continuous_sources += 1;
+            self.oldest = self.oldest.min(older.oldest());
+        }
+        join(&mut self.keys, changes, older.latest(), uncertainty);
+        self.sources.push(older);
+    }
+
+    /// Returns true if the newest `member.old-DATE` is part of the history.
+    pub fn has_old_member(&self) -> bool {
+        let database_and_backup = if self.backup_end.is_some() { 2 } else { 1 };
+        self.sources.len() > database_and_backup
+    }
+
+    /// Returns the changes of `key`, oldest first.
+    pub(super) fn changes(&self, key: &[u8]) -> &[PastChange<'a>] {
+        self.keys.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the keys that start with `prefix`, in order.
+    pub(super) fn keys_below(&self, prefix: &[u8]) -> Vec<&'a [u8]> {
+        let bounds = (Bound::Included(prefix), Bound::Unbounded);
+        let keys = self.keys.range::<[u8], _>(bounds).map(|(&key, _)| key);
+        keys.take_while(|key| key.starts_with(prefix)).collect()
+    }
+
+    /// Returns the keys that have `segment` as one of their last two segments, in order.
+    pub(super) fn keys_with_segment(&self, segment: &[u8]) -> &[&'a [u8]] {
+        let index = self.by_segment.get_or_init(|| {
+            let mut index: HashMap<_, Vec<_>> = HashMap::new();
+            for &key in self.keys.keys() {
+                for segment in key.rsplit(|&byte| byte == b'/').take(2) {
+                    let keys = index.entry(segment).or_default();
+                    if keys.last() != Some(&key) {
+                        keys.push(key);
+                    }
+                }
+            }
+            index
+        });
+        index.get(segment).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the keys that Kubernetes deletes with `target`, or the keys of a directory.
+    pub(super) fn content(&self, target: &Target) -> Vec<&'a [u8]> {
+        if let Some(namespace) = target.namespace() {
+            let keys = self.keys_with_segment(namespace.as_bytes()).iter().copied();
+            let is_content = |key: &&[u8]| *key != target.key && target.contains(key);
+            return keys.filter(is_content).collect();
+        }
+        target
+            .prefix()
+            .map(|prefix| self.keys_below(prefix))
+            .unwrap_or_default()
+    }
+
+    /// Returns the revision and key of the puts from `first` up to, but not including, `end`.
+    pub(super) fn puts(&self, first: Revision, end: Revision) -> &[(Revision, &'a [u8])] {
+        let position = |at| self.puts.partition_point(|&(revision, _)| revision < at);
+        self.puts
+            .get(position(first)..position(end))
+            .unwrap_or_default()
+    }
+
+    /// Returns true if a run of deletions that begins `at` may have begun before the compaction:
+    /// no put separates the two, and there is no WAL to show the compacted deletions.
+    pub(super) fn touches_compaction(&self, at: Revision) -> bool {
+        self.oldest > 0
+            && self.oldest_uncertainty().is_none()
+            && (self.oldest..=self.oldest.saturating_add(1)).contains(&at.main)
+            && self.is_one_run(Revision::first_of(self.oldest), at)
+    }
+
+    /// Returns true if no key was put between two points, in either order.
+    pub(super) fn is_one_run(&self, one: Revision, other: Revision) -> bool {
+        self.puts(one.min(other), one.max(other)).is_empty()
+    }
+
+    /// Returns the stored value of `key` in the database that is edited.
+    pub(super) fn live_value(&self, key: &[u8]) -> Option<&'a [u8]> {
+        let Databases { live, index, .. } = self.databases;
+        Some(index.get(live, index.find(live, key).ok()?)?.value)
+    }
+
+    /// Splits the key of an object, below the prefix of its cluster.
+    pub(super) fn place<'k>(&self, key: &'k [u8]) -> Option<ObjectKey<'k>> {
+        self.databases.roots.object(key)
+    }
+
+    /// Like [`place`](Self::place), but returns `None` for the keys of other applications.
+    pub(super) fn place_in_cluster<'k>(&self, key: &'k [u8]) -> Option<ObjectKey<'k>> {
+        let roots = self.databases.roots;
+        self.place(key).filter(|place| roots.is_kubernetes(place))
+    }
+
+    /// Returns the plaintext of a stored value; `None` if it cannot be decrypted.
+    pub(super) fn plaintext<'v>(&self, key: &[u8], value: &'v [u8]) -> Option<Cow<'v, [u8]>> {
+        self.databases.index.keys().decrypt(key, value).ok()
+    }
+
+    /// Decodes the object in a stored value.
+    pub(super) fn object(&self, key: &[u8], value: &[u8]) -> Option<Node> {
+        object::read(&self.plaintext(key, value)?)
+    }
+
+    fn uid(&self, key: &[u8], value: &[u8]) -> Option<String> {
+        let object = self.object(key, value)?;
+        let uid = object.text_at(&["metadata", "uid"]);
+        (!uid.is_empty()).then(|| uid.to_owned())
+    }
+
+    /// Returns true if two stored values are equal, or versions of the same object.
+    pub(super) fn is_same_object(&self, key: &[u8], one: &[u8], other: &[u8]) -> bool {
+        let uid = |value| self.uid(key, value);
+        one == other || uid(one).is_some_and(|one| Some(one) == uid(other))
+    }
+
+    /// Returns true if a stored value visibly has a `deletionTimestamp`, or is the record of a Helm
+    /// release that is being uninstalled.
+    pub(super) fn is_marked(&self, key: &[u8], value: &[u8]) -> bool {
+        let plaintext = self.plaintext(key, value);
+        plaintext.is_some_and(|value| is_marked(&value)) || self.is_uninstalled(key, value)
+    }
+
+    /// Returns true for the record of a Helm release that `helm uninstall` has rewritten.
+    pub(super) fn is_uninstalled(&self, key: &[u8], value: &[u8]) -> bool {
+        helm::is_record(key)
+            && self
+                .object(key, value)
+                .is_some_and(|object| helm::is_uninstalled(&object))
+    }
+
+    /// Returns true for an updated object that cannot be decrypted.
+    pub(super) fn may_hide_mark(&self, change: &PastChange<'_>) -> bool {
+        !change.is_tombstone
+            && change.kv.version != 1
+            && self.plaintext(change.kv.key, change.kv.value).is_none()
+    }
+
+    /// Returns true for a key that would have expired by now, such as an old Event.
+    pub(super) fn has_expired(&self, key: &[u8]) -> bool {
+        let mut changes = self.changes(key).iter();
+        match changes.rfind(|change| !change.is_tombstone) {
+            Some(put) => self.has_lease_ended(put.kv.lease),
+            None => self.place(key).is_some_and(|key| key.directory == "events"),
+        }
+    }
+
+    /// Returns true for the ID of a lease that no longer exists.
+    pub(super) fn has_lease_ended(&self, lease: i64) -> bool {
+        let leases = || bucket(self.databases.live, LEASE_BUCKET).ok().flatten();
+        let id = lease.to_be_bytes();
+        lease != 0 && leases().is_none_or(|leases| matches!(leases.get(&id), Ok(None)))
+    }
+
+    /// Returns true if only a backup has the change.
+    pub(super) fn is_from_backup(&self, change: &PastChange<'_>) -> bool {
+        change.source >= self.own_sources
+    }
+
+    /// Returns the source of `change`, and a revision at which that source shows the value.
+    pub(super) fn locate(&self, change: &PastChange<'_>) -> ValueLocation {
+        let key = change.kv.key;
+        let source = self.sources.get(change.source);
+        let revision = change
+            .revision
+            .main
+            .max(source.map_or(0, DatabaseHistory::oldest));
+        let compacted = CompactionState::read(self.databases.live).compact_revision();
+        let is_compacted = compacted.is_some_and(|compacted| revision < compacted);
+        let is_backup = self.backup_end.is_some() && change.source + 1 == self.sources.len();
+        let origin = match change.source {
+            EDITED_SOURCE if is_compacted => HistoryOrigin::Wal,
+            EDITED_SOURCE => HistoryOrigin::Database,
+            _ if is_backup => HistoryOrigin::Backup,
+            position => HistoryOrigin::OldMember(position - 1),
+        };
+        let uncertainty = source.and_then(|source| source.uncertainty);
+        let is_shown = !change.is_guess()
+            && self.plaintext(key, change.kv.value).is_some()
+            && uncertainty.is_none_or(|uncertainty| {
+                uncertainty.around(revision).is_none() && !uncertainty.is_unknown(key, revision)
+            });
+        ValueLocation {
+            origin,
+            revision: is_shown.then_some(revision),
+        }
+    }
+
+    /// Returns true if one of the sources has `revision`, and is certain about it.
+    pub(super) fn can_show(&self, revision: i64) -> bool {
+        self.sources.iter().any(|source| {
+            let doubt = source
+                .uncertainty
+                .and_then(|doubts| doubts.around(revision));
+            (source.oldest().max(1)..=source.latest()).contains(&revision) && doubt.is_none()
+        })
+    }
+
+    /// Returns true if changes may be missing between this one and the oldest revision.
+    pub(super) fn is_before_gap(&self, change: &PastChange<'_>) -> bool {
+        change.source >= self.continuous_sources
+    }
+
+    /// Returns true if a WAL leaves the state of `key` at `start` in doubt.
+    pub(super) fn is_uncertain(&self, key: &[u8], start: &DeletionStart) -> bool {
+        let changes = self.changes(key);
+        let count_before = changes.partition_point(|change| change.revision < start.at);
+        // A key that is gone, and has no later change, proves that its last deletion succeeded.
+        let is_gone = changes.last().is_some_and(|last| last.is_tombstone);
+        if is_gone && count_before == changes.len() {
+            return false;
+        }
+        let uncertainty = changes
+            .get(count_before.saturating_sub(1))
+            .and_then(|change| self.sources.get(change.source)?.uncertainty);
+        uncertainty.is_some_and(|uncertainty| uncertainty.is_unknown(key, start.revision()))
+    }
+
+    /// Returns the gaps in the oldest WAL. Older sources name the keys that a newer WAL lacks.
+    pub(super) fn oldest_uncertainty(&self) -> Option<&'a Uncertainty> {
+        self.sources.last()?.uncertainty
+    }
+
+    /// Returns the state of `key` at `start`.
+    pub(super) fn state(&self, key: &[u8], start: &DeletionStart) -> State<'a> {
+        let changes = self.changes(key);
+        let split = changes.partition_point(|change| change.revision < start.at);
+        let (before, after) = changes.split_at(split);
+        // A put with version 1 creates the key, so it does not show that the key existed before.
+        let next = after.first().filter(|next| next.kv.version != 1);
+        let last_put = || {
+            let put = before.iter().rfind(|change| !change.is_tombstone);
+            put.map_or(State::Unknown, |put| State::Value(*put))
+        };
+        let last = before.last();
+        let last = last.filter(|last| !next.is_some_and(|next| self.outdates(next, last, start)));
+        match (last, next) {
+            (Some(last), _) if !last.is_tombstone => State::Value(*last),
+            // The next change shows that the guessed deletion has failed.
+            (Some(last), Some(_)) if last.is_guess() => last_put(),
+            // The key has vanished in the same gap in which the deletion began.
+            (Some(last), None) if last.is_inferred && start.is_before_history => last_put(),
+            (Some(_), _) => State::Deleted,
+            (None, Some(next)) if next.is_tombstone => State::Unknown,
+            // The release is compressed inside its record, which boltfs does not rewrite.
+            (None, Some(next)) if self.is_uninstalled(key, next.kv.value) => State::Unknown,
+            (None, Some(next)) => State::Later(*next),
+            (None, None) => State::Absent,
+        }
+    }
+
+    /// Returns true if the state of a key at `start` must be taken from the change after it,
+    /// `next`, because a gap in the history follows the change before it, `last`. This applies if
+    /// `last` deleted a key that exists again, or if `next` is a newer value with a deletion mark.
+    fn outdates(
+        &self,
+        next: &PastChange<'_>,
+        last: &PastChange<'_>,
+        start: &DeletionStart,
+    ) -> bool {
+        let has_gap = self.is_before_gap(last) && next.source < last.source;
+        let is_after_source = || {
+            let source = self.sources.get(last.source);
+            source.is_some_and(|source| source.latest() < start.revision())
+        };
+        let is_marked = || {
+            let value = self.plaintext(next.kv.key, next.kv.value);
+            value.is_some_and(|value| is_marked(&value))
+        };
+        has_gap && (last.is_tombstone || is_marked()) && is_after_source()
+    }
+}
+
+impl DeletionStart {
+    /// Returns the point that follows all changes of `revision`.
+    pub fn after(revision: i64) -> DeletionStart {
+        DeletionStart {
+            at: Revision::first_of(revision.saturating_add(1)),
+            is_before_history: false,
+        }
+    }
+
+    /// Returns the last main revision before the deletion.
+    pub fn revision(&self) -> i64 {
+        self.at.main.saturating_sub(1)
+    }
+}

@@ -1,0 +1,176 @@
+//! Decides whether staged edits are committed, refused, or need the user's confirmation.
+//!
+//! | commit | no option | `--force` | `--strict` | both |
+//! | --- | --- | --- | --- | --- |
+//! | destroys other data | refused | committed | refused | committed |
+//! | the application cannot use an edit | refused | committed | refused | refused |
+//! | other damage | committed; a terminal asks first | committed | refused | refused |
+//! | only notes | committed | committed | committed | committed |
+
+use std::sync::atomic::Ordering;
+
+use os_display::Quotable;
+
+use super::destination::Destination;
+use super::notes::{EditOrigin, NoteCollector};
+use super::policy::CommitPolicy;
+use crate::bolt;
+use crate::fs::overlay::Selection;
+use crate::fs::store::Store;
+use crate::fs::vfs::StagedSnapshot;
+use crate::host::failure::Failure;
+use crate::host::text::plural;
+use crate::value::warning::Warning;
+
+impl Store {
+    /// Adds `warnings` about damage that only the origin of the staged edits reveals.
+    pub fn add_damage(&self, warnings: Vec<String>) {
+        self.known_damage.lock().extend(warnings);
+    }
+
+    /// Returns the reason not to commit the `staged` edits, if one is known in advance.
+    /// The options of the mount apply in addition to `policy`.
+    pub fn refusal(&self, staged: &StagedSnapshot, policy: CommitPolicy) -> Option<Failure> {
+        let policy = policy.union(self.policy);
+        if !policy.force
+            && let Some(refusal) = self.refusal_without_force(staged)
+        {
+            return Some(refusal);
+        }
+        if policy.strict {
+            self.strict_refusal(staged)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the description of the damage that a user at a terminal must confirm. Returns `None`
+    /// if there is none, if an option of the mount decides, or if nothing would be written anyway.
+    pub fn damage_to_confirm(&self) -> Option<String> {
+        self.describe_damage(self.live_mount_point())
+    }
+
+    /// Like [`damage_to_confirm`](Self::damage_to_confirm), for a mount that ends after any answer.
+    pub fn damage_to_confirm_at_end(&self) -> Option<String> {
+        self.describe_damage(None)
+    }
+
+    fn describe_damage(&self, mount_point: Option<&str>) -> Option<String> {
+        if !self.policy.needs_confirmation() || self.destination == Destination::DryRun {
+            return None;
+        }
+        let staged = self.vfs.staged_snapshot();
+        // The commit reports edits that cannot be inspected.
+        let collected = self.collect_damage(&staged).ok()?;
+        if collected.damage_count() == 0 || self.refusal(&staged, self.policy).is_some() {
+            return None;
+        }
+        Some(format!(
+            "{} would damage {}:{}",
+            plural::count(collected.damage_count(), "change"),
+            self.target().maybe_quote(),
+            self.damage_list(&collected, mount_point)
+        ))
+    }
+
+    /// Records that the edits are the input of `boltfs load`, so that advice refers to its lines.
+    pub fn set_edited_by_load(&self) {
+        self.is_load.store(true, Ordering::Relaxed);
+    }
+
+    fn damage_list(&self, collected: &NoteCollector, mount_point: Option<&str>) -> String {
+        let info = &self.vfs.options().about;
+        let origin = if self.is_load.load(Ordering::Relaxed) {
+            EditOrigin::Load
+        } else if let Some(point) = mount_point {
+            EditOrigin::LiveMount(point)
+        } else if info.mountpoint.is_empty() {
+            EditOrigin::Command
+        } else {
+            EditOrigin::EndingMount
+        };
+        collected.damage_list(info, origin)
+    }
+
+    fn refusal_without_force(&self, staged: &StagedSnapshot) -> Option<Failure> {
+        if let Err(refusal) = self.refuse_overwriting_lost_commit() {
+            return Some(refusal);
+        }
+        if let Some(target) = &self.commit_target
+            && let Some(refusal) = target.refusal(&self.vfs, staged)
+        {
+            return Some(refusal);
+        }
+        self.refusal_of_unusable(staged)
+    }
+
+    fn refusal_of_unusable(&self, staged: &StagedSnapshot) -> Option<Failure> {
+        // Only a known application and --values json have such edits. Others need no inspection.
+        if !self.vfs.options().view.shows_json() && self.vfs.program().is_none() {
+            return None;
+        }
+        // After an error, the commit reports the corruption and its location.
+        let collected = self
+            .collect_matching(staged, Warning::is_refusal, NoteCollector::default())
+            .ok()?;
+        if collected.damage_count() == 0 {
+            return None;
+        }
+        let list = self.damage_list(&collected, self.live_mount_point());
+        Some(Failure::with_lines(
+            format!("the application could not use these edits:{list}"),
+            ["Fix them.", "Or store them anyway with --force."],
+        ))
+    }
+
+    fn strict_refusal(&self, staged: &StagedSnapshot) -> Option<Failure> {
+        let database = &self.vfs.options().about.database;
+        let place = if self.policy.strict {
+            " in a mount"
+        } else {
+            ""
+        };
+        match self.collect_damage(staged) {
+            Ok(collected) if collected.damage_count() == 0 => None,
+            Ok(collected) => Some(Failure::with_lines(
+                format!(
+                    "--strict commits no damage, and found it in {}:{}",
+                    plural::count(collected.damage_count(), "change"),
+                    self.damage_list(&collected, self.live_mount_point())
+                ),
+                [
+                    "Fix the edits.".to_owned(),
+                    format!("Or commit them{place} without --strict."),
+                ],
+            )),
+            Err(e) => Some(Failure::new(
+                format!("--strict commits nothing that cannot be inspected: {e}"),
+                format!(
+                    "Find the cause with: boltfs check {}. Or commit{place} without --strict.",
+                    database.maybe_quote()
+                ),
+            )),
+        }
+    }
+
+    fn collect_damage(&self, staged: &StagedSnapshot) -> Result<NoteCollector, bolt::Error> {
+        let known = NoteCollector::with_damage(&self.known_damage.lock());
+        self.collect_matching(staged, Warning::is_damage, known)
+    }
+
+    /// Adds to `collected` the `staged` changes that have a warning for which `is_match` is true.
+    fn collect_matching(
+        &self,
+        staged: &StagedSnapshot,
+        is_match: fn(&Warning) -> bool,
+        mut collected: NoteCollector,
+    ) -> Result<NoteCollector, bolt::Error> {
+        let selection = Selection::WithoutDeletions;
+        self.vfs.pending_at(staged, selection, &mut |change| {
+            if change.pending.warnings.iter().any(is_match) {
+                collected.add(&change.pending);
+            }
+        })?;
+        Ok(collected)
+    }
+}

@@ -1,0 +1,59 @@
+//! Commit and discard requests.
+
+use std::fmt;
+
+use super::policy::CommitPolicy;
+
+/// A request that leaves the database mounted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ControlRequest {
+    /// Commit the pending edits.
+    Commit(CommitPolicy),
+    /// Drop the pending edits.
+    Discard,
+}
+
+impl ControlRequest {
+    /// Returns the name of the request.
+    pub fn word(self) -> &'static str {
+        match self {
+            ControlRequest::Commit(_) => "commit",
+            ControlRequest::Discard => "discard",
+        }
+    }
+
+    /// Parses a request of the protocol or the control file: its name, and its options.
+    pub fn parse(line: &str) -> Option<ControlRequest> {
+        let words: Vec<_> = line.split_ascii_whitespace().collect();
+        let options = match &words[..] {
+            ["discard"] => return Some(ControlRequest::Discard),
+            ["commit", options @ ..] => options,
+            _ => return None,
+        };
+        let mut policy = CommitPolicy::default();
+        for option in options {
+            match *option {
+                "--force" => policy.force = true,
+                "--strict" => policy.strict = true,
+                _ => return None,
+            }
+        }
+        Some(ControlRequest::Commit(policy))
+    }
+}
+
+impl fmt::Display for ControlRequest {
+    /// Writes the form that [`ControlRequest::parse`] parses.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.word())?;
+        if let ControlRequest::Commit(policy) = self {
+            if policy.force {
+                f.write_str(" --force")?;
+            }
+            if policy.strict {
+                f.write_str(" --strict")?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,520 @@
+//! Commits the staged edits in one transaction: to the database, to a new file, or as a dry run.
+//!
+//! # Invariant
+//!
+//! A commit that succeeds is durable. One that fails has left the previous state, unless its error
+//! is [`CommitError::Unknown`]. After a crash, the edits are in the database or in the journal, and
+//! the next mount can tell which:
+//!
+//! 1. The edit lock is held throughout, so the edits that were tested for a refusal are the ones
+//!    that are written.
+//! 2. The file must be at its path, and as boltfs last left it ([`Store::verify_undisturbed`]).
+//!    Otherwise the pages that the writer takes for free may be in use.
+//! 3. Each write goes through [`VerifyingDisk`], which protects the mounted and the last committed
+//!    state, and checks the new one before its meta page is written.
+//! 4. Before the meta page is written, the journal records the new transaction. The journal is
+//!    removed only afterwards, so a recovery that finds this transaction does not apply it again.
+//! 5. If the outcome is unknown and the file may show the new transaction, that record may stand
+//!    for the whole journal. So all further edits and commits are refused.
+//!
+//! # Commits to a copy
+//!
+//! An etcd snapshot ends in a hash of everything before it. No order of writes in place would keep
+//! that hash right at every moment. So the file is copied, the transaction and the new hash are
+//! written to the copy, and the copy replaces the file. The mount keeps showing the old file's
+//! tree.
+
+use std::path::Path;
+use std::{io, thread};
+
+use os_display::Quotable;
+
+use super::destination::{Destination, NewFileOption};
+use super::dry_run::DryRunDisk;
+use super::errors::replaced_failure;
+use super::notes::{self, CommitNotes};
+use super::policy::CommitPolicy;
+use super::proof::VerifyingDisk;
+use super::write::{Target, catch_panic, write};
+use crate::bolt::writer::{self, Stats};
+use crate::bolt::{CommitError, CommitOptions, Committed, DbFile, Error, Meta, check};
+use crate::fs::copy::{self, Model, Placement};
+use crate::fs::damage;
+use crate::fs::database::lost_writes;
+use crate::fs::overlay::FileSet;
+use crate::fs::program::tree::KeyStats;
+use crate::fs::store::{CommitState, FileStamp, Store};
+use crate::fs::vfs::Committing;
+use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::process::panic_message;
+
+/// The result of a commit.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct CommitOutcome {
+    /// The transaction ID.
+    pub txid: u64,
+    /// The number of changed keys and buckets, and the amount written.
+    pub stats: Stats,
+    /// Changes to an application's own key space. Their records are not counted in `stats`.
+    pub keys: Option<KeyStats>,
+    /// Warnings and notes for the user, such as leftovers of editors.
+    pub notes: Vec<String>,
+    /// The note with the command that undoes the commit, if the commit has done damage.
+    pub undo: Option<String>,
+    /// True for a dry run: nothing was written.
+    pub dry: bool,
+}
+
+/// The purpose of writing the edits to a copy.
+#[derive(Clone, Copy)]
+pub(in crate::fs) enum EditsInCopy<'a> {
+    /// The edits are committed.
+    Commit(&'a Committing<'a>),
+    /// The edits stay staged. Files whose content is lost are left out and added to this set.
+    Rescue(&'a FileSet),
+}
+
+impl Store {
+    /// Commits the staged edits. Returns `None`, and changes no file, if there are none.
+    ///
+    /// # Errors
+    /// The commit was refused or could not be written. The error has the cause and the next step.
+    pub fn commit(&self, policy: CommitPolicy) -> Result<Option<CommitOutcome>> {
+        if self.vfs.is_broken() {
+            return Err(Failure::new(
+                "internal error in boltfs while it served a request: the pending edits may be \
+                 incomplete; please report this",
+                "Nothing was written.",
+            ));
+        }
+        // An error means damage, which the writer reports with its location.
+        if self.vfs.settle().is_ok_and(|settled| settled)
+            && self.vfs.pending_revision_bump().is_none()
+        {
+            return Ok(None);
+        }
+
+        // Later edits belong to the next commit.
+        let committing = self.vfs.begin_commit();
+        if let Some(refusal) = self.refusal(committing.snapshot(), policy) {
+            return Err(refusal);
+        }
+
+        // The edit lock is still held when a panic is handled, so no edit can slip in.
+        catch_panic(|| self.write_and_survey(&committing))
+            .unwrap_or_else(|panic| Err(self.handle_panic(&panic, &committing)))
+            .map(Some)
+    }
+
+    /// Explains a panic that may have come after the meta page, and stops all further edits.
+    fn handle_panic(&self, panic: &str, committing: &Committing<'_>) -> Failure {
+        if self.destination == Destination::DryRun {
+            return Failure::new(panic, "Nothing was written.");
+        }
+        let shown = self.target().maybe_quote();
+        let failure = Failure::new(
+            format!("it is not known whether {shown} has the commit: {panic}"),
+            format!("See what it holds now: `boltfs check {shown}`."),
+        )
+        .with_kind(FailureKind::AfterCommit);
+        committing.stop_edits();
+        self.written.lock().unknown = Some(failure.clone());
+        failure
+    }
+
+    fn write_and_survey(&self, committing: &Committing<'_>) -> Result<CommitOutcome> {
+        // The survey is only for the report, so it runs in parallel with the writer.
+        let survey = || self.survey(committing.snapshot());
+        thread::scope(|scope| {
+            let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
+            let outcome = self.write(committing);
+            let CommitNotes {
+                notes,
+                has_damage,
+                stats_since_last_commit,
+            } = match surveyor {
+                Ok(surveyor) => surveyor
+                    .join()
+                    .unwrap_or_else(|panic| notes::inspection_failed(panic_message::of(&*panic))),
+                Err(_) => survey(),
+            };
+
+            let mut outcome = outcome?;
+            outcome.notes.splice(..0, notes);
+            if has_damage {
+                outcome.undo = self.how_to_undo();
+            }
+            if let Some(since_last_commit) = stats_since_last_commit {
+                // The writer counts all changes since the mount.
+                outcome.stats = Stats {
+                    pages_written: outcome.stats.pages_written,
+                    pages_freed: outcome.stats.pages_freed,
+                    bytes_written: outcome.stats.bytes_written,
+                    ..since_last_commit
+                };
+            }
+            Ok(outcome)
+        })
+    }
+
+    fn write(&self, committing: &Committing<'_>) -> Result<CommitOutcome> {
+        let mut written = self.written.lock();
+        if let Some(failure) = &written.unknown {
+            return Err(failure.clone());
+        }
+        self.verify_undisturbed(&written)?;
+
+        let mut notes = Vec::new();
+        if let Some(file) = self.destination.backup()
+            && !written.backed_up
+        {
+            notes.push(copy::back_up(&self.base, file, &self.progress)?);
+            written.backed_up = true;
+        }
+
+        let result = self.write_to_destination(&mut written, committing);
+        // A commit that failed may have written, too.
+        if let Ok(metadata) = written.file_or(&self.base).file().metadata() {
+            written.stamp = FileStamp::of(&metadata);
+        }
+        let committed = result.map_err(|e| self.handle_failure(&e, &mut written, committing))?;
+
+        notes.extend(self.notes_on_transaction(&written, &committed));
+        let dry = self.destination == Destination::DryRun;
+        if !dry {
+            if let Some(note) = self.note_on_result(&written, &committed) {
+                notes.push(note);
+            }
+            if let Some(commit_target) = &self.commit_target {
+                notes.extend(commit_target.notes());
+            }
+        }
+
+        let keys = self.vfs.key_stats();
+        let mut stats = committed.stats;
+        if let Some(keys) = keys {
+            stats.keys_added = stats.keys_added.saturating_sub(keys.elements_added);
+            stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
+        }
+        if written.prior.is_none()
+            && keys.is_some()
+            && self.commit_target.is_none()
+            && let Some(note) = notes::several_members(self.vfs.member_count())
+        {
+            notes.push(note);
+        }
+
+        let outcome = CommitOutcome {
+            txid: committed.meta.txid,
+            stats,
+            keys,
+            notes,
+            undo: None,
+            dry,
+        };
+        if !dry {
+            written.prior = Some(committed);
+        }
+        Ok(outcome)
+    }
+
+    /// Explains a failed commit, and stops all further edits if the file may show it after all.
+    fn handle_failure(
+        &self,
+        e: &CommitError,
+        written: &mut CommitState,
+        committing: &Committing<'_>,
+    ) -> Failure {
+        let failure = self.not_committed(e);
+        if let CommitError::Unknown { txid, shows, .. } = *e
+            && shows.is_none_or(|shown| shown == txid)
+        {
+            // If the commit is found to be in the database, everything in the journal counts as
+            // committed. So no more edits may follow.
+            committing.stop_edits();
+            written.unknown = Some(failure.clone());
+        }
+        failure
+    }
+
+    fn write_to_destination(
+        &self,
+        written: &mut CommitState,
+        committing: &Committing<'_>,
+    ) -> Result<Committed, CommitError> {
+        if self.destination == Destination::DryRun {
+            return self.dry_run(written);
+        }
+        if !self.writes_new_file() {
+            return self.write_in_place(written, committing);
+        }
+        if let Some(commit_target) = &self.commit_target {
+            let (committed, file) = commit_target.write(self, written, committing)?;
+            written.file = Some(file);
+            return Ok(committed);
+        }
+        let placement = if self.destination.writes_database() || written.file.is_some() {
+            Placement::OverSource
+        } else {
+            Placement::NewName
+        };
+        let edits = EditsInCopy::Commit(committing);
+        let (committed, file) = self.write_copy(written, self.target(), placement, edits)?;
+        written.file = Some(file);
+        Ok(committed)
+    }
+
+    fn write_in_place(
+        &self,
+        written: &CommitState,
+        committing: &Committing<'_>,
+    ) -> Result<Committed, CommitError> {
+        let prior = written.prior.as_ref();
+        self.write_verified(&self.base, prior, |disk, options| {
+            // The last chance to notice that the commit would go to an unlinked file.
+            let before_meta = |meta: &Meta| {
+                let doing = "write to the database";
+                if !self.base.is_in_place().map_err(|e| Error::io(doing, e))? {
+                    let what = "it was moved or replaced meanwhile";
+                    return Err(Error::io(doing, io::Error::other(what)));
+                }
+                options.before_meta.map_or(Ok(()), |record| record(meta))
+            };
+            let options = CommitOptions {
+                before_meta: Some(&before_meta),
+                ..options
+            };
+            committing.commit(disk, |disk, base, changes| {
+                self.publish(Target::InPlace(&self.base), || {
+                    writer::commit(disk, base, prior, changes, &options)
+                })
+            })
+        })
+    }
+
+    /// Runs `commit`, which writes to the file of `target`, and publishes the result.
+    fn publish(
+        &self,
+        target: Target<'_>,
+        commit: impl FnOnce() -> Result<Committed, CommitError>,
+    ) -> Result<Committed, CommitError> {
+        let transaction = |_: &DbFile| commit().map(|committed| (committed.meta, committed));
+        write(target, &self.progress, transaction).map(|(_, committed)| committed)
+    }
+
+    /// Runs all steps of a commit without modifying the file.
+    fn dry_run(&self, written: &CommitState) -> Result<Committed, CommitError> {
+        let dry_disk = DryRunDisk::new(&self.base)
+            .map_err(|e| CommitError::NotCommitted(Error::io("read the database", e)))?;
+        let options = CommitOptions::proven_by(self.check());
+        self.vfs.copy(&dry_disk, None, |disk, base, changes| {
+            writer::commit(disk, base, written.prior.as_ref(), changes, &options)
+        })
+    }
+
+    /// Creates a file at `path`: a copy of the last committed state, with the edits.
+    pub(in crate::fs) fn write_copy(
+        &self,
+        written: &CommitState,
+        path: &Path,
+        placement: Placement,
+        edits: EditsInCopy<'_>,
+    ) -> Result<(Committed, DbFile), CommitError> {
+        let source = written.file_or(&self.base);
+        let mounted_len = self.vfs.snapshot().file_len();
+        let new = copy::start(source, path, mounted_len, &self.progress)?;
+        let copy = new.file.clone();
+        let model = Model {
+            file: source.file(),
+            trailer: self.trailer(),
+            placement,
+        };
+        let target = Target::Copy(new, model);
+        let prior = written.prior.as_ref();
+        let committed = self.write_verified(&copy, prior, |disk, options| match edits {
+            EditsInCopy::Commit(committing) => committing.commit(disk, |disk, base, changes| {
+                self.publish(target, || {
+                    writer::commit(disk, base, prior, changes, &options)
+                })
+            }),
+            EditsInCopy::Rescue(lost) => {
+                let options = CommitOptions {
+                    before_meta: None,
+                    ..options
+                };
+                self.vfs.copy(disk, Some(lost), |disk, base, changes| {
+                    self.publish(target, || {
+                        writer::commit(disk, base, prior, changes, &options)
+                    })
+                })
+            }
+        })?;
+        Ok((committed, copy))
+    }
+
+    /// Returns true if `--output` was given and no commit has created the file.
+    pub fn lacks_output(&self) -> bool {
+        self.destination.output().is_some() && self.written.lock().file.is_none()
+    }
+
+    /// Writes the mounted state to the file of `--output`, for a mount that had nothing to commit.
+    ///
+    /// # Errors
+    /// The database was modified by another process, or the file cannot be created.
+    pub fn copy_unchanged(&self) -> Result<()> {
+        let committing = self.vfs.begin_commit();
+        let written = self.written.lock();
+        self.verify_undisturbed(&written)?;
+        // The copy inherits the doubts.
+        self.check();
+        if self.vfs.snapshot().newer().is_none() {
+            return copy::unchanged(
+                &self.base,
+                self.target(),
+                NewFileOption::Output,
+                &self.progress,
+            );
+        }
+        // A plain copy would show the newer state.
+        let edits = EditsInCopy::Commit(&committing);
+        match self.write_copy(&written, self.target(), Placement::NewName, edits) {
+            Ok(_) => Ok(()),
+            Err(e) => Err(self.not_committed(&e)),
+        }
+    }
+
+    /// Runs `commit` on `file` through a [`VerifyingDisk`]. `prior` is this mount's last
+    /// commit to the file. The options that `commit` receives let the writer reuse free pages.
+    ///
+    /// # Errors
+    /// `commit` fails, or the new state does not pass verification.
+    pub fn write_verified<T>(
+        &self,
+        file: &DbFile,
+        prior: Option<&Committed>,
+        commit: impl FnOnce(&VerifyingDisk<'_>, CommitOptions<'_>) -> Result<T, CommitError>,
+    ) -> Result<T, CommitError> {
+        // This reads the whole file, however large. Only a full walk shows that no damaged page
+        // refers to a page that the writer would take for free.
+        let report = self.check();
+        let file = self.with_progress(file);
+        let base = self.vfs.snapshot();
+        let disk = VerifyingDisk::mounted(&file, base, report, prior, &self.progress);
+        let record_in_journal = |meta: &Meta| self.vfs.record_commit(meta, &disk.new_bytes(meta)?);
+        let options = CommitOptions {
+            before_meta: Some(&record_in_journal),
+            ..CommitOptions::proven_by(report)
+        };
+        disk.explain_refusal(commit(&disk, options))
+    }
+
+    /// Returns the findings of a check of the mounted state. The first call reads all of it, and
+    /// warns of damage.
+    pub fn check(&self) -> &check::Report {
+        let base = self.vfs.snapshot();
+        let report = self.base_check.get_or_init(|| {
+            lost_writes::add_stale_page_errors(base, self.doubts.check(base, &self.progress))
+        });
+        damage::warn(&self.vfs, self.path(), report);
+        report
+    }
+
+    /// Verifies that the file is still at its path, and that no other process has written to it.
+    ///
+    /// The modification time decides. A program that writes as bbolt does also changes a meta page,
+    /// which the writer would see. But a write into the middle of the file leaves no other trace
+    /// than the time. So a mere `touch` is refused as well. That loses no edit: the next mount can
+    /// recover them, because the meta pages are the same.
+    fn verify_undisturbed(&self, written: &CommitState) -> Result<()> {
+        let file = written.file_or(&self.base);
+        let file_at_path = self.file_at_path(written);
+        let access_failure = |e: io::Error| {
+            let what = format!("{} is no longer accessible: {e}", file.path().maybe_quote());
+            Failure::new(what, "Its disk fails. Nothing was written.")
+        };
+        let must_stay = self.destination.writes_database() || written.file.is_some();
+        if must_stay && !file_at_path.is_in_place().map_err(access_failure)? {
+            return Err(replaced_failure(file.path()));
+        }
+        let expected = written.stamp;
+        let actual = FileStamp::of(&file.file().metadata().map_err(access_failure)?);
+        // The file may have grown again since the memory map ran into its end.
+        let truncated_to = match written.file {
+            None => self.vfs.snapshot().map().cut(),
+            Some(_) => None,
+        };
+        let len = truncated_to.map_or(actual.len, |len| len.min(actual.len));
+        let what = if len < expected.len {
+            format!("it was truncated from {} to {len} bytes", expected.len)
+        } else if actual != expected {
+            "its size or modification time has changed since boltfs last used it".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(self.not_committed(&CommitError::Changed { what }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bolt::OpenOptions;
+    use crate::fs::commit::finish::{FinalAction, finish};
+    use crate::fs::database;
+    use crate::fs::database::doubt::Doubts;
+    use crate::fs::overlay::{Ino, ViewOptions};
+    use crate::fs::store::CommitTarget;
+    use crate::fs::vfs::{StagedSnapshot, Vfs};
+
+    /// Commits in place, and then panics.
+    struct PanicsAfterCommit;
+
+    impl CommitTarget for PanicsAfterCommit {
+        fn refusal(&self, _: &Vfs, _: &StagedSnapshot) -> Option<Failure> {
+            None
+        }
+
+        fn write(
+            &self,
+            store: &Store,
+            written: &CommitState,
+            committing: &Committing<'_>,
+        ) -> Result<(Committed, DbFile), CommitError> {
+            store.write_in_place(written, committing)?;
+            panic!("after the meta page")
+        }
+
+        fn notes(&self) -> Vec<String> {
+            Vec::new()
+        }
+
+        fn undo(&self) -> Option<String> {
+            None
+        }
+    }
+
+    #[test]
+    fn a_panic_after_the_meta_page_is_an_unknown_outcome() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("db");
+        let created = database::create(&path).unwrap();
+        let open = || created.open(&path, OpenOptions::default()).unwrap();
+        let store = Store::new(
+            ViewOptions::default(),
+            Destination::Database { backup: None },
+            Path::new(""),
+            open(),
+            Doubts::about(&path),
+            Some(Box::new(PanicsAfterCommit)),
+        )
+        .unwrap();
+        store.vfs().bucket_by_key(Ino::ROOT, b"new").unwrap();
+
+        let report = finish(&store, FinalAction::Once(CommitPolicy::default()));
+        assert!(open().snapshot.root().get(b"new").unwrap().is_some());
+        let text = report.message.text;
+        assert!(report.failed, "{text}");
+        assert!(text.starts_with("it is not known whether"), "{text}");
+        assert!(!text.contains("Nothing was changed"), "{text}");
+    }
+}

@@ -1,0 +1,352 @@
+//! Salvages a damaged database into a new file: for `boltfs salvage` and for `-o salvage`.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use super::{NewDatabase, StandIn};
+use crate::bolt::check::{self, Place};
+use crate::bolt::lost_writes::Examination;
+use crate::bolt::salvage::search::Search;
+use crate::bolt::salvage::{self, Doubt, Kind, Missing, Options, Salvage, Start, Stray};
+use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, OpenError, OpenOptions, Snapshot};
+use crate::fs::commit::proof::{VerifyingDisk, accept_all};
+use crate::fs::copy;
+use crate::fs::database::advice::unusable;
+use crate::fs::database::doubt::Doubts;
+use crate::fs::database::{self, OpenDatabase, OpenMode, lost_writes};
+use crate::fs::program::Program;
+use crate::host::failure::{Failure, Result};
+use crate::host::file::lock;
+use crate::host::terminal::progress::{Phase, Progress};
+
+/// A new database with the recoverable content of a damaged one.
+pub struct Salvaged {
+    /// The damaged database, locked.
+    pub source: DbFile,
+    /// The verified new file, still unnamed.
+    pub new: NewDatabase,
+    /// The meta of the new database.
+    pub meta: Meta,
+    /// The state that was salvaged.
+    pub start: Start,
+    /// The differences from the original content.
+    pub lost: SalvageLosses,
+}
+
+/// The differences between a salvaged database and the original content.
+pub struct SalvageLosses {
+    /// True if nothing is missing or orphaned.
+    pub is_whole: bool,
+    /// True if the salvaged state passes all tests for lost writes.
+    pub is_verified: bool,
+    /// The buckets in which a page is missing or stale.
+    pub damaged_buckets: Vec<salvage::Path>,
+    /// The missing parts, each with its replacement if one was found.
+    pub missing: Vec<Missing>,
+    /// One sentence for each part that may have outdated values.
+    pub older: Vec<String>,
+    /// The orphaned parts, which are in the `lost+found` bucket.
+    pub strays: Vec<Stray>,
+    /// The name of that bucket, in the root bucket.
+    pub lost_and_found: Vec<u8>,
+}
+
+impl SalvageLosses {
+    /// Returns true if the new database provably has all content.
+    pub fn is_complete(&self) -> bool {
+        self.is_whole && self.is_verified
+    }
+
+    /// Summarizes the losses in a few words.
+    pub fn verdict(&self) -> String {
+        let count = |n: usize, one: &str, many: &str| match n {
+            0 => None,
+            1 => Some(format!("1 {one}")),
+            n => Some(format!("{n} {many}")),
+        };
+        let refilled_parts = self
+            .missing
+            .iter()
+            .filter(|part| part.found.is_some())
+            .count();
+        let unfilled = self.missing.iter().filter(|part| part.found.is_none());
+        let outdated_parts = unfilled.filter(|part| part.records > 0).count();
+        let strays = self.strays.iter().filter(|stray| stray.kind != Kind::Free);
+        let parts = [
+            count(
+                self.missing.len() - refilled_parts - outdated_parts,
+                "part is missing",
+                "parts are missing",
+            ),
+            count(
+                outdated_parts,
+                "part has older content",
+                "parts have older content",
+            ),
+            count(refilled_parts, "gap was refilled", "gaps were refilled"),
+            count(
+                strays.count(),
+                "orphaned part is in lost+found",
+                "orphaned parts are in lost+found",
+            ),
+        ];
+        let parts: Vec<_> = parts.into_iter().flatten().collect();
+        if outdated_parts > 0 {
+            format!("a mixture of states: {}", parts.join(", "))
+        } else if !parts.is_empty() {
+            parts.join(", ")
+        } else if !self.is_verified {
+            "no part is known to be missing, but the content is not verified".to_owned()
+        } else if self.older.is_empty() {
+            "all content is there".to_owned()
+        } else {
+            "all content of this state is there".to_owned()
+        }
+    }
+}
+
+/// Salvages the selected `state` of the database at `path` into an unnamed file for `place`. Waits
+/// at most `wait` for the database's lock. No older content is mixed into a database of `program`.
+///
+/// # Errors
+/// The database cannot be opened or locked, has no usable root, or the new file cannot be written.
+pub fn salvage(
+    path: &Path,
+    place: &Path,
+    state: Options,
+    program: &dyn Program,
+    wait: Duration,
+    progress: &Progress,
+) -> Result<Salvaged> {
+    let source = database::open_file(path, OpenMode::Read)?;
+    lock::take(&source, wait)?;
+    let map = database::map(&source)?;
+    let start = map.steady(|| Start::find(&map, state));
+    let mut start = start.map_err(|e| no_state_failure(path, &map, state.meta, &e))?;
+
+    // Most pages are visited four times.
+    let pages = map.len() as u64 / u64::from(start.page_size.max(1));
+    let tick = progress.each(Phase::Searching, pages.saturating_mul(4));
+    // Only a state that a meta page names can be examined for lost writes.
+    let meta_state = start.slot.and_then(|slot| open_slot(&map, slot));
+    let owner = meta_state
+        .as_ref()
+        .and_then(|state| program.owns(state).then_some(program));
+    let examination = meta_state.as_ref().map(|state| {
+        let doubts = Doubts::without_advice(path);
+        doubts.add_from_metas(state);
+        lost_writes::examine_checked(state, owner, doubts.check(state, progress), progress)
+    });
+    let has_lost_root = matches!(start.doubt, Some(Doubt::Older(_) | Doubt::NoRoot));
+    let mut job = Job {
+        place,
+        is_verified: !has_lost_root && examination.as_ref().is_some_and(Examination::is_verified),
+        examination: examination.as_ref(),
+        progress,
+    };
+
+    // The search below may fill gaps with older values. That guess is never made for etcd.
+    let has_sound_tree = examination
+        .as_ref()
+        .is_some_and(|examination| !examination.is_tree_damaged());
+    let written = if owner.is_some() || has_sound_tree {
+        // Read errors here are not lost: the next pass meets them again.
+        job.write(
+            map.steady(|| Salvage::plan(&map, &start, None, &tick)),
+            &start,
+        )
+    } else {
+        let search = map.steady(|| Search::new(&map, &start, &tick));
+        // Plain keys in the root bucket remain a warning only if they are the application's own.
+        let has_root_keys = examination
+            .as_ref()
+            .is_some_and(|examination| examination.has(check::Kind::RootKey));
+        if state.meta.is_none() && state.root.is_none() && !has_root_keys {
+            search.replace_stale_root(&mut start);
+        }
+        let is_accounted = match &examination {
+            Some(examination) => start.slot.is_some() && examination.is_accounted(),
+            None => search.accounts_for(start.root),
+        };
+        job.is_verified = examination.is_none() && state.root.is_some() && is_accounted;
+        search.mix(&start, is_accounted, &tick, |salvage| {
+            job.write(salvage, &start)
+        })
+    };
+
+    let Written { new, meta, lost } = written.map_err(|e| copy::failed(place, &e))?;
+    Ok(Salvaged {
+        source,
+        new,
+        meta,
+        start,
+        lost,
+    })
+}
+
+/// The parts of a salvage that do not depend on its plan.
+struct Job<'a> {
+    place: &'a Path,
+    /// The result of the tests of the state, if a meta page names it.
+    examination: Option<&'a Examination>,
+    is_verified: bool,
+    progress: &'a Progress,
+}
+
+/// The new database.
+struct Written {
+    new: NewDatabase,
+    meta: Meta,
+    lost: SalvageLosses,
+}
+
+impl Job<'_> {
+    fn write(&self, salvage: Salvage<'_>, start: &Start) -> Result<Written, CommitError> {
+        let tick = self.progress.each(Phase::Salvaging, salvage.elements);
+        let new = copy::start_empty(self.place)?;
+        let disk = Unsynced(&new.file);
+        let disk = VerifyingDisk::empty(&disk, &accept_all, self.progress);
+        let meta = salvage.write(&disk, &mut || tick());
+        let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
+        let map = new
+            .file
+            .map()
+            .map_err(|e| Error::io("map the new file", e))?;
+        let result = Snapshot::open(map, OpenOptions::default())?;
+
+        let mut older = Vec::new();
+        if let Some(doubt) = start.doubt {
+            older.push(doubt.to_string());
+        }
+        if self
+            .examination
+            .is_some_and(|it| it.has(check::Kind::SnapshotHash))
+        {
+            older.push("the SHA-256 shows that a byte has changed, and the new file has no hash to show it".to_owned());
+        }
+        let damaged_buckets = self.damaged_buckets(&salvage);
+        if !self.is_verified {
+            older.extend(lost_writes::describe_id_gaps(
+                &result,
+                &salvage.lost_and_found,
+            ));
+        }
+        let lost = SalvageLosses {
+            is_whole: salvage.is_whole() && start.doubt.is_none_or(|doubt| doubt == Doubt::NoMeta),
+            is_verified: self.is_verified,
+            damaged_buckets,
+            older,
+            missing: salvage.missing,
+            strays: salvage.strays,
+            lost_and_found: salvage.lost_and_found,
+        };
+        Ok(Written { new, meta, lost })
+    }
+
+    /// Returns the buckets with holes, errors or hints, in the order of their paths.
+    fn damaged_buckets(&self, salvage: &Salvage<'_>) -> Vec<salvage::Path> {
+        let holes = salvage.missing.iter().map(|missing| &missing.bucket);
+        let mut buckets: BTreeSet<_> = holes.collect();
+        if let Some(examination) = self.examination {
+            let errors = examination
+                .report
+                .findings
+                .iter()
+                .filter(|finding| finding.kind.hides_pages());
+            let hints = examination.hints.iter().map(|hint| &hint.place);
+            for place in errors.map(|error| &error.place).chain(hints) {
+                if let Place::Bucket(path) = place {
+                    buckets.insert(path);
+                }
+            }
+        }
+        buckets.into_iter().cloned().collect()
+    }
+}
+
+fn open_slot(map: &Map, slot: u8) -> Option<Snapshot> {
+    let options = OpenOptions {
+        meta: Some(slot),
+        allow_truncated: true,
+    };
+    Snapshot::open(map.clone(), options).ok()
+}
+
+/// Opens the result of salvaging the database at `path` into a temporary file for `place`. Returns
+/// the losses too.
+///
+/// # Errors
+/// A file cannot be opened.
+pub fn open_copy(
+    path: &Path,
+    place: &Path,
+    salvaged: Salvaged,
+) -> Result<(StandIn, SalvageLosses)> {
+    let open = || -> Result<_, CommitError> {
+        let file = salvaged.new.stand_in_for(&salvaged.source)?;
+        let map = file.map().map_err(|e| Error::io("map the new file", e))?;
+        let snapshot = Snapshot::open(map, OpenOptions::default())?;
+        Ok(OpenDatabase { file, snapshot })
+    };
+    let copy = open().map_err(|e| copy::failed(place, &e))?;
+    // Reopened without the lock: the mount does not depend on the original.
+    let original = database::open_file(path, OpenMode::Read)?;
+    // The salvage has reported its doubts.
+    let doubts = Doubts::about(path);
+    Ok((
+        StandIn {
+            original,
+            copy,
+            doubts,
+        },
+        salvaged.lost,
+    ))
+}
+
+/// Returns the error for a file without a state to salvage.
+fn no_state_failure(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure {
+    use OpenError::{Checksum, MetasLost, Truncated};
+    match e {
+        Error::Open(MetasLost { .. } | Checksum | Truncated { .. }) => {
+            let shown = path.maybe_quote();
+            Failure::new(
+                format!("{shown}: {e}; no page in it can be the root of a database"),
+                "Take another copy or a backup of the database.",
+            )
+        }
+        e => unusable(path, map, meta, e),
+    }
+}
+
+/// A `Disk` that skips syncs: the file is synced when it gets its name, if ever.
+struct Unsynced<'a>(&'a DbFile);
+
+impl Disk for Unsynced<'_> {
+    fn size(&self) -> io::Result<u64> {
+        self.0.size()
+    }
+
+    fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
+        self.0.read_exact_at(buf, offset)
+    }
+
+    fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
+        self.0.write_all_at(buf, offset)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.0.set_len(len)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn map(&self) -> io::Result<Map> {
+        self.0.map()
+    }
+}

@@ -1,0 +1,293 @@
+//! Decides when a mounted database is checked for damage, and warns the user.
+//!
+//! | pages in use | checked |
+//! | --- | --- |
+//! | up to 16 MiB | before the mount |
+//! | up to 1 GiB | during the mount, by a throttled background thread |
+//! | more | by the first commit or `boltfs check` |
+//!
+//! An earlier check of a larger database would evict other programs' files from the page cache.
+//! Damage is also reported when a request runs into it ([`Vfs::note`]).
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use os_display::Quotable;
+
+use super::commit::destination::Destination;
+use super::commit::lost_commit::{refuse_overwriting, refuse_overwriting_mounted};
+use super::copy::salvaged::SalvageLosses;
+use super::copy::snapshot_hash;
+use super::database::advice::{COPY_AGAIN, read_only_mount_command};
+use super::database::{doubt, lost_writes};
+use super::store::Store;
+use super::vfs::Vfs;
+use crate::bolt::check::{self, Finding, Kind, Report, Severity, check};
+use crate::bolt::repair::Plan;
+use crate::bolt::{Disk, OpenOptions, Snapshot};
+use crate::host::failure::Result;
+
+/// Largest database that is checked in the background, in bytes.
+const MAX_IN_BACKGROUND: u64 = 1 << 30;
+
+/// Returns true if the next commit first reads the whole database, and that may take a noticeable
+/// time.
+pub fn first_commit_reads_all(store: &Store) -> bool {
+    let vfs = store.vfs();
+    vfs.committed_txid().is_none()
+        && store.staged_count() != Some(0)
+        && !doubt::is_small(vfs.snapshot())
+}
+
+impl Store {
+    /// Refuses the next commit if it could destroy the only copy of a newer commit. A backup keeps
+    /// the old pages, and so does a commit to a data directory.
+    ///
+    /// # Errors
+    /// As [`refuse_overwriting`].
+    pub(crate) fn refuse_overwriting_lost_commit(&self) -> Result<()> {
+        let overwrites = self.destination == Destination::Database { backup: None }
+            && self.commit_target.is_none();
+        if !overwrites || self.vfs.committed_txid().is_some() {
+            return Ok(());
+        }
+        match self.live_mount_point() {
+            None => refuse_overwriting(self.path(), self.vfs.snapshot()),
+            Some(point) => refuse_overwriting_mounted(self.path(), self.vfs.snapshot(), point),
+        }
+    }
+}
+
+/// Runs before the mount: warns of a truncated file or a lost commit, and checks a small database.
+pub fn check_before_mount(store: &Store) {
+    let vfs = store.vfs();
+    let base = vfs.snapshot();
+    if base.is_cut() {
+        let other_slot = 1 - base.slot();
+        let is_other_complete = base
+            .metas()
+            .get(other_slot)
+            .and_then(|other| other.bytes_in_use())
+            .is_some_and(|in_use| in_use <= base.file_len());
+        let other = if is_other_complete {
+            format!(" {}", describe_other_state(store.path(), other_slot))
+        } else {
+            String::new()
+        };
+        let shown = store.path().maybe_quote();
+        log::warn!(
+            "{shown} is truncated: {} bytes are in use, but it has only {}. The missing part reads \
+             as an input/output error; everything else can be read and copied out. If whole \
+             buckets are missing, this finds more: boltfs salvage {shown} OUT. {COPY_AGAIN}{other} \
+             Full list: boltfs check {shown}",
+            base.meta().bytes_in_use().unwrap_or(u64::MAX),
+            base.file_len(),
+        );
+    }
+    // A command without a mount is refused at once. A mount is refused only after the edits.
+    if !vfs.options().about.mountpoint.is_empty()
+        && let Err(refusal) = store.refuse_overwriting_lost_commit()
+    {
+        log::warn!("a commit will be refused: {refusal}");
+    }
+    if doubt::is_small(base) {
+        store.check();
+    }
+}
+
+/// Reports the losses of a mount with `-o salvage`.
+pub fn report_losses(store: &Store, lost: &SalvageLosses) {
+    let missing = lost.missing.iter().map(ToString::to_string);
+    let strays = lost
+        .strays
+        .iter()
+        .map(|stray| format!(".boltfs/lost+found/{stray}"));
+    let older = lost.older.iter().cloned();
+    let lines = missing.chain(older).chain(strays).map(|line| (None, line));
+    store.vfs().note_check(lines, 0);
+    if !lost.is_complete() {
+        log::warn!(
+            "{} is damaged, and this mount shows the salvaged data: {}. Full list: {}",
+            store.path().maybe_quote(),
+            lost.verdict(),
+            damage_file(&store.vfs()).maybe_quote()
+        );
+    }
+}
+
+/// Returns the path of `.boltfs/damage`, which lists all damage.
+fn damage_file(vfs: &Vfs) -> PathBuf {
+    Path::new(&vfs.options().about.mountpoint).join(".boltfs/damage")
+}
+
+fn describe_other_state(path: &Path, slot: u8) -> String {
+    format!(
+        "Its other state, that of meta page {slot}, has no such error: {}.",
+        read_only_mount_command(path, Some(slot))
+    )
+}
+
+/// Warns of the errors that a check of the mounted state has found. Only the first call for a mount
+/// has an effect.
+pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
+    let error_count = report.findings.count(Severity::Error);
+    let mut errors = report
+        .findings
+        .iter()
+        .filter(|finding| finding.severity() == Severity::Error);
+    let unlisted_count = error_count.saturating_sub(errors.clone().count() as u64);
+    let lines = errors
+        .clone()
+        .map(|error| (error.pgid, format!("{}: {}", error.place, error.text)));
+    let is_first_call = vfs.note_check(lines, unlisted_count);
+    if !is_first_call {
+        return;
+    }
+    let Some(first) = errors.next() else {
+        return;
+    };
+    for finding in report.findings.iter() {
+        if finding.kind == Kind::KeyOrder {
+            vfs.note_disordered(finding.path());
+        }
+    }
+    if vfs.snapshot().is_cut() {
+        return; // `check_before_mount` has warned of the truncation, the cause of the rest
+    }
+    log_damage(vfs, path, report, first);
+}
+
+/// Logs the `first` error of `report`, with its consequences and the next step.
+fn log_damage(vfs: &Vfs, path: &Path, report: &Report, first: &Finding) {
+    let more = match report.findings.count(Severity::Error) {
+        1 => String::new(),
+        n => format!(" (and {} more)", n - 1),
+    };
+    let other = match &report.other {
+        Some(other) if other.is_sound() => format!("{} ", describe_other_state(path, other.slot)),
+        _ => String::new(),
+    };
+    let rest = match vfs.snapshot().root().root_page() {
+        Err(_) => "No bucket can be read without the root page",
+        Ok(_) if vfs.options().view.read_only => "The undamaged part can be read",
+        Ok(_) => "The undamaged part can be read and edited",
+    };
+    let listed = if vfs.options().about.mountpoint.is_empty() {
+        format!("boltfs check {}", path.maybe_quote())
+    } else {
+        damage_file(vfs).maybe_quote().to_string()
+    };
+    let shown = path.maybe_quote();
+    let base = vfs.snapshot();
+    let can_repair = Plan::of(base, report).is_some_and(|plan| !plan.is_empty());
+    let next = if can_repair && base.newer().is_none() {
+        format!("To repair the file: boltfs repair {shown}")
+    } else {
+        format!(
+            "To save the remaining data: boltfs salvage {shown} OUT, or mount it with -o salvage \
+             and copy the data out with cp -a or tar"
+        )
+    };
+    log::warn!(
+        "{shown} is damaged: {}: {}{more}. {rest}. If this is a copy that was made while a program \
+         wrote to the database, it is torn: copy it again while nothing does. {other}{next}. Full \
+         list: {listed}",
+        first.place,
+        first.text,
+    );
+}
+
+/// A background check, which stops when this guard is dropped.
+pub struct BackgroundCheck(Arc<AtomicBool>);
+
+impl Drop for BackgroundCheck {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Starts to check a database of medium size in the background. Returns `None` if there is nothing
+/// to do.
+pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
+    let vfs = store.vfs();
+    let base = vfs.snapshot();
+    let is_medium = !doubt::is_small(base) && doubt::bytes_to_check(base) <= MAX_IN_BACKGROUND;
+    if !is_medium || vfs.is_checked() {
+        return None;
+    }
+    let options = OpenOptions {
+        meta: Some(base.slot()),
+        allow_truncated: base.is_cut(),
+    };
+    // A separate mapping, so that the pages no longer count towards this process's RSS after the
+    // check.
+    let map = store.base.map().ok()?;
+    let snapshot = Snapshot::open(map, options).ok()?;
+    if snapshot.meta() != base.meta() {
+        return None; // another program has written to the file; the commit will report that
+    }
+
+    let cancel = Arc::new(AtomicBool::default());
+    let cancelled = Arc::clone(&cancel);
+    let store = Arc::clone(store);
+    let work = move || {
+        let mut throttle = Throttle::start(&cancelled);
+        let options = check::Options {
+            threads: 1,
+            ..snapshot_hash::check_options()
+        };
+        let report = check(&snapshot, options, &mut |_| throttle.pause());
+        let report = lost_writes::add_stale_page_errors(&snapshot, report);
+        // If the file was truncated meanwhile, the findings are worthless.
+        if !cancelled.load(Ordering::Relaxed) && snapshot.map().cut().is_none() {
+            store.doubts.add_from_check(&snapshot, &report);
+            warn(
+                &store.vfs,
+                store.path(),
+                store.base_check.get_or_init(|| report),
+            );
+        }
+    };
+    let started = thread::Builder::new().name("check".to_owned()).spawn(work);
+    if let Err(e) = started {
+        log::debug!("no check in the background: {e}");
+    }
+    Some(BackgroundCheck(cancel))
+}
+
+/// Throttles the background check: it has the lowest priority, and leaves the disk idle most of the
+/// time. Once cancelled, the thread parks forever; the process can exit without joining it.
+struct Throttle<'a> {
+    cancelled: &'a AtomicBool,
+    working_since: Instant,
+}
+
+impl Throttle<'_> {
+    /// How long to sleep after work, as a multiple of the time it took.
+    const REST_FACTOR: u32 = 3;
+    const MAX_REST: Duration = Duration::from_secs(1);
+    const LOWEST_PRIORITY: i32 = 19;
+
+    fn start(cancelled: &AtomicBool) -> Throttle<'_> {
+        // On Linux this affects only the calling thread.
+        if let Err(e) = rustix::process::setpriority_process(None, Self::LOWEST_PRIORITY) {
+            log::debug!("a check in the background keeps its priority: {e}");
+        }
+        Throttle {
+            cancelled,
+            working_since: Instant::now(),
+        }
+    }
+
+    fn pause(&mut self) {
+        let worked = self.working_since.elapsed();
+        thread::sleep(worked.saturating_mul(Self::REST_FACTOR).min(Self::MAX_REST));
+        while self.cancelled.load(Ordering::Relaxed) {
+            thread::park();
+        }
+        self.working_since = Instant::now();
+    }
+}

@@ -1,0 +1,177 @@
+//! The doubts about a database that can be read: reasons why its state may not be the one that was
+//! last written. Every command reports them through [`Doubts`], so all use the same words.
+//!
+//! A damaged meta page shows when the file is opened. A wrong hash and a lost freelist show only in
+//! a check of the whole file. Every command that copies or writes a database runs that check. A
+//! command that only shows data runs it if the database is [small](is_small), so that reading one
+//! key of a huge file stays quick.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use os_display::Quotable;
+use parking_lot::Mutex;
+
+use crate::bolt::check::{Kind, Report, Severity};
+use crate::bolt::{Snapshot, lost_writes};
+use crate::fs::commit::lost_commit::damaged_newer_meta;
+use crate::fs::copy::snapshot_hash::{self, WRONG_HASH};
+use crate::host::terminal::progress::Progress;
+
+/// The size of the pages in use up to which a check takes no noticeable time, in bytes.
+const SMALL: u64 = 16 << 20;
+
+/// Returns the number of bytes that a check of `state` reads.
+pub fn bytes_to_check(state: &Snapshot) -> u64 {
+    let in_use = state.meta().bytes_in_use().unwrap_or(u64::MAX);
+    in_use.min(state.file_len())
+}
+
+/// Returns true if every command checks `state` when it opens it.
+pub fn is_small(state: &Snapshot) -> bool {
+    bytes_to_check(state) <= SMALL
+}
+
+/// A reason why a readable state may not be the one that was last written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Doubt {
+    /// The state comes from a damaged etcd data directory, and is not proved to have all writes.
+    DamagedDirectory,
+    /// The meta page of a newer commit is damaged.
+    LostCommit,
+    /// The SHA-256 at the end of an etcd snapshot is wrong.
+    WrongHash,
+    /// The freelist does not match the B+tree, so a page of the tree may be stale.
+    LostFreelist,
+}
+
+impl Doubt {
+    /// Returns the effect on the data, as a predicate.
+    pub fn effect(self) -> &'static str {
+        match self {
+            Doubt::WrongHash => "may have damaged values",
+            Doubt::DamagedDirectory | Doubt::LostCommit | Doubt::LostFreelist => "may lack writes",
+        }
+    }
+
+    /// Returns the cause, as a clause.
+    pub fn cause(self) -> &'static str {
+        match self {
+            Doubt::DamagedDirectory => "the data directory is damaged",
+            Doubt::LostCommit => "the meta page of the last commit is damaged",
+            Doubt::WrongHash => WRONG_HASH,
+            Doubt::LostFreelist => "the freelist does not match the B+tree",
+        }
+    }
+}
+
+/// The doubts about one database file that are known so far. Each is reported when it is found,
+/// and only once.
+#[derive(Clone)]
+pub struct Doubts {
+    path: PathBuf,
+    gives_advice: bool,
+    found: Arc<Mutex<Vec<Doubt>>>,
+}
+
+impl Doubts {
+    /// Starts without a doubt about the database at `path`.
+    pub fn about(path: &Path) -> Doubts {
+        Doubts {
+            path: path.to_owned(),
+            gives_advice: true,
+            found: Arc::default(),
+        }
+    }
+
+    /// Like [`about`](Self::about), for a command that salvages or writes the database. Such a
+    /// command names the next step itself.
+    pub fn without_advice(path: &Path) -> Doubts {
+        Doubts {
+            gives_advice: false,
+            ..Doubts::about(path)
+        }
+    }
+
+    /// Returns the doubt that was found first.
+    pub fn first(&self) -> Option<Doubt> {
+        self.found.lock().first().copied()
+    }
+
+    /// Adds the doubt that the meta pages of `state` raise.
+    pub fn add_from_metas(&self, state: &Snapshot) {
+        let Some(slot) = damaged_newer_meta(state) else {
+            return;
+        };
+        let shown = self.path.maybe_quote();
+        self.warn(
+            Doubt::LostCommit,
+            &format!(
+                "the last commit may be missing: meta page {slot} of {shown} is damaged, so \
+                 transaction {} is used",
+                state.meta().txid
+            ),
+            &format!("Keep {shown}, and recover that commit with: boltfs salvage {shown} OUT"),
+        );
+    }
+
+    /// Checks all of `state`, adds the doubts that the check raises, and returns its report.
+    pub fn check(&self, state: &Snapshot, progress: &Progress) -> Report {
+        let report = snapshot_hash::check(state, progress);
+        self.add_from_check(state, &report);
+        report
+    }
+
+    /// Adds the doubts that `report`, the check of `state`, raises.
+    pub fn add_from_check(&self, state: &Snapshot, report: &Report) {
+        if has(report, Kind::SnapshotHash) {
+            self.add_wrong_hash();
+        }
+        // A truncated or unreadable file is reported as such, and explains its freelist.
+        if !state.is_cut() && !state.map().has_lost_any() && is_freelist_lost(state, report) {
+            self.warn_of_effect(Doubt::LostFreelist);
+        }
+    }
+
+    /// Adds [`Doubt::WrongHash`].
+    pub fn add_wrong_hash(&self) {
+        self.warn_of_effect(Doubt::WrongHash);
+    }
+
+    fn warn_of_effect(&self, doubt: Doubt) {
+        let shown = self.path.maybe_quote();
+        let what = format!("{shown} {}: {}", doubt.effect(), doubt.cause());
+        self.warn(doubt, &what, &format!("Details: boltfs check {shown}"));
+    }
+
+    fn warn(&self, doubt: Doubt, what: &str, next: &str) {
+        let mut found = self.found.lock();
+        if found.contains(&doubt) {
+            return;
+        }
+        found.push(doubt);
+        drop(found);
+        if self.gives_advice {
+            log::warn!("{what}. {next}");
+        } else {
+            log::warn!("{what}");
+        }
+    }
+}
+
+fn has(report: &Report, kind: Kind) -> bool {
+    report.findings.iter().any(|found| found.kind == kind)
+}
+
+/// Returns true if the freelist of `state` is lost, or pages are unaccounted for and nothing else
+/// explains that.
+fn is_freelist_lost(state: &Snapshot, report: &Report) -> bool {
+    if has(report, Kind::FreelistUnreadable) || has(report, Kind::FreelistLive) {
+        return true;
+    }
+    if report.free.is_none() || report.findings.count(Severity::Warning) == 0 {
+        return false;
+    }
+    let examination = lost_writes::examine(state, report.duplicate());
+    !examination.is_tree_damaged() && examination.hints.is_empty() && !examination.is_verified()
+}

@@ -1,0 +1,175 @@
+//! The verdict on a database that may have lost writes, and the messages about it that several
+//! commands share.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::bolt::check::{Report, Severity, show_path};
+use crate::bolt::lost_writes::{self, Cure, Evidence, Examination, Rollback};
+use crate::bolt::{Snapshot, salvage};
+use crate::fs::copy::snapshot_hash;
+use crate::fs::program::Program;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::text::plural::count;
+
+/// The warning before an application starts on a database that lacks some of its records.
+pub const COPY_DATA_DIRECTORY: &str = "Before the application starts again, copy its whole data \
+    directory: containerd and Docker delete the data that their database does not mention.";
+
+/// Maximum number of buckets that a sentence names.
+const MAX_NAMED: usize = 5;
+
+/// Runs all tests on `state`, a state of a database of `program`.
+pub fn examine(
+    state: &Snapshot,
+    program: Option<&dyn Program>,
+    progress: &Progress,
+) -> Examination {
+    examine_checked(
+        state,
+        program,
+        snapshot_hash::check(state, progress),
+        progress,
+    )
+}
+
+/// Like [`examine`], for a state whose check gave `report`.
+pub fn examine_checked(
+    state: &Snapshot,
+    program: Option<&dyn Program>,
+    report: Report,
+    progress: &Progress,
+) -> Examination {
+    let mut examination = lost_writes::examine(state, report);
+    // A far larger tree under another root suggests lost writes, unless the application shrinks its
+    // tree regularly. The only known program, etcd, deletes most records at every compaction.
+    let shrinks_regularly = program.is_some();
+    if !shrinks_regularly {
+        let tick = progress.each(Phase::Searching, state.meta().hwm);
+        examination.compare_with_other_roots(state, &tick);
+    }
+    examination
+}
+
+/// Returns `report`, the check of `state`, with an error for each stale page that its warnings
+/// prove. A commit then reuses no page. Reads nothing if there are no warnings.
+pub fn add_stale_page_errors(state: &Snapshot, report: Report) -> Report {
+    if report.findings.count(Severity::Warning) == 0 || report.free.is_none() {
+        return report;
+    }
+    lost_writes::examine(state, report).report
+}
+
+/// Finds the cure for `state`, given its `examination`. A state that the user has chosen with
+/// `meta` is not exchanged for another one.
+pub fn choose_cure(
+    state: &Snapshot,
+    examination: &Examination,
+    meta: Option<u8>,
+    progress: &Progress,
+) -> Cure {
+    if meta.is_none() {
+        let tick = progress.each(Phase::Searching, state.meta().hwm);
+        lost_writes::cure(state, examination, &tick)
+    } else if examination.is_tree_damaged() {
+        Cure::Salvage(None)
+    } else {
+        Cure::Keep
+    }
+}
+
+/// Refuses to drop the unused pages of a database with a stale page: they hold the true content.
+///
+/// # Errors
+/// A page of `state` is proved to be stale.
+pub fn refuse_stale(path: &Path, state: &Snapshot, report: &Report) -> Result<()> {
+    let examination = lost_writes::examine(state, report.duplicate());
+    if !examination.is_tree_damaged() {
+        return Ok(());
+    }
+    let Some(first) = examination.report.findings.iter().next() else {
+        return Ok(());
+    };
+    let shown = path.maybe_quote();
+    Err(Failure::new(
+        format!("{shown} has lost a write: {}: {}", first.place, first.text),
+        format!(
+            "Nothing was written; --force goes on with the stale content. See what to do: boltfs \
+             check {shown}"
+        ),
+    ))
+}
+
+/// Names the state of `rollback`: "transaction 7".
+pub fn describe_state(rollback: &Rollback) -> String {
+    match rollback.txid {
+        Some(txid) => format!("transaction {txid}"),
+        None => format!("the state of root page {}", rollback.state.meta().root),
+    }
+}
+
+/// Says why the state of `rollback` is trusted, as the rest of a sentence about it.
+pub fn describe_evidence(rollback: &Rollback) -> &'static str {
+    if !rollback.examination.is_verified() {
+        return "has a readable tree, but shows signs of a lost write itself";
+    }
+    match rollback.evidence {
+        Evidence::Freelist => "passes all tests, and a freelist accounts for each of its pages",
+        Evidence::Structure => "passes all tests, but no freelist confirms it",
+    }
+}
+
+/// Says what `rollback` costs, in keys and buckets.
+pub fn describe_cost(rollback: &Rollback) -> String {
+    let cost = &rollback.cost;
+    let mut text = format!(
+        "{} instead of the {} that were readable: {} restored, {} lost, {} with another value",
+        count(rollback.keys_after(), "key"),
+        rollback.keys_now,
+        cost.added,
+        cost.removed,
+        cost.changed
+    );
+    if cost.bucket_count > 0 {
+        let buckets = list_buckets(&cost.buckets, cost.bucket_count);
+        text.push_str(&format!(". Buckets that differ: {buckets}"));
+    }
+    text
+}
+
+/// Names the first of `total` buckets, and counts the others.
+pub fn list_buckets(paths: &[salvage::Path], total: u64) -> String {
+    let name = |path: &salvage::Path| {
+        if path.is_empty() {
+            "the root bucket".to_owned()
+        } else {
+            show_path(path)
+        }
+    };
+    let names: Vec<_> = paths.iter().take(MAX_NAMED).map(name).collect();
+    match total.saturating_sub(names.len() as u64) {
+        0 => names.join(", "),
+        more => format!("{}, and {more} more", names.join(", ")),
+    }
+}
+
+/// Returns a sentence for each bucket of `state` with holes in its consecutive IDs. The top-level
+/// bucket `skipped` is left out.
+pub fn describe_id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<String> {
+    let gaps = lost_writes::id_gaps(state, skipped);
+    let sentences = gaps.iter().map(|gap| {
+        format!(
+            "bucket {}: its consecutive IDs have {}, the first from {} to {} ({} in all). A raft \
+             log does not work with a hole: if the cluster has other servers, remove this one and \
+             join it again with an empty data directory",
+            show_path(&gap.bucket),
+            count(gap.holes, "hole"),
+            gap.first.start(),
+            gap.first.end(),
+            count(gap.missing, "missing ID"),
+        )
+    });
+    sentences.collect()
+}

@@ -1,0 +1,382 @@
+//! The database state after this mount's last commit.
+//!
+//! Staged edits remain relative to the mounted tree. But the value that the database holds now
+//! determines how saved content is stored, as it would in a new mount. So the committed state stays
+//! open as a second snapshot next to the base, and values are looked up in it.
+//!
+//! The writer does not overwrite that snapshot's pages during the next commit, or while
+//! [`Committed::pages`] is held. Values are copied, since the map may lose bytes at any time.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::io;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::patterns::Patterns;
+use crate::bolt::writer::Committed;
+use crate::bolt::{BucketRef, Disk, Error, OpenOptions, PageSet, Result, Snapshot};
+use crate::fs::overlay::base::Base;
+use crate::fs::overlay::ino::Ino;
+use crate::fs::overlay::merged::Merged;
+use crate::fs::overlay::staged::content::Content;
+use crate::fs::overlay::staged::{Entry, NodeKind, Staged};
+use crate::fs::program::TREE;
+use crate::fs::program::tree::{Appended, Tree};
+use crate::value::editable::{Lookup, PatternQuery};
+use crate::value::text::{Stored, is_text};
+
+/// The last commit of a mount. Before the first one it is empty.
+#[derive(Default)]
+pub struct LastCommit {
+    /// The staged tree at commit time, which locates each node in the committed state.
+    staged: Arc<Staged>,
+    state: State,
+    /// The records that all commits have appended for a key tree.
+    appended: Option<Arc<dyn Appended>>,
+    /// Where the directories that were looked up are in the committed state; `None` if it does not
+    /// have the directory.
+    buckets: Mutex<HashMap<Ino, Option<BucketRef>>>,
+    patterns: Patterns,
+    /// During a recovery, the state that the killed mount had mounted before it committed the base.
+    earlier: Option<Base>,
+    /// After a recovery, the values that were derived from that state.
+    recovered: HashMap<Ino, RecoveredValue>,
+}
+
+/// The value that a file stands for while it has this content.
+struct RecoveredValue {
+    content: Arc<Content>,
+    value: Stored<'static>,
+}
+
+/// The state of a key after the last commit.
+pub enum CommittedValue {
+    /// The commit did not touch the key: the base has the value, if there is one.
+    SameAsBase,
+    /// No value.
+    Absent,
+    /// This value.
+    Value(Vec<u8>),
+}
+
+/// The committed state of the database.
+#[derive(Clone, Default)]
+enum State {
+    /// There was no commit yet: the state is the mounted one.
+    #[default]
+    Mounted,
+    /// The state that the last commit has written.
+    Written {
+        snapshot: Arc<Snapshot>,
+        /// Keeps the writer from reusing the snapshot's pages.
+        _pages: Arc<PageSet>,
+    },
+    /// The last commit cannot be read back.
+    Unreadable,
+}
+
+impl LastCommit {
+    /// Opens the state `committed`, which a commit of `staged` has just written to `disk`.
+    ///
+    /// # Errors
+    /// The committed state cannot be mapped or read back.
+    pub fn new<D: Disk + ?Sized>(
+        staged: Arc<Staged>,
+        appended: Option<Box<dyn Appended>>,
+        committed: &Committed,
+        disk: &D,
+    ) -> Result<LastCommit> {
+        let map = disk
+            .map()
+            .map_err(|e| Error::io("map the committed state", e))?;
+        let options = OpenOptions {
+            meta: Some(committed.slot),
+            ..OpenOptions::default()
+        };
+        let snapshot = Snapshot::open(map, options)?;
+        if *snapshot.meta() != committed.meta {
+            return Err(Error::lost());
+        }
+        Ok(LastCommit {
+            staged,
+            appended: appended.map(Arc::from),
+            state: State::Written {
+                snapshot: Arc::new(snapshot),
+                _pages: Arc::clone(committed.pages()),
+            },
+            ..LastCommit::default()
+        })
+    }
+
+    /// Represents the commit with which a killed mount of the state `earlier` has written the base.
+    pub fn after(earlier: Base) -> LastCommit {
+        LastCommit {
+            earlier: Some(earlier),
+            ..LastCommit::default()
+        }
+    }
+
+    /// Records that the file `ino` stands for `value` until its `content` is written to.
+    pub fn keep_value(&mut self, ino: Ino, content: &Arc<Content>, value: Stored<'_>) {
+        let value = Stored {
+            bytes: Cow::Owned(value.bytes.into_owned()),
+            note: value.note,
+            binary: value.binary,
+        };
+        let content = Arc::clone(content);
+        self.recovered
+            .insert(ino, RecoveredValue { content, value });
+    }
+
+    /// Returns the value that was [kept](Self::keep_value) for the file `ino` with this `content`.
+    pub fn kept_value(&self, ino: Ino, content: &Arc<Content>) -> Option<&Stored<'static>> {
+        let kept = self.recovered.get(&ino)?;
+        Arc::ptr_eq(&kept.content, content).then_some(&kept.value)
+    }
+
+    /// Represents a commit of `staged` that cannot be read back. No edit may follow.
+    pub fn unreadable(staged: Arc<Staged>) -> LastCommit {
+        LastCommit {
+            staged,
+            state: State::Unreadable,
+            ..LastCommit::default()
+        }
+    }
+
+    /// Returns the same commit as seen from `staged`, a later tree that has the same keys and
+    /// values.
+    pub fn with_staged(&self, staged: Arc<Staged>) -> LastCommit {
+        LastCommit {
+            staged,
+            state: self.state.clone(),
+            appended: self.appended.clone(),
+            ..LastCommit::default()
+        }
+    }
+
+    /// Returns the mounted state, if a commit has superseded it.
+    pub fn superseded<'a>(&'a self, base: &'a Base) -> Option<&'a Base> {
+        match self.state {
+            State::Written { .. } => Some(base),
+            State::Mounted | State::Unreadable => self.earlier.as_ref(),
+        }
+    }
+
+    /// Returns the records that all commits of this mount have appended for a key tree.
+    pub fn appended(&self) -> Option<&dyn Appended> {
+        self.appended.as_deref()
+    }
+
+    /// Returns the value of `key` in the appended records, as [`Appended::value`] does.
+    pub fn appended_value(&self, key: &[u8]) -> Option<Option<&[u8]>> {
+        self.appended.as_ref()?.value(key)
+    }
+
+    /// Returns the staged tree at commit time.
+    pub fn staged(&self) -> &Arc<Staged> {
+        &self.staged
+    }
+
+    /// Returns true if the file `ino` had `content` at commit time and was not written to since.
+    pub fn has_same_content(&self, ino: Ino, content: &Arc<Content>) -> bool {
+        self.content(ino)
+            .is_some_and(|committed| Arc::ptr_eq(committed, content))
+    }
+
+    /// Returns true if the file at `key` of `dir` held `bytes` at commit time. Returns `false` if
+    /// its content cannot be read back any more.
+    pub fn had_content(&self, dir: Ino, key: &[u8], bytes: &[u8]) -> bool {
+        let Some(Entry::Node { ino, .. }) = self.staged.entry(dir, key) else {
+            return false;
+        };
+        self.content(ino)
+            .is_some_and(|content| content.equals(bytes).unwrap_or(false))
+    }
+
+    fn content(&self, ino: Ino) -> Option<&Arc<Content>> {
+        self.staged.node(ino)?.content.as_ref()
+    }
+
+    /// Returns the committed state of `key` in `dir`.
+    ///
+    /// # Errors
+    /// The value cannot be read.
+    pub fn value_at(&self, base: &Base, dir: Ino, key: &[u8]) -> Result<CommittedValue> {
+        let ino = match self.staged.entry(dir, key) {
+            None => return Ok(CommittedValue::SameAsBase),
+            Some(Entry::Whiteout) => return Ok(CommittedValue::Absent),
+            Some(Entry::Node { ino, .. }) => ino,
+        };
+        let value = match self.tree(base).kind(ino)? {
+            Some(NodeKind::File) => self.value(base, dir, key)?,
+            _ => None,
+        };
+        Ok(value.map_or(CommittedValue::Absent, CommittedValue::Value))
+    }
+
+    /// Returns the committed value of the file `ino`, if its content was staged.
+    ///
+    /// # Errors
+    /// The value cannot be read.
+    pub fn value_of(&self, base: &Base, ino: Ino) -> Result<Option<Vec<u8>>> {
+        if self.content(ino).is_none() || !self.tree(base).is_linked(ino) {
+            return Ok(None);
+        }
+        match self.tree(base).place(ino) {
+            Some((dir, key)) => self.value(base, dir, &key),
+            None => Ok(None),
+        }
+    }
+
+    /// Returns the committed bucket at `path`; `None` if it is missing or damage hides it.
+    pub fn bucket_at(&self, base: &Base, path: &[Cow<'_, [u8]>]) -> Option<BucketRef> {
+        find_bucket(self.snapshot(base), path).ok().flatten()
+    }
+
+    /// Returns the value at `key` of `bucket`, which comes from [`bucket_at`](Self::bucket_at);
+    /// `None` if it is missing or damage hides it.
+    pub fn value_in(&self, base: &Base, bucket: BucketRef, key: &[u8]) -> Option<Vec<u8>> {
+        find_value(self.snapshot(base), bucket, key).ok().flatten()
+    }
+
+    /// Checks whether any text value near `key` in `dir` ends in a newline. Returns `None` if there
+    /// is no text value.
+    pub fn has_newlines_near(&self, base: &Base, dir: Ino, key: &[u8]) -> Option<bool> {
+        /// The number of neighboring elements to examine.
+        const NEIGHBORS: usize = 8;
+        let bucket = self.bucket_at(base, &self.tree(base).path(dir)?)?;
+        let snapshot = self.snapshot(base);
+        snapshot.map().steady(|| {
+            let bucket = snapshot.bucket(bucket);
+            let neighbors = bucket.iter_from(key).chain(bucket.iter()).take(NEIGHBORS);
+            let mut texts = neighbors
+                .flatten()
+                .filter(|e| !e.is_bucket() && !e.value.is_empty() && is_text(e.value))
+                .peekable();
+            let has_text = texts.peek().is_some();
+            has_text.then(|| texts.any(|e| e.value.ends_with(b"\n")))
+        })
+    }
+
+    /// Searches the database for the binary value that the JSON at `key` of `dir` came from.
+    /// An unedited file still shows its mounted value after a commit. So the search covers both the
+    /// mounted and the committed state.
+    pub fn find_pattern(
+        &self,
+        base: &Base,
+        dir: Ino,
+        key: &[u8],
+        query: PatternQuery<'_>,
+    ) -> Lookup<Vec<u8>> {
+        let superseded = self.superseded(base);
+        if dir.is_in_key_tree() {
+            let mounted = superseded.unwrap_or(base);
+            let Some(tree) = open_key_tree(mounted) else {
+                return Lookup::Unknown;
+            };
+            let key = self.tree(base).key_of(dir, key);
+            return self
+                .patterns
+                .in_key_tree(tree, mounted.snapshot(), &key, query);
+        }
+        let states: &[&Snapshot] = match superseded {
+            Some(mounted) => &[mounted.snapshot(), self.snapshot(base)],
+            None => &[base.snapshot()],
+        };
+        let path = self.tree(base).path(dir);
+        self.patterns
+            .in_buckets(states, path.as_deref(), key, query)
+    }
+
+    fn tree<'a>(&'a self, base: &'a Base) -> Merged<'a> {
+        Merged {
+            base,
+            staged: &self.staged,
+        }
+    }
+
+    fn snapshot<'a>(&'a self, base: &'a Base) -> &'a Snapshot {
+        match &self.state {
+            State::Written { snapshot, .. } => snapshot,
+            State::Mounted | State::Unreadable => base.snapshot(),
+        }
+    }
+
+    /// Returns the committed value at `key` of the directory `dir`.
+    fn value(&self, base: &Base, dir: Ino, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        if matches!(self.state, State::Unreadable) {
+            return Err(Error::lost());
+        }
+        if dir.is_in_key_tree() {
+            let key = self.tree(base).key_of(dir, key);
+            return Ok(match (self.appended_value(&key), base.latest_tree()) {
+                (Some(value), _) => value.map(<[u8]>::to_vec),
+                (None, Some((_, keys))) => keys.value(base.snapshot(), &key).map(<[u8]>::to_vec),
+                (None, None) => None,
+            });
+        }
+        let cached = self.buckets.lock().get(&dir).copied();
+        let bucket = match cached {
+            Some(bucket) => bucket,
+            None => {
+                let bucket = match self.tree(base).path(dir) {
+                    Some(path) => find_bucket(self.snapshot(base), &path)?,
+                    None => None,
+                };
+                self.buckets.lock().insert(dir, bucket);
+                bucket
+            }
+        };
+        match bucket {
+            Some(bucket) => find_value(self.snapshot(base), bucket, key),
+            None => Ok(None),
+        }
+    }
+}
+
+/// Returns the key tree of `state`. Only the state of a killed mount has not opened it yet.
+fn open_key_tree(state: &Base) -> Option<&dyn Tree> {
+    if state.latest_tree().is_none() {
+        state.open_tree(Ino::ROOT, TREE.as_bytes()).ok()?;
+    }
+    state.latest_tree().map(|(_, tree)| tree)
+}
+
+/// Finds the bucket at `path`.
+pub(in crate::fs::overlay) fn find_bucket(
+    snapshot: &Snapshot,
+    path: &[Cow<'_, [u8]>],
+) -> Result<Option<BucketRef>> {
+    snapshot.map().steady(|| {
+        let mut at = snapshot.root_ref();
+        for name in path {
+            match snapshot.bucket(at).get(name)? {
+                Some(element) if element.is_bucket() => at = snapshot.bucket_ref(&element)?,
+                _ => return Ok(None),
+            }
+        }
+        Ok(Some(at))
+    })
+}
+
+/// Returns a copy of the value at `key` of `bucket`.
+pub(in crate::fs::overlay) fn find_value(
+    snapshot: &Snapshot,
+    bucket: BucketRef,
+    key: &[u8],
+) -> Result<Option<Vec<u8>>> {
+    snapshot.map().steady(|| {
+        let element = snapshot.bucket(bucket).get(key)?;
+        let Some(element) = element.filter(|element| !element.is_bucket()) else {
+            return Ok(None);
+        };
+        let mut value = Vec::new();
+        value
+            .try_reserve_exact(element.value.len())
+            .map_err(|e| Error::io("read a value of the last commit", io::Error::from(e)))?;
+        value.extend_from_slice(element.value);
+        Ok(Some(value))
+    })
+}

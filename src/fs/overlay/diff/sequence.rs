@@ -1,0 +1,110 @@
+//! Finds buckets whose sequence an edit has lost, so that the application would assign IDs twice.
+//!
+//! `cp -r`, `rsync -a` and `tar` do not copy extended attributes, and so leave a bucket with the
+//! sequence 0. A sequence that was set on purpose, even to 0, is not lost.
+
+use std::ops::Bound;
+
+use super::original::OriginalBucket;
+use crate::bolt::Result;
+use crate::fs::overlay::commit::changes::new_sequence;
+use crate::fs::overlay::ino::Ino;
+use crate::fs::overlay::merged::{Merged, Position};
+use crate::fs::overlay::staged::Entry;
+use crate::value::ids;
+use crate::value::warning::Warning;
+
+/// The sequence of a new bucket.
+pub(super) const INITIAL_SEQUENCE: u64 = 0;
+
+/// Returns the sequence of a bucket.
+pub(super) fn sequence(tree: Merged<'_>, ino: Ino) -> Result<u64> {
+    if let Some(staged) = new_sequence(tree, ino)? {
+        return Ok(staged);
+    }
+    Ok(tree.base.dir(ino)?.map_or(0, |dir| dir.bucket.sequence()))
+}
+
+/// Returns the warning on the bucket `ino`, which only the tree `new` has, if it lacks a sequence.
+pub(super) fn check_new_bucket(
+    old: Merged<'_>,
+    new: Merged<'_>,
+    ino: Ino,
+    original: Option<OriginalBucket>,
+) -> Option<Warning> {
+    if is_sequence_set(new, ino) {
+        return None;
+    }
+    let old_sequence = original.and_then(|original| sequence(old, original.ino).ok());
+    // If the original has entries but sequence 0, the application does not use the sequence. An
+    // empty original allows no such conclusion.
+    if old_sequence == Some(0) && original.is_some_and(|dir| !is_empty(old, dir.ino)) {
+        return None;
+    }
+    let highest_id = highest_staged_id(new, ino, INITIAL_SEQUENCE);
+    match old_sequence {
+        Some(lost_sequence)
+            if lost_sequence > 0 && highest_id.is_none_or(|id| id <= lost_sequence) =>
+        {
+            Some(Warning::SequenceLost(lost_sequence))
+        }
+        _ => highest_id.map(Warning::SequenceMissing),
+    }
+}
+
+/// Returns the highest ID that was copied into the new or formerly empty bucket `ino`, if the
+/// bucket's sequence is below that ID. Applications create empty buckets at their first start.
+pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -> Option<u64> {
+    if ino.is_root() {
+        return None;
+    }
+    let existed = matches!(old.kind(ino), Ok(Some(_))) && old.is_linked(ino);
+    if existed && !is_empty(old, ino) {
+        return None;
+    }
+    let current_sequence = sequence(new, ino).ok()?;
+    // `check_new_bucket` handles a new bucket with sequence 0. A 0 that the user set is intended.
+    if current_sequence == 0 && (!existed || is_sequence_set(new, ino)) {
+        return None;
+    }
+    highest_staged_id(new, ino, current_sequence)
+}
+
+/// Returns a warning if the sequence of the bucket `ino` is lowered below one of its IDs. `cp -a`
+/// onto an existing bucket can do that.
+pub(super) fn check_change(
+    new: Merged<'_>,
+    ino: Ino,
+    sequence_before: u64,
+    sequence_after: u64,
+) -> Option<Warning> {
+    if sequence_after >= sequence_before {
+        return None;
+    }
+    let mut entries = new.list(ino, Position::Start).ok()?.flatten();
+    let is_reused =
+        |key: &[u8]| ids::ahead_of(sequence_after, key).is_some_and(|id| id <= sequence_before);
+    let has_reused = entries.any(|entry| is_reused(entry.key));
+    has_reused.then_some(Warning::SequenceLost(sequence_before))
+}
+
+/// Returns true if the user has set the sequence of the bucket `ino`.
+fn is_sequence_set(tree: Merged<'_>, ino: Ino) -> bool {
+    tree.staged
+        .node(ino)
+        .is_some_and(|node| node.sequence.is_some())
+}
+
+fn is_empty(tree: Merged<'_>, ino: Ino) -> bool {
+    tree.list(ino, Position::Start)
+        .is_ok_and(|mut entries| entries.next().is_none())
+}
+
+/// Returns the highest ID among the staged keys of the bucket `ino`, if it is above `sequence`.
+fn highest_staged_id(tree: Merged<'_>, ino: Ino, sequence: u64) -> Option<u64> {
+    let present = tree
+        .staged
+        .entries(ino, Bound::Unbounded)
+        .filter(|(_, entry)| *entry != Entry::Whiteout);
+    ids::highest_unreached(sequence, present.map(|(key, _)| key))
+}

@@ -1,0 +1,297 @@
+//! Finds the value that the file of a new key came from. Comparing the two reveals damage.
+//!
+//! The source is certain if the file was renamed, or if its bucket replaces one with the same key.
+//! But `cp` and `sed -i` create new files, and an export records no renamed files. The source is
+//! then the most similar value among those that have the same key, that the commit deletes, or that
+//! are in the same bucket. Each of these sets has a limited size, and is read only for a value that
+//! could be damaged.
+
+use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::collections::{BTreeSet, HashMap};
+use std::hash::BuildHasher;
+use std::ops::Bound;
+
+use super::original::BucketIndex;
+use crate::fs::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
+use crate::fs::overlay::form::warnings;
+use crate::fs::overlay::ino::Ino;
+use crate::fs::overlay::merged::{Merged, Position};
+use crate::fs::overlay::staged::Entry;
+use crate::value::decoded::is_structure;
+use crate::value::likeness::{self, Sketch};
+use crate::value::text::{Stored, is_text};
+use crate::value::warning::{self, Warning};
+
+/// The maximum number of values that are read from one bucket.
+const MAX_VALUES_PER_BUCKET: usize = 256;
+/// The number of deleted values after which no more are read.
+const MAX_DELETED_VALUES: usize = 16_384;
+/// The number of values of one set that are compared with a new value.
+const MAX_CANDIDATES: usize = 4;
+/// The likeness from which one value counts as an edit of another.
+const MIN_LIKENESS: f64 = 0.5;
+/// The rating of an identical value, which is above any likeness.
+const IDENTICAL_RATING: f64 = 2.0;
+
+/// The evidence that a value is the source of a new key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Link {
+    /// The file was renamed, or its bucket has replaced that of the value.
+    Certain,
+    /// The value is similar, and has the same key or is deleted.
+    Likely,
+    /// The value is similar, and stays in the same bucket. This is weak evidence, since the records
+    /// of one bucket usually resemble each other.
+    Neighbor,
+}
+
+/// The value that the file of a new key came from.
+pub(super) struct SourceValue<'a> {
+    value: Cow<'a, [u8]>,
+    link: Link,
+}
+
+impl<'a> SourceValue<'a> {
+    /// Returns a source that is known without a look at the content.
+    pub fn certain(value: Cow<'a, [u8]>) -> SourceValue<'a> {
+        SourceValue {
+            value,
+            link: Link::Certain,
+        }
+    }
+
+    /// Returns the damage that the edit from this source to `new` has done.
+    pub fn damage(&self, new: &Stored<'_>) -> Vec<Warning> {
+        if *self.value == *new.bytes {
+            return Vec::new();
+        }
+        let mut damage = warnings(Some(&self.value), new);
+        // A certain source justifies any damage warning. A guessed source may be unrelated, so only
+        // malformed data and rounded numbers count. A neighbor has two more exceptions: the new
+        // value is well-formed in another format, or it has the next ID.
+        damage.retain(|warning| match (self.link, warning) {
+            (Link::Certain, _) => warning.is_damage() && !warning.is_refusal(),
+            (Link::Neighbor, Warning::NoLonger { .. }) => !is_structure(&new.bytes),
+            (Link::Neighbor, Warning::Rounded(id)) => !has_next_id(&new.bytes, id),
+            (_, Warning::BrokenJson(_) | Warning::NoLonger { .. } | Warning::Rounded(_)) => true,
+            _ => false,
+        });
+        damage
+    }
+}
+
+/// Returns true if `value` contains the number after `id`, as the next record does.
+fn has_next_id(value: &[u8], id: &str) -> bool {
+    let Some(next) = id.parse::<u64>().ok().and_then(|id| id.checked_add(1)) else {
+        return false;
+    };
+    let next = next.to_string();
+    value
+        .split(|byte| !byte.is_ascii_digit())
+        .any(|number| number == next.as_bytes())
+}
+
+/// Rates `candidate` as the source of `new`; higher is likelier. Returns `None` if the two are
+/// unrelated.
+fn rate(candidate: &[u8], new: &[u8], new_sketch: &Sketch) -> Option<f64> {
+    let likeness = new_sketch.likeness(&Sketch::of(candidate));
+    let is_related = likeness >= MIN_LIKENESS || warning::on_numbers(candidate, new).is_some();
+    if !is_related {
+        return None;
+    }
+    if candidate == new {
+        return Some(IDENTICAL_RATING);
+    }
+    Some(likeness)
+}
+
+/// Values with an index of their words.
+#[derive(Default)]
+pub(super) struct Pool<'a> {
+    values: Vec<Cow<'a, [u8]>>,
+    /// The occurrences of each word, by its hash.
+    words: HashMap<u64, Occurrences>,
+}
+
+/// The occurrences of one word in a [`Pool`].
+struct Occurrences {
+    count: usize,
+    /// The index of the first value with the word.
+    first_value: usize,
+}
+
+impl<'a> Pool<'a> {
+    fn add(&mut self, value: Cow<'a, [u8]>) {
+        let first_value = self.values.len();
+        for word in likeness::words(&value) {
+            let hash = self.words.hasher().hash_one(word);
+            let unseen = Occurrences {
+                count: 0,
+                first_value,
+            };
+            self.words.entry(hash).or_insert(unseen).count += 1;
+        }
+        self.values.push(value);
+    }
+
+    /// Returns the values that share the rarest words with `new`, filled up with the first ones.
+    fn candidates(&self, new: &[u8]) -> Vec<&[u8]> {
+        let mut shared_words: Vec<&Occurrences> = likeness::words(new)
+            .map(|word| self.words.hasher().hash_one(word))
+            .filter_map(|hash| self.words.get(&hash))
+            .collect();
+        shared_words.sort_unstable_by_key(|word| (word.count, word.first_value));
+
+        let mut seen = BTreeSet::new();
+        shared_words
+            .iter()
+            .map(|word| word.first_value)
+            .chain(0..self.values.len())
+            .filter(|&index| seen.insert(index))
+            .take(MAX_CANDIDATES)
+            .filter_map(|index| self.values.get(index).map(|value| &**value))
+            .collect()
+    }
+}
+
+/// A new key whose source is not certain.
+pub(super) struct NewKey<'k, 'a> {
+    pub dir: Ino,
+    pub key: &'k [u8],
+    pub value: &'k [u8],
+    /// The value at this key in a bucket that has the same keys as `dir`.
+    pub in_original: Option<&'k [u8]>,
+    /// Caches the values of `dir`.
+    pub neighbors: &'k OnceCell<Pool<'a>>,
+}
+
+/// The search for sources in one comparison. Damage in the database only hides sources.
+pub(super) struct SourceSearch<'a> {
+    old: Merged<'a>,
+    new: Merged<'a>,
+    rules: StoreRules<'a>,
+    pub buckets: BucketIndex,
+    deleted: OnceCell<Pool<'a>>,
+}
+
+impl<'a> SourceSearch<'a> {
+    /// Prepares the search. Nothing is read yet.
+    pub fn new(old: Merged<'a>, new: Merged<'a>, rules: StoreRules<'a>) -> SourceSearch<'a> {
+        SourceSearch {
+            old,
+            new,
+            rules,
+            buckets: BucketIndex::default(),
+            deleted: OnceCell::new(),
+        }
+    }
+
+    /// Returns the value that the file `ino` has in the old tree, at whatever key.
+    pub fn of_renamed(&self, ino: Ino) -> Option<SourceValue<'a>> {
+        let existed = matches!(self.old.kind(ino), Ok(Some(_))) && self.old.is_linked(ino);
+        if !existed {
+            return None;
+        }
+        let (dir, key) = self.old.place(ino)?;
+        match self.old_entry(dir, &key)? {
+            StoredEntry::Value(stored) => Some(SourceValue::certain(stored.bytes)),
+            StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
+        }
+    }
+
+    /// Returns the most similar value, if the value of `new` could be a damaged copy of it.
+    pub fn by_content<'k>(&'k self, new: &NewKey<'k, 'a>) -> Option<SourceValue<'k>> {
+        let could_be_damaged = !is_text(new.value)
+            || new.value.starts_with(b"\n") // protobuf can consist of text
+            || warning::could_be_damaged_text(new.value);
+        if new.in_original == Some(new.value) || !could_be_damaged {
+            return None;
+        }
+
+        let sketch = Sketch::of(new.value);
+        if let Some(value) = new.in_original
+            && rate(value, new.value, &sketch).is_some()
+        {
+            return Some(SourceValue {
+                value: Cow::Borrowed(value),
+                link: Link::Likely,
+            });
+        }
+
+        let deleted = self.deleted.get_or_init(|| self.deleted_values());
+        let neighbors = new.neighbors.get_or_init(|| {
+            let mut pool = Pool::default();
+            self.add_bucket(&mut pool, new.dir);
+            pool
+        });
+        let mut likely_sources: Vec<&'k [u8]> = self.buckets.values_at(self.old, new.key);
+        likely_sources.extend(deleted.candidates(new.value));
+        let neighbors = neighbors.candidates(new.value);
+
+        // A deleted value can be a neighbor too. Of equal ratings the last one wins, so the
+        // stronger link comes last.
+        let mut rated = Vec::new();
+        for (values, link) in [(neighbors, Link::Neighbor), (likely_sources, Link::Likely)] {
+            for value in values {
+                if let Some(rating) = rate(value, new.value, &sketch) {
+                    let value = Cow::Borrowed(value);
+                    rated.push((rating, SourceValue { value, link }));
+                }
+            }
+        }
+        rated
+            .into_iter()
+            .max_by(|(a, _), (b, _)| a.total_cmp(b))
+            .map(|(_, source)| source)
+    }
+
+    /// Collects the values that the commit deletes, up to about [`MAX_DELETED_VALUES`].
+    fn deleted_values(&self) -> Pool<'a> {
+        let old = self.old.staged;
+        let new = self.new.staged;
+        let mut pool = Pool::default();
+        let dirs: BTreeSet<Ino> = old.dirs().chain(new.dirs()).collect();
+        for dir in dirs.into_iter().filter(|dir| !dir.is_in_key_tree()) {
+            let whiteouts = new
+                .entries(dir, Bound::Unbounded)
+                .filter(|(_, entry)| *entry == Entry::Whiteout);
+            // A key that an earlier commit of this mount has added leaves no whiteout.
+            let dropped_entries = old
+                .entries(dir, Bound::Unbounded)
+                .filter(|(key, _)| new.entry(dir, key).is_none());
+            for (key, _) in whiteouts.chain(dropped_entries) {
+                if pool.values.len() >= MAX_DELETED_VALUES {
+                    return pool;
+                }
+                match self.old_entry(dir, &key) {
+                    Some(StoredEntry::Value(stored)) => pool.add(stored.bytes),
+                    Some(StoredEntry::Bucket(ino)) if !self.new.is_linked(ino) => {
+                        self.add_bucket(&mut pool, ino);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        pool
+    }
+
+    /// Adds the first values that the bucket `dir` has in the old tree.
+    fn add_bucket(&self, pool: &mut Pool<'a>, dir: Ino) {
+        let listing = self.old.list(dir, Position::Start).into_iter().flatten();
+        for entry in listing.take(MAX_VALUES_PER_BUCKET).flatten() {
+            if let Some(StoredEntry::Value(stored)) = self.old_entry(dir, entry.key) {
+                pool.add(stored.bytes);
+            }
+        }
+    }
+
+    fn old_entry(&self, dir: Ino, key: &[u8]) -> Option<StoredEntry<'a>> {
+        if dir.is_in_key_tree() {
+            return None;
+        }
+        let staged = self.old.staged.entry(dir, key);
+        let dir = StagedDir::new(self.old, dir, self.rules).ok()?;
+        dir.stored(key, staged, &mut BaseElement::default()).ok()
+    }
+}

@@ -1,0 +1,274 @@
+//! Converts the staged edits of a key tree to puts and deletes of the application's keys.
+//!
+//! Directories are not stored: a new empty directory is no change, and removing a directory deletes
+//! each key in it.
+
+use std::borrow::Cow;
+use std::collections::{BTreeSet, HashMap};
+use std::ops::{Bound, ControlFlow};
+
+use super::defaults::finish_objects;
+use super::new_keys::{KeyChanges, NewValue, complete_new_keys};
+use super::object_cache::TreeVersions;
+use crate::bolt::Result;
+use crate::fs::overlay::base::Base;
+use crate::fs::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
+use crate::fs::overlay::diff::pending::{Change, ChangeKind, ChangeVisitor, Pending, Selection};
+use crate::fs::overlay::form::warnings_on_key;
+use crate::fs::overlay::ino::Ino;
+use crate::fs::overlay::merged::Merged;
+use crate::fs::overlay::naming::Naming;
+use crate::fs::overlay::options::ViewOptions;
+use crate::fs::overlay::staged::Entry;
+use crate::fs::program::TREE;
+use crate::fs::program::step::{self, StepTarget};
+use crate::fs::program::tree::{Appended, Tree};
+use crate::value::leftover;
+use crate::value::warning::Warning;
+
+/// The warning about a terminating object whose last finalizer was removed.
+const LAST_FINALIZER_REMOVED: &str =
+    "is removed: it was being deleted, and its last finalizer is gone";
+
+/// Returns the changes staged in the key tree of `tree`, if one is open.
+///
+/// # Errors
+/// Damage in an edited part of the database.
+pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyChanges<'a>> {
+    let mut changes = KeyChanges::new();
+    let Some((root, keys)) = tree.base.latest_tree() else {
+        return Ok(changes);
+    };
+    rules.object_cache.begin(tree.staged.version());
+    // An explicit stack, since a key with many slashes would overflow the call stack.
+    let mut todo: Vec<(Ino, Vec<u8>)> = vec![(root, Vec::new())];
+    while let Some((dir, prefix)) = todo.pop() {
+        let Naming::Steps(level, _) = tree.naming(dir) else {
+            continue;
+        };
+        let staged = StagedDir::new(tree, dir, rules)?;
+        for (step, entry) in tree.staged.entries(dir, Bound::Unbounded) {
+            let Some(StepTarget { key, is_directory }) = step::target(&prefix, &step, level) else {
+                continue;
+            };
+            let ino = match entry {
+                Entry::Whiteout => None,
+                Entry::Node { ino, .. } => Some(ino),
+            };
+            if !is_directory {
+                let stored = staged.stored(&step, Some(entry), &mut BaseElement::default())?;
+                let value = match stored {
+                    StoredEntry::Value(stored) => Some(NewValue {
+                        stored,
+                        lease: ino.map_or(0, |ino| tree.lease(ino)),
+                        warning: None,
+                        deletes_key: false,
+                    }),
+                    StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
+                };
+                // A key may have been removed under one of its names and created under the other.
+                // The new value then wins over the deletion, whichever comes first.
+                if value.is_some() {
+                    changes.insert(key, value);
+                } else {
+                    changes.entry(key).or_insert(None);
+                }
+                continue;
+            }
+            // A directory that was removed or replaced loses all its old keys.
+            if ino.is_none_or(|ino| ino.is_staged()) {
+                for old_key in keys.keys_below(tree.base.snapshot(), &key) {
+                    changes.entry(old_key.to_vec()).or_insert(None);
+                }
+            }
+            if let Some(ino) = ino {
+                todo.push((ino, key));
+            }
+        }
+    }
+    complete_new_keys(&mut changes, tree, keys, rules);
+    finish_objects(&mut changes, tree, keys, rules);
+    Ok(changes)
+}
+
+/// Passes the differences between the key trees of `old` and `new` to `each` in key order, as
+/// [`compare`](crate::fs::overlay::diff::compare::compare) does for buckets.
+///
+/// # Errors
+/// As [`key_changes`].
+pub(in crate::fs::overlay) fn compare_keys(
+    old: Merged<'_>,
+    new: Merged<'_>,
+    rules: StoreRules<'_>,
+    selection: Selection,
+    each: &mut ChangeVisitor<'_>,
+) -> Result<ControlFlow<()>> {
+    let Some((_, tree)) = new.base.latest_tree() else {
+        return Ok(ControlFlow::Continue(()));
+    };
+    let snapshot = new.base.snapshot();
+    let view = new.base.view();
+    let old_changes = key_changes(old, rules)?;
+    let new_changes = key_changes(new, rules)?;
+    let versions = TreeVersions {
+        staged: new.staged.version(),
+        committed: rules.last_commit.staged().version(),
+    };
+    let reviewed = rules
+        .object_cache
+        .review(versions, || review(new.base, tree, &new_changes));
+
+    let skips_deletions = selection == Selection::WithoutDeletions;
+    let keys: BTreeSet<&Vec<u8>> = old_changes.keys().chain(new_changes.keys()).collect();
+    for key in keys {
+        let base = tree.value(snapshot, key);
+        let old_value = value_after(&old_changes, key, base);
+        let new_value = value_after(&new_changes, key, base);
+        let written = new_changes.get(key).and_then(Option::as_ref);
+        // An explicit deletion needs no warning, unlike a write that makes the server delete.
+        let is_explicit_deletion = new_value.is_none() && written.is_none();
+        if old_value == new_value || (skips_deletions && is_explicit_deletion) {
+            continue;
+        }
+
+        let kind = match (old_value, new_value) {
+            (_, None) => ChangeKind::Deleted,
+            (None, Some(_)) => ChangeKind::Added,
+            (Some(_), Some(_)) => ChangeKind::Changed,
+        };
+        let change = KeyChange {
+            key,
+            old: old_value,
+            new: new_value,
+        };
+        let from_review = reviewed.get(key).map_or(&[][..], Vec::as_slice);
+        let warnings = change.warnings(written, view, from_review);
+        let pending = Pending {
+            kind,
+            bucket: false,
+            old_len: old_value.map(|value| value.len() as u64),
+            new_len: new_value.map(|value| value.len() as u64),
+            warnings,
+            from: None,
+            sequence: None,
+            view,
+            path: Cow::Owned(path_of(new, tree, key)),
+        };
+        let flow = each(Change {
+            old: old_value,
+            new: new_value,
+            objects: view.objects_of_program(),
+            ..Change::of(pending)
+        });
+        if flow.is_break() {
+            return Ok(flow);
+        }
+    }
+    Ok(ControlFlow::Continue(()))
+}
+
+/// Returns the value of `key` after `changes`. `base` is its value in the base.
+fn value_after<'v>(
+    changes: &'v KeyChanges<'_>,
+    key: &[u8],
+    base: Option<&'v [u8]>,
+) -> Option<&'v [u8]> {
+    match changes.get(key) {
+        Some(value) => value.as_ref().and_then(NewValue::bytes),
+        None => base,
+    }
+}
+
+/// Returns the warning on a new key whose file, or a directory above it, is a tool's leftover.
+fn leftover_warning(key: &[u8], view: &ViewOptions) -> Option<Warning> {
+    let mut segments = key.rsplit(|&byte| byte == b'/');
+    let file_name = segments.next().unwrap_or_default();
+    if let Some(warning) = leftover::check(file_name, view.names) {
+        return Some(warning);
+    }
+    segments
+        .any(leftover::is_tool_file)
+        .then_some(Warning::ToolFile)
+}
+
+/// Validates the new values, and returns the warnings for each key.
+fn review(
+    base: &Base,
+    tree: &dyn Tree,
+    changes: &KeyChanges<'_>,
+) -> HashMap<Vec<u8>, Vec<Warning>> {
+    let mut values = changes
+        .iter()
+        .map(|(key, value)| (&key[..], value.as_ref().and_then(NewValue::bytes)));
+    tree.review(base.snapshot(), base.history_source(), &mut values)
+}
+
+/// Returns the path of the file of `key` from the root of the database.
+fn path_of(tree: Merged<'_>, keys: &dyn Tree, key: &[u8]) -> Vec<Vec<u8>> {
+    let root = Some(TREE.into());
+    let steps = keys.steps(tree.base.snapshot(), key);
+    tree.current_steps(root.into_iter().chain(steps).collect())
+}
+
+/// One key that differs.
+struct KeyChange<'a> {
+    key: &'a [u8],
+    old: Option<&'a [u8]>,
+    new: Option<&'a [u8]>,
+}
+
+impl KeyChange<'_> {
+    /// Returns the warnings about the change. `reviewed` has those from validating the new object;
+    /// if one is a refusal, only they are returned.
+    fn warnings(
+        &self,
+        value: Option<&NewValue<'_>>,
+        view: &ViewOptions,
+        reviewed: &[Warning],
+    ) -> Vec<Warning> {
+        let value = match (self.new, value) {
+            (Some(_), Some(value)) => value,
+            (None, Some(_)) => return vec![Warning::Doubtful(LAST_FINALIZER_REMOVED.to_owned())],
+            _ => return Vec::new(),
+        };
+        if reviewed.iter().any(Warning::is_refusal) {
+            return reviewed.to_vec();
+        }
+        if self.old.is_none()
+            && let Some(warning) = leftover_warning(self.key, view)
+        {
+            return [&[warning], reviewed].concat();
+        }
+        let mut warnings = warnings_on_key(view.program, self.old, &value.stored);
+        warnings.extend(value.warning.iter().chain(reviewed).cloned());
+        warnings
+    }
+}
+
+/// Returns the MVCC records that a commit appends for the edits staged in the key tree.
+///
+/// # Errors
+/// Damage in an edited part of the database, or at the end of the records.
+pub fn appended(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<Option<Box<dyn Appended>>> {
+    let earlier_records = rules.last_commit.appended();
+    let changes = key_changes(tree, rules)?;
+    let Some((_, keys)) = tree.base.latest_tree() else {
+        return Ok(None);
+    };
+    if changes.is_empty() && earlier_records.is_none() && rules.bump.is_none() {
+        return Ok(None);
+    }
+    let mut values = changes.iter().map(|(key, value)| {
+        let value = value
+            .as_ref()
+            .and_then(|value| value.bytes().map(|bytes| (bytes, value.lease)));
+        (&key[..], value)
+    });
+    keys.append(
+        tree.base.snapshot(),
+        &mut values,
+        earlier_records,
+        rules.bump,
+    )
+    .map(Some)
+}

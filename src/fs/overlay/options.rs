@@ -1,0 +1,140 @@
+//! The options that control how a database is shown and edited.
+//!
+//! The command line builds one [`ViewOptions`], which is passed on whole instead of field by field.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::form::{Form, Objects};
+use super::ino::Ino;
+use crate::fs::program::Program;
+use crate::fs::program::keyring::Keyring;
+use crate::fs::program::objects::ObjectFormat;
+use crate::fs::program::wal::WalOptions;
+use crate::value::name::NameStyle;
+
+/// The options that control how a database is shown and edited.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ViewOptions {
+    /// The application that the database belongs to. Whoever opens the database sets it.
+    pub program: Option<&'static dyn Program>,
+    /// Show and store values without translation.
+    pub raw: bool,
+    /// The form of binary values. `raw` overrides it.
+    pub values: Values,
+    /// The format of the objects in a key tree.
+    pub objects: ObjectFormat,
+    /// The cluster's encryption configuration files.
+    pub key_files: Vec<PathBuf>,
+    /// The encryption keys, once `key_files` are read.
+    pub keyring: Option<Arc<dyn Keyring>>,
+    /// The writes to include from a WAL next to the database.
+    pub wal: WalOptions,
+    /// The naming style for binary keys.
+    pub names: NameStyle,
+    /// Show the key tree alone, in the root.
+    pub keys_only: bool,
+    /// The revision bump that the first commit applies to a key tree, even without edits.
+    pub bump: Option<i64>,
+    /// Refuse every edit.
+    pub read_only: bool,
+    /// A bucket in the root that is shown in `.boltfs` instead, as `lost+found`.
+    pub lost_and_found: Option<Vec<u8>>,
+    /// Owner and permissions of keys and buckets.
+    pub owner: Owner,
+    /// The kernel may cache no attributes, so that it asks the mount daemon at every permission
+    /// check. This is for `allow_root`: the kernel admits every user then, and the daemon refuses
+    /// the requests of all but two. A file is opened, and read from the page cache, without any
+    /// other request.
+    pub uncached_attributes: bool,
+}
+
+impl ViewOptions {
+    /// Returns the form of the value of `ino`, or of the values in the directory `ino`.
+    pub fn form(&self, ino: Ino) -> Form {
+        let Some(objects) = self.objects_of_program().filter(|_| ino.is_in_key_tree()) else {
+            return self.form_in_buckets();
+        };
+        match self.form_in_buckets() {
+            Form::Raw => Form::Raw,
+            Form::Json(_) if self.objects != ObjectFormat::Raw => Form::Json(Some(objects)),
+            _ => Form::Objects(objects),
+        }
+    }
+
+    /// Returns the objects of the application, in the chosen format.
+    pub fn objects_of_program(&self) -> Option<Objects> {
+        Some(Objects {
+            program: self.program?,
+            format: self.objects,
+        })
+    }
+
+    /// Returns the form of the values that are not in a key tree.
+    pub fn form_in_buckets(&self) -> Form {
+        if self.raw {
+            return Form::Raw;
+        }
+        match self.values {
+            Values::Binary => Form::Text,
+            Values::Json => Form::Json(None),
+        }
+    }
+
+    /// Returns true if binary values are shown and edited as JSON.
+    pub fn shows_json(&self) -> bool {
+        matches!(self.form_in_buckets(), Form::Json(_))
+    }
+
+    /// Returns the keyring for decrypting objects; `None` if values are shown as stored.
+    pub fn decryption_keyring(&self) -> Option<Arc<dyn Keyring>> {
+        if self.are_objects_raw() {
+            None
+        } else {
+            self.keyring.clone()
+        }
+    }
+
+    /// Returns true if the objects of a key tree are shown and stored without translation.
+    pub fn are_objects_raw(&self) -> bool {
+        self.raw || self.objects == ObjectFormat::Raw
+    }
+}
+
+/// The form of binary values: `--values`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Values {
+    /// As they are stored.
+    #[default]
+    Binary,
+    /// Protobuf, MessagePack, Go times and prefixed JSON as JSON.
+    Json,
+}
+
+impl Values {
+    /// Returns the name in `--values NAME`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Values::Binary => "binary",
+            Values::Json => "json",
+        }
+    }
+
+    /// Parses the name in `--values NAME`.
+    pub fn of_name(name: &str) -> Option<Values> {
+        [Values::Binary, Values::Json]
+            .into_iter()
+            .find(|values| values.name() == name)
+    }
+}
+
+/// Owner and permissions of keys and buckets. `None` inherits from the database file.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Owner {
+    /// `uid=`, a number or a name.
+    pub uid: Option<u32>,
+    /// `gid=`, a number or a name.
+    pub gid: Option<u32>,
+    /// `umask=`, octal: permission bits that are off.
+    pub umask: Option<u16>,
+}

@@ -1,0 +1,178 @@
+//! Traits through which the file system uses application-specific knowledge (today: etcd).
+//!
+//! An application can store its own keys in the records of a bucket, as etcd does with its MVCC
+//! records. A mount shows these keys as directories and files. The layers above know an application
+//! only through this module: a database is handed to them with its [`Program`].
+//!
+//! - [`Program`]: recognizes the application's database, opens its keys, and finds data that would
+//!   keep it from starting.
+//! - [`tree`]: the application's keys, as a mount shows and edits them.
+//! - [`objects`], [`keyring`]: objects that are stored in a binary encoding, or encrypted.
+//! - [`HistorySource`], [`wal`]: compacted revisions, and options for replaying the WAL.
+//! - [`names`]: keys as paths, and back; each key has one path.
+//! - [`step`]: the path segments that identify directory entries.
+
+mod history;
+pub mod keyring;
+pub mod names;
+pub mod objects;
+pub mod step;
+pub mod tree;
+pub mod wal;
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::bolt::{Element, Snapshot};
+use crate::value::name::NameStyle;
+pub use history::{HistorySource, OpenError};
+use keyring::Keyring;
+use objects::{ObjectFormat, Saved};
+use tree::Tree;
+
+/// An application that stores its own keys in its database.
+pub trait Program: Sync {
+    /// Returns the application's name, for messages.
+    fn title(&self) -> &'static str;
+
+    /// Returns the names of its key tree, buckets and extended attributes.
+    fn names(&self) -> &'static WellKnownNames;
+
+    /// Returns true if the database belongs to this application. Takes constant time.
+    fn owns(&self, snapshot: &Snapshot) -> bool;
+
+    /// Returns the latest revision, without reading all records.
+    fn latest_revision(&self, snapshot: &Snapshot) -> Option<i64>;
+
+    /// Opens the keys at `revision`, or at the latest revision, with file names in `style`. Reads
+    /// all records, which takes up to a second per million.
+    ///
+    /// # Errors
+    /// The revision is not available, or the records cannot be read.
+    fn open(
+        &self,
+        snapshot: &Snapshot,
+        revision: Option<i64>,
+        keyring: Option<Arc<dyn Keyring>>,
+        style: NameStyle,
+    ) -> Result<Arc<dyn Tree>, OpenError>;
+
+    /// Renders `value` as text, if it is an object in one of the application's encodings.
+    fn render_object(&self, value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>>;
+
+    /// Interprets `content` that was saved over `stored`. Returns `None` if the application could
+    /// not decode it.
+    fn save(&self, content: &[u8], stored: Option<&[u8]>) -> Option<Saved>;
+
+    /// Returns true if [`Tree::review`] produces all warnings about replacing `old` with `new`.
+    fn reviews(&self, old: Option<&[u8]>, new: &[u8]) -> bool;
+
+    /// Returns true if the member with this value in the [members](WellKnownNames::members) bucket
+    /// has started. Until then it holds no data.
+    fn has_started(&self, member: &[u8]) -> bool;
+
+    /// Describes the cluster that the database comes from, for `.boltfs/info`. Returns `None` if
+    /// the revision of the database is unknown.
+    fn describe_cluster(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<Value>;
+
+    /// Returns the reason why the application would not start with `element` in this top-level
+    /// bucket.
+    fn refusal(&self, bucket: &[u8], element: &Element<'_>) -> Option<String>;
+
+    /// Returns true if the application does not start without this top-level bucket.
+    fn needs_bucket(&self, bucket: &[u8]) -> bool;
+
+    /// Returns the first problem outside the key records that keeps the application from starting.
+    fn find_startup_error(&self, snapshot: &Snapshot) -> Option<StartupError>;
+}
+
+/// Programs are compared by their titles.
+impl PartialEq for dyn Program {
+    fn eq(&self, other: &dyn Program) -> bool {
+        self.title() == other.title()
+    }
+}
+
+impl Eq for dyn Program {}
+
+impl Hash for dyn Program {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.title().hash(state);
+    }
+}
+
+impl fmt::Debug for dyn Program {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.title())
+    }
+}
+
+/// The name of the key tree in the root of a mount. An older revision is `TREE@REVISION`.
+///
+/// The name is not up to the [`Program`]: the paths in a journal start with it, and a journal is
+/// also read without its database.
+pub const TREE: &str = ".etcd";
+
+/// Parses a name in the root of a mount. Returns `Some(None)` for the latest revision of the key
+/// tree, and `None` if no key tree has this name.
+pub fn revision_of_tree(name: &[u8]) -> Option<Option<i64>> {
+    match name.strip_prefix(TREE.as_bytes())? {
+        [] => Some(None),
+        [b'@', digits @ ..] => {
+            let text = std::str::from_utf8(digits).ok()?;
+            let revision: i64 = text.parse().ok()?;
+            // Each revision has one name.
+            (revision > 0 && revision.to_string() == text).then_some(Some(revision))
+        }
+        _ => None,
+    }
+}
+
+/// Returns true if `name` in the root of a mount could be a key tree.
+pub fn is_tree(name: &[u8]) -> bool {
+    revision_of_tree(name).is_some()
+}
+
+/// Returns true if `name` names a key tree at an older revision.
+pub fn is_older_tree(name: &[u8]) -> bool {
+    matches!(revision_of_tree(name), Some(Some(_)))
+}
+
+/// The names under which a mount shows the keys of an application.
+#[derive(Debug)]
+pub struct WellKnownNames {
+    /// The top-level bucket that holds the records. This bucket and the key tree are two views of
+    /// the same data, and only one of them can be edited in a mount.
+    pub records: &'static str,
+    /// The top-level bucket with a key for each member of the cluster.
+    pub members: &'static str,
+    /// The prefix of the extended attributes of files in the key tree.
+    pub attributes: &'static str,
+    /// The extended attribute that holds the whole key.
+    pub key: &'static str,
+    /// The extended attribute that holds the lease ID, in hex.
+    pub lease: &'static str,
+}
+
+/// Facts about the key tree of a mount.
+pub struct TreeInfo<'a> {
+    /// The path of the tree in the mount.
+    pub directory: &'a str,
+    /// The number of keys, if they were counted.
+    pub count: Option<usize>,
+    /// The number of revisions that the next commit skips.
+    pub bump: Option<i64>,
+    /// The oldest revision that can be shown, if it is compacted in the database itself.
+    pub oldest: Option<i64>,
+}
+
+/// A problem that keeps an application from starting.
+pub struct StartupError {
+    /// The bucket path of the offending element.
+    pub path: Vec<Vec<u8>>,
+    /// The reason.
+    pub why: String,
+}

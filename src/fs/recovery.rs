@@ -1,0 +1,289 @@
+//! Crash recovery: finds the journal of a killed mount, and recovers its edits, drops them, or
+//! refuses the mount because they do not fit the database.
+
+pub mod content;
+pub mod discard;
+pub mod journal_file;
+pub mod journal_state;
+mod journal_xattr;
+pub mod operations;
+pub mod prompt;
+pub mod refusals;
+mod resume;
+mod skipped;
+pub mod uncommitted;
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use os_display::Quotable;
+use rustix::fs::Access;
+
+use super::commit::destination::Destination;
+use super::database::directory::verify_access;
+use super::journal::path_of;
+use super::store::Store;
+use super::vfs::{JournalBase, JournalStorage, Resumed};
+use crate::bolt::{DbFile, Map};
+use crate::host::failure::{Failure, Result};
+use journal_file::{JournalOpenError, abandoned_output};
+use journal_state::{JournalDamage, JournalRelation, relation_of};
+use prompt::{Decision, ask};
+use resume::{DAMAGED, LeftoverJournal, journal_file, keep_journal_copy, recover, recover_partial};
+use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
+pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};
+
+/// Handles the journal of an earlier mount, if there is one, and gives `store` its own journal.
+/// Without a `decision`, prompts the user.
+///
+/// # Errors
+/// The edits need a decision, or cannot be replayed. Nothing was changed.
+pub fn prepare(store: &Store, decision: Option<Decision>) -> Result<()> {
+    let vfs = store.vfs();
+    let mut own_path = path_of(store.target());
+    let leftover = find_leftover(store, &own_path, decision);
+    if vfs.options().view.read_only || *store.destination() == Destination::DryRun {
+        if let Some(leftover) = leftover {
+            warn_of_hidden(store.path(), &leftover.path, Some(vfs.snapshot()));
+        }
+        return Ok(());
+    }
+    let mut resumed = None;
+    match &leftover {
+        Some(leftover) => {
+            if !leftover.is_read_only {
+                own_path.clone_from(&leftover.path);
+            }
+            resumed = recover_or_drop(store, leftover, &own_path, decision)?;
+        }
+        None if asks_for_recovery(decision) => warn_of_no_journal(store, &own_path),
+        None => {}
+    }
+    if resumed.is_none() {
+        warn_if_not_writable(&own_path);
+    }
+    vfs.keep_journal(Box::new(journal_file(store, own_path)), resumed);
+    Ok(())
+}
+
+fn asks_for_recovery(decision: Option<Decision>) -> bool {
+    matches!(decision, Some(Decision::Recover | Decision::RecoverPartial))
+}
+
+/// Finds the journal of an earlier mount: at `own_path` (the path of this mount's journal), next to
+/// the database, or next to another name of the database.
+fn find_leftover(
+    store: &Store,
+    own_path: &Path,
+    decision: Option<Decision>,
+) -> Option<LeftoverJournal> {
+    if own_path.symlink_metadata().is_ok() {
+        return Some(LeftoverJournal {
+            path: own_path.to_owned(),
+            is_read_only: false,
+        });
+    }
+    let is_read_only = store.destination().output().is_some();
+    let Uncommitted { journal, relation } = uncommitted::find(store.path())?;
+    // The journal may belong to a copy, or to another output file. Only the user knows.
+    if relation != Relation::Own {
+        if is_read_only {
+            return None;
+        }
+        if !asks_for_recovery(decision) {
+            warn_of_orphan(store.path(), &journal);
+            return None;
+        }
+        if store.destination().writes_database() {
+            warn_of_orphan_recovery(store.path(), &journal);
+        }
+    }
+    Some(LeftoverJournal {
+        path: journal,
+        is_read_only,
+    })
+}
+
+/// Recovers or drops the edits of a journal. If the edits are pending again, returns the journal to
+/// continue, at `own_path`.
+///
+/// A journal that starts from another state is refused, unless the user has decided to discard it
+/// or to recover a part, or this mount leaves it alone. A journal that is no longer needed is
+/// removed.
+fn recover_or_drop(
+    store: &Store,
+    leftover: &LeftoverJournal,
+    own_path: &Path,
+    decision: Option<Decision>,
+) -> Result<Option<Resumed>> {
+    let path = &leftover.path;
+    let Some(file) = open_journal(path, store)? else {
+        return Ok(None);
+    };
+    let bytes = map_journal(path, &file)?;
+    let (relation, damage) = relation_of(&bytes, store.vfs().snapshot());
+    let damage = damage.as_ref();
+    if bytes.has_lost_any() {
+        return Err(refusals::unreadable(path));
+    }
+    let is_discard = decision == Some(Decision::Discard);
+    match relation {
+        JournalRelation::Empty if asks_for_recovery(decision) => {
+            log::warn!("nothing to recover: {} held no edit", path.maybe_quote());
+        }
+        JournalRelation::Empty => {}
+        JournalRelation::Committed(txid) => note_committed(store, leftover, &file, txid, damage)?,
+        JournalRelation::Foreign => return Err(refusals::foreign(path)),
+        JournalRelation::Headless => return Err(refusals::headless(path)),
+        JournalRelation::Pending(_)
+        | JournalRelation::OtherMeta(_)
+        | JournalRelation::Outdated(_)
+            if decision == Some(Decision::RecoverPartial) =>
+        {
+            let base = match relation {
+                JournalRelation::Pending(_) => JournalBase::Same,
+                _ => JournalBase::Changed,
+            };
+            return recover_partial(store, leftover, own_path, file, &bytes, base, damage)
+                .map(Some);
+        }
+        JournalRelation::Pending(reader) => {
+            let decision = match decision {
+                Some(decision) => decision,
+                None => ask(path, &bytes, damage, store.vfs().options().view.names)?,
+            };
+            match decision {
+                Decision::Recover | Decision::RecoverPartial => {
+                    return recover(store, leftover, own_path, file, reader, damage).map(Some);
+                }
+                Decision::Discard => note_discarded(leftover, damage),
+            }
+        }
+        JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_) if is_discard => {
+            note_discarded(leftover, damage);
+        }
+        // This mount leaves the journal and its database as they are.
+        JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_)
+            if leftover.is_read_only && decision.is_none() =>
+        {
+            log::warn!(
+                "{0} has edits of an earlier mount that start from another state of the database; \
+                 they are not in this mount, and stay there. See them with: boltfs journal {0}",
+                path.maybe_quote()
+            );
+            return Ok(None);
+        }
+        JournalRelation::OtherMeta(origin) => {
+            return Err(refusals::other_meta(path, store, origin));
+        }
+        JournalRelation::Outdated(origin) => return Err(refusals::outdated(path, store, origin)),
+    }
+    remove_journal(store, leftover).map(|()| None)
+}
+
+fn map_journal(path: &Path, file: &DbFile) -> Result<Map> {
+    Map::of(file.file()).map_err(|e| {
+        let what = format!("cannot read {}: {e}", path.maybe_quote());
+        Failure::new(what, "Nothing was changed. Check its disk.")
+    })
+}
+
+/// Removes a journal that is no longer needed, unless this mount must leave it alone.
+fn remove_journal(store: &Store, leftover: &LeftoverJournal) -> Result<()> {
+    if leftover.is_read_only {
+        return Ok(());
+    }
+    journal_file(store, leftover.path.clone())
+        .remove()
+        .map_err(|e| {
+            let what = format!("cannot remove {}: {e}", leftover.path.maybe_quote());
+            Failure::new(what, "Remove it yourself.")
+        })
+}
+
+/// Opens and locks the journal at `path`, if there is one.
+fn open_journal(path: &Path, store: &Store) -> Result<Option<DbFile>> {
+    let db_owner = store.base.file().metadata().map(|db| db.uid());
+    let shown = path.maybe_quote();
+    let opened = journal_file::open(path, db_owner.ok()).map_err(|e| match e {
+        JournalOpenError::NotOurs => refusals::foreign(path),
+        JournalOpenError::InUse => Failure::new(
+            format!("{shown} is being written by another mount"),
+            "See what is mounted: boltfs status",
+        ),
+        JournalOpenError::Open(e) => Failure::new(
+            format!("{shown}, which may hold edits of an earlier mount, cannot be opened: {e}"),
+            "Mount as the user who made them, or move it away.",
+        ),
+        JournalOpenError::Lock(e) => Failure::new(
+            format!("{shown}, which may hold edits of an earlier mount, cannot be locked: {e}"),
+            "Copy the database and this journal to a file system with locks, and mount there.",
+        ),
+    })?;
+    Ok(opened.map(|file| DbFile::from_file(file, path)))
+}
+
+/// Reports that the edits of a journal are already in the database. Keeps a damaged journal.
+fn note_committed(
+    store: &Store,
+    leftover: &LeftoverJournal,
+    file: &DbFile,
+    txid: u64,
+    damage: Option<&JournalDamage>,
+) -> Result<()> {
+    let database = store.path().maybe_quote();
+    log::info!("the edits of an earlier mount are in {database} already, as transaction {txid}");
+    if let Some(damage) = damage
+        && !leftover.is_read_only
+    {
+        let kept = keep_journal_copy(&leftover.path, file, DAMAGED)?;
+        log::warn!(
+            "its journal was damaged at byte {}, and is kept as {1}. Remove that when you have \
+             seen that nothing is missing: boltfs journal {1}",
+            damage.at,
+            kept.maybe_quote()
+        );
+    }
+    Ok(())
+}
+
+/// Reports that the edits in a journal are dropped.
+fn note_discarded(leftover: &LeftoverJournal, damage: Option<&JournalDamage>) {
+    let path = leftover.path.maybe_quote();
+    if leftover.is_read_only {
+        log::warn!(
+            "the edits in {path} are left out. They stay there, because they belong to the \
+             database, which this mount does not change"
+        );
+    } else if let Some(damage) = damage {
+        log::warn!("dropped the edits in {path}, which was {damage}");
+    } else {
+        log::warn!("dropped the edits in {path}");
+    }
+}
+
+/// Warns that `--recover` found no journal, and points to another output file's journal, if any.
+fn warn_of_no_journal(store: &Store, own_path: &Path) {
+    let directories = [store.path().parent(), own_path.parent()];
+    let directories: Vec<_> = directories.into_iter().flatten().collect();
+    let other = abandoned_output(store.path(), &directories).map_or(String::new(), |output| {
+        format!(
+            ". {} holds edits of an earlier mount: recover them with --output {} --recover",
+            path_of(&output).maybe_quote(),
+            output.maybe_quote()
+        )
+    });
+    let own_path = own_path.maybe_quote();
+    log::warn!("nothing to recover: {own_path} does not exist{other}");
+}
+
+fn warn_if_not_writable(journal: &Path) {
+    let parent = journal.parent().unwrap_or(Path::new("/"));
+    if let Err(e) = verify_access(parent, Access::WRITE_OK) {
+        log::warn!(
+            "no journal can be kept in {} ({e}): edits are lost if boltfs is killed before the \
+             unmount",
+            parent.maybe_quote()
+        );
+    }
+}

@@ -1,0 +1,488 @@
+//! [`Store`]: the open, locked database of a mount or command, and the state of its commits.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+
+use jiff::Timestamp;
+use os_display::Quotable;
+use parking_lot::Mutex;
+
+use super::commit::destination::Destination;
+use super::commit::output_lock::{self, OutputLock};
+use super::commit::policy::CommitPolicy;
+use super::copy::snapshot_hash::{self, SnapshotHash};
+use super::database::directory::verify_writable;
+use super::database::doubt::Doubts;
+use super::database::{OpenDatabase, OpenMode};
+use super::overlay::{Owner, ViewOptions};
+use super::program::OpenError;
+use super::vfs::info::{Mode, MountInfo};
+use super::vfs::{self, Committing, StagedSnapshot, Vfs};
+use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, check};
+use crate::host::failure::{Failure, Result};
+use crate::host::file::{new_file, permissions};
+use crate::host::terminal::progress::Progress;
+use crate::host::text::plural;
+
+/// An open, locked database and the file system over it.
+pub struct Store {
+    /// The file that was mounted. Once a commit has replaced it, its path belongs to the new file.
+    pub(super) base: DbFile,
+    /// The database file, if `base` is a copy of it or has a layer over it.
+    pub(super) original: Option<DbFile>,
+    /// Other files that a commit has to change together with the database.
+    pub(super) commit_target: Option<Box<dyn CommitTarget>>,
+    pub(super) destination: Destination,
+    /// The options that apply to every commit.
+    pub(super) policy: CommitPolicy,
+    /// The edits are the input of `boltfs load`.
+    pub(super) is_load: AtomicBool,
+    pub(super) vfs: Arc<Vfs>,
+    pub(super) written: Mutex<CommitState>,
+    /// The findings of the check of the mounted state, once it has run.
+    pub(super) base_check: OnceLock<check::Report>,
+    /// The doubts about the database. The check adds to them.
+    pub(super) doubts: Doubts,
+    /// Warnings about damage that the staged edits alone do not show.
+    pub(super) known_damage: Mutex<Vec<String>>,
+    /// Reserves the output file for this mount.
+    claim: Mutex<Option<OutputLock>>,
+    /// The cached result of [`snapshot_hash::of`] for the mounted state.
+    trailer: OnceLock<SnapshotHash>,
+    /// The progress of a commit.
+    pub progress: Progress,
+}
+
+/// A set of files that a commit has to change together with the database, such as a data directory.
+pub trait CommitTarget: Send + Sync {
+    /// Returns the reason not to commit the `staged` edits without `--force`, if any.
+    fn refusal(&self, vfs: &Vfs, staged: &StagedSnapshot) -> Option<Failure>;
+
+    /// Commits the staged edits, and moves all files into place. Returns the new database.
+    ///
+    /// # Errors
+    /// The same errors as [`writer::commit`](crate::bolt::writer::commit).
+    fn write(
+        &self,
+        store: &Store,
+        written: &CommitState,
+        committing: &Committing<'_>,
+    ) -> Result<(Committed, DbFile), CommitError>;
+
+    /// Returns the notes for the commit report.
+    fn notes(&self) -> Vec<String>;
+
+    /// Returns the note, among those of [`notes`](Self::notes), with the command that undoes the
+    /// commit.
+    fn undo(&self) -> Option<String>;
+}
+
+/// The state that the commits of this mount have left.
+pub struct CommitState {
+    /// The new file with the last commit; `None` if that is in the mounted file.
+    pub file: Option<DbFile>,
+    /// Size and modification time of the file with the last commit, as boltfs left it.
+    pub stamp: FileStamp,
+    /// The last commit. The next one starts from it.
+    pub prior: Option<Committed>,
+    /// The file of `--backup` exists.
+    pub backed_up: bool,
+    /// Set if the file shows the last commit but a power cut may undo it. No further commit can be
+    /// built on it.
+    pub unknown: Option<Failure>,
+}
+
+impl CommitState {
+    /// Returns the file that holds the last commit. `base` is the mounted file.
+    pub fn file_or<'a>(&'a self, base: &'a DbFile) -> &'a DbFile {
+        self.file.as_ref().unwrap_or(base)
+    }
+}
+
+impl Store {
+    /// Creates the file system over `database`, for the mount point `point`.
+    /// `commit_target` has the other files that commits must change.
+    ///
+    /// # Errors
+    /// The file's owner and mode cannot be read, another mount has the output file, or the
+    /// directory of a file that commits replace cannot be written to.
+    pub fn new(
+        view: ViewOptions,
+        destination: Destination,
+        point: &Path,
+        database: OpenDatabase,
+        doubts: Doubts,
+        commit_target: Option<Box<dyn CommitTarget>>,
+    ) -> Result<Store> {
+        let OpenDatabase { file, snapshot } = database;
+        let read_failure = |e: io::Error| {
+            let what = format!("{}: {e}", file.path().maybe_quote());
+            Failure::new(what, "Check the file's disk.")
+        };
+        let metadata = file.file().metadata().map_err(read_failure)?;
+        let mode = permissions::mode(file.file()).map_err(read_failure)?;
+        let info = mount_info(&view, &destination, file.path(), point);
+        let mut options = file_system_options(view, &destination, &metadata, mode);
+        options.about = info;
+        let output_dir = destination.output().and_then(Path::parent);
+        options.space = Some(free_space(output_dir.unwrap_or(file.path()).to_owned()));
+
+        let claim = match destination.output() {
+            Some(file) => output_lock::claim(file)?,
+            None => None,
+        };
+        let store = Store {
+            original: None,
+            commit_target,
+            claim: Mutex::new(claim),
+            base: file,
+            destination,
+            policy: CommitPolicy::default(),
+            vfs: Arc::new(Vfs::new(snapshot, options)),
+            written: Mutex::new(CommitState {
+                file: None,
+                stamp: FileStamp::of(&metadata),
+                prior: None,
+                backed_up: false,
+                unknown: None,
+            }),
+            base_check: OnceLock::new(),
+            doubts,
+            known_damage: Mutex::default(),
+            is_load: AtomicBool::default(),
+            trailer: OnceLock::new(),
+            progress: Progress::default(),
+        };
+
+        let view = &store.vfs.options().view;
+        if !view.read_only {
+            store.prepare_for_trailer()?;
+        }
+        if view.keys_only {
+            store.open_keys("keys to show", "--etcd")?;
+        } else if view.bump.is_some() {
+            store.open_keys("revision to raise", "--bump-revision and --mark-compacted")?;
+        }
+        Ok(store)
+    }
+
+    /// Keeps the database open and locked while a copy of it serves as the base.
+    pub fn keep_original(&mut self, original: Option<DbFile>) {
+        self.original = original;
+    }
+
+    /// Returns the file that must still be at its path when a commit starts.
+    pub fn file_at_path<'a>(&'a self, written: &'a CommitState) -> &'a DbFile {
+        written.file_or(self.original.as_ref().unwrap_or(&self.base))
+    }
+
+    /// Opens etcd's key space. For the error message, `lacking` is what other databases do not
+    /// have, and `options` are the options that need it.
+    fn open_keys(&self, lacking: &str, options: &str) -> Result<()> {
+        let shown = self.path().maybe_quote();
+        self.vfs.open_keys().map_err(|e| match e {
+            OpenError::None => Failure::new(
+                format!("{shown} is not an etcd database, so it has no {lacking}"),
+                format!("Leave {options} out."),
+            ),
+            e => Failure::new(
+                format!("{shown}: etcd's keys cannot be read: {e}"),
+                format!("Look for damage: boltfs check {shown}"),
+            ),
+        })
+    }
+
+    /// Returns the state of the snapshot hash. The first call reads all of an etcd snapshot.
+    pub fn trailer(&self) -> SnapshotHash {
+        *self
+            .trailer
+            .get_or_init(|| snapshot_hash::of(self.vfs.snapshot(), &self.progress))
+    }
+
+    /// Returns true if commits create a new file instead of writing in place.
+    pub fn writes_new_file(&self) -> bool {
+        self.destination.output().is_some()
+            || self.commit_target.is_some()
+            || snapshot_hash::is_snapshot(self.vfs.snapshot())
+    }
+
+    /// Verifies before the mount that a commit will be able to replace an etcd snapshot.
+    fn prepare_for_trailer(&self) -> Result<()> {
+        let base = self.vfs.snapshot();
+        let database = self.path();
+        if !self.destination.writes_database() || !snapshot_hash::is_snapshot(base) {
+            return Ok(());
+        }
+        let shown = database.maybe_quote();
+        if let Some(directory) = database.parent()
+            && let Err(e) = verify_writable(directory)
+        {
+            return Err(Failure::new(
+                format!(
+                    "{shown} is an etcd snapshot, which a commit replaces by a new file, and none \
+                     can be created in {}: {e}",
+                    directory.maybe_quote(),
+                ),
+                "To browse it, mount it with -r; to edit it, work on a copy, or add --output FILE.",
+            ));
+        }
+        let other_links = new_file::count_other_links(self.base.file());
+        if other_links > 0 {
+            log::warn!(
+                "{shown} is an etcd snapshot, which a commit replaces by a new file: its current \
+                 content stays under {} (hard links)",
+                plural::count(other_links, "other name")
+            );
+        }
+        if let Err(e) = new_file::remove_stale(database) {
+            log::warn!("cannot remove the leftovers of an interrupted commit to {shown}: {e}");
+        }
+        // The hash of a huge file is verified by the first commit.
+        if check::is_quick(base) && self.trailer() == SnapshotHash::Wrong {
+            self.doubts.add_wrong_hash();
+        }
+        Ok(())
+    }
+
+    /// Returns the file system.
+    pub fn vfs(&self) -> Arc<Vfs> {
+        self.vfs.clone()
+    }
+
+    /// Sets the options of a mount, which apply to each of its commits.
+    pub fn set_policy(&mut self, policy: CommitPolicy) {
+        self.policy = policy;
+    }
+
+    /// Returns the mounted file.
+    pub fn base(&self) -> &DbFile {
+        &self.base
+    }
+
+    /// Returns the mounted file as a plain [`File`].
+    pub fn file(&self) -> &File {
+        self.base.file()
+    }
+
+    /// Returns the path of the database.
+    pub fn path(&self) -> &Path {
+        self.base.path()
+    }
+
+    /// Returns the path of the file that commits create or change.
+    pub fn target(&self) -> &Path {
+        self.destination.output().unwrap_or(self.path())
+    }
+
+    /// Returns the meta page of this mount's last commit.
+    pub fn last_commit(&self) -> Option<Meta> {
+        let written = self.written.lock();
+        written.prior.as_ref().map(|committed| committed.meta)
+    }
+
+    /// Returns the destination of commits.
+    pub fn destination(&self) -> &Destination {
+        &self.destination
+    }
+
+    /// Returns true unless the file at the database's path is known to have lost the mounted state.
+    pub(super) fn has_base(&self) -> bool {
+        let map = OpenMode::Read.open(self.path()).and_then(|file| file.map());
+        let metas = map.ok().and_then(|map| Metas::find(&map).ok());
+        let base = Some(*self.vfs.snapshot().meta());
+        // With a layer, the mounted state is rebuilt by replaying the WAL again.
+        self.original.is_some()
+            || metas.is_none_or(|metas| [0, 1].iter().any(|&slot| metas.get(slot) == base))
+    }
+
+    /// Returns a clause on how to recover the journal of this mount.
+    pub fn how_to_recover(&self) -> String {
+        let wal = self.vfs.options().view.wal.typed();
+        if self.vfs.committed_txid().is_some() {
+            // The journal starts from the last commit, which is the current state of the target.
+            return match self.destination.output() {
+                Some(file) => format!("mount {} with --recover", file.maybe_quote()),
+                None => format!("mount again with {wal}--recover"),
+            };
+        }
+        if !self.has_base() {
+            return format!(
+                "they fit only the database as it was mounted: put that back as {}, and mount it \
+                 with --recover",
+                self.path().maybe_quote()
+            );
+        }
+        let mut first_step = String::new();
+        let mut options = String::new();
+        if let Some(file) = self.destination.output() {
+            let shown = file.maybe_quote();
+            options = format!("--output {shown} ");
+            if file.symlink_metadata().is_ok() {
+                first_step = format!("move {shown} away first, then ");
+            }
+        }
+        let base = self.vfs.snapshot();
+        if base.newer().is_some() {
+            options.push_str(&format!("--meta {} ", base.slot()));
+        }
+        format!("{first_step}mount again with {options}{wal}--recover")
+    }
+
+    /// Returns the mount point, unless there is none or the mount is ending.
+    pub(super) fn live_mount_point(&self) -> Option<&str> {
+        let point = self.vfs.options().about.mountpoint.as_str();
+        (!point.is_empty() && !self.vfs.are_edits_stopped()).then_some(point)
+    }
+
+    /// Refuses every further edit. When this returns, none is under way.
+    pub fn stop_edits(&self) {
+        self.vfs.stop_edits();
+    }
+
+    /// Returns the number of staged changes, for a message; `None` if counting would be slow.
+    pub fn staged_count(&self) -> Option<u64> {
+        self.vfs.quick_pending_count()
+    }
+
+    /// Returns the path of the journal, if the next mount can recover the edits from it.
+    pub fn journal(&self) -> Option<PathBuf> {
+        let written = self.written.lock();
+        let file = self.file_at_path(&written);
+        // If a disk error hides the file, it was probably not moved.
+        let is_recoverable = self.vfs.has_journal() && file.is_in_place().unwrap_or(true);
+        if is_recoverable {
+            self.vfs.journal_path()
+        } else {
+            None
+        }
+    }
+
+    /// Drops the edits of this mount, but keeps those that it recovered from an earlier one.
+    /// Returns the journal that holds these, if any are not committed.
+    ///
+    /// # Errors
+    /// The journal cannot be shortened, and still holds all edits.
+    pub fn keep_recovered(&self) -> io::Result<Option<PathBuf>> {
+        if self.vfs.has_recovered() && self.written.lock().unknown.is_some() {
+            return Err(io::Error::other("they may have been committed"));
+        }
+        self.vfs.keep_recovered()
+    }
+
+    /// Drops the edits and their journal.
+    pub fn drop_edits(&self) {
+        self.vfs.drop_journal();
+    }
+
+    /// Releases the locks on the journal and the database. Nothing may be read or written after
+    /// that.
+    pub fn release(&self) {
+        self.vfs.close_journal();
+        drop(self.claim.lock().take());
+        let written = self.written.lock();
+        let files = [&self.base]
+            .into_iter()
+            .chain(&self.original)
+            .chain(&written.file);
+        for file in files {
+            if let Err(e) = file.file().unlock() {
+                log::warn!(
+                    "{}: cannot release the lock: {e}",
+                    file.path().maybe_quote()
+                );
+            }
+        }
+    }
+}
+
+/// The size and modification time of a file. Every write changes one of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FileStamp {
+    /// Length in bytes.
+    pub len: u64,
+    mtime_seconds: i64,
+    mtime_nanos: i64,
+}
+
+impl FileStamp {
+    /// Returns the stamp of a file.
+    pub fn of(metadata: &fs::Metadata) -> FileStamp {
+        FileStamp {
+            len: metadata.len(),
+            mtime_seconds: metadata.mtime(),
+            mtime_nanos: metadata.mtime_nsec(),
+        }
+    }
+}
+
+/// Derives ownership and permissions from the database file, the destination and the mount options.
+fn file_system_options(
+    view: ViewOptions,
+    destination: &Destination,
+    metadata: &fs::Metadata,
+    mode: u32,
+) -> vfs::VfsOptions {
+    let time = metadata.modified().unwrap_or(std::time::UNIX_EPOCH);
+    let mut options = vfs::VfsOptions::of_file(metadata.uid(), metadata.gid(), mode, time);
+    let Owner { uid, gid, umask } = view.owner;
+    let euid = rustix::process::geteuid();
+    if !view.read_only && !destination.writes_database() && uid.is_none() && !euid.is_root() {
+        // A user who can read the database may edit the copy that `--output` makes of it.
+        options.uid = euid.as_raw();
+        options.file_mode |= 0o600;
+        options.dir_mode |= 0o700;
+    }
+    options.uid = uid.unwrap_or(options.uid);
+    options.gid = gid.unwrap_or(options.gid);
+    if let Some(umask) = umask {
+        options.file_mode = 0o666 & !umask;
+        options.dir_mode = 0o777 & !umask;
+    }
+    options.view = Arc::new(view);
+    options
+}
+
+/// Returns a function that reports the free bytes on the file system of `path`: in total, and for
+/// unprivileged users.
+fn free_space(path: PathBuf) -> Arc<vfs::Space> {
+    Arc::new(move || {
+        let disk = rustix::fs::statvfs(&path).ok()?;
+        Some(vfs::FreeSpace {
+            free: disk.f_bfree.saturating_mul(disk.f_frsize),
+            available: disk.f_bavail.saturating_mul(disk.f_frsize),
+        })
+    })
+}
+
+/// Returns the part of `.boltfs/info` that does not change while the mount lives.
+fn mount_info(
+    view: &ViewOptions,
+    destination: &Destination,
+    database: &Path,
+    point: &Path,
+) -> MountInfo {
+    let now = Timestamp::now();
+    let started = Timestamp::from_second(now.as_second()).unwrap_or(now);
+    let mode = if view.read_only {
+        Mode::ReadOnly
+    } else {
+        match destination {
+            Destination::Database { .. } => Mode::ReadWrite,
+            Destination::Output { .. } => Mode::Output,
+            Destination::DryRun => Mode::DryRun,
+        }
+    };
+    MountInfo {
+        database: database.display().to_string(),
+        mountpoint: point.display().to_string(),
+        mode,
+        output: destination.output().map(|path| path.display().to_string()),
+        backup: destination.backup().map(|path| path.display().to_string()),
+        started: started.to_string(),
+        user: rustix::process::geteuid().as_raw(),
+    }
+}

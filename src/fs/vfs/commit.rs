@@ -1,0 +1,375 @@
+//! Commits staged edits and reports pending changes. Both work on a [`StagedSnapshot`].
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use super::edit_lock::LongEditGuard;
+use super::{Result, Vfs};
+use crate::bolt::writer::{Committed, Stats};
+use crate::bolt::{self, Changes, Disk, Snapshot};
+use crate::fs::journal;
+use crate::fs::overlay::{
+    self, Change, Content, FileSet, Ino, LastCommit, Selection, Staged, StoreRules,
+};
+use crate::fs::program::OpenError;
+use crate::fs::program::tree::KeyStats;
+
+/// A consistent snapshot of the staged tree and the last commit.
+pub struct StagedSnapshot {
+    pub(super) staged: Arc<Staged>,
+    pub(super) last_commit: Arc<LastCommit>,
+    /// True if this mount has not committed yet.
+    is_first_commit: bool,
+}
+
+/// A commit that holds the edit lock. Edits wait until it is dropped; readers do not.
+pub struct Committing<'a> {
+    vfs: &'a Vfs,
+    _edit_guard: LongEditGuard<'a>,
+    snapshot: StagedSnapshot,
+}
+
+impl Committing<'_> {
+    /// Returns the snapshot that is being committed.
+    pub fn snapshot(&self) -> &StagedSnapshot {
+        &self.snapshot
+    }
+
+    /// Rejects all further edits, including those that are waiting.
+    pub fn stop_edits(&self) {
+        self.vfs.edit_lock.stop_edits();
+    }
+
+    /// Performs the commit, as [`Vfs::commit`] does. Call it only once.
+    ///
+    /// # Errors
+    /// See [`Vfs::commit`].
+    pub fn commit<D: Disk + ?Sized, E: From<bolt::Error>>(
+        &self,
+        disk: &D,
+        commit: impl for<'a> FnOnce(&'a D, &'a Snapshot, Changes<'a>) -> Result<Committed, E>,
+    ) -> Result<Committed, E> {
+        let vfs = self.vfs;
+        let StagedSnapshot {
+            staged,
+            last_commit,
+            ..
+        } = &self.snapshot;
+        let appended = overlay::appended(vfs.merged(staged), vfs.rules(last_commit))?;
+        let changes = overlay::changes(
+            vfs.merged(staged),
+            vfs.rules(last_commit),
+            appended.as_deref(),
+        )?;
+        let committed = commit(disk, vfs.snapshot(), vfs.with_bulk_content(changes))?;
+        *vfs.key_stats.lock() = appended
+            .as_ref()
+            .and_then(|appended| appended.since(last_commit.appended()));
+        let staged = &vfs.align_with_commit(staged, appended.as_deref());
+        vfs.end_journal(Some(&committed.meta), staged);
+        let new_commit = LastCommit::new(Arc::clone(staged), appended, &committed, disk)
+            .unwrap_or_else(|e| {
+                log::error!(
+                    "cannot read back the committed data ({e}), so no more edits are accepted. \
+                 Unmount and run `boltfs check`"
+                );
+                self.stop_edits();
+                LastCommit::unreadable(Arc::clone(staged))
+            });
+        *vfs.committed.write() = Arc::new(new_commit);
+        Ok(committed)
+    }
+}
+
+impl Drop for Committing<'_> {
+    fn drop(&mut self) {
+        // Committed objects are not requested again.
+        self.vfs.object_cache.clear();
+    }
+}
+
+impl Vfs {
+    /// Begins a commit of the staged edits. Later edits wait for it and go to a new journal.
+    pub fn begin_commit(&self) -> Committing<'_> {
+        let guard = self.edit_lock.take_long();
+        Committing {
+            vfs: self,
+            _edit_guard: guard,
+            snapshot: self.staged_snapshot(),
+        }
+    }
+
+    /// Passes the change set to `commit` while edits wait. If `commit` succeeds, the staged edits
+    /// are no longer pending. The change set is always relative to the mounted snapshot, so the
+    /// next one contains this one.
+    ///
+    /// `commit` also gets `disk` and the snapshot, since it needs them as long as the changes.
+    ///
+    /// # Errors
+    /// The error of `commit`, or damage in an edited part of the base.
+    pub fn commit<D: Disk + ?Sized, E: From<bolt::Error>>(
+        &self,
+        disk: &D,
+        commit: impl for<'a> FnOnce(&'a D, &'a Snapshot, Changes<'a>) -> Result<Committed, E>,
+    ) -> Result<Committed, E> {
+        self.begin_commit().commit(disk, commit)
+    }
+
+    /// Passes the change set to `write`, which writes it to another file. The changes stay pending.
+    /// If `left_out` is given, files whose content the journal has lost keep their old value and
+    /// are added to that set.
+    ///
+    /// # Errors
+    /// The error of `write`, or damage in an edited part of the base.
+    pub fn copy<D: ?Sized, E: From<bolt::Error>>(
+        &self,
+        disk: &D,
+        left_out: Option<&FileSet>,
+        write: impl for<'a> FnOnce(&'a D, &'a Snapshot, Changes<'a>) -> Result<Committed, E>,
+    ) -> Result<Committed, E> {
+        let StagedSnapshot {
+            staged,
+            last_commit,
+            ..
+        } = self.staged_snapshot();
+        let rules = StoreRules {
+            left_out,
+            ..self.rules(&last_commit)
+        };
+        let appended = overlay::appended(self.merged(&staged), rules)?;
+        let changes = overlay::changes(self.merged(&staged), rules, appended.as_deref())?;
+        let committed = write(disk, self.snapshot(), self.with_bulk_content(changes))?;
+        *self.key_stats.lock() = appended
+            .as_ref()
+            .and_then(|appended| appended.since(last_commit.appended()));
+        Ok(committed)
+    }
+
+    /// Returns the counts of keys that the last commit or copy changed in a key tree.
+    pub fn key_stats(&self) -> Option<KeyStats> {
+        *self.key_stats.lock()
+    }
+
+    /// Calls `each` with every change since the last commit that `selection` includes.
+    ///
+    /// # Errors
+    /// Damage in an edited part of the base.
+    pub fn pending(
+        &self,
+        selection: Selection,
+        each: &mut dyn FnMut(Change<'_>),
+    ) -> Result<(), bolt::Error> {
+        self.pending_at(&self.staged_snapshot(), selection, each)
+    }
+
+    /// Calls `each` with the differences between the last commit and `staged`. Fails if the
+    /// database has lost bytes meanwhile, since zeros were then compared in their place.
+    fn for_each_difference(
+        &self,
+        last_commit: &LastCommit,
+        staged: &Arc<Staged>,
+        selection: Selection,
+        each: &mut dyn FnMut(Change<'_>) -> ControlFlow<()>,
+    ) -> Result<(), bolt::Error> {
+        if Arc::ptr_eq(last_commit.staged(), staged) {
+            return Ok(()); // there was no edit since the commit
+        }
+        let losses = self.snapshot().map().losses();
+        let old = self.merged(last_commit.staged());
+        let new = self.merged(staged);
+        overlay::compare(old, new, self.rules(last_commit), selection, each)?;
+        if self.snapshot().map().has_lost_since(losses) {
+            Err(bolt::Error::lost())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Takes a snapshot of the staged tree and the last commit.
+    pub fn staged_snapshot(&self) -> StagedSnapshot {
+        let is_first_commit = self.committed_txid().is_none();
+        let (staged, last_commit) = self.staged.keep_with(|| Arc::clone(&self.committed.read()));
+        StagedSnapshot {
+            staged,
+            last_commit,
+            is_first_commit,
+        }
+    }
+
+    /// Like [`pending`](Self::pending), for `snapshot`. Neither waits for nor blocks edits and
+    /// commits.
+    ///
+    /// # Errors
+    /// See [`pending`](Self::pending).
+    pub fn pending_at(
+        &self,
+        snapshot: &StagedSnapshot,
+        selection: Selection,
+        each: &mut dyn FnMut(Change<'_>),
+    ) -> Result<(), bolt::Error> {
+        self.for_each_difference(
+            &snapshot.last_commit,
+            &snapshot.staged,
+            selection,
+            &mut |change| {
+                each(change);
+                ControlFlow::Continue(())
+            },
+        )
+    }
+
+    /// Calls `each` with everything that a commit of `snapshot` stores. Deletions are omitted
+    /// unless this mount has committed before; then `each` gets all changes since that commit.
+    ///
+    /// # Returns
+    /// The number of changes. `None` for the first commit, for which the writer counts them.
+    ///
+    /// # Errors
+    /// As [`pending_at`](Self::pending_at).
+    pub fn survey_at(
+        &self,
+        snapshot: &StagedSnapshot,
+        each: &mut dyn FnMut(Change<'_>),
+    ) -> Result<Option<Stats>, bolt::Error> {
+        if snapshot.is_first_commit {
+            self.pending_at(snapshot, Selection::WithoutDeletions, each)?;
+            return Ok(None);
+        }
+        let mut stats = Stats::default();
+        let old = self.merged(snapshot.last_commit.staged());
+        let new = self.merged(&snapshot.staged);
+        self.pending_at(snapshot, Selection::All, &mut |change| {
+            overlay::count(&mut stats, old, new, &change);
+            each(change);
+        })?;
+        Ok(Some(stats))
+    }
+
+    /// Counts the changes since the last commit.
+    ///
+    /// # Errors
+    /// Damage in an edited part of the base.
+    pub fn pending_count(&self) -> Result<u64, bolt::Error> {
+        let mut count = 0;
+        self.pending(Selection::All, &mut |_| count += 1)?;
+        Ok(count)
+    }
+
+    /// Like [`pending_count`](Self::pending_count), if it can be found quickly. Returns `None` if
+    /// too much would have to be read back from the journal, or if reading fails.
+    pub fn quick_pending_count(&self) -> Option<u64> {
+        /// Bytes that can be read without a noticeable wait.
+        const MAX_READ: usize = 64 << 20;
+        let bytes_to_read = self.sum_changed_lengths(|content| content.in_memory().is_none());
+        if bytes_to_read > MAX_READ {
+            return None;
+        }
+        self.pending_count().ok()
+    }
+
+    /// Returns the total size in bytes of the values that the next commit writes.
+    pub fn bytes_to_write(&self) -> u64 {
+        self.sum_changed_lengths(|_| true) as u64
+    }
+
+    /// Sums the lengths of the staged contents that `include` accepts, except those that are
+    /// unchanged since the last commit.
+    fn sum_changed_lengths(&self, include: impl Fn(&Content) -> bool) -> usize {
+        let StagedSnapshot {
+            staged,
+            last_commit,
+            ..
+        } = self.staged_snapshot();
+        let mut sum = 0;
+        for (ino, node) in staged.nodes() {
+            if let Some(content) = &node.content
+                && !last_commit.has_same_content(ino, content)
+                && include(content)
+            {
+                sum += content.len();
+            }
+        }
+        sum
+    }
+
+    /// Returns the revision bump of the next commit. A bump needs a commit even if no change is
+    /// pending.
+    pub fn pending_revision_bump(&self) -> Option<i64> {
+        let bump = self.bump()?;
+        // Only the first commit of a mount bumps the revision.
+        self.committed_txid().is_none().then_some(bump)
+    }
+
+    /// Returns the revision bump of this mount's first commit.
+    pub(super) fn bump(&self) -> Option<i64> {
+        self.options
+            .view
+            .bump
+            .or(self.recovered_bump.get().copied())
+    }
+
+    /// Adopts the revision bump `by` from a recovered journal, unless this mount has its own.
+    /// Returns true if `by` was adopted.
+    ///
+    /// # Errors
+    /// The key tree cannot be opened.
+    pub fn recover_bump(&self, by: i64) -> Result<bool, OpenError> {
+        if by == 0 || self.options.view.bump.is_some() {
+            return Ok(false);
+        }
+        self.open_keys()?;
+        Ok(self.recovered_bump.set(by).is_ok())
+    }
+
+    /// Removes the journal if nothing is pending because the staged edits cancel out. The staged
+    /// tree then counts as committed: its values equal the database's, though its inodes may differ
+    /// from the last commit's inodes. Returns true if nothing is pending.
+    ///
+    /// # Errors
+    /// Damage in an edited part of the base.
+    pub fn settle(&self) -> Result<bool, bolt::Error> {
+        // No edit may come between the comparison and the removal.
+        let _edit_guard = self.edit_lock.take_long();
+        let StagedSnapshot {
+            staged,
+            last_commit,
+            ..
+        } = self.staged_snapshot();
+        let mut is_unchanged = true;
+        self.for_each_difference(&last_commit, &staged, Selection::All, &mut |_| {
+            is_unchanged = false;
+            ControlFlow::Break(())
+        })?;
+        if is_unchanged {
+            let staged = self.align_with_commit(&staged, last_commit.appended());
+            self.end_journal(None, &staged);
+            if !Arc::ptr_eq(&staged, last_commit.staged()) {
+                *self.committed.write() = Arc::new(last_commit.with_staged(staged));
+            }
+        }
+        Ok(is_unchanged)
+    }
+
+    /// Returns the [`journal::mark`] of the value that the last commit, or the base, has for the
+    /// file `ino`. Returns `None` if there is no value or damage hides it.
+    pub(super) fn stored_mark(&self, ino: Ino) -> Option<u64> {
+        let last_commit = Arc::clone(&self.committed.read());
+        if let Some(value) = last_commit.value_of(&self.base, ino).ok()? {
+            return Some(journal::mark(&value));
+        }
+        match self.base.element(ino) {
+            Ok(Some(element)) if !element.is_bucket() => Some(journal::mark(element.value)),
+            _ => None,
+        }
+    }
+
+    /// Returns the rules by which staged content is stored after `last_commit`.
+    pub(super) fn rules<'a>(&'a self, last_commit: &'a LastCommit) -> StoreRules<'a> {
+        StoreRules {
+            last_commit,
+            bump: self.bump(),
+            object_cache: &self.object_cache,
+            left_out: None,
+        }
+    }
+}

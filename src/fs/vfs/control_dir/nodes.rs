@@ -1,0 +1,85 @@
+//! The fixed inodes of `.boltfs`, and the cached content of its files.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use crate::fs::overlay::Ino;
+use crate::host::sync::Mutex;
+
+/// The name of the control directory.
+pub const NAME: &[u8] = b".boltfs";
+
+pub(in crate::fs::vfs) const DIR: Ino = Ino::FIRST_FIXED;
+pub(in crate::fs::vfs) const PENDING: Ino = Ino(DIR.0 + 1);
+pub(in crate::fs::vfs) const INFO: Ino = Ino(DIR.0 + 2);
+pub(in crate::fs::vfs) const CONTROL: Ino = Ino(DIR.0 + 3);
+pub(in crate::fs::vfs) const DAMAGE: Ino = Ino(DIR.0 + 4);
+
+/// The name, in `.boltfs`, of the bucket that holds the orphaned keys of a damaged database.
+pub(in crate::fs::vfs) const LOST_AND_FOUND: &[u8] = b"lost+found";
+
+/// The entries that `.boltfs` always has. `base`, the tree as mounted, is a node of the base.
+pub(in crate::fs::vfs) const ENTRIES: [(&[u8], Ino); 6] = [
+    (b"base", Ino::BASE_ROOT),
+    (b"control", CONTROL),
+    (b"damage", DAMAGE),
+    (b"decoded", Ino::DECODED_ROOT),
+    (b"info", INFO),
+    (b"pending", PENDING),
+];
+
+/// The most recently generated content of each fixed file.
+#[derive(Default)]
+pub(in crate::fs::vfs) struct Texts(pub(in crate::fs::vfs) Mutex<HashMap<Ino, Text>>);
+
+/// The content of a fixed file.
+#[derive(Clone)]
+pub(in crate::fs::vfs) struct Text {
+    pub state: ControlState,
+    pub generated_at: SystemTime,
+    pub bytes: Arc<[u8]>,
+}
+
+impl Text {
+    pub fn new(state: ControlState, bytes: Vec<u8>) -> Text {
+        Text {
+            state,
+            generated_at: SystemTime::now(),
+            bytes: bytes.into(),
+        }
+    }
+}
+
+/// The versions of the staged tree, the last commit and the damage findings from which a
+/// [`Text`] was generated.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(in crate::fs::vfs) struct ControlState {
+    pub staged_version: u64,
+    pub committed_version: u64,
+    /// True if the next commit bumps the revision.
+    pub bumps_revision: bool,
+    pub damage_version: u64,
+}
+
+/// Returns true for `.boltfs` and its files, which are neither in the base nor staged.
+pub fn is_fixed(ino: Ino) -> bool {
+    (DIR..=DAMAGE).contains(&ino)
+}
+
+/// Returns true for `.boltfs/control`.
+pub fn is_control(ino: Ino) -> bool {
+    ino == CONTROL
+}
+
+/// Looks up the fixed node `name` in `dir`.
+pub(in crate::fs::vfs) fn lookup(dir: Ino, name: &[u8]) -> Option<Ino> {
+    match dir {
+        Ino::ROOT => (name == NAME).then_some(DIR),
+        DIR => ENTRIES
+            .iter()
+            .find(|(n, _)| *n == name)
+            .map(|&(_, ino)| ino),
+        _ => None,
+    }
+}

@@ -1,0 +1,412 @@
+//! Directory operations: lookup, readdir, unlink, rmdir.
+
+mod whole_bucket;
+
+use std::ops::ControlFlow;
+
+use super::control_dir::nodes;
+use super::copy_up::is_displaced;
+use super::{Attr, Error, Result, Vfs};
+use crate::bolt::limits::MAX_KEY;
+use crate::fs::journal::Op;
+use crate::fs::overlay::ino::TooManyDirectories;
+use crate::fs::overlay::{FoundNode, Ino, Naming, NodeKind, Position, Staged};
+use crate::fs::program;
+use crate::fs::program::step::Step;
+use crate::value::name::{self, Decoded, Parent};
+
+/// One entry of a listing, as it is handed to the kernel.
+pub struct DirEntry<'a> {
+    /// File name, not terminated.
+    pub name: &'a [u8],
+    /// Position after this entry: the next call of `readdir` continues there.
+    pub cookie: u64,
+    /// The entry's attributes.
+    pub attr: Attr,
+}
+
+/// Bit that marks the cookie of a staged entry. The kernel takes a cookie for a positive file
+/// offset, so bit 63 cannot be used.
+const STAGED_COOKIE: u64 = 1 << 62;
+const COOKIE_DOT: u64 = 1;
+pub(super) const COOKIE_DOT_DOT: u64 = 2;
+
+fn position(cookie: u64) -> Position {
+    match cookie {
+        0..=COOKIE_DOT_DOT => Position::Start,
+        c if c & STAGED_COOKIE != 0 => Position::Staged(c & !STAGED_COOKIE),
+        offset => Position::Base(offset),
+    }
+}
+
+fn cookie(position: Position) -> u64 {
+    match position {
+        Position::Start => COOKIE_DOT_DOT,
+        Position::Base(offset) => offset,
+        Position::Staged(number) => STAGED_COOKIE | number,
+    }
+}
+
+/// A reference to a directory entry: by file name or, in a journal, by key.
+#[derive(Clone, Copy)]
+pub(super) enum EntryRef<'a> {
+    Name(&'a [u8]),
+    Key(&'a [u8]),
+}
+
+impl EntryRef<'_> {
+    /// Returns true if this names `.boltfs` or one of its entries, not a key.
+    pub fn is_fixed(self, dir: Ino) -> bool {
+        match self {
+            EntryRef::Name(name) => nodes::lookup(dir, name).is_some(),
+            EntryRef::Key(_) => false,
+        }
+    }
+}
+
+impl Vfs {
+    /// Looks up `name` in the directory `dir`.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`], also for a name that no key can have.
+    pub fn lookup(&self, dir: Ino, name: &[u8]) -> Result<Attr> {
+        if let Some(dir) = dir.undecoded() {
+            return self.lookup_decoded(dir, name);
+        }
+        if let Some(ino) = nodes::lookup(dir, name) {
+            return self.getattr(ino);
+        }
+        if nodes::is_fixed(dir) {
+            return match self.lost_and_found()? {
+                Some(attr) if dir == nodes::DIR && name == nodes::LOST_AND_FOUND => Ok(attr),
+                _ => Err(Error::NotFound),
+            };
+        }
+        let root = self.root_shown(dir);
+        match self.lookup_in(root, name) {
+            // Older revisions are also available if the mount shows only the key tree.
+            Err(Error::NotFound) if root != dir && program::is_older_tree(name) => {
+                self.lookup_in(dir, name)
+            }
+            found => found,
+        }
+    }
+
+    fn lookup_in(&self, dir: Ino, name: &[u8]) -> Result<Attr> {
+        self.open_tree(dir, name)?;
+        self.steady(|| {
+            let staged = self.read_staged();
+            let found = match self.find(&staged, dir, name) {
+                Err(Error::Damaged(e)) if is_displaced(&e) => {
+                    let key = self
+                        .key(&staged, dir, EntryRef::Name(name))?
+                        .ok_or(Error::NotFound)?;
+                    self.merged(&staged).displaced(dir, &key)?
+                }
+                result => result?,
+            };
+            let found = found.ok_or(Error::NotFound)?;
+            Ok(self.attr(&staged, &found))
+        })
+    }
+
+    /// Returns the key of the node `ino` in its bucket, or its segment of a key in a key tree.
+    /// Returns `None` for a node that stands for no key.
+    pub fn key_of(&self, ino: Ino) -> Option<Vec<u8>> {
+        let staged = self.read_staged();
+        let ino = self.node_of(&staged, ino.undecoded().unwrap_or(ino)).ok()?;
+        let tree = self.merged(&staged);
+        let (dir, key) = tree.place(ino)?;
+        let Naming::Steps(level, _) = tree.naming(dir) else {
+            return Some(key.into_owned());
+        };
+        match Step::read(&key, level)? {
+            Step::Key(segment) | Step::KeyBeside(segment) | Step::Directory(segment) => {
+                Some(segment.to_vec())
+            }
+            Step::KeyInside | Step::NoSlash => None,
+        }
+    }
+
+    /// Finds the node `name` in `dir`.
+    pub(super) fn find<'a>(
+        &'a self,
+        staged: &'a Staged,
+        dir: Ino,
+        name: &[u8],
+    ) -> Result<Option<FoundNode<'a>>> {
+        match self.key(staged, dir, EntryRef::Name(name))? {
+            Some(key) => Ok(self.merged(staged).find(dir, &key)?),
+            None => Ok(None),
+        }
+    }
+
+    /// Returns the key of the entry `entry_ref` in `dir`; `None` if no key there has that name.
+    pub(super) fn key(
+        &self,
+        staged: &Staged,
+        dir: Ino,
+        entry_ref: EntryRef<'_>,
+    ) -> Result<Option<Vec<u8>>> {
+        let name = match entry_ref {
+            EntryRef::Name(name) => name,
+            EntryRef::Key(key) if key.len() > MAX_KEY => return Err(Error::NameTooLong),
+            EntryRef::Key(key) => return Ok(Some(key.to_vec())),
+        };
+        if dir.is_in_key_tree() {
+            return self.step(staged, dir, name);
+        }
+        let names = self.options.view.names;
+        let parent = Parent::root_if(dir.is_root());
+        let (prefix, hash) = match names.decode(name, parent) {
+            Ok(Decoded::Key(key)) if self.is_lost_and_found(dir, &key) => return Ok(None),
+            Ok(Decoded::Key(key)) => return Ok(Some(key)),
+            Ok(Decoded::Hashed { prefix, hash }) => (prefix, hash),
+            Err(name::NameError::TooLong) => return Err(Error::NameTooLong),
+            Err(name::NameError::NotCanonical) => return Ok(None),
+        };
+        // The base has an index of hashed names. Staged keys rarely have one, since no file can be
+        // created under a hashed name.
+        let base_key = match self.base.dir(dir)? {
+            Some(base_dir) => self.base.find_long(&base_dir, name, hash),
+            None => Ok(None),
+        };
+        if let Ok(Some(key)) = base_key {
+            return Ok(Some(key));
+        }
+        let mut candidates = staged
+            .entries(dir, std::ops::Bound::Included(&prefix))
+            .take_while(|(key, _)| key.starts_with(&prefix));
+        match candidates.find(|(key, _)| names.encode(key, parent) == name) {
+            Some((key, _)) => Ok(Some(key.to_vec())),
+            // Damage in the base counts only if no staged key has the name.
+            None => Ok(base_key?),
+        }
+    }
+
+    /// Calls `each` with the entries of `dir` after `cookie` (0: from the start), until it breaks.
+    ///
+    /// # Errors
+    /// [`Error::Incomplete`] once all that is readable of a damaged bucket has been listed.
+    pub fn readdir(
+        &self,
+        dir: Ino,
+        cookie_from: u64,
+        each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
+    ) -> Result<()> {
+        if let Some(dir) = dir.undecoded() {
+            return self.readdir_decoded(dir, cookie_from, each);
+        }
+        if cookie_from < COOKIE_DOT {
+            let attr = self.getattr(dir)?;
+            if attr.kind != NodeKind::Directory {
+                return Err(Error::NotDirectory);
+            }
+            let dot = DirEntry {
+                name: b".",
+                cookie: COOKIE_DOT,
+                attr,
+            };
+            if each(dot).is_break() {
+                return Ok(());
+            }
+        }
+        if cookie_from < COOKIE_DOT_DOT {
+            // The kernel knows the parent and looks at the name alone.
+            let attr = self.getattr(dir)?;
+            let dot_dot = DirEntry {
+                name: b"..",
+                cookie: COOKIE_DOT_DOT,
+                attr,
+            };
+            if each(dot_dot).is_break() {
+                return Ok(());
+            }
+        }
+        if nodes::is_fixed(dir) {
+            return self.fixed_readdir(dir, cookie_from, each);
+        }
+        let dir = self.root_shown(dir);
+        let map = self.snapshot().map();
+        let losses = map.losses();
+        let result = self.list(dir, cookie_from, &mut |entry| {
+            // Do not return an entry that may have been read from the zeros that replace lost
+            // pages.
+            if map.losses() != losses {
+                return ControlFlow::Break(());
+            }
+            each(entry)
+        });
+        if map.has_lost_since(losses) {
+            Err(Error::Lost)
+        } else {
+            result
+        }
+    }
+
+    fn list(
+        &self,
+        dir: Ino,
+        cookie_from: u64,
+        each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let staged = self.read_staged();
+        let listing = self.merged(&staged).list(dir, position(cookie_from))?;
+        let naming = self.merged(&staged).naming(dir);
+        let mut buffer = Vec::with_capacity(name::MAX_NAME);
+        let mut found_damage = false;
+        for entry in listing {
+            let entry = match entry {
+                Ok(entry) => entry,
+                Err(e) => {
+                    self.note_damage(&staged, dir, &e);
+                    if let Some(dir) = self.base.dir(dir)? {
+                        self.base.set_damaged(&dir);
+                    }
+                    found_damage = true;
+                    continue;
+                }
+            };
+            if self.is_lost_and_found(dir, entry.key) {
+                continue;
+            }
+            buffer.clear();
+            naming.name_into(&mut buffer, entry.key);
+            self.append_apply_suffix(dir, entry.found.kind, &mut buffer);
+            let dir_entry = DirEntry {
+                name: &buffer,
+                cookie: cookie(entry.position),
+                attr: self.attr(&staged, &entry.found),
+            };
+            if each(dir_entry).is_break() {
+                return Ok(());
+            }
+        }
+        if found_damage || self.is_known_incomplete(dir)? {
+            // An error, so that no program takes the listing for complete.
+            return Err(Error::Incomplete);
+        }
+        Ok(())
+    }
+
+    /// Returns true if damage that was found earlier may hide entries of `dir`.
+    fn is_known_incomplete(&self, dir: Ino) -> Result<bool> {
+        if dir.is_in_key_tree() && self.base.are_trees_damaged() {
+            return Ok(true);
+        }
+        let base_dir = self.base.dir(dir)?;
+        Ok(base_dir.is_some_and(|base_dir| self.base.is_damaged(&base_dir)))
+    }
+
+    /// Verifies that `ino` is a directory that was not removed.
+    pub(super) fn require_directory(&self, staged: &Staged, ino: Ino) -> Result<()> {
+        if staged.is_removed(ino) {
+            return Err(Error::NotFound);
+        }
+        match self.merged(staged).kind(ino)? {
+            Some(NodeKind::Directory) => Ok(()),
+            Some(NodeKind::File) => Err(Error::NotDirectory),
+            None => Err(Error::Stale),
+        }
+    }
+
+    /// Removes a file.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`], [`Error::IsDirectory`].
+    pub fn unlink(&self, dir: Ino, name: &[u8]) -> Result<()> {
+        let dir = self.dir_to_edit(dir, name);
+        self.remove(dir, EntryRef::Name(name), NodeKind::File)
+    }
+
+    /// Removes an empty directory.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`], [`Error::NotDirectory`], [`Error::NotEmpty`].
+    pub fn rmdir(&self, dir: Ino, name: &[u8]) -> Result<()> {
+        let dir = self.dir_to_edit(dir, name);
+        self.remove(dir, EntryRef::Name(name), NodeKind::Directory)
+    }
+
+    /// Removes the entry `entry_ref` in `dir`. A directory must be empty.
+    pub(super) fn remove(&self, dir: Ino, entry_ref: EntryRef<'_>, kind: NodeKind) -> Result<()> {
+        if entry_ref.is_fixed(dir) {
+            return Err(Error::NotPermitted);
+        }
+        self.require_editable(dir)?;
+        let result = self.remove_entry(dir, entry_ref, kind);
+        if matches!(result, Err(Error::Damaged(_)))
+            && let Some(dir) = self.base.dir(dir)?
+        {
+            self.base.set_removal_refused(&dir);
+        }
+        result
+    }
+
+    fn remove_entry(&self, dir: Ino, entry_ref: EntryRef<'_>, kind: NodeKind) -> Result<()> {
+        let plan = self.plan()?.for_removal();
+        let (key, ino, in_base, copy_ups) = {
+            let staged = plan.tree();
+            let key = self.key(&staged, dir, entry_ref)?.ok_or(Error::NotFound)?;
+            let found = self
+                .merged(&staged)
+                .find(dir, &key)?
+                .ok_or(Error::NotFound)?;
+            let ino = found.ino;
+            match (kind, found.kind) {
+                (NodeKind::File, NodeKind::Directory) => return Err(Error::IsDirectory),
+                (NodeKind::Directory, NodeKind::File) => return Err(Error::NotDirectory),
+                (NodeKind::Directory, NodeKind::Directory) => {
+                    self.require_empty(&staged, ino, entry_ref)?
+                }
+                (NodeKind::File, NodeKind::File) => {}
+            }
+            let in_base = self.verify_edit(&staged, dir, &key)?;
+            (key, ino, in_base, self.copy_ups_for_dir(&staged, dir)?)
+        };
+        let mut edit = plan.record(|names| {
+            let at = names.entry(dir, &key)?;
+            Some(match kind {
+                NodeKind::File => Op::Unlink { at },
+                NodeKind::Directory => Op::Rmdir { at },
+            })
+        })?;
+        edit.copy_up(copy_ups);
+        edit.clear(dir, &key, in_base);
+        if kind == NodeKind::Directory {
+            edit.remove_dir(ino);
+        }
+        self.touch(&mut edit, dir, NodeKind::Directory);
+        Ok(())
+    }
+
+    /// Verifies that a bucket is empty. Unreadable entries do not count: a user who removes all
+    /// readable entries and then the bucket intends to remove it. Entries that damage makes
+    /// unremovable do not count either, once a removal has failed or when a journal is replayed,
+    /// where the user has already decided.
+    pub(super) fn require_empty(
+        &self,
+        staged: &Staged,
+        dir: Ino,
+        entry_ref: EntryRef<'_>,
+    ) -> Result<()> {
+        let listing = match self.merged(staged).list(dir, Position::Start) {
+            Ok(listing) => listing,
+            Err(e) if TooManyDirectories::matches(&e) => return Err(e.into()),
+            Err(_) => return Ok(()),
+        };
+        let base_dir = self.base.dir(dir).ok().flatten();
+        let was_removal_refused =
+            base_dir.is_some_and(|base_dir| self.base.was_removal_refused(&base_dir));
+        // Only the replay of a journal removes an entry by its key.
+        let ignores_unremovable = was_removal_refused || matches!(entry_ref, EntryRef::Key(_));
+        let blocks_removal =
+            |key: &[u8]| !ignores_unremovable || self.verify_edit(staged, dir, key).is_ok();
+        let mut entries = listing.filter_map(Result::ok);
+        if entries.any(|entry| blocks_removal(entry.key)) {
+            Err(Error::NotEmpty)
+        } else {
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! An edit takes three steps. Their types keep them in order.
+//!
+//! 1. [`EditPlan`]: everything that can fail, and everything that has to be read, copied or
+//!    allocated. Readers see no change yet, so the edit can end at any point.
+//! 2. [`EditPlan::record`]: the operation is appended to the journal, if there is one.
+//! 3. [`Applied`], which only `record` creates: the tree changes in memory. Nothing can fail any
+//!    more.
+
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+
+use super::copy_up::CopyUp;
+use super::edit_lock::EditGuard;
+use super::journaling::append::{Names, RecordEnd};
+use super::shared_tree::{TreeRef, TreeWriteGuard};
+use super::{Error, Result, Vfs};
+use crate::fs::journal::{Need, Op};
+use crate::fs::overlay::{Content, Ino, NodeKind, Staged};
+
+/// An edit that holds the edit lock and has changed nothing yet.
+pub(super) struct EditPlan<'a> {
+    vfs: &'a Vfs,
+    guard: EditGuard<'a>,
+    /// The memory map's loss counter when the edit began.
+    losses: usize,
+    need: Need,
+}
+
+/// An edit that is journaled. Gives mutable access to the tree.
+pub(super) struct Applied<'a> {
+    staged: TreeWriteGuard<'a>,
+    /// The end of the edit's record. `None` without a journal.
+    pub record_end: Option<RecordEnd>,
+    _guard: EditGuard<'a>,
+}
+
+impl Vfs {
+    /// Begins an edit.
+    ///
+    /// # Errors
+    /// [`Error::ReadOnly`], [`Error::EditsStopped`], [`Error::Lost`] and, on a thread that
+    /// [must not block](super::without_blocking), [`Error::Busy`].
+    pub(super) fn plan(&self) -> Result<EditPlan<'_>> {
+        if self.options.view.read_only {
+            return Err(Error::ReadOnly);
+        }
+        let guard = self.edit_lock.take()?;
+        // A truncated database cannot be committed to.
+        if self.snapshot().map().cut().is_some() {
+            return Err(Error::Lost);
+        }
+        // A plan prepares content in the tree, so a shared tree is replaced by a copy now.
+        if self.staged.is_kept() {
+            drop(self.staged.make_mut());
+        }
+        Ok(EditPlan {
+            vfs: self,
+            losses: self.snapshot().map().losses(),
+            guard,
+            need: Need::Takes,
+        })
+    }
+}
+
+impl<'a> EditPlan<'a> {
+    /// Marks the edit as a removal, which is accepted even on a full disk.
+    pub fn for_removal(self) -> EditPlan<'a> {
+        EditPlan {
+            need: Need::Frees,
+            ..self
+        }
+    }
+
+    /// Returns the current tree. Release it before the edit is recorded.
+    pub fn tree(&self) -> TreeRef {
+        self.vfs.read_staged()
+    }
+
+    /// Starts the journal if one is needed. Afterwards it is known whether the edit will be
+    /// journaled.
+    ///
+    /// # Errors
+    /// [`Error::Journal`], and [`Error::Busy`] on a thread that
+    /// [must not block](super::without_blocking).
+    pub fn begin_journal(self) -> Result<EditPlan<'a>> {
+        let EditPlan { vfs, need, .. } = self;
+        if vfs.lacks_journal() {
+            let (plan, ()) = self.run_slow_step(|| vfs.begin_journal(need))?;
+            Ok(plan)
+        } else {
+            Ok(self)
+        }
+    }
+
+    /// Runs a step that can wait for a disk. No other edit comes between, and no lock is held.
+    ///
+    /// # Errors
+    /// The error of `step`, and [`Error::Busy`] on a thread that
+    /// [must not block](super::without_blocking).
+    pub fn run_slow_step<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(EditPlan<'a>, T)> {
+        let (guard, output) = self.guard.run_slow_step(step)?;
+        Ok((EditPlan { guard, ..self }, output))
+    }
+
+    /// Appends operations to the journal, all or none, and goes on to the last step. `ops` is
+    /// called only if there is a journal.
+    ///
+    /// # Errors
+    /// [`Error::Journal`]; [`Error::Lost`] if the database has lost bytes since the edit began, so
+    /// that what was read may be wrong; and as [`begin_journal`](Self::begin_journal).
+    pub fn record<'o, Ops: IntoIterator<Item = Op<'o>>>(
+        self,
+        ops: impl FnOnce(&mut Names<'_>) -> Ops,
+    ) -> Result<Applied<'a>> {
+        let plan = self.begin_journal()?;
+        let record_end = plan.append(ops)?;
+        Ok(plan.apply(record_end))
+    }
+
+    /// Like [`record`](Self::record), for attributes: a database does not store them, so no journal
+    /// has them.
+    ///
+    /// # Errors
+    /// [`Error::Lost`], as for `record`.
+    pub fn record_nothing(self) -> Result<Applied<'a>> {
+        self.verify_steady()?;
+        Ok(self.apply(None))
+    }
+
+    /// Like [`record`](Self::record), for operations that change nothing and only journal existing
+    /// content.
+    ///
+    /// # Errors
+    /// See [`record`](Self::record).
+    pub fn record_existing_content<'o, Ops: IntoIterator<Item = Op<'o>>>(
+        self,
+        ops: impl FnOnce(&mut Names<'_>) -> Ops,
+    ) -> Result<EditPlan<'a>> {
+        let plan = self.begin_journal()?;
+        plan.append(ops)?;
+        Ok(plan)
+    }
+
+    fn append<'o, Ops: IntoIterator<Item = Op<'o>>>(
+        &self,
+        ops: impl FnOnce(&mut Names<'_>) -> Ops,
+    ) -> Result<Option<RecordEnd>> {
+        let verify = || self.verify_steady();
+        self.vfs.append_to_journal(self.need, ops, verify)
+    }
+
+    fn verify_steady(&self) -> Result<()> {
+        if self.vfs.snapshot().map().has_lost_since(self.losses) {
+            Err(Error::Lost)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn apply(self, record_end: Option<RecordEnd>) -> Applied<'a> {
+        Applied {
+            staged: self.vfs.staged.make_mut(),
+            record_end,
+            _guard: self.guard,
+        }
+    }
+
+    /// Calls `prepare` with the content that is staged for the file `ino`. `prepare` may allocate
+    /// memory for it, and must change nothing that readers can see. Returns `None` if nothing is
+    /// staged, or the content is shared.
+    pub fn prepare<T>(&self, ino: Ino, prepare: impl FnOnce(&mut Content) -> T) -> Option<T> {
+        let mut staged = self.vfs.staged.make_mut();
+        Arc::get_mut(staged.content_mut(ino)?).map(prepare)
+    }
+}
+
+impl Deref for Applied<'_> {
+    type Target = Staged;
+
+    fn deref(&self) -> &Staged {
+        &self.staged
+    }
+}
+
+impl DerefMut for Applied<'_> {
+    fn deref_mut(&mut self) -> &mut Staged {
+        &mut self.staged
+    }
+}
+
+impl Applied<'_> {
+    /// Copies up base nodes: stages their directory entries, from the top down.
+    pub fn copy_up(&mut self, copy_ups: Vec<CopyUp>) {
+        for CopyUp {
+            dir,
+            key,
+            ino,
+            in_base,
+        } in copy_ups
+        {
+            // A rename copies up two paths, which can share ancestors.
+            if self.entry(dir, &key).is_none() {
+                self.set(dir, key, ino, in_base);
+            }
+        }
+    }
+
+    /// Replaces the content that is staged for the file `ino`.
+    pub fn set_content(&mut self, ino: Ino, content: Content) {
+        self.node_mut(ino, NodeKind::File).content = Some(Arc::new(content));
+    }
+}

@@ -1,0 +1,187 @@
+//! Appends edits to the journal. Each edit is journaled atomically before it is acknowledged.
+
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use crate::fs::journal::{self, ContentReader, DirKey, Need, Op};
+use crate::fs::overlay::{Ino, Merged};
+use crate::fs::vfs::{Error, Result, Vfs};
+
+/// The end of a record in a journal. The data of a write lies directly before it.
+pub(in crate::fs::vfs) struct RecordEnd {
+    pub reader: Arc<ContentReader>,
+    /// The offset in the journal, in bytes.
+    pub offset: u64,
+}
+
+/// Translates the inodes of an operation to the journal's directory numbers and keys.
+pub(in crate::fs::vfs) struct Names<'a> {
+    vfs: &'a Vfs,
+    tree: Merged<'a>,
+    dir_numbers: &'a HashMap<Ino, u64>,
+    /// Directories that get a number with this operation, parents first.
+    new_dirs: Vec<(Ino, Op<'static>)>,
+    /// Files whose staged content is not in this journal.
+    unjournaled_files: &'a HashSet<Ino>,
+    /// An [`Op::Stored`] for each committed value that the operation changes or removes.
+    fingerprints: Vec<Op<'static>>,
+    /// The file whose complete content is in the journal after the operation.
+    completed_file: Option<Ino>,
+}
+
+impl Names<'_> {
+    /// Returns the journal's name for `key` in `dir`; `None` if the directory was removed. Also
+    /// records the fingerprint of the committed value there.
+    pub fn entry<'k>(&mut self, dir: Ino, key: &'k [u8]) -> Option<DirKey<'k>> {
+        let at = DirKey {
+            dir: self.number_directory(dir)?,
+            key: Cow::Borrowed(key),
+        };
+        if let Ok(Some(found)) = self.tree.find(dir, key) {
+            self.note_stored(found.ino, &at);
+        }
+        Some(at)
+    }
+
+    /// Records the fingerprint of the committed value at `key` of `dir`, which the operation
+    /// replaces without naming it.
+    pub fn note_replaced(&mut self, dir: Ino, key: &[u8]) {
+        self.entry(dir, key);
+    }
+
+    /// Returns the journal's name for `ino`; `None` if the node was unlinked. Also records the
+    /// fingerprint of its committed value.
+    pub fn node(&mut self, ino: Ino) -> Option<DirKey<'static>> {
+        if !self.tree.is_linked(ino) {
+            return None;
+        }
+        let (dir, key) = self.tree.place(ino)?;
+        let key = Cow::Owned(key.into_owned());
+        let dir = self.number_directory(dir)?;
+        let at = DirKey { dir, key };
+        self.note_stored(ino, &at);
+        Some(at)
+    }
+
+    /// Records the committed value of the file `ino` at `at`, if the journal has no content for the
+    /// file yet.
+    fn note_stored(&mut self, ino: Ino, at: &DirKey<'_>) {
+        let staged = self.tree.staged.node(ino);
+        let has_content = staged.is_some_and(|node| node.content.is_some());
+        if has_content && !self.unjournaled_files.contains(&ino) {
+            return;
+        }
+        if let Some(mark) = self.vfs.stored_mark(ino) {
+            let key = Cow::Owned(at.key.to_vec());
+            let at = DirKey { dir: at.dir, key };
+            self.fingerprints.push(Op::Stored { at, mark });
+        }
+    }
+
+    /// Records that this operation journals the complete content of `ino`.
+    pub fn mark_content_complete(&mut self, ino: Ino) {
+        self.completed_file = Some(ino);
+    }
+
+    /// Returns the journal's number for `dir`. Directories on the way that have none get the next
+    /// ones, parents first; [`Vfs::append_to_journal`] appends them in the same order.
+    fn number_directory(&mut self, dir: Ino) -> Option<u64> {
+        // Numbers are consecutive from 1. The root has 0, and is not in `dir_numbers`.
+        let first_new_number = self.dir_numbers.len() as u64 + 1;
+        let mut unnumbered_dirs = Vec::new();
+        let mut ancestor = dir;
+        let mut number = loop {
+            if ancestor == Ino::ROOT {
+                break journal::ROOT;
+            }
+            if let Some(&number) = self.dir_numbers.get(&ancestor) {
+                break number;
+            }
+            if let Some(index) = self.new_dirs.iter().position(|(ino, _)| *ino == ancestor) {
+                break first_new_number + index as u64;
+            }
+            let (parent, key) = self.tree.place(ancestor)?;
+            unnumbered_dirs.push((ancestor, key));
+            ancestor = parent;
+        };
+        for (ino, key) in unnumbered_dirs.into_iter().rev() {
+            let key = Cow::Owned(key.into_owned());
+            let at = DirKey { dir: number, key };
+            number = first_new_number + self.new_dirs.len() as u64;
+            self.new_dirs.push((ino, Op::Directory { at, number }));
+        }
+        Some(number)
+    }
+}
+
+impl Vfs {
+    /// Appends operations to the journal, all or none. `ops` is called only if there is a journal.
+    /// If `verify` then fails, nothing is appended. The caller holds the edit lock.
+    ///
+    /// # Returns
+    /// The end of the last operation. `None` without a journal.
+    pub(in crate::fs::vfs) fn append_to_journal<'o, Ops: IntoIterator<Item = Op<'o>>>(
+        &self,
+        need: Need,
+        ops: impl FnOnce(&mut Names<'_>) -> Ops,
+        verify: impl Fn() -> Result<()>,
+    ) -> Result<Option<RecordEnd>> {
+        let mut active = self.journal.lock();
+        let active = &mut *active;
+        let Some(journal) = &mut active.journal else {
+            verify()?;
+            return Ok(None);
+        };
+        let staged = self.read_staged();
+        let mut names = Names {
+            vfs: self,
+            tree: self.merged(&staged),
+            dir_numbers: &active.dir_numbers,
+            new_dirs: Vec::new(),
+            unjournaled_files: &active.unjournaled_files,
+            fingerprints: Vec::new(),
+            completed_file: None,
+        };
+        let ops: Vec<_> = ops(&mut names).into_iter().collect();
+        let Names {
+            new_dirs,
+            fingerprints,
+            completed_file,
+            ..
+        } = names;
+        drop(staged);
+
+        // Operations that were built from lost bytes must not reach the journal.
+        verify()?;
+        if ops.is_empty() {
+            return Ok(None);
+        }
+        // Numbering a directory changes nothing, so it need not be atomic with the edit.
+        for (ino, directory) in new_dirs {
+            journal
+                .append_with(&[directory], need)
+                .map_err(Error::Journal)?;
+            let number = active.dir_numbers.len() as u64 + 1;
+            active.dir_numbers.insert(ino, number);
+        }
+        let mounted_root = active.mounted_root.iter().cloned();
+        let record: Vec<_> = mounted_root.chain(fingerprints).chain(ops).collect();
+        journal.append_with(&record, need).map_err(Error::Journal)?;
+        active.mounted_root = None;
+        if let Some(ino) = completed_file {
+            active.unjournaled_files.remove(&ino);
+        }
+        Ok(Some(RecordEnd {
+            reader: Arc::clone(journal.content_reader()),
+            offset: journal.end(),
+        }))
+    }
+
+    /// Returns the reader for content that is journaled now; `None` without a journal.
+    pub(in crate::fs::vfs) fn content_reader(&self) -> Option<Arc<ContentReader>> {
+        let active = self.journal.lock();
+        let journal = active.journal.as_ref()?;
+        Some(Arc::clone(journal.content_reader()))
+    }
+}

@@ -1,0 +1,461 @@
+//! Decides which changes of a journal's net result are recovered.
+//!
+//! [`three_way::decide`] judges each place by itself. The changes that depend on a skipped change
+//! are then skipped too. This keeps an invariant: a value of the database disappears only if the
+//! user has deleted or overwritten that same value, and no move or copy of it is skipped.
+
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+
+use super::content;
+use super::database::{Database, StoredBucket};
+use super::net::{NetNode, NetResult, NodeId, SlotId};
+use super::skipped::{SkipReason, Skipped, SkippedEdit};
+use crate::fs::journal::{self, MARKED};
+use crate::fs::overlay::three_way::{
+    self, Conflict, MergeChange, MergeFact, MergeOutcome, UserEdit,
+};
+use crate::fs::overlay::{FoundNode, Ino, NodeKind};
+use crate::fs::vfs::Vfs;
+use crate::value::editable::Lookup;
+
+/// The relation of the state that a journal starts from to the mounted one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JournalBase {
+    /// The journal starts from the mounted meta page.
+    Same,
+    /// The journal starts from another meta page.
+    Changed,
+}
+
+/// The decision for one place.
+#[derive(Clone, PartialEq, Eq)]
+pub enum MergeDecision {
+    /// The database needs no edit here.
+    Unchanged,
+    /// The user's change is made.
+    Recover,
+    /// The user's change is skipped.
+    Skip(SkipReason),
+}
+
+/// Identifies file content, to recognize a copy.
+#[derive(PartialEq, Eq, Hash)]
+enum Fingerprint {
+    Content(u64),
+    /// Empty values are all alike, so only a copy under the same name counts.
+    Empty(Vec<u8>),
+}
+
+impl Fingerprint {
+    fn of(key: &[u8], content: &[u8]) -> Fingerprint {
+        if !content.is_empty() {
+            return Fingerprint::Content(journal::mark(content));
+        }
+        let name = key.rsplit(|&byte| byte == b'/').next();
+        Fingerprint::Empty(name.unwrap_or(key).to_vec())
+    }
+}
+
+/// The decisions for all places of a net result.
+pub struct Merge<'m, 'a> {
+    vfs: &'m Vfs,
+    /// The user's result (ours), and the fingerprints of the base.
+    pub net: &'m NetResult<'a>,
+    /// The database as it is now (theirs).
+    pub database: Database<'m>,
+    /// The decision for each slot, indexed by [`SlotId`].
+    pub decisions: Vec<MergeDecision>,
+    /// The buckets in which no change is recovered.
+    pub blocked_buckets: HashSet<NodeId>,
+    /// True if the database is known to be the base.
+    database_is_base: bool,
+    /// The recovered changes by the content that they destroy. Built when a write is skipped.
+    originals: Option<HashMap<Fingerprint, Vec<SlotId>>>,
+    /// The files that [`keep_originals`](Self::keep_originals) has already examined.
+    handled_copies: HashSet<NodeId>,
+    /// The skipped slots whose dependents are not skipped yet.
+    todo: Vec<SlotId>,
+}
+
+impl<'m, 'a> Merge<'m, 'a> {
+    /// Merges `net` with the database of `vfs`.
+    pub fn new(vfs: &'m Vfs, net: &'m NetResult<'a>, base: JournalBase) -> Merge<'m, 'a> {
+        // A journal of format 1 has no fingerprints. Only the meta page vouches for its base.
+        let database_is_base =
+            base == JournalBase::Same && net.nodes.iter().all(|node| node.mark.is_none());
+        let mut merge = Merge {
+            vfs,
+            net,
+            database: Database::new(vfs, net),
+            decisions: vec![MergeDecision::Unchanged; net.slots.len()],
+            blocked_buckets: HashSet::new(),
+            database_is_base,
+            originals: None,
+            handled_copies: HashSet::new(),
+            todo: Vec::new(),
+        };
+        let slots_in_removed_buckets =
+            (0..net.slots.len()).filter(|&at| net.is_removed_bucket(net.slots[at].dir));
+        let slots = net.top_down.iter().copied().chain(slots_in_removed_buckets);
+        for slot in slots.filter(|&slot| net.is_changed(slot)) {
+            merge.decisions[slot] = merge.decide(slot).unwrap_or_else(MergeDecision::Skip);
+            if matches!(merge.decisions[slot], MergeDecision::Skip(_)) {
+                merge.todo.push(slot);
+            }
+        }
+        merge.skip_dependents();
+        merge
+    }
+
+    /// Skips the change at `slot`, and all changes that depend on it.
+    pub fn skip(&mut self, slot: SlotId, reason: SkipReason) {
+        self.skip_later(slot, reason);
+        self.skip_dependents();
+    }
+
+    /// Lists the skipped changes. A move is listed once, at its destination.
+    pub fn skipped(&self) -> Vec<Skipped> {
+        let slots = 0..self.decisions.len();
+        slots.filter_map(|at| self.skipped_at(at)).collect()
+    }
+
+    /// Describes the change at `at`, if it is skipped and is not the source of a skipped move.
+    fn skipped_at(&self, at: SlotId) -> Option<Skipped> {
+        let MergeDecision::Skip(reason) = &self.decisions[at] else {
+            return None;
+        };
+        let net = self.net;
+        let is_skipped = |slot: SlotId| matches!(self.decisions[slot], MergeDecision::Skip(_));
+        let slot = &net.slots[at];
+        let node = slot.after.or(slot.before)?;
+        let is_key = net.nodes[node].kind == NodeKind::File;
+        let edit = match (slot.after, net.moved_from(at)) {
+            (_, Some(from)) => SkippedEdit::Move(self.database.path_in_base(from)),
+            (Some(_), None) if is_key => SkippedEdit::Write,
+            (Some(_), None) => SkippedEdit::CreateBucket,
+            (None, None) if net.moved_to(at).is_some_and(is_skipped) => return None,
+            (None, None) if is_key => SkippedEdit::RemoveKey,
+            (None, None) => SkippedEdit::RemoveBucket,
+        };
+        Some(Skipped {
+            path: self.database.path(at),
+            edit,
+            reason: reason.clone(),
+        })
+    }
+
+    /// Returns the new path of each bucket whose move is recovered.
+    pub fn moved_buckets(&self) -> Vec<Vec<Vec<u8>>> {
+        let slots = self.net.top_down.iter().copied();
+        let moved = slots.filter(|&at| {
+            let is_bucket = self.net.moved_from(at).is_some() && self.file_at(at).is_none();
+            is_bucket && self.decisions[at] == MergeDecision::Recover
+        });
+        moved.map(|at| self.database.path(at)).collect()
+    }
+
+    /// Decides the change at `at` by itself. The place of its bucket is already decided.
+    fn decide(&mut self, at: SlotId) -> Result<MergeDecision, SkipReason> {
+        let net = self.net;
+        let theirs = self.database.entry(at)?;
+        let slot = &net.slots[at];
+        let edit = match slot.after.map(|node| &net.nodes[node]) {
+            None => UserEdit::Delete,
+            Some(node) if node.kind == NodeKind::File => UserEdit::Store,
+            Some(node) if node.origin.is_none() => UserEdit::CreateBucket,
+            Some(_) => UserEdit::MoveBucket,
+        };
+        let change = MergeChange {
+            edit,
+            theirs: theirs.map(|found| found.kind),
+            is_bucket_gone: matches!(self.database.buckets[slot.dir], StoredBucket::Gone),
+        };
+        let outcome = three_way::decide(change, |comparison| match comparison {
+            MergeFact::TheirsIsBase => self.is_base_at(at),
+            MergeFact::SourceIsBase => net.moved_from(at).map_or(Ok(true), |s| self.is_base_at(s)),
+            MergeFact::TheirsIsOurs => Ok(self.is_ours(at) == Some(true)),
+            MergeFact::OursIsBase => Ok(self.is_undone(at) == Some(true)),
+        })?;
+        let their_ino = theirs.map(|found| found.ino);
+        Ok(match outcome {
+            MergeOutcome::Ours => MergeDecision::Recover,
+            MergeOutcome::Theirs => {
+                // Both sides have created the bucket. The user's entries go into the existing one.
+                if let (UserEdit::CreateBucket, Some(node), Some(ino)) =
+                    (edit, slot.after, their_ino)
+                {
+                    self.database.buckets[node] = StoredBucket::At(ino);
+                }
+                MergeDecision::Unchanged
+            }
+            MergeOutcome::Conflict(conflict) => {
+                MergeDecision::Skip(self.conflict_reason(at, change, conflict))
+            }
+        })
+    }
+
+    /// Returns the most specific reason for a conflict.
+    fn conflict_reason(&self, at: SlotId, change: MergeChange, conflict: Conflict) -> SkipReason {
+        let net = self.net;
+        let compared_node = match conflict {
+            Conflict::BothChanged => net.slots[at].before,
+            Conflict::SourceChanged => net.slots[at].after,
+            Conflict::BucketGone => None,
+        };
+        let is_bucket = change.theirs == Some(NodeKind::Directory);
+        match compared_node.map(|node| (node, &net.nodes[node])) {
+            Some((id, _)) if is_bucket && net.is_removed_bucket(id) => SkipReason::NotEmpty,
+            Some((_, node)) if node.kind == NodeKind::File && node.mark.is_none() => {
+                SkipReason::Unproved
+            }
+            _ => SkipReason::Conflict(conflict),
+        }
+    }
+
+    /// Returns true if the database has the entry of the base at `at`. The entries of a bucket are
+    /// compared at their own places. A bucket that is moved takes all new keys along.
+    fn is_base_at(&self, at: SlotId) -> Result<bool, SkipReason> {
+        let theirs = self.database.entry(at)?;
+        if self.database_is_base {
+            return Ok(true);
+        }
+        let (before, theirs) = match (self.net.slots[at].before, theirs) {
+            (Some(before), Some(theirs)) => (before, theirs),
+            (before, theirs) => return Ok(before.is_none() && theirs.is_none()),
+        };
+        let node = &self.net.nodes[before];
+        if node.kind != theirs.kind {
+            return Ok(false);
+        }
+        Ok(match node.kind {
+            NodeKind::File => {
+                node.mark.is_some() && node.mark == stored_value(theirs).map(journal::mark)
+            }
+            NodeKind::Directory => {
+                // A bucket that the user has removed must not have gained keys.
+                node.place.is_some() || self.database.has_only_known_keys(before)?
+            }
+        })
+    }
+
+    /// Returns true if the database has the user's final value at `at`; `None` if unknown.
+    fn is_ours(&self, at: SlotId) -> Option<bool> {
+        let ours = self.file_at(at)?;
+        let dir = self.directory_of(at);
+        let theirs = self.value_at(at)?;
+        if ours.origin.is_some() && ours.edits.is_empty() {
+            return Some(has_mark(theirs, ours.mark?));
+        }
+        let content = content::rebuild(self.vfs, dir, ours, None, &mut |_| {})?;
+        let is_shown = *self.vfs.form(dir).shown(theirs) == *content;
+        Some(is_shown || self.value_to_store(dir, &content, Some(theirs)) == theirs)
+    }
+
+    /// Returns true if the user has written the value of the base to `at`; `None` if unknown.
+    fn is_undone(&self, at: SlotId) -> Option<bool> {
+        let ours = self.file_at(at)?;
+        let dir = self.directory_of(at);
+        let content = content::rebuild(self.vfs, dir, ours, None, &mut |_| {})?;
+        Some(self.is_base_content(at, &content))
+    }
+
+    /// Returns true if `content` stands for the value that the base had at `at`.
+    fn is_base_content(&self, at: SlotId, content: &[u8]) -> bool {
+        let before = self.net.slots[at].before;
+        let Some(mark) = before.and_then(|node| self.net.nodes[node].mark) else {
+            return false;
+        };
+        if has_mark(content, mark) {
+            return true;
+        }
+        let stored = self.value_to_store(self.directory_of(at), content, self.value_at(at));
+        has_mark(&stored, mark)
+    }
+
+    /// Returns the value that the database has at `at`.
+    fn value_at(&self, at: SlotId) -> Option<&[u8]> {
+        self.database
+            .entry(at)
+            .ok()
+            .flatten()
+            .and_then(stored_value)
+    }
+
+    /// Returns the value that `content` is stored as, in place of the value `previous`.
+    fn value_to_store(&self, dir: Ino, content: &[u8], previous: Option<&[u8]>) -> Vec<u8> {
+        let content = Cow::Borrowed(content);
+        let previous = previous.map(Cow::Borrowed);
+        let form = self.vfs.form(dir);
+        // A copy of another binary value is not this key's value, so none is searched for.
+        let stored = form.stored_of(content, previous, &self.vfs.object_cache, &|_| {
+            Lookup::Unknown
+        });
+        stored.bytes.into_owned()
+    }
+
+    /// Returns the file that is at `at` in the end.
+    fn file_at(&self, at: SlotId) -> Option<&'m NetNode<'a>> {
+        let after = self.net.slots[at].after?;
+        let node = &self.net.nodes[after];
+        (node.kind == NodeKind::File).then_some(node)
+    }
+
+    /// Returns a directory that shows and journals its values as the bucket of `at` does.
+    fn directory_of(&self, at: SlotId) -> Ino {
+        match self.database.buckets[self.net.slots[at].dir] {
+            StoredBucket::At(dir) => dir,
+            _ => Ino::ROOT,
+        }
+    }
+
+    /// Skips a recovered change, and queues it for [`skip_dependents`](Self::skip_dependents).
+    fn skip_later(&mut self, slot: SlotId, reason: SkipReason) {
+        if self.decisions[slot] == MergeDecision::Recover {
+            self.decisions[slot] = MergeDecision::Skip(reason);
+            self.todo.push(slot);
+        }
+    }
+
+    /// Skips all changes that depend on those in `todo`. A slot is queued at most once.
+    fn skip_dependents(&mut self) {
+        let net = self.net;
+        while let Some(at) = self.todo.pop() {
+            let slot = &net.slots[at];
+            for other in net.moved_from(at).into_iter().chain(net.moved_to(at)) {
+                self.skip_later(other, SkipReason::PartOfMove);
+            }
+            if let Some(after) = slot.after {
+                self.block_subtree(after);
+                // The replacement of the old bucket is skipped, so that bucket keeps its keys.
+                if let Some(old) = slot.before.filter(|&old| net.is_removed_bucket(old)) {
+                    self.block_subtree(old);
+                }
+                self.keep_originals(at);
+            }
+            // The entry stays in the database, so its bucket cannot be removed.
+            if net.is_removed_bucket(slot.dir)
+                && let Some(bucket) = net.nodes[slot.dir].origin
+                && !matches!(self.database.entry(at), Ok(None))
+            {
+                self.skip_later(bucket, SkipReason::NotEmpty);
+            }
+        }
+    }
+
+    /// Skips all changes below `node`.
+    fn block_subtree(&mut self, node: NodeId) {
+        let net = self.net;
+        let mut nodes = vec![node];
+        while let Some(node) = nodes.pop() {
+            if net.nodes[node].kind == NodeKind::File || !self.blocked_buckets.insert(node) {
+                continue;
+            }
+            for &at in net.nodes[node].slots.values() {
+                self.skip_later(at, SkipReason::InSkippedBucket);
+                let slot = &net.slots[at];
+                if let Some(new) = slot.after {
+                    nodes.push(new);
+                }
+                if let Some(old) = slot.before
+                    && net.is_removed_bucket(old)
+                {
+                    nodes.push(old);
+                }
+            }
+        }
+    }
+
+    /// Skips the deletion or replacement of each value that was copied to the skipped slot `at`.
+    /// `mv` copies and deletes a directory of a key tree, and a journal does not record copies.
+    fn keep_originals(&mut self, at: SlotId) {
+        let net = self.net;
+        let dir = self.directory_of(at);
+        let slot = &net.slots[at];
+        let mut fingerprints = Vec::new();
+        for &node in &slot.history {
+            if net.nodes[node].kind == NodeKind::Directory || !self.handled_copies.insert(node) {
+                continue;
+            }
+            // Content that equals this key's own old value is not a copy of another key.
+            let mut note = |content: &[u8]| {
+                if !self.is_base_content(at, content) {
+                    fingerprints.push(Fingerprint::of(&slot.key, content));
+                }
+            };
+            if let Some(final_content) =
+                content::rebuild(self.vfs, dir, &net.nodes[node], None, &mut note)
+            {
+                note(&final_content);
+            }
+        }
+        if fingerprints.is_empty() {
+            return;
+        }
+        let mut originals = self
+            .originals
+            .take()
+            .unwrap_or_else(|| self.index_originals());
+        for fingerprint in &fingerprints {
+            for original in originals.remove(fingerprint).unwrap_or_default() {
+                self.skip_later(original, SkipReason::CopySkipped);
+            }
+        }
+        self.originals = Some(originals);
+    }
+
+    /// Indexes the recovered changes that destroy a value, by each content that a copy of the value
+    /// can have: the content in the base, and the user's edits of it.
+    fn index_originals(&self) -> HashMap<Fingerprint, Vec<SlotId>> {
+        let net = self.net;
+        let mut originals = HashMap::<_, Vec<_>>::new();
+        for (at, slot) in net.slots.iter().enumerate() {
+            let is_edited = slot
+                .before
+                .is_some_and(|node| !net.nodes[node].edits.is_empty());
+            let survives = net.moved_to(at).is_some() && !is_edited;
+            if self.decisions[at] != MergeDecision::Recover
+                || survives
+                || self.is_ours(at) == Some(true)
+            {
+                continue;
+            }
+            let Some(value) = self.value_at(at) else {
+                continue;
+            };
+            let dir = self.directory_of(at);
+            let shown = self.vfs.form(dir).shown(value);
+            let mut note = |content: &[u8]| {
+                let fingerprint = Fingerprint::of(&slot.key, content);
+                originals.entry(fingerprint).or_default().push(at);
+            };
+            note(&shown);
+            // A file that is still in the result needs no copy.
+            let is_removed = |node: &&NodeId| net.nodes[**node].place.is_none();
+            let removed_nodes: HashSet<_> = slot.history.iter().filter(is_removed).collect();
+            for &node in removed_nodes {
+                let base = (slot.before == Some(node)).then_some(&*shown);
+                let final_content =
+                    content::rebuild(self.vfs, dir, &net.nodes[node], base, &mut |_| {});
+                if let Some(final_content) = final_content {
+                    note(&final_content);
+                }
+            }
+        }
+        originals
+    }
+}
+
+/// Returns the stored value of a key; `None` for a bucket.
+fn stored_value(found: FoundNode<'_>) -> Option<&[u8]> {
+    if found.kind != NodeKind::File {
+        return None;
+    }
+    let element = found.element?;
+    Some(element.value)
+}
+
+/// Returns true if `value` has the fingerprint `mark`, and the fingerprint covers all of it.
+fn has_mark(value: &[u8], mark: u64) -> bool {
+    value.len() <= MARKED && journal::mark(value) == mark
+}

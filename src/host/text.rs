@@ -1,0 +1,6 @@
+//! Text for messages: counts, sizes, tables, and bytes made safe for a terminal.
+
+pub mod plural;
+pub mod size;
+pub mod table;
+pub mod visible;

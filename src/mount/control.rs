@@ -1,0 +1,10 @@
+//! The control socket, through which commands such as `boltfs umount` talk to a mount daemon.
+
+pub mod client;
+pub mod identity;
+pub mod output;
+pub mod protocol;
+pub mod server;
+mod shutdown;
+#[cfg(all(test, mounts))]
+mod tests;

@@ -1,0 +1,293 @@
+//! The client of the control socket: `boltfs umount`, `status`, `diff`, `commit` and `discard`.
+
+use std::io::{self, BufReader};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::time::Duration;
+
+use nix::sys::socket::getsockopt;
+use nix::sys::socket::sockopt::PeerCredentials;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::identity::{self, Secret, Unreachable};
+use super::protocol::{
+    MAX_ANSWER_LEN, MountPhase, Reply, Request, UnmountAnswer, UnmountFields, receive, send,
+};
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::report::CommitReport;
+use crate::fs::commit::request::ControlRequest;
+use crate::fs::overlay::diff::change_value::ChangeValue;
+use crate::host::mount::mountinfo::Mount;
+use crate::host::text::visible::{line, visible};
+use crate::value::codec::hex;
+
+/// Takes one change as JSON, with its old and its new value.
+pub type EachChange<'a> =
+    dyn FnMut(&Value, [Option<ChangeValue<'static>>; 2]) -> io::Result<()> + 'a;
+
+impl From<io::Error> for Unreachable {
+    fn from(e: io::Error) -> Self {
+        match e.kind() {
+            io::ErrorKind::WouldBlock => Unreachable::Silent,
+            io::ErrorKind::UnexpectedEof
+            | io::ErrorKind::ConnectionReset
+            | io::ErrorKind::BrokenPipe => Unreachable::Nobody,
+            _ => Unreachable::Io(e),
+        }
+    }
+}
+
+/// The options of an unmount, including whether to commit the edits.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Unmount {
+    /// Drop the edits.
+    pub discard: bool,
+    /// The options of the commit.
+    pub policy: CommitPolicy,
+    /// `umount -l`: detach the mount even if it is busy. The daemon commits when the last user is
+    /// gone.
+    pub lazy: bool,
+    /// `umount -f`: abort the FUSE connection if the daemon does not answer.
+    pub force: bool,
+}
+
+/// A connection to a mount daemon.
+pub struct Client {
+    requests: UnixStream,
+    answers: BufReader<UnixStream>,
+    /// This command wants the edits to be dropped.
+    discard: bool,
+    /// A pidfd of the daemon; `None` if it is in another PID namespace.
+    pidfd: Option<OwnedFd>,
+}
+
+/// How long to wait for the daemon to exit after its report.
+const EXIT_TIMEOUT: Timespec = Timespec {
+    tv_sec: 10,
+    tv_nsec: 0,
+};
+
+impl Client {
+    /// Connects to the daemon of `mount`. Each step may take `timeout`, if given.
+    ///
+    /// # Errors
+    /// There is no daemon, it does not answer, or another process answers.
+    pub fn connect(mount: &Mount, timeout: Option<Duration>) -> Result<Client, Unreachable> {
+        let secret = identity::learn(mount, timeout)?;
+        let mut client = Client::with_secret(&secret, timeout)?;
+        // Guard against a stolen secret: the peer must also run as root or as the mount's owner.
+        let peer = getsockopt(&client.requests, PeerCredentials).map_err(io::Error::from)?;
+        if peer.uid() != 0 && Some(peer.uid()) != mount.user_id() {
+            return Err(Unreachable::Impostor);
+        }
+        // The daemon has just answered, so its PID is not reused yet. The PID is 0 if the daemon is
+        // in another PID namespace, which rustix's `socket_peercred` cannot represent.
+        let pid = Pid::from_raw(peer.pid());
+        client.pidfd = pid.and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
+        client.give_up_after(None)?;
+        Ok(client)
+    }
+
+    /// Connects to the process that knows `secret`.
+    pub(crate) fn with_secret(
+        secret: &Secret,
+        timeout: Option<Duration>,
+    ) -> Result<Client, Unreachable> {
+        let stream = UnixStream::connect_addr(&secret.address()?).map_err(|e| match e.kind() {
+            io::ErrorKind::ConnectionRefused => Unreachable::Nobody,
+            _ => Unreachable::Io(e),
+        })?;
+        let mut client = Client {
+            requests: stream.try_clone()?,
+            answers: BufReader::new(stream),
+            discard: false,
+            pidfd: None,
+        };
+        client.give_up_after(timeout)?;
+        client.authenticate(secret)?;
+        Ok(client)
+    }
+
+    /// Authenticates both sides by the secret.
+    fn authenticate(&mut self, secret: &Secret) -> Result<(), Unreachable> {
+        let client_nonce = identity::nonce()?;
+        self.send(&json!({ "hello": hex::encode(&client_nonce) }))?;
+        let answer: Value = self.read_answer()?;
+        let server_nonce = identity::parse_nonce(&answer["nonce"]).ok_or(Unreachable::Impostor)?;
+        let proof = answer["proof"].as_str().unwrap_or_default();
+        if !secret.verify_proof(proof, identity::Side::Server, &client_nonce, &server_nonce) {
+            return Err(Unreachable::Impostor);
+        }
+        let proof = secret.proof(identity::Side::Client, &client_nonce, &server_nonce);
+        Ok(self.send(&json!({ "proof": proof }))?)
+    }
+
+    /// Sets how long to wait for an answer; `None`: as long as it takes. After that the error is
+    /// [`io::ErrorKind::WouldBlock`].
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn give_up_after(&mut self, timeout: Option<Duration>) -> io::Result<()> {
+        self.requests.set_read_timeout(timeout)?;
+        self.requests.set_write_timeout(timeout)
+    }
+
+    /// Asks the process to unmount what is mounted at `point`.
+    ///
+    /// # Errors
+    /// The connection has ended.
+    pub fn unmount(&mut self, point: &str, options: Unmount) -> io::Result<UnmountAnswer> {
+        self.discard = options.discard;
+        let fields = UnmountFields {
+            point: point.to_owned(),
+            discard: options.discard,
+            lazy: options.lazy,
+            force: options.policy.force,
+        };
+        self.send(&if options.policy.strict {
+            Request::StrictUnmount(fields)
+        } else {
+            Request::Unmount(fields)
+        })?;
+        match self.read_answer()? {
+            Reply::Unmount(answer) => Ok(answer),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// Tells the daemon that the mount is gone from this namespace. `itself`: this client unmounted
+    /// it.
+    pub fn unmounted(&mut self, itself: bool) {
+        // The daemon may have exited already.
+        let _ = self.send(&Request::Unmounted { itself });
+    }
+
+    /// Waits for the report, and passes each phase to `each`. The report is a failure if a
+    /// requested discard did not happen.
+    ///
+    /// # Errors
+    /// The daemon exited without a report.
+    pub fn report(&mut self, each: &mut dyn FnMut(MountPhase)) -> io::Result<CommitReport> {
+        loop {
+            match self.read_answer()? {
+                Reply::Phase(phase) => each(phase),
+                Reply::Report {
+                    failed,
+                    message,
+                    discarded,
+                } => {
+                    let message = visible(&message);
+                    if self.discard && discarded == Some(false) {
+                        return Ok(CommitReport::failed(format!(
+                            "NOT DISCARDED, because another process had unmounted first: {message}"
+                        )));
+                    }
+                    let message = message.into_owned().into();
+                    return Ok(CommitReport { failed, message });
+                }
+                other => return Err(unexpected(other)),
+            }
+        }
+    }
+
+    /// Waits until the daemon has exited after its report. Only then are its files closed, so that
+    /// the database's disk can be unmounted.
+    pub fn wait_for_end(self) {
+        let Client {
+            requests,
+            answers,
+            pidfd,
+            ..
+        } = self;
+        drop((requests, answers));
+        if let Some(pidfd) = pidfd {
+            let mut poll_fds = [PollFd::new(&pidfd, PollFlags::IN)];
+            // The daemon may take longer if it still has to answer other clients.
+            let _ = poll(&mut poll_fds, Some(&EXIT_TIMEOUT));
+        }
+    }
+
+    /// Returns the damage that a user at a terminal must confirm before a commit, if any.
+    ///
+    /// # Errors
+    /// The connection, or the mount, has ended; or the daemon is too old for this request.
+    pub fn damage_to_confirm(&mut self) -> io::Result<Option<String>> {
+        self.send(&Request::Damage)?;
+        match self.read_answer()? {
+            Reply::Damage(damage) => Ok(damage),
+            _ => Ok(None),
+        }
+    }
+
+    /// Requests a commit or a discard, and returns the report. `each` gets the progress.
+    ///
+    /// # Errors
+    /// The connection, or the mount, has ended.
+    pub fn execute(
+        &mut self,
+        request: ControlRequest,
+        each: &mut dyn FnMut(MountPhase),
+    ) -> io::Result<CommitReport> {
+        self.send(&Request::Line {
+            request: request.to_string(),
+        })?;
+        self.report(each)
+    }
+
+    /// Returns the status of the mount, with the first `limit` pending changes.
+    ///
+    /// # Errors
+    /// The connection has ended, or the daemon replied with an error.
+    pub fn status(&mut self, limit: usize) -> io::Result<Value> {
+        self.send(&Request::Status { most: limit })?;
+        match self.read_answer()? {
+            Reply::Status(status) => Ok(status),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// Hands each pending change to `each`, with the value that is stored and the one to be stored.
+    ///
+    /// # Errors
+    /// The connection has ended, the mount daemon cannot read all changes, or `each` fails.
+    pub fn changes(&mut self, each: &mut EachChange<'_>) -> io::Result<()> {
+        self.send(&Request::Changes)?;
+        loop {
+            match self.read_answer()? {
+                Reply::Change { change, old, new } => {
+                    let mut read = |header| ChangeValue::read(header, &mut self.answers);
+                    let old = old.map(&mut read).transpose()?;
+                    let new = new.map(read).transpose()?;
+                    each(&change, [old, new])?;
+                }
+                Reply::End {} => return Ok(()),
+                other => return Err(unexpected(other)),
+            }
+        }
+    }
+
+    pub(crate) fn send(&mut self, message: &impl Serialize) -> io::Result<()> {
+        send(&mut self.requests, &[message])
+    }
+
+    /// Closes the sending half of the connection.
+    #[cfg(test)]
+    pub(crate) fn shut_down(&self) {
+        let _ = self.requests.shutdown(std::net::Shutdown::Write);
+    }
+
+    pub(crate) fn read_answer<T: DeserializeOwned>(&mut self) -> io::Result<T> {
+        receive(&mut self.answers, MAX_ANSWER_LEN)?.ok_or(io::ErrorKind::UnexpectedEof.into())
+    }
+}
+
+fn unexpected(reply: Reply) -> io::Error {
+    match reply {
+        Reply::Error(why) => io::Error::other(line(&why).into_owned()),
+        _ => io::ErrorKind::InvalidData.into(),
+    }
+}

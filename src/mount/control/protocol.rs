@@ -1,0 +1,215 @@
+//! The messages between a command and a mount daemon: lines of JSON.
+//!
+//! First both sides authenticate ([`identity`](super::identity)): the command sends `{"hello":
+//! NONCE}`, the daemon `{"nonce": NONCE, "proof": PROOF}`, the command `{"proof": PROOF}`. The
+//! requests follow, here each with its replies:
+//!
+//! ```text
+//! {"request": "unmount", "point": "/mnt", "discard": false, "lazy": false, "force": false}
+//!     {"unmounted": {"namespace": "mnt:[7]"}}
+//!     {"yours": true}     the mount is only in the command's mount namespace
+//!     {"detached": [...]}, {"command": {"pid": 7}}, {"refused": {...}}
+//! {"request": "unmounted", "itself": true}
+//!     no reply; "itself" is false if the command found the mount already gone
+//! {"request": "damage"}
+//!     {"damage": "..."}   the damage to confirm before a commit, or null
+//! {"request": "commit"}, {"request": "commit --force --strict"}, {"request": "discard"}
+//!     {"phase": "copying", "percent": 7} while it is at work, {"report": {...}} at the end
+//! {"request": "status", "most": 20}
+//!     {"status": {"info": {...}, "changes": [...]}}
+//! {"request": "changes"}
+//!     {"change": {...}, "old": {...}, "new": {...}} for each, {"end": {...}}
+//! ```
+//!
+//! Any reply may be `{"error": "..."}` instead. After `unmounted` and `yours` the daemon sends a
+//! line such as `{"phase": "in use"}` for each new [`MountPhase`], and `{"report": {...}}` at the
+//! end. The bytes of a change's values follow its line, and `"sent"` is their number; a long value
+//! is replaced by its hash.
+//!
+//! The other side may be another release: a field that is added needs a default.
+
+use std::io::{self, BufRead, Read, Write};
+use std::os::unix::net::UnixStream;
+
+use rustix::net::SendFlags;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::fs::commit::report::CommitReport;
+use crate::fs::overlay::diff::change_value::ValueHeader;
+use crate::host::terminal::progress::Phase;
+
+/// Longest request, in bytes.
+pub const MAX_REQUEST_LEN: u64 = 64 * 1024;
+
+/// Longest answer, in bytes: the path of a change can consist of thousands of long keys.
+pub const MAX_ANSWER_LEN: u64 = 1 << 30;
+
+/// A request of a command.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "request", rename_all = "lowercase")]
+pub(crate) enum Request {
+    Unmount(UnmountFields),
+    /// A name of its own, because the daemon of an earlier release refuses an unknown name, but
+    /// would ignore an unknown field and commit the damage.
+    #[serde(rename = "unmount --strict")]
+    StrictUnmount(UnmountFields),
+    Unmounted {
+        itself: bool,
+    },
+    Damage,
+    Status {
+        most: usize,
+    },
+    Changes,
+    /// A [`ControlRequest`](crate::fs::commit::request::ControlRequest), or an unknown request.
+    #[serde(untagged)]
+    Line {
+        request: String,
+    },
+}
+
+/// The arguments of an unmount request.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct UnmountFields {
+    pub point: String,
+    pub discard: bool,
+    pub lazy: bool,
+    pub force: bool,
+}
+
+/// A reply of the daemon.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Reply {
+    Damage(Option<String>),
+    Report {
+        failed: bool,
+        message: String,
+        /// The report is that of an unmount that was to drop the edits.
+        discarded: Option<bool>,
+    },
+    Status(Value),
+    End {},
+    Error(String),
+    #[serde(untagged)]
+    Change {
+        change: Value,
+        old: Option<ValueHeader>,
+        new: Option<ValueHeader>,
+    },
+    #[serde(untagged)]
+    Phase(MountPhase),
+    #[serde(untagged)]
+    Unmount(UnmountAnswer),
+}
+
+impl Reply {
+    pub fn report(report: &CommitReport, discarded: bool) -> Reply {
+        Reply::Report {
+            failed: report.failed,
+            message: report.message.to_string(),
+            discarded: Some(discarded),
+        }
+    }
+}
+
+/// The answer to an unmount.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum UnmountAnswer {
+    /// The daemon has unmounted.
+    Unmounted {
+        /// The daemon's mount namespace, if known.
+        namespace: Option<String>,
+    },
+    /// The mount is not in the daemon's mount namespace, so the client must unmount it. Always
+    /// holds `true`.
+    Yours(bool),
+    /// The mount was detached while these processes use it.
+    Detached(Vec<String>),
+    /// The mount belongs to `-- COMMAND`, and ends with that command.
+    Command {
+        /// The command's PID, once it has started.
+        pid: Option<u64>,
+    },
+    /// The mount stays.
+    Refused(UnmountRefusal),
+}
+
+/// The reason why an unmount was refused.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum UnmountRefusal {
+    /// These processes use the mount, as far as the daemon can see.
+    Busy(Vec<String>),
+    /// The file system is also mounted at this path.
+    Elsewhere(String),
+    /// The mount at this path covers it.
+    Covered(Option<String>),
+    /// The edits would not be committed, for this reason.
+    Strict(String),
+    /// Another reason.
+    Failed(String),
+}
+
+/// The phase of a mount that is ending.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "phase", rename_all = "lowercase")]
+pub enum MountPhase {
+    /// Another mount namespace still has the mount.
+    #[serde(rename = "in use")]
+    InUse,
+    /// The edits are being committed.
+    Committing {
+        /// The whole database is checked first.
+        #[serde(default)]
+        reads_all: bool,
+    },
+    /// The progress of a commit.
+    #[serde(untagged)]
+    Progress {
+        /// The current step.
+        #[serde(rename = "phase")]
+        doing: Phase,
+        /// The progress of that step.
+        percent: u8,
+    },
+}
+
+/// Sends `messages`, one line each. After an error, a part of them may have been sent.
+pub fn send(stream: &mut impl Write, messages: &[&impl Serialize]) -> io::Result<()> {
+    let mut lines = Vec::new();
+    for message in messages {
+        serde_json::to_writer(&mut lines, message)?;
+        lines.push(b'\n');
+    }
+    stream.write_all(&lines)
+}
+
+/// Sends a phase, or drops it. Never blocks on the peer, which may be stopped.
+pub fn try_send(stream: &UnixStream, phase: MountPhase) {
+    if let Ok(json) = serde_json::to_string(&phase) {
+        // The kernel accepts a line this short whole or not at all.
+        let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
+        let _ = rustix::net::send(stream, (json + "\n").as_bytes(), flags);
+    }
+}
+
+/// Reads the next message, of at most `max_len` bytes; `None` at the end of the stream.
+pub fn receive<T: DeserializeOwned>(
+    stream: &mut impl BufRead,
+    max_len: u64,
+) -> io::Result<Option<T>> {
+    let mut line = String::new();
+    if stream.take(max_len).read_line(&mut line)? == 0 {
+        return Ok(None);
+    }
+    match serde_json::from_str(&line) {
+        // serde's message may quote the peer's text, which is not safe for a terminal.
+        Err(e) if e.is_data() => Err(io::ErrorKind::InvalidData.into()),
+        message => Ok(Some(message?)),
+    }
+}

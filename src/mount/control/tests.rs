@@ -1,0 +1,482 @@
+//! Tests the client and the server of the control socket against each other.
+
+use std::io::{self, BufRead, BufReader};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+
+use super::client::{Client, Unmount};
+use super::identity::{self, Secret, Unreachable};
+use super::protocol::{MountPhase, Reply, Request, UnmountAnswer, UnmountRefusal, try_send};
+use super::server::{ChangesError, EachChange, Respond, Server, Socket, UnmountAttempt};
+use super::shutdown::UnmountRequest;
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::report::CommitReport;
+use crate::fs::commit::request::ControlRequest;
+use crate::host::terminal::progress::{Listener, Phase};
+use crate::value::codec::hex;
+
+/// A mount that ends when it is unmounted, or is in use.
+#[derive(Default)]
+struct FakeMount {
+    unmounted: AtomicBool,
+    in_use: AtomicBool,
+    elsewhere: AtomicBool,
+    /// A test holds this lock to make an unmount block.
+    slow: Mutex<()>,
+    /// An unmount has begun.
+    begun: AtomicBool,
+}
+
+impl Respond for Arc<FakeMount> {
+    fn command(&self) -> Option<UnmountAnswer> {
+        None
+    }
+    fn is_alive(&self) -> bool {
+        !self.unmounted.load(Ordering::SeqCst)
+    }
+    fn refusal(&self, _policy: CommitPolicy) -> Option<UnmountRefusal> {
+        None
+    }
+    fn damage_to_confirm(&self) -> Option<String> {
+        None
+    }
+    fn unmount(&self, _point: &str, _lazy: bool) -> UnmountAttempt {
+        self.begun.store(true, Ordering::SeqCst);
+        drop(self.slow.lock());
+        if self.in_use.load(Ordering::SeqCst) {
+            return UnmountAttempt::Refused(UnmountRefusal::Busy(vec!["sh".to_owned()]));
+        }
+        if self.elsewhere.load(Ordering::SeqCst) {
+            return UnmountAttempt::NotHere;
+        }
+        if self.unmounted.swap(true, Ordering::SeqCst) {
+            UnmountAttempt::Ended
+        } else {
+            UnmountAttempt::Unmounted
+        }
+    }
+    fn unmounted(&self) {}
+    fn execute(&self, request: ControlRequest, listener: Listener) -> CommitReport {
+        listener(Phase::Copying, 7);
+        report(request.word())
+    }
+    fn status(&self, limit: usize) -> Result<Value, String> {
+        Ok(json!({ "most": limit }))
+    }
+    fn changes(&self, each: &mut EachChange<'_>) -> Result<(), ChangesError> {
+        let long = vec![7; 5 << 20];
+        for (number, values) in [
+            [None, Some(&b"a\nb"[..])],
+            [Some(&long[..]), None],
+            [None, None],
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            each(json!(number), values).map_err(ChangesError::Io)?;
+        }
+        Err(ChangesError::Unreadable("page 7\x1b[2J".to_owned()))
+    }
+}
+
+fn report(message: &str) -> CommitReport {
+    CommitReport::done(message.to_owned())
+}
+
+struct Mounted {
+    secret: Secret,
+    server: Server,
+    mount: Arc<FakeMount>,
+}
+
+fn start() -> Mounted {
+    let secret = Secret::new().unwrap();
+    let mount = Arc::new(FakeMount::default());
+    let socket = Socket::bind(secret.clone()).unwrap();
+    let server = Server::start(socket, Box::new(Arc::clone(&mount))).unwrap();
+    Mounted {
+        secret,
+        server,
+        mount,
+    }
+}
+
+impl Mounted {
+    fn connect(&self) -> Client {
+        Client::with_secret(&self.secret, None).unwrap()
+    }
+}
+
+/// Requests an unmount that commits.
+fn unmount(client: &mut Client) -> UnmountAnswer {
+    client.unmount("/mnt", Unmount::default()).unwrap()
+}
+
+/// Requests an unmount that drops the edits.
+fn unmount_discarding(client: &mut Client) -> UnmountAnswer {
+    let options = Unmount {
+        discard: true,
+        ..Unmount::default()
+    };
+    client.unmount("/mnt", options).unwrap()
+}
+
+fn wait_until_set(flag: &AtomicBool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !flag.load(Ordering::SeqCst) {
+        assert!(Instant::now() < deadline, "the server did not get this far");
+        thread::yield_now();
+    }
+}
+
+fn read_report(client: &mut Client) -> CommitReport {
+    client.report(&mut |_| ()).unwrap()
+}
+
+/// A script can see the files of a mount, and connect, before the server has started.
+#[test]
+fn a_command_before_the_server_waits_for_it() {
+    let secret = Secret::new().unwrap();
+    let socket = Socket::bind(secret.clone()).unwrap();
+    let (sender, connected) = mpsc::channel();
+    let early = thread::spawn(move || {
+        let client = Client::with_secret(&secret, None);
+        sender.send(()).unwrap();
+        client.is_ok()
+    });
+    let waits = connected.recv_timeout(Duration::from_millis(100));
+    assert_eq!(waits, Err(mpsc::RecvTimeoutError::Timeout));
+    let server = Server::start(socket, Box::new(Arc::<FakeMount>::default())).unwrap();
+    assert!(early.join().unwrap());
+    server.end();
+}
+
+// Proves T69.
+#[test]
+fn the_first_unmount_decides_and_all_clients_get_the_report() {
+    for first_discards in [true, false] {
+        let mounted = start();
+        let mut first = mounted.connect();
+        let mut second = mounted.connect();
+        let (first_answer, second_answer) = if first_discards {
+            (unmount_discarding(&mut first), unmount(&mut second))
+        } else {
+            (unmount(&mut first), unmount_discarding(&mut second))
+        };
+        assert!(matches!(
+            first_answer,
+            UnmountAnswer::Unmounted { namespace: Some(_) }
+        ));
+        assert!(matches!(second_answer, UnmountAnswer::Unmounted { .. }));
+        let waiters = mounted.server.end();
+        assert_eq!(waiters.intent().discard, first_discards);
+        let phase = MountPhase::Committing { reads_all: true };
+        waiters.send_phase(phase);
+        assert!(waiters.send_report(&report("a\nb \"c\"")));
+        let mut phases = Vec::new();
+        let received = first.report(&mut |phase| phases.push(phase)).unwrap();
+        assert_eq!((received, phases), (report("a\nb \"c\""), vec![phase]));
+        let second = read_report(&mut second);
+        if first_discards {
+            assert_eq!(second, report("a\nb \"c\""));
+        } else {
+            assert!(second.failed && second.message.text.starts_with("NOT DISCARDED, because "));
+        }
+        // The socket is closed with the mount.
+        let late = Client::with_secret(&mounted.secret, None);
+        assert!(matches!(late, Err(Unreachable::Nobody)));
+    }
+}
+
+/// The options of a refused unmount do not apply to a later one.
+#[test]
+fn a_refused_unmount_decides_nothing() {
+    let mounted = start();
+    mounted.mount.in_use.store(true, Ordering::SeqCst);
+    let mut refused = mounted.connect();
+    for (discard, force) in [(true, false), (false, true)] {
+        let answer = refused
+            .unmount(
+                "/mnt",
+                Unmount {
+                    discard,
+                    policy: CommitPolicy {
+                        force,
+                        strict: false,
+                    },
+                    ..Unmount::default()
+                },
+            )
+            .unwrap();
+        assert_eq!(
+            answer,
+            UnmountAnswer::Refused(UnmountRefusal::Busy(vec!["sh".to_owned()]))
+        );
+    }
+    mounted.mount.in_use.store(false, Ordering::SeqCst);
+    let mut plain = mounted.connect();
+    assert!(matches!(
+        unmount(&mut plain),
+        UnmountAnswer::Unmounted { .. }
+    ));
+    let waiters = mounted.server.end();
+    assert_eq!(waiters.intent(), UnmountRequest::default());
+    waiters.send_report(&report("committed"));
+    assert_eq!(read_report(&mut plain), report("committed"));
+}
+
+/// The user types Ctrl-C while the unmount takes long, or right after it.
+// Proves T39.
+#[test]
+fn a_cancelled_unmount_keeps_the_edits() {
+    for discard in [true, false] {
+        let mounted = start();
+        let slow = mounted.mount.slow.lock();
+        let mut client = mounted.connect();
+        let intent = json!({ "request": "unmount", "point": "/mnt", "discard": discard });
+        client.send(&intent).unwrap();
+        wait_until_set(&mounted.mount.begun);
+        drop(client);
+        drop(slow);
+        wait_until_set(&mounted.mount.unmounted);
+        assert_eq!(
+            mounted.server.end().intent(),
+            UnmountRequest::KEEP,
+            "{discard}"
+        );
+    }
+    let mounted = start();
+    let mut client = mounted.connect();
+    assert!(matches!(
+        unmount_discarding(&mut client),
+        UnmountAnswer::Unmounted { .. }
+    ));
+    drop(client);
+    assert_eq!(mounted.server.end().intent(), UnmountRequest::KEEP);
+}
+
+/// If the mount is only in the command's mount namespace, its request counts while it is connected,
+/// or once it has unmounted.
+#[test]
+fn a_command_that_has_to_unmount_by_itself_decides_if_it_does() {
+    // Columns: the command's report, whether it stays connected, and whether it decides.
+    for (unmounted_itself, stays, decides) in [
+        (Some(true), true, true),
+        (Some(true), false, true),
+        (Some(false), true, false),
+        (None, true, true),
+        (None, false, false),
+    ] {
+        let mounted = start();
+        mounted.mount.elsewhere.store(true, Ordering::SeqCst);
+        let mut client = mounted.connect();
+        assert_eq!(unmount_discarding(&mut client), UnmountAnswer::Yours(true));
+        if let Some(itself) = unmounted_itself {
+            client.unmounted(itself);
+            // The reply shows that the server has handled the earlier message.
+            client.status(0).unwrap();
+        }
+        if !stays {
+            drop(client);
+        }
+        assert_eq!(
+            mounted.server.end().intent().discard,
+            decides,
+            "{unmounted_itself:?} {stays}"
+        );
+    }
+}
+
+#[test]
+fn an_ended_mount_replies_only_with_its_report() {
+    let mounted = start();
+    let mut asking = mounted.connect();
+    let mut late = mounted.connect();
+    let mut phases = Vec::new();
+    let done = asking.execute(ControlRequest::Discard, &mut |phase| phases.push(phase));
+    let doing = Phase::Copying;
+    let percent = 7;
+    assert_eq!(done.unwrap(), report("discard"));
+    assert_eq!(phases, [MountPhase::Progress { doing, percent }]);
+    let mut first = mounted.connect();
+    assert!(matches!(
+        unmount(&mut first),
+        UnmountAnswer::Unmounted { .. }
+    ));
+    for request in [
+        ControlRequest::Commit(CommitPolicy::default()),
+        ControlRequest::Discard,
+    ] {
+        let refused = asking.execute(request, &mut |_| ()).unwrap_err();
+        assert_eq!(refused.to_string(), "it was unmounted");
+    }
+    assert!(asking.status(1).is_err());
+    assert!(mounted.server.end().send_report(&report("done")));
+    assert!(matches!(
+        unmount_discarding(&mut late),
+        UnmountAnswer::Unmounted { .. }
+    ));
+    assert!(
+        read_report(&mut late)
+            .message
+            .text
+            .starts_with("NOT DISCARDED, because ")
+    );
+}
+
+/// Neither side trusts a peer that knows only the socket's name.
+// Proves T31.
+#[test]
+fn a_peer_without_the_secret_is_rejected() {
+    let secret = Secret::new().unwrap();
+    let other = Secret::new().unwrap();
+    let squatted = UnixListener::bind_addr(&secret.address().unwrap()).unwrap();
+    let squatter = thread::spawn(move || {
+        let (stream, _) = squatted.accept().unwrap();
+        let mut answers = &stream;
+        let nonce = identity::nonce().unwrap();
+        let proof = other.proof(identity::Side::Server, &nonce, &nonce);
+        let answer = json!({ "nonce": hex::encode(&nonce), "proof": proof });
+        super::protocol::send(&mut answers, &[&answer]).unwrap();
+        // The client sends nothing after the greeting.
+        io::read_to_string(&stream).unwrap().lines().count()
+    });
+    let client = Client::with_secret(&secret, None);
+    assert!(matches!(client, Err(Unreachable::Impostor)));
+    assert_eq!(squatter.join().unwrap(), 1);
+
+    let mounted = start();
+    let mut stream = UnixStream::connect_addr(&mounted.secret.address().unwrap()).unwrap();
+    let requests = [
+        json!({ "hello": hex::encode(&identity::nonce().unwrap()) }),
+        json!({ "proof": "00" }),
+        json!({ "request": "discard" }),
+    ];
+    super::protocol::send(&mut stream, &requests.iter().collect::<Vec<_>>()).unwrap();
+    let answer = io::read_to_string(&stream).unwrap_or_default();
+    assert!(!answer.contains("report"), "{answer}");
+    mounted.server.end();
+}
+
+#[test]
+fn a_silent_server_times_out() {
+    let secret = Secret::new().unwrap();
+    let _silent = UnixListener::bind_addr(&secret.address().unwrap()).unwrap();
+    let started = Instant::now();
+    let silent = Client::with_secret(&secret, Some(Duration::from_millis(50)));
+    assert!(matches!(silent, Err(Unreachable::Silent)));
+    assert!(started.elapsed() < Duration::from_secs(30));
+}
+
+#[test]
+fn an_unknown_request_and_a_missing_report_are_errors() {
+    let mounted = start();
+    let mut client = mounted.connect();
+    client.send(&json!({ "request": "dance" })).unwrap();
+    assert_eq!(
+        client.read_answer::<Value>().unwrap(),
+        json!({ "error": "no such request" })
+    );
+    unmount(&mut client);
+    let waiters = mounted.server.end();
+    client.shut_down();
+    drop(waiters);
+    let end = client.report(&mut |_| ()).unwrap_err();
+    assert_eq!(end.kind(), io::ErrorKind::UnexpectedEof);
+}
+
+#[test]
+fn changes_come_with_their_values() {
+    let mounted = start();
+    let mut client = mounted.connect();
+    assert_eq!(client.status(7).unwrap(), json!({ "most": 7 }));
+    let mut received = Vec::new();
+    let end = client.changes(&mut |change, sides| {
+        let lens = sides.map(|side| side.map(|side| side.length()));
+        received.push((change.clone(), lens));
+        Ok(())
+    });
+    assert_eq!(end.unwrap_err().to_string(), "page 7^[[2J");
+    let expected = [
+        (json!(0), [None, Some(3)]),
+        (json!(1), [Some(5 << 20), None]),
+        (json!(2), [None, None]),
+    ];
+    assert_eq!(received, expected);
+    // The connection stays usable.
+    assert_eq!(client.status(0).unwrap(), json!({ "most": 0 }));
+    mounted.server.end();
+}
+
+/// A command that was stopped reads nothing.
+#[test]
+fn sending_progress_never_blocks() {
+    let (ours, theirs) = UnixStream::pair().unwrap();
+    ours.set_write_timeout(Some(Duration::from_secs(600)))
+        .unwrap();
+    let message = json!({ "phase": "copying", "percent": 7 });
+    for _ in 0..10_000 {
+        try_send(
+            &ours,
+            MountPhase::Progress {
+                doing: Phase::Copying,
+                percent: 7,
+            },
+        );
+    }
+    drop(ours);
+    let messages: Vec<Value> = BufReader::new(theirs)
+        .lines()
+        .map(Result::unwrap)
+        .map(|line| serde_json::from_str(&line).unwrap())
+        .collect();
+    assert!(messages.len() > 10 && messages.iter().all(|received| *received == message));
+}
+
+/// The lines are those of the released versions, whose daemons and commands may be on the other side.
+#[test]
+fn the_messages_are_those_of_earlier_releases() {
+    for line in [
+        r#"{"request":"unmount","point":"/mnt","discard":true,"lazy":false,"force":true}"#,
+        r#"{"request":"unmount --strict","point":"/mnt","discard":false,"lazy":true,"force":false}"#,
+        r#"{"request":"unmounted","itself":true}"#,
+        r#"{"request":"damage"}"#,
+        r#"{"request":"status","most":20}"#,
+        r#"{"request":"changes"}"#,
+    ] {
+        let request: Request = serde_json::from_str(line).unwrap();
+        assert!(!matches!(request, Request::Line { .. }), "{line}");
+        assert_eq!(serde_json::to_string(&request).unwrap(), line);
+    }
+    for line in [
+        r#"{"unmounted":{"namespace":"mnt:[7]"}}"#,
+        r#"{"unmounted":{"namespace":null}}"#,
+        r#"{"yours":true}"#,
+        r#"{"detached":["sh"]}"#,
+        r#"{"command":{"pid":null}}"#,
+        r#"{"refused":{"busy":[]}}"#,
+        r#"{"refused":{"elsewhere":"/a"}}"#,
+        r#"{"refused":{"covered":null}}"#,
+        r#"{"refused":{"strict":"why"}}"#,
+        r#"{"refused":{"failed":"why"}}"#,
+        r#"{"damage":null}"#,
+        r#"{"phase":"in use"}"#,
+        r#"{"phase":"committing","reads_all":true}"#,
+        r#"{"phase":"copying","percent":7}"#,
+        r#"{"report":{"failed":false,"message":"done","discarded":false}}"#,
+        r#"{"status":{"info":{"txid":18446744073709551615},"changes":[]}}"#,
+        r#"{"change":{"path":"b/k","kind":"added"},"old":null,"new":{"sent":3}}"#,
+        r#"{"change":{},"old":{"len":7,"sha256":"00"},"new":null}"#,
+        r#"{"end":{}}"#,
+        r#"{"error":"no such request"}"#,
+    ] {
+        let reply: Reply = serde_json::from_str(line).unwrap();
+        assert_eq!(serde_json::to_string(&reply).unwrap(), line);
+    }
+}

@@ -1,0 +1,21 @@
+//! Exported directories: `boltfs export` writes plain files, and `boltfs apply` commits the changes
+//! to them.
+//!
+//! The *base copy*, `DIRECTORY/.boltfs/base`, is a database with the exported content. It is the
+//! reference for finding changes, and the common ancestor in a three-way merge.
+
+pub mod apply;
+mod exported;
+mod git;
+mod ignored;
+mod intent;
+mod interrupted;
+mod merge;
+mod metadata_dir;
+mod origin;
+pub mod run_command;
+mod scan;
+pub mod sequence_xattr;
+mod stat_cache;
+pub mod status;
+pub mod write;

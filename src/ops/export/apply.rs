@@ -1,0 +1,209 @@
+//! Commits the changes in an exported directory to its database.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use super::exported::ExportedDir;
+use super::git;
+use super::intent::CommitIntent;
+use super::interrupted::recover_interrupted_apply;
+use super::merge::{Merge, conflict_failure};
+use crate::fs::commit::destination::Destination;
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::database::OpenMode;
+use crate::fs::program::wal::WalOptions;
+use crate::fs::store::Store;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
+use crate::host::text::plural;
+use crate::ops::direct::Opener;
+use crate::ops::direct::commit::{self, commit};
+
+/// The options of `boltfs apply`.
+#[derive(Debug, Clone)]
+pub struct ApplyRequest {
+    /// The destination of the commit.
+    pub destination: Destination,
+    /// The options of the commit.
+    pub policy: CommitPolicy,
+    /// Merge with changes to the database since the export, unless they conflict.
+    pub merge: bool,
+    /// The database's new, canonical path; `None`: the path recorded at the export.
+    pub database: Option<PathBuf>,
+    /// How long to wait for the database's lock.
+    pub wait: Duration,
+    /// The options that select the writes to include from a WAL next to the database.
+    pub wal: WalOptions,
+    /// Opens the database and the base copy.
+    pub opener: Opener,
+}
+
+/// Commits the changes in an exported `directory` in one transaction, and prints the report.
+/// Returns the exit status.
+///
+/// # Errors
+/// The directory was not exported or contains something that a database cannot hold, or the
+/// database was changed meanwhile. Nothing was committed.
+pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
+    let writes_database = request.destination.writes_database();
+    let mode = if writes_database {
+        OpenMode::Write
+    } else {
+        OpenMode::Read
+    };
+    let mut exported = ExportedDir::open_to_apply(directory, request.opener, mode, request.wait)?;
+    exported
+        .origin
+        .move_database(find_database(&exported, request)?);
+    let mut source = exported.origin.source(request.opener, request.wait);
+    source.view.wal = request.wal.clone();
+    source.force = request.policy.force;
+    let store = source.open_to_edit(&request.destination)?;
+    let exported = recover_interrupted_apply(exported, &store, mode, request.wait)?;
+    let staged = exported.stage()?;
+    let is_unchanged_whole_export =
+        exported.origin.buckets.is_empty() && exported.origin.is_current(&store);
+    let comparison = if is_unchanged_whole_export {
+        Comparison::default()
+    } else {
+        compare_with_database(&exported, &store, request.merge)?
+    };
+    // An apply that was killed after its commit has left nothing to do.
+    if !comparison.is_already_applied {
+        for step in &staged.steps {
+            step.perform(&store, &exported.base)?;
+        }
+        store.add_damage(git::lost_bucket_warnings(&exported, &staged.steps)?);
+    }
+
+    let report = if !writes_database {
+        commit(&store, request.policy)?
+    } else if let Some(refusal) = commit::refused(&store, request.policy) {
+        refusal
+    } else {
+        let intent = CommitIntent::prepare(&exported, &store, &staged.buckets)?;
+        let report = commit::write(&store, request.policy);
+        if report.failed {
+            intent.record_failure(&store);
+        } else {
+            intent.record_success(&store, comparison.is_changed);
+        }
+        report
+    };
+    say(&report.message);
+    Ok(report.exit_status())
+}
+
+/// Returns the path of the database of an exported directory.
+fn find_database(exported: &ExportedDir, request: &ApplyRequest) -> Result<PathBuf> {
+    if let Some(database) = &request.database {
+        return Ok(database.clone());
+    }
+    let recorded_path = exported.origin.database();
+    let directory = exported.directory.maybe_quote();
+    if recorded_path
+        .symlink_metadata()
+        .is_err_and(|e| e.kind() == io::ErrorKind::NotFound)
+    {
+        return Err(Failure::new(
+            format!(
+                "{directory} was exported from {}, which no longer exists",
+                recorded_path.maybe_quote()
+            ),
+            format!(
+                "Nothing was changed. If it was renamed, give its path: boltfs apply --database \
+                 DB {directory}"
+            ),
+        ));
+    }
+    Ok(recorded_path.to_owned())
+}
+
+/// The result of comparing the database with the export.
+#[derive(Debug, Clone, Copy, Default)]
+struct Comparison {
+    /// The exported buckets were changed in the database.
+    is_changed: bool,
+    /// The database already has all changes of the directory.
+    is_already_applied: bool,
+}
+
+/// Compares the database with the directory.
+///
+/// # Errors
+/// The database was changed and `may_merge` is false, the changes conflict, or the outcome of the
+/// last apply is unknown.
+fn compare_with_database(
+    exported: &ExportedDir,
+    store: &Store,
+    may_merge: bool,
+) -> Result<Comparison> {
+    let merge = Merge::new(exported, store)?;
+    let their_changes = merge.changed_in_database()?;
+    let directory = exported.directory.maybe_quote();
+    let doubtful = merge.doubtful_paths()?;
+    if !doubtful.is_empty() {
+        return Err(unknown_outcome(exported, store, &doubtful));
+    }
+    let result = Comparison {
+        is_changed: !their_changes.is_empty(),
+        is_already_applied: merge.is_already_applied()?,
+    };
+    if result.is_already_applied {
+        return Ok(result);
+    }
+    let conflicts = merge.conflicts()?;
+    if !their_changes.is_empty() && !may_merge {
+        let database = store.path().maybe_quote();
+        return Err(Failure::new(
+            format!(
+                "{database} was changed since the export: {}",
+                plural::names(&their_changes)
+            ),
+            format!(
+                "Nothing was committed. To merge your changes with these: boltfs apply --merge \
+                 {directory}. Or export it again: boltfs export {database} NEW"
+            ),
+        ));
+    }
+    if conflicts.is_empty() {
+        Ok(result)
+    } else {
+        Err(conflict_failure(store, &exported.directory, &conflicts))
+    }
+}
+
+/// Returns the failure for a directory whose last apply has an unknown outcome. The database
+/// differs from the directory at the `doubtful` paths.
+fn unknown_outcome(exported: &ExportedDir, store: &Store, doubtful: &[String]) -> Failure {
+    let directory = exported.directory.maybe_quote();
+    let database = store.path().maybe_quote();
+    let origin = &exported.origin;
+    let paths = plural::names(doubtful);
+    let unrecorded = format!("there was no room in {directory} to record its last boltfs apply");
+    let what = if !origin.is_behind {
+        format!(
+            "the last boltfs apply of {directory} was interrupted, and another program has changed \
+             {database} since: it is unknown which of them has changed {paths}"
+        )
+    } else if origin.buckets.is_empty() {
+        format!(
+            "{unrecorded}. That apply or another program has changed {database}: it is unknown \
+             which of them has changed {paths}"
+        )
+    } else {
+        // A bucket that was never exported looks the same as one that the apply has created.
+        format!(
+            "{unrecorded}. It holds only a part of {database}, so boltfs cannot tell which of its \
+             edits are already committed"
+        )
+    };
+    let next = format!(
+        "Nothing was changed. Export again, and repeat your edits there: boltfs export {database} \
+         NEW; diff -r {directory} NEW"
+    );
+    Failure::new(what, next)
+}

@@ -1,0 +1,159 @@
+//! The commit protocol of `boltfs apply`, which lets the next apply recover from a crash at any
+//! point:
+//!
+//! 1. The changes are committed to the base copy. Its previous transaction stays the valid one.
+//! 2. The changes are committed to the database.
+//! 3. `origin` is updated to name the new transaction of the base copy.
+//!
+//! Each step is on disk before the next one begins, and the edited files are before the first. A
+//! refusal comes before step 1. If step 1 fails, as on a full disk, `origin` records that before
+//! step 2. If step 2 is known to have failed, step 1 is undone.
+
+use std::io;
+use std::os::unix::fs::FileExt;
+
+use os_display::Quotable;
+
+use super::exported::ExportedDir;
+use super::origin::ExportOrigin;
+use super::stat_cache::{Buckets, write_buckets};
+use crate::bolt::Meta;
+use crate::fs::commit::finish::is_outcome_unknown;
+use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::store::Store;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
+
+/// The record of a commit that is about to happen.
+pub struct CommitIntent<'a> {
+    exported: &'a ExportedDir,
+    /// The content of `origin` until the commit.
+    origin: ExportOrigin,
+    /// The error of the commit to the base copy, if it failed.
+    base_error: Option<Failure>,
+}
+
+impl<'a> CommitIntent<'a> {
+    /// Records the staged changes of `exported` and its current `buckets`, before the commit to
+    /// `store`.
+    ///
+    /// # Errors
+    /// `origin` cannot be written.
+    pub fn prepare(
+        exported: &'a ExportedDir,
+        store: &Store,
+        buckets: &Buckets,
+    ) -> Result<CommitIntent<'a>> {
+        let mut origin = exported.origin.clone();
+        let metadata_dir = &exported.metadata_dir;
+        // A file that a power cut sets back would look like an edit of the committed value.
+        if let Err(e) = metadata_dir.sync_file_system() {
+            log::warn!("cannot sync {}: {e}", exported.directory.maybe_quote());
+        }
+        let old_txid = exported.base.vfs().snapshot().meta().txid;
+        if origin.base_txid != Some(old_txid) {
+            origin = if origin.is_current(store) {
+                origin.with_state_of(store)
+            } else {
+                origin.with_unknown_state()
+            };
+            origin = origin.with_base(Some(old_txid));
+            origin.write(metadata_dir)?;
+        }
+        let base_error = exported.base.commit(CommitPolicy::FORCE).err();
+        if base_error.is_some() {
+            origin.marked_behind().write(metadata_dir)?;
+        } else if let Err(e) =
+            write_buckets(buckets, metadata_dir, old_txid, last_base_txid(exported))
+        {
+            log::warn!("{}: {e}", metadata_dir.path().maybe_quote());
+        }
+        Ok(CommitIntent {
+            exported,
+            origin,
+            base_error,
+        })
+    }
+
+    /// Records that the commit to `store` has failed. If its outcome is unknown, the next apply
+    /// has to find it out, as after a crash.
+    pub fn record_failure(self, store: &Store) {
+        if is_outcome_unknown(store) {
+            return;
+        }
+        let metadata_dir = &self.exported.metadata_dir;
+        if self.base_error.is_some() {
+            if let Err(e) = self.origin.write(metadata_dir) {
+                log::warn!("{}", e.what());
+            }
+        } else if let Err(e) = undo_base_commit(&self.exported.base) {
+            log::warn!("{}: {e}", metadata_dir.path().maybe_quote());
+        }
+    }
+
+    /// Records that `store` has the changes. `has_other_changes` is true if it also has changes
+    /// that the directory lacks. Warns if that cannot be recorded.
+    pub fn record_success(self, store: &Store, has_other_changes: bool) {
+        let origin = &self.origin;
+        let metadata_dir = &self.exported.metadata_dir;
+        let Some(why) = self.base_error else {
+            let origin = origin.with_base(Some(last_base_txid(self.exported)));
+            let origin = if has_other_changes {
+                origin.with_unknown_state()
+            } else {
+                origin.with_state_of(store)
+            };
+            // If this write fails, the next apply only has to compare more.
+            if let Err(e) = origin.write(metadata_dir) {
+                log::warn!("{}", e.what());
+            }
+            return;
+        };
+        // The base copy of a partial export cannot be rebuilt: the database does not record which
+        // buckets were moved into the export or are new in it.
+        let can_renew = !has_other_changes && origin.buckets.is_empty();
+        let is_renewal_recorded = can_renew
+            && origin
+                .marked_behind()
+                .with_state_of(store)
+                .write(metadata_dir)
+                .is_ok();
+        let next = if is_renewal_recorded {
+            "Make room on its disk before the next boltfs apply"
+        } else {
+            "Export it again before you change more"
+        };
+        say(&format!(
+            "the changes are committed, but that could not be recorded in {}. {next}: {}",
+            metadata_dir.path().maybe_quote(),
+            why.what()
+        ));
+    }
+}
+
+/// Makes the valid transaction of the base copy its newest one again.
+fn undo_base_commit(base: &Store) -> io::Result<()> {
+    let vfs = base.vfs();
+    let valid = vfs.snapshot();
+    // The doubt about an earlier, interrupted apply must remain.
+    if base.last_commit().is_none() || valid.newer().is_some() {
+        return Ok(());
+    }
+    let older = Meta {
+        txid: valid.meta().txid.saturating_sub(1),
+        ..*valid.meta()
+    };
+    let slot = valid.slot() ^ 1;
+    let offset = u64::from(slot) * valid.page_size() as u64;
+    base.file().write_all_at(&older.to_page(slot), offset)?;
+    base.file().sync_data()
+}
+
+/// Returns the last transaction of the base copy.
+fn last_base_txid(exported: &ExportedDir) -> u64 {
+    exported
+        .base
+        .last_commit()
+        .unwrap_or(*exported.base.vfs().snapshot().meta())
+        .txid
+}

@@ -1,0 +1,290 @@
+//! `DIRECTORY/.boltfs/origin`: a JSON file that records which database was exported, and in which
+//! state.
+//!
+//! Format 1 has no `format`, `base` and `written`. There the last transaction of the base copy is
+//! the valid one, and the meta page alone identifies the exported state of the database.
+//!
+//! Format 3 is written only for `--values json` and `-o names=`. It has `names`, and `values` in
+//! place of `raw`, which earlier versions require: they refuse the directory instead of misreading
+//! its files.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use os_display::Quotable;
+use serde_json::{Value, json};
+
+use super::metadata_dir::{MetadataDir, ORIGIN};
+use crate::fs::database::last_write::LastWrite;
+use crate::fs::overlay::{Values, ViewOptions};
+use crate::fs::store::Store;
+use crate::host::failure::{Failure, Result};
+use crate::ops::direct::{DatabaseSource, Opener};
+use crate::value::name::NameStyle;
+
+/// The format version that is written.
+const FORMAT: u64 = 2;
+/// The format version of an export with view options that format 2 cannot record.
+const FORMAT_WITH_VIEW: u64 = 3;
+
+/// The checksum that is recorded if the database may have changes that the directory lacks.
+const UNKNOWN_STATE: u64 = 0;
+
+/// The exported state of a database, and the view options of the export.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExportOrigin {
+    database: PathBuf,
+    txid: u64,
+    /// Checksum of the meta page, or [`UNKNOWN_STATE`].
+    checksum: u64,
+    /// The last write to the database file, if that could be recorded.
+    last_write: Option<LastWrite>,
+    /// Format 1 records only the meta page.
+    is_first_format: bool,
+    /// The transaction of the base copy that matches the directory. An interrupted `boltfs apply`
+    /// can leave a newer one.
+    pub base_txid: Option<u64>,
+    /// The view options of the export.
+    pub view: ViewOptions,
+    /// Paths of the exported buckets; empty for the whole database.
+    pub buckets: Vec<String>,
+    /// The base copy lacks the changes that the last `boltfs apply` committed, or was about to.
+    pub is_behind: bool,
+}
+
+impl ExportOrigin {
+    /// Returns the origin of an export of `buckets` from `store`. `base_txid` is the transaction of
+    /// the base copy.
+    pub fn new(
+        store: &Store,
+        source: &DatabaseSource,
+        buckets: &[String],
+        base_txid: u64,
+    ) -> ExportOrigin {
+        let meta = *store.vfs().snapshot().meta();
+        ExportOrigin {
+            database: store.path().to_owned(),
+            txid: meta.txid,
+            checksum: meta.checksum(),
+            last_write: LastWrite::settled(store.file()),
+            is_first_format: false,
+            base_txid: Some(base_txid),
+            view: ViewOptions {
+                key_files: absolute(&source.view.key_files),
+                ..source.view.clone()
+            },
+            buckets: buckets.to_vec(),
+            is_behind: false,
+        }
+    }
+
+    /// Returns true if the database is certainly in the exported state.
+    pub fn is_current(&self, store: &Store) -> bool {
+        let meta = store.vfs().snapshot().meta().to_owned();
+        let is_same_meta = (meta.txid, meta.checksum()) == (self.txid, self.checksum);
+        // Two histories can lead to the same meta page, and the writes of a WAL are not in the
+        // file.
+        let is_without_wal = store.base().layer().is_none();
+        let is_same_file =
+            self.last_write.is_some() && self.last_write == LastWrite::of(store.file());
+        is_same_meta && (self.is_first_format || (is_without_wal && is_same_file))
+    }
+
+    /// Returns the path of the database.
+    pub fn database(&self) -> &Path {
+        &self.database
+    }
+
+    /// Returns this origin for a directory that matches the last commit of `store`.
+    pub fn with_state_of(&self, store: &Store) -> ExportOrigin {
+        let meta = store
+            .last_commit()
+            .unwrap_or(*store.vfs().snapshot().meta());
+        // Open by path: a commit replaces an etcd snapshot by a new file.
+        let file = File::open(store.path()).ok();
+        ExportOrigin {
+            txid: meta.txid,
+            checksum: meta.checksum(),
+            last_write: file.and_then(|file| LastWrite::settled(&file)),
+            is_first_format: false,
+            ..self.clone()
+        }
+    }
+
+    /// Returns this origin for a directory that matches no known state of the database.
+    pub fn with_unknown_state(&self) -> ExportOrigin {
+        ExportOrigin {
+            checksum: UNKNOWN_STATE,
+            is_first_format: false,
+            ..self.clone()
+        }
+    }
+
+    /// Returns this origin with another transaction of the base copy; `None` selects its last one.
+    pub fn with_base(&self, base_txid: Option<u64>) -> ExportOrigin {
+        ExportOrigin {
+            base_txid,
+            is_behind: false,
+            ..self.clone()
+        }
+    }
+
+    /// Returns this origin with [`ExportOrigin::is_behind`] set.
+    pub fn marked_behind(&self) -> ExportOrigin {
+        ExportOrigin {
+            is_behind: true,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the database with the view options of the export.
+    pub fn source(&self, opener: Opener, wait: Duration) -> DatabaseSource {
+        DatabaseSource {
+            database: self.database.clone(),
+            view: self.view.clone(),
+            wait,
+            force: false,
+            snapshot: false,
+            opener,
+        }
+    }
+
+    /// Returns the ID of the exported transaction.
+    pub fn txid(&self) -> u64 {
+        self.txid
+    }
+
+    /// Reads the origin of an exported directory.
+    ///
+    /// # Errors
+    /// The file cannot be read or parsed.
+    pub fn read(metadata_dir: &MetadataDir) -> io::Result<ExportOrigin> {
+        let value = serde_json::from_slice(&metadata_dir.read(ORIGIN)?)?;
+        ExportOrigin::from_json(&value).ok_or_else(|| io::ErrorKind::InvalidData.into())
+    }
+
+    /// Sets the path of a database that was moved.
+    pub fn move_database(&mut self, path: PathBuf) {
+        self.database = path;
+    }
+
+    /// Writes the origin atomically.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn write(&self, metadata_dir: &MetadataDir) -> Result<()> {
+        let text = format!("{:#}\n", self.to_json());
+        metadata_dir
+            .replace_or_overwrite(ORIGIN, text.as_bytes())
+            .map_err(|e| {
+                let file = metadata_dir.path().join(ORIGIN);
+                Failure::new(
+                    format!("cannot write {}: {e}", file.maybe_quote()),
+                    "Make room on its disk, and try again.",
+                )
+            })
+    }
+
+    fn to_json(&self) -> Value {
+        let key_files = self.view.key_files.iter().map(|file| path_to_json(file));
+        let names = self.view.names.option();
+        let has_view = names.is_some() || self.view.shows_json();
+        let format = if has_view { FORMAT_WITH_VIEW } else { FORMAT };
+        let (option, setting) = if !has_view {
+            ("raw", json!(self.view.raw))
+        } else if self.view.raw {
+            ("values", json!("raw"))
+        } else {
+            ("values", json!(self.view.values.name()))
+        };
+        let mut origin = json!({
+            "format": format,
+            "database": path_to_json(&self.database),
+            "txid": self.txid,
+            "meta": format!("{:016x}", self.checksum),
+            option: setting,
+            "etcd": self.view.keys_only,
+            "encryption-config": key_files.collect::<Vec<_>>(),
+            "buckets": self.buckets,
+            "behind": self.is_behind,
+            "base": self.base_txid,
+            "written": self.last_write.map(|last_write| last_write.to_string()),
+        });
+        if let Some(names) = names {
+            origin["names"] = names.into();
+        }
+        origin
+    }
+
+    fn from_json(value: &Value) -> Option<ExportOrigin> {
+        let format = value["format"].as_u64().unwrap_or(1);
+        if format > FORMAT_WITH_VIEW {
+            return None;
+        }
+        let (raw, values) = match value["values"].as_str() {
+            Some("raw") => (true, Values::Binary),
+            Some(name) => (false, Values::of_name(name)?),
+            None => (value["raw"].as_bool()?, Values::Binary),
+        };
+        Some(ExportOrigin {
+            database: path_from_json(&value["database"])?,
+            txid: value["txid"].as_u64()?,
+            checksum: u64::from_str_radix(value["meta"].as_str()?, 16).ok()?,
+            view: ViewOptions {
+                raw,
+                values,
+                keys_only: value["etcd"].as_bool()?,
+                names: match value["names"].as_str() {
+                    Some(word) => NameStyle::of_option(word.as_bytes())?,
+                    None => NameStyle::default(),
+                },
+                key_files: paths_from_json(&value["encryption-config"]),
+                ..ViewOptions::default()
+            },
+            buckets: value["buckets"]
+                .as_array()?
+                .iter()
+                .map(|bucket| bucket.as_str().map(str::to_owned))
+                .collect::<Option<_>>()?,
+            is_behind: value["behind"].as_bool().unwrap_or(false),
+            base_txid: value["base"].as_u64(),
+            last_write: value["written"].as_str().and_then(|text| text.parse().ok()),
+            is_first_format: format == 1,
+        })
+    }
+}
+
+/// Makes paths absolute, since `boltfs apply` may run in another working directory.
+fn absolute(files: &[PathBuf]) -> Vec<PathBuf> {
+    let absolute = |file: &PathBuf| std::path::absolute(file).unwrap_or_else(|_| file.clone());
+    files.iter().map(absolute).collect()
+}
+
+/// Decodes a list of paths. A missing list, as earlier versions wrote it, is empty.
+fn paths_from_json(list: &Value) -> Vec<PathBuf> {
+    list.as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(path_from_json)
+        .collect()
+}
+
+/// Encodes a path as a string, or as an array of bytes if it is not UTF-8.
+fn path_to_json(path: &Path) -> Value {
+    match path.to_str() {
+        Some(text) => text.into(),
+        None => path.as_os_str().as_bytes().into(),
+    }
+}
+
+fn path_from_json(value: &Value) -> Option<PathBuf> {
+    let Some(bytes) = value.as_array() else {
+        return value.as_str().map(PathBuf::from);
+    };
+    let bytes = bytes.iter().map(|byte| u8::try_from(byte.as_u64()?).ok());
+    Some(OsString::from_vec(bytes.collect::<Option<_>>()?).into())
+}

@@ -1,0 +1,294 @@
+//! The fallback of `boltfs DB -- COMMAND` without FUSE: the command runs on a temporary export.
+
+use std::ffi::OsString;
+use std::fs::{self, File, Permissions};
+use std::io::{self, IsTerminal};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+
+use os_display::Quotable;
+use rustix::fs::{FlockOperation, Mode, OFlags, flock};
+use rustix::io::{FdFlags, fcntl_setfd};
+
+use super::apply::{ApplyRequest, run_apply};
+use super::exported::ExportedDir;
+use super::ignored::has_unknown_files;
+use super::status::is_exported;
+use super::write::export_to;
+use crate::fs::commit::finish::list_pending;
+use crate::host::failure::{Failure, Result};
+use crate::host::process::command::{Exit, Running};
+use crate::host::terminal::logging::say;
+use crate::host::text::visible::line;
+use crate::ops::direct::{DatabaseSource, Opener};
+
+/// A command, and the database that it runs on.
+#[derive(Debug, Clone)]
+pub struct CommandRequest {
+    /// The database. If it is read-only, nothing is committed.
+    pub source: DatabaseSource,
+    /// The command, with its arguments.
+    pub command: Vec<OsString>,
+    /// The options for the commit, if the command exits with 0.
+    pub apply: ApplyRequest,
+}
+
+/// The outcome of a command that has run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CommandOutcome {
+    /// The command has exited with this status. With 0, its edits were applied, which commits
+    /// nothing under `--dry-run`. Top-level files that are not keys are not committed either: the
+    /// directory is then kept.
+    Exited(u8),
+    /// The command has exited with 0, but its edits could not be applied, or `--read-only` has
+    /// dropped them.
+    NotCommitted,
+}
+
+/// Exports the database, whose file is `path`, to a temporary directory, runs the command, and commits its changes if it
+/// exits with 0.
+///
+/// # Errors
+/// The export fails, or the command cannot be started.
+pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutcome> {
+    let export = TempExport::new(path, request.source.opener)?;
+    say(&format!(
+        "nothing can be mounted here: the command works on plain files, as boltfs export \
+         writes them, in {}",
+        export.directory.maybe_quote()
+    ));
+    let interrupt = export_to(&request.source, &export.directory, &[])?.interrupt;
+    let to_failure = |e| {
+        Failure::new(
+            format!("cannot run the command: {e}"),
+            "Nothing was changed.",
+        )
+    };
+    if request.source.view.read_only {
+        set_modes(&export.directory, 0o500).map_err(to_failure)?;
+    }
+
+    let (sender, receiver) = mpsc::channel();
+    let on_exit = move |status| {
+        let _ = sender.send(status);
+    };
+    let running =
+        Running::start(&request.command, &export.directory, on_exit).map_err(to_failure)?;
+    // Ctrl-C ends the command, not boltfs.
+    interrupt.set_handler(move |signal| running.signal(signal));
+    let status = receiver
+        .recv()
+        .map_err(|e| to_failure(io::Error::other(e)))?;
+    let Exit { status, hung_up } = Exit::of(status);
+
+    if request.source.view.read_only {
+        let has_edited = export.report_dropped_edits();
+        return Ok(if has_edited && status == 0 {
+            CommandOutcome::NotCommitted
+        } else {
+            CommandOutcome::Exited(status)
+        });
+    }
+    if status == 0 {
+        return Ok(apply_or_keep(export, request));
+    }
+    if hung_up || io::stdin().is_terminal() {
+        // Keep the edits: a shell exits with the status of its last command, even after an hour of
+        // good work.
+        say(&format!(
+            "the command ended with exit status {status}, and nothing was committed"
+        ));
+        export.keep();
+    } else {
+        say(&format!(
+            "discarded the command's edits because it ended with exit status {status}: {} is \
+             unchanged",
+            path.maybe_quote()
+        ));
+    }
+    Ok(CommandOutcome::Exited(status))
+}
+
+/// Commits the edits in `export`. The directory is kept if it has anything that was not committed.
+fn apply_or_keep(export: TempExport, request: &CommandRequest) -> CommandOutcome {
+    let applied = run_apply(&export.directory, &request.apply);
+    let has_failed = !matches!(applied, Ok(0));
+    if let Err(failure) = applied {
+        say(&failure);
+    }
+    // In etcd's key tree the top level can hold any file, so none was ignored.
+    let covers_all_files = request.source.view.keys_only || !has_unknown_files(&export.directory);
+    if has_failed || !covers_all_files {
+        export.keep();
+    }
+    if has_failed {
+        CommandOutcome::NotCommitted
+    } else {
+        CommandOutcome::Exited(0)
+    }
+}
+
+/// Prefix of the names of the temporary directories.
+const DIRECTORY_PREFIX: &str = "boltfs-files-";
+
+/// A private temporary directory. It is removed on drop, unless [`TempExport::keep`] is called.
+struct TempExport {
+    private_dir: PathBuf,
+    /// The export, inside `private_dir`.
+    directory: PathBuf,
+    /// Held by boltfs and inherited by the command, which may outlive it.
+    _lock: File,
+    opener: Opener,
+}
+
+impl TempExport {
+    fn new(database: &Path, opener: Opener) -> Result<TempExport> {
+        let temp_dir = std::env::temp_dir();
+        clean_up_stale(&temp_dir, opener);
+        let (private_dir, lock) = create_private_directory(&temp_dir).map_err(|e| {
+            let what = format!("cannot create a temporary directory: {}", e.desc());
+            Failure::new(what, "Choose another location: TMPDIR=DIRECTORY boltfs …")
+        })?;
+        Ok(TempExport {
+            opener,
+            directory: private_dir.join(database.file_name().unwrap_or_default()),
+            private_dir,
+            _lock: lock,
+        })
+    }
+
+    /// Reports edits that the command made despite `--read-only`, as root can. Returns true if
+    /// there are any.
+    fn report_dropped_edits(&self) -> bool {
+        match describe_edits(&self.directory, self.opener) {
+            Ok(edits) if edits.is_empty() => return false,
+            Ok(edits) => say(&format!(
+                "DROPPED the command's edits, because --read-only commits nothing: {}",
+                line(&edits)
+            )),
+            Err(failure) => say(&format!(
+                "DROPPED the command's edits, which a database cannot hold: {}",
+                line(failure.what())
+            )),
+        }
+        true
+    }
+
+    /// Keeps the directory, and prints its path.
+    fn keep(self) {
+        let private_dir = self.private_dir.maybe_quote();
+        let directory = self.directory.maybe_quote();
+        say(&format!(
+            "the command's edits are in {directory}: boltfs apply {directory} commits them, rm -r \
+             {private_dir} drops them"
+        ));
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for TempExport {
+    fn drop(&mut self) {
+        remove_directory(&self.private_dir);
+    }
+}
+
+/// Returns the edited paths of an exported directory for a message; empty if there are none.
+fn describe_edits(directory: &Path, opener: Opener) -> Result<String> {
+    let exported = ExportedDir::open(directory, opener)?;
+    exported.stage()?;
+    Ok(list_pending(&exported.base))
+}
+
+/// Creates a directory in `temp_dir`. Returns its path and its lock.
+fn create_private_directory(temp_dir: &Path) -> nix::Result<(PathBuf, File)> {
+    /// After so many failures, the cause is the file system and not a race.
+    const LOCK_ATTEMPTS: usize = 20;
+    let template = temp_dir.join(format!("{DIRECTORY_PREFIX}XXXXXX"));
+    // Until the directory is locked, another boltfs may take it for stale, and lock and remove it.
+    // Each attempt uses a new name.
+    for _ in 0..LOCK_ATTEMPTS {
+        let private_dir = nix::unistd::mkdtemp(&template)?;
+        if let Some(lock) = try_lock_directory(&private_dir)
+            && private_dir.exists()
+        {
+            // Clear close-on-exec, so that the command inherits the lock. Only an invalid
+            // descriptor makes this call fail.
+            fcntl_setfd(&lock, FdFlags::empty()).map_err(|_| nix::errno::Errno::EBADF)?;
+            return Ok((private_dir, lock));
+        }
+        let _ = fs::remove_dir(&private_dir);
+    }
+    Err(nix::errno::Errno::ENOLCK)
+}
+
+/// Locks a directory, if this user owns it and no other process holds its lock.
+fn try_lock_directory(private_dir: &Path) -> Option<File> {
+    let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::open(private_dir, flags, Mode::empty()).ok()?);
+    let is_mine = file.metadata().ok()?.uid() == rustix::process::geteuid().as_raw();
+    let locked = flock(&file, FlockOperation::NonBlockingLockExclusive);
+    (is_mine && locked.is_ok()).then_some(file)
+}
+
+/// Removes the temporary directories of killed boltfs processes. A directory with edits is reported
+/// and kept.
+fn clean_up_stale(temp_dir: &Path, opener: Opener) {
+    for entry in fs::read_dir(temp_dir).into_iter().flatten().flatten() {
+        let private_dir = entry.path();
+        let is_ours = entry
+            .file_name()
+            .as_encoded_bytes()
+            .starts_with(DIRECTORY_PREFIX.as_bytes());
+        if !is_ours {
+            continue;
+        }
+        let Some(_lock) = try_lock_directory(&private_dir) else {
+            continue;
+        };
+        let entries = fs::read_dir(&private_dir).into_iter().flatten().flatten();
+        let exported = entries
+            .map(|entry| entry.path())
+            .find(|path| is_exported(path));
+        let has_edits = |directory: &PathBuf| {
+            has_unknown_files(directory)
+                || !describe_edits(directory, opener).is_ok_and(|edits| edits.is_empty())
+        };
+        match exported.filter(has_edits) {
+            Some(directory) => {
+                let private_dir = private_dir.maybe_quote();
+                let directory = directory.maybe_quote();
+                say(&format!(
+                    "note: a command that was killed has left its edits in {directory}: boltfs \
+                     apply {directory} commits them, rm -r {private_dir} drops them"
+                ));
+            }
+            None => remove_directory(&private_dir),
+        }
+    }
+}
+
+fn remove_directory(private_dir: &Path) {
+    let removed = fs::remove_dir_all(private_dir).or_else(|_| {
+        set_modes(private_dir, 0o700)?;
+        fs::remove_dir_all(private_dir)
+    });
+    if let Err(e) = removed {
+        log::warn!("{}: {e}: remove it yourself", private_dir.maybe_quote());
+    }
+}
+
+/// Sets the permissions of a directory and of all its subdirectories.
+fn set_modes(directory: &Path, mode: u32) -> io::Result<()> {
+    let mut stack = vec![directory.to_owned()];
+    while let Some(directory) = stack.pop() {
+        fs::set_permissions(&directory, Permissions::from_mode(mode))?;
+        for entry in fs::read_dir(&directory)? {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                stack.push(entry.path());
+            }
+        }
+    }
+    Ok(())
+}

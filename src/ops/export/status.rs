@@ -1,0 +1,105 @@
+//! `boltfs status` and `boltfs diff` of an exported directory.
+
+use std::path::Path;
+
+use os_display::Quotable;
+use serde_json::json;
+
+use super::exported::ExportedDir;
+use super::metadata_dir::MetadataDir;
+use super::origin::ExportOrigin;
+use crate::fs::overlay::diff::shown_change::{self, ShownChange};
+use crate::fs::overlay::{Selection, Values};
+use crate::host::failure::Result;
+use crate::host::mount::mountinfo;
+use crate::host::terminal::stdout::print;
+use crate::ops::diff::{Printer, list};
+use crate::ops::direct::{Opener, vfs_failure};
+
+/// Returns true if `boltfs export` has created `directory`. A boltfs mount is not accessed, since
+/// its mount daemon may not answer.
+pub fn is_exported(directory: &Path) -> bool {
+    let found = mountinfo::table().and_then(|table| mountinfo::locate(directory, &table));
+    let is_mount = matches!(found, Ok(mountinfo::PathLocation::Ours(_)));
+    !is_mount
+        && MetadataDir::open(directory)
+            .is_ok_and(|metadata_dir| ExportOrigin::read(&metadata_dir).is_ok())
+}
+
+/// Returns advice for a user who took an exported `directory` for a mount; `None` if the directory
+/// is not an export.
+pub fn export_advice(directory: &Path) -> Option<String> {
+    let shown = directory.maybe_quote();
+    is_exported(directory).then(|| {
+        format!("It was exported. Commit it: boltfs apply {shown}; drop it: rm -r {shown}")
+    })
+}
+
+/// Prints the changes in an exported `directory`, as text or as JSON. Returns the exit status.
+///
+/// # Errors
+/// As [`run_apply`](super::apply::run_apply).
+pub fn run_status(directory: &Path, opener: Opener, as_json: bool) -> Result<u8> {
+    let exported = ExportedDir::open(directory, opener)?;
+    exported.stage()?;
+    let mut changes = Vec::new();
+    let mut json_changes = Vec::new();
+    let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
+        if as_json {
+            json_changes.push(shown_change::to_json(&change.pending));
+        } else {
+            changes.push(ShownChange::from(&change.pending));
+        }
+    });
+    listed.map_err(|e| vfs_failure(&exported.base, "the changes", &e.into()))?;
+    let origin = &exported.origin;
+    let database = origin.database().maybe_quote();
+    let shown = directory.maybe_quote();
+    if as_json {
+        let state = json!({
+            "directory": directory.to_string_lossy(),
+            "database": origin.database().to_string_lossy(),
+            "txid": origin.txid(),
+            "buckets": origin.buckets,
+            "changes": json_changes,
+        });
+        print(&format!("{state:#}\n"))?;
+        return Ok(0);
+    }
+    let txid = origin.txid();
+    let mut out = format!("{shown} was exported from {database} at transaction {txid}\n");
+    if changes.is_empty() {
+        out.push_str("Nothing was changed in it.\n");
+    } else {
+        let more = format!("boltfs diff {shown}");
+        out.push_str(&list::format_pending(&changes, changes.len() as u64, &more));
+        out.push_str(&format!(
+            "Look closer: boltfs diff {shown}; commit: boltfs apply {shown}\n"
+        ));
+    }
+    print(&out)?;
+    Ok(0)
+}
+
+/// Prints the changes in an exported `directory` as a unified diff; `values` overrides the option
+/// of the export. Returns the exit status.
+///
+/// # Errors
+/// As [`run_status`].
+pub fn run_diff(
+    directory: &Path,
+    opener: Opener,
+    values: Option<Values>,
+    stat: bool,
+) -> Result<u8> {
+    let exported = ExportedDir::open(directory, opener)?;
+    exported.stage()?;
+    let mut view = exported.origin.view.clone();
+    view.values = values.unwrap_or(view.values);
+    let mut printer = Printer::new(view.form_in_buckets(), stat);
+    let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
+        printer.print_staged(&change);
+    });
+    listed.map_err(|e| vfs_failure(&exported.base, "the changes", &e.into()))?;
+    printer.finish()
+}

@@ -1,0 +1,362 @@
+//! Exports a database as a tree of plain files, as a mount would show it.
+
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::ops::ControlFlow;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+
+use os_display::Quotable;
+use rustix::fs::{Mode, OFlags, openat};
+
+use super::metadata_dir::{BASE, DIRECTORY, MetadataDir};
+use super::origin::ExportOrigin;
+use super::sequence_xattr::write_sequence;
+use super::stat_cache::StatCache;
+use crate::bolt::compact::compact_some;
+use crate::bolt::{DbFile, Error};
+use crate::fs::commit::progress_disk::ProgressDisk;
+use crate::fs::store::Store;
+use crate::fs::vfs::Vfs;
+use crate::host::failure::{Failure, Result};
+use crate::host::file::new_file::create_locked_directory;
+use crate::host::file::side_file;
+use crate::host::process::signals::Interrupt;
+use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::text::visible::line;
+use crate::ops::direct::compare::sequence;
+use crate::ops::direct::path::{PathEntry, find, for_each_child, root, stored_keys};
+use crate::ops::direct::value::for_each_piece;
+use crate::ops::direct::{DatabaseSource, OpenedStore, vfs_failure};
+
+/// Suffix of the directory's name until the export is complete.
+const PARTIAL: &str = ".boltfs-partial";
+
+/// Exports `buckets`, or the whole database if there are none, to `directory`. The files are
+/// read-only if `source` is.
+///
+/// # Errors
+/// `directory` exists or cannot be written, the database cannot be read in full, or a signal
+/// interrupts the export.
+pub fn export_to(
+    source: &DatabaseSource,
+    directory: &Path,
+    buckets: &[OsString],
+) -> Result<Exported> {
+    if directory.symlink_metadata().is_ok() {
+        return Err(Failure::new(
+            format!(
+                "{} exists already, and is never replaced",
+                directory.maybe_quote()
+            ),
+            "Move it away, or give another name.",
+        ));
+    }
+    let OpenedStore { store, is_inexact } = source.open_to_copy()?;
+    let wanted = resolve_buckets(&store, buckets)?;
+    let partial = side_file::path(directory, PARTIAL);
+    // Up to here there is nothing to clean up, so signals keep their default action.
+    let interrupt = Interrupt::listen().map_err(|e| write_failure(directory, &e))?;
+    let _locked = create_locked_directory(&partial).map_err(|e| write_failure(directory, &e))?;
+    let options = ExportOptions {
+        source,
+        interrupt: &interrupt,
+    };
+    let result = write_export(&store, &options, &wanted, &partial).and_then(|counts| {
+        interrupt
+            .check()
+            .and_then(|()| fs::rename(&partial, directory))
+            .map_err(|e| write_failure(directory, &e))?;
+        let parent = File::open(directory.join(".."));
+        if let Err(e) = parent.and_then(|parent| parent.sync_all()) {
+            let directory = directory.maybe_quote();
+            log::warn!("a power cut may undo the creation of {directory}: {e}");
+        }
+        Ok(counts)
+    });
+    match result {
+        Ok(Counts { buckets, keys }) => Ok(Exported {
+            buckets,
+            keys,
+            is_inexact,
+            interrupt,
+        }),
+        Err(failure) => {
+            let advice = match fs::remove_dir_all(&partial) {
+                Ok(()) => "Nothing is left",
+                Err(_) => "Remove what is left",
+            };
+            Err(match interrupt.check() {
+                Err(e) => Failure::new(
+                    format!("{} was not created: {e}", directory.maybe_quote()),
+                    format!("{advice} of {}.", partial.maybe_quote()),
+                ),
+                Ok(()) => failure,
+            })
+        }
+    }
+}
+
+/// The result of an export.
+pub struct Exported {
+    /// The number of buckets.
+    pub buckets: u64,
+    /// The number of keys.
+    pub keys: u64,
+    /// The state is that of a damaged data directory, and may lack writes.
+    pub is_inexact: bool,
+    /// The listener for signals, which stays active until it is dropped.
+    pub interrupt: Interrupt,
+}
+
+/// The options of one export.
+struct ExportOptions<'a> {
+    source: &'a DatabaseSource,
+    interrupt: &'a Interrupt,
+}
+
+/// The numbers of buckets and keys that were written.
+#[derive(Clone, Copy, Default)]
+struct Counts {
+    buckets: u64,
+    keys: u64,
+}
+
+/// A bucket that the user has selected.
+struct WantedBucket {
+    path: String,
+    /// The keys of the buckets from the root down to this one.
+    keys: Vec<Vec<u8>>,
+}
+
+/// Resolves the paths and patterns `buckets`.
+fn resolve_buckets(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBucket>> {
+    let vfs = store.vfs();
+    let mut wanted = Vec::new();
+    for pattern in buckets {
+        for entry in find(store, pattern)? {
+            let is_bucket = entry.is_bucket() && !entry.path.is_empty();
+            let Some(keys) = stored_keys(&vfs, &entry).filter(|_| is_bucket) else {
+                return Err(Failure::new(
+                    format!("{} is not a bucket", line(&entry.display_path())),
+                    "Name buckets; without any, everything is exported.",
+                ));
+            };
+            wanted.push(WantedBucket {
+                path: entry.path,
+                keys,
+            });
+        }
+    }
+    Ok(wanted)
+}
+
+/// Writes everything to `partial`. Returns the numbers of buckets and keys.
+fn write_export(
+    store: &Store,
+    options: &ExportOptions<'_>,
+    wanted: &[WantedBucket],
+    partial: &Path,
+) -> Result<Counts> {
+    let metadata_dir = DirBuilder::new()
+        .mode(0o700)
+        .create(partial.join(DIRECTORY))
+        .and_then(|()| MetadataDir::open(partial))
+        .map_err(|e| write_failure(partial, &e))?;
+    let keys: Vec<_> = match wanted {
+        // The empty path selects the root, and so the whole database.
+        [] => vec![Vec::new()],
+        wanted => wanted.iter().map(|bucket| bucket.keys.clone()).collect(),
+    };
+    let elements = write_base(store, &metadata_dir, BASE, &keys, options.interrupt)?;
+    // Export from the base copy, so that the files match it even if the database changes now.
+    let mut base = DatabaseSource {
+        database: metadata_dir.path().join(BASE),
+        snapshot: false,
+        ..options.source.clone()
+    };
+    // The base copy already includes the writes of the WAL.
+    base.view.wal = Default::default();
+    let base = base.open_to_read()?;
+    let progress = Progress::shown(store.path());
+    let on_written = progress.each(Phase::Exporting, elements);
+    let mut export = Export {
+        store: &base,
+        vfs: &base.vfs(),
+        stamps: StatCache::default(),
+        counts: Counts::default(),
+        on_written: &on_written,
+        options,
+    };
+    export.write_tree(partial)?;
+    let txid = base.vfs().snapshot().meta().txid;
+    export
+        .stamps
+        .write(&metadata_dir, txid)
+        .map_err(|e| write_failure(metadata_dir.path(), &e))?;
+    let buckets: Vec<_> = wanted.iter().map(|bucket| bucket.path.clone()).collect();
+    let counts = export.counts;
+    ExportOrigin::new(store, options.source, &buckets, txid).write(&metadata_dir)?;
+    // `apply` would take a file that a power cut has lost or emptied for an edit.
+    metadata_dir
+        .sync_file_system()
+        .map_err(|e| write_failure(partial, &e))?;
+    Ok(counts)
+}
+
+/// Writes the `wanted` buckets of `store` to a new database. Returns the number of keys and buckets
+/// in it.
+fn write_base(
+    store: &Store,
+    metadata_dir: &MetadataDir,
+    name: &str,
+    wanted: &[Vec<Vec<u8>>],
+    interrupt: &Interrupt,
+) -> Result<u64> {
+    let path = metadata_dir.path().join(name);
+    let file = metadata_dir
+        .create(name)
+        .map_err(|e| write_failure(&path, &e))?;
+    let file = DbFile::from_file(file, &path);
+    let disk = ProgressDisk::new(&file, 0, |_, _| interrupt.check());
+    let mut elements = 0;
+    let vfs = store.vfs();
+    let written = compact_some(vfs.snapshot(), &disk, wanted, &mut || elements += 1);
+    match written {
+        Ok(_) => Ok(elements),
+        Err(Error::Io { source, .. }) => Err(write_failure(&path, &source)),
+        Err(e) => {
+            let database = store.path().maybe_quote();
+            Err(Failure::new(
+                format!("{database} is damaged, so an export would be incomplete: {e}"),
+                format!("Salvage it, and export the result: boltfs salvage {database} NEW"),
+            ))
+        }
+    }
+}
+
+/// Replaces the base copy by a new copy of the whole database.
+///
+/// # Errors
+/// The new copy cannot be written. The old one is then unchanged.
+pub fn renew_base(store: &Store, metadata_dir: &MetadataDir) -> Result<()> {
+    const NEW: &str = "base.new";
+    let whole_database = [Vec::new()];
+    metadata_dir.remove(NEW);
+    let written = write_base(
+        store,
+        metadata_dir,
+        NEW,
+        &whole_database,
+        &Interrupt::default(),
+    )
+    .and_then(|_| {
+        metadata_dir
+            .rename(NEW, BASE)
+            .map_err(|e| write_failure(&metadata_dir.path().join(BASE), &e))
+    });
+    if written.is_err() {
+        metadata_dir.remove(NEW);
+    }
+    written
+}
+
+fn write_failure(path: &Path, e: &io::Error) -> Failure {
+    let next = match e.kind() {
+        io::ErrorKind::AlreadyExists => {
+            "Two names collide on that file system, which may be case-insensitive: export to \
+             another file system."
+        }
+        io::ErrorKind::InvalidInput | io::ErrorKind::InvalidFilename => {
+            "That file system does not allow this name: export to another file system."
+        }
+        io::ErrorKind::ResourceBusy => "Wait for that export, or give another name.",
+        _ => "Give a writable directory on a disk with enough space.",
+    };
+    Failure::new(format!("cannot write {}: {e}", path.maybe_quote()), next)
+}
+
+struct Export<'a> {
+    store: &'a Store,
+    vfs: &'a Vfs,
+    stamps: StatCache,
+    counts: Counts,
+    /// Progress callback, called for each bucket and key.
+    on_written: &'a dyn Fn(),
+    options: &'a ExportOptions<'a>,
+}
+
+impl Export<'_> {
+    fn write_tree(&mut self, directory: &Path) -> Result<()> {
+        let mut buckets = vec![(root(self.store)?, directory.to_owned())];
+        while let Some((bucket, directory)) = buckets.pop() {
+            let directory_file = self.create_directory(&bucket, &directory)?;
+            let mut write_error = None;
+            let listed = for_each_child(self.vfs, &bucket, &mut |entry| {
+                if entry.is_bucket() {
+                    self.counts.buckets += 1;
+                    let path = directory.join(OsStr::from_bytes(&entry.name));
+                    buckets.push((entry, path));
+                } else {
+                    self.counts.keys += 1;
+                    write_error = self.write_key(&entry, &directory_file, &directory).err();
+                }
+                (self.on_written)();
+                if write_error.is_some() {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                }
+            });
+            if let Some(failure) = write_error {
+                return Err(failure);
+            }
+            listed.map_err(|e| vfs_failure(self.store, &bucket.display_path(), &e))?;
+        }
+        Ok(())
+    }
+
+    /// Creates and opens the directory of a bucket. The root's directory exists already.
+    fn create_directory(&mut self, bucket: &PathEntry, path: &Path) -> Result<File> {
+        let mode = u32::from(bucket.attr.attrs.mode) & 0o777 | 0o700;
+        let make = || -> io::Result<File> {
+            if !bucket.name.is_empty() {
+                DirBuilder::new().mode(mode).create(path)?;
+            }
+            File::open(path)
+        };
+        let directory = make().map_err(|e| write_failure(path, &e))?;
+        if !bucket.name.is_empty() {
+            let metadata = directory.metadata().map_err(|e| write_failure(path, &e))?;
+            self.stamps.add_bucket(&metadata, &bucket.path);
+            let number = sequence(self.vfs, bucket)
+                .map_err(|e| vfs_failure(self.store, &bucket.display_path(), &e))?;
+            if let Some(number) = number {
+                write_sequence(&directory, number).map_err(|e| write_failure(path, &e))?;
+            }
+        }
+        Ok(directory)
+    }
+
+    fn write_key(&mut self, entry: &PathEntry, directory: &File, path: &Path) -> Result<()> {
+        let mode = if self.options.source.view.read_only {
+            0o400
+        } else {
+            entry.attr.attrs.mode & 0o777 | 0o600
+        };
+        let name = OsStr::from_bytes(&entry.name);
+        let to_failure = |e: io::Error| write_failure(&path.join(name), &e);
+        self.options.interrupt.check().map_err(to_failure)?;
+        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+        let file = openat(directory, name, flags, Mode::from_raw_mode(mode.into()));
+        let mut file = File::from(file.map_err(|e| to_failure(e.into()))?);
+        let metadata = for_each_piece(self.vfs, entry, &mut |piece| file.write_all(piece))
+            .map_err(|e| vfs_failure(self.store, &entry.display_path(), &e))?
+            .and_then(|()| file.metadata())
+            .map_err(to_failure)?;
+        self.stamps.add_file(&metadata);
+        Ok(())
+    }
+}

@@ -1,0 +1,61 @@
+//! Converts keys and values to file names and file content, and back. All functions are pure. The
+//! bytes may be hostile, so nothing here recurses or panics, and no result is longer than a bounded
+//! multiple of the input.
+//!
+//! - [`name`]: a key as a file name, and back.
+//! - [`json`]: a JSON value as indented text, and back.
+//! - [`text`]: the value to store for saved content, in any [encoding](encoding).
+//! - [`warning`]: warnings on an edit: [leftover files](leftover), [rounded numbers](number),
+//!   [rewritten escapes](escapes), [broken JSON](broken), [binary numbers](binary_number) and
+//!   [IDs](ids).
+//! - [`dump`]: keys and values as JSON Lines, and back.
+//! - [`table`]: text tables with aligned columns.
+//! - [`visible`]: text that is safe for a terminal.
+//! - [`side_file`]: names of files next to the database.
+//! - [`info`]: the fixed properties of a mount.
+//! - [`plural`]: counts and lists in messages.
+
+pub mod binary_number;
+pub mod broken;
+pub mod codec;
+pub mod decoded;
+pub mod dump;
+pub mod editable;
+pub mod encoding;
+pub mod escapes;
+pub mod ids;
+pub mod json;
+pub mod leftover;
+pub mod likeness;
+pub mod name;
+pub mod number;
+pub mod object;
+pub mod text;
+pub mod warning;
+
+#[cfg(test)]
+pub(crate) mod testing {
+    /// xorshift64*: random enough, and the same on every run.
+    pub struct Rng(u64);
+
+    impl Rng {
+        pub fn new(seed: u64) -> Rng {
+            Rng(0x9e37_79b9_7f4a_7c15 ^ seed)
+        }
+
+        pub fn next(&mut self) -> u64 {
+            self.0 ^= self.0 >> 12;
+            self.0 ^= self.0 << 25;
+            self.0 ^= self.0 >> 27;
+            self.0.wrapping_mul(0x2545_F491_4F6C_DD1D) >> 11
+        }
+
+        pub fn below(&mut self, n: usize) -> usize {
+            (self.next() % n as u64) as usize
+        }
+
+        pub fn pick<T: Copy>(&mut self, from: &[T]) -> T {
+            from[self.below(from.len())]
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Best-guess decoding of binary values into text, for users and for `grep`.
+//!
+//! A value does not carry its type, so it can have several readings. The likeliest comes first, and
+//! none is certain. The input is untrusted: at most 4 MiB are read and written, and nesting is
+//! followed to 16 levels.
+//!
+//! - `numbers`: times, integers, floats, UUIDs
+//! - `protobuf`, `msgpack`, `gob`: structured formats
+//! - `packed`: compressed values, and values encrypted by Vault
+//! - `broken`: detects structured values that an edit has corrupted
+//! - `editable`: the same formats as JSON that can be saved
+//! - `out`: the output buffer
+
+pub(crate) mod broken;
+mod gob;
+pub(crate) mod msgpack;
+pub(crate) mod numbers;
+pub(crate) mod out;
+mod packed;
+pub(crate) mod protobuf;
+
+use std::borrow::Cow;
+
+use super::binary_number::ByteOrder;
+use super::{json, text};
+pub use broken::{Broken, broken, is_structure};
+use out::{MAX_DEPTH, MAX_INPUT, Out, hex};
+
+/// Renders `value`: text as in a mount, binary data as its possible readings.
+pub fn decoded(value: &[u8]) -> Cow<'_, [u8]> {
+    if is_passed_through(value) {
+        return text::shown(value);
+    }
+    let mut out = Out::default();
+    write_readings(&mut out, value, 0);
+    if out.is_empty() {
+        out.line(format_args!("{} bytes in an unknown format:", value.len()));
+        out.indented(|out| write_hex_dump(out, value));
+    }
+    Cow::Owned(out.into_bytes())
+}
+
+/// Renders a binary `value` that has fields or is compressed. Returns `None` for any other value.
+pub fn render_structure(value: &[u8]) -> Option<String> {
+    let mut out = Out::default();
+    if is_passed_through(value) {
+        return None;
+    }
+    if gob::is_structure(value)
+        || msgpack::is_structure(value)
+        || packed::decompress(value).is_some()
+    {
+        write_readings(&mut out, value, 0);
+    } else if protobuf::is_likely(value) || protobuf::has_text(value) {
+        protobuf::write_reading(&mut out, value, 0, write_field);
+    }
+    let text = String::from_utf8(out.into_bytes()).ok();
+    text.filter(|text| !text.is_empty())
+}
+
+/// Returns the likeliest reading of a binary `key`, such as "a number: 14". Returns `None` for
+/// text, and if there is no reading.
+pub fn decoded_key(key: &[u8]) -> Option<String> {
+    if text::is_text(key) {
+        return None;
+    }
+    numbers::describe_key(key)
+}
+
+/// Returns [`decoded_key`] as the line that follows the readings of a value.
+pub fn key_line(key: &[u8]) -> Option<String> {
+    decoded_key(key).map(|reading| format!("the key can be {reading}\n"))
+}
+
+/// Returns true if [`decoded`] shows `value` as the mount does, so that programs can parse it.
+pub fn is_passed_through(value: &[u8]) -> bool {
+    value.len() > MAX_INPUT || text::is_text(value)
+}
+
+/// Writes all readings of `value`, the likeliest first.
+fn write_readings(out: &mut Out, value: &[u8], depth: usize) {
+    if depth > MAX_DEPTH {
+        return;
+    }
+    if let Some((kind, content)) = packed::decompress(value) {
+        out.line(format_args!(
+            "can be {kind}, {} bytes uncompressed:",
+            content.len()
+        ));
+        out.indented(|out| {
+            if text::is_text(&content) {
+                out.text(&text::shown(&content));
+            } else {
+                write_readings(out, &content, depth + 1);
+            }
+        });
+        return;
+    }
+    if let Some(time) = numbers::parse_go_time(value) {
+        out.line(format_args!("can be a time, as Go stores it: {time}"));
+    }
+    if let Some(key) = packed::vault_key(value) {
+        out.line(format_args!(
+            "can be encrypted by Vault, with key {key} of its keyring"
+        ));
+    }
+    write_prefixed_json(out, value);
+    if gob::write_reading(out, value, depth, write_field) {
+        return;
+    }
+    msgpack::write_reading(out, value, depth, write_field);
+    if let Some(uuid) = numbers::format_uuid(value) {
+        out.line(format_args!("can be a UUID: {uuid}"));
+    }
+    // A short integer can parse as protobuf by chance.
+    let has_integer_len = matches!(value.len(), 1..=4 | 8);
+    let is_likely_protobuf = protobuf::is_likely(value);
+    if is_likely_protobuf {
+        protobuf::write_reading(out, value, depth, write_field);
+    }
+    if has_integer_len {
+        numbers::write_fixed_width(out, value);
+    }
+    if !is_likely_protobuf {
+        protobuf::write_reading(out, value, depth, write_field);
+    }
+    numbers::write_varint(out, value);
+}
+
+/// Writes JSON that follows an 8-byte index, as libkv stores it, or a 1-byte type tag.
+fn write_prefixed_json(out: &mut Out, value: &[u8]) {
+    for len in [8, 1] {
+        let Some((prefix, rest)) = value.split_at_checked(len) else {
+            continue;
+        };
+        let mut shown = Vec::new();
+        if json::render(rest, &mut shown).is_some() {
+            let number = ByteOrder::LittleEndian.read(prefix);
+            out.line(format_args!("can be JSON after the prefix {number}:"));
+            out.indented(|out| out.text(&shown));
+            return;
+        }
+    }
+}
+
+/// Writes a nested value: the field `name` of a structure.
+fn write_field(out: &mut Out, name: &str, value: &[u8], depth: usize) {
+    if !out.enter_field(name, value) {
+        return;
+    }
+    let mut shown = Vec::new();
+    // A message can pass for text: the tag of a string in field 1 is a newline.
+    let starts_with_control = value.first().is_some_and(u8::is_ascii_control);
+    if json::render(value, &mut shown).is_some() {
+        out.block(name, |out| out.text(&shown));
+    } else if text::is_text(value) && !(starts_with_control && protobuf::is_message(value)) {
+        let quoted = serde_json::Value::from(String::from_utf8_lossy(value));
+        out.value(name, format_args!("{quoted}"));
+    } else if let Some(time) = numbers::parse_go_time(value) {
+        out.value(name, format_args!("{time}"));
+    } else if depth < MAX_DEPTH && gob::is_structure(value) {
+        out.block(name, |out| {
+            gob::write_structure(out, value, depth + 1, write_field)
+        });
+    } else if depth < MAX_DEPTH && msgpack::is_structure(value) {
+        out.block(name, |out| {
+            msgpack::write_reading(out, value, depth + 1, write_field)
+        });
+    } else if depth < MAX_DEPTH && protobuf::is_message(value) {
+        out.block(name, |out| {
+            protobuf::write_fields(out, value, depth + 1, write_field)
+        });
+    } else {
+        out.value(name, format_args!("{}", hex(value)));
+    }
+}
+
+/// Writes a hex dump of the first bytes, in the style of `xxd`.
+fn write_hex_dump(out: &mut Out, value: &[u8]) {
+    const SHOWN_BYTES: usize = 1024;
+    const BYTES_PER_LINE: usize = 16;
+    let lines = value
+        .chunks(BYTES_PER_LINE)
+        .take(SHOWN_BYTES / BYTES_PER_LINE);
+    for (index, line) in lines.enumerate() {
+        let digits: String = line.iter().map(|byte| format!("{byte:02x} ")).collect();
+        let text = line.iter().map(|&byte| match byte {
+            b' '..=b'~' => char::from(byte),
+            _ => '.',
+        });
+        let text: String = text.collect();
+        out.line(format_args!(
+            "{:08x}: {digits:<48} {text}",
+            index * BYTES_PER_LINE
+        ));
+    }
+    if value.len() > SHOWN_BYTES {
+        out.line(format_args!("…"));
+    }
+}
+
+#[cfg(test)]
+mod tests;

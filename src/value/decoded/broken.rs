@@ -1,0 +1,151 @@
+//! Detects edits that corrupt a gob, MessagePack or protobuf value.
+//!
+//! These formats store a length prefix before each string. `sed` changes the string but not the
+//! prefix, and the application then fails to decode the value.
+
+use std::ops::Range;
+
+use super::out::{NestedField, Out};
+use super::{MAX_INPUT, gob, msgpack, protobuf, write_field};
+use crate::value::text::is_text;
+use crate::value::warning::Lengths;
+
+/// A structured value that an edit has corrupted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Broken {
+    /// The name of the format.
+    pub format: &'static str,
+    /// The location of the first change: a field path, or a byte offset.
+    pub place: String,
+    /// The length prefix of the changed string, and its actual length, in bytes.
+    pub lengths: Option<Lengths>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Format {
+    Gob,
+    MessagePack,
+    Protobuf,
+}
+
+impl Format {
+    /// Detects the format of `value`, conservatively: short data can parse as protobuf by chance.
+    fn detect(value: &[u8]) -> Option<Format> {
+        if gob::is_structure(value) {
+            Some(Format::Gob)
+        } else if msgpack::is_structure(value) {
+            Some(Format::MessagePack)
+        } else {
+            protobuf::has_text(value).then_some(Format::Protobuf)
+        }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Format::Gob => "gob",
+            Format::MessagePack => "MessagePack",
+            Format::Protobuf => "protobuf",
+        }
+    }
+
+    fn can_parse(self, value: &[u8]) -> bool {
+        match self {
+            Format::Gob => gob::is_structure(value),
+            Format::MessagePack => msgpack::is_structure(value),
+            Format::Protobuf => protobuf::is_message(value),
+        }
+    }
+
+    /// Returns the string field of `value` that contains offset `at` or ends there.
+    fn field_at(self, value: &[u8], at: usize) -> Option<NestedField> {
+        Out::locate_field(value, at, |out| match self {
+            Format::Gob => gob::write_structure(out, value, 0, write_field),
+            Format::MessagePack => msgpack::write_reading(out, value, 0, write_field),
+            Format::Protobuf => protobuf::write_fields(out, value, 0, write_field),
+        })
+    }
+}
+
+/// Describes the corruption that the edit from `old` to `new` caused. Returns `None` if `old` was
+/// not a structured value, or if `new` is still valid.
+pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
+    if old.len() > MAX_INPUT || old == new {
+        return None;
+    }
+    let format = Format::detect(old)?;
+    let changed = changed_range(old, new);
+    // The length prefix is unchanged, but the string is longer or shorter.
+    let resized_field = format.field_at(old, changed.start).filter(|field| {
+        let is_inside = field.bytes.start <= changed.start && changed.end <= field.bytes.end;
+        is_inside && old.len() != new.len()
+    });
+    let is_valid = match (&resized_field, format) {
+        // Shifted bytes can parse as other fields by chance.
+        (Some(_), Format::Protobuf) => {
+            format.can_parse(new) && differ_by_fields(old, new, &changed)
+        }
+        // gob and MessagePack store a count or length before their items. That has not changed,
+        // so the edit cannot have added or removed whole items.
+        (Some(_), _) => false,
+        (None, _) => format.can_parse(new),
+    };
+    (!is_valid).then(|| Broken {
+        format: format.name(),
+        lengths: resized_field.as_ref().map(|field| {
+            let len = field.bytes.len();
+            Lengths {
+                prefix: len,
+                actual: (len + new.len()).saturating_sub(old.len()),
+            }
+        }),
+        place: match resized_field {
+            Some(field) if !field.path.is_empty() => field.path,
+            _ => format!("byte {}", changed.start),
+        },
+    })
+}
+
+/// Returns true if `value` is valid gob, MessagePack or protobuf.
+pub fn is_structure(value: &[u8]) -> bool {
+    let formats = [Format::Gob, Format::MessagePack, Format::Protobuf];
+    value.len() <= MAX_INPUT && formats.iter().any(|format| format.can_parse(value))
+}
+
+/// Returns true if one message is the other with whole fields inserted at `changed`. The insertion
+/// can start earlier if its first bytes equal the first bytes of the next field.
+fn differ_by_fields(old: &[u8], new: &[u8], changed: &Range<usize>) -> bool {
+    /// The number of start offsets that are tried.
+    const MAX_STARTS: usize = 1000;
+    let (longer, shorter) = if old.len() < new.len() {
+        (new, old)
+    } else {
+        (old, new)
+    };
+    let inserted_len = longer.len() - shorter.len();
+    let is_insertion_at =
+        |start: &usize| longer.get(start + inserted_len..) == shorter.get(*start..);
+    let starts = (0..=changed.start)
+        .rev()
+        .take(MAX_STARTS)
+        .take_while(is_insertion_at);
+    starts
+        .filter_map(|start| longer.get(start..start + inserted_len))
+        .any(|piece| protobuf::is_message(piece) && !is_text(piece))
+}
+
+/// Returns the range of `old` that differs in `new`; it is empty for a pure insertion.
+fn changed_range(old: &[u8], new: &[u8]) -> Range<usize> {
+    let prefix_len = old.iter().zip(new).take_while(|(a, b)| a == b).count();
+    let max_suffix_len = old.len().min(new.len()) - prefix_len;
+    let suffix_len = old
+        .iter()
+        .rev()
+        .zip(new.iter().rev())
+        .take(max_suffix_len)
+        .take_while(|(a, b)| a == b)
+        .count();
+    prefix_len..old.len() - suffix_len
+}
+
+#[cfg(test)]
+mod tests;

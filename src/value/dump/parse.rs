@@ -1,0 +1,370 @@
+//! Parses one line of a dump, or of a hand-written fixture.
+//!
+//! serde_json validates and delimits each member. The text of a JSON value is then used as it is:
+//! a parsed tree would round numbers, rewrite escapes, and drop duplicate members.
+
+use std::borrow::Cow;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::de::IgnoredAny;
+
+use super::path::{self, PathError};
+use super::write::FORMAT;
+use crate::bolt::limits::{MAX_KEY, MAX_VALUE};
+use crate::value::json::{self, JsonStyle, MAX_DEPTH, Separators};
+
+/// The meaning of a line.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Line {
+    /// Only white space.
+    Blank,
+    /// The first line of a dump.
+    Start,
+    /// The last line of a dump.
+    End,
+    /// A bucket or a key.
+    Entry(DumpEntry),
+}
+
+/// A bucket or a key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DumpEntry {
+    /// The keys from the root down: at least one for a bucket, and two for a key.
+    pub path: Vec<Vec<u8>>,
+    /// The content at that path.
+    pub content: DumpContent,
+}
+
+/// The content at a path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DumpContent {
+    /// A bucket.
+    Bucket {
+        /// The sequence, if the line has one.
+        sequence: Option<u64>,
+    },
+    /// A key with this value.
+    Value(Vec<u8>),
+}
+
+/// The reason why a line is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs)] // Each variant is explained by its message.
+pub enum LineError {
+    #[error("the text is UTF-16 (convert it: iconv -f {0} -t UTF-8)")]
+    Utf16(&'static str),
+    #[error("the file is compressed (unpack it with gunzip)")]
+    Gzip,
+    #[error("byte {0} is not UTF-8 (save the file as UTF-8, and give binary values as \"base64\")")]
+    NotUtf8(usize),
+    #[error("a JSON array, not an object (jq -c '.[]' prints each element on a line)")]
+    Array,
+    #[error("not a JSON object, such as {{\"path\":\"BUCKET/KEY\",\"text\":\"VALUE\"}}")]
+    NotAnObject,
+    #[error("the object does not end on this line: it is truncated, or indented (use jq -c)")]
+    Unfinished,
+    #[error("invalid JSON at byte {0}")]
+    Syntax(usize),
+    #[error("text follows the object at byte {0} (each object needs a line, ended by LF or CRLF)")]
+    Trailing(usize),
+    #[error("unknown member {0} (there are path, json, text, base64, value, bucket, sequence)")]
+    UnknownMember(String),
+    #[error("\"{0}\" is given twice")]
+    Repeated(&'static str),
+    #[error("\"{0}\" must be {1}")]
+    Type(&'static str, &'static str),
+    #[error("\"{0}\" does not go with \"{1}\"")]
+    Combination(&'static str, &'static str),
+    #[error("\"path\" is missing or empty")]
+    NoPath,
+    #[error("there is no value (add \"json\", \"text\" or \"base64\", or \"bucket\":true)")]
+    NoValue,
+    #[error("the dump has format {0}, which needs a newer boltfs")]
+    Format(u64),
+    #[error(transparent)]
+    Path(#[from] PathError),
+    #[error("the top level can hold only buckets (the path of a key is BUCKET/KEY)")]
+    KeyInRoot,
+    #[error("the key is longer than {MAX_KEY} bytes")]
+    KeyTooLong,
+    #[error("the value is longer than {MAX_VALUE} bytes")]
+    ValueTooLong,
+    #[error("the value is nested more than {MAX_DEPTH} times (give it as \"text\")")]
+    TooDeep,
+}
+
+type Result<T> = std::result::Result<T, LineError>;
+
+/// The names of all members.
+const NAMES: [&str; 11] = [
+    "path", "json", "text", "base64", "value", "bucket", "sequence", "spaced", "newline", "format",
+    "end",
+];
+
+/// Parses `line`, with or without a line ending and a byte order mark.
+///
+/// # Errors
+/// The line is not valid.
+pub fn parse(line: &[u8]) -> Result<Line> {
+    verify_start(line)?;
+    let text = str::from_utf8(line)
+        .map_err(|e| LineError::NotUtf8(e.valid_up_to() + 1))?
+        .trim_ascii_end();
+    let mut scanner = Scanner {
+        line: text,
+        rest: text.trim_start_matches('\u{feff}').trim_ascii_start(),
+    };
+    if scanner.rest.is_empty() {
+        return Ok(Line::Blank);
+    }
+    scanner.read_members()?.into_line()
+}
+
+/// Refuses a line by its first bytes, so that a reader need not look for the end of a line in a
+/// file of another type.
+///
+/// # Errors
+/// No valid line starts with `start`.
+pub fn verify_start(start: &[u8]) -> Result<()> {
+    let start = start.strip_prefix("\u{feff}".as_bytes()).unwrap_or(start);
+    match start.trim_ascii_start() {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err(LineError::Utf16("UTF-16")),
+        // Without a byte order mark, iconv must be told the order. Only big-endian text starts
+        // with a zero byte. In little-endian text, trimming a leading space exposes one.
+        [0, b'{' | b' ' | b'\t' | b'\r' | b'\n', ..] if start.starts_with(&[0]) => {
+            Err(LineError::Utf16("UTF-16BE"))
+        }
+        [b'{', 0, ..] | [0, b'{' | b' ' | b'\t' | b'\r' | b'\n', ..] => {
+            Err(LineError::Utf16("UTF-16LE"))
+        }
+        [0x1f, 0x8b, ..] => Err(LineError::Gzip),
+        [] | [b'{', ..] => Ok(()),
+        [b'[', ..] => Err(LineError::Array),
+        _ => Err(LineError::NotAnObject),
+    }
+}
+
+/// A position in a line.
+struct Scanner<'a> {
+    line: &'a str,
+    /// The unread end of `line`, without leading white space.
+    rest: &'a str,
+}
+
+impl<'a> Scanner<'a> {
+    /// Reads the object, which must fill the line.
+    fn read_members(&mut self) -> Result<Members<'a>> {
+        let mut members = Members(Vec::with_capacity(4));
+        self.expect('{')?;
+        // Only an empty object may close here: after a comma, a member must follow.
+        while !self.rest.starts_with('}') || !members.0.is_empty() {
+            if !self.rest.starts_with('"') {
+                return Err(self.unexpected());
+            }
+            let name = self.read_value()?;
+            self.expect(':')?;
+            members.add(name, self.read_value()?)?;
+            if !self.consume(',') {
+                break;
+            }
+        }
+        self.expect('}')?;
+        if !self.rest.is_empty() {
+            return Err(LineError::Trailing(self.offset() + 1));
+        }
+        Ok(members)
+    }
+
+    /// Reads any JSON value, and returns its text.
+    fn read_value(&mut self) -> Result<&'a str> {
+        let mut values = serde_json::Deserializer::from_str(self.rest).into_iter::<IgnoredAny>();
+        match values.next() {
+            Some(Ok(IgnoredAny)) => {}
+            Some(Err(e)) if !e.is_eof() => {
+                return Err(LineError::Syntax(self.offset() + e.column().max(1)));
+            }
+            _ => return Err(LineError::Unfinished),
+        }
+        let parts = self.rest.split_at_checked(values.byte_offset());
+        let (value, rest) = parts.ok_or_else(|| self.unexpected())?;
+        self.rest = rest.trim_ascii_start();
+        Ok(value)
+    }
+
+    /// Reads `mark` if it comes next. Returns true if it did.
+    fn consume(&mut self, mark: char) -> bool {
+        let rest = self.rest.strip_prefix(mark);
+        self.rest = rest.map_or(self.rest, str::trim_ascii_start);
+        rest.is_some()
+    }
+
+    fn expect(&mut self, mark: char) -> Result<()> {
+        if self.consume(mark) {
+            return Ok(());
+        }
+        Err(self.unexpected())
+    }
+
+    fn unexpected(&self) -> LineError {
+        if self.rest.is_empty() {
+            return LineError::Unfinished;
+        }
+        LineError::Syntax(self.offset() + 1)
+    }
+
+    fn offset(&self) -> usize {
+        self.line.len() - self.rest.len()
+    }
+}
+
+/// One member of a line.
+#[derive(Clone, Copy)]
+struct Member<'a> {
+    name: &'static str,
+    /// The value, as valid JSON.
+    json: &'a str,
+}
+
+/// The members of a line that have not been interpreted yet.
+struct Members<'a>(Vec<Member<'a>>);
+
+impl<'a> Members<'a> {
+    fn add(&mut self, quoted: &str, json: &'a str) -> Result<()> {
+        const MAX_SHOWN_CHARS: usize = 40;
+        let unquoted = unquote(quoted).unwrap_or_default();
+        let Some(name) = NAMES.into_iter().find(|name| *name == unquoted) else {
+            return Err(LineError::UnknownMember(
+                quoted.chars().take(MAX_SHOWN_CHARS).collect(),
+            ));
+        };
+        if self.0.iter().any(|member| member.name == name) {
+            return Err(LineError::Repeated(name));
+        }
+        self.0.push(Member { name, json });
+        Ok(())
+    }
+
+    /// Removes and returns the first member that has one of these names.
+    fn take(&mut self, names: &[&str]) -> Option<Member<'a>> {
+        let is_wanted = |member: &Member<'_>| names.contains(&member.name);
+        let index = self.0.iter().position(is_wanted)?;
+        Some(self.0.remove(index))
+    }
+
+    /// Removes the boolean member `name`. Returns false if it is missing.
+    fn take_flag(&mut self, name: &'static str) -> Result<bool> {
+        match self.take(&[name]).map(|member| member.json) {
+            Some("true") => Ok(true),
+            Some("false") | None => Ok(false),
+            Some(_) => Err(LineError::Type(name, "true or false")),
+        }
+    }
+
+    /// Refuses any member that is left, since it means nothing next to the member `used_name`.
+    fn finish(&self, used_name: &'static str) -> Result<()> {
+        match self.0.first() {
+            Some(extra_member) => Err(LineError::Combination(extra_member.name, used_name)),
+            None => Ok(()),
+        }
+    }
+
+    fn into_line(mut self) -> Result<Line> {
+        let path = self.take(&["path"]).ok_or(LineError::NoPath)?.string()?;
+        if path.is_empty() {
+            return self.into_marker_line();
+        }
+        // `boltfs ls` ends the path of a bucket with a slash.
+        let bucket_path = path.strip_suffix('/');
+        let path = path::keys(bucket_path.unwrap_or(&path))?;
+        let is_bucket = self.take_flag("bucket")? || bucket_path.is_some();
+        let sequence = self.take(&["sequence"]).map(Member::number).transpose()?;
+        let content = if is_bucket || sequence.is_some() {
+            self.finish(if is_bucket { "bucket" } else { "sequence" })?;
+            DumpContent::Bucket { sequence }
+        } else {
+            let value = self.take_value()?;
+            if path.len() == 1 {
+                return Err(LineError::KeyInRoot);
+            }
+            if path.last().is_some_and(|key| key.len() > MAX_KEY) {
+                return Err(LineError::KeyTooLong);
+            }
+            if value.len() as u64 > MAX_VALUE {
+                return Err(LineError::ValueTooLong);
+            }
+            DumpContent::Value(value)
+        };
+        Ok(Line::Entry(DumpEntry { path, content }))
+    }
+
+    /// Interprets a line with the empty path: the first or the last one of a dump.
+    fn into_marker_line(mut self) -> Result<Line> {
+        if let Some(format) = self.take(&["format"]) {
+            return match format.number()? {
+                FORMAT => self.finish("format").map(|()| Line::Start),
+                other => Err(LineError::Format(other)),
+            };
+        }
+        if self.take_flag("end")? {
+            return self.finish("end").map(|()| Line::End);
+        }
+        Err(LineError::NoPath)
+    }
+
+    /// Returns the bytes to store.
+    fn take_value(&mut self) -> Result<Vec<u8>> {
+        let member = self
+            .take(&["json", "text", "base64", "value"])
+            .ok_or(LineError::NoValue)?;
+        let value = match member.name {
+            "base64" => STANDARD
+                .decode(member.string()?.as_bytes())
+                .map_err(|_| LineError::Type("base64", "standard base64, with padding"))?,
+            "text" => member.string()?.into_owned().into_bytes(),
+            "value" if member.json.starts_with('"') => member.string()?.into_owned().into_bytes(),
+            _ => self.apply_style(member.json)?,
+        };
+        self.finish(member.name)?;
+        Ok(value)
+    }
+
+    /// Returns `json` with the white space that the line asks for: by default none.
+    fn apply_style(&mut self, json: &str) -> Result<Vec<u8>> {
+        let separators = if self.take_flag("spaced")? {
+            Separators::Spaced
+        } else {
+            Separators::Compact
+        };
+        let newline = self.take_flag("newline")?;
+        if !json.starts_with(['{', '[']) {
+            return Ok([json, if newline { "\n" } else { "" }].concat().into());
+        }
+        let style = JsonStyle {
+            separators,
+            newline,
+        };
+        json::collapse(json.as_bytes(), style).ok_or(LineError::TooDeep)
+    }
+}
+
+impl<'a> Member<'a> {
+    fn string(self) -> Result<Cow<'a, str>> {
+        unquote(self.json).ok_or(LineError::Type(self.name, "a string of Unicode text"))
+    }
+
+    fn number(self) -> Result<u64> {
+        let invalid = |_| LineError::Type(self.name, "a whole number from 0 to 2^64-1");
+        self.json.parse().map_err(invalid)
+    }
+}
+
+/// Returns the text of `json`, a valid JSON value. Returns `None` if it is not a string, or
+/// has an escape that is not a valid character.
+fn unquote(json: &str) -> Option<Cow<'_, str>> {
+    let inside = json.strip_prefix('"')?.strip_suffix('"')?;
+    if !inside.contains('\\') {
+        return Some(Cow::Borrowed(inside));
+    }
+    serde_json::from_str(json).ok().map(Cow::Owned)
+}

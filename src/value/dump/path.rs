@@ -1,0 +1,91 @@
+//! The path of a bucket or key in a dump: the names of a mount, but never shortened.
+
+use crate::bolt::text::{escaped_head, push_escaped};
+use crate::value::codec::hex;
+use crate::value::name::{self, Decoded, NameStyle, Parent};
+
+/// The reason why a path stands for no key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum PathError {
+    /// Two slashes in a row, or one at the start.
+    #[error("the path has an empty name (a slash in a key is written %2F)")]
+    EmptyName,
+    /// `.` or `..`.
+    #[error("the path has the name . or .. (such a key is written %2E or %2E%2E)")]
+    Dots,
+    /// A percent sign without two hex digits.
+    #[error("the path has a % without two hex digits (a percent sign is written %25)")]
+    Escape,
+    /// `0x` without pairs of hex digits.
+    #[error("the path has 0x without pairs of hex digits (text that starts so is written %30x)")]
+    Hex,
+    /// The name that a mount gives to a long key.
+    #[error("the path has a shortened name (boltfs dump prints the whole key)")]
+    Shortened,
+}
+
+/// Appends the name of `key` in `parent` to `path`.
+pub fn push_name(path: &mut Vec<u8>, key: &[u8], parent: Parent) {
+    let style = NameStyle::default();
+    if !style.is_cut(key) {
+        style.encode_into(path, key, parent);
+    } else if style.is_hex(key) {
+        path.extend_from_slice(b"0x");
+        hex::encode_into(path, key);
+    } else {
+        push_escaped(path, key, escaped_head(key), usize::MAX);
+    }
+}
+
+/// Returns the key for which a listing in any style, or a dump, prints exactly `name`. Returns
+/// `None` for a shortened name, and for spellings that only `load` takes: a user who types `a%20b`
+/// may mean these five characters.
+pub fn printed_key(name: &[u8], parent: Parent) -> Option<Vec<u8>> {
+    let key = decode_name(str::from_utf8(name).ok()?, parent).ok()?;
+    let mut dumped = Vec::new();
+    push_name(&mut dumped, &key, parent);
+    let is_listed = |style: &NameStyle| style.encode(&key, parent) == name;
+    (dumped == name || [NameStyle::Hex, NameStyle::Text].iter().any(is_listed)).then_some(key)
+}
+
+/// Returns the keys along `path`, from the root down. None of them is empty.
+///
+/// # Errors
+/// A name stands for no key.
+pub fn keys(path: &str) -> Result<Vec<Vec<u8>>, PathError> {
+    path.split('/')
+        .enumerate()
+        .map(|(depth, name)| decode_name(name, Parent::at_depth(depth)))
+        .collect()
+}
+
+/// Returns the key that `name` stands for. Unlike a mount, accepts any key in hex or with escapes:
+/// a script that writes lines need not know which form a mount would choose.
+fn decode_name(name: &str, parent: Parent) -> Result<Vec<u8>, PathError> {
+    match name::decode(name.as_bytes(), parent) {
+        Ok(Decoded::Key(key)) => Ok(key),
+        Ok(Decoded::Hashed { .. }) => Err(PathError::Shortened),
+        Err(_) if name.is_empty() => Err(PathError::EmptyName),
+        Err(_) if matches!(name, "." | "..") => Err(PathError::Dots),
+        Err(_) => match name.strip_prefix("0x") {
+            Some(digits) => from_hex(digits).ok_or(PathError::Hex),
+            None => unescape(name).ok_or(PathError::Escape),
+        },
+    }
+}
+
+/// Decodes at least one pair of hex digits, in either case.
+fn from_hex(digits: &str) -> Option<Vec<u8>> {
+    hex::decode(digits.to_ascii_lowercase()).filter(|bytes| !bytes.is_empty())
+}
+
+fn unescape(name: &str) -> Option<Vec<u8>> {
+    let mut parts = name.split('%');
+    let mut key = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (digits, text) = part.split_at_checked(2)?;
+        key.extend(from_hex(digits)?);
+        key.extend_from_slice(text.as_bytes());
+    }
+    Some(key)
+}

@@ -1,0 +1,194 @@
+//! Binary values as editable JSON (`--values json`): protobuf, MessagePack, Go times, and JSON
+//! after a prefix.
+//!
+//! The JSON has no type marks. A saved text is laid over a stored value, its *pattern*: an
+//! unchanged part keeps its bytes, and a changed part keeps its encoding.
+//!
+//! Invariant: a value is shown as JSON only if encoding that JSON over it gives the same bytes.
+//!
+//! - `part`: a value as a tree of byte ranges; `read` builds it
+//! - `encode`: lays JSON over that tree; `align` finds the patterns of new items and members;
+//!   `pack` and `time` write scalars
+//! - `usage`: the proof that a stored message gives of its fields' types; the rest is a guess
+//! - `catalog`: finds a pattern for JSON that has none at its key, such as a copy
+//! - `fields`: the tree as one line for each field, for `boltfs diff`
+
+mod align;
+mod catalog;
+mod encode;
+pub(crate) mod fields;
+mod pack;
+mod part;
+mod read;
+mod time;
+mod usage;
+
+use super::object::error::{FieldPath, Reason, ValidationError};
+use super::object::{MapMember, Node, Value, json, text_encoding};
+use super::text::is_text;
+pub use catalog::{Address, Catalog, Lookup, PatternQuery};
+use encode::Encoded;
+pub use fields::{FieldLine, fields};
+use part::Part;
+
+/// The longest JSON that is shown or encoded, in bytes.
+const MAX_TEXT: usize = 32 << 20;
+
+/// The refusal of JSON that stands for a binary value, but has no pattern.
+const NO_PATTERN: &str = "this JSON looks like a binary value, but no stored value shows how to \
+     encode it: copy such a value to this key, commit, and then edit it. To copy from another \
+     database, or to store JSON as text, omit --values json";
+
+/// Renders a binary `value` as indented JSON. Returns `None` for any other value, and past 4 MiB
+/// or 250,000 fields.
+pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
+    let part = read::value(value)?;
+    let mut text = json::indented(&part.node());
+    if !text.ends_with(b"\n") {
+        text.push(b'\n');
+    }
+    let encoded = encode::value(&part, &parse(&text).ok()?).ok()?;
+    (encoded.bytes == value).then_some(text)
+}
+
+/// The meaning of saved content.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SaveOutcome {
+    /// The content is JSON for these bytes.
+    Encoded(Vec<u8>),
+    /// The content is JSON for these bytes. The encoding was inferred: all stored values with the
+    /// same fields use it.
+    EncodedAlike(Vec<u8>),
+    /// The content is JSON for protobuf whose encoding the stored value does not prove.
+    Guessed {
+        /// The most likely encoding.
+        bytes: Vec<u8>,
+        /// The first field in doubt, and the guess that was made.
+        doubt: String,
+    },
+    /// The content is meant as a binary value, and cannot be encoded for this reason.
+    Refused(String),
+    /// The content does not stand for a binary value.
+    Other,
+}
+
+/// A search in the [`Catalog`] of the database. The first one reads every value.
+pub type Search<'f> = dyn Fn(PatternQuery<'_>) -> Lookup<Vec<u8>> + 'f;
+
+/// Interprets `content` that was saved over `previous`, which is `None` for a new key.
+pub fn save(content: &[u8], previous: Option<&[u8]>, search: &Search<'_>) -> SaveOutcome {
+    // A binary value was copied from outside of the mount.
+    if previous == Some(content) || read::value(content).is_some() {
+        return SaveOutcome::Other;
+    }
+    let pattern = previous.and_then(read::value);
+    let node = match parse(content) {
+        Ok(node) => node,
+        Err(_) if is_binary(content) => return SaveOutcome::Other,
+        Err(e) if pattern.is_some() || is_broken_copy(content, search) => {
+            return SaveOutcome::Refused(e.to_string());
+        }
+        Err(_) => return SaveOutcome::Other,
+    };
+    // Protobuf is detected by its strings, and an earlier commit may have removed them all.
+    let read_as_message = || match previous.and_then(read::message) {
+        Some(message) if catalog::is_numbered(&node) => Some(message),
+        _ => None,
+    };
+    match pattern.or_else(read_as_message) {
+        Some(pattern) => save_over_pattern(&pattern, &node, search),
+        None => save_without_pattern(content, &node, previous, search),
+    }
+}
+
+fn save_over_pattern(pattern: &Part<'_>, node: &Node, search: &Search<'_>) -> SaveOutcome {
+    let outcome = encode_over(pattern, node, SaveOutcome::Encoded);
+    // JSON that does not fit may be another value that was copied over this one, with an encoding
+    // of its own.
+    let may_be_copy = matches!(outcome, SaveOutcome::Guessed { .. })
+        || align::shape(&pattern.node()) != align::shape(node);
+    if may_be_copy
+        && let Lookup::Copy(original) = search(PatternQuery(node))
+        && let Some(original) = read::value(&original).filter(|part| part.is_same(node))
+    {
+        return SaveOutcome::Encoded(original.raw.to_vec());
+    }
+    outcome
+}
+
+fn save_without_pattern(
+    content: &[u8],
+    node: &Node,
+    previous: Option<&[u8]>,
+    search: &Search<'_>,
+) -> SaveOutcome {
+    let previous_json = previous.and_then(|previous| parse(previous).ok());
+    let is_edit_of_json = |old: &Node| align::is_related(old, node);
+    if !catalog::may_be_binary(node) || previous_json.as_ref().is_some_and(is_edit_of_json) {
+        return SaveOutcome::Other;
+    }
+    let refuse = || SaveOutcome::Refused(NO_PATTERN.to_owned());
+    let encode_like = |pattern: &[u8], outcome| {
+        read::value(pattern).map_or_else(refuse, |pattern| encode_over(&pattern, node, outcome))
+    };
+    match search(PatternQuery(node)) {
+        Lookup::Copy(original) => encode_like(&original, SaveOutcome::Encoded),
+        Lookup::Alike(similar) => encode_like(&similar, SaveOutcome::EncodedAlike),
+        Lookup::Binary => refuse(),
+        Lookup::Unknown if previous_json.is_none() && has_mount_layout(content, node) => refuse(),
+        Lookup::Unknown | Lookup::Plain => SaveOutcome::Other,
+    }
+}
+
+fn encode_over(
+    pattern: &Part<'_>,
+    node: &Node,
+    outcome: fn(Vec<u8>) -> SaveOutcome,
+) -> SaveOutcome {
+    match encode::value(pattern, node) {
+        Ok(Encoded { bytes, doubt: None }) => outcome(bytes),
+        Ok(Encoded {
+            bytes,
+            doubt: Some(doubt),
+        }) => SaveOutcome::Guessed {
+            bytes,
+            doubt: doubt.to_string(),
+        },
+        Err(e) => SaveOutcome::Refused(e.to_string()),
+    }
+}
+
+/// Parses a saved file, which may be UTF-16 or have a byte order mark.
+fn parse(content: &[u8]) -> Result<Node, ValidationError> {
+    let refuse = |why| Err(FieldPath::Object.refuse(0, Reason::Form(why)));
+    if content.len() > MAX_TEXT {
+        return refuse("the JSON of a binary value can have at most 32 MiB");
+    }
+    if content.trim_ascii().is_empty() {
+        return refuse("the file is empty; expected the JSON of a binary value");
+    }
+    json::read(&text_encoding::decode(content)?)
+}
+
+/// Returns true if `content` is neither text nor an attempt at JSON in another character set.
+fn is_binary(content: &[u8]) -> bool {
+    let begins_like_json = matches!(content.trim_ascii_start(), [b'{' | b'[', rest @ ..]
+        if rest.first().is_some_and(|next| next.is_ascii_whitespace() || *next == b'"'));
+    !begins_like_json && !text_encoding::decode(content).is_ok_and(|text| is_text(text.as_bytes()))
+}
+
+/// Returns true if `content`, which is not valid JSON, begins as the JSON of a binary value does.
+fn is_broken_copy(content: &[u8], search: &Search<'_>) -> bool {
+    let rest = content.strip_prefix(b"{\n  \"");
+    let name = rest.and_then(|rest| rest.split(|&byte| byte == b'"').next());
+    name.is_some_and(|name| {
+        let first = MapMember::new(String::from_utf8_lossy(name), Node::new(Value::Null));
+        let found = search(PatternQuery(&Node::new(Value::Map(vec![first]))));
+        !matches!(found, Lookup::Plain | Lookup::Unknown)
+    })
+}
+
+/// Returns true if `content` is laid out as a mount shows it, and so may come from another mount.
+fn has_mount_layout(content: &[u8], node: &Node) -> bool {
+    json::indented(node) == content
+}

@@ -1,0 +1,241 @@
+//! An index of the values of a database, which finds the pattern for JSON that has none at its key.
+//!
+//! `cp` reads a binary value as JSON and writes JSON, so the copy has to be recognized by its
+//! content. The index holds hashes. A collision can only yield an unsuitable pattern, never other
+//! content: the JSON is always encoded over the value that was found.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use super::align::{JsonType, digest, hash, names, shape};
+use super::part::{Part, View};
+use super::read;
+use crate::value::decoded::out::MAX_INPUT;
+use crate::value::object::{Node, json};
+
+/// Saved JSON whose pattern is wanted.
+#[derive(Clone, Copy)]
+pub struct PatternQuery<'a>(pub(super) &'a Node);
+
+/// The result of looking up some JSON in a database. `P` is a value, or its place.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Lookup<P> {
+    /// This binary value is shown as that JSON.
+    Copy(P),
+    /// This binary value has the same fields, and all such values have its encoding.
+    Alike(P),
+    /// The JSON resembles binary values, but their encodings differ or their fields do.
+    Binary,
+    /// The JSON resembles values that are stored as JSON, or its bucket has only such values.
+    Plain,
+    /// The JSON resembles no value.
+    Unknown,
+}
+
+/// The key of a value, and its bucket.
+#[derive(Clone, Copy)]
+pub struct Address<'a> {
+    /// A hash of the bucket's path; `None` for a new bucket.
+    pub bucket: Option<u64>,
+    /// The key in that bucket.
+    pub key: &'a [u8],
+}
+
+/// A hash by which values are found.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Signature {
+    /// A hash of the JSON, perhaps with the key.
+    Content(u64),
+    /// A hash of the names and kinds of the fields, perhaps with the bucket or the key.
+    Shape(u64),
+}
+
+impl Signature {
+    /// Returns the signatures of `node` at `address`, the strongest first. The key tells equal
+    /// values apart when a bucket is copied.
+    fn all(address: Address<'_>, node: &Node) -> [Signature; 5] {
+        let Address { bucket, key } = address;
+        let content = digest(node);
+        let shape = shape(node);
+        [
+            Signature::Content(hash((key, content))),
+            Signature::Content(content),
+            Signature::Shape(hash((shape, bucket))),
+            Signature::Shape(hash((key, shape))),
+            Signature::Shape(shape),
+        ]
+    }
+}
+
+/// The values that have one signature.
+enum Holders<P> {
+    /// Binary values that share `identity`: the hash of their bytes under a content signature, or
+    /// of their encodings under a shape signature. `first` is the place of the first value.
+    Binary { first: P, identity: u64 },
+    /// Values that are stored as JSON.
+    Plain,
+    /// Values that are stored in different ways.
+    Mixed,
+}
+
+impl<P> Holders<P> {
+    fn agrees_with(&self, other: &Holders<P>) -> bool {
+        match (self, other) {
+            (Holders::Binary { identity: a, .. }, Holders::Binary { identity: b, .. }) => a == b,
+            (Holders::Plain, Holders::Plain) => true,
+            _ => false,
+        }
+    }
+}
+
+/// The index. `P` is the place of a value.
+pub struct Catalog<P> {
+    holders: HashMap<Signature, Holders<P>>,
+    /// Hashes of the top-level names in binary values, and in values that are stored as JSON.
+    binary_names: HashSet<u64>,
+    plain_names: HashSet<u64>,
+    /// The buckets that have binary values, and those that have values stored as JSON.
+    binary_buckets: HashSet<u64>,
+    plain_buckets: HashSet<u64>,
+}
+
+impl<P> Default for Catalog<P> {
+    fn default() -> Catalog<P> {
+        Catalog {
+            holders: HashMap::new(),
+            binary_names: HashSet::new(),
+            plain_names: HashSet::new(),
+            binary_buckets: HashSet::new(),
+            plain_buckets: HashSet::new(),
+        }
+    }
+}
+
+impl<P: Clone> Catalog<P> {
+    /// Adds the `value` at `address`, which can be read again at `place`.
+    pub fn add(&mut self, address: Address<'_>, value: &[u8], place: P) {
+        if let Some(part) = read::value(value) {
+            let node = part.node();
+            let bytes_hash = hash(value);
+            let encodings_hash = hash_encodings(&part);
+            if let Some(bucket) = address.bucket {
+                self.binary_buckets.insert(bucket);
+            }
+            self.binary_names.extend(names(&node).map(hash));
+            for signature in Signature::all(address, &node) {
+                let identity = match signature {
+                    Signature::Content(_) => bytes_hash,
+                    Signature::Shape(_) => encodings_hash,
+                };
+                let first = place.clone();
+                self.insert(signature, Holders::Binary { first, identity });
+            }
+        } else if let Some(node) = parse_plain_json(value) {
+            if let Some(bucket) = address.bucket {
+                self.plain_buckets.insert(bucket);
+            }
+            self.plain_names.extend(names(&node).map(hash));
+            for signature in Signature::all(address, &node) {
+                self.insert(signature, Holders::Plain);
+            }
+        }
+    }
+
+    fn insert(&mut self, signature: Signature, new: Holders<P>) {
+        match self.holders.get_mut(&signature) {
+            Some(known) if known.agrees_with(&new) => {}
+            Some(known) => *known = Holders::Mixed,
+            None => {
+                self.holders.insert(signature, new);
+            }
+        }
+    }
+
+    /// Looks up the JSON that is saved at `address`. `fetch` returns the value at a place.
+    pub fn lookup<V>(
+        &self,
+        address: Address<'_>,
+        query: PatternQuery<'_>,
+        fetch: impl Fn(&P) -> Option<V>,
+    ) -> Lookup<V> {
+        let PatternQuery(node) = query;
+        let mut signatures = Signature::all(address, node).into_iter();
+        let strongest = signatures.find_map(|signature| self.holders.get_key_value(&signature));
+        // An exact copy of a binary value counts even in a bucket that has only JSON.
+        if let Some((Signature::Content(_), Holders::Binary { first, .. })) = strongest {
+            return fetch(first).map_or(Lookup::Binary, Lookup::Copy);
+        }
+        if let Some(bucket) = address.bucket
+            && self.has_only_json(bucket)
+        {
+            return Lookup::Plain;
+        }
+        match strongest {
+            Some((_, Holders::Binary { first, .. })) => {
+                fetch(first).map_or(Lookup::Binary, Lookup::Alike)
+            }
+            Some((_, Holders::Plain)) => Lookup::Plain,
+            Some((_, Holders::Mixed)) => Lookup::Binary,
+            None => self.classify_by_names(node),
+        }
+    }
+
+    fn has_only_json(&self, bucket: u64) -> bool {
+        self.plain_buckets.contains(&bucket) && !self.binary_buckets.contains(&bucket)
+    }
+
+    /// Classifies JSON by the values that have most of its names.
+    fn classify_by_names<V>(&self, node: &Node) -> Lookup<V> {
+        let count_in = |known: &HashSet<u64>| {
+            names(node)
+                .filter(|name| known.contains(&hash(name)))
+                .count()
+        };
+        let binary_count = count_in(&self.binary_names);
+        let plain_count = count_in(&self.plain_names);
+        if plain_count > binary_count {
+            Lookup::Plain
+        } else if binary_count > 0 || is_numbered(node) || JsonType::of(node) == JsonType::Time {
+            Lookup::Binary
+        } else {
+            Lookup::Unknown
+        }
+    }
+}
+
+/// Parses a value that is stored as JSON, if a binary value could be shown like it.
+fn parse_plain_json(value: &[u8]) -> Option<Node> {
+    let is_candidate = matches!(value.first(), Some(b'{' | b'[' | b'"'));
+    if !is_candidate || value.len() > MAX_INPUT {
+        return None;
+    }
+    let node = json::read(str::from_utf8(value).ok()?).ok()?;
+    may_be_binary(&node).then_some(node)
+}
+
+/// Returns true if `node` has the outline of a binary value that is shown as JSON.
+pub fn may_be_binary(node: &Node) -> bool {
+    matches!(
+        JsonType::of(node),
+        JsonType::Map | JsonType::List | JsonType::Time
+    )
+}
+
+/// Returns true if `node` is an object whose names are numbers, as for a protobuf message.
+pub fn is_numbered(node: &Node) -> bool {
+    let has_members = node.members().is_some_and(|members| !members.is_empty());
+    has_members && names(node).all(|name| name.parse::<u32>().is_ok())
+}
+
+/// Hashes everything about `part` that its JSON does not show: the encodings and the prefixes.
+fn hash_encodings(part: &Part<'_>) -> u64 {
+    let child_hashes: BTreeSet<u64> = match &part.view {
+        View::Scalar(_) => BTreeSet::new(),
+        View::Inner(inner) => BTreeSet::from([hash_encodings(inner)]),
+        View::List(items) => items.iter().map(hash_encodings).collect(),
+        View::Map(entries) => entries
+            .iter()
+            .map(|entry| hash((&entry.name, hash_encodings(&entry.part))))
+            .collect(),
+    };
+    hash((part.encoding, part.prefix(), child_hashes))
+}

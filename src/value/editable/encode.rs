@@ -1,0 +1,558 @@
+//! Encodes edited JSON over its pattern, the stored value.
+//!
+//! Each function first compares its JSON with the pattern, and copies the stored bytes if they are
+//! the same. A changed part keeps the encoding of its pattern. A part without a pattern gets the
+//! obvious encoding of its JSON type, and is refused if there is none. In protobuf, [`Usage`]
+//! then decides whether the encoding of a changed field was only a guess.
+
+use std::cell::OnceCell;
+use std::collections::HashMap;
+use std::str::FromStr;
+
+use rmp::Marker;
+
+use super::align::{self, JsonType};
+use super::pack::{self, Dialect};
+use super::part::{Encoding, MapEntry, Part, View, parse_binary};
+use super::usage::Usage;
+use super::{read, time};
+use crate::value::binary_number::ByteOrder;
+use crate::value::codec::protobuf::{self, MAX_FIELD_NUMBER};
+use crate::value::decoded::msgpack::{self, Item};
+use crate::value::json::{Separators, inspect};
+use crate::value::object::error::{FieldPath, Reason, ValidationError};
+use crate::value::object::{MapMember, Node, Value, json};
+use crate::value::text::is_text;
+
+type Result<T> = std::result::Result<T, ValidationError>;
+
+const TIME: &str = "a time such as \"2026-01-31T12:00:00Z\"";
+const HEX: &str = "bytes such as \"0x00ff\"";
+
+/// The result of encoding.
+pub struct Encoded {
+    pub bytes: Vec<u8>,
+    /// The first field whose encoding is a guess.
+    pub doubt: Option<ValidationError>,
+}
+
+/// Encodes `node` over the stored value `pattern`.
+///
+/// # Errors
+/// A field has a value that its encoding cannot hold, or a new field has no obvious encoding.
+pub fn value(pattern: &Part<'_>, node: &Node) -> Result<Encoded> {
+    let doubt = OnceCell::new();
+    let at = Edited {
+        node,
+        path: &FieldPath::Object,
+        usage: None,
+        doubt: &doubt,
+    };
+    let bytes = encode_content(pattern, at)?;
+    Ok(Encoded {
+        bytes,
+        doubt: doubt.into_inner(),
+    })
+}
+
+/// A node of the edited JSON, and its path for messages.
+#[derive(Clone, Copy)]
+struct Edited<'a> {
+    node: &'a Node,
+    path: &'a FieldPath<'a>,
+    /// The stored occurrences of this protobuf field; `None` if there are none, and outside of a
+    /// message.
+    usage: Option<&'a Usage>,
+    /// Receives the first guess.
+    doubt: &'a OnceCell<ValidationError>,
+}
+
+impl<'a> Edited<'a> {
+    /// Records that the encoding of this node is a guess, if there is a `doubt`.
+    fn note_doubt(self, doubt: Option<&'static str>) {
+        if let Some(why) = doubt {
+            self.doubt.get_or_init(|| self.refuse(Reason::Form(why)));
+        }
+    }
+
+    /// Returns this node as the root of a value in another format.
+    fn without_usage(self) -> Edited<'a> {
+        Edited {
+            usage: None,
+            ..self
+        }
+    }
+
+    fn refuse(self, reason: Reason) -> ValidationError {
+        self.path.refuse(self.node.line, reason)
+    }
+
+    fn expected(self, wanted: &'static str) -> ValidationError {
+        /// The number of characters of a scalar that a message quotes.
+        const MAX_QUOTED: usize = 40;
+        let mut found = String::new();
+        match &self.node.value {
+            Value::List(_) => found.push_str("an array"),
+            Value::Map(_) => found.push_str("an object"),
+            _ => json::write(&mut found, self.node),
+        }
+        if let Some((end, _)) = found.char_indices().nth(MAX_QUOTED) {
+            found.replace_range(end.., "…");
+        }
+        self.refuse(Reason::Wanted { wanted, found })
+    }
+
+    /// Converts a string with `parse`.
+    fn parse_text<T>(
+        self,
+        wanted: &'static str,
+        parse: impl Fn(&'a str) -> Option<T>,
+    ) -> Result<T> {
+        self.node
+            .as_text()
+            .and_then(parse)
+            .ok_or_else(|| self.expected(wanted))
+    }
+
+    /// Returns a string that has no pattern. Its form must not be that of a binary field.
+    fn new_text(self) -> Result<&'a str> {
+        if JsonType::of(self.node) != JsonType::Text {
+            return Err(self.refuse(Reason::Form(
+                "this new string could be text, or stand for bytes, a time or an integer, and no \
+                 stored field shows which",
+            )));
+        }
+        self.parse_text("a string", Some)
+    }
+
+    fn integer(self) -> Result<i128> {
+        let (Value::Number(digits) | Value::Text(digits)) = &self.node.value else {
+            return Err(self.expected("an integer"));
+        };
+        let low = i128::from(i64::MIN);
+        let high = i128::from(u64::MAX);
+        match digits.parse() {
+            Ok(number) if (low..=high).contains(&number) => Ok(number),
+            Ok(_) => {
+                let found = digits.clone();
+                Err(self.refuse(Reason::Range { low, high, found }))
+            }
+            Err(_) => Err(self.expected("an integer")),
+        }
+    }
+
+    fn float<F: FromStr + Into<f64> + Copy>(self) -> Result<F> {
+        let is_finite = |number: &F| f64::is_finite((*number).into());
+        let number = match &self.node.value {
+            Value::Number(digits) => digits.parse().ok().filter(is_finite),
+            Value::Text(word) => word.parse().ok().filter(|number| !is_finite(number)),
+            _ => None,
+        };
+        number.ok_or_else(|| self.expected("a number that fits the stored float"))
+    }
+
+    /// Calls `each` with each of `items` and its pattern among `stored`.
+    fn for_each_item(
+        self,
+        stored: &[Part<'_>],
+        items: &[Node],
+        mut each: impl FnMut(Option<&Part<'_>>, Edited<'_>) -> Result<()>,
+    ) -> Result<()> {
+        let patterns = align::match_items(stored, items);
+        for (index, (node, pattern)) in items.iter().zip(patterns).enumerate() {
+            let path = &FieldPath::Item(self.path, index);
+            each(pattern, Edited { node, path, ..self })?;
+        }
+        Ok(())
+    }
+
+    /// Calls `each` with `member` of this node.
+    fn with_member(
+        self,
+        member: &MapMember,
+        each: impl FnOnce(Edited<'_>) -> Result<()>,
+    ) -> Result<()> {
+        let path = &FieldPath::Field(self.path, &member.name);
+        each(Edited {
+            node: &member.node,
+            path,
+            usage: self.usage.and_then(|usage| usage.field(&member.name)),
+            doubt: self.doubt,
+        })
+    }
+}
+
+fn stored_items<'p, 'a>(pattern: Option<&'p Part<'a>>) -> &'p [Part<'a>] {
+    match pattern.map(|pattern| &pattern.view) {
+        Some(View::List(items)) => items,
+        _ => &[],
+    }
+}
+
+fn stored_entries<'p, 'a>(pattern: Option<&'p Part<'a>>) -> &'p [MapEntry<'a>] {
+    match pattern.map(|pattern| &pattern.view) {
+        Some(View::Map(entries)) => entries,
+        _ => &[],
+    }
+}
+
+/// Encodes a whole value, or the content of a string.
+fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
+    if pattern.is_same(at.node) {
+        return Ok(pattern.raw.to_vec());
+    }
+    let mut out = Vec::new();
+    match (pattern.encoding, &pattern.view) {
+        (Encoding::Prefixed, View::Inner(rest)) => {
+            let prefix = pattern.prefix().unwrap_or_default();
+            let bytes = encode_content(rest, at)?;
+            if bytes.len() != rest.raw.len() && may_hold_length(prefix, rest.raw.len()) {
+                return Err(at.refuse(Reason::Form(
+                    "the bytes before this data equal its length, and may be a length prefix: \
+                     keep the length, or edit the bytes without --values json",
+                )));
+            }
+            out = [prefix, &bytes].concat();
+        }
+        (Encoding::Json, View::Inner(root)) => {
+            require_type_of(root, at)?;
+            let style = inspect(pattern.raw).map(|shown| shown.style);
+            let separators = style.map_or(Separators::Compact, |style| style.separators);
+            put_json_item(&mut out, Some(root), at, separators)?;
+            if style.is_some_and(|style| style.newline) {
+                out.push(b'\n');
+            }
+        }
+        (Encoding::MessagePack, View::Inner(root)) => {
+            require_type_of(root, at)?;
+            put_msgpack_item(&mut out, Some(root), at.without_usage(), Dialect::of(root))?;
+        }
+        (Encoding::Message, View::Map(entries)) if at.usage.is_some() => {
+            put_message(&mut out, entries, at)?;
+        }
+        (Encoding::Message, View::Map(entries)) => {
+            let usage = Some(&Usage::of(pattern));
+            put_message(&mut out, entries, Edited { usage, ..at })?;
+        }
+        (Encoding::GoTime, _) => {
+            out = at.parse_text(TIME, |text| time::encode_go(text, pattern.raw))?
+        }
+        (Encoding::Binary, _) => out = at.parse_text(HEX, parse_binary)?,
+        _ => out.extend(at.parse_text("a string", Some)?.as_bytes()),
+    }
+    Ok(out)
+}
+
+/// Returns true if `prefix`, or a half of it, is the number `len` in either byte order, or if
+/// `prefix` ends in that number, as the bytes before a protobuf string do.
+fn may_hold_length(prefix: &[u8], len: usize) -> bool {
+    let orders = [ByteOrder::BigEndian, ByteOrder::LittleEndian];
+    let is_length = |bytes| orders.iter().any(|order| order.read(bytes) == len as u64);
+    prefix
+        .chunks(4)
+        .chain(prefix.rchunks(1).take(1))
+        .any(is_length)
+}
+
+/// Verifies that an array stays an array, and an object an object.
+fn require_type_of(pattern: &Part<'_>, at: Edited<'_>) -> Result<()> {
+    match (&pattern.view, &at.node.value) {
+        (View::List(_), Value::List(_)) | (View::Map(_), Value::Map(_)) => Ok(()),
+        (View::List(_), _) => Err(at.expected("an array")),
+        _ => Err(at.expected("an object")),
+    }
+}
+
+/// Encodes the content of a string inside a value, whose format is only a guess.
+fn encode_string_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
+    let is_structure = !matches!(pattern.view, View::Scalar(_));
+    match &at.node.value {
+        // Text that was JSON, or a message by chance, can become other text.
+        Value::Text(text) if is_structure && is_text(pattern.raw) => Ok(text.clone().into_bytes()),
+        // An empty string says nothing about the type of its field.
+        Value::Text(text) if pattern.raw.is_empty() && !text.is_empty() => {
+            Ok(at.new_text()?.into())
+        }
+        // Protobuf is detected by its strings, and an earlier commit may have removed them all.
+        Value::Map(_) if pattern.encoding == Encoding::Binary => {
+            let message = read::message(pattern.raw);
+            encode_content(message.as_ref().unwrap_or(pattern), at.without_usage())
+        }
+        _ => encode_content(pattern, at),
+    }
+}
+
+/// Appends a protobuf message. Sorted fields stay sorted; otherwise new fields come last.
+fn put_message(out: &mut Vec<u8>, stored: &[MapEntry<'_>], at: Edited<'_>) -> Result<()> {
+    let members = at.node.members().ok_or_else(|| at.expected("an object"))?;
+    let numbers = stored.iter().filter_map(|entry| field_number(&entry.name));
+    let positions: HashMap<u32, usize> = numbers.clone().zip(0..).collect();
+    let is_ascending = numbers.is_sorted();
+    let mut fields = Vec::new();
+    for member in members {
+        let number = field_number(&member.name).ok_or_else(|| {
+            let why = Reason::Form("the name of a protobuf field is its number, such as \"3\"");
+            FieldPath::Field(at.path, &member.name).refuse(member.line, why)
+        })?;
+        fields.push((number, positions.get(&number).copied(), member));
+    }
+    fields.sort_by_key(|&(number, ..)| number);
+    if !is_ascending {
+        fields.sort_by_key(|&(_, position, _)| position.unwrap_or(usize::MAX));
+    }
+    for (number, position, member) in fields {
+        let pattern = position.and_then(|position| stored.get(position));
+        at.with_member(member, |at| {
+            put_fields(out, number, pattern.map(|entry| &entry.part), at)
+        })?;
+    }
+    Ok(())
+}
+
+fn field_number(name: &str) -> Option<u32> {
+    let number: u32 = name.parse().ok()?;
+    ((1..=MAX_FIELD_NUMBER).contains(&number) && number.to_string() == name).then_some(number)
+}
+
+/// Appends all fields with one number. The wire format does not tell a single field from a list of
+/// one, so either can become the other.
+fn put_fields(
+    out: &mut Vec<u8>,
+    number: u32,
+    pattern: Option<&Part<'_>>,
+    at: Edited<'_>,
+) -> Result<()> {
+    let stored = match pattern {
+        Some(single) if single.encoding != Encoding::Repeated => std::slice::from_ref(single),
+        _ => stored_items(pattern),
+    };
+    let holds_array = matches!(stored, [single] if JsonType::of(&single.node()) == JsonType::List);
+    match &at.node.value {
+        Value::List(items) if !holds_array => at.for_each_item(stored, items, |pattern, at| {
+            put_field(out, number, pattern, at)
+        }),
+        _ if stored.len() > 1 => {
+            let patterns = align::match_items(stored, std::slice::from_ref(at.node));
+            put_field(out, number, patterns.first().copied().flatten(), at)
+        }
+        _ => put_field(out, number, stored.first(), at),
+    }
+}
+
+/// Appends one protobuf field.
+fn put_field(
+    out: &mut Vec<u8>,
+    number: u32,
+    pattern: Option<&Part<'_>>,
+    at: Edited<'_>,
+) -> Result<()> {
+    if let Some(same) = pattern.filter(|pattern| pattern.is_same(at.node)) {
+        out.extend(same.raw);
+        return Ok(());
+    }
+    let inner = pattern.and_then(|pattern| match &pattern.view {
+        View::Inner(inner) => Some(&**inner),
+        _ => None,
+    });
+    let start = out.len();
+    match (pattern.map(|pattern| pattern.encoding), &at.node.value) {
+        (_, Value::Null) => {
+            let why = "protobuf has no null: delete the field instead";
+            return Err(at.refuse(Reason::Form(why)));
+        }
+        (None | Some(Encoding::Varint), Value::Bool(value)) => {
+            protobuf::put_number(out, number, (*value).into());
+        }
+        (Some(Encoding::Varint), _) | (None, Value::Number(_)) => {
+            // A negative number is stored as its two's complement.
+            protobuf::put_number(out, number, at.integer()? as u64);
+        }
+        (Some(Encoding::Fixed32), _) => {
+            let bytes =
+                at.parse_text("4 bytes in hex", |text| parse_binary(text)?.try_into().ok())?;
+            protobuf::put_fixed32(out, number, u32::from_le_bytes(bytes));
+        }
+        (Some(Encoding::Fixed64), _) => {
+            let bytes =
+                at.parse_text("8 bytes in hex", |text| parse_binary(text)?.try_into().ok())?;
+            protobuf::put_fixed64(out, number, u64::from_le_bytes(bytes));
+        }
+        // An empty message is shown as an empty string.
+        (_, Value::Map(_)) if inner.is_none_or(|inner| inner.raw.is_empty()) => {
+            let mut bytes = Vec::new();
+            put_message(&mut bytes, &[], at)?;
+            protobuf::put_bytes(out, number, &bytes);
+        }
+        (None, Value::List(_)) => return Err(at.expected("a string, an integer or an object")),
+        _ => match inner {
+            Some(inner) => protobuf::put_bytes(out, number, &encode_string_content(inner, at)?),
+            None => protobuf::put_bytes(out, number, at.new_text()?.as_bytes()),
+        },
+    }
+    let written = out.get(start..).unwrap_or_default();
+    if let Some(Ok(field)) = protobuf::Fields::new(written).next() {
+        let unused = Usage::default();
+        at.note_doubt(at.usage.unwrap_or(&unused).doubt(at.node, field.payload));
+    }
+    Ok(())
+}
+
+/// Returns the encoding of an item of MessagePack that has no pattern.
+fn obvious_encoding(node: &Node) -> Encoding {
+    match &node.value {
+        Value::Null => Encoding::Nil,
+        Value::Bool(_) => Encoding::Bool,
+        Value::Number(digits) if digits.contains(['.', 'e', 'E']) => Encoding::Float64,
+        Value::Number(_) => Encoding::Integer,
+        Value::Text(_) | Value::Plain(_) => Encoding::Str,
+        Value::List(_) => Encoding::Array,
+        Value::Map(_) => Encoding::Map,
+    }
+}
+
+/// Appends one item of MessagePack.
+fn put_msgpack_item(
+    out: &mut Vec<u8>,
+    pattern: Option<&Part<'_>>,
+    at: Edited<'_>,
+    dialect: Dialect,
+) -> Result<()> {
+    if let Some(same) = pattern.filter(|pattern| pattern.is_same(at.node)) {
+        out.extend(same.raw);
+        return Ok(());
+    }
+    // Nil stands for a missing value of any type.
+    let value = &at.node.value;
+    let pattern = pattern.filter(|old| old.encoding != Encoding::Nil && *value != Value::Null);
+    let encoding = pattern.map_or_else(|| obvious_encoding(at.node), |old| old.encoding);
+    let mut stored = pattern.map_or(&[][..], |pattern| pattern.raw);
+    let encode_bytes = || match pattern.map(|pattern| &pattern.view) {
+        Some(View::Inner(inner)) => encode_string_content(inner, at),
+        _ => at.new_text().map(Vec::from),
+    };
+    match (encoding, value) {
+        (Encoding::Nil, _) => out.push(Marker::Null.to_u8()),
+        (Encoding::Bool, Value::Bool(true)) => out.push(Marker::True.to_u8()),
+        (Encoding::Bool, Value::Bool(false)) => out.push(Marker::False.to_u8()),
+        (Encoding::Bool, _) => return Err(at.expected("true or false")),
+        (Encoding::Integer, _) => pack::put_integer(out, at.integer()?, stored),
+        (Encoding::Float32, _) => {
+            out.push(Marker::F32.to_u8());
+            out.extend(at.float::<f32>()?.to_be_bytes());
+        }
+        (Encoding::Float64, _) => {
+            out.push(Marker::F64.to_u8());
+            out.extend(at.float::<f64>()?.to_be_bytes());
+        }
+        (Encoding::Timestamp, _) => {
+            let data = at.parse_text(TIME, time::encode_msgpack)?;
+            pack::put_extension(out, msgpack::TIMESTAMP, &data);
+        }
+        (Encoding::Extension, _) => {
+            // The pattern was parsed as an extension, so this always matches.
+            let Some(Item::Extension { kind, .. }) = msgpack::read_item(&mut stored) else {
+                return Err(at.expected(HEX));
+            };
+            pack::put_extension(out, kind, &at.parse_text(HEX, parse_binary)?);
+        }
+        (Encoding::Array, Value::List(items)) => {
+            pack::put_array_header(out, items.len());
+            let each = |pattern: Option<&Part<'_>>, at: Edited<'_>| {
+                put_msgpack_item(out, pattern, at, dialect)
+            };
+            at.for_each_item(stored_items(pattern), items, each)?;
+        }
+        (Encoding::Array, _) => return Err(at.expected("an array")),
+        (Encoding::Map, _) => put_msgpack_map(out, stored_entries(pattern), at, dialect)?,
+        (Encoding::Bin, _) => pack::put_bin(out, &encode_bytes()?),
+        _ => pack::put_string(out, &encode_bytes()?, dialect),
+    }
+    Ok(())
+}
+
+/// Appends a map of MessagePack. A new key is an integer if the stored keys are.
+fn put_msgpack_map(
+    out: &mut Vec<u8>,
+    stored: &[MapEntry<'_>],
+    at: Edited<'_>,
+    dialect: Dialect,
+) -> Result<()> {
+    let members = at.node.members().ok_or_else(|| at.expected("an object"))?;
+    let first_key = stored.first().map_or(&[][..], |entry| entry.key);
+    let has_integer_keys = matches!(
+        msgpack::read_item(&mut &first_key[..]),
+        Some(Item::Integer(_))
+    );
+    pack::put_map_header(out, members.len());
+    for aligned in align::match_members(stored, members) {
+        let name = &aligned.member.name;
+        at.with_member(aligned.member, |at| {
+            match aligned.key {
+                Some(key) => out.extend(key),
+                None if has_integer_keys => {
+                    let node = &Node::text(name);
+                    pack::put_integer(out, Edited { node, ..at }.integer()?, first_key);
+                }
+                None => pack::put_string(out, name.as_bytes(), dialect),
+            }
+            put_msgpack_item(out, aligned.pattern, at, dialect)
+        })?;
+    }
+    Ok(())
+}
+
+/// Appends one value of JSON. Unchanged strings keep their escapes, and numbers their spelling.
+fn put_json_item(
+    out: &mut Vec<u8>,
+    pattern: Option<&Part<'_>>,
+    at: Edited<'_>,
+    separators: Separators,
+) -> Result<()> {
+    if let Some(same) = pattern.filter(|pattern| pattern.is_same(at.node)) {
+        out.extend(same.raw);
+        return Ok(());
+    }
+    let space = (separators == Separators::Spaced).then_some(b' ');
+    let start = out.len();
+    // Only the opening bracket precedes the first item.
+    let separate = |out: &mut Vec<u8>| {
+        if out.len() > start + 1 {
+            out.push(b',');
+            out.extend(space);
+        }
+    };
+    match &at.node.value {
+        Value::List(items) => {
+            out.push(b'[');
+            at.for_each_item(stored_items(pattern), items, |pattern, at| {
+                separate(out);
+                put_json_item(out, pattern, at, separators)
+            })?;
+            out.push(b']');
+        }
+        Value::Map(members) => {
+            out.push(b'{');
+            for aligned in align::match_members(stored_entries(pattern), members) {
+                separate(out);
+                match aligned.key {
+                    Some(key) => out.extend(key),
+                    None => put_json_scalar(out, &Node::text(&aligned.member.name)),
+                }
+                out.push(b':');
+                out.extend(space);
+                at.with_member(aligned.member, |at| {
+                    put_json_item(out, aligned.pattern, at, separators)
+                })?;
+            }
+            out.push(b'}');
+        }
+        _ => put_json_scalar(out, at.node),
+    }
+    Ok(())
+}
+
+fn put_json_scalar(out: &mut Vec<u8>, node: &Node) {
+    let mut text = String::new();
+    json::write(&mut text, node);
+    out.extend(text.as_bytes());
+}

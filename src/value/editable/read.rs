@@ -1,0 +1,386 @@
+//! Recognizes the format of a value, and parses it into [`Part`]s.
+//!
+//! The format of each byte string is chosen once, without backtracking, and nesting is limited. So
+//! the time is linear in the length of the value.
+
+use std::collections::HashSet;
+
+use rmp::Marker;
+use serde::de::IgnoredAny;
+
+use super::part::{Encoding, MapEntry, Part, View, binary, integer};
+use super::time;
+use crate::value::codec::protobuf::{Field, Fields, Payload};
+use crate::value::codec::varint;
+use crate::value::decoded::msgpack::{self, Item};
+use crate::value::decoded::out::MAX_INPUT;
+use crate::value::decoded::{numbers, protobuf};
+use crate::value::json;
+use crate::value::object::Value;
+use crate::value::text::is_text;
+
+/// The deepest nesting of lists, maps and messages. Anything deeper is shown as one string.
+const MAX_DEPTH: usize = 40;
+/// The largest number of fields and items in a value. Each takes some 200 bytes of memory.
+const MAX_PARTS: usize = 250_000;
+/// The length of a prefix that names the type of the value.
+const TYPE_TAG_LEN: usize = 1;
+/// The length of the index that libkv stores before each value.
+const LIBKV_INDEX_LEN: usize = 8;
+
+/// Parses a binary value that can be shown as JSON.
+pub fn value(value: &[u8]) -> Option<Part<'_>> {
+    let format = Format::detect(value, Place::Value).filter(|format| *format != Format::Json)?;
+    parse_value(value, format)
+}
+
+/// Parses a binary value as a protobuf message, even if it has no text to confirm that.
+pub fn message(value: &[u8]) -> Option<Part<'_>> {
+    let is_message = protobuf::is_message(value) && !is_text(value);
+    if !is_message {
+        return None;
+    }
+    parse_value(value, Format::Message)
+}
+
+fn parse_value(value: &[u8], format: Format) -> Option<Part<'_>> {
+    let mut reader = Reader {
+        parts_left: MAX_PARTS,
+    };
+    let part = reader.read_structure(value, format, 0)?;
+    (reader.parts_left > 0).then_some(part)
+}
+
+/// The place of a byte string.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    /// The value of a key.
+    Value,
+    /// A field of a protobuf message.
+    Field,
+    /// A string in MessagePack, such as the data of a raft entry.
+    Item,
+}
+
+/// The format of a byte string that is more than text or opaque bytes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Format {
+    GoTime,
+    Json,
+    MessagePack,
+    Message,
+    /// JSON after a prefix of this length.
+    PrefixedJson(usize),
+    /// MessagePack after a type byte.
+    TypedMessagePack,
+    /// A protobuf message after a type byte.
+    TypedMessage,
+}
+
+impl Format {
+    fn detect(bytes: &[u8], place: Place) -> Option<Format> {
+        if bytes.len() > MAX_INPUT {
+            return None;
+        }
+        if json::inspect(bytes).is_some() {
+            return Some(Format::Json);
+        }
+        // Test for protobuf before prefixed JSON. In a message that ends with a JSON string, the
+        // apparent prefix holds the length of that string, which an edit must update.
+        if protobuf::has_text(bytes) {
+            return Some(Format::Message);
+        }
+        if is_text(bytes) {
+            return None;
+        }
+        if time::format_go(bytes).is_some() {
+            return Some(Format::GoTime);
+        }
+        match msgpack::structure_offset(bytes) {
+            Some(0) => return Some(Format::MessagePack),
+            Some(_) => return Some(Format::TypedMessagePack),
+            None => {}
+        }
+        let after = |len: usize| bytes.get(len..);
+        let has_json = |len: &usize| after(*len).and_then(json::inspect).is_some();
+        if let Some(len) = [TYPE_TAG_LEN, LIBKV_INDEX_LEN].into_iter().find(has_json) {
+            return Some(Format::PrefixedJson(len));
+        }
+        match place {
+            Place::Field if protobuf::is_likely(bytes) => Some(Format::Message),
+            Place::Item if after(TYPE_TAG_LEN).is_some_and(protobuf::has_text) => {
+                Some(Format::TypedMessage)
+            }
+            _ => None,
+        }
+    }
+}
+
+struct Reader {
+    /// The number of parts that may still be created. At 0 the value is not shown.
+    parts_left: usize,
+}
+
+impl Reader {
+    /// Accounts for one part at `depth`. Returns `None` past a limit.
+    fn count_part(&mut self, depth: usize) -> Option<()> {
+        self.parts_left = self.parts_left.checked_sub(1)?;
+        (depth <= MAX_DEPTH).then_some(())
+    }
+
+    /// Parses the content of a string or bytes field.
+    fn read_content<'a>(&mut self, bytes: &'a [u8], place: Place, depth: usize) -> Part<'a> {
+        let format = Format::detect(bytes, place);
+        let structure = format.and_then(|format| self.read_structure(bytes, format, depth));
+        structure.unwrap_or_else(|| {
+            if is_text(bytes) {
+                let text = String::from_utf8_lossy(bytes).into_owned();
+                Part::scalar(bytes, Encoding::Text, Value::Text(text))
+            } else {
+                Part::scalar(bytes, Encoding::Binary, binary(bytes))
+            }
+        })
+    }
+
+    fn read_structure<'a>(
+        &mut self,
+        raw: &'a [u8],
+        format: Format,
+        depth: usize,
+    ) -> Option<Part<'a>> {
+        let mut read_prefixed = |len: usize, format| {
+            let rest = self.read_structure(raw.get(len..)?, format, depth)?;
+            Some(Part::wrapping(raw, Encoding::Prefixed, rest))
+        };
+        match format {
+            Format::PrefixedJson(len) => read_prefixed(len, Format::Json),
+            Format::TypedMessagePack => read_prefixed(TYPE_TAG_LEN, Format::MessagePack),
+            Format::TypedMessage => read_prefixed(TYPE_TAG_LEN, Format::Message),
+            Format::GoTime => {
+                let time = Value::Text(time::format_go(raw)?);
+                Some(Part::scalar(raw, Encoding::GoTime, time))
+            }
+            Format::Json => {
+                let root = self.read_json(&mut &raw[..], depth)?;
+                Some(Part::wrapping(raw, Encoding::Json, root))
+            }
+            Format::MessagePack => {
+                let root = self.read_msgpack_item(&mut &raw[..], depth)?;
+                Some(Part::wrapping(raw, Encoding::MessagePack, root))
+            }
+            Format::Message => self.read_message(raw, depth),
+        }
+    }
+
+    /// Parses a message as encoders write it: with the shortest varints, and with the fields of one
+    /// number side by side.
+    fn read_message<'a>(&mut self, raw: &'a [u8], depth: usize) -> Option<Part<'a>> {
+        let mut fields = Fields::new(raw).peekable();
+        let mut entries = Vec::new();
+        let mut rest = raw;
+        while let Some(first) = fields.next() {
+            let first = first.ok()?;
+            let mut items = vec![self.read_field(&first, depth + 1)?];
+            while let Some(Ok(next)) =
+                fields.next_if(|next| next.is_ok_and(|next| next.number == first.number))
+            {
+                items.push(self.read_field(&next, depth + 1)?);
+            }
+            let group_bytes =
+                rest.split_off(..items.iter().map(|item| item.raw.len()).sum::<usize>())?;
+            let part = match <[Part<'a>; 1]>::try_from(items) {
+                Ok([only]) => only,
+                Err(items) => Part {
+                    raw: group_bytes,
+                    encoding: Encoding::Repeated,
+                    view: View::List(items),
+                },
+            };
+            entries.push(MapEntry {
+                name: first.number.to_string(),
+                key: &[],
+                part,
+            });
+        }
+        Some(Part {
+            raw,
+            encoding: Encoding::Message,
+            view: map_view(entries)?,
+        })
+    }
+
+    fn read_field<'a>(&mut self, field: &Field<'a>, depth: usize) -> Option<Part<'a>> {
+        self.count_part(depth)?;
+        let raw = field.raw;
+        let fixed_part = |encoding, bytes: &[u8]| Part::scalar(raw, encoding, binary(bytes));
+        let (payload_len, part) = match field.payload {
+            Payload::Varint(number) => {
+                let shown = integer(number.cast_signed().into());
+                (
+                    varint_len(number),
+                    Part::scalar(raw, Encoding::Varint, shown),
+                )
+            }
+            Payload::Fixed32(bits) => (4, fixed_part(Encoding::Fixed32, &bits.to_le_bytes())),
+            Payload::Fixed64(bits) => (8, fixed_part(Encoding::Fixed64, &bits.to_le_bytes())),
+            Payload::Bytes(bytes) => {
+                let content = self.read_content(bytes, Place::Field, depth);
+                let len = varint_len(bytes.len() as u64) + bytes.len();
+                (len, Part::wrapping(raw, Encoding::Delimited, content))
+            }
+        };
+        // A tag has three bits of wire type below the field number.
+        let tag_len = varint_len(u64::from(field.number) << 3);
+        let has_shortest_varints = tag_len + payload_len == raw.len();
+        has_shortest_varints.then_some(part)
+    }
+
+    /// Consumes one item of MessagePack.
+    fn read_msgpack_item<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Part<'a>> {
+        self.count_part(depth)?;
+        let start = *rest;
+        let scalar = |encoding, value| (encoding, View::Scalar(value));
+        let (encoding, view) = match msgpack::read_item(rest)? {
+            Item::Nil => scalar(Encoding::Nil, Value::Null),
+            Item::Bool(value) => scalar(Encoding::Bool, Value::Bool(value)),
+            Item::Integer(number) => scalar(Encoding::Integer, integer(number)),
+            Item::Float32(number) => scalar(Encoding::Float32, float_value(format!("{number:?}"))),
+            Item::Float64(number) => scalar(Encoding::Float64, float_value(format!("{number:?}"))),
+            Item::Extension { kind, data } => match numbers::parse_msgpack_time(data) {
+                Some(time) if kind == msgpack::TIMESTAMP => {
+                    scalar(Encoding::Timestamp, Value::Text(time.to_string()))
+                }
+                _ => scalar(Encoding::Extension, binary(data)),
+            },
+            Item::Bytes(bytes) => {
+                let encoding = match Marker::from_u8(*start.first()?) {
+                    Marker::Bin8 | Marker::Bin16 | Marker::Bin32 => Encoding::Bin,
+                    _ => Encoding::Str,
+                };
+                let content = self.read_content(bytes, Place::Item, depth + 1);
+                (encoding, View::Inner(Box::new(content)))
+            }
+            Item::Array(len) => {
+                let items = (0..len).map(|_| self.read_msgpack_item(rest, depth + 1));
+                (Encoding::Array, View::List(items.collect::<Option<_>>()?))
+            }
+            Item::Map(len) => {
+                let entries = (0..len).map(|_| self.read_msgpack_entry(rest, depth + 1));
+                (Encoding::Map, map_view(entries.collect::<Option<_>>()?)?)
+            }
+        };
+        Some(Part {
+            raw: consumed(start, rest),
+            encoding,
+            view,
+        })
+    }
+
+    /// Consumes a key and its value. The key must be text or an integer.
+    fn read_msgpack_entry<'a>(
+        &mut self,
+        rest: &mut &'a [u8],
+        depth: usize,
+    ) -> Option<MapEntry<'a>> {
+        let start = *rest;
+        let name = match msgpack::read_item(rest)? {
+            Item::Bytes(name) => str::from_utf8(name).ok()?.to_owned(),
+            Item::Integer(number) => number.to_string(),
+            _ => return None,
+        };
+        Some(MapEntry {
+            name,
+            key: consumed(start, rest),
+            part: self.read_msgpack_item(rest, depth)?,
+        })
+    }
+
+    /// Consumes one value of JSON, which is known to be valid.
+    fn read_json<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Part<'a>> {
+        self.count_part(depth)?;
+        let start = *rest;
+        let view = match start.first()? {
+            b'[' => {
+                let mut items = Vec::new();
+                while advance_to_item(rest)? {
+                    items.push(self.read_json(rest, depth + 1)?);
+                }
+                View::List(items)
+            }
+            b'{' => {
+                let mut entries = Vec::new();
+                while advance_to_item(rest)? {
+                    let key = read_json_scalar(rest)?;
+                    *rest = rest.strip_prefix(b":")?.trim_ascii_start();
+                    entries.push(MapEntry {
+                        name: serde_json::from_slice(key).ok()?,
+                        key,
+                        part: self.read_json(rest, depth + 1)?,
+                    });
+                }
+                map_view(entries)?
+            }
+            _ => View::Scalar(match read_json_scalar(rest)? {
+                b"null" => Value::Null,
+                b"true" => Value::Bool(true),
+                b"false" => Value::Bool(false),
+                quoted @ [b'"', ..] => Value::Text(serde_json::from_slice(quoted).ok()?),
+                number => Value::Number(str::from_utf8(number).ok()?.to_owned()),
+            }),
+        };
+        Some(Part {
+            raw: consumed(start, rest),
+            encoding: Encoding::JsonItem,
+            view,
+        })
+    }
+}
+
+/// Consumes the bracket or comma before the next item of a JSON array or object. At the end,
+/// consumes the closing bracket and returns false.
+fn advance_to_item(rest: &mut &[u8]) -> Option<bool> {
+    if let [b'[' | b'{' | b',', after @ ..] = *rest {
+        *rest = after.trim_ascii_start();
+    }
+    if matches!(rest.first()?, b']' | b'}') {
+        rest.split_off_first();
+        return Some(false);
+    }
+    Some(true)
+}
+
+/// Consumes a JSON string, number or literal, and returns its text.
+fn read_json_scalar<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let mut values = serde_json::Deserializer::from_slice(rest).into_iter::<IgnoredAny>();
+    values.next()?.ok()?;
+    let len = values.byte_offset();
+    rest.split_off(..len)
+}
+
+/// Returns the view of a map; `None` if a name occurs twice, which JSON cannot show.
+fn map_view(entries: Vec<MapEntry<'_>>) -> Option<View<'_>> {
+    let names: HashSet<&str> = entries.iter().map(|entry| &*entry.name).collect();
+    (names.len() == entries.len()).then_some(View::Map(entries))
+}
+
+/// Returns a formatted float as JSON, which has no numbers for NaN and infinity.
+fn float_value(text: String) -> Value {
+    if text.ends_with(|last: char| last.is_ascii_digit()) {
+        Value::Number(text)
+    } else {
+        Value::Text(text)
+    }
+}
+
+/// Returns the bytes of `start` that precede its tail `rest`.
+fn consumed<'a>(start: &'a [u8], rest: &[u8]) -> &'a [u8] {
+    let len = start.len().saturating_sub(rest.len());
+    start.get(..len).unwrap_or_default()
+}
+
+/// Returns the length of the shortest varint for `number`, in bytes.
+fn varint_len(number: u64) -> usize {
+    let mut bytes = Vec::with_capacity(varint::LONGEST);
+    varint::put(&mut bytes, number);
+    bytes.len()
+}

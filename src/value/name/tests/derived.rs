@@ -1,0 +1,38 @@
+//! Names with a suffix.
+
+use crate::value::name::{Decoded, NameStyle, Parent};
+use crate::value::testing::Rng;
+
+// Proves N3, N7, N12.
+#[test]
+fn every_name_takes_a_suffix_and_no_key_gets_two_names() {
+    let mut rng = Rng::new(5);
+    for _ in 0..20_000 {
+        let key: Vec<u8> = (0..=rng.below(17))
+            .map(|_| rng.pick(b"aaaaaaaa0x./%\0\xff"))
+            .collect();
+        let style = rng.pick(&[NameStyle::Mostly, NameStyle::Hex, NameStyle::Text]);
+        let parent = Parent::root_if(rng.below(2) == 0);
+        let suffix = rng.pick(&["~", ".tmp", ".orig", ".oAb3dEf", ".bak.1", ".~1~"]);
+        let name = [&style.encode(&key, parent), suffix.as_bytes()].concat();
+        let Ok(Decoded::Key(key)) = style.decode(&name, parent) else {
+            panic!("{style:?}: {}", name.escape_ascii());
+        };
+        assert_eq!(style.encode(&key, parent), name);
+    }
+    let style = NameStyle::default();
+    assert!(
+        style
+            .decode(b"%30x00ff.bak%00boltfs", Parent::Other)
+            .is_err()
+    );
+}
+
+// Proves N12.
+#[test]
+fn similar_keys_keep_their_names() {
+    let name = |key: &[u8]| NameStyle::default().encode(key, Parent::Other);
+    assert_eq!(name(b"0x00ff.bak"), b"%30x00ff.bak");
+    assert_eq!(name(b"\0\xff.bak"), b"0x00ff2e62616b");
+    assert_eq!(name(b"a.bak\0boltfs"), b"0x612e62616b00626f6c746673");
+}

@@ -1,0 +1,484 @@
+//! Warnings on an edit: damage that it does, or a note on how its value is stored.
+//!
+//! Each has a [`Class`] and two forms: a few words for `.boltfs/pending`, and a sentence for the
+//! report of a commit that also says what to do.
+
+use std::borrow::Cow;
+
+use os_display::Quotable;
+
+use super::binary_number::{self, NumberLayout};
+use super::text::{Note, is_text};
+use super::{broken, encoding, escapes, json, number};
+
+/// A warning on one edit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Warning {
+    /// A new key or bucket has a name that editors give to files they leave behind.
+    Leftover,
+    /// A new key or bucket has the name of a tool's own file or directory, such as `.git`.
+    ToolFile,
+    /// The old value was JSON, and the new one is not.
+    NoLongerJson,
+    /// The old value was JSON, and the new one is JSON with this syntax error.
+    BrokenJson(String),
+    /// The old value was valid in another format, and the new one is not.
+    NoLonger {
+        /// The name of the format.
+        format: &'static str,
+        /// The location of the error: field names, or a byte offset.
+        place: String,
+        /// The length prefix of that field and its actual length, in bytes.
+        lengths: Option<Lengths>,
+    },
+    /// The old value had this many bytes, and the new one is empty.
+    Emptied(usize),
+    /// The content ended in a newline, which is not stored.
+    NewlineLeftOff,
+    /// The content was UTF-16 or had a byte order mark, and is stored as plain UTF-8.
+    EncodingKept,
+    /// The content had CRLF line endings, and is stored with LF.
+    LineEndsKept,
+    /// The new value is text that, unlike the old one, is not plain UTF-8.
+    OtherEncoding,
+    /// The value ends in a newline, and is new text or replaces a value without one.
+    EndsInNewline,
+    /// Content that looks like a copy from the mount is stored as compact JSON.
+    StoredCompact,
+    /// JSON without an earlier binary value is encoded like the values with the same fields.
+    EncodedAlike,
+    /// A new key with `{}` or `[]` and a newline is stored without the newline.
+    EmptyJsonTrimmed,
+    /// A new etcd key is stored without the lease that it, or the key it was copied from, had.
+    LeaseLeftOff,
+    /// A new etcd key is stored without its lease, which no longer exists.
+    LeaseEnded,
+    /// The texts differ only in carriage returns and line feeds.
+    OnlyLineEnds,
+    /// The binary values differ only in the bytes that a text editor takes for line endings.
+    BinaryLineEnds,
+    /// The JSON values differ only in the escapes in their strings.
+    OnlyEscapes,
+    /// A tool has rounded this number of the old value.
+    Rounded(String),
+    /// The sequence of a bucket is lower than this one, which the bucket or its original had.
+    SequenceLost(u64),
+    /// A new bucket has IDs up to this one, and its sequence was never set.
+    SequenceMissing(u64),
+    /// A new key is an ID that the bucket's sequence has not reached yet.
+    AboveSequence {
+        /// The ID.
+        id: u64,
+        /// The bucket's sequence.
+        sequence: u64,
+    },
+    /// A new key has another form than the binary IDs in its bucket.
+    UnlikeIds {
+        /// Length of those IDs, in bytes.
+        width: usize,
+        /// The binary key of the number that the new key spells, if the IDs are big-endian uint64.
+        intended: Option<IntendedKey>,
+    },
+    /// A binary number was replaced by text, or by a value of another length.
+    NoLongerNumber {
+        /// The layout in which the number was stored.
+        layout: NumberLayout,
+        /// The new value, if it is a number in decimal.
+        typed: Option<String>,
+    },
+    /// The application could not read the result, for this reason.
+    Refused(String),
+    /// The application could read the result, but would misread it, for this reason.
+    Misread(String),
+    /// The application could read the result, but may do something unintended, for this reason.
+    Doubtful(String),
+}
+
+/// The length prefix of a string in a binary value, and the length that the string has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Lengths {
+    /// The length according to the prefix, in bytes.
+    pub prefix: usize,
+    /// The actual length in bytes.
+    pub actual: usize,
+}
+
+/// The binary key that a user probably meant by typing an ID in decimal.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IntendedKey {
+    /// The ID.
+    pub id: u64,
+    /// The path of the key from the root, as `boltfs mv` takes it.
+    pub path: String,
+    /// The key may exist already, so a rename could overwrite a record.
+    pub exists: bool,
+}
+
+/// The consequence of a warning for a commit. The gravest sorts first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Class {
+    /// The application would misread the edit. `--strict` refuses it, and a user is asked.
+    Damage,
+    /// The edit is valid, but has an effect that the user may not expect. The report lists it.
+    Caution,
+    /// The warning says how a value is stored. All such warnings share one line of the report.
+    Note,
+}
+
+impl Warning {
+    /// Returns true if the edit is refused without `--force`.
+    pub fn is_refusal(&self) -> bool {
+        matches!(self, Warning::Refused(_))
+    }
+
+    /// Returns true if the application would misread the edit.
+    pub fn is_damage(&self) -> bool {
+        self.class() == Class::Damage
+    }
+
+    /// Returns true if the key or bucket should not be in the database at all.
+    pub fn is_leftover(&self) -> bool {
+        matches!(self, Warning::Leftover | Warning::ToolFile)
+    }
+
+    /// Returns the class. This is the only definition of damage.
+    pub fn class(&self) -> Class {
+        match self {
+            Warning::Leftover
+            | Warning::ToolFile
+            | Warning::NoLongerJson
+            | Warning::BrokenJson(_)
+            | Warning::NoLonger { .. }
+            | Warning::Emptied(_)
+            | Warning::OtherEncoding
+            | Warning::BinaryLineEnds
+            | Warning::Rounded(_)
+            | Warning::SequenceLost(_)
+            | Warning::SequenceMissing(_)
+            | Warning::AboveSequence { .. }
+            | Warning::UnlikeIds { .. }
+            | Warning::NoLongerNumber { .. }
+            | Warning::Refused(_)
+            | Warning::Misread(_) => Class::Damage,
+            Warning::LeaseLeftOff | Warning::LeaseEnded | Warning::Doubtful(_) => Class::Caution,
+            Warning::NewlineLeftOff
+            | Warning::EncodingKept
+            | Warning::LineEndsKept
+            | Warning::EndsInNewline
+            | Warning::StoredCompact
+            | Warning::EncodedAlike
+            | Warning::EmptyJsonTrimmed
+            | Warning::OnlyLineEnds
+            | Warning::OnlyEscapes => Class::Note,
+        }
+    }
+
+    /// Returns the short form, for `.boltfs/pending`.
+    pub fn short(&self) -> Cow<'static, str> {
+        match self {
+            Warning::Leftover => "looks like an editor's leftover".into(),
+            Warning::ToolFile => "looks like a tool's leftover".into(),
+            Warning::NoLongerJson => "no longer JSON".into(),
+            Warning::BrokenJson(why) => format!("no longer JSON: {why}").into(),
+            Warning::NoLonger { format, place, .. } => {
+                format!("no longer {format}: {place}").into()
+            }
+            Warning::Emptied(_) => "emptied".into(),
+            Warning::EncodingKept => "stored as plain UTF-8".into(),
+            Warning::LineEndsKept => "line ends as before".into(),
+            Warning::OtherEncoding => "not plain UTF-8".into(),
+            Warning::NewlineLeftOff | Warning::EmptyJsonTrimmed => "final newline left off".into(),
+            Warning::EndsInNewline => "ends in a newline".into(),
+            Warning::StoredCompact => "stored as compact JSON".into(),
+            Warning::EncodedAlike => "encoded like similar values".into(),
+            Warning::LeaseLeftOff => "without its lease".into(),
+            Warning::LeaseEnded => "its lease has ended".into(),
+            Warning::OnlyLineEnds | Warning::BinaryLineEnds => "only line ends differ".into(),
+            Warning::OnlyEscapes => "only escapes differ".into(),
+            Warning::Rounded(number) => format!("number {number} was rounded").into(),
+            Warning::SequenceLost(was) => format!("sequence number was {was}").into(),
+            Warning::SequenceMissing(id) => format!("IDs up to {id} but no sequence").into(),
+            Warning::AboveSequence { id, sequence } => {
+                format!("ID {id} is above the sequence {sequence}").into()
+            }
+            Warning::UnlikeIds { width, .. } => {
+                format!("other keys are {width}-byte numbers").into()
+            }
+            Warning::NoLongerNumber { layout, .. } => {
+                format!("no longer a binary number of {}", byte_count(layout.width)).into()
+            }
+            Warning::Refused(why) => format!("cannot be read: {why}").into(),
+            Warning::Misread(why) | Warning::Doubtful(why) => why.clone().into(),
+        }
+    }
+
+    /// Returns the long form, for the report of a commit: what happened and what to do.
+    pub fn advice(&self) -> Cow<'static, str> {
+        match self {
+            Warning::Leftover => {
+                "looks like an editor's leftover; delete it if you did not mean it".into()
+            }
+            Warning::ToolFile => {
+                "looks like a tool's leftover; delete it if you did not mean it".into()
+            }
+            Warning::NoLongerJson => "was JSON and is not any more".into(),
+            Warning::BrokenJson(why) => {
+                format!("was JSON and is not any more: {why}; correct that").into()
+            }
+            Warning::NoLonger {
+                format,
+                place,
+                lengths,
+            } => broken_format_advice(format, place, *lengths).into(),
+            Warning::Emptied(len) => format!(
+                "had {}, and is empty now, as after a failed command before > or |",
+                byte_count(*len)
+            )
+            .into(),
+            Warning::EncodingKept => Cow::Borrowed(
+                "was saved as UTF-16 or with a byte order mark; it is stored as plain UTF-8, as \
+                 before",
+            ),
+            Warning::LineEndsKept => {
+                "was saved with CRLF line endings; it is stored with LF, as before".into()
+            }
+            Warning::OtherEncoding => Cow::Borrowed(
+                "is not plain UTF-8, which programs expect: save it as UTF-8 without a byte order \
+                 mark",
+            ),
+            Warning::NewlineLeftOff => {
+                "its final newline is not stored, since the previous value had none".into()
+            }
+            Warning::EndsInNewline => {
+                "ends in a newline; if you did not mean it, write the value with printf".into()
+            }
+            Warning::StoredCompact => "indented JSON under a new key is stored compact".into(),
+            Warning::EncodedAlike => {
+                "is stored in the binary format of values with the same fields".into()
+            }
+            Warning::EmptyJsonTrimmed => "empty JSON is stored without its final newline".into(),
+            Warning::LeaseLeftOff => {
+                "is stored without its lease, so it does not expire; `cp -a` keeps the lease".into()
+            }
+            Warning::LeaseEnded => Cow::Borrowed(
+                "had a lease that no longer exists: it is stored without one, and does not expire",
+            ),
+            Warning::OnlyLineEnds | Warning::BinaryLineEnds => Cow::Borrowed(
+                "only its line endings differ, which nano normalizes in any file; restore the old \
+                 value if you changed nothing else",
+            ),
+            Warning::OnlyEscapes => Cow::Borrowed(
+                "only escapes in its JSON strings differ, as jq rewrites \\u003c; restore the old \
+                 value if you changed nothing else",
+            ),
+            Warning::Rounded(number) => rounded_advice(number).into(),
+            Warning::SequenceLost(was) => sequence_lost_advice(*was).into(),
+            Warning::SequenceMissing(id) => sequence_missing_advice(*id).into(),
+            Warning::AboveSequence { id, sequence } => above_sequence_advice(*id, *sequence).into(),
+            Warning::UnlikeIds { width, intended } => {
+                unlike_ids_advice(*width, intended.as_ref()).into()
+            }
+            Warning::NoLongerNumber { layout, typed } => {
+                number_advice(*layout, typed.as_deref()).into()
+            }
+            Warning::Refused(why) | Warning::Misread(why) | Warning::Doubtful(why) => {
+                why.clone().into()
+            }
+        }
+    }
+}
+
+fn byte_count(width: usize) -> String {
+    crate::host::text::plural::count(width as u64, "byte")
+}
+
+fn broken_format_advice(format: &str, place: &str, lengths: Option<Lengths>) -> String {
+    let editor = match format {
+        "gob" => "its application",
+        _ => "--values json",
+    };
+    let why = lengths.map_or(String::new(), |Lengths { prefix, actual }| {
+        format!(
+            ", which is {actual} bytes long, but its length prefix says {prefix}; keep the \
+             length, or edit the value with {editor}"
+        )
+    });
+    format!("is no longer valid {format}: the error is at {place}{why}")
+}
+
+fn rounded_advice(number: &str) -> String {
+    format!("number {number} was rounded, as jq before 1.7 and JavaScript do; restore it")
+}
+
+fn sequence_lost_advice(was: u64) -> String {
+    format!(
+        "has lost its sequence, {was}: the application may assign IDs twice and overwrite records"
+    )
+}
+
+fn sequence_missing_advice(id: u64) -> String {
+    format!(
+        "has IDs up to {id} but the sequence 0, as after a copy without extended attributes: the \
+         application may assign these IDs again and overwrite the records"
+    )
+}
+
+fn above_sequence_advice(id: u64, sequence: u64) -> String {
+    format!(
+        "ID {id} is above the bucket's sequence, {sequence}: the application may assign this ID \
+         again and overwrite the record"
+    )
+}
+
+fn unlike_ids_advice(width: usize, intended: Option<&IntendedKey>) -> String {
+    let next = match intended {
+        Some(IntendedKey { id, path, exists }) => {
+            let path = path.maybe_quote();
+            if *exists {
+                format!(
+                    "ID {id} exists already as {path}, and a rename would overwrite that record: \
+                     delete this key, or give it an unused ID"
+                )
+            } else {
+                format!("rename it to {path} (boltfs name --int {id})")
+            }
+        }
+        None => "give it a key of the same form".to_owned(),
+    };
+    format!(
+        "the other keys in this bucket are binary numbers of {width} bytes, and the application \
+         may crash on this one; {next}"
+    )
+}
+
+fn number_advice(layout: NumberLayout, typed: Option<&str>) -> String {
+    format!(
+        "was a binary number of {} and is not any more; write the output of: {}",
+        byte_count(layout.width),
+        layout.command(typed.unwrap_or("NUMBER"))
+    )
+}
+
+/// Returns a warning if a value that had content is empty now, whatever its format.
+pub fn on_emptied(old: Option<&[u8]>, new: &[u8]) -> Option<Warning> {
+    let old_len = old?.len();
+    (new.is_empty() && old_len > 0).then_some(Warning::Emptied(old_len))
+}
+
+/// Returns the warnings about a key whose value changes from `old` (`None` for a new key) to `new`.
+/// `note` is how `new` was derived from the saved content.
+pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
+    if let Some(layout) = old.and_then(|old| binary_number::broken_layout(old, new)) {
+        let typed = binary_number::typed_number(new).map(str::to_owned);
+        return vec![Warning::NoLongerNumber { layout, typed }];
+    }
+    // One number replaces another: its bytes may look like a byte order mark or a newline.
+    if old.is_some_and(|old| old.len() == new.len() && NumberLayout::guess(old).is_some()) {
+        return Vec::new();
+    }
+    let mut warnings = Vec::new();
+    match note {
+        Note::NoLongerJson => warnings.push(invalid_json_warning(new)),
+        Note::NewlineLeftOff => warnings.push(Warning::NewlineLeftOff),
+        Note::JsonCompacted if matches!(new, b"{}" | b"[]") => {
+            warnings.push(Warning::EmptyJsonTrimmed)
+        }
+        Note::JsonCompacted => warnings.push(Warning::StoredCompact),
+        Note::EncodingKept => warnings.push(Warning::EncodingKept),
+        Note::LineEndsKept => warnings.push(Warning::LineEndsKept),
+        Note::AsWritten if has_odd_newline(old, new) => warnings.push(Warning::EndsInNewline),
+        Note::AsWritten | Note::Unchanged | Note::JsonStyleKept => {}
+    }
+    let was_text = old.is_some_and(|old| !old.is_empty() && is_text(old));
+    let has_new_bom = encoding::is_marked(new) && !old.is_some_and(encoding::is_marked);
+    if has_new_bom || (was_text && encoding::is_of_code_page(new)) {
+        warnings.push(Warning::OtherEncoding);
+    }
+    let Some(old) = old else {
+        return warnings;
+    };
+    // With these notes, the conversion has parsed the content already.
+    let is_parsed = matches!(note, Note::NoLongerJson | Note::JsonStyleKept);
+    if !is_parsed && looks_like_json(old) && json::is_json(old) && !json::is_json(new) {
+        warnings.push(invalid_json_warning(new));
+    }
+    if only_line_ends_differ(old, new) {
+        warnings.push(if was_text {
+            Warning::OnlyLineEnds
+        } else {
+            Warning::BinaryLineEnds
+        });
+    }
+    warnings.extend(on_numbers(old, new));
+    if only_escapes_differ(old, new) {
+        warnings.push(Warning::OnlyEscapes);
+    }
+    warnings
+}
+
+/// Returns a warning if a number in `old` is rounded in `new`. `old` is JSON, or a bare number.
+pub fn on_numbers(old: &[u8], new: &[u8]) -> Option<Warning> {
+    let is_digit = |byte: &u8| byte.is_ascii_digit() || *byte == b'-';
+    let is_number = || old.trim_ascii().iter().all(is_digit);
+    let are_json = looks_like_json(old) && looks_like_json(new);
+    if !are_json && !is_number() {
+        return None;
+    }
+    number::rounded(old, new).map(|number| Warning::Rounded(number.to_owned()))
+}
+
+/// Returns true if `new` has a number that may be rounded, or looks like broken JSON. Only a
+/// comparison with its original can confirm the damage.
+pub fn could_be_damaged_text(new: &[u8]) -> bool {
+    number::could_be_rounded(new) || (looks_like_json(new) && !json::is_json(new))
+}
+
+/// Returns the warning about `new`, which replaces JSON and is not JSON.
+fn invalid_json_warning(new: &[u8]) -> Warning {
+    if !looks_like_json(new) {
+        return Warning::NoLongerJson;
+    }
+    broken::describe_syntax_error(new).map_or(Warning::NoLongerJson, Warning::BrokenJson)
+}
+
+/// Returns true if `new` ends in a newline that `echo` or an editor may have added.
+fn has_odd_newline(old: Option<&[u8]>, new: &[u8]) -> bool {
+    if !new.ends_with(b"\n") {
+        return false;
+    }
+    match old {
+        None => is_text(new),
+        Some(old) if old.ends_with(b"\n") => false,
+        // One binary value in 256 ends in that byte by chance, so warn only if the length changed.
+        Some(old) => is_text(old) || old.len() != new.len(),
+    }
+}
+
+/// Returns true if `old` has at least two lines, and `new` differs only in their line endings.
+fn only_line_ends_differ(old: &[u8], new: &[u8]) -> bool {
+    fn lines(value: &[u8]) -> impl Iterator<Item = &[u8]> {
+        let is_line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
+        value.split(is_line_end).filter(|line| !line.is_empty())
+    }
+    let is_end = |byte: &&u8| matches!(byte, b'\r' | b'\n');
+    old != new && old.iter().filter(is_end).count() > 1 && lines(old).eq(lines(new))
+}
+
+/// Returns true if both values are JSON, and differ only in the escapes in their strings.
+fn only_escapes_differ(old: &[u8], new: &[u8]) -> bool {
+    // The cheap tests come first.
+    looks_like_json(old)
+        && looks_like_json(new)
+        && escapes::are_only_difference(old, new)
+        && json::is_json(old)
+        && json::is_json(new)
+}
+
+/// Guesses cheaply whether `value` is JSON. [`json::is_json`] confirms that where it matters.
+fn looks_like_json(value: &[u8]) -> bool {
+    let first = value.iter().find(|byte| !byte.is_ascii_whitespace());
+    matches!(first, Some(b'{' | b'['))
+}
+
+#[cfg(test)]
+mod tests;
