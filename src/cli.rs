@@ -1,14 +1,12 @@
 //! The command line: argument parsing, dispatch to commands and mounts, help and man pages.
 
-mod aliases;
+pub mod aliases;
 mod args;
 mod command_fallback;
 mod commands;
 mod edit;
 mod exit;
 mod generate;
-#[doc(hidden)]
-pub mod guesses;
 mod help;
 mod manual;
 #[cfg(mounts)]
@@ -16,8 +14,6 @@ mod mount;
 #[cfg(mounts)]
 mod mount_helper;
 mod mount_options;
-#[cfg(mounts)]
-mod mount_request;
 #[cfg(mounts)]
 mod mounted;
 mod programs;
@@ -49,7 +45,7 @@ use without_mounts as mounted;
 pub fn run() -> ExitCode {
     survive_lost_bytes();
     #[cfg(mounts)]
-    crate::fs::commit::output_lock::set_holder_lookup(crate::mount::control::output::mount_with);
+    crate::fs::commit::output_lock::set_holder_lookup(crate::mount::control::client::mount_with);
     let mut args = std::env::args_os();
     let name = args.next().unwrap_or_default();
     let args: Vec<OsString> = args.collect();

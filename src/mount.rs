@@ -8,11 +8,9 @@
 //! 3. The database stays locked until the commit is done.
 //! 4. Commands that wait for the outcome get it after the lock is released.
 
-mod commit_discard;
 pub(crate) mod control;
 mod control_handler;
 pub mod fuse;
-mod on_command_exit;
 pub(crate) mod ready;
 pub(crate) mod serve;
 mod session;

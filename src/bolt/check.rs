@@ -14,7 +14,6 @@
 //! cannot make a writer overwrite data. Threads claim pages in one atomic set: a page with two
 //! references is noticed even if two threads follow them.
 
-mod account;
 mod atomic_set;
 mod changed;
 mod inspect;

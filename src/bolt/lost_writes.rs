@@ -16,10 +16,9 @@ mod compare;
 mod cure;
 mod examine;
 mod hints;
-mod ids;
 mod leak;
 mod pages;
 
 pub use cure::{Cure, Evidence, Rollback, cure};
 pub use examine::{Examination, examine};
-pub use ids::id_gaps;
+pub use hints::id_gaps;

@@ -8,29 +8,26 @@
 
 mod build;
 mod commit;
-mod element;
 mod level;
 mod measure;
 mod merge;
 mod old;
 mod sink;
 mod transaction;
-mod truncation_probe;
 mod verify;
 mod whole;
+
+use std::sync::{Arc, Weak};
+use std::{fmt, io};
 
 use super::check::Report;
 use super::error::Error;
 use super::free::FreePages;
 use super::meta::Meta;
 use super::pageset::PageSet;
-use std::fmt;
-use std::io;
-use std::sync::{Arc, Weak};
-
 pub use commit::commit;
 pub(super) use measure::Measure;
-pub(super) use truncation_probe::TruncationProbe;
+pub(super) use sink::TruncationProbe;
 pub(super) use whole::write_from;
 #[doc(hidden)]
 pub use whole::{Shape, write_whole};

@@ -1,9 +1,19 @@
-//! Aliases: unambiguous words that are rewritten to a real command.
+//! Words that users type for a command: aliases, which are rewritten, and guesses, which get
+//! advice.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::io::Read;
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use super::guesses;
+use os_display::Quotable;
+
+use super::programs::program_of;
+use crate::etcd::open;
+use crate::ops::direct::path::find_one;
+use crate::value::dump::parse::verify_start;
+use crate::value::name::{self, Parent};
 
 /// The help of the alias `edit`.
 pub const EDIT_HELP: &str = "\
@@ -42,7 +52,7 @@ pub fn expand_generate(args: &[OsString]) -> Option<Vec<OsString>> {
 pub fn expand(word: &str, args: &[OsString], operands: &[usize]) -> Option<Vec<OsString>> {
     let is_database = operands
         .first()
-        .is_some_and(|&at| guesses::is_database(Path::new(&args[at])));
+        .is_some_and(|&at| is_database(Path::new(&args[at])));
     let surround = |leading: &[&str], trailing: &[&str]| {
         let mut line: Vec<_> = leading.iter().map(OsString::from).collect();
         line.extend(args.iter().cloned());
@@ -61,5 +71,248 @@ pub fn expand(word: &str, args: &[OsString], operands: &[usize]) -> Option<Vec<O
             Some(line)
         }
         _ => None,
+    }
+}
+
+// Words that users type for a boltfs command, and the command line that does what they ask for.
+//
+// A line is suggested only if the user's operands fill all of it, so that it runs as printed.
+// Otherwise the suggestion is the help of the command.
+
+/// One form of a guessed command.
+#[derive(Debug, Clone, Copy)]
+pub struct Guess {
+    /// The guessed words, separated by spaces.
+    pub words: &'static str,
+    /// The operands that must follow the word. `is_valid_operand` defines their names.
+    pub operands: &'static str,
+    /// The purpose, which follows "To".
+    pub purpose: &'static str,
+    /// The shell command. `{NAME}` stands for an operand.
+    pub line: &'static str,
+    /// The command whose help to suggest if no form of the word fits; empty for the main help.
+    pub command: &'static str,
+}
+
+const fn guess(
+    words: &'static str,
+    operands: &'static str,
+    purpose: &'static str,
+    line: &'static str,
+    command: &'static str,
+) -> Guess {
+    Guess {
+        words,
+        operands,
+        purpose,
+        line,
+        command,
+    }
+}
+
+const LIST: &str = "list dir keys buckets";
+const READ: &str = "get read show print";
+const WRITE: &str = "set write";
+const REMOVE: &str = "del delete remove";
+const UNDO: &str = "undo revert rollback";
+const COPY: &str =
+    r#"boltfs --raw {DB} -- sh -c 'cd "$BOLTFS_MOUNT" && cp -a "./$0" "./$1"' {FROM} {TO}"#;
+const MKDIR: &str = r#"boltfs {DB} -- sh -c 'mkdir -p "$BOLTFS_MOUNT/$0"' {BUCKET}"#;
+
+/// All forms. The first one that fits is suggested.
+#[rustfmt::skip]
+pub const GUESSES: &[Guess] = &[
+    guess(LIST, "DB", "list the buckets", "boltfs ls {DB}", "ls"),
+    guess(LIST, "DB BUCKET", "list the bucket", "boltfs ls {DB} {BUCKET}", "ls"),
+    guess("tree", "DB", "list all keys", "boltfs ls -R {DB}", "ls"),
+    guess("tree", "DB BUCKET", "list all keys", "boltfs ls -R {DB} {BUCKET}", "ls"),
+    guess(READ, "DB PATH", "read the key", "boltfs cat {DB} {PATH}", "cat"),
+    guess(READ, "DB BUCKET KEY", "read the key", "boltfs cat {DB} {BUCKET}/{KEY}", "cat"),
+    guess(READ, "DB PATH OTHER", "read the keys", "boltfs cat {DB} {PATH} {OTHER}", "cat"),
+    guess(READ, "DB", "print all keys and values", "boltfs dump {DB}", "cat"),
+    guess("search", "DB WORD", "search the values", "boltfs grep {DB} {WORD}", "grep"),
+    guess("search", "WORD DB", "search the values", "boltfs grep {DB} {WORD}", "grep"),
+    guess("find", "DB WORD", "search the paths", "boltfs ls -R {DB} | grep -F -e {WORD}", "ls"),
+    guess("info stat pages du", "DB", "show the space usage", "boltfs stats {DB}", "stats"),
+    guess("pending info stat", "EDITED", "list the edits", "boltfs status {EDITED}", "status"),
+    guess("compare", "DB FILE", "compare the databases", "boltfs diff {DB} {FILE}", "diff"),
+    guess(WRITE, "DB PATH VALUE", "store the value",
+        "printf %s {VALUE} | boltfs put -p {DB} {PATH}", "put"),
+    guess(WRITE, "DB BUCKET KEY VALUE", "store the value",
+        "printf %s {VALUE} | boltfs put -p {DB} {BUCKET}/{KEY}", "put"),
+    guess("edit vi vim", "DB BUCKET KEY", "edit the key", "boltfs edit {DB} {BUCKET}/{KEY}",
+        "edit"),
+    guess(REMOVE, "DB PATH", "remove the key", "boltfs rm {DB} {PATH}", "rm"),
+    guess(REMOVE, "DB BUCKET KEY", "remove the key", "boltfs rm {DB} {BUCKET}/{KEY}", "rm"),
+    guess(REMOVE, "DB PATH OTHER", "remove the keys", "boltfs rm {DB} {PATH} {OTHER}", "rm"),
+    guess(REMOVE, "DB BUCKET", "remove the bucket and its keys", "boltfs rm -r {DB} {BUCKET}",
+        "rm"),
+    guess("rename move", "DB FROM TO", "rename it", "boltfs mv {DB} {FROM} {TO}", "mv"),
+    guess("mkdir", "DB BUCKET", "create the bucket", MKDIR, "put"),
+    guess("copy cp backup", "DB NEW", "copy the database", "boltfs snapshot {DB} {NEW}",
+        "snapshot"),
+    guess("copy cp", "DB FROM TO", "copy it", COPY, "snapshot"),
+    guess("create init", "NEW", "create an empty database", "boltfs --create {NEW} -- true",
+        "load"),
+    guess("create init", "NEW EMPTY", "create and mount it", "boltfs --create {NEW} {EMPTY}",
+        "load"),
+    guess("import", "DB LINES", "load the lines", "boltfs load {DB} {LINES}", "load"),
+    guess("import", "NEW LINES", "load the lines", "boltfs load {NEW} {LINES}", "load"),
+    guess("import save", "EXPORT", "commit the edits", "boltfs apply {EXPORT}", "umount"),
+    guess("save", "MOUNT", "commit the edits", "boltfs commit {MOUNT}", "umount"),
+    guess("stop close", "MOUNT", "commit and unmount", "boltfs umount {MOUNT}", "umount"),
+    guess("abort", "MOUNT", "discard the edits and unmount", "boltfs umount --discard {MOUNT}",
+        "umount"),
+    guess(UNDO, "MOUNT", "discard the edits", "boltfs discard {MOUNT}", "repair"),
+    guess("verify fsck recover", "DB", "look for damage", "boltfs check {DB}", "check"),
+    guess("recover", "DB EMPTY", "recover uncommitted edits", "boltfs --recover {DB} {EMPTY}",
+        "check"),
+    guess("rescue", "DB NEW", "save all readable data", "boltfs salvage {DB} {NEW}", "salvage"),
+    guess("defrag shrink", "DB", "shrink the file", "boltfs compact --in-place {DB}", "compact"),
+    guess("defrag shrink", "DB NEW", "write a smaller copy", "boltfs compact {DB} {NEW}",
+        "compact"),
+    guess("completion completions", "SHELL", "print the completions",
+        "boltfs generate completions {SHELL}", "generate"),
+    guess("man", "", "print the man page", "boltfs generate man", "generate"),
+];
+
+/// Words for which the right command line depends on more than the operands, each with the command
+/// whose help explains it.
+pub const ONLY_HELP: &[(&str, &str)] = &[
+    ("restore", "etcd restore"),
+    ("undelete", "etcd undelete"),
+    ("touch", "put"),
+    ("sh", ""),
+    ("shell", ""),
+];
+
+/// Returns a sentence with the suggestion for `word` and the other arguments; `None` if the word is
+/// not in the tables.
+pub fn suggestion(word: &str, arguments: &[OsString]) -> Option<String> {
+    let has_word = |guess: &&Guess| guess.words.split(' ').any(|known| known == word);
+    for guess in GUESSES.iter().filter(has_word) {
+        if let Some(line) = fill_template(guess, arguments) {
+            return Some(format!("To {}: {line}", guess.purpose));
+        }
+    }
+    if let Some(guess) = GUESSES.iter().find(has_word) {
+        return Some(see_help(guess.command));
+    }
+    let (_, command) = ONLY_HELP.iter().find(|(known, _)| *known == word)?;
+    Some(see_help(command))
+}
+
+/// Returns a sentence that suggests the help of `command`, or the main help if that is empty.
+pub fn see_help(command: &str) -> String {
+    let space = if command.is_empty() { "" } else { " " };
+    format!("See: boltfs {command}{space}--help")
+}
+
+/// Returns the line of `guess` with `arguments` in it, if these are the operands that it needs.
+fn fill_template(guess: &Guess, arguments: &[OsString]) -> Option<String> {
+    let names: Vec<_> = guess.operands.split_whitespace().collect();
+    let mut pairs = names.iter().zip(arguments);
+    if names.len() != arguments.len()
+        || !pairs.all(|(name, argument)| is_valid_operand(name, argument))
+    {
+        return None;
+    }
+    if !names_existing_keys(guess, arguments) {
+        return None;
+    }
+    // One pass over the template, because an operand may itself look like a placeholder.
+    let mut parts = guess.line.split('{');
+    let mut line = parts.next()?.to_owned();
+    for part in parts {
+        let (name, text) = part.split_once('}')?;
+        let position = names.iter().position(|known| *known == name)?;
+        line.push_str(&quote_operand(name, arguments.get(position)?));
+        line.push_str(text);
+    }
+    Some(line)
+}
+
+/// Returns true if `argument` can be the operand `name`. An option never can: it may change the
+/// meaning of the command, as `-n` does.
+fn is_valid_operand(name: &str, argument: &OsStr) -> bool {
+    let path = Path::new(argument);
+    let bytes = argument.as_encoded_bytes();
+    if bytes.starts_with(b"-") {
+        return false;
+    }
+    let has_directory = || Path::new(".").join(path).parent().is_some_and(Path::is_dir);
+    let is_mount = || path.join(".boltfs/info").exists();
+    let is_export = || path.join(".boltfs/origin").exists();
+    match name {
+        "DB" => is_database(path),
+        "FILE" => path.is_file(),
+        "LINES" => path.is_file() && starts_with_object(path),
+        "NEW" => path.symlink_metadata().is_err() && has_directory(),
+        "EMPTY" => path
+            .read_dir()
+            .is_ok_and(|mut entries| entries.next().is_none()),
+        "MOUNT" => is_mount(),
+        "EXPORT" => is_export(),
+        "EDITED" => is_mount() || is_export(),
+        "SHELL" => matches!(bytes, b"bash" | b"zsh" | b"fish"),
+        "PATH" => bytes.contains(&b'/'),
+        "VALUE" => true,
+        _ => !bytes.is_empty(),
+    }
+}
+
+/// Returns false if `guess` is about keys that the database lacks. Only the database tells whether
+/// two operands are a bucket and its key, or two paths.
+fn names_existing_keys(guess: &Guess, arguments: &[OsString]) -> bool {
+    let [database, first, second] = arguments else {
+        return true;
+    };
+    let has_key = |path: &OsStr| is_key(Path::new(database), path) == Some(true);
+    match guess.operands {
+        "DB BUCKET KEY" => {
+            let key = key_name(second.as_bytes());
+            has_key(OsStr::from_bytes(&[first.as_bytes(), b"/", &key].concat()))
+        }
+        "DB PATH OTHER" => has_key(first) && has_key(second),
+        _ => true,
+    }
+}
+
+/// Returns whether `path` in `database` is a key, not a bucket; `None` if it cannot be found.
+fn is_key(database: &Path, path: &OsStr) -> Option<bool> {
+    let opened = open::to_check(database, &open::Options::default()).ok()?;
+    let store = opened.store_for_paths(program_of(&opened.snapshot)).ok()?;
+    Some(!find_one(&store, path).ok()?.is_bucket())
+}
+
+/// Returns true if `path` is a file or an etcd data directory.
+pub fn is_database(path: &Path) -> bool {
+    path.is_file() || path.join("member/snap/db").is_file()
+}
+
+/// Returns true if the file begins like the input of `boltfs load`.
+fn starts_with_object(path: &Path) -> bool {
+    const PROBE_LEN: u64 = 64;
+    let mut start = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(PROBE_LEN).read_to_end(&mut start));
+    read.is_ok() && verify_start(&start).is_ok()
+}
+
+/// Quotes the operand `name` for a shell.
+fn quote_operand(name: &str, argument: &OsStr) -> String {
+    if name == "KEY" {
+        let encoded = key_name(argument.as_encoded_bytes());
+        return String::from_utf8_lossy(&encoded).maybe_quote().to_string();
+    }
+    argument.maybe_quote().to_string()
+}
+
+/// Encodes a `KEY` operand as a file name of a mount, unless it already is a valid one. Users of
+/// other programs are used to typing a key as it is stored.
+fn key_name(typed: &[u8]) -> Vec<u8> {
+    if name::decode(typed, Parent::Other).is_ok() {
+        typed.to_vec()
+    } else {
+        name::encode(typed, Parent::Other)
     }
 }

@@ -12,7 +12,7 @@ use super::commands::args::{LockArgs, ViewArgs};
 use crate::cli::generate::GenerateArgs;
 use crate::cli::version::VERSION;
 use crate::fs::journal::MAX_BUMP;
-use crate::fs::program::objects::ObjectFormat;
+use crate::fs::program::ObjectFormat;
 use crate::host::process::accounts::{group, user};
 use crate::value::name::NameStyle;
 

@@ -26,7 +26,6 @@ mod rm;
 mod salvage;
 mod sequence;
 mod snapshot;
-mod source_args;
 mod stats;
 mod status;
 mod table;

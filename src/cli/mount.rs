@@ -1,18 +1,35 @@
 //! `boltfs DB MOUNTPOINT`: turns the command line into a mount request.
 
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
+use os_display::Quotable;
+
+use super::command_fallback;
 use super::commands::args::destination;
 use super::exit::FAILURE_WITH_COMMAND;
-use super::{command_fallback, mount_request};
+use super::programs::program_of;
+use crate::bolt::OpenOptions;
 use crate::cli::args::Cli;
 use crate::cli::command_fallback::Process;
-use crate::cli::mount_request::MountRequest;
+use crate::etcd::datadir::path::{find_file, find_file_to_edit};
+use crate::etcd::open::{self, Access, Depth, Idle, Opened, WalMode};
+use crate::fs::commit::destination::Destination;
+use crate::fs::commit::request::CommitPolicy;
+use crate::fs::copy::salvaged::SalvageLosses;
+use crate::fs::database::{self, CreatedDatabase, OpenDatabase};
+use crate::fs::overlay::ViewOptions;
+use crate::fs::recovery::refusals::Decision;
+use crate::fs::{damage, recovery};
 use crate::host::failure::{Failure, FailureKind, Result};
-use crate::host::mount::syscall::Allow;
-use crate::host::process::background;
+use crate::host::mount::syscall::{self, Allow, MountPlan, UnmountMode};
+use crate::host::mount::{mountinfo, mountpoint};
+use crate::host::process::timeout::SlowNotice;
+use crate::host::process::{background, root_fs, signals};
 use crate::host::terminal::logging::say;
-use crate::mount::serve::ServeMode;
+use crate::mount::serve::{Ended, ServeMode, serve};
 
 /// Mounts a database and returns the exit status. `cli` was parsed from `args`.
 ///
@@ -31,7 +48,7 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
     let has_command = matches!(mode, ServeMode::Command(_));
     let fallback = command_fallback::request(&cli);
     let request = build_request(cli, mode)?;
-    let failure = match mount_request::run(&request) {
+    let failure = match run_request(&request) {
         Ok(outcome) if has_command && outcome.report.failed => return Ok(FAILURE_WITH_COMMAND),
         Ok(outcome) => return Ok(outcome.command.unwrap_or(outcome.report.exit_status())),
         Err(failure) => failure,
@@ -81,4 +98,197 @@ fn build_request(cli: Cli, mode: ServeMode) -> Result<MountRequest> {
         earlier_edits,
         mode,
     })
+}
+
+// A mount request and its preparation. All checks that can refuse the mount run here, before
+// anything is mounted.
+
+/// The arguments of `boltfs [OPTIONS] DB MOUNTPOINT`.
+#[derive(Debug, Clone)]
+pub struct MountRequest {
+    /// The database, as given.
+    pub database: PathBuf,
+    /// The mount point, as given. `None` only for a command: it gets a temporary directory.
+    pub point: Option<PathBuf>,
+    /// The meta page (0 or 1) whose state is mounted, in place of the current one.
+    pub meta: Option<u8>,
+    /// The options for presenting the database. A read-only mount takes a shared lock.
+    pub view: ViewOptions,
+    /// Create the database first. The file must not exist.
+    pub create: bool,
+    /// The options of every commit. `force` also edits a damaged etcd data directory as it is.
+    pub policy: CommitPolicy,
+    /// Mount a fresh copy of a database that may be in use. Only with `read_only`.
+    pub snapshot: bool,
+    /// Salvage the database, and mount what was saved. Only with `read_only`.
+    pub salvage: bool,
+    /// The destination of commits. Nothing is committed if `read_only`.
+    pub destination: Destination,
+    /// Forbid executing the files of the mount.
+    pub no_exec: bool,
+    /// The users who may use the mount.
+    pub allow: Allow,
+    /// Load small files into the page cache before they are read.
+    pub prefetch: bool,
+    /// How long to wait for the database's lock.
+    pub wait: Duration,
+    /// The action for the edits of a killed mount; `None` prompts the user.
+    pub earlier_edits: Option<Decision>,
+    /// The process that serves the mount, and the mount's lifetime.
+    pub mode: ServeMode,
+}
+
+/// Mounts a database and serves it until it is unmounted.
+///
+/// # Errors
+/// The request was refused or the mount failed. Nothing was mounted.
+pub fn run_request(request: &MountRequest) -> Result<Ended> {
+    signals::survive_limits();
+    root_fs::check()?;
+    if !request.create {
+        return mount_and_serve(request, None);
+    }
+    let created = database::create(&request.database)?;
+    let result = mount_and_serve(request, Some(&created));
+    if result.is_err() {
+        // The file was locked all the time, so nobody has written to it.
+        created.remove();
+    }
+    result
+}
+
+fn mount_and_serve(request: &MountRequest, created: Option<&CreatedDatabase>) -> Result<Ended> {
+    let source = find_source(request)?;
+    let temporary_point;
+    let requested_point = match &request.point {
+        Some(point) => point,
+        None => {
+            temporary_point = mountpoint::TempMountPoint::new()?;
+            temporary_point.path()
+        }
+    };
+    remove_stale_mount(requested_point);
+    let point = mountpoint::check(requested_point, &source)?;
+
+    let destination = if request.view.read_only {
+        Destination::DryRun
+    } else {
+        request.destination.resolve(&source, Some(point.path()))?
+    };
+    let access = Access::of(&request.view, &destination);
+    let (opened, losses) = open(request, created, &source, access)?;
+    database::warn_of_newer(&source, &opened.snapshot, request.view.read_only);
+
+    let plan = MountPlan {
+        source,
+        point,
+        read_only: request.view.read_only,
+        no_exec: request.no_exec,
+        allow: request.allow,
+        prefetch: request.prefetch,
+    };
+    let mut view = request.view.clone();
+    view.program = program_of(&opened.snapshot);
+    view.lost_and_found = losses.as_ref().map(|losses| losses.lost_and_found.clone());
+    let mut store = opened.into_store(view, destination, plan.point.path())?;
+    store.set_policy(request.policy);
+    let store = Arc::new(store);
+    match &losses {
+        Some(losses) => damage::report_losses(&store, losses),
+        None => damage::check_before_mount(&store),
+    }
+    recovery::prepare(&store, request.earlier_edits)?;
+    serve(&request.mode, &plan, &store)
+}
+
+/// Returns the path of the database file that the request names.
+fn find_source(request: &MountRequest) -> Result<PathBuf> {
+    if let Some(directory) = open::whole_directory(&request.database, &open_options(request))
+        && directory.has_wal()
+        && !request.create
+    {
+        // The database may be missing.
+        return Ok(directory.database());
+    }
+    open::require_database(&request.database, &request.view.wal)?;
+    let edits_in_place = !request.view.read_only
+        && request.meta.is_none()
+        && request.destination == Destination::Database { backup: None };
+    if edits_in_place {
+        find_file_to_edit(&request.database)
+    } else {
+        find_file(&request.database)
+    }
+}
+
+/// Removes a stale boltfs mount, whose daemon has died. The mount is unusable, and its edits are in
+/// the journal.
+fn remove_stale_mount(requested_point: &Path) {
+    if let Ok(point) = mountinfo::resolve(requested_point)
+        && let Ok(Some(dead)) = mountinfo::at(&point)
+        && dead.is_ours()
+        && mountpoint::is_dead(&point)
+        && syscall::unmount(&point, UnmountMode::Lazy).is_ok()
+    {
+        let shown = requested_point.maybe_quote();
+        log::warn!("removed a stale mount from {shown}");
+    }
+}
+
+fn open_options(request: &MountRequest) -> open::Options {
+    open::Options {
+        state: OpenOptions {
+            meta: request.meta,
+            // Edits of a truncated file could not be committed.
+            allow_truncated: request.view.read_only,
+        },
+        wait: request.wait,
+        wal: request.view.wal.clone(),
+        depth: if request.view.read_only && !request.salvage {
+            Depth::Quick
+        } else {
+            Depth::Full
+        },
+        force: request.policy.force,
+        ..open::Options::default()
+    }
+}
+
+/// Opens the state to mount. With `salvage`, also returns the losses.
+fn open(
+    request: &MountRequest,
+    created: Option<&CreatedDatabase>,
+    source: &Path,
+    access: Access,
+) -> Result<(Opened, Option<SalvageLosses>)> {
+    let options = open_options(request);
+    if request.salvage {
+        let _notice = notice_if_slow(source);
+        if let Idle::Recovered(opened) = open::diagnose_if_idle(source, &options)? {
+            return Ok((*opened, None));
+        }
+        let (opened, losses) = open::salvaged(source, &options)?;
+        return Ok((opened, Some(losses)));
+    }
+    let opened = match created {
+        Some(created) => {
+            let OpenDatabase { file, snapshot } = created.open(source, options.state)?;
+            Opened::alone(file, snapshot)
+        }
+        None if request.snapshot => open::in_use(source, access, WalMode::Replay, &options)?,
+        None => open::open(source, access, WalMode::Replay, &options)?,
+    };
+    Ok((opened, None))
+}
+
+/// Explains the delay if salvaging is slow, until the returned guard is dropped.
+fn notice_if_slow(source: &Path) -> SlowNotice {
+    let notice = SlowNotice::new();
+    let shown = source.maybe_quote().to_string();
+    notice.wait_for(move || {
+        Some(format!(
+            "still at work on {shown}: all readable data is copied before it is mounted"
+        ))
+    });
+    notice
 }

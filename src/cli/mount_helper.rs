@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use super::{exit, mount_options};
 use crate::cli::generate::HELPERS;
 use crate::cli::help::definition;
-use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::request::CommitPolicy;
 use crate::mount::control::client::Unmount;
 
 /// Success.

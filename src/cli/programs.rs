@@ -2,7 +2,7 @@
 //! a database together with its [`Program`], and know no application themselves.
 
 use crate::bolt::Snapshot;
-use crate::etcd::open::source::LockedSource;
+use crate::etcd::open::store::LockedSource;
 use crate::etcd::program::Etcd;
 use crate::fs::program::Program;
 use crate::host::failure::Result;

@@ -7,8 +7,7 @@ use std::path::Path;
 use clap::{Arg, Command};
 use os_display::Quotable;
 
-use super::aliases;
-use super::guesses::{self, is_database, see_help};
+use super::aliases::{self, is_database, see_help};
 use super::help::definition;
 
 /// The interpretation of a command line.
@@ -286,7 +285,7 @@ fn interpret_unknown_word(
     if let Some(args) = aliases::expand(word, &other_args, &operand_indices(&other_args, boltfs)) {
         return Some(interpret(&args, boltfs));
     }
-    let advice = match guesses::suggestion(word, &other_args) {
+    let advice = match aliases::suggestion(word, &other_args) {
         Some(suggestion) => suggestion,
         None => {
             let command = closest_command(word, boltfs)?;

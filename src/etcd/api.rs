@@ -18,7 +18,5 @@ pub mod handler;
 pub mod http;
 pub mod kubeconfig;
 pub mod launch;
-mod listing;
 pub mod objects;
 mod request;
-mod status;

@@ -1,12 +1,10 @@
 //! The Kubernetes objects of one database as a whole: API discovery, selection, validation, export
 //! and redaction.
 
-mod allocations;
 mod concern;
 pub mod discovery;
 pub mod layout;
 pub mod manifests;
 pub(crate) mod put;
 pub mod selector;
-mod uids;
 pub mod validation;

@@ -1,24 +1,19 @@
 //! etcd's data directory: the WAL next to the database, the replacement of `member` by a commit or
 //! a restore, and the key files of encrypted objects.
 
-pub mod access;
 pub mod broken_segment;
-mod commit;
+pub mod commit;
 pub mod diagnosis;
 mod generations;
 pub mod history;
 mod identity;
 pub mod key_files;
 pub mod layer;
-pub mod layout;
 pub mod member;
 pub mod notices;
 pub mod outlook;
 pub mod path;
-pub mod replay;
 pub mod running;
 mod snap_files;
 pub mod state;
-pub mod target;
-mod waiters;
 pub mod wal_files;

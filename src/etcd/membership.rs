@@ -6,5 +6,5 @@ pub mod force_new_cluster;
 pub mod members;
 pub mod new_cluster;
 pub mod peers;
+pub mod quorum;
 pub mod v2keys;
-pub mod v2store;

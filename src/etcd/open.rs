@@ -18,16 +18,12 @@ mod copies;
 mod damaged;
 mod data_dir;
 mod database;
-mod etcd;
+pub mod etcd;
 pub mod inputs;
-pub mod key_index;
-mod member;
 mod opened;
 mod options;
 mod rebuilt_file;
-pub mod source;
-mod store;
-mod untested;
+pub mod store;
 
 #[cfg(mounts)]
 pub use copies::salvaged;
@@ -36,13 +32,11 @@ pub use damaged::{
     Diagnosed, Idle, diagnose_if_idle, directory_files, files_beside_wal, find, refusal,
     require_database, warn_of_damage, whole_directory,
 };
-pub use data_dir::peek;
+pub use data_dir::{find_member, peek};
 pub use database::open;
-pub use etcd::verify_etcd;
+pub use etcd::{refuse_untested, verify_etcd};
 pub use inputs::inputs;
-pub use member::find_member;
 pub use opened::{Opened, to_check, to_replace};
 pub use options::{Access, Depth, Options, WalMode};
 pub use rebuilt_file::directory_with_wal;
 pub use store::transaction;
-pub use untested::refuse_untested;

@@ -11,10 +11,10 @@ use super::mvcc::append::last_revision;
 use super::mvcc::index::{Index, IndexError};
 use super::tree::mounted::EtcdTree;
 use crate::bolt::{Element, Snapshot};
-use crate::fs::program::keyring::Keyring;
-use crate::fs::program::objects::{ObjectFormat, Saved};
 use crate::fs::program::tree::Tree;
-use crate::fs::program::{OpenError, Program, StartupError, TreeInfo, WellKnownNames};
+use crate::fs::program::{
+    Keyring, ObjectFormat, OpenError, Program, Saved, StartupError, TreeInfo, WellKnownNames,
+};
 use crate::k8s::apply_form;
 use crate::k8s::display::{self, ObjectForm, ShownValue};
 use crate::k8s::encryption::EncryptionKeys;

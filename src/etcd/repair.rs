@@ -4,6 +4,7 @@
 pub mod audit;
 mod full_disk;
 pub(crate) mod input;
+pub mod ownership;
 pub(crate) mod plan;
 pub(crate) mod planner;
 pub mod rebuild;
@@ -33,8 +34,8 @@ use crate::host::text::plural::count;
 use crate::ops::job::{Job, TransactionRequest};
 use crate::ops::repair;
 pub use crate::ops::repair::{RepairCommit, RepairedFile, Trust};
-use audit::ownership::Ownership;
 use input::Input;
+use ownership::Ownership;
 use plan::{Backup, Exactness, Invocation, Overrides, Plan, Refusal, StateSource, not_repaired};
 use planner::{PlannerOptions, recover};
 pub use report::RepairReport;

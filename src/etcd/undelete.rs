@@ -1,19 +1,15 @@
 //! Brings deleted keys back: opens the database and the sources of its history, lists the
 //! incidents or makes an [`UndeletePlan`], and stages the plan's values byte for byte.
 
-mod causes;
 mod deletions;
-mod difference;
 mod helm;
 mod history;
 mod incidents;
-mod listing;
 mod plan;
 mod planner;
 mod relations;
 mod resolve;
 mod selection;
-mod sources;
 mod target;
 
 use std::collections::{HashMap, HashSet};
@@ -29,14 +25,14 @@ use super::datadir::history::{HistoryRange, old_member, old_members};
 use super::datadir::key_files::read_keys_for;
 use super::datadir::path::find_file;
 use super::mvcc::index::Index;
-use super::open::source::LockedSource;
+use super::open::store::LockedSource;
 use super::open::{self, Access, Opened, WalMode, verify_etcd};
 use super::program::Etcd;
-use super::repair::audit::ownership::{Ownership, ownership};
+use super::repair::ownership::{Ownership, ownership};
 use crate::bolt::Snapshot;
 use crate::fs::commit::destination::Destination;
-use crate::fs::commit::policy::CommitPolicy;
 use crate::fs::commit::report::CommitReport;
+use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::{Ino, NodeKind, ViewOptions};
 use crate::fs::program::names::{self, Beside, KeyKind};
 use crate::fs::program::{HistorySource, OpenError, Program, TREE};
@@ -49,15 +45,14 @@ use crate::host::text::{plural, visible};
 use crate::ops::direct::commit::commit;
 use crate::ops::direct::steps::{make_bucket, store_value};
 use crate::ops::direct::{DatabaseSource, Purpose, State, vfs_failure};
-pub use history::History;
+pub use history::{DatabaseHistory, History, HistorySources};
 use incidents::Incidents;
-pub use listing::{IncidentList, IncidentSummary};
+pub use incidents::{IncidentList, IncidentSummary};
 pub use plan::{
     Databases, HistoryOrigin, KeyFinding, PlanError, PlannedPut, Subject, TargetOutcome,
     UndeletePlan, UndeleteRequest, ValueLocation,
 };
 use planner::Planner;
-pub use sources::{DatabaseHistory, HistorySources};
 use target::Target;
 
 /// Maximum number of `member.old-DATE` directories that are read. Each commit leaves one.

@@ -1,7 +1,6 @@
 //! Finds the content of an undamaged data directory that a later release of etcd rejects.
 
-use super::membership::members::raft;
-use super::membership::v2keys;
+use super::membership::{members, v2keys};
 use super::meta::{Cluster, Member};
 use super::release::Version;
 use super::wal::entry::EntryData;
@@ -59,8 +58,8 @@ pub fn blockers(
     {
         blockers.push(blocker);
     }
-    let former_members = raft::former_members(database, wal, committed_index);
-    let learners = raft::membership(database, wal, committed_index)
+    let former_members = members::former_members(database, wal, committed_index);
+    let learners = members::raft_membership(database, wal, committed_index)
         .iter()
         .chain(&former_members)
         .filter(|m| m.is_learner)

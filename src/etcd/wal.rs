@@ -33,15 +33,12 @@ pub mod entry;
 pub(crate) mod evaluate;
 pub mod frame;
 pub mod history;
-pub(crate) mod key_state;
 mod keys;
 pub mod read;
 pub mod replay;
 pub mod request;
-mod resync;
 pub mod snap;
 pub(crate) mod timeline;
-mod touched_keys;
 pub(crate) mod verdicts;
 pub(crate) mod verify;
 

@@ -7,7 +7,6 @@
 
 pub mod early;
 pub mod in_use;
-pub mod live;
 pub mod salvaged;
 pub mod snapshot_hash;
 

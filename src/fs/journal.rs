@@ -24,21 +24,47 @@
 //! operations apply to. A truncated record, or one with a wrong checksum, ends the journal. It is a
 //! torn write from a crash, unless more records follow ([`Reader::is_damaged`]).
 
-mod content_reader;
-mod movable;
-mod name;
 mod reader;
 mod record;
-mod search;
 mod writer;
 
-pub use content_reader::{ContentReader, Piece, ReadError};
-pub use movable::{Mover, NewName};
-pub use name::{SUFFIX, database_of, path_of};
-pub use reader::{Reader, without_header};
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use crate::host::file::side_file;
+pub use reader::{ContentReader, JournalSearch, Piece, ReadError, Reader, without_header};
 pub use record::{DirKey, MARKED, MAX_BUMP, Op, Origin, ROOT, is_begun, mark, marked_len};
-pub use search::JournalSearch;
-pub use writer::{ExpectedJournal, Journal, Need, Syncing};
+pub use writer::{ExpectedJournal, Journal, Mover, Need, NewName, Syncing};
+
+// The file name of a database's journal.
+
+/// The suffix of a journal's file name.
+pub const SUFFIX: &str = ".boltfs-journal";
+
+/// Returns the path of the journal, next to `database`. A name that is too long for [`SUFFIX`] is
+/// shortened.
+pub fn path_of(database: &Path) -> PathBuf {
+    side_file::path(database, SUFFIX)
+}
+
+/// Returns the path of the database that the journal at `path` is named after; `None` if `path` is
+/// not the name of a journal. That database need not exist.
+pub fn database_of(path: &Path) -> Option<PathBuf> {
+    let name = path
+        .file_name()?
+        .as_bytes()
+        .strip_suffix(SUFFIX.as_bytes())?;
+    let database = path.with_file_name(OsStr::from_bytes(name));
+    if side_file::is_shortened(name) {
+        let entries = path.parent()?.read_dir().into_iter().flatten().flatten();
+        let mut siblings = entries.map(|entry| entry.path());
+        if let Some(unshortened) = siblings.find(|file| path_of(file) == path) {
+            return Some(unshortened);
+        }
+    }
+    (path_of(&database) == path).then_some(database)
+}
 
 #[cfg(test)]
 mod tests;

@@ -13,7 +13,7 @@
 //!
 //! Nodes are identified by inode number alone. A base node's number encodes the file offset of its
 //! element ([`ino`]), so reading a node needs no state. A file whose content was discarded gets a
-//! new number for the kernel ([`staged::inode_remap`]).
+//! new number for the kernel ([`staged`]).
 //!
 //! [`merged`] combines the layers, [`diff`] lists pending changes, and [`commit`] builds the change
 //! set for the writer.
@@ -36,8 +36,7 @@ pub use base::Base;
 pub use commit::changes::changes;
 pub use commit::last_commit::LastCommit;
 pub use commit::stored_value::{FileSet, StoreRules, stored_file, value_to_store};
-pub use diff::compare::compare;
-pub use diff::count::count;
+pub use diff::compare::{compare, count};
 pub use diff::pending::{Change, ChangeKind, Pending, Selection};
 pub use form::Form;
 pub use ino::Ino;

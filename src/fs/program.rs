@@ -12,15 +12,13 @@
 //! - [`names`]: keys as paths, and back; each key has one path.
 //! - [`step`]: the path segments that identify directory entries.
 
-mod history;
-pub mod keyring;
 pub mod names;
-pub mod objects;
 pub mod step;
 pub mod tree;
 pub mod wal;
 
-use std::fmt;
+use std::any::Any;
+use std::fmt::{self, Debug, Display};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
@@ -28,10 +26,8 @@ use serde_json::Value;
 
 use crate::bolt::{Element, Snapshot};
 use crate::value::name::NameStyle;
-pub use history::{HistorySource, OpenError};
-use keyring::Keyring;
-use objects::{ObjectFormat, Saved};
 use tree::Tree;
+pub use tree::{HistorySource, OpenError};
 
 /// An application that stores its own keys in its database.
 pub trait Program: Sync {
@@ -175,4 +171,107 @@ pub struct StartupError {
     pub path: Vec<Vec<u8>>,
     /// The reason.
     pub why: String,
+}
+
+// The encryption keys of an application's objects.
+
+/// The keys of a cluster, read from its key files. They encrypt edits in a journal, too.
+pub trait Keyring: Any + Debug + Send + Sync {
+    /// Returns true if neither a key nor another provider is configured.
+    fn is_empty(&self) -> bool;
+
+    /// Encrypts `content` for a journal. Returns `None` if there is no key.
+    fn encrypt_edit(&self, content: &[u8]) -> Option<Vec<u8>>;
+
+    /// Decrypts content from a journal. Returns `None` if none of the keys encrypted it.
+    fn decrypt_edit(&self, bytes: &[u8]) -> Option<Vec<u8>>;
+
+    /// Returns true if [`encrypt_edit`](Self::encrypt_edit) has a key.
+    fn can_encrypt(&self) -> bool;
+
+    /// Returns the reason why a value that starts with `stored` cannot be decrypted, or `None` if
+    /// it is not encrypted or can be decrypted.
+    fn undecryptable(&self, stored: &[u8]) -> Option<Undecryptable>;
+}
+
+/// Keyrings are compared by identity.
+impl PartialEq for dyn Keyring {
+    fn eq(&self, other: &dyn Keyring) -> bool {
+        std::ptr::addr_eq(self, other)
+    }
+}
+
+impl Eq for dyn Keyring {}
+
+/// The reason why a value cannot be decrypted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Undecryptable {
+    /// A phrase that can follow "is": `encrypted with …`.
+    pub why: String,
+    /// Advice for the user in whole sentences, if there is any.
+    pub advice: Option<String>,
+}
+
+impl Display for Undecryptable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.why)
+    }
+}
+
+// The text formats in which users read and edit an application's objects.
+
+/// The format in which objects are shown. The discriminants are stored in journals.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub enum ObjectFormat {
+    /// As YAML.
+    #[default]
+    Yaml = 0,
+    /// As JSON, indented.
+    Json = 1,
+    /// As stored.
+    Raw = 2,
+    /// As YAML without server-set fields, to be applied to another cluster. Read-only.
+    Apply = 3,
+}
+
+impl ObjectFormat {
+    const ALL: [ObjectFormat; 4] = [
+        ObjectFormat::Yaml,
+        ObjectFormat::Json,
+        ObjectFormat::Raw,
+        ObjectFormat::Apply,
+    ];
+
+    /// Returns the name in `-o k8s=NAME`.
+    pub fn name(self) -> &'static str {
+        match self {
+            ObjectFormat::Yaml => "yaml",
+            ObjectFormat::Json => "json",
+            ObjectFormat::Raw => "raw",
+            ObjectFormat::Apply => "apply",
+        }
+    }
+
+    /// Parses the name in `-o k8s=NAME`.
+    pub fn of_name(name: &[u8]) -> Option<ObjectFormat> {
+        Self::ALL
+            .into_iter()
+            .find(|format| format.name().as_bytes() == name)
+    }
+
+    /// Parses the number that a journal stores.
+    pub fn of_number(number: u8) -> Option<ObjectFormat> {
+        Self::ALL.into_iter().find(|&format| format as u8 == number)
+    }
+}
+
+/// The effect of saved content on the stored value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Saved {
+    /// The object is semantically unchanged, so the stored bytes are kept.
+    Same,
+    /// The object has changed and is stored as these bytes.
+    Changed(Vec<u8>),
+    /// The content is not an object, and is stored like the content of any other key.
+    AsWritten,
 }

@@ -2,15 +2,12 @@
 //! refuses the mount because they do not fit the database.
 
 pub mod content;
-pub mod discard;
 pub mod journal_file;
 pub mod journal_state;
 mod journal_xattr;
 pub mod operations;
-pub mod prompt;
 pub mod refusals;
 mod resume;
-mod skipped;
 pub mod uncommitted;
 
 use std::os::unix::fs::MetadataExt;
@@ -28,7 +25,7 @@ use crate::bolt::{DbFile, Map};
 use crate::host::failure::{Failure, Result};
 use journal_file::{JournalOpenError, abandoned_output};
 use journal_state::{JournalDamage, JournalRelation, relation_of};
-use prompt::{Decision, ask};
+use refusals::{Decision, ask_about_edits};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep_journal_copy, recover, recover_partial};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
 pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};
@@ -150,7 +147,7 @@ fn recover_or_drop(
         JournalRelation::Pending(reader) => {
             let decision = match decision {
                 Some(decision) => decision,
-                None => ask(path, &bytes, damage, store.vfs().options().view.names)?,
+                None => ask_about_edits(path, &bytes, damage, store.vfs().options().view.names)?,
             };
             match decision {
                 Decision::Recover | Decision::RecoverPartial => {

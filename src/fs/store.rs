@@ -13,14 +13,14 @@ use parking_lot::Mutex;
 
 use super::commit::destination::Destination;
 use super::commit::output_lock::{self, OutputLock};
-use super::commit::policy::CommitPolicy;
+use super::commit::request::CommitPolicy;
 use super::copy::snapshot_hash::{self, SnapshotHash};
 use super::database::directory::verify_writable;
 use super::database::doubt::Doubts;
 use super::database::{OpenDatabase, OpenMode};
 use super::overlay::{Owner, ViewOptions};
 use super::program::OpenError;
-use super::vfs::info::{Mode, MountInfo};
+use super::vfs::options::{Mode, MountInfo};
 use super::vfs::{self, Committing, StagedSnapshot, Vfs};
 use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, check};
 use crate::host::failure::{Failure, Result};

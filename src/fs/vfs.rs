@@ -37,42 +37,36 @@
 //! A long operation works on a [`StagedSnapshot`]: references to 3 and 4, which later edits do not
 //! modify.
 
-mod alias;
 pub mod attr;
-pub mod by_key;
 pub mod cache;
 mod commit;
 pub mod control_dir;
-mod copy_up;
+pub mod control_nodes;
 pub mod create;
 mod damage;
 pub mod dir;
 mod discard;
 mod edit;
-mod edit_lock;
 mod error;
 #[cfg(feature = "shuttle")]
 pub mod faults;
 pub mod file;
-pub mod info;
 pub mod journaling;
 mod key_tree;
-mod options;
+pub mod options;
 pub mod rename;
-mod shared_tree;
 mod state;
 pub mod xattr;
 
 pub use attr::{Attr, SetAttr, SetTime, StatFs};
-pub use cache::invalidation::Invalidations;
+pub use cache::Invalidations;
 pub use commit::{Committing, StagedSnapshot};
-pub use control_dir::nodes::{is_control, is_fixed};
+pub use control_nodes::{is_control, is_fixed};
 pub use dir::DirEntry;
 pub use discard::Leftover;
-pub use edit_lock::without_blocking;
 pub use error::{Error, Result};
 pub use file::SetIdBits;
-pub use journaling::encrypted::ENCRYPTS;
+pub use journaling::append::ENCRYPTS;
 pub use journaling::journal_file::{JournalStorage, ReplacedJournal};
 pub use journaling::lifecycle::JournalState;
 pub use journaling::partial::{JournalBase, MergedJournal, SkipReason, Skipped, SkippedEdit};
@@ -80,5 +74,5 @@ pub use journaling::replay::{ReplayedJournal, Resumed};
 pub use key_tree::{KeyTreeSummary, may_open_tree};
 pub use options::{FreeSpace, Space, VfsOptions};
 pub use rename::RenameMode;
-pub use state::{BulkContent, Vfs};
+pub use state::{BulkContent, Vfs, without_blocking};
 pub use xattr::SetXattr;

@@ -1,10 +1,10 @@
 //! Files: permissions, extended attributes, locks and atomic creation.
 
-pub(crate) mod blocks;
-pub(crate) mod deleted;
-pub(crate) mod lock;
-pub(crate) mod new_file;
-pub(crate) mod openers;
-pub(crate) mod permissions;
+pub mod blocks;
+pub mod deleted;
+pub mod lock;
+pub mod new_file;
+pub mod openers;
+pub mod permissions;
 pub mod side_file;
-pub(crate) mod xattr;
+pub mod xattr;

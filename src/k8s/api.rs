@@ -2,9 +2,7 @@
 //! `Table` form of objects.
 
 mod built_in_columns;
-mod cells;
-pub mod field_selector;
 pub mod json_path;
-pub mod label_selector;
 pub mod read_defaults;
+pub mod selectors;
 pub mod table;

@@ -5,8 +5,7 @@
 
 use super::format::protobuf_encode::Encoder;
 use super::schema::Schema;
-use crate::value::object::error::FieldPath;
-use crate::value::object::{Node, Value};
+use crate::value::object::{FieldPath, Node, Value};
 
 /// Converts the object to `api_version`. Returns `None` if that version lacks one of its fields.
 pub fn convert(schema: &Schema, object: &Node, api_version: &str) -> Option<Node> {

@@ -8,8 +8,7 @@ use super::format::protobuf_encode::Encoder;
 use super::scalar;
 use super::schema::{FieldType, MessageId, Schema};
 use crate::value;
-use crate::value::object::error::{FieldPath, ValidationError};
-use crate::value::object::{MapMember, Node, Value, json};
+use crate::value::object::{FieldPath, MapMember, Node, ValidationError, Value, json};
 
 /// Reads a stored value that is an object in JSON or CBOR; `None` for any other value.
 pub fn read(stored: &[u8]) -> Option<Node> {

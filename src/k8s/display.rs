@@ -4,9 +4,8 @@ use super::custom_resources;
 use super::format::{cbor, yaml_read, yaml_write};
 use super::object::{self, ENCRYPTED, MAGIC};
 use super::schema::Schema;
-pub use crate::fs::program::objects::Saved;
-use crate::value::object::error::{Reason, ValidationError};
-use crate::value::object::{Node, json, text_encoding};
+pub use crate::fs::program::Saved;
+use crate::value::object::{Node, Reason, ValidationError, json, text_encoding};
 
 /// The form in which objects are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

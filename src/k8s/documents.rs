@@ -1,8 +1,7 @@
 //! Splits a manifest file into its objects, as `kubectl apply -f` does.
 
 use super::format::yaml_read;
-use crate::value::object::error::{Reason, ValidationError};
-use crate::value::object::{Node, Value, json, text_encoding};
+use crate::value::object::{Node, Reason, ValidationError, Value, json, text_encoding};
 
 /// Returns the objects of YAML documents or of a sequence of JSON values. A list is replaced by its
 /// items.

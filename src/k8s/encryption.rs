@@ -20,10 +20,7 @@
 pub mod cipher;
 pub mod config;
 pub mod error;
-pub mod journal_edits;
 pub mod keyring;
-pub mod provider_config;
-mod resource;
 
 pub use super::object::ENCRYPTED;
 pub use config::KeyFileError;

@@ -14,8 +14,7 @@ use super::resources::Resource;
 use super::schema::Schema;
 use super::{custom_resources, scalar};
 use crate::value::codec::protobuf::{Fields, put_bytes};
-use crate::value::object::error::{FieldPath, Reason, ValidationError};
-use crate::value::object::{MapMember, Node, Value};
+use crate::value::object::{FieldPath, MapMember, Node, Reason, ValidationError, Value};
 
 /// The prefix of every Kubernetes protobuf value.
 pub const MAGIC: &[u8] = b"k8s\0";

@@ -2,8 +2,7 @@
 
 use super::format::yaml_read::{Plain, parse_integer};
 use super::schema::IntType;
-use crate::value::object::error::{FieldPath, Reason, ValidationError};
-use crate::value::object::{MapMember, Node, Value, json};
+use crate::value::object::{FieldPath, MapMember, Node, Reason, ValidationError, Value, json};
 
 type Result<T> = std::result::Result<T, ValidationError>;
 

@@ -2,9 +2,7 @@
 
 pub mod client;
 pub mod identity;
-pub mod output;
 pub mod protocol;
 pub mod server;
-mod shutdown;
 #[cfg(all(test, mounts))]
 mod tests;

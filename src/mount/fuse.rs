@@ -8,24 +8,20 @@
 
 mod answer;
 mod busypoll;
-mod convert;
-mod handler;
-mod kernel_allowlist;
 mod notify;
 mod panic_guard;
 mod panics;
 mod prefetch;
-mod readers;
 mod ready_barrier;
 mod requests;
 mod workers;
 
 pub use busypoll::BusyPoll;
-pub use handler::{Control, Fuse, forget, forget_content, write_back};
 pub use notify::end_notifications;
 pub use panic_guard::Guarded;
 pub use prefetch::Prefetch;
 pub use ready_barrier::ReadyBarrier;
+pub use requests::{Control, Fuse, forget, forget_content, write_back};
 
 /// Number of event loops: the threads that read and answer FUSE requests.
 pub const EVENT_LOOPS: usize = 4;

@@ -10,9 +10,13 @@ use os_display::Quotable;
 
 use super::control::protocol::MountPhase;
 use super::control::server::{Server, Socket, Waiters};
-use super::{fuse, on_command_exit, ready, session};
+use super::control_handler::{CommitDiscardHandler, ControlHandler};
+use super::session::{self, Session, Undo};
+use super::watch::{Event, MountEnd, SessionEnd, wait_for_end};
+use super::{fuse, ready};
 use crate::fs::commit::finish::{self, FinalAction};
 use crate::fs::commit::report::CommitReport;
+use crate::fs::commit::request::CommitPolicy;
 use crate::fs::damage;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
@@ -26,10 +30,6 @@ use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::logging::{self, say};
 use crate::host::terminal::progress::Listener;
 use crate::host::terminal::prompt;
-use crate::mount::commit_discard::CommitDiscardHandler;
-use crate::mount::control_handler::ControlHandler;
-use crate::mount::session::{Session, Undo};
-use crate::mount::watch::{Event, MountEnd, SessionEnd, wait_for_end};
 
 /// The process that serves a mount, and the mount's lifetime.
 #[derive(Debug, Clone)]
@@ -109,13 +109,12 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     {
         say(&not_accessed_note(store));
     }
-    let mut chosen_action = exit.and_then(|exit| {
-        on_command_exit::decide(exit, command_has_terminal, store, &live.event_rx)
-    });
+    let mut chosen_action = exit
+        .and_then(|exit| decide_on_command_exit(exit, command_has_terminal, store, &live.event_rx));
     // Prompt only after the command has exited, or after Ctrl-C. A user who has unmounted from
     // elsewhere is not at this terminal.
     if chosen_action.is_none() && can_prompt && (exit.is_some() || interrupted) {
-        chosen_action = on_command_exit::confirm_damage(store, &live.event_rx);
+        chosen_action = confirm_damage(store, &live.event_rx);
     }
     let report = conclude(session, live, store, chosen_action, in_background);
     Ok(Ended {
@@ -334,4 +333,72 @@ fn conclude(
     logging::record_end(report.failed, &report.message);
     fuse::end_notifications();
     report
+}
+
+// Decides whether to commit, discard or keep the edits when the command of a mount exits, or
+// the user ends a mount in the foreground.
+
+/// Chooses the action from the command's exit status. After a failure, prompts the user if
+/// `can_ask` (standard input is a terminal). Returns `None` for an ordinary commit.
+pub fn decide_on_command_exit(
+    exit: Exit,
+    can_ask: bool,
+    store: &Store,
+    event_rx: &Receiver<Event>,
+) -> Option<FinalAction> {
+    if exit.hung_up {
+        return Some(FinalAction::Keep);
+    }
+    if exit.status == 0 {
+        return None;
+    }
+    if !can_ask || store.staged_count() == Some(0) {
+        return Some(FinalAction::CommandFailed);
+    }
+    let target = store.target().maybe_quote();
+    let pending = match store.staged_count() {
+        Some(1) => format!("1 change to {target} is pending"),
+        Some(n) => format!("{n} changes to {target} are pending"),
+        None => format!("changes to {target} are pending"),
+    };
+    let mut situation = format!(
+        "the command ended with exit status {}, and {pending}: {}.",
+        exit.status,
+        finish::list_pending(store)
+    );
+    if let Some(damage) = store.damage_to_confirm_at_end() {
+        situation.push_str(&format!("\n{damage}"));
+    }
+    Some(prompt_for_action(
+        &situation,
+        FinalAction::CommandFailed,
+        event_rx,
+    ))
+}
+
+/// Prompts the user if the edits have damage warnings. Returns `None` for an ordinary commit.
+pub fn confirm_damage(store: &Store, event_rx: &Receiver<Event>) -> Option<FinalAction> {
+    let damage = store.damage_to_confirm_at_end()?;
+    Some(prompt_for_action(&damage, FinalAction::Declined, event_rx))
+}
+
+/// Describes the `situation` on the terminal, and prompts. Returns `on_discard` if the user
+/// chooses to discard. Without an answer the edits are kept.
+fn prompt_for_action(
+    situation: &str,
+    on_discard: FinalAction,
+    event_rx: &Receiver<Event>,
+) -> FinalAction {
+    let question = "Commit [c], discard [d], or keep the edits in the journal for later [k]?";
+    let choices = vec![
+        ("commit", FinalAction::Commit(CommitPolicy::default())),
+        ("discard", on_discard),
+        ("keep", FinalAction::Keep),
+    ];
+    let is_interrupted = || {
+        event_rx
+            .try_iter()
+            .any(|event| matches!(event, Event::Signal(_)))
+    };
+    prompt::choose(situation, question, choices, is_interrupted).unwrap_or(FinalAction::Keep)
 }

@@ -11,6 +11,7 @@ use rustix::io::Errno;
 
 use super::control::identity::Secret;
 use super::control::server::Socket;
+use super::control_handler::CommitDiscardHandler;
 use super::fuse::{BusyPoll, EVENT_LOOPS, Fuse, Guarded, MAX_TRANSFER, Prefetch, ReadyBarrier};
 use super::ready;
 use crate::fs::store::Store;
@@ -19,7 +20,6 @@ use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::{self, Allow, MountPlan};
 use crate::host::process::limits;
-use crate::mount::commit_discard::CommitDiscardHandler;
 use crate::mount::watch::{Event, SessionEnd};
 
 /// A session whose threads have all answered a request.

@@ -1,23 +1,19 @@
 //! `boltfs diff`: prints the differences between two states of a database.
 
 pub mod databases;
-mod fields;
-mod lines;
 pub mod list;
-mod stat;
 mod unified;
 
 use std::io::{self, BufWriter, StdoutLock, Write};
 use std::ops::ControlFlow;
 
-use crate::fs::overlay::diff::change_value::ChangeValue;
-use crate::fs::overlay::diff::shown_change::ShownChange;
+use crate::fs::overlay::diff::pending::{ChangeValue, ShownChange};
 use crate::fs::overlay::{Change, Form};
 use crate::host::failure::Result;
 use crate::host::terminal::stdout::{printed, wants_colours};
-pub use lines::compare;
-use stat::Stat;
+use list::Stat;
 use unified::Diff;
+pub use unified::compare_lines;
 
 /// Exit status if nothing is different.
 const SAME: u8 = 0;

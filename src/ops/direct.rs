@@ -21,7 +21,7 @@ use os_display::Quotable;
 
 use crate::fs::commit::destination::Destination;
 use crate::fs::overlay::ViewOptions;
-use crate::fs::recovery::prompt::Decision;
+use crate::fs::recovery::refusals::Decision;
 use crate::fs::store::Store;
 use crate::fs::{damage, recovery, vfs};
 use crate::host::failure::{Failure, Result};

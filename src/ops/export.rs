@@ -7,11 +7,8 @@
 pub mod apply;
 mod exported;
 mod git;
-mod ignored;
 mod intent;
-mod interrupted;
 mod merge;
-mod metadata_dir;
 mod origin;
 pub mod run_command;
 mod scan;

@@ -5,29 +5,39 @@
 //! 2. `create` bulk-loads a new database from the spool, or `fill` stages the spool in an
 //!    existing one.
 
-mod create;
-mod fill;
 pub mod input;
 pub mod spool;
-mod spool_writer;
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use os_display::Quotable;
 
 use super::direct::commit::edit_and_commit;
-use super::direct::{DatabaseSource, Opener};
+use super::direct::{DatabaseSource, Opener, vfs_failure};
+use crate::bolt::check::Report;
+use crate::bolt::limits::MAX_KEY;
+use crate::bolt::writer::{Shape, write_whole};
+use crate::bolt::{self, Bucket, CommitError, Edit, Edits, Snapshot, Source};
 use crate::fs::commit::destination::Destination;
-use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::proof::VerifyingDisk;
 use crate::fs::commit::report::CommitReport;
-use crate::fs::overlay::ViewOptions;
+use crate::fs::commit::request::CommitPolicy;
+use crate::fs::commit::write::{Target, write};
+use crate::fs::overlay::{Ino, ViewOptions};
 use crate::fs::program::wal::WalOptions;
+use crate::fs::recovery::refuse_if_journal_exists;
+use crate::fs::store::Store;
+use crate::fs::vfs::{self, BulkContent, Vfs};
+use crate::fs::{copy, program};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
+use crate::host::terminal::progress::{Phase, Progress};
 use crate::value::dump::write::sequence_advice;
-use spool::{LowSequence, Spool};
+use crate::value::name;
+use spool::{LowSequence, Spool, SpoolKind, SpoolRecord, SpoolRecords, bad_line, spool_failure};
 
 /// The parameters of a load.
 #[derive(Debug, Clone)]
@@ -82,7 +92,7 @@ impl Load {
             opener: self.opener,
         };
         let report = edit_and_commit(&source, &self.destination, self.policy, |store| {
-            fill::stage(store, spool, self.policy.force)
+            stage(store, spool, self.policy.force)
         })?;
         Ok(Loaded::Filled(report))
     }
@@ -104,7 +114,7 @@ impl Load {
             log::warn!("{damage}");
         }
         if self.destination != Destination::DryRun {
-            create::create(&self.database, spool)?;
+            create(&self.database, spool)?;
         }
         Ok(Loaded::Created {
             buckets: spool.summary.buckets,
@@ -127,4 +137,288 @@ fn low_sequence_failure(low: &LowSequence) -> Failure {
             sequence_advice(&low.path, low.highest_id)
         ),
     )
+}
+
+// Bulk-loads a new database. The file gets its name only when it is complete and verified.
+
+/// Creates the database `path` with the content of `spool`. An existing file is never replaced.
+///
+/// # Errors
+/// The file cannot be created, or a journal has edits for an earlier file of that name.
+pub fn create(path: &Path, spool: &Spool) -> Result<()> {
+    refuse_if_journal_exists(path)?;
+    write_database(path, spool).map_err(|e| copy::failed(path, &e))
+}
+
+fn write_database(path: &Path, spool: &Spool) -> std::result::Result<(), CommitError> {
+    let new = copy::start_empty(path)?;
+    let shape = Shape {
+        // bbolt also uses the page size of the system.
+        page_size: u32::try_from(rustix::param::page_size()).unwrap_or(4096),
+        txid: 1,
+        fill: 100,
+    };
+    let buckets = spool.summary.buckets;
+    let keys = spool.summary.keys;
+    let progress = Progress::shown(path);
+    let mut tick = progress.each(Phase::Writing, buckets + keys);
+    let verify_counts = |_: &Snapshot, report: &Report| {
+        let counts = &report.counts;
+        if (counts.buckets + counts.inline_buckets, counts.keys) == (buckets, keys) {
+            return Ok(());
+        }
+        Err("the numbers of keys and buckets differ from the input".to_owned())
+    };
+    write(Target::New(new), &progress, |file| {
+        let disk = VerifyingDisk::empty(file, &verify_counts, &progress);
+        let meta = write_whole(&disk, shape, spool.root().edits(), &mut tick);
+        Ok((disk.explain_refusal(meta.map_err(CommitError::from))?, ()))
+    })
+    .map(drop)
+}
+
+// Stages the input of a load in an existing database, for the same commit as any other edit.
+//
+// A change of an existing bucket is staged key by key, so that the commit can judge it. A new
+// bucket is staged empty, and the commit streams its content from the spool.
+
+/// A bucket whose records are being staged.
+struct Level<'a> {
+    /// The bucket's key; empty for the root.
+    key: &'a [u8],
+    ino: Ino,
+    /// The bucket in the database; `None` for a new one.
+    base: Option<Bucket<'a>>,
+    records: SpoolRecords<'a>,
+}
+
+/// The reason why a record cannot be staged.
+enum Refusal {
+    /// The line contradicts the database. The text follows the path in the message.
+    Conflict(&'static str),
+    /// The line would add or replace an MVCC record.
+    MvccRecord,
+    Failed(vfs::Error),
+}
+
+impl<E: Into<vfs::Error>> From<E> for Refusal {
+    fn from(e: E) -> Refusal {
+        Refusal::Failed(e.into())
+    }
+}
+
+/// Stages `spool` in `store`, whose view must be raw. Keys that the input lacks are kept.
+///
+/// # Errors
+/// A line has a key where the database has a bucket, or the reverse; or the database is damaged
+/// there. Without `force`, also if a line would write an MVCC record of etcd.
+pub fn stage(store: &Store, spool: Spool, force: bool) -> Result<()> {
+    let vfs = store.vfs();
+    store.set_edited_by_load();
+    // The commit does not validate streamed keys. So every key is staged if boltfs knows the
+    // application, or if the input has an ID above the sequence of its bucket.
+    let streams_new_buckets = vfs.program().is_none() && spool.summary.low_sequence.is_none();
+    let guarded_bucket = vfs
+        .program()
+        .filter(|_| !force)
+        .map(|program| program.names().records.as_bytes());
+    let mut stager = Stager {
+        vfs: &vfs,
+        streams_new_buckets,
+        kept_sequences: 0,
+    };
+    let mut stack = vec![Level {
+        key: &[],
+        ino: Ino::ROOT,
+        base: Some(vfs.snapshot().root()),
+        records: spool.root(),
+    }];
+    while let Some(level) = stack.last_mut() {
+        let Some(record) = level.records.next() else {
+            stack.pop();
+            continue;
+        };
+        let record = record.map_err(|e| spool_failure(&e))?;
+        let staged = match stack.as_slice() {
+            [_, top] if guarded_bucket == Some(top.key) => refuse_change(top, record),
+            [.., level] => stager.stage_record(level, record),
+            [] => break,
+        };
+        match staged {
+            Ok(Some(child_level)) => stack.push(child_level),
+            Ok(None) => {}
+            Err(refusal) => return Err(staging_failure(store, &spool, &stack, record, refusal)),
+        }
+    }
+    if stager.kept_sequences > 0 {
+        log::warn!(
+            "sequences that are higher in the database than in the input are kept ({}), so that no \
+             ID is assigned twice. To lower one, see: boltfs sequence --help",
+            stager.kept_sequences
+        );
+    }
+    if streams_new_buckets {
+        vfs.set_bulk_content(Box::new(spool));
+    }
+    Ok(())
+}
+
+/// Refuses `record` unless `records`, etcd's bucket `key`, has it already. A record is named by its
+/// revision, so one of another cluster would replace an unrelated key, or rewrite the history.
+fn refuse_change<'a>(
+    records: &Level<'a>,
+    record: SpoolRecord<'a>,
+) -> std::result::Result<Option<Level<'a>>, Refusal> {
+    let old = records.base.map(|base| base.get(record.key)).transpose()?;
+    match old.flatten() {
+        Some(old) if matches!(record.kind, SpoolKind::Value) && old.value == record.body => {
+            Ok(None)
+        }
+        _ => Err(Refusal::MvccRecord),
+    }
+}
+
+fn mvcc_failure(store: &Store, line: u64, input: &str) -> Failure {
+    let shown = store.path().maybe_quote();
+    let wal = store.vfs().options().view.wal.typed();
+    Failure::new(
+        format!(
+            "line {line} of {input} is an MVCC record. Records are named by revision, so it could \
+             replace an unrelated key of the etcd database {shown}"
+        ),
+        format!(
+            "Nothing was written; --force stores the records as they are. To add the keys of \
+             OTHER.db, the source of the dump, in place of those with the same name, copy them \
+             as .etcd/ shows them: boltfs export --etcd OTHER.db theirs && boltfs export --etcd {wal}{shown} ours && rm -r theirs/.boltfs && \
+             cp -r theirs/. ours && boltfs apply ours"
+        ),
+    )
+}
+
+fn staging_failure(
+    store: &Store,
+    spool: &Spool,
+    stack: &[Level<'_>],
+    record: SpoolRecord<'_>,
+    refusal: Refusal,
+) -> Failure {
+    let ancestor_keys = stack.iter().skip(1).map(|level| level.key);
+    let keys: Vec<_> = ancestor_keys.chain([record.key]).collect();
+    let path = name::path(keys.into_iter());
+    match refusal {
+        Refusal::Conflict(why) => {
+            let why = format!("{} {why}", path.maybe_quote());
+            bad_line(&spool.name, record.line, &why)
+        }
+        Refusal::MvccRecord => mvcc_failure(store, record.line, &spool.name),
+        Refusal::Failed(e) => {
+            let place = format!("line {} of {}: {path}", record.line, spool.name);
+            vfs_failure(store, &place, &e)
+        }
+    }
+}
+
+struct Stager<'a> {
+    vfs: &'a Vfs,
+    /// The content of new buckets is left to the commit.
+    streams_new_buckets: bool,
+    /// The number of buckets for which the input has a lower sequence than the database.
+    kept_sequences: u64,
+}
+
+impl<'a> Stager<'a> {
+    /// Stages one record of `level`. Returns the bucket whose records come next, if any.
+    fn stage_record(
+        &mut self,
+        level: &Level<'a>,
+        record: SpoolRecord<'a>,
+    ) -> std::result::Result<Option<Level<'a>>, Refusal> {
+        let vfs = self.vfs;
+        let key = record.key;
+        let old = match level.base {
+            Some(base) => base.get(key)?,
+            None => None,
+        };
+        let base = match (record.kind, old) {
+            (SpoolKind::Value, Some(old)) if old.is_bucket() => {
+                return Err(Refusal::Conflict("is a bucket in the database, not a key"));
+            }
+            (SpoolKind::Value, Some(old)) if old.value == record.body => return Ok(None),
+            (SpoolKind::Value, _) => {
+                vfs.put_key(level.ino, key, Arc::new(record.body.to_vec().into()))?;
+                return Ok(None);
+            }
+            // From here on, the record is a bucket.
+            (_, Some(old)) if !old.is_bucket() => {
+                return Err(Refusal::Conflict("is a key in the database, not a bucket"));
+            }
+            (_, Some(old)) => Some(vfs.snapshot().bucket(vfs.snapshot().bucket_ref(&old)?)),
+            (_, None) if level.ino.is_root() && self.is_key_tree(key) => {
+                return Err(Refusal::Conflict("is a view of etcd's keys, not a bucket"));
+            }
+            (_, None) if key.len() > MAX_KEY => {
+                return Err(Refusal::Conflict(
+                    "has a name so long that it needs a new database",
+                ));
+            }
+            (_, None) => None,
+        };
+        let ino = vfs.bucket_by_key(level.ino, key)?;
+        let old_sequence = base.map_or(0, |base| base.sequence());
+        match record.kind.sequence() {
+            // A new bucket gets even the sequence 0, so that the commit does not report it as lost.
+            Some(sequence) if sequence > old_sequence || base.is_none() => {
+                vfs.set_sequence(ino, sequence)?;
+            }
+            Some(sequence) if sequence < old_sequence => self.kept_sequences += 1,
+            _ => {}
+        }
+        if self.streams_new_buckets && base.is_none() {
+            return Ok(None);
+        }
+        Ok(Some(Level {
+            key,
+            ino,
+            base,
+            records: record.children(),
+        }))
+    }
+
+    fn is_key_tree(&self, key: &[u8]) -> bool {
+        self.vfs.program().is_some() && program::is_tree(key)
+    }
+}
+
+impl BulkContent for Spool {
+    fn add_to<'a>(&'a self, edits: Edits<'a>) -> Edits<'a> {
+        with_content(edits, self.root())
+    }
+}
+
+/// Returns `edits`, with the content of `records` in each new bucket. Both are in key order, and
+/// each edit was staged for one of the records.
+fn with_content<'a>(edits: Edits<'a>, mut records: SpoolRecords<'a>) -> Edits<'a> {
+    Box::new(edits.map(move |edit| {
+        let (key, edit) = edit?;
+        let Edit::Bucket(mut bucket) = edit else {
+            return Ok((key, edit));
+        };
+        let record = skip_to_key(&mut records, &key)?;
+        if matches!(bucket.source, Source::New) {
+            return Ok((key, record.edit()));
+        }
+        bucket.edits = with_content(bucket.edits, record.children());
+        Ok((key, Edit::Bucket(bucket)))
+    }))
+}
+
+/// Advances `records` past the one with `key`, and returns that record.
+fn skip_to_key<'a>(records: &mut SpoolRecords<'a>, key: &[u8]) -> bolt::Result<SpoolRecord<'a>> {
+    for record in records {
+        let record = record?;
+        if record.key == key {
+            return Ok(record);
+        }
+    }
+    Err(bolt::Error::other("a bucket is not in the input"))
 }

@@ -11,7 +11,7 @@ use crate::bolt::lost_writes::{Cure, Evidence, Examination, Rollback};
 use crate::bolt::repair::Plan;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
-use crate::fs::commit::notes::unlisted_pages;
+use crate::fs::commit::report::unlisted_pages;
 use crate::fs::database::lost_writes;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;

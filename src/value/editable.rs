@@ -17,14 +17,14 @@ mod align;
 mod catalog;
 mod encode;
 pub(crate) mod fields;
-mod pack;
 mod part;
 mod read;
 mod time;
 mod usage;
 
-use super::object::error::{FieldPath, Reason, ValidationError};
-use super::object::{MapMember, Node, Value, json, text_encoding};
+use super::object::{
+    FieldPath, MapMember, Node, Reason, ValidationError, Value, json, text_encoding,
+};
 use super::text::is_text;
 pub use catalog::{Address, Catalog, Lookup, PatternQuery};
 use encode::Encoded;

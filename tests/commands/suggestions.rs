@@ -1,7 +1,7 @@
 //! For a mistyped or guessed command, boltfs suggests another one. Each suggestion must run as
 //! printed, and do what the user intended.
 
-use boltfs::cli::guesses::{GUESSES, ONLY_HELP};
+use boltfs::cli::aliases::{GUESSES, ONLY_HELP};
 
 use crate::common::case::Case;
 

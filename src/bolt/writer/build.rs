@@ -13,13 +13,13 @@
 //! Invariant: the pending content, read from the highest level down to the leaves, is in key order.
 //! So before a subtree is linked at some level, all lower levels are written out or absorb it.
 
-use super::element::{BranchItem, LeafItem, OldChild, element_headers};
-use super::level::Level;
+use std::borrow::Cow;
+
+use super::level::{BranchItem, LeafItem, Level, OldChild, element_headers};
 use super::transaction::Transaction;
 use crate::bolt::bucket::BUCKET_HEADER;
 use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::page::{BUCKET_FLAG, Element, Header, LEAF, NO_PAGE, Page};
-use std::borrow::Cow;
 
 /// Most levels of old pages that are absorbed at once. A real tree has fewer than ten.
 const MAX_DEPTH: usize = 64;

@@ -4,8 +4,11 @@
 //! reference. Nested buckets use an explicit stack, because they can be nested deeply enough to
 //! overflow the call stack.
 
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
 use super::build::{Builder, Built};
-use super::element::{LeafItem, OldChild};
+use super::level::{LeafItem, OldChild};
 use super::transaction::{Transaction, contradiction};
 use crate::bolt::bucket::{BUCKET_HEADER, BucketRef, SEQUENCE_OFFSET};
 use crate::bolt::edit::{BucketEdit, Edit, Edits, Source};
@@ -13,8 +16,6 @@ use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::limits::{self, LongKey};
 use crate::bolt::page::{BUCKET_FLAG, Element, HEADER, NO_PAGE, Page};
 use crate::bolt::snapshot::{Bucket, MAX_LEVELS};
-use std::borrow::Cow;
-use std::cmp::Ordering;
 
 /// A page of the old tree that is being walked. All its keys are below `bound`.
 enum Step<'a> {

@@ -4,13 +4,13 @@
 //! key below it, a branch with one child, an empty leaf, or leaves at different depths. This writer
 //! assumes nothing that it can verify by reading the pages.
 
-use super::element::OldChild;
-use super::level::LARGE_PAGES;
+use std::cmp::Ordering;
+
+use super::level::{LARGE_PAGES, OldChild};
 use super::transaction::Transaction;
 use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::page::{self, NO_PAGE, Page};
 use crate::bolt::snapshot::MAX_LEVELS;
-use std::cmp::Ordering;
 
 impl<'a> Transaction<'a> {
     /// Returns the children of a branch page with their actual first keys (bbolt corrupts a tree

@@ -1,15 +1,16 @@
 //! The state shared by all buckets of one commit: the base snapshot, the page sink, and the record
 //! of which old pages are kept or freed.
 
+use std::collections::{HashMap, HashSet};
+
 use super::Stats;
-use super::element::{BranchItem, LeafItem, OldChild};
+use super::level::{BranchItem, LeafItem, OldChild};
 use super::sink::Sink;
 use crate::bolt::bucket::{BucketRef, inline_page};
 use crate::bolt::error::{Error, Result};
 use crate::bolt::page::{Element, FIRST_DATA_PAGE, Page};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::Snapshot;
-use std::collections::{HashMap, HashSet};
 
 /// The trust in the overflow counts of the base's page headers.
 #[derive(Clone, Copy)]

@@ -6,11 +6,13 @@
 //!
 //! The same pages can also be appended to an existing database ([`write_from`]).
 
+use std::borrow::Cow;
+use std::collections::HashSet;
+
 use super::build::{Builder, Built};
-use super::element::LeafItem;
-use super::sink::Sink;
+use super::level::LeafItem;
+use super::sink::{Sink, TruncationProbe};
 use super::transaction::{Extents, Transaction, contradiction};
-use super::truncation_probe::TruncationProbe;
 use crate::bolt::allocator::Allocator;
 use crate::bolt::create::empty_database;
 use crate::bolt::edit::{Edit, Edits, Source};
@@ -22,8 +24,6 @@ use crate::bolt::meta::Meta;
 use crate::bolt::page::{BUCKET_FLAG, FIRST_DATA_PAGE, NO_PAGE};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
-use std::borrow::Cow;
-use std::collections::HashSet;
 
 /// The parameters of a new database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

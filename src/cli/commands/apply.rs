@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::args::{LockArgs, WalArgs};
-use super::source_args::EditArgs;
+use super::args::{EditArgs, LockArgs, WalArgs};
 use crate::cli::programs::open_store;
 use crate::etcd::datadir::path::find_file;
 use crate::host::failure::Result;

@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use clap::Args;
 use os_display::Quotable;
 
-use super::source_args::{SnapshotArgs, SourceArgs};
+use super::args::{SnapshotArgs, SourceArgs};
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};

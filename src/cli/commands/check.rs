@@ -1,15 +1,11 @@
 //! `boltfs check DB`: checks a database for corruption, and prints the findings with advice.
 
-mod advice;
 mod directory;
 mod discover;
 mod file;
 mod json;
 mod members;
 mod several;
-mod start;
-mod summary;
-mod upgrade;
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -4,9 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use super::args::{LockArgs, NameStyleArgs, ViewArgs};
+use super::args::{LockArgs, NameStyleArgs, SnapshotArgs, ViewArgs};
 use super::mounted;
-use super::source_args::SnapshotArgs;
 use crate::cli::programs::open_store;
 use crate::etcd::datadir::key_files::with_backup_folders;
 use crate::etcd::datadir::path::find_file;

@@ -7,8 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use os_display::Quotable;
 
-use super::args::{LockArgs, WalArgs};
-use super::source_args::SnapshotArgs;
+use super::args::{LockArgs, SnapshotArgs, WalArgs};
 use crate::cli::exit::SUCCESS;
 use crate::cli::programs::program_of;
 use crate::etcd::open::{self, Access, WalMode};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use os_display::Quotable;
 
-use super::source_args::{SnapshotArgs, SourceArgs};
+use super::args::{SnapshotArgs, SourceArgs};
 use crate::cli::exit::finish_copy;
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;

@@ -12,7 +12,7 @@ use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::etcd::datadir::key_files::read_keys;
 use crate::fs::journal::{self, JournalSearch, Op, Reader};
-use crate::fs::program::keyring::Keyring;
+use crate::fs::program::Keyring;
 use crate::fs::recovery::content::{self, PARTIAL, SavedCounts};
 use crate::fs::recovery::operations::OperationPrinter;
 use crate::fs::recovery::{refusals, uncommitted};

@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use os_display::Quotable;
 
-use super::args::{LockArgs, WalArgs};
-use super::source_args::EditArgs;
+use super::args::{EditArgs, LockArgs, WalArgs};
 use crate::cli::exit::{SUCCESS, reported};
 use crate::cli::programs::open_store;
 use crate::fs::commit::destination::Destination;

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{ArgAction, Args};
 use serde_json::{Value, json};
 
-use super::source_args::{SnapshotArgs, SourceArgs};
+use super::args::{SnapshotArgs, SourceArgs};
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};

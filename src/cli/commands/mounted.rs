@@ -10,8 +10,8 @@ pub mod umount;
 
 use std::path::Path;
 
-use crate::fs::commit::policy::CommitPolicy;
 use crate::fs::commit::report::CommitReport;
+use crate::fs::commit::request::CommitPolicy;
 use crate::host::failure::Result;
 use crate::mount::control::client::Unmount;
 pub use commit_discard::send_request;

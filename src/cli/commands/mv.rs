@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::Args;
 
-use super::source_args::{EditArgs, SourceArgs};
+use super::args::{EditArgs, SourceArgs};
 use crate::host::failure::Result;
 use crate::ops::direct::edit::rename;
 

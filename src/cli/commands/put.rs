@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use rustix::fs::OFlags;
 
-use super::source_args::{EditArgs, SourceArgs};
+use super::args::{EditArgs, SourceArgs};
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::Args;
 use os_display::Quotable;
 
-use super::source_args::{EditArgs, SourceArgs, force_long_help};
+use super::args::{EditArgs, SourceArgs, force_long_help};
 use crate::cli::exit::SUCCESS;
 use crate::fs::commit::destination::Destination;
 use crate::host::failure::Result;

@@ -7,8 +7,7 @@ use clap::Args;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
-use super::args::{LockArgs, WalArgs};
-use super::source_args::SnapshotArgs;
+use super::args::{LockArgs, SnapshotArgs, WalArgs};
 use crate::bolt::Snapshot;
 use crate::bolt::stats::{Large, Row, Stats, Totals, stats};
 use crate::cli::programs::program_of;

@@ -5,9 +5,8 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use crate::fs::commit::policy::CommitPolicy;
 use crate::fs::commit::report::CommitReport;
-use crate::fs::commit::request::ControlRequest;
+use crate::fs::commit::request::{CommitPolicy, ControlRequest};
 use crate::fs::overlay::Values;
 use crate::host::failure::{Failure, Result};
 use crate::ops::export::status;

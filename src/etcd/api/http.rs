@@ -22,10 +22,9 @@ use tokio::net::TcpListener;
 use tokio::runtime::{self, Runtime};
 use tokio::time::{Sleep, sleep};
 
-use super::handler::{Api, Reply};
+use super::handler::{Api, ListResponse, Reply};
 use super::kubeconfig::Password;
-use super::listing::ListResponse;
-use super::status::Status;
+use super::request::Status;
 
 /// The maximum size in bytes of a request's line and headers, and of a body that is read.
 const MAX_REQUEST: usize = 64 << 10;

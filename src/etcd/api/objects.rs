@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::status::Status;
+use super::request::Status;
 use crate::bolt::Snapshot;
 use crate::etcd::cluster::layout::{all_roots, default_roots};
 use crate::etcd::datadir::history::HistoryRange;

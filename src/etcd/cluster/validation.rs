@@ -7,13 +7,11 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
-use super::allocations::Allocations;
 pub use super::concern::Concern;
 use super::layout::{KeyLayout, with_identity};
-use super::uids::NewUids;
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::append::KeyChange;
-use crate::etcd::mvcc::history::versions::stored_before;
+use crate::etcd::mvcc::history::stored_before;
 use crate::etcd::mvcc::index::Index;
 use crate::fs::program::HistorySource;
 use crate::k8s::convert::{join_api_version, split_api_version};
@@ -24,7 +22,8 @@ use crate::k8s::object::{self, MAGIC};
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
 use crate::k8s::verify::verify;
-use crate::k8s::{custom_resources, display, requirements};
+use crate::k8s::{custom_resources, display, requirements, service};
+use crate::value::codec::protobuf::Fields;
 use crate::value::object::{Node, text_encoding};
 
 /// A warning about one changed key.
@@ -484,4 +483,186 @@ fn object_concerns(node: &Node, before: Option<&Node>) -> Vec<Concern> {
         }
     }
     concerns
+}
+
+// Finds the cluster IPs and node ports that a written Service shares with another Service, and
+// the cluster IPs that are outside of the service IP ranges.
+
+/// The cluster IPs and node ports of one cluster.
+pub struct Allocations {
+    /// The keys of the Services that use each cluster IP and node port.
+    users: HashMap<String, Vec<Vec<u8>>>,
+    /// The ranges of the ServiceCIDRs. Empty if there are none, or if one cannot be read.
+    pub ranges: Vec<String>,
+}
+
+impl Allocations {
+    /// Reads the Services and ServiceCIDRs below the prefix `root`, as they are after `changes`.
+    pub fn read(
+        snapshot: &Snapshot,
+        index: &Index,
+        changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
+        root: &str,
+    ) -> Allocations {
+        let objects = |directory: &str| {
+            let prefix = format!("{root}{directory}/").into_bytes();
+            let stored = index
+                .range(snapshot, &prefix)
+                .filter_map(|position| index.read(snapshot, position))
+                .filter(|kv| !changes.contains_key(kv.key));
+            let written = changes
+                .iter()
+                .filter_map(move |(key, change)| match change {
+                    KeyChange::Put(value) if key.starts_with(&prefix) => Some((&key[..], *value)),
+                    _ => None,
+                });
+            stored
+                .map(|kv| (kv.key, kv.value))
+                .chain(written)
+                .map(|(key, value)| (key, object::read(value)))
+        };
+        let mut users: HashMap<_, Vec<_>> = HashMap::new();
+        for (key, object) in objects("services/specs") {
+            for allocation in object.iter().flat_map(service::allocations) {
+                users.entry(allocation).or_default().push(key.to_vec());
+            }
+        }
+        let service_cidrs: Option<Vec<_>> =
+            objects("servicecidrs").map(|(_, object)| object).collect();
+        let ranges = service_cidrs
+            .iter()
+            .flatten()
+            .flat_map(|object| object.items_at(&["spec", "cidrs"]))
+            .filter_map(Node::as_text)
+            .map(str::to_owned)
+            .collect();
+        Allocations { users, ranges }
+    }
+
+    /// Returns a new cluster IP of `written` that none of the ranges contains, if there are ranges.
+    /// `before` is the Service that is replaced.
+    pub fn find_out_of_range<'n>(
+        &self,
+        written: &'n Node,
+        before: Option<&Node>,
+    ) -> Option<&'n str> {
+        if self.ranges.is_empty() {
+            return None;
+        }
+        let old_addresses: Vec<_> = before.into_iter().flat_map(service::addresses).collect();
+        let is_inside = |ip| {
+            self.ranges
+                .iter()
+                .any(|range| service::is_in_range(ip, range))
+        };
+        service::addresses(written)
+            .filter(|address| !old_addresses.contains(address))
+            .find(|address| address.parse().is_ok_and(|ip| !is_inside(ip)))
+    }
+
+    /// Returns a new allocation of the Service at `key` that another Service uses too, and the key
+    /// of that Service. `before` is the Service that is replaced.
+    pub fn find_conflict(
+        &self,
+        key: &[u8],
+        written: &Node,
+        before: Option<&Node>,
+    ) -> Option<(String, &[u8])> {
+        let old_allocations = before.map(service::allocations).unwrap_or_default();
+        service::allocations(written)
+            .into_iter()
+            .filter(|new| !old_allocations.contains(new))
+            .find_map(|new| {
+                let other = self.users.get(&new)?.iter().find(|user| *user != key)?;
+                Some((new, &other[..]))
+            })
+    }
+}
+
+// Finds the written objects that have the UID of another live object of their cluster.
+//
+// Owner references and the garbage collector identify an object by its UID alone, so the objects
+// of all kinds are compared.
+
+const UID: [&str; 2] = ["metadata", "uid"];
+
+/// The keys that get each UID.
+type KeysByUid = HashMap<Vec<u8>, Vec<Vec<u8>>>;
+
+/// The UIDs that an edit gives to keys which did not have them, by the key prefix of the cluster.
+#[derive(Default)]
+pub struct NewUids(HashMap<String, KeysByUid>);
+
+impl NewUids {
+    /// Records the UID of `written`, unless `before`, the object that it replaces, has the same.
+    pub fn add(&mut self, root: &str, key: &[u8], written: &Node, before: Option<&Node>) {
+        let uid = written.text_at(&UID);
+        if !uid.is_empty() && before.is_none_or(|before| before.text_at(&UID) != uid) {
+            let cluster = self.0.entry(root.to_owned()).or_default();
+            cluster.entry(uid.into()).or_default().push(key.to_vec());
+        }
+    }
+
+    /// Returns each recorded key whose UID another key has after `changes`, with that other key.
+    /// Reads the objects of a cluster once, and none if no UID was recorded.
+    pub fn find_shared(
+        &self,
+        snapshot: &Snapshot,
+        index: &Index,
+        changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
+    ) -> BTreeMap<Vec<u8>, Vec<u8>> {
+        let mut shared = BTreeMap::new();
+        for (root, keys_by_uid) in &self.0 {
+            let stored = index
+                .range(snapshot, root.as_bytes())
+                .filter_map(|position| index.read(snapshot, position))
+                .filter(|kv| !changes.contains_key(kv.key));
+            let written = changes.iter().filter_map(|(key, change)| match change {
+                KeyChange::Put(value) if key.starts_with(root.as_bytes()) => {
+                    Some((&key[..], *value))
+                }
+                _ => None,
+            });
+            let mut holders: HashMap<&[u8], Vec<&[u8]>> = HashMap::new();
+            for (key, value) in stored.map(|kv| (kv.key, kv.value)).chain(written) {
+                if let Some(uid) = wanted_uid(value, keys_by_uid) {
+                    holders.entry(uid).or_default().push(key);
+                }
+            }
+            for (uid, holders) in holders {
+                for key in keys_by_uid.get(uid).into_iter().flatten() {
+                    if let Some(other) = holders.iter().find(|&&holder| holder != &key[..]) {
+                        shared.insert(key.clone(), other.to_vec());
+                    }
+                }
+            }
+        }
+        shared
+    }
+}
+
+/// Returns the UID of the stored object `value`, if it is among `wanted`. Decodes few objects.
+fn wanted_uid<'w>(value: &[u8], wanted: &'w KeysByUid) -> Option<&'w [u8]> {
+    /// The number of the field `uid` in `ObjectMeta`.
+    const UID_FIELD: u32 = 5;
+    let find = |uid: &[u8]| wanted.get_key_value(uid).map(|(uid, _)| &uid[..]);
+    if let Some((_, metadata)) = object::metadata(value) {
+        let uid = Fields::new(metadata)
+            .flatten()
+            .find(|field| field.number == UID_FIELD)?;
+        return find(uid.bytes().ok()?);
+    }
+    if value.starts_with(b"{") && !uid_members(value).any(|uid| find(uid).is_some()) {
+        return None;
+    }
+    find(object::read(value)?.text_at(&UID).as_bytes())
+}
+
+/// Returns the next string after each string `uid` in JSON, at any depth.
+fn uid_members(json: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let parts = || json.split(|&byte| byte == b'"');
+    // The part between a name and its value is the colon.
+    parts()
+        .zip(parts().skip(2))
+        .filter_map(|(name, value)| (name == b"uid").then_some(value))
 }

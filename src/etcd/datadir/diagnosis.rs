@@ -4,8 +4,8 @@ use super::broken_segment::Discarded;
 use super::wal_files::WalFiles;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::directory::DataDir;
-use crate::etcd::membership::compare::quorum::RaftLog;
-use crate::etcd::membership::members::{Membership, raft};
+use crate::etcd::membership::members::{self, Membership};
+use crate::etcd::membership::quorum::RaftLog;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::audit::history::{ends_like_wal, prove_foreign};
@@ -192,7 +192,7 @@ impl DirectoryFiles {
         if let Some(database) = &diagnosis.database {
             let commit_index = wal.hard_state.commit.max(applied_index);
             diagnosis.members =
-                raft::membership(&Cluster::read(&database.snapshot), wal, commit_index);
+                members::raft_membership(&Cluster::read(&database.snapshot), wal, commit_index);
             if let Some(fault) = Fault::lost_quorum(&diagnosis.members) {
                 diagnosis.faults.push(fault);
             }

@@ -17,10 +17,11 @@ use crate::bolt::{Error, Snapshot};
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::{Cluster, CompactionState};
 use crate::etcd::mvcc::append::last_revision;
-use crate::etcd::mvcc::history::versions::stored_before;
+use crate::etcd::mvcc::history::stored_before;
 use crate::etcd::mvcc::index::IndexError;
-use crate::etcd::wal::history::unapplied::{RequestedWrite, requested_writes};
-use crate::etcd::wal::history::{CompactedDatabase, RebuiltRevisions, Requests, Uncertainty};
+use crate::etcd::wal::history::{
+    CompactedDatabase, RebuiltRevisions, RequestedWrite, Requests, Uncertainty, requested_writes,
+};
 use crate::fs::copy;
 use crate::fs::database::OpenDatabase;
 use crate::fs::program::wal::WalOptions;

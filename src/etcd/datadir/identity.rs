@@ -2,7 +2,7 @@
 
 use super::diagnosis::DirectoryFiles;
 use crate::bolt::Snapshot;
-use crate::etcd::membership::members::traces::{Traces, identifies};
+use crate::etcd::membership::members::{Traces, identifies};
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::repair::input::Input;
 use crate::etcd::wal::read::Wal;

@@ -5,8 +5,7 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use super::layout::Layout;
-use super::member::{Kept, backups_of};
+use super::member::{Kept, Layout, backups_of};
 use crate::bolt::Snapshot;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;

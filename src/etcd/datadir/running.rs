@@ -1,13 +1,18 @@
-//! The refusals for a data directory on which etcd is running.
+//! An etcd that runs on a data directory, or waits for its lock.
 
+use std::io;
 use std::path::Path;
 
 use os_display::Quotable;
 
+use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
 use crate::etcd::directory::DataDir;
+use crate::fs::commit::write::{Target, write};
+use crate::fs::copy::{self, Model, Placement};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, FailureKind, Result};
-use crate::host::file::deleted;
+use crate::host::file::{deleted, new_file, openers};
+use crate::host::terminal::progress::Progress;
 
 /// Adds `--wal-dir` to the commands that `failure` advises for the locked `database`. Without the
 /// option, a copy would lack the writes that are only in the WAL.
@@ -40,4 +45,61 @@ impl DataDir {
         };
         Failure::new(what, next).with_kind(FailureKind::InUse)
     }
+}
+
+// Keeps an etcd that waits for the database's lock from starting on the replaced database.
+//
+// systemd and kubelet restart etcd while boltfs works. That etcd has opened the old database, and
+// opens the WAL by its path once it has the lock. It would serve the old keys and append to the
+// new WAL. So the old `member` gets a copy of its database, and the file that the process waits
+// for is made invalid: etcd exits, and finds the new `member` at its next start.
+
+/// If another process has the locked database `old` open, replaces the file at `path` by an
+/// identical copy, and invalidates the original. Returns the copy, locked. `new_meta` is the new
+/// database's meta page.
+///
+/// # Errors
+/// The copy cannot be made, or the original cannot be invalidated. The message names the process.
+pub fn replace_if_open(
+    old: &DbFile,
+    path: &Path,
+    new_meta: &Meta,
+) -> Result<Option<DbFile>, CommitError> {
+    if !openers::is_open_elsewhere(old.file(), path) {
+        return Ok(None);
+    }
+    let to_error = |why: &dyn std::fmt::Display| {
+        let doing = format!(
+            "keep {} from starting on the old {} (stop that process, and try again)",
+            openers::names(path),
+            path.maybe_quote()
+        );
+        CommitError::NotCommitted(Error::io(doing, io::Error::other(why.to_string())))
+    };
+    if new_file::count_other_links(old.file()) > 0 {
+        return Err(to_error(&"the file has hard links"));
+    }
+    let file = old.file().try_clone().map_err(|e| to_error(&e))?;
+    let old = DbFile::from_file(file, path);
+    // `write` invalidates both meta pages of the old file, and locates the second one by this page
+    // size. The old and the new database can have different page sizes.
+    let old_metas = old.map().ok().and_then(|map| Metas::find(&map).ok());
+    let meta = Meta {
+        page_size: old_metas.map_or(new_meta.page_size, |metas| metas.page_size),
+        ..*new_meta
+    };
+    let no_progress = Progress::default();
+    let replace = || -> Result<_, CommitError> {
+        let new = copy::start(&old, path, 0, &no_progress)?;
+        let model = Model {
+            placement: Placement::OverSource,
+            ..Model::plain(&old)
+        };
+        let (locked_copy, ()) = write(Target::Copy(new, model), &no_progress, |_| Ok((meta, ())))?;
+        Ok(Some(locked_copy))
+    };
+    replace().map_err(|e| match e {
+        CommitError::NotCommitted(why) | CommitError::Unknown { why, .. } => to_error(&why),
+        e => to_error(&e),
+    })
 }

@@ -5,17 +5,19 @@
 //! length of a WAL means nothing, because a leader that is cut off keeps appending entries. A
 //! member whose repair is not exact competes with the state that can be recovered from it.
 
-pub mod member;
-pub mod quorum;
-pub mod records;
+use std::cmp::{Ordering, Reverse};
 
-use std::cmp::Reverse;
-
-use member::{Health, MemberState, RaftPosition};
-use quorum::{Quorum, Reach};
-use records::RecordDivergence;
-
-use crate::etcd::meta::Member;
+use super::members;
+use super::quorum::{Position, Quorum, RaftLog, Reach, superseded};
+use crate::bolt::Snapshot;
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::{Record, Revision};
+use crate::etcd::repair::rebuild::report::Unproved;
+use crate::etcd::wal::entry::RaftEntry;
+use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::carries_request;
 
 /// The first raft index at which two WALs have different entries.
@@ -118,7 +120,7 @@ impl MemberComparison {
                 if let Some(divergence) = wal_divergence(members, pair) {
                     comparison.wals.push(divergence);
                 }
-                if let Some(divergence) = records::compare(members, pair) {
+                if let Some(divergence) = compare_records(members, pair) {
                     comparison.records.push(divergence);
                 }
             }
@@ -267,6 +269,240 @@ fn wal_divergence(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<WalDi
         // A term has one leader, and the winner of an election has every committed entry.
         is_split: ahead_entry.term == behind_entry.term || behind_entry.index <= behind.committed(),
     })
+}
+
+// The raft state of one member, from whichever of its WAL and its database is readable.
+
+/// The condition of a data directory, from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Health {
+    /// etcd starts from the directory with all its data.
+    Intact,
+    /// The directory is damaged, and a repair is exact.
+    Repairable,
+    /// The directory is damaged, and a repair may lose data.
+    Lossy,
+}
+
+/// The last entry of a raft log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RaftPosition {
+    /// The term; `None` if only a database of etcd 3.4 has the entry.
+    pub term: Option<u64>,
+    /// The raft index.
+    pub index: u64,
+}
+
+/// The readable parts of one member's data directory.
+pub struct MemberState<'a> {
+    /// The WAL.
+    pub wal: Option<Wal<'a>>,
+    /// The database file, without the writes that are only in the WAL.
+    pub database: Option<&'a Snapshot>,
+    /// The metadata in the database; empty without one.
+    pub cluster: Cluster,
+    /// The condition of the directory.
+    pub health: Health,
+    /// For a [`Health::Lossy`] member, the raft index that its repair reaches, less the number of
+    /// earlier writes that the repair may lose.
+    pub recoverable: u64,
+    /// The raft index of the state on the pages, for a database whose B+tree is unreadable.
+    pub index_on_pages: Option<u64>,
+    /// The outline of the WAL.
+    pub log: RaftLog,
+    superseded: Option<(u64, u64)>,
+}
+
+impl<'a> MemberState<'a> {
+    /// Describes a member. `doubts` are those of its repair. A WAL without a member ID counts as
+    /// missing.
+    pub fn new(
+        wal: Option<Wal<'a>>,
+        database: Option<&'a Snapshot>,
+        health: Health,
+        doubts: &[Unproved],
+    ) -> Self {
+        let wal = wal.filter(|wal| wal.metadata.member != 0);
+        let cluster = database.map(Cluster::read).unwrap_or_default();
+        let applied = cluster.consistent_index.unwrap_or(0);
+        MemberState {
+            log: RaftLog::of(wal.as_ref().unwrap_or(&Wal::default()), applied, doubts),
+            superseded: wal.as_ref().and_then(superseded),
+            wal,
+            database,
+            cluster,
+            health,
+            recoverable: 0,
+            index_on_pages: None,
+        }
+    }
+
+    /// Returns the member ID, which only the WAL has.
+    pub fn id(&self) -> Option<u64> {
+        self.wal.as_ref().map(|wal| wal.metadata.member)
+    }
+
+    /// Returns the cluster ID, which only the WAL has.
+    pub fn cluster_id(&self) -> Option<u64> {
+        self.wal.as_ref().map(|wal| wal.metadata.cluster)
+    }
+
+    /// Returns the highest index that this member alone shows to be committed.
+    pub fn committed(&self) -> u64 {
+        self.log.commit_index
+    }
+
+    /// Returns the last entry of the WAL, of a raft snapshot or of the database.
+    pub(super) fn position(&self) -> Option<RaftPosition> {
+        let wal_end = self.log.last();
+        let applied_index = self.cluster.consistent_index.or(self.index_on_pages);
+        if let Some(index) = applied_index
+            && wal_end.is_none_or(|last| last.index < index)
+        {
+            let term = self.cluster.term.filter(|&term| term > 0);
+            return Some(RaftPosition { term, index });
+        }
+        wal_end.map(|Position { term, index }| RaftPosition {
+            term: Some(term),
+            index,
+        })
+    }
+
+    fn is_superseded(&self, index: u64) -> bool {
+        let contains = |(after, last)| after < index && index <= last;
+        self.superseded.is_some_and(contains)
+    }
+
+    /// Returns the entry with this index, unless a snapshot has replaced it.
+    pub(super) fn entry(&self, index: u64) -> Option<RaftEntry<'a>> {
+        if self.is_superseded(index) {
+            return None;
+        }
+        self.wal.as_ref()?.entry(index)
+    }
+
+    /// Iterates over the entries after `index` that no snapshot has replaced.
+    pub(super) fn entries_after(&self, index: u64) -> impl Iterator<Item = RaftEntry<'a>> + '_ {
+        self.wal
+            .iter()
+            .flat_map(move |wal| wal.after(index))
+            .filter(|entry| !self.is_superseded(entry.index))
+    }
+
+    /// Returns the members of the cluster at the committed index.
+    pub fn members(&self) -> Vec<Member> {
+        match &self.wal {
+            Some(wal) => members::raft_membership(&self.cluster, wal, self.committed())
+                .iter()
+                .cloned()
+                .collect(),
+            None => self.cluster.members.clone(),
+        }
+    }
+}
+
+// Compares the MVCC records of two members. Every member applies the same entries, so the records
+// of a revision are equal, as far as both members have reached it and have not compacted it.
+
+/// The differences between the MVCC records of two members.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordDivergence {
+    /// The numbers of the two members.
+    pub members: [usize; 2],
+    /// The first revision at which the records differ.
+    pub revision: Revision,
+    /// The etcd key of each member's record at that revision; `None` if it has no record.
+    pub keys: [Option<Vec<u8>>; 2],
+    /// The number of records that differ, or that one member lacks.
+    pub count: u64,
+}
+
+/// The range of revisions that a database covers.
+struct Coverage<'a> {
+    cluster: &'a Cluster,
+    revision: i64,
+}
+
+impl Coverage<'_> {
+    /// Returns true if this database must have `record`, which the database `holder` has.
+    fn requires(&self, record: &Record<'_>, holder: &Coverage<'_>) -> bool {
+        let main = record.key.revision.main;
+        let applied_indexes = self
+            .cluster
+            .consistent_index
+            .zip(holder.cluster.consistent_index);
+        let is_reached =
+            main <= self.revision || applied_indexes.is_some_and(|(own, other)| own >= other);
+        let compact_revision = self.cluster.compaction.compact_revision().unwrap_or(0);
+        // A value that survives a compaction survives every earlier one. Releases differ in the
+        // tombstones that they keep.
+        let holder_compaction = holder.cluster.compaction.finished;
+        let survives = !record.key.is_tombstone
+            && holder_compaction.is_some_and(|at| at.main >= compact_revision);
+        is_reached && (main > compact_revision || survives)
+    }
+}
+
+/// Returns the records of a member in revision order, and the revisions that they cover.
+fn read_records<'a>(
+    member: &'a MemberState<'_>,
+) -> Option<(impl Iterator<Item = Record<'a>>, Coverage<'a>)> {
+    // A damaged member is compared too, unless unreadable records would look like a divergence.
+    let database = member.database.filter(|database| {
+        member.health == Health::Intact
+            || Index::latest_of(database, &mut |_| false).is_ok_and(|index| index.damaged() == 0)
+    })?;
+    let coverage = Coverage {
+        cluster: &member.cluster,
+        revision: last_revision(database).ok()?,
+    };
+    let Ok(Some(key_bucket)) = bucket(database, KEY_BUCKET) else {
+        return None;
+    };
+    let records = key_bucket
+        .iter()
+        .flatten()
+        .filter_map(|element| Record::read(&element).ok());
+    Some((records, coverage))
+}
+
+/// Compares the databases of two members in one pass. Returns `None` if they agree, or if one of
+/// the members has unreadable records.
+pub(super) fn compare_records(
+    members: &[MemberState<'_>],
+    pair: [usize; 2],
+) -> Option<RecordDivergence> {
+    let (left, left_covers) = read_records(&members[pair[0]])?;
+    let (right, right_covers) = read_records(&members[pair[1]])?;
+    let mut left = left.peekable();
+    let mut right = right.peekable();
+    let mut divergence: Option<RecordDivergence> = None;
+    loop {
+        let order = match (left.peek(), right.peek()) {
+            (Some(one), Some(other)) => one.key.revision.cmp(&other.key.revision),
+            (Some(_), None) => Ordering::Less,
+            (None, _) => Ordering::Greater,
+        };
+        let records = [
+            left.next_if(|_| order.is_le()),
+            right.next_if(|_| order.is_ge()),
+        ];
+        let (record, differs) = match &records {
+            [Some(one), Some(other)] => (one, one != other),
+            [Some(one), None] => (one, right_covers.requires(one, &left_covers)),
+            [None, Some(other)] => (other, left_covers.requires(other, &right_covers)),
+            [None, None] => return divergence,
+        };
+        if differs {
+            let first = || RecordDivergence {
+                members: pair,
+                revision: record.key.revision,
+                keys: records.map(|record| record.map(|record| record.kv.key.to_vec())),
+                count: 0,
+            };
+            divergence.get_or_insert_with(first).count += 1;
+        }
+    }
 }
 
 #[cfg(test)]

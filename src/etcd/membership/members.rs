@@ -1,9 +1,6 @@
 //! The members of a cluster: their IDs, their form in the database, and the WAL entries that change
 //! them.
 
-pub mod raft;
-pub mod traces;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
@@ -13,7 +10,12 @@ use super::peers::Peers;
 use crate::etcd::buckets::{MEMBERS_BUCKET, REMOVED_BUCKET};
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::proto::{Attributes, AttributesRequest, ConfChange};
+use crate::etcd::wal::apply::rules::minor_version_of;
 use crate::etcd::wal::buckets::Buckets;
+use crate::etcd::wal::entry::EntryData;
+use crate::etcd::wal::read::{IndexRange, Wal};
+use crate::etcd::wal::request::Request;
+use crate::etcd::wal::snap::RaftSnapshot;
 use crate::value::codec::go_json::push_escaped;
 
 // The types of a ConfChange.
@@ -277,6 +279,317 @@ impl Membership {
         }
         for &id in self.removed.difference(&stored.removed) {
             buckets.set(REMOVED_BUCKET, &member_key(id), Some(b"removed".to_vec()));
+        }
+    }
+}
+
+// The membership of a data directory, according to raft.
+//
+// etcd 3.4 and 3.5 build the membership from the newest `.snap` file and the ConfChange entries
+// after it. They write bucket `members` but never read it, and the bucket can be wrong: a restore
+// by etcd 3.4 leaves the former members in it. etcd 3.6 lists the members of the bucket, but raft
+// still starts from the ConfState of its snapshot. Since 3.7 the bucket is authoritative.
+
+/// Returns the membership after the entry `index`, from the WAL and its `.snap` file alone. `None`
+/// if they do not reach back far enough.
+pub fn members_from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Membership> {
+    let IndexRange { first, last } = wal.range()?;
+    if index > last {
+        return None;
+    }
+    let is_usable = |snapshot: &RaftSnapshot<'_>| {
+        // A `.snap` file can be left over from a previous WAL. The new WAL has no record of it.
+        (first.saturating_sub(1)..=index).contains(&snapshot.index)
+            && (first > 1 || wal.has_snapshot(snapshot.index, snapshot.term))
+    };
+    let snapshot = wal.snap_file.and_then(RaftSnapshot::read).filter(is_usable);
+    let (mut members, start) = if let Some(snapshot) = snapshot
+        && let Some(stored) = Membership::from_v2_json(snapshot.v2_store)
+    {
+        (stored, snapshot.index)
+    } else if first == 1 {
+        (Membership::default(), 0)
+    } else {
+        return None;
+    };
+    apply_changes(&mut members, wal, start, index, minor);
+    (!members.members.is_empty()).then_some(members)
+}
+
+/// Returns the membership after the entry `index`, for a database that `wal` continues. `index`
+/// must not be below the database's `consistent_index`.
+pub fn raft_membership(database: &Cluster, wal: &Wal<'_>, index: u64) -> Membership {
+    let minor = minor_version_of(database);
+    let mut members = members_in_bucket(database, wal, index);
+    correct_membership(&mut members, wal, index, minor);
+    members
+}
+
+/// Returns the members that bucket `members` has after the entry `index`, and raft does not.
+pub fn former_members(database: &Cluster, wal: &Wal<'_>, index: u64) -> Vec<Member> {
+    let current = raft_membership(database, wal, index);
+    // The database of etcd 3.4 can hold changes from after its `consistent_index`.
+    let later_ids: BTreeSet<u64> = added_after(wal, index).collect();
+    let mut stored = members_in_bucket(database, wal, index).members;
+    stored.retain(|id, _| !current.members.contains_key(id) && !later_ids.contains(id));
+    stored.into_values().collect()
+}
+
+/// Returns the content of bucket `members` after the entry `index`.
+fn members_in_bucket(database: &Cluster, wal: &Wal<'_>, index: u64) -> Membership {
+    let mut members = Membership::of_database(database);
+    let applied = database.consistent_index.unwrap_or(0);
+    apply_changes(
+        &mut members,
+        wal,
+        applied,
+        index,
+        minor_version_of(database),
+    );
+    members
+}
+
+/// Iterates over the IDs of the members that the entries after `index` add.
+fn added_after(wal: &Wal<'_>, index: u64) -> impl Iterator<Item = u64> {
+    wal.after(index).filter_map(|entry| match entry.content {
+        EntryData::ConfChange(data) => added_member(data),
+        EntryData::Request(_) => None,
+    })
+}
+
+/// Returns the IDs that raft can have after the entry `index`: those of the last snapshot record,
+/// and those that were added since. Returns `None` if entries in between are missing.
+fn possible_ids(wal: &Wal<'_>, index: u64) -> Option<BTreeSet<u64>> {
+    let IndexRange { first, last } = wal.range()?;
+    let bootstrap = || wal.begins_with_cluster().then(|| (0, Vec::new()));
+    let (start, ids) = wal.members_at_snapshot(index).or_else(bootstrap)?;
+    let is_continuous = first <= start.saturating_add(1) && index <= last;
+    is_continuous.then(|| ids.into_iter().chain(added_after(wal, start)).collect())
+}
+
+/// Replaces `members`, as a database has them after the entry `index`, by raft's membership. Names
+/// and client URLs are kept.
+pub(in crate::etcd) fn correct_membership(
+    members: &mut Membership,
+    wal: &Wal<'_>,
+    index: u64,
+    minor: Option<u32>,
+) {
+    if minor.is_none_or(|minor| minor < 6)
+        && let Some(mut raft_members) = members_from_wal(wal, index, minor)
+    {
+        raft_members.copy_attributes(members);
+        *members = raft_members;
+    }
+    // etcd 3.6 copies the bucket into its `.snap` files, so their v2 store can be wrong, too.
+    if minor.is_none_or(|minor| minor < 7)
+        && members.members.len() > 1
+        && let Some(ids) = possible_ids(wal, index)
+        && members.iter().any(|member| ids.contains(&member.id))
+    {
+        members.members.retain(|id, _| ids.contains(id));
+    }
+    if members.iter().any(|member| member.name.is_empty()) {
+        add_published_names(members, wal);
+    }
+}
+
+/// Names the members that have started but have no name in the database. Some releases of etcd 3.5
+/// store the attributes of a member that joins in the v2 store only, and a killed etcd may have
+/// them only in the WAL.
+fn add_published_names(members: &mut Membership, wal: &Wal<'_>) {
+    let snapshot = wal.snap_file.and_then(RaftSnapshot::read);
+    let mut published = members.clone();
+    if let Some(stored) = snapshot.and_then(|snapshot| Membership::from_v2_json(snapshot.v2_store))
+    {
+        published.copy_attributes(&stored);
+    }
+    for entry in wal.after(snapshot.map_or(0, |snapshot| snapshot.index)) {
+        if let EntryData::Request(data) = entry.content {
+            match Request::read(data) {
+                Ok(Request::V2 { path, value }) => published.publish_v2_attributes(path, value),
+                Ok(Request::Member(attributes)) => published.publish_attributes(attributes),
+                _ => {}
+            }
+        }
+    }
+    published.copy_attributes(members);
+    *members = published;
+}
+
+/// Returns true if raft has other members than the database, at its `consistent_index`.
+pub fn differs_from_database(database: &Cluster, wal: &Wal<'_>) -> bool {
+    let raft_membership = raft_membership(database, wal, database.consistent_index.unwrap_or(0));
+    raft_membership.members != Membership::of_database(database).members
+}
+
+/// Applies the ConfChange entries after `applied_index`, up to and including `last_index`.
+fn apply_changes(
+    members: &mut Membership,
+    wal: &Wal<'_>,
+    applied_index: u64,
+    last_index: u64,
+    minor: Option<u32>,
+) {
+    for entry in wal
+        .after(applied_index)
+        .take_while(|entry| entry.index <= last_index)
+    {
+        if let EntryData::ConfChange(data) = entry.content {
+            members.apply_conf_change(data, minor);
+        }
+    }
+}
+
+// The members of a cluster whose bucket `members` is lost, from the traces in other files.
+//
+// A list of members is in each raft snapshot, each copy of the database, and each old page that
+// held the bucket. The WAL has the later changes, and a member publishes its name at every start.
+// A list counts only if it has the member ID of the WAL, so that of another cluster is never used.
+
+/// The smallest page size. A record that crosses a multiple of it is not found.
+const PAGE: usize = 4096;
+
+/// The stand-in for a member ID that is lost. It matches every member.
+const ANY_MEMBER: u64 = 0;
+
+/// The files that may list the members.
+pub struct Traces<'a> {
+    /// The content of the `.snap` files.
+    pub snap_files: &'a [Vec<u8>],
+    /// Backups, other members, and databases that the leader has sent.
+    pub databases: &'a [Cluster],
+    /// The bytes of the damaged database.
+    pub pages: &'a [u8],
+}
+
+/// A list of members after the raft entry `index`; 0 if the entry is unknown.
+#[derive(Default)]
+struct MemberList {
+    index: u64,
+    members: Membership,
+}
+
+/// Returns true if `members` has the name and the peer URL of the member `own_id`, or of any member
+/// if that ID is lost (0).
+pub fn identifies<'m>(members: impl IntoIterator<Item = &'m Member>, own_id: u64) -> bool {
+    members.into_iter().any(|member| {
+        (own_id == ANY_MEMBER || member.id == own_id)
+            && !member.name.is_empty()
+            && !member.peer_urls.is_empty()
+    })
+}
+
+impl Traces<'_> {
+    /// Returns the members at the end of `wal`, if a file has the name and the peer URL of the
+    /// WAL's member. `state` is the recovered state, which lacks them.
+    pub fn members(&self, state: &Cluster, wal: &Wal<'_>) -> Option<Vec<Member>> {
+        let own_id = wal.metadata.member;
+        if state.removed.contains(&own_id) {
+            return None;
+        }
+
+        // The lists in the order of preference. The first that yields the WAL's member is used.
+        let mut lists: Vec<_> = self
+            .snap_files
+            .iter()
+            .filter_map(|file| MemberList::from_snap_file(file))
+            .collect();
+        lists.extend(self.databases.iter().map(MemberList::of_database));
+        lists.sort_by_key(|list| std::cmp::Reverse(list.index));
+        if let Some(list) = MemberList::from_pages(self.pages, own_id) {
+            lists.push(list);
+        }
+        // A state without any name has only the members that the WAL adds, and may lack others.
+        let is_whole = identifies(&state.members, ANY_MEMBER);
+        let place = if is_whole { 0 } else { lists.len() };
+        lists.insert(place, MemberList::of_database(state));
+        lists.push(MemberList::default());
+
+        let has_own = |members: &Membership| {
+            members
+                .iter()
+                .any(|m| own_id == ANY_MEMBER || m.id == own_id)
+        };
+        let mut members = lists
+            .iter()
+            .map(|list| list.apply_later_changes(wal))
+            .find(has_own)?;
+        // The newest name of each member is set last.
+        for list in lists.iter().rev() {
+            members.copy_attributes(&list.members);
+        }
+        publish_names(&mut members, wal);
+        identifies(members.iter(), own_id).then(|| members.iter().cloned().collect())
+    }
+}
+
+impl MemberList {
+    fn from_snap_file(file: &[u8]) -> Option<MemberList> {
+        let snapshot = RaftSnapshot::read(file)?;
+        Some(MemberList {
+            index: snapshot.index,
+            members: Membership::from_v2_json(snapshot.v2_store)?,
+        })
+    }
+
+    fn of_database(cluster: &Cluster) -> MemberList {
+        MemberList {
+            index: cluster.consistent_index.unwrap_or(0),
+            members: Membership::of_database(cluster),
+        }
+    }
+
+    /// Reads the members on a page that has the record of the member `own_id`. The age of a page is
+    /// unknown, so the longest list is taken: a repair then asks before it splits a cluster.
+    fn from_pages(database: &[u8], own_id: u64) -> Option<MemberList> {
+        let on_pages = database.chunks(PAGE).map(|page| {
+            page.split(|&byte| byte == b'{')
+                .filter_map(parse_member_record)
+                .collect::<Vec<_>>()
+        });
+        let members = on_pages
+            .filter(|members| members.iter().any(|member| member.id == own_id))
+            .max_by_key(|members| (identifies(members, own_id), members.len()))?;
+        Some(MemberList::of_database(&Cluster {
+            members,
+            ..Cluster::default()
+        }))
+    }
+
+    /// Returns the members after all later ConfChange entries, also those behind a gap.
+    fn apply_later_changes(&self, wal: &Wal<'_>) -> Membership {
+        let mut members = self.members.clone();
+        for entry in wal.all_entries().filter(|entry| entry.index > self.index) {
+            if let EntryData::ConfChange(data) = entry.content {
+                members.apply_conf_change(data, None);
+            }
+        }
+        members
+    }
+}
+
+/// Parses a value of bucket `members`, `{"id":1,"peerURLs":[…],…}`, from the bytes after its brace.
+fn parse_member_record(bytes: &[u8]) -> Option<Member> {
+    let rest = bytes.strip_prefix(b"\"id\":")?;
+    let (digits, rest) = rest.split_at(rest.iter().position(|&byte| byte == b',')?);
+    let id = std::str::from_utf8(digits).ok()?.parse().ok()?;
+    if id == 0 || !rest.starts_with(b",\"peerURLs\":") {
+        return None;
+    }
+    let fields = bytes.split_inclusive(|&byte| byte == b'}').next()?;
+    Member::from_json(id, &[b"{", fields].concat())
+}
+
+fn publish_names(members: &mut Membership, wal: &Wal<'_>) {
+    for entry in wal.all_entries() {
+        let EntryData::Request(data) = entry.content else {
+            continue;
+        };
+        match Request::read(data) {
+            Ok(Request::V2 { path, value }) => members.publish_v2_attributes(path, value),
+            Ok(Request::Member(attributes)) => members.publish_attributes(attributes),
+            _ => {}
         }
     }
 }

@@ -8,16 +8,16 @@ use super::damaged::{Idle, diagnose_if_idle};
 use super::data_dir::{
     WalRead, find_data_dir, note_on_included_writes, pending_snap_db, wal_files,
 };
+use super::etcd::warn_if_untested;
 use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
 use super::rebuilt_file;
-use super::untested::warn_if_untested;
 use crate::bolt::salvage::Options as SalvageOptions;
 use crate::bolt::{DbFile, Meta};
 use crate::etcd::datadir::layer::{commit_to, state_of};
+use crate::fs::copy;
 use crate::fs::copy::in_use::{self, VerifiedCopy, Writers};
 use crate::fs::copy::salvaged::{self, SalvageLosses, Salvaged};
-use crate::fs::copy::{self, live};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
@@ -37,7 +37,7 @@ pub fn in_use(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
         Idle::Replayable(plan) => Some(*plan),
         Idle::NoDamage => None,
     };
-    let stand_in = in_use::open_copy(path, options.wait.max(live::WAIT_LIMIT))?;
+    let stand_in = in_use::open_copy(path, options.wait.max(in_use::WAIT_LIMIT))?;
     let opened = Opened {
         plan,
         ..Opened::from_stand_in(stand_in)

@@ -27,9 +27,9 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use super::data_dir::wal_files;
+use super::etcd::warn_if_untested;
 use super::opened::Opened;
 use super::options::{Access, Depth, Options, WalMode};
-use super::untested::warn_if_untested;
 use crate::bolt::file::Disk;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};

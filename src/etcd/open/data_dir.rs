@@ -1,5 +1,6 @@
 //! Finds the data directory and the WAL of a database, and reports what replay leaves out.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
@@ -9,17 +10,19 @@ use crate::bolt::{DbFile, Disk, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::datadir::member::backups_of;
 use crate::etcd::datadir::notices;
-use crate::etcd::datadir::replay::ReplayOptions;
-use crate::etcd::datadir::state::{self, WalSummary};
+use crate::etcd::datadir::path::parent_of_data_dirs;
+use crate::etcd::datadir::state::{self, ReplayOptions, WalSummary};
 use crate::etcd::datadir::wal_files::WalFiles;
-use crate::etcd::directory::DataDir;
+use crate::etcd::directory::{DataDir, PathKind, classify};
 use crate::etcd::is_etcd;
 use crate::etcd::meta::Cluster;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::Replayed;
+use crate::fs::database::advice::for_path_error;
 use crate::fs::database::{self, OpenMode};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::deleted;
 use crate::host::text::plural;
 
 /// Reads the file at `path` without its lock and without its WAL, for a lower bound of its
@@ -261,4 +264,33 @@ pub(super) fn warn_of_unapplied(directory: &DataDir, writes: &str) {
         "this is the database file alone, without the {writes} that only the WAL in {} has",
         directory.wal().maybe_quote()
     );
+}
+
+// Finds the data directory for a command that takes no database file.
+
+/// Finds the data directory at `path`, which may have lost its database or its WAL. If the user
+/// may not read the directory, the attempt to open its files says so.
+///
+/// # Errors
+/// `path` is not a directory, or has none of etcd's files.
+pub fn find_member(path: &Path) -> Result<DataDir> {
+    let shown = path.maybe_quote();
+    let next = "Give the data directory of each member, such as a copy of /var/lib/etcd.";
+    let failure = match classify(path) {
+        PathKind::DataDir | PathKind::Denied => return Ok(DataDir::at(path)),
+        PathKind::Parent(children) => parent_of_data_dirs(path, &children),
+        PathKind::Directory => Failure::new(format!("{shown} is not an etcd data directory"), next),
+        PathKind::NoDirectory => match fs::metadata(path) {
+            Ok(_) => Failure::new(
+                format!(
+                    "{shown} is not a directory, and several paths are compared as the members of \
+                     an etcd cluster"
+                ),
+                format!("{next} Check database files without data directories."),
+            ),
+            Err(e) => Failure::new(format!("{shown}: {e}"), for_path_error(&e)),
+        },
+    };
+    deleted::refuse(path)?;
+    Err(failure)
 }

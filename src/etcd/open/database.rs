@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use super::damaged::Diagnosed;
+use super::etcd::{refuse_untested, warn_if_untested};
 use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
-use super::untested::{refuse_untested, warn_if_untested};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::running;
 use crate::etcd::repair::plan::StateSource;

@@ -1,12 +1,15 @@
-//! Tells a database of etcd from any other.
+//! Tells a database of etcd from any other, refuses an untested release, and builds the key index.
 
 use std::path::Path;
+use std::sync::Once;
 
 use os_display::Quotable;
 
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::is_etcd;
+use crate::etcd::mvcc::index::{Index, IndexError};
+use crate::etcd::release::Version;
 use crate::host::failure::{Failure, Result};
 
 /// Refuses a database that is not etcd's.
@@ -36,4 +39,66 @@ pub fn verify_etcd(path: &Path, snapshot: &Snapshot) -> Result<()> {
         format!("{} is not an etcd database", path.maybe_quote()),
         "Give a data directory, its member/snap/db, or a snapshot.",
     ))
+}
+
+// Guards against the database of an etcd release that is newer than the tested ones. Its format
+// may have changed in ways that boltfs does not notice.
+
+const TESTED: Version = Version::NEWEST_TESTED;
+
+fn untested_version(database: &Snapshot) -> Option<Version> {
+    Version::of_database(database).filter(|&version| version > TESTED && is_etcd(database))
+}
+
+/// Warns if `database` is of an untested release. A command that opens it several times warns once.
+pub(super) fn warn_if_untested(database: &Snapshot) {
+    static WARNING: Once = Once::new();
+    if let Some(version) = untested_version(database) {
+        WARNING.call_once(|| {
+            log::warn!(
+                "storage version {version} is newer than the tested ones (up to etcd {TESTED}): \
+                 boltfs may misread this database"
+            );
+        });
+    }
+}
+
+/// Refuses to write `database`, which was read from `path`, if it is of an untested release.
+///
+/// # Errors
+/// The release is untested.
+pub fn refuse_untested(path: &Path, database: &Snapshot) -> Result<()> {
+    let Some(version) = untested_version(database) else {
+        return Ok(());
+    };
+    Err(Failure::new(
+        format!(
+            "{} is from etcd {version}, which may not start from what this boltfs writes",
+            path.maybe_quote()
+        ),
+        "Nothing was written. Use a newer boltfs, or keep a copy and add --force.",
+    ))
+}
+
+// The index of etcd's keys, with failures that say what to do.
+
+/// Builds the index of the keys at `revision`, or at the latest revision.
+///
+/// # Errors
+/// The revision is compacted or in the future, or the records are damaged.
+pub fn build_index(snapshot: &Snapshot, revision: Option<i64>) -> Result<Index> {
+    let index = match revision {
+        Some(revision) => Index::at(snapshot, revision),
+        None => Index::latest(snapshot),
+    };
+    index.map_err(|e| index_failure(&e))
+}
+
+/// Adds advice to an error from building the index.
+pub fn index_failure(e: &IndexError) -> Failure {
+    let next = match e {
+        IndexError::Compacted { .. } | IndexError::Future { .. } => "Give another revision.",
+        IndexError::NotEtcd | IndexError::Damaged(_) => "Look for damage: boltfs check DB",
+    };
+    Failure::new(e.to_string(), next)
 }

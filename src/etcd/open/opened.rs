@@ -9,14 +9,14 @@ use os_display::Quotable;
 use super::data_dir::{
     WalRead, find_data_dir, note_on_included_writes, pending_snap_db, wal_files, warn_of_unapplied,
 };
+use super::etcd::warn_if_untested;
 use super::options::{Access, Options, WalMode};
-use super::untested::warn_if_untested;
 use crate::bolt::check::Report;
 use crate::bolt::{DbFile, Snapshot};
+use crate::etcd::datadir::commit::MemberFacts;
 use crate::etcd::datadir::history::WalHistory;
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::datadir::state::{self, WalSummary};
-use crate::etcd::datadir::target::MemberFacts;
 use crate::etcd::datadir::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Cluster;

@@ -3,25 +3,23 @@
 //!
 //! `check` prints the plan, and `repair`, `etcd restore` and `salvage` run it.
 
-mod failure;
-mod json;
 mod next_step;
-mod refusal;
-mod summary;
 mod text;
 
 use std::path::PathBuf;
 
-use super::audit::ownership::Ownership;
+use serde_json::{Value, json};
+
 use super::audit::{Audit, Lack};
-use super::rebuild::report::{KeyDoubt, RebuildReport, Unproved};
+use super::ownership::Ownership;
+use super::rebuild::report::{Cut, KeyDoubt, RebuildReport, Unproved};
+use crate::etcd::datadir::broken_segment::Discarded;
 use crate::etcd::meta::Member;
 use crate::etcd::startup::Fault;
 use crate::etcd::wal::continuity::Mismatch;
-pub use failure::{not_continued, not_repaired};
-pub use next_step::{Backup, Invocation};
-pub use refusal::{Overrides, Refusal};
-pub use summary::{MAX_LINES, fit};
+use crate::host::text::visible::key;
+pub use next_step::{Backup, Invocation, not_continued, not_repaired};
+pub use text::{MAX_LINES, fit};
 
 /// The origin of a recovered state. Except for `Pages` and `Input`, the WAL is replayed on top.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -217,4 +215,158 @@ impl Plan {
             .filter(|(key, doubt)| *doubt == KeyDoubt::LeftOut && !losses.contains_key(key));
         (lost.count() + left_out.count()) as u64
     }
+}
+
+// The reasons not to write a recovered state.
+
+const FORCE: &str = "--force";
+const FORCE_NEW_CLUSTER: &str = "--force-new-cluster";
+
+/// The flags of `boltfs repair` that override refusals.
+#[derive(Debug, Clone, Copy)]
+pub struct Overrides {
+    /// `--force`
+    pub force: bool,
+    /// `--force-new-cluster`
+    pub force_new_cluster: bool,
+}
+
+/// A reason not to write a recovered state.
+#[derive(Debug, Clone)]
+pub enum Refusal {
+    /// etcd has cut committed entries from the WAL, and a copy of the segment still has them.
+    DiscardedEntries(Discarded),
+    /// Authentication may have been enabled, and its users and roles are lost.
+    LostUsers,
+    /// The database is lost, and the WAL does not begin with the cluster.
+    LostDatabase,
+    /// This input shares the directory's old records, and contradicts its new ones.
+    DivergedInput(PathBuf),
+    /// Nothing ties this input to the directory.
+    UnprovedInput(PathBuf),
+    /// etcd may have denied writes in the WAL, and the permissions of their time are lost.
+    UnknownPermissions,
+    /// Most of the keys that were found would be dropped.
+    MostKeysDropped,
+    /// The result is a one-member cluster, and there are other members.
+    OtherMembers,
+    /// The WAL directory is missing, and may be elsewhere.
+    NoWalDirectory,
+    /// No member has a name, or the WAL does not show which of several is this one.
+    NoMemberName,
+    /// The keys of the v2 store would be lost.
+    V2Keys,
+}
+
+impl Refusal {
+    /// Returns the flag of `boltfs repair` that overrides the refusal, if there is one.
+    pub fn flag(&self) -> Option<&'static str> {
+        match self {
+            Refusal::LostUsers | Refusal::NoMemberName => None,
+            Refusal::OtherMembers => Some(FORCE_NEW_CLUSTER),
+            _ => Some(FORCE),
+        }
+    }
+
+    /// Returns true if none of the `flags` overrides the refusal.
+    pub fn applies_despite(&self, flags: Overrides) -> bool {
+        match self.flag() {
+            Some(FORCE) => !flags.force,
+            Some(_) => !flags.force_new_cluster,
+            None => true,
+        }
+    }
+
+    /// Returns the name in JSON output.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Refusal::DiscardedEntries(_) => "discarded_entries",
+            Refusal::LostUsers => "lost_users",
+            Refusal::LostDatabase => "lost_database",
+            Refusal::DivergedInput(_) => "diverged_input",
+            Refusal::UnprovedInput(_) => "unproved_input",
+            Refusal::UnknownPermissions => "unknown_permissions",
+            Refusal::MostKeysDropped => "most_keys_dropped",
+            Refusal::OtherMembers => "other_members",
+            Refusal::NoWalDirectory => "no_wal_directory",
+            Refusal::NoMemberName => "no_member_name",
+            Refusal::V2Keys => "v2_keys",
+        }
+    }
+}
+
+// A plan as JSON, for `check --json`, `repair --json` and `salvage --report`.
+
+impl Plan {
+    /// Returns the whole plan.
+    pub fn json(&self) -> Value {
+        let (source, input) = match &self.source {
+            StateSource::Database => ("database", None),
+            StateSource::Received => ("received_database", None),
+            StateSource::WalAlone => ("wal", None),
+            StateSource::Backup(path) => ("input_and_wal", Some(path)),
+            StateSource::NewestTree => ("newest_tree", None),
+            StateSource::ContradictedDatabase => ("contradicted_database", None),
+            StateSource::Pages => ("pages", self.report.base.as_ref()),
+            StateSource::Input(path) => ("input", Some(path)),
+        };
+        let losses = self.audit.losses.iter().map(|(name, loss)| {
+            let lacks = match loss.lack {
+                Lack::Key => "key",
+                Lack::Value => "value",
+                Lack::Deletion => "deletion",
+            };
+            json!({"key": key(name), "lacks": lacks, "why": self.explain_loss(loss)})
+        });
+        let missing = self
+            .report
+            .missing
+            .iter()
+            .map(|range| json!({"first": range.first, "last": range.last}));
+        let doubtful = self
+            .report
+            .doubtful
+            .iter()
+            .map(|(name, why)| json!({"key": key(name), "why": why.to_string()}));
+        let refusals = self
+            .refusals
+            .iter()
+            .map(|refusal| json!({"reason": refusal.name(), "flag": refusal.flag()}));
+        json!({
+            "is_exact": self.exactness() == Exactness::Exact,
+            "summary": self.outcome(),
+            "faults": self.faults.iter().map(|fault| &fault.cause).collect::<Vec<_>>(),
+            "source": source,
+            "input": input.map(|path| path.to_string_lossy()),
+            "keys": self.keys,
+            "revision": self.proved_revision(),
+            "is_revision_lower_bound": self.report.min_revision.is_some(),
+            "raft_index": self.index,
+            "losses": losses.collect::<Vec<_>>(),
+            "missing_revisions": missing.collect::<Vec<_>>(),
+            "is_mixture": self.exactness() == Exactness::Mixture,
+            "later_writes": self.report.cut.as_ref().map(later_writes),
+            "doubtful_keys": doubtful.collect::<Vec<_>>(),
+            "only_in_inputs": self.offered_keys().into_iter().map(key).collect::<Vec<_>>(),
+            "doubts": self.doubts(),
+            "refusals": refusals.collect::<Vec<_>>(),
+        })
+    }
+}
+
+fn later_writes(cut: &Cut) -> Value {
+    let holes = cut
+        .holes
+        .iter()
+        .map(|range| json!({"first": range.first, "last": range.last}));
+    let fragments = cut
+        .fragments
+        .iter()
+        .map(|fragment| json!({"key": key(&fragment.key), "revision": fragment.revision}));
+    json!({
+        "lost": cut.lost_writes,
+        "is_estimated": cut.is_estimated,
+        "missing_revisions": holes.collect::<Vec<_>>(),
+        "fragments": fragments.collect::<Vec<_>>(),
+    })
 }

@@ -18,8 +18,6 @@
 //!
 //! The files of the directory are only read.
 
-mod candidate;
-mod options;
 mod related;
 mod sources;
 
@@ -29,17 +27,15 @@ use super::plan::{Plan, Refusal, StateSource};
 use super::rebuild::report::Unproved;
 use super::state::Recovered;
 use crate::etcd::datadir::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
-use crate::etcd::membership::compare::quorum::{Quorum, RaftLog};
 use crate::etcd::membership::peers::Peers;
+use crate::etcd::membership::quorum::{Quorum, RaftLog};
 use crate::etcd::meta::Cluster;
 use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
-use candidate::Candidate;
-use options::Goal;
-pub use options::PlannerOptions;
-use related::RelatedInputs;
-use sources::{Sources, survey};
+pub use related::PlannerOptions;
+use related::{Goal, RelatedInputs};
+use sources::{Candidate, Sources, survey};
 
 /// Recovers the last state of the directory, which need not be damaged.
 ///

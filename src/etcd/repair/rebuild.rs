@@ -37,13 +37,10 @@
 //! | [`report`], `unproved` | the origin of the keys, and everything that is not proved |
 
 mod account;
-mod anchors;
 mod base;
-mod graft;
 mod holes;
 pub mod inspect;
 mod join;
-mod joined_key;
 mod joined_keys;
 mod leaf;
 mod leases;
@@ -58,7 +55,6 @@ mod scan;
 mod state;
 mod steps;
 mod tree;
-mod unproved;
 
 pub use passes::{JoinOptions, Rebuilt};
 pub use state::{LOST_AND_FOUND, Rebuilder, RebuiltContent};

@@ -9,8 +9,8 @@ use std::path::Path;
 
 use os_display::Quotable;
 
+use crate::etcd::datadir::commit::unique_token;
 use crate::etcd::datadir::state::BUMP;
-use crate::etcd::datadir::target::unique_token;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::{Cluster, Member};
 use crate::host::failure::{Failure, Result};

@@ -4,10 +4,9 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use super::installed::Purpose;
 use super::replaced;
 use super::request::Restore;
-use super::write::NewState;
+use super::write::{NewState, Purpose};
 use crate::bolt::Snapshot;
 use crate::bolt::check::Severity;
 use crate::etcd::check::{self, Finding, Severity as Consequence};
@@ -17,8 +16,8 @@ use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Member;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::open::{self, Access, Depth, Opened, WalMode, verify_etcd};
-use crate::etcd::repair::audit::ownership::Ownership;
 use crate::etcd::repair::input::Input;
+use crate::etcd::repair::ownership::Ownership;
 use crate::etcd::repair::plan::{MAX_LINES, Plan, Refusal};
 use crate::etcd::repair::planner::{PlannerOptions, replay_over_input};
 use crate::etcd::salvage::SalvagedKeys;

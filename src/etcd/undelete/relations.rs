@@ -3,10 +3,9 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::history::{DeletionStart, State};
+use super::history::{DeletionStart, PastChange, State};
 use super::plan::{Databases, KeyFinding, PlanError, PlannedPut};
 use super::planner::{Planner, Role};
-use super::sources::PastChange;
 use super::target::DEFINITIONS;
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::Resource;

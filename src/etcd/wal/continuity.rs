@@ -17,18 +17,15 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use super::answer::Answer;
-use super::apply::auth::Auth;
-use super::apply::permissions::Caller;
+use super::apply::auth::{Auth, Caller};
 use super::apply::rules::minor_version_of;
 use super::entry::EntryData;
-use super::evaluate::{KnownOutcome, Lookup, evaluate};
-use super::key_state::KeyState;
+use super::evaluate::{KeyState, KnownOutcome, Lookup, evaluate};
 use super::read::{IndexRange, Wal};
 use super::request::{CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn};
 use super::timeline::EMPTY_REVISION;
 use crate::bolt::Snapshot;
-use crate::etcd::membership::members::added_member;
-use crate::etcd::membership::members::raft;
+use crate::etcd::membership::members::{self, added_member};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
@@ -147,7 +144,7 @@ fn has_same_members(cluster: &Cluster, wal: &Wal<'_>, applied: u64) -> bool {
     if cluster.members.is_empty() || is_known(wal.metadata.member) {
         return true;
     }
-    match raft::from_wal(wal, applied, minor_version_of(cluster)) {
+    match members::members_from_wal(wal, applied, minor_version_of(cluster)) {
         Some(members) => members.iter().any(|member| is_known(member.id)),
         // The member has joined after the snapshot.
         None => wal.after(applied).any(|entry| {

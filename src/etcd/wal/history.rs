@@ -38,19 +38,19 @@
 
 mod align;
 mod evidence;
-mod keys;
 mod simulate;
-pub mod unapplied;
 mod uncertainty;
 
 use std::collections::BTreeMap;
 
+use super::entry::{EntryData, RaftEntry};
+use super::request::{KeyRange, Operation, Request};
 use super::timeline::{EMPTY_REVISION, Timeline};
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::root_edits;
 use crate::etcd::mvcc::compact::compacted_at;
-use crate::etcd::mvcc::history::rebuilt::{GUESSED_SUB, UNORDERED_SUB};
+use crate::etcd::mvcc::history::{GUESSED_SUB, UNORDERED_SUB};
 use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 use evidence::HistoryFacts;
 pub use evidence::{CompactedDatabase, Requests};
@@ -229,4 +229,48 @@ fn build_record<'a>(main: i64, sub: i64, change: &PossibleChange<'a>) -> (Record
         ..change.kv
     };
     (key, kv)
+}
+
+// The writes in WAL entries that cannot be replayed, usually because entries before them are lost.
+// Their outcome depends on the lost state, so each is only a write that a client has requested.
+
+/// A put or a deletion that a WAL entry requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RequestedWrite<'a> {
+    /// The raft index of the entry.
+    pub index: u64,
+    /// The key, or the range of a deletion.
+    pub keys: KeyRange<'a>,
+    /// The value; `None` for a deletion.
+    pub value: Option<&'a [u8]>,
+}
+
+/// Returns the writes that `entries` request, in order. A Txn contributes both of its branches.
+pub fn requested_writes<'a>(
+    entries: impl Iterator<Item = RaftEntry<'a>>,
+) -> Vec<RequestedWrite<'a>> {
+    let mut writes = Vec::new();
+    for RaftEntry { index, content, .. } in entries {
+        let mut add = |operation: &Operation<'a>| {
+            let (keys, value) = match *operation {
+                // With `ignore_value`, a put changes only the lease.
+                Operation::Put(put) if !put.ignore_value => {
+                    (KeyRange::one(put.key), Some(put.value))
+                }
+                Operation::Delete(keys) => (keys, None),
+                _ => return,
+            };
+            writes.push(RequestedWrite { index, keys, value });
+        };
+        let EntryData::Request(data) = content else {
+            continue;
+        };
+        match Request::read(data) {
+            Ok(Request::Put(put)) => add(&Operation::Put(put)),
+            Ok(Request::Delete(keys)) => add(&Operation::Delete(keys)),
+            Ok(Request::Transaction(txn)) => txn.visit(&mut add),
+            _ => {}
+        }
+    }
+    writes
 }

@@ -3,17 +3,16 @@
 use std::borrow::Cow;
 
 use super::apply::Applier;
-pub use super::apply::error::ReplayError;
+pub use super::apply::ReplayError;
 pub use super::apply::rules::{Ambiguity, Assumptions, Cause, Patch};
 use super::buckets::Buckets;
 use super::entry::{EntryData, RaftEntry};
+use super::keys::TouchedKeys;
 use super::read::Wal;
 use super::request::Request;
-use super::touched_keys::TouchedKeys;
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::META_BUCKET;
-use crate::etcd::membership::members::Membership;
-use crate::etcd::membership::members::raft;
+use crate::etcd::membership::members::{self, Membership};
 use crate::etcd::meta::{CONSISTENT_INDEX, Cluster, TERM, applied_index};
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::etcd::mvcc::record::{KeyValue, RecordKey};
@@ -120,7 +119,7 @@ pub fn replay_assuming<'a>(
     let applied = applied_index(base).ok_or(ReplayError::DamagedIndex)?;
     let mut state = Applier::new(base, index, &cluster);
     state.assumptions = assumptions;
-    state.members = raft::membership(&cluster, wal, applied);
+    state.members = members::raft_membership(&cluster, wal, applied);
     let mut last = EntryId {
         index: applied,
         term: cluster.term.unwrap_or(0),
@@ -152,7 +151,7 @@ pub fn replay_assuming<'a>(
 
     check_ambiguities(&state)?;
     // etcd 3.4 can take a raft snapshot beyond its `consistent_index`.
-    raft::correct_membership(&mut state.members, wal, last.index, state.minor);
+    members::correct_membership(&mut state.members, wal, last.index, state.minor);
     let stored = Membership::of_database(&cluster);
     state.members.save(&stored, &mut state.buckets);
     set_consistent_index(&mut state, applied, last);
@@ -232,7 +231,7 @@ pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last_index: u64) -> 
             log::warn!("{first}. The entry and {} more were left out", rest.len())
         }
     }
-    raft::correct_membership(&mut state.members, wal, last_entry.index, state.minor);
+    members::correct_membership(&mut state.members, wal, last_entry.index, state.minor);
     state
         .members
         .save(&Membership::of_database(&cluster), &mut state.buckets);

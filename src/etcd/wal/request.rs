@@ -1,12 +1,13 @@
 //! The client request in a raft entry of the WAL: `etcdserverpb.InternalRaftRequest`.
 
-mod parse;
-
 use std::cmp::Ordering;
 
-use crate::etcd::proto::raft_request;
-pub use parse::RequestError;
-pub(in crate::etcd) use parse::parse_compare;
+use crate::etcd::proto::{
+    AlarmRequest, Checkpoint, CheckpointRequest, CompactionRequest, DeleteRequest, GrantRequest,
+    PutRequest, RaftRequest, RangeRequest, RevokeRequest, V2Request, VersionRequest, compare,
+    raft_request, request_op, txn_request,
+};
+use crate::value::codec::protobuf::{Field, Fields, Payload, WireError};
 
 /// An `etcdserverpb.InternalRaftRequest`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -259,4 +260,254 @@ impl<'a> Request<'a> {
             _ => None,
         }
     }
+}
+
+// Parses the protobuf encoding of a request.
+
+/// The deepest Txn nesting that is parsed. Real clients nest one or two levels.
+const MAX_DEPTH: usize = 64;
+
+// The actions of an `AlarmRequest`.
+const ALARM_ACTIVATE: u64 = 1;
+const ALARM_DEACTIVATE: u64 = 2;
+
+/// An error from parsing a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum RequestError {
+    /// The data is not a valid `InternalRaftRequest`.
+    #[error(transparent)]
+    Wire(#[from] WireError),
+    /// Transactions are nested too deeply.
+    #[error("more than {MAX_DEPTH} transactions are nested")]
+    TooDeep,
+}
+
+impl<'a> Request<'a> {
+    /// Parses the data of a raft entry.
+    ///
+    /// # Errors
+    /// The protobuf is malformed, or transactions are nested too deeply.
+    pub fn read(data: &'a [u8]) -> Result<Request<'a>, RequestError> {
+        if let Some(request) = parse_v2(data) {
+            return Ok(request);
+        }
+        for field in Fields::new(data) {
+            let field = field?;
+            match field.number {
+                raft_request::ID | raft_request::HEADER => {}
+                raft_request::V2 => {
+                    let inner = field.bytes()?;
+                    return Ok(parse_v2(inner).unwrap_or(Request::Nothing));
+                }
+                _ => return parse_request(&field),
+            }
+        }
+        Ok(Request::Nothing)
+    }
+
+    /// Like [`read`](Self::read), but treats unparsable data as a request from a later version of
+    /// etcd. Its field number is 0, which no real request has.
+    pub(in crate::etcd) fn read_or_unknown(data: &'a [u8]) -> Request<'a> {
+        Request::read(data).unwrap_or(Request::Other(0))
+    }
+
+    /// Returns true if the data of a raft entry is a request to the v2 store, with any method.
+    pub fn is_v2(data: &[u8]) -> bool {
+        parse_v2(data).is_some() || parse_v2(RaftRequest::from_bytes_lossy(data).v2).is_some()
+    }
+}
+
+/// Parses a v2 `etcdserverpb.Request`. etcd 3.4 and 3.5 write it without the `InternalRaftRequest`
+/// around it.
+fn parse_v2(data: &[u8]) -> Option<Request<'_>> {
+    let V2Request {
+        method,
+        path,
+        value,
+        ..
+    } = V2Request::from_bytes(data).ok()?;
+    match method {
+        b"PUT" => Some(Request::V2 { path, value }),
+        b"POST" | b"DELETE" | b"QGET" | b"SYNC" | b"GET" | b"HEAD" => Some(Request::Nothing),
+        _ => None,
+    }
+}
+
+fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
+    Ok(match field.number {
+        raft_request::PUT => Request::Put(parse_put(field.bytes()?)?),
+        raft_request::DELETE_RANGE => Request::Delete(parse_delete_range(field.bytes()?)?),
+        raft_request::TXN => Request::Transaction(parse_txn(field.bytes()?, MAX_DEPTH)?),
+        raft_request::COMPACTION => {
+            Request::Compact(CompactionRequest::from_bytes(field.bytes()?)?.revision)
+        }
+        raft_request::LEASE_GRANT => {
+            let GrantRequest { id, ttl } = GrantRequest::from_bytes(field.bytes()?)?;
+            Request::Grant { id, ttl }
+        }
+        raft_request::LEASE_REVOKE => {
+            Request::Revoke(RevokeRequest::from_bytes(field.bytes()?)?.id)
+        }
+        raft_request::ALARM => {
+            let AlarmRequest {
+                action,
+                member,
+                kind,
+            } = AlarmRequest::from_bytes(field.bytes()?)?;
+            let on = match action {
+                ALARM_ACTIVATE if kind != 0 => true,
+                ALARM_DEACTIVATE => false,
+                _ => return Ok(Request::Nothing),
+            };
+            Request::Alarm { on, member, kind }
+        }
+        raft_request::LEASE_CHECKPOINT => Request::Checkpoint(parse_checkpoints(field.bytes()?)?),
+        raft_request::RANGE
+        | raft_request::AUTHENTICATE
+        | raft_request::AUTH_STATUS
+        | raft_request::USER_GET
+        | raft_request::USER_LIST
+        | raft_request::ROLE_LIST
+        | raft_request::ROLE_GET
+        | raft_request::DOWNGRADE_INFO_SET
+        | raft_request::DOWNGRADE_VERSION_TEST => Request::Nothing,
+        // The arm above has taken the queries out of these ranges.
+        raft_request::AUTH_ENABLE
+        | raft_request::AUTH_DISABLE
+        | raft_request::USER_ADD..=raft_request::USER_REVOKE_ROLE
+        | raft_request::ROLE_ADD..=raft_request::ROLE_REVOKE_PERMISSION => {
+            let message = field.bytes()?;
+            Fields::new(message).try_for_each(|field| field.map(drop))?;
+            Request::Auth(AuthChange {
+                field: field.number,
+                message,
+            })
+        }
+        raft_request::CLUSTER_VERSION_SET => {
+            Request::ClusterVersion(VersionRequest::from_bytes(field.bytes()?)?.version)
+        }
+        raft_request::CLUSTER_MEMBER_ATTR_SET => Request::Member(field.bytes()?),
+        other => Request::Other(other),
+    })
+}
+
+/// Parses a `LeaseCheckpointRequest` into pairs of lease ID and remaining TTL.
+fn parse_checkpoints(data: &[u8]) -> Result<Vec<(i64, i64)>, WireError> {
+    let checkpoints = CheckpointRequest::from_bytes(data)?.checkpoints.into_iter();
+    let checkpoints = checkpoints.map(Checkpoint::from_bytes_lossy);
+    Ok(checkpoints
+        .map(|checkpoint| (checkpoint.id, checkpoint.remaining_ttl))
+        .collect())
+}
+
+fn parse_put(data: &[u8]) -> Result<Put<'_>, WireError> {
+    let PutRequest {
+        key,
+        value,
+        lease,
+        ignore_value,
+        ignore_lease,
+        ..
+    } = PutRequest::from_bytes(data)?;
+    Ok(Put {
+        key,
+        value,
+        lease,
+        ignore_value,
+        ignore_lease,
+    })
+}
+
+fn parse_delete_range(data: &[u8]) -> Result<KeyRange<'_>, WireError> {
+    let DeleteRequest { key, end, .. } = DeleteRequest::from_bytes(data)?;
+    Ok(KeyRange { key, end })
+}
+
+fn parse_txn(data: &[u8], levels_left: usize) -> Result<Txn<'_>, RequestError> {
+    let levels_left = levels_left.checked_sub(1).ok_or(RequestError::TooDeep)?;
+    let mut transaction = Txn::default();
+    for field in Fields::new(data) {
+        let field = field?;
+        match field.number {
+            txn_request::COMPARE => transaction.comparisons.push(parse_compare(field.bytes()?)?),
+            txn_request::SUCCESS => {
+                if let Some(operation) = parse_operation(field.bytes()?, levels_left)? {
+                    transaction.success.push(operation);
+                }
+            }
+            txn_request::FAILURE => {
+                if let Some(operation) = parse_operation(field.bytes()?, levels_left)? {
+                    transaction.failure.push(operation);
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(transaction)
+}
+
+/// Parses a `RequestOp`. Its fields are a `oneof`, so the last one counts.
+fn parse_operation(data: &[u8], levels_left: usize) -> Result<Option<Operation<'_>>, RequestError> {
+    let mut last = None;
+    for field in Fields::new(data) {
+        let field = field?;
+        let operation = match field.number {
+            request_op::RANGE => {
+                Operation::Read(RangeRequest::from_bytes(field.bytes()?)?.revision)
+            }
+            request_op::PUT => Operation::Put(parse_put(field.bytes()?)?),
+            request_op::DELETE_RANGE => Operation::Delete(parse_delete_range(field.bytes()?)?),
+            request_op::TXN => Operation::Transaction(parse_txn(field.bytes()?, levels_left)?),
+            _ => continue,
+        };
+        last = Some(operation);
+    }
+    Ok(last)
+}
+
+pub(in crate::etcd) fn parse_compare(data: &[u8]) -> Result<Compare<'_>, WireError> {
+    let mut result = 0;
+    let mut target = 0;
+    let mut operand = None;
+    let mut keys = KeyRange::default();
+    for field in Fields::new(data) {
+        let field = field?;
+        match field.number {
+            compare::RESULT => result = field.varint()?,
+            compare::TARGET => target = field.varint()?,
+            compare::KEY => keys.key = field.bytes()?,
+            compare::VERSION..=compare::LEASE => operand = Some(field),
+            compare::RANGE_END => keys.end = field.bytes()?,
+            _ => {}
+        }
+    }
+    // An operand whose type does not match the target counts as zero or empty.
+    let operand_in = |number: u32| operand.as_ref().filter(|field| field.number == number);
+    let number = |field| match operand_in(field).map(|field| &field.payload) {
+        Some(Payload::Varint(number)) => number.cast_signed(),
+        _ => 0,
+    };
+    // The numbers are the values of the enums `CompareTarget` and `CompareResult`.
+    let with = match target {
+        0 => CompareTarget::Version(number(compare::VERSION)),
+        1 => CompareTarget::Created(number(compare::CREATE_REVISION)),
+        2 => CompareTarget::Modified(number(compare::MOD_REVISION)),
+        3 => match operand_in(compare::VALUE) {
+            Some(field) => CompareTarget::Value(field.bytes()?),
+            None => CompareTarget::Value(&[]),
+        },
+        _ => CompareTarget::Lease(number(compare::LEASE)),
+    };
+    let operator = match result {
+        0 => CompareOperator::Equal,
+        1 => CompareOperator::Greater,
+        2 => CompareOperator::Less,
+        3 => CompareOperator::NotEqual,
+        _ => CompareOperator::Undefined,
+    };
+    Ok(Compare {
+        keys,
+        operator,
+        with,
+    })
 }

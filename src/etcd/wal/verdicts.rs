@@ -8,8 +8,7 @@
 use std::collections::HashMap;
 
 use super::alarms::Alarms;
-use super::apply::auth::{Auth, ROOT};
-use super::apply::permissions::{Access, Caller, Reads, Scope, required_access};
+use super::apply::auth::{Access, Auth, Caller, ROOT, Reads, Scope, required_access};
 use super::buckets::Buckets;
 use super::entry::EntryData;
 use super::read::Wal;

@@ -12,8 +12,8 @@ use std::sync::atomic::Ordering;
 use os_display::Quotable;
 
 use super::destination::Destination;
-use super::notes::{EditOrigin, NoteCollector};
-use super::policy::CommitPolicy;
+use super::report::{EditOrigin, NoteCollector};
+use super::request::CommitPolicy;
 use crate::bolt;
 use crate::fs::overlay::Selection;
 use crate::fs::store::Store;

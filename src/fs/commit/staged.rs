@@ -30,12 +30,11 @@ use std::{io, thread};
 use os_display::Quotable;
 
 use super::destination::{Destination, NewFileOption};
-use super::dry_run::DryRunDisk;
 use super::errors::replaced_failure;
-use super::notes::{self, CommitNotes};
-use super::policy::CommitPolicy;
 use super::proof::VerifyingDisk;
-use super::write::{Target, catch_panic, write};
+use super::report::{self, CommitNotes};
+use super::request::CommitPolicy;
+use super::write::{DryRunDisk, Target, catch_panic, write};
 use crate::bolt::writer::{self, Stats};
 use crate::bolt::{CommitError, CommitOptions, Committed, DbFile, Error, Meta, check};
 use crate::fs::copy::{self, Model, Placement};
@@ -135,7 +134,7 @@ impl Store {
             } = match surveyor {
                 Ok(surveyor) => surveyor
                     .join()
-                    .unwrap_or_else(|panic| notes::inspection_failed(panic_message::of(&*panic))),
+                    .unwrap_or_else(|panic| report::inspection_failed(panic_message::of(&*panic))),
                 Err(_) => survey(),
             };
 
@@ -199,7 +198,7 @@ impl Store {
         if written.prior.is_none()
             && keys.is_some()
             && self.commit_target.is_none()
-            && let Some(note) = notes::several_members(self.vfs.member_count())
+            && let Some(note) = report::several_members(self.vfs.member_count())
         {
             notes.push(note);
         }

@@ -1,13 +1,15 @@
-use super::record::{HEADER, PayloadReader};
-use super::search::USUAL_PAYLOAD;
-use super::writer::MAX_INLINE;
-use super::*;
-use crate::bolt::{DbFile, Disk, Map};
-use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::reader::USUAL_PAYLOAD;
+use super::record::{HEADER, PayloadReader};
+use super::writer::MAX_INLINE;
+use super::*;
+use crate::bolt::{DbFile, Disk, Map};
 
 /// A disk in memory that refuses to grow past a limit.
 #[derive(Clone)]

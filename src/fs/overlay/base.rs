@@ -1,24 +1,22 @@
 //! The base, the overlay's lower layer: the mounted snapshot, addressed by inode number.
 
-pub mod dir_cache;
 pub mod key_sample;
-pub mod listing_order;
-pub mod misplaced_keys;
 
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
 
-use super::ino::Ino;
+use super::ino::{BASE_ROOT_SLOT, Ino, ROOT_SLOT, next_slot};
 use super::key_tree::open_trees::{KeyDir, Trees};
 use super::options::ViewOptions;
-use crate::bolt::{Bucket, Damage, Element, Error, Result, Snapshot};
+use crate::bolt::meta::fnv1a;
+use crate::bolt::nesting::Visits;
+use crate::bolt::{Bucket, BucketRef, Cursor, Damage, Element, Error, Result, Snapshot};
+use crate::fs::program::tree::Entries;
 use crate::fs::program::{HistorySource, Program};
-use crate::value::name::Parent;
-use dir_cache::{DirCache, LongNames};
-use listing_order::{Elements, Order};
-use misplaced_keys::MisplacedKeys;
+use crate::value::name::{NameStyle, Parent};
 
 /// A key that sorts after the keys of all MVCC records.
 const LAST_RECORD: &[u8] = &[0xff; 17];
@@ -426,5 +424,296 @@ impl Base {
     /// Returns true if a listing of `dir` ran into damage, so that listings are incomplete.
     pub fn is_damaged(&self, dir: &BaseDir<'_>) -> bool {
         self.dirs.read().get(dir.slot).is_some_and(|d| d.damaged)
+    }
+}
+
+// A cache of the visited directories of the base.
+
+/// The table of directories. A directory gets a slot on first access.
+pub(super) struct DirCache {
+    pub slots: Vec<Dir>,
+    pub by_ino: HashMap<Ino, u32>,
+    /// The buckets of the directories in `slots`.
+    visits: Visits,
+    /// Buckets in which a check has found keys out of order, by the offset of their value.
+    pub disordered_buckets: HashSet<u64>,
+}
+
+/// A visited directory, and the damage that is known in it.
+#[derive(Clone)]
+pub(super) struct Dir {
+    pub ino: Ino,
+    pub bucket: BucketRef,
+    /// The directory is in `.boltfs/base`, so staged edits do not apply.
+    pub pristine: bool,
+    /// A listing ran into damage in this bucket.
+    pub damaged: bool,
+    /// Built on the first lookup of a hashed name.
+    pub long_names: Option<Arc<LongNames>>,
+    /// A listing or a check found keys out of order.
+    pub disordered: bool,
+    /// Built when a lookup fails in a bucket whose keys are out of order.
+    pub misplaced_keys: Option<Arc<MisplacedKeys>>,
+    /// Damage prevented a removal in this bucket.
+    pub removal_refused: bool,
+    /// Built when a listing resumes in a bucket whose keys are out of order.
+    pub order: Option<Arc<Order>>,
+}
+
+impl Dir {
+    fn new(ino: Ino, bucket: BucketRef) -> Dir {
+        Dir {
+            ino,
+            bucket,
+            pristine: false,
+            damaged: false,
+            long_names: None,
+            disordered: false,
+            misplaced_keys: None,
+            removal_refused: false,
+            order: None,
+        }
+    }
+}
+
+impl DirCache {
+    /// Creates a cache with two directories for `root`: the editable root and `.boltfs/base`.
+    pub fn new(root: BucketRef) -> DirCache {
+        DirCache {
+            slots: vec![
+                Dir::new(Ino::ROOT, root),
+                Dir {
+                    pristine: true,
+                    ..Dir::new(Ino::BASE_ROOT, root)
+                },
+            ],
+            by_ino: [(Ino::ROOT, ROOT_SLOT), (Ino::BASE_ROOT, BASE_ROOT_SLOT)].into(),
+            visits: Visits::starting_in(root),
+            disordered_buckets: HashSet::new(),
+        }
+    }
+
+    /// Assigns a slot to the directory `ino`, which shows `bucket` and is in the slot `parent`.
+    ///
+    /// # Errors
+    /// As [`Visits::enter`] and [`next_slot`].
+    pub fn add(&mut self, ino: Ino, parent: u32, bucket: BucketRef) -> Result<u32> {
+        if let Some(&slot) = self.by_ino.get(&ino) {
+            return Ok(slot); // another thread was faster
+        }
+        let slot = next_slot(self.slots.len())?;
+        let pristine = self.get(parent).is_some_and(|parent| parent.pristine);
+        let slots = &self.slots;
+        let above = |dir: &&Dir| slots.get(dir.ino.element()?.0 as usize);
+        let ancestors = std::iter::successors(slots.get(parent as usize), above);
+        self.visits.enter(bucket, ancestors.map(|dir| dir.bucket))?;
+        let disordered = self.disordered_buckets.contains(&bucket.value_offset);
+        self.slots.push(Dir {
+            disordered,
+            pristine,
+            ..Dir::new(ino, bucket)
+        });
+        self.by_ino.insert(ino, slot);
+        Ok(slot)
+    }
+
+    /// Returns the slot and the bucket of the directory `ino`, if it was visited.
+    pub fn find(&self, ino: Ino) -> Option<(u32, BucketRef)> {
+        let slot = *self.by_ino.get(&ino)?;
+        let dir = self.get(slot)?;
+        Some((slot, dir.bucket))
+    }
+
+    /// Returns the directory in `slot`.
+    pub fn get(&self, slot: u32) -> Option<&Dir> {
+        self.slots.get(slot as usize)
+    }
+
+    /// Returns the directory in `slot` for modification.
+    pub fn get_mut(&mut self, slot: u32) -> Option<&mut Dir> {
+        self.slots.get_mut(slot as usize)
+    }
+}
+
+/// An index of the keys of a bucket that have hashed names.
+pub(super) struct LongNames {
+    /// Sorted by hash.
+    pub keys: Vec<LongName>,
+    /// True if the whole bucket was readable.
+    pub complete: bool,
+}
+
+/// A key that has a hashed name. The derived order compares `hash` first, which lookups rely on.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LongName {
+    pub hash: u64,
+    /// The offset of the key's element in the file.
+    pub offset: u64,
+}
+
+impl LongNames {
+    /// Scans all of `bucket`.
+    pub fn scan(bucket: Bucket<'_>, names: NameStyle) -> LongNames {
+        let mut keys = Vec::new();
+        let mut complete = true;
+        for element in bucket.iter() {
+            match element {
+                Ok(element) if names.is_cut(element.key) => {
+                    keys.push(LongName {
+                        hash: fnv1a(element.key),
+                        offset: element.offset,
+                    });
+                }
+                Ok(_) => {}
+                Err(_) => complete = false,
+            }
+        }
+        keys.sort_unstable();
+        LongNames { keys, complete }
+    }
+}
+
+// Iterates over a bucket in listing order, and resumes a listing after an element.
+//
+// If the keys are sorted, a seek finds the position again and nothing is cached. If damage has put
+// keys out of order, a scan may visit a page twice, and only a scan from the start gives the
+// order. That scan runs once for the bucket, and its result is cached.
+
+/// The order in which a walk over a bucket returns its elements.
+pub struct Order {
+    /// The offset of each element.
+    offsets: Vec<u64>,
+    /// These offsets sorted, each with its index in `offsets`.
+    index_by_offset: Vec<(u64, usize)>,
+    /// True if the whole bucket was readable.
+    complete: bool,
+}
+
+impl Order {
+    /// Walks over all of `bucket`. Needs 24 bytes of memory for each element.
+    pub fn scan(bucket: Bucket<'_>) -> Order {
+        let mut offsets = Vec::new();
+        let mut complete = true;
+        for element in bucket.iter() {
+            match element {
+                Ok(element) => offsets.push(element.offset),
+                Err(_) => complete = false,
+            }
+        }
+        let mut index_by_offset: Vec<_> = offsets.iter().copied().zip(0..).collect();
+        index_by_offset.sort_unstable();
+        Order {
+            offsets,
+            index_by_offset,
+            complete,
+        }
+    }
+
+    /// Returns the index in the walk of the element at `offset`.
+    fn index_of(&self, offset: u64) -> Option<usize> {
+        let place = self
+            .index_by_offset
+            .binary_search_by_key(&offset, |&(at, _)| at)
+            .ok()?;
+        self.index_by_offset.get(place).map(|&(_, index)| index)
+    }
+
+    /// Returns true if the whole bucket was readable.
+    pub fn is_complete(&self) -> bool {
+        self.complete
+    }
+}
+
+/// Elements of a bucket, in the order of listings.
+pub enum Elements<'a> {
+    /// In the order of a walk that is under way.
+    Walk(Cursor<'a>),
+    /// In the order of keys, for a directory of a key tree.
+    Keys(Entries<'a>),
+    /// In the order of an earlier walk.
+    Known {
+        /// The snapshot to read from.
+        snapshot: &'a Snapshot,
+        /// The order of all elements of the bucket.
+        order: Arc<Order>,
+        /// Index of the next one.
+        next: usize,
+    },
+}
+
+impl<'a> Elements<'a> {
+    /// Returns the elements after the one at `offset`; none if the bucket has no element there.
+    pub fn after(snapshot: &'a Snapshot, order: Arc<Order>, offset: u64) -> Elements<'a> {
+        let next = order
+            .index_of(offset)
+            .map_or(order.offsets.len(), |index| index + 1);
+        Elements::Known {
+            snapshot,
+            order,
+            next,
+        }
+    }
+
+    /// Returns true if keys were out of order, so that a seek cannot resume the listing.
+    pub fn is_disordered(&self) -> bool {
+        match self {
+            Elements::Walk(cursor) => cursor.is_disordered(),
+            Elements::Keys(_) => false,
+            Elements::Known { .. } => true,
+        }
+    }
+}
+
+impl<'a> Iterator for Elements<'a> {
+    type Item = Result<Element<'a>>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        match self {
+            Elements::Walk(cursor) => cursor.next(),
+            Elements::Keys(entries) => entries.next(),
+            Elements::Known {
+                snapshot,
+                order,
+                next,
+            } => {
+                let offset = order.offsets.get(*next)?;
+                *next += 1;
+                Some(snapshot.element_at(*offset))
+            }
+        }
+    }
+}
+
+// Misplaced keys: keys that corruption has put on a page where a B+tree search misses them.
+//
+// Such keys are listed and readable. An edit of one would go to another page and duplicate the
+// key, so it is refused once a listing or a check has found that the bucket has misplaced keys.
+
+/// The keys of a bucket that no lookup finds.
+pub struct MisplacedKeys {
+    /// The offsets of their elements, in the order of the keys.
+    offsets: Vec<u64>,
+}
+
+impl MisplacedKeys {
+    /// Finds the misplaced keys by looking up each key of `bucket`.
+    pub fn scan(bucket: Bucket<'_>) -> MisplacedKeys {
+        let elements = bucket.iter().filter_map(Result::ok);
+        let mut displaced: Vec<(&[u8], u64)> = elements
+            .filter(|element| matches!(bucket.get(element.key), Ok(None)))
+            .map(|element| (element.key, element.offset))
+            .collect();
+        displaced.sort_unstable();
+        let offsets = displaced.into_iter().map(|(_, offset)| offset).collect();
+        MisplacedKeys { offsets }
+    }
+
+    /// Returns the element of `key`, if the key is misplaced.
+    pub fn find<'a>(&self, snapshot: &'a Snapshot, key: &[u8]) -> Option<Element<'a>> {
+        let element = |offset| snapshot.element_at(offset).ok();
+        let at = self
+            .offsets
+            .partition_point(|&at| element(at).is_some_and(|e| e.key < key));
+        element(*self.offsets.get(at)?).filter(|e| e.key == key)
     }
 }

@@ -3,5 +3,4 @@
 pub mod changes;
 pub mod last_commit;
 mod patterns;
-pub mod startup_check;
 pub mod stored_value;

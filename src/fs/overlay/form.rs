@@ -7,8 +7,7 @@
 use std::borrow::Cow;
 
 use super::key_tree::object_cache::ObjectCache;
-use crate::fs::program::Program;
-use crate::fs::program::objects::{ObjectFormat, Saved};
+use crate::fs::program::{ObjectFormat, Program, Saved};
 use crate::value::decoded::{broken, decoded};
 use crate::value::editable::{self, SaveOutcome, Search};
 use crate::value::number;

@@ -1,9 +1,7 @@
 //! An application's keys as a directory tree (`.etcd/`), with the edits staged in it.
 
 pub mod base_trees;
-pub mod defaults;
 pub mod key_changes;
 pub mod lookup;
-pub mod new_keys;
 pub mod object_cache;
 pub mod open_trees;

@@ -4,8 +4,7 @@ use std::borrow::Cow;
 use std::io;
 use std::ops::Bound;
 
-use super::base::listing_order::Elements;
-use super::base::{Base, BaseDir};
+use super::base::{Base, BaseDir, Elements};
 use super::ino::Ino;
 use super::naming;
 use super::staged::content::Content;

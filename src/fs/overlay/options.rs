@@ -7,10 +7,8 @@ use std::sync::Arc;
 
 use super::form::{Form, Objects};
 use super::ino::Ino;
-use crate::fs::program::Program;
-use crate::fs::program::keyring::Keyring;
-use crate::fs::program::objects::ObjectFormat;
 use crate::fs::program::wal::WalOptions;
+use crate::fs::program::{Keyring, ObjectFormat, Program};
 use crate::value::name::NameStyle;
 
 /// The options that control how a database is shown and edited.

@@ -13,8 +13,7 @@ use os_display::Quotable;
 use super::operations::OperationPrinter;
 use crate::fs::journal::{DirKey, Op, Reader};
 use crate::fs::overlay::naming;
-use crate::fs::program::keyring::Keyring;
-use crate::fs::program::{self, step};
+use crate::fs::program::{self, Keyring, step};
 use crate::host::failure::{Failure, Result};
 use crate::value::name::NameStyle;
 

@@ -1,6 +1,6 @@
 //! Replays a journal so that its edits are pending again: all of them, or the ones that fit.
 
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,16 +8,22 @@ use os_display::Quotable;
 
 use super::journal_file::{JournalFile, keep_copy};
 use super::journal_state::JournalDamage;
-use super::{operations, refusals, skipped};
+use super::{operations, refusals};
 use crate::bolt::{DbFile, Disk, Map};
 use crate::fs::journal::{Journal, Origin, Reader};
-use crate::fs::program::objects::ObjectFormat;
+use crate::fs::overlay::three_way::Conflict;
+use crate::fs::overlay::{ViewOptions, naming};
+use crate::fs::program::ObjectFormat;
 use crate::fs::store::Store;
 use crate::fs::vfs::{
     self, ENCRYPTS, JournalBase, JournalStorage, MergedJournal, ReplayedJournal, Resumed,
+    SkipReason, Skipped, SkippedEdit,
 };
 use crate::host::failure::{Failure, Result};
+use crate::host::file::new_file::{NewFile, PutError};
+use crate::host::file::side_file;
 use crate::host::text::plural;
+use crate::host::text::visible::line;
 
 /// The suffix under which a damaged journal is kept.
 pub const DAMAGED: &str = ".damaged";
@@ -135,8 +141,8 @@ fn report_skipped(
     damage: Option<&JournalDamage>,
 ) {
     let view = Arc::clone(&store.vfs().options().view);
-    skipped::warn_of_moves(&merged.moved_buckets, &view);
-    skipped::report(&merged.skipped, &view, kept);
+    warn_of_moves(&merged.moved_buckets, &view);
+    list_skipped(&merged.skipped, &view, kept);
     if merged.invalid > 0 {
         let invalid = plural::count(merged.invalid, "operation");
         log::warn!("not recovered: {invalid} on entries that the journal does not have");
@@ -302,4 +308,87 @@ pub fn keep_journal_copy(path: &Path, file: &DbFile, suffix: &str) -> Result<Pat
             "Nothing was changed. Make room for a copy of it there.",
         )
     })
+}
+
+// Reports the changes that a partial recovery skips.
+
+/// The number of changes that are listed on the terminal.
+const SHOWN: usize = 50;
+
+/// Lists the `skipped` changes. A long list goes to a file named after the `kept` journal, with the
+/// same owner and permissions.
+fn list_skipped(skipped: &[Skipped], view: &ViewOptions, kept: &Path) {
+    let lines: Vec<_> = skipped
+        .iter()
+        .map(|change| describe(change, view))
+        .collect();
+    // Without the file, the terminal gets the whole list.
+    let file = if lines.len() > SHOWN {
+        save_list(&lines, kept).ok()
+    } else {
+        None
+    };
+    let shown_count = if file.is_some() { SHOWN } else { lines.len() };
+    for text in lines.iter().take(shown_count) {
+        log::warn!("not recovered: {text}");
+    }
+    if let Some(file) = file {
+        let more = lines.len() - shown_count;
+        let file = file.maybe_quote();
+        log::warn!("not recovered: {more} more; the whole list is in {file}");
+    }
+}
+
+/// Warns that the buckets which were moved to `paths` were not compared with their earlier state.
+pub fn warn_of_moves(paths: &[Vec<Vec<u8>>], view: &ViewOptions) {
+    let bucket_name = |keys: &Vec<Vec<u8>>| format!("{}/", naming::shown_path(keys, view));
+    let names: Vec<_> = paths.iter().map(bucket_name).collect();
+    if !names.is_empty() {
+        let shown = plural::names(&names);
+        log::warn!(
+            "a moved bucket takes along what was changed in it meanwhile: {}",
+            line(&shown)
+        );
+    }
+}
+
+fn save_list(lines: &[String], kept: &Path) -> io::Result<PathBuf> {
+    let path = side_file::path(kept, ".txt");
+    let new = NewFile::start(&path)?;
+    new.file().write_all((lines.join("\n") + "\n").as_bytes())?;
+    match new.put_as_copy(&std::fs::File::open(kept)?) {
+        Ok(()) => Ok(path),
+        Err(PutError::NotNamed(e) | PutError::NotDurable(e)) => Err(e),
+    }
+}
+
+fn describe(skipped: &Skipped, view: &ViewOptions) -> String {
+    let show_path = |keys: &[Vec<u8>]| line(&naming::shown_path(keys, view)).into_owned();
+    let path = show_path(&skipped.path);
+    let edit = match &skipped.edit {
+        SkippedEdit::Write => format!("the write to {path}"),
+        SkippedEdit::RemoveKey => format!("the removal of {path}"),
+        SkippedEdit::RemoveBucket => format!("the removal of {path}/"),
+        SkippedEdit::CreateBucket => format!("the new bucket {path}/"),
+        SkippedEdit::Move(from) => format!("the move of {} to {path}", show_path(from)),
+        SkippedEdit::Sequence(sequence) => format!("the sequence {sequence} of {path}/"),
+    };
+    let reason = match &skipped.reason {
+        SkipReason::Conflict(Conflict::BothChanged) => "it was changed in the database too",
+        SkipReason::Conflict(Conflict::BucketGone) => "its bucket was deleted in the database",
+        SkipReason::Conflict(Conflict::SourceChanged) => "the source was changed in the database",
+        SkipReason::Unproved => {
+            "the journal cannot prove that the value is the one that was edited"
+        }
+        SkipReason::NotEmpty if skipped.edit == SkippedEdit::RemoveBucket => {
+            "the bucket has keys that stay; any removal in it that is not listed is still recovered"
+        }
+        SkipReason::NotEmpty => "it would replace a bucket with keys that stay",
+        SkipReason::HigherSequence => "the database has a higher one",
+        SkipReason::PartOfMove => "it depends on a move or a write that is not recovered",
+        SkipReason::InSkippedBucket => "the change of its bucket is not recovered",
+        SkipReason::CopySkipped => "a copy of the value is not recovered",
+        SkipReason::Failed(error) => error,
+    };
+    format!("{edit} ({})", line(reason))
 }

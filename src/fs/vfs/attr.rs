@@ -2,8 +2,7 @@
 
 use std::time::SystemTime;
 
-use super::control_dir::nodes;
-use super::{Error, FreeSpace, Result, Vfs};
+use super::{Error, FreeSpace, Result, Vfs, control_nodes};
 use crate::fs::overlay::{Attrs, FoundNode, Ino, NodeKind, Staged};
 
 // Bits of a file mode.
@@ -75,7 +74,7 @@ impl Vfs {
         if let Some(ino) = ino.undecoded() {
             return self.getattr_decoded(ino);
         }
-        if nodes::is_fixed(ino) {
+        if control_nodes::is_fixed(ino) {
             return self.fixed_attr(ino);
         }
         let attr = self.steady(|| self.read_attr(self.root_shown(ino)))?;
@@ -160,7 +159,7 @@ impl Vfs {
     /// # Errors
     /// [`Error::IsDirectory`] and [`Error::TooBig`] for a length, [`Error::ReadOnly`].
     pub fn setattr(&self, ino: Ino, set: SetAttr) -> Result<Attr> {
-        if nodes::is_fixed(ino) {
+        if control_nodes::is_fixed(ino) {
             return self.fixed_setattr(ino, set);
         }
         let kernel_ino = ino;

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use super::edit_lock::LongEditGuard;
+use super::state::LongEditGuard;
 use super::{Result, Vfs};
 use crate::bolt::writer::{Committed, Stats};
 use crate::bolt::{self, Changes, Disk, Snapshot};

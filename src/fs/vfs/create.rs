@@ -5,9 +5,9 @@ use std::time::SystemTime;
 
 use super::attr::SET_GROUP_ID;
 use super::dir::EntryRef;
-use super::{Attr, Error, Result, Vfs};
+use super::{Attr, Error, Result, SetAttr, Vfs};
 use crate::fs::journal::Op;
-use crate::fs::overlay::{Attrs, Ino, Key, NodeKind, Staged, StagedNode};
+use crate::fs::overlay::{Attrs, Content, Ino, Key, NodeKind, Staged, StagedNode};
 use crate::value::name::{Decoded, Parent};
 
 /// The mode and the owner that the creator of a node asks for.
@@ -189,4 +189,41 @@ fn new_attrs(staged: &Staged, dir: Ino, kind: NodeKind, access: Access) -> Attrs
         }
     }
     attrs
+}
+
+// Edits that address an entry by its key. Unlike a file name, a key of any length can be created.
+
+impl Vfs {
+    /// Returns the bucket `key` in `dir`, and creates it if it is missing.
+    ///
+    /// # Errors
+    /// As [`mkdir`](Self::mkdir).
+    pub fn bucket_by_key(&self, dir: Ino, key: &[u8]) -> Result<Ino> {
+        match self.find_key(dir, key)? {
+            Some(ino) => Ok(ino),
+            None => self.make_key(dir, key, NodeKind::Directory),
+        }
+    }
+
+    /// Sets the content of the new or existing `key` in `dir`.
+    ///
+    /// # Errors
+    /// As [`create`](Self::create) and [`fill`](Self::fill).
+    pub fn put_key(&self, dir: Ino, key: &[u8], content: Arc<Content>) -> Result<()> {
+        let empty = SetAttr {
+            size: Some(0),
+            ..SetAttr::default()
+        };
+        let ino = match self.find_key(dir, key)? {
+            Some(ino) => self.setattr(ino, empty)?.ino,
+            None => self.make_key(dir, key, NodeKind::File)?,
+        };
+        self.fill(ino, content)
+    }
+
+    fn find_key(&self, dir: Ino, key: &[u8]) -> Result<Option<Ino>> {
+        let staged = self.read_staged();
+        let found = self.merged(&staged).find(dir, key)?;
+        Ok(found.map(|found| found.ino))
+    }
 }

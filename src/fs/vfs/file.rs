@@ -4,11 +4,9 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use super::attr::drop_set_ids;
-use super::cache::text_cache::slice_for_read;
-use super::control_dir::nodes;
-use super::copy_up::CopyUp;
-use super::edit::{Applied, EditPlan};
-use super::{Error, Result, Vfs};
+use super::cache::slice_for_read;
+use super::edit::{Applied, CopyUp, EditPlan};
+use super::{Error, Result, Vfs, control_nodes};
 use crate::bolt::limits::MAX_VALUE;
 use crate::fs::journal::{Op, ReadError};
 use crate::fs::overlay::staged::content::shrink_if_oversized;
@@ -52,7 +50,7 @@ impl Vfs {
         if let Some(ino) = ino.undecoded() {
             return self.read_decoded(ino, offset, size, reply);
         }
-        if nodes::is_fixed(ino) {
+        if control_nodes::is_fixed(ino) {
             let text = self.fixed_text(ino)?;
             return Ok(reply(slice_for_read(&text.bytes, offset, size)));
         }
@@ -467,5 +465,31 @@ fn load_error(e: ReadError) -> Error {
     match e {
         ReadError::NoMemory => Error::NoMemory,
         ReadError::Lost(e) => Error::LostEdit(e),
+    }
+}
+
+// Read-ahead: the content of files that a reader is likely to open next.
+
+impl Vfs {
+    /// Appends the complete rendered content of `ino` to `out`, if `ino` is an unedited and
+    /// readable file of the base with at most `max_len` bytes. The caller must verify afterwards
+    /// that the map has lost no bytes.
+    pub fn read_ahead(&self, ino: Ino, max_len: usize, out: &mut Vec<u8>) {
+        let Ok(Some(element)) = self.base.element(ino) else {
+            return;
+        };
+        if element.is_bucket() || element.value.len() > max_len {
+            return;
+        }
+        if self.read_staged().node(ino).is_some() {
+            return;
+        }
+        let form = self.form(ino);
+        self.text_cache
+            .read(&element, form, 0, max_len + 1, |content| {
+                if content.len() <= max_len {
+                    out.extend_from_slice(content);
+                }
+            });
     }
 }

@@ -1,10 +1,7 @@
 //! Writes edits to the journal before they are acknowledged, and replays them after a crash.
 
 pub mod append;
-pub mod baseline;
-pub mod encrypted;
 pub mod journal_file;
 pub mod lifecycle;
-pub mod mounted_state;
 pub mod partial;
 pub mod replay;

@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use super::control_dir::nodes;
-use super::{Error, Result, Vfs};
+use super::{Error, Result, Vfs, control_nodes};
 use crate::fs::overlay::merged::ListEntry;
-use crate::fs::overlay::{FoundNode, Ino, NodeKind, Position, Staged};
-use crate::fs::program::objects::ObjectFormat;
-use crate::fs::program::{self, HistorySource, OpenError, TREE, step};
+use crate::fs::overlay::{FoundNode, Ino, Key, NodeKind, Position, Staged};
+use crate::fs::program::{self, HistorySource, ObjectFormat, OpenError, TREE, step};
 use crate::value::name::MAX_NAME;
 
 /// Returns true if a lookup of `name` in `dir` may open a key tree, which can take a second.
@@ -49,7 +47,7 @@ impl Vfs {
 
     /// Returns the directory that an edit of the entry `name` of `dir` goes to.
     pub(super) fn dir_to_edit(&self, dir: Ino, name: &[u8]) -> Ino {
-        match nodes::lookup(dir, name) {
+        match control_nodes::lookup(dir, name) {
             // The edit of a fixed node is refused later.
             Some(_) => dir,
             None => self.root_shown(dir),
@@ -233,5 +231,52 @@ impl Vfs {
                 })
             }
         }
+    }
+}
+
+// The two file names of one key in a key tree: `p`, and `p%` next to a directory `p`.
+//
+// Only one file represents the key at a time: creating a file under the other name replaces it.
+// Copy tools can therefore create a file and the directory of the same name in either order.
+
+/// The file that represents a key under its other name and is replaced by a new file.
+pub(super) struct Alias {
+    pub key: Key,
+    pub ino: Ino,
+    /// True if the base has this key.
+    pub in_base: bool,
+}
+
+impl Vfs {
+    /// Returns the file that a new file at `key` of `dir` would replace.
+    ///
+    /// # Errors
+    /// Damage that would prevent its removal.
+    pub(super) fn alias(&self, staged: &Staged, dir: Ino, key: &[u8]) -> Result<Option<Alias>> {
+        if !dir.is_in_key_tree() {
+            return Ok(None);
+        }
+        let Some((key, ino)) = self.merged(staged).alias(dir, key)? else {
+            return Ok(None);
+        };
+        let in_base = self.verify_edit(staged, dir, &key)?;
+        let key = Key::from(key);
+        Ok(Some(Alias { key, ino, in_base }))
+    }
+
+    /// Returns the inode number of the file that a new file `name` in `dir` would replace because
+    /// both represent the same key.
+    pub fn replaced_by(&self, dir: Ino, name: &[u8]) -> Option<Ino> {
+        let dir = self.dir_to_edit(dir, name);
+        if !dir.is_in_key_tree() {
+            return None;
+        }
+        self.steady(|| {
+            let staged = self.read_staged();
+            let tree = self.merged(&staged);
+            let step = tree.new_step(dir, name, NodeKind::File).ok().flatten()?;
+            let (_, ino) = tree.alias(dir, &step).ok().flatten()?;
+            Some(staged.numbers().of(ino))
+        })
     }
 }

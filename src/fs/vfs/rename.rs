@@ -1,10 +1,9 @@
 //! rename(2). Moves directory entries and never copies content.
 
-use super::alias::Alias;
-use super::copy_up::CopyUp;
 use super::dir::EntryRef;
-use super::edit::Applied;
+use super::edit::{Applied, CopyUp};
 use super::journaling::append::Names;
+use super::key_tree::Alias;
 use super::{Error, Result, Vfs};
 use crate::fs::journal::Op;
 use crate::fs::overlay::{Ino, Key, NodeKind, Staged};

@@ -1,24 +1,23 @@
 //! The [`Vfs`] type, and the helpers that all operations share.
 
+use std::cell::Cell;
+use std::ops::{Deref, DerefMut};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
-use super::cache::text_cache::TextCache;
-use super::control_dir::damage_findings::Findings;
-use super::control_dir::nodes::{self, Texts};
-use super::edit_lock::EditLock;
+use super::cache::TextCache;
+use super::control_nodes::{self, Findings, Texts};
 use super::journaling::journal_file::ActiveJournal;
-use super::shared_tree::{SharedTree, TreeRef};
 use super::{Error, Invalidations, Result, VfsOptions};
 use crate::bolt::check::Counts;
 use crate::bolt::{Changes, Edits, Snapshot};
 use crate::fs::overlay::{
     Attrs, Base, Form, Ino, LastCommit, Merged, NodeKind, ObjectCache, Staged,
 };
-use crate::fs::program::Program;
-use crate::fs::program::objects::ObjectFormat;
 use crate::fs::program::tree::KeyStats;
-use crate::host::sync::{Mutex, RwLock};
+use crate::fs::program::{ObjectFormat, Program};
+use crate::host::sync::{self, Condvar, Mutex, MutexGuard, RwLock, RwLockWriteGuard};
 
 /// Content of new buckets that is too large to stage. A commit stores it, but it is not shown, not
 /// listed as pending, and not in the journal. So it is only for a command that commits once.
@@ -154,7 +153,8 @@ impl Vfs {
         let is_apply_form =
             ino.is_in_key_tree() && self.options.view.objects == ObjectFormat::Apply;
         let is_decoded = ino.undecoded().is_some();
-        if is_decoded || self.base.is_pristine(ino) || nodes::is_fixed(ino) || is_apply_form {
+        if is_decoded || self.base.is_pristine(ino) || control_nodes::is_fixed(ino) || is_apply_form
+        {
             return Err(Error::ReadOnly);
         }
         Ok(())
@@ -188,5 +188,285 @@ impl Vfs {
             mtime: time,
             ctime: time,
         }
+    }
+}
+
+// The staged tree, shared copy-on-write between many readers and one writer.
+//
+// A reader clones the tree's `Arc` and holds no lock while reading, because it also reads pages of
+// the database, which can take seconds on a slow disk. An edit changes the tree in place if there
+// is no other reference. Otherwise it changes a copy, which replaces the tree:
+//
+// - A *reader* usually finishes in microseconds, so an edit waits briefly for readers.
+// - An edit never waits for an operation that *keeps* the tree, such as a commit.
+//
+// Only the entries are copied: the copies share the contents of files.
+
+/// How long an edit waits for readers. Lookups are blocked meanwhile, too briefly to notice.
+const MAX_READER_WAIT: Duration = Duration::from_millis(20);
+
+/// The staged tree. Readers clone the outer `Arc`.
+#[derive(Default)]
+pub(super) struct SharedTree(RwLock<Arc<Tree>>);
+
+/// The inner `Arc`, cloned by operations that keep the tree.
+#[derive(Clone, Default)]
+struct Tree(Arc<Staged>);
+
+/// A reader's reference to the tree.
+pub(super) struct TreeRef(Arc<Tree>);
+
+/// Exclusive access to the tree.
+pub(super) struct TreeWriteGuard<'a> {
+    tree: RwLockWriteGuard<'a, Arc<Tree>>,
+    /// The tree that was copied. Freeing it can be slow, so it is dropped after the lock guard.
+    _replaced: Option<TreeRef>,
+}
+
+impl SharedTree {
+    /// Returns the tree for one short request.
+    pub fn read(&self) -> TreeRef {
+        TreeRef(Arc::clone(&self.0.read()))
+    }
+
+    /// Returns the tree for long use, and the result of `read`, with no edit in between.
+    pub fn keep_with<T>(&self, read: impl FnOnce() -> T) -> (Arc<Staged>, T) {
+        let tree = self.0.read();
+        (Arc::clone(&tree.0), read())
+    }
+
+    /// Returns true if a long operation keeps the tree.
+    pub fn is_kept(&self) -> bool {
+        Arc::strong_count(&self.0.read().0) > 1
+    }
+
+    /// Replaces the tree. The caller holds the edit lock.
+    pub fn replace(&self, tree: Arc<Staged>) {
+        // The old tree is freed after the lock is released, since freeing it can be slow.
+        let old = std::mem::replace(&mut *self.0.write(), Arc::new(Tree(tree)));
+        drop(old);
+    }
+
+    /// Returns the tree for modification. The caller holds the edit lock.
+    pub fn make_mut(&self) -> TreeWriteGuard<'_> {
+        if !self.is_kept() {
+            let mut tree = self.0.write();
+            let is_unshared = || {
+                let tree = Arc::get_mut(&mut tree);
+                tree.is_some_and(|tree| Arc::get_mut(&mut tree.0).is_some())
+            };
+            if sync::wait_briefly(MAX_READER_WAIT, is_unshared) {
+                return TreeWriteGuard {
+                    tree,
+                    _replaced: None,
+                };
+            }
+        }
+        let old_tree = self.read();
+        let copy = Arc::new(Tree(Arc::new(Staged::clone(&old_tree))));
+        let mut tree = self.0.write();
+        *tree = copy;
+        TreeWriteGuard {
+            tree,
+            _replaced: Some(old_tree),
+        }
+    }
+}
+
+impl Deref for TreeRef {
+    type Target = Staged;
+
+    fn deref(&self) -> &Staged {
+        let Tree(staged) = &*self.0;
+        staged
+    }
+}
+
+impl Deref for TreeWriteGuard<'_> {
+    type Target = Staged;
+
+    fn deref(&self) -> &Staged {
+        &self.tree.0
+    }
+}
+
+impl DerefMut for TreeWriteGuard<'_> {
+    fn deref_mut(&mut self) -> &mut Staged {
+        // There is no other reference, and none can be taken while the tree is locked, so this
+        // copies nothing.
+        Arc::make_mut(&mut Arc::make_mut(&mut self.tree).0)
+    }
+}
+
+// The edit lock, which serializes changes to the staged tree.
+//
+// An ordinary edit holds the mutex for as long as it takes to append a record to the journal. A
+// long operation (a commit, a discard, the start of a journal: anything that waits for a disk)
+// holds the edit lock without holding the mutex, by setting a flag that other threads check.
+
+/// How long a FUSE worker waits for another edit to release the lock.
+const MAX_WAIT: Duration = Duration::from_millis(20);
+
+thread_local! {
+    /// True on a thread that must not block: see [`without_blocking`].
+    static NON_BLOCKING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs `operation` without blocking. An edit that would have to wait for a commit, a
+/// discard, the start of a journal or an edit that reads from a slow disk returns [`Error::Busy`]
+/// and changes nothing. The caller must repeat it on another thread.
+///
+/// This is for the FUSE worker threads: there are few, and readers need them.
+pub fn without_blocking<T>(operation: impl FnOnce() -> T) -> T {
+    struct Restore(bool);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            NON_BLOCKING.set(self.0);
+        }
+    }
+    let _restore = Restore(NON_BLOCKING.replace(true));
+    operation()
+}
+
+/// The lock that an edit, a commit or a discard holds.
+#[derive(Default)]
+pub(super) struct EditLock {
+    state: Mutex<EditLockState>,
+    /// Signals the end of a long operation.
+    long_operation_ended: Condvar,
+}
+
+/// The flags that the mutex protects.
+#[derive(Default)]
+pub(super) struct EditLockState {
+    /// A long operation holds the edit lock.
+    in_long_operation: bool,
+    /// No more edits are accepted.
+    edits_stopped: bool,
+}
+
+/// The edit lock, held by one edit.
+pub(super) struct EditGuard<'a> {
+    edit_lock: &'a EditLock,
+    state: MutexGuard<'a, EditLockState>,
+}
+
+/// The edit lock, held by a long operation.
+pub(super) struct LongEditGuard<'a> {
+    edit_lock: &'a EditLock,
+}
+
+impl EditLock {
+    /// Acquires the lock for an edit.
+    ///
+    /// # Errors
+    /// [`Error::EditsStopped`]; [`Error::Busy`] on a thread that
+    /// [must not block](without_blocking).
+    pub fn take(&self) -> Result<EditGuard<'_>> {
+        let guard = self.take_even_if_stopped()?;
+        if guard.state.edits_stopped {
+            return Err(Error::EditsStopped);
+        }
+        Ok(guard)
+    }
+
+    /// Like [`take`](Self::take), even if edits are stopped.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] on a thread that
+    /// [must not block](without_blocking).
+    pub fn take_even_if_stopped(&self) -> Result<EditGuard<'_>> {
+        let mut state = if NON_BLOCKING.get() {
+            // The current holder may be reading pages from a slow disk.
+            sync::lock_within(&self.state, MAX_WAIT).ok_or(Error::Busy)?
+        } else {
+            self.state.lock()
+        };
+        while state.in_long_operation {
+            if NON_BLOCKING.get() {
+                return Err(Error::Busy);
+            }
+            state = self.long_operation_ended.wait(state);
+        }
+        Ok(EditGuard {
+            edit_lock: self,
+            state,
+        })
+    }
+
+    /// Acquires the lock for a long operation, even if edits are stopped.
+    pub fn take_long(&self) -> LongEditGuard<'_> {
+        let mut state = self.state.lock();
+        while state.in_long_operation {
+            state = self.long_operation_ended.wait(state);
+        }
+        state.in_long_operation = true;
+        LongEditGuard { edit_lock: self }
+    }
+
+    /// Like [`take_long`](Self::take_long), but fails if edits are stopped.
+    ///
+    /// # Errors
+    /// [`Error::EditsStopped`].
+    pub fn take_long_unless_stopped(&self) -> Result<LongEditGuard<'_>> {
+        let guard = self.take_long();
+        if self.are_edits_stopped() {
+            Err(Error::EditsStopped)
+        } else {
+            Ok(guard)
+        }
+    }
+
+    /// Refuses all edits from now on. A long operation may still hold the lock.
+    pub fn stop_edits(&self) {
+        self.state.lock().edits_stopped = true;
+    }
+
+    /// Refuses all edits from now on, and waits until the lock is free.
+    pub fn stop_edits_and_wait(&self) {
+        let mut state = self.state.lock();
+        state.edits_stopped = true;
+        while state.in_long_operation {
+            state = self.long_operation_ended.wait(state);
+        }
+    }
+
+    /// Returns true if no more edits are accepted.
+    pub fn are_edits_stopped(&self) -> bool {
+        self.state.lock().edits_stopped
+    }
+}
+
+impl<'a> EditGuard<'a> {
+    /// Runs a slow step with the mutex released. The edit lock stays held throughout.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] on a thread that
+    /// [must not block](without_blocking), or the error of `step`.
+    pub fn run_slow_step<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(EditGuard<'a>, T)> {
+        if NON_BLOCKING.get() {
+            return Err(Error::Busy);
+        }
+        let EditGuard {
+            edit_lock,
+            mut state,
+        } = self;
+        state.in_long_operation = true;
+        drop(state);
+        let long_guard = LongEditGuard { edit_lock };
+        let output = step()?;
+        // Convert the long guard back without releasing the edit lock.
+        std::mem::forget(long_guard);
+        let mut state = edit_lock.state.lock();
+        state.in_long_operation = false;
+        edit_lock.long_operation_ended.notify_all();
+        Ok((EditGuard { edit_lock, state }, output))
+    }
+}
+
+impl Drop for LongEditGuard<'_> {
+    fn drop(&mut self) {
+        self.edit_lock.state.lock().in_long_operation = false;
+        self.edit_lock.long_operation_ended.notify_all();
     }
 }

@@ -1,8 +1,7 @@
 //! Extended attributes: a key's bytes, a bucket's sequence number, and the metadata of a key in a
 //! key tree (revisions, lease).
 
-use super::control_dir::nodes;
-use super::{Error, Result, Vfs};
+use super::{Error, Result, Vfs, control_nodes};
 use crate::fs::journal::Op;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::value::codec::hex;
@@ -37,7 +36,7 @@ impl Vfs {
             return Err(Error::NotSupported);
         }
         let ino = ino.undecoded().unwrap_or(ino);
-        if nodes::is_fixed(ino) || ino.is_root() {
+        if control_nodes::is_fixed(ino) || ino.is_root() {
             return Err(Error::NoAttribute);
         }
         self.steady(|| self.read_xattr(ino, name))
@@ -73,7 +72,7 @@ impl Vfs {
     /// [`Error::Stale`], or the bucket is damaged.
     pub fn sequence(&self, ino: Ino) -> Result<Option<u64>> {
         let ino = ino.undecoded().unwrap_or(ino);
-        if nodes::is_fixed(ino) || ino.is_root() || ino.is_in_key_tree() {
+        if control_nodes::is_fixed(ino) || ino.is_root() || ino.is_in_key_tree() {
             return Ok(None);
         }
         let ino = self.node_of(&self.read_staged(), ino)?;
@@ -100,7 +99,7 @@ impl Vfs {
     /// [`Error::Stale`] for an inode number that was never assigned.
     pub fn listxattr(&self, ino: Ino) -> Result<Vec<u8>> {
         let ino = ino.undecoded().unwrap_or(ino);
-        if nodes::is_fixed(ino) || ino.is_root() {
+        if control_nodes::is_fixed(ino) || ino.is_root() {
             return Ok(Vec::new());
         }
         let ino = self.node_of(&self.read_staged(), ino)?;

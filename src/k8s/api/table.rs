@@ -4,8 +4,7 @@
 use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 
-use super::built_in_columns::{self, Column, WIDE};
-use super::cells::Row;
+use super::built_in_columns::{self, Column, Row, WIDE};
 use super::json_path::JsonPath;
 use crate::k8s::columns::age;
 use crate::value::object::{Node, Value, json};

@@ -11,11 +11,9 @@ use base64::alphabet::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 
 use super::cipher::Provider;
-use super::keyring::EncryptionKeys;
-use super::provider_config::{EncryptionKey, ProviderConfig, ResourceConfig};
+use super::keyring::{EncryptionKey, EncryptionKeys, ProviderConfig, ResourceConfig};
 use crate::k8s::display::read as read_object;
-use crate::value::object::error::ValidationError;
-use crate::value::object::{Node, Value};
+use crate::value::object::{Node, ValidationError, Value};
 
 /// The flag of kube-apiserver that names its key file.
 const FLAG: &str = "--encryption-provider-config=";

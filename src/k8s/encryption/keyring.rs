@@ -1,13 +1,21 @@
 //! The keyring: chooses the key that decrypts or encrypts a value.
 
+use std::any::Any;
 use std::borrow::Cow;
+use std::fmt;
+use std::sync::Arc;
 
+use super::ENCRYPTED;
 use super::cipher::{self, Provider};
 use super::error::DecryptError;
-use super::provider_config::{EncryptionKey, ProviderConfig, ResourceConfig};
-use super::{ENCRYPTED, resource};
+use crate::fs::program::{Keyring, Undecryptable};
+use crate::k8s::apply_form;
 use crate::k8s::format::cbor;
 use crate::k8s::object::MAGIC;
+use crate::k8s::object_key::ObjectKey;
+use crate::k8s::placement::{Identity, KeyParts};
+use crate::k8s::resources::{directory_of, full_name, group_of};
+use crate::value::object::Node;
 
 /// The separator between the provider name and the key name.
 const VERSION: &[u8] = b":v1:";
@@ -133,7 +141,7 @@ impl EncryptionKeys {
                 name: key.name.clone(),
             });
         }
-        Err(match resource::original_key(etcd_key, key, data) {
+        Err(match original_key(etcd_key, key, data) {
             Some(other) => DecryptError::Elsewhere(other),
             None => DecryptError::Damaged,
         })
@@ -183,7 +191,7 @@ impl EncryptionKeys {
         etcd_key: &[u8],
         plaintext: &[u8],
     ) -> Result<Option<&EncryptionKey>, DecryptError> {
-        let Some(entry) = resource::find_entry(&self.entries, etcd_key, plaintext) else {
+        let Some(entry) = find_entry(&self.entries, etcd_key, plaintext) else {
             return Ok(None);
         };
         // kube-apiserver reads the values of every listed provider, so a KMS plugin can be skipped.
@@ -280,4 +288,164 @@ fn can_decrypt_start(key: &EncryptionKey, data: &[u8]) -> bool {
             || start.starts_with(cbor::MAGIC)
             || (start.starts_with(b"{") && start.iter().all(|byte| (b' '..=b'~').contains(byte)))
     })
+}
+
+// The content of an `EncryptionConfiguration`.
+
+/// An encryption key of the cluster.
+#[derive(Clone, PartialEq, Eq)]
+pub struct EncryptionKey {
+    /// The provider that uses the key.
+    pub provider: Provider,
+    /// The name, which is stored in each encrypted value.
+    pub name: String,
+    /// The secret, with a [length](Provider::secret_lengths) that the provider accepts.
+    pub secret: Vec<u8>,
+}
+
+impl fmt::Debug for EncryptionKey {
+    /// The secret is not printed.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {:?}", self.provider.name(), self.name)
+    }
+}
+
+/// One provider of a key file. A provider with several keys has one entry for each key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ProviderConfig {
+    /// `identity`: no encryption.
+    Identity,
+    /// Encryption with this key.
+    Key(EncryptionKey),
+    /// Encryption by the KMS plugin with this name.
+    Plugin(String),
+}
+
+/// The providers for a set of resources. The first provider encrypts new objects.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ResourceConfig {
+    /// Resource names or wildcards: `secrets`, `*.apps`, `*.`, `*.*`.
+    pub resources: Vec<String>,
+    /// The providers, in the order of the key file.
+    pub providers: Vec<ProviderConfig>,
+}
+
+// Maps etcd keys to the resource names that an `EncryptionConfiguration` uses.
+
+/// Returns the entry of a key file that applies to the object `plaintext` at `etcd_key`.
+pub(super) fn find_entry<'a>(
+    entries: &'a [ResourceConfig],
+    etcd_key: &[u8],
+    plaintext: &[u8],
+) -> Option<&'a ResourceConfig> {
+    let (name, group) = split_key(etcd_key, plaintext)?.plural_and_group();
+    let group = match group {
+        Some(group) => group.to_owned(),
+        None => {
+            let object = apply_form::read(plaintext)?;
+            let api_version = text_member(&object, "apiVersion")?;
+            group_of(&api_version).to_owned()
+        }
+    };
+    // The most specific match wins, regardless of the order in the file.
+    let patterns = [
+        full_name(name, &group),
+        format!("*.{group}"),
+        "*.*".to_owned(),
+    ];
+    patterns.iter().find_map(|pattern| {
+        let lists_pattern = |entry: &&ResourceConfig| entry.resources.contains(pattern);
+        entries.iter().find(lists_pattern)
+    })
+}
+
+/// Splits the key of the object `plaintext`, whose kind shows where an unusual prefix ends.
+fn split_key<'k>(etcd_key: &'k [u8], plaintext: &[u8]) -> Option<ObjectKey<'k>> {
+    let default_split = ObjectKey::split(etcd_key);
+    if default_split.is_some_and(|key| key.is_kubernetes() && key.known.is_some()) {
+        return default_split;
+    }
+    let object = apply_form::read(plaintext);
+    match object.and_then(|object| KeyParts::of(etcd_key, &Identity::of(&object))) {
+        Some(parts) => ObjectKey::split_at(etcd_key, parts.root.len()),
+        None => default_split,
+    }
+}
+
+fn text_member(node: &Node, name: &str) -> Option<String> {
+    node.get(name).and_then(Node::as_text).map(str::to_owned)
+}
+
+/// Returns the etcd key for which `data`, now stored at `etcd_key`, was encrypted. The metadata in
+/// the plaintext suggests that key, and the authentication tag proves it.
+pub(super) fn original_key(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) -> Option<String> {
+    let plaintext = cipher::decrypt_unverified(key.provider, &key.secret, data)?;
+    let object = apply_form::read(&plaintext)?;
+    let metadata = object.get("metadata")?;
+    let name = text_member(metadata, "name")?;
+    let name = match text_member(metadata, "namespace") {
+        Some(namespace) => format!("{namespace}/{name}"),
+        None => name,
+    };
+    let object_key = ObjectKey::split(etcd_key)?;
+    let api_version = text_member(&object, "apiVersion").unwrap_or_default();
+    let kind = text_member(&object, "kind").unwrap_or_default();
+    let directories = [
+        object_key.directory.to_owned(),
+        directory_of(&api_version, &kind),
+    ];
+    let key_in = |directory: String| format!("{}{directory}/{name}", object_key.root);
+    let can_decrypt = |other: &String| {
+        cipher::decrypt(key.provider, &key.secret, other.as_bytes(), data).is_some()
+    };
+    directories.into_iter().map(key_in).find(can_decrypt)
+}
+
+// Encrypts uncommitted edits of encrypted objects: the journal of a mount must not contain their
+// plaintext.
+
+/// The prefix of encrypted content in a journal.
+pub const MARK: &[u8] = b"boltfs:enc:v1:";
+/// The label from which the journal key is derived.
+const PURPOSE: &[u8] = b"boltfs journal";
+
+impl EncryptionKeys {
+    /// Downcasts `keyring`. Returns an empty keyring if there is none.
+    pub fn of(keyring: Option<Arc<dyn Keyring>>) -> Arc<EncryptionKeys> {
+        let any: Option<Arc<dyn Any + Send + Sync>> = keyring.map(|keyring| keyring as _);
+        let keys = any.and_then(|any| any.downcast().ok());
+        keys.unwrap_or_default()
+    }
+}
+
+impl Keyring for EncryptionKeys {
+    fn is_empty(&self) -> bool {
+        EncryptionKeys::is_empty(self)
+    }
+
+    fn can_encrypt(&self) -> bool {
+        !self.all().is_empty()
+    }
+
+    fn undecryptable(&self, stored: &[u8]) -> Option<Undecryptable> {
+        let error = self.decrypt_anywhere(stored).err()?;
+        Some(Undecryptable {
+            why: error.to_string(),
+            advice: error.advice(),
+        })
+    }
+
+    fn encrypt_edit(&self, content: &[u8]) -> Option<Vec<u8>> {
+        let secret = cipher::derive_secret(&self.all().first()?.secret, PURPOSE)?;
+        let ciphertext = cipher::encrypt(Provider::SecretBox, &secret, PURPOSE, content)?;
+        Some([MARK, &ciphertext].concat())
+    }
+
+    fn decrypt_edit(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+        let ciphertext = bytes.strip_prefix(MARK)?;
+        self.all().iter().find_map(|key| {
+            let secret = cipher::derive_secret(&key.secret, PURPOSE)?;
+            cipher::decrypt(Provider::SecretBox, &secret, PURPOSE, ciphertext)
+        })
+    }
 }

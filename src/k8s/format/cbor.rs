@@ -7,9 +7,8 @@
 use ciborium_ll::{Decoder, Encoder, Header, simple};
 
 use crate::k8s::scalar;
-use crate::value::object::error::{FieldPath, ValidationError};
 use crate::value::object::json::{self, MAX_DEPTH};
-use crate::value::object::{MapMember, Node, Value};
+use crate::value::object::{FieldPath, MapMember, Node, ValidationError, Value};
 
 /// The prefix of every CBOR object: the self-described CBOR tag.
 pub const MAGIC: &[u8] = b"\xd9\xd9\xf7";

@@ -16,8 +16,7 @@ use crate::k8s::schema::{
 };
 use crate::k8s::well_known_types::{Precision, is_quantity, read_duration, read_time};
 use crate::value::codec::protobuf::{Fields, put_bytes, put_double, put_number};
-use crate::value::object::error::{FieldPath, Reason, ValidationError};
-use crate::value::object::{MapMember, Node, Value, json};
+use crate::value::object::{FieldPath, MapMember, Node, Reason, ValidationError, Value, json};
 
 type Result<T> = std::result::Result<T, ValidationError>;
 

@@ -7,9 +7,8 @@ use std::collections::HashMap;
 
 use granit_parser::{Event, Options, Parser, ScalarStyle, Span, Tag};
 
-use crate::value::object::error::{FieldPath, Reason, ValidationError};
 use crate::value::object::json::MAX_DEPTH;
-use crate::value::object::{MapMember, Node, Value};
+use crate::value::object::{FieldPath, MapMember, Node, Reason, ValidationError, Value};
 
 /// The key whose value is merged into the enclosing map.
 const MERGE_KEY: &str = "<<";

@@ -3,6 +3,7 @@
 use std::io::{self, BufReader};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nix::sys::socket::getsockopt;
@@ -17,11 +18,10 @@ use super::identity::{self, Secret, Unreachable};
 use super::protocol::{
     MAX_ANSWER_LEN, MountPhase, Reply, Request, UnmountAnswer, UnmountFields, receive, send,
 };
-use crate::fs::commit::policy::CommitPolicy;
 use crate::fs::commit::report::CommitReport;
-use crate::fs::commit::request::ControlRequest;
-use crate::fs::overlay::diff::change_value::ChangeValue;
-use crate::host::mount::mountinfo::Mount;
+use crate::fs::commit::request::{CommitPolicy, ControlRequest};
+use crate::fs::overlay::diff::pending::ChangeValue;
+use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::text::visible::{line, visible};
 use crate::value::codec::hex;
 
@@ -290,4 +290,32 @@ fn unexpected(reply: Reply) -> io::Error {
         Reply::Error(why) => io::Error::other(line(&why).into_owned()),
         _ => io::ErrorKind::InvalidData.into(),
     }
+}
+
+// Finds the mount that commits to a given `--output` file.
+
+/// Time limit for a mount to report its output file.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns the mount point of the mount that has this output, if that mount answers this user.
+pub fn mount_with(output: &Path) -> Option<PathBuf> {
+    let table = mountinfo::table().ok()?;
+    let mount = table
+        .iter()
+        .filter(|mount| mount.is_ours())
+        .find(|mount| has_output(mount, output))?;
+    Some(mount.point.clone())
+}
+
+fn has_output(mount: &Mount, output: &Path) -> bool {
+    let timeout = Some(ANSWER_TIMEOUT);
+    let Ok(mut client) = Client::connect(mount, timeout) else {
+        return false;
+    };
+    if client.give_up_after(timeout).is_err() {
+        return false;
+    }
+    client
+        .status(0)
+        .is_ok_and(|status| status["info"]["output"] == output.display().to_string())
 }

@@ -37,7 +37,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::fs::commit::report::CommitReport;
-use crate::fs::overlay::diff::change_value::ValueHeader;
+use crate::fs::overlay::diff::pending::ValueHeader;
 use crate::host::terminal::progress::Phase;
 
 /// Longest request, in bytes.

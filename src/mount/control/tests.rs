@@ -13,11 +13,11 @@ use serde_json::{Value, json};
 use super::client::{Client, Unmount};
 use super::identity::{self, Secret, Unreachable};
 use super::protocol::{MountPhase, Reply, Request, UnmountAnswer, UnmountRefusal, try_send};
-use super::server::{ChangesError, EachChange, Respond, Server, Socket, UnmountAttempt};
-use super::shutdown::UnmountRequest;
-use crate::fs::commit::policy::CommitPolicy;
+use super::server::{
+    ChangesError, EachChange, Respond, Server, Socket, UnmountAttempt, UnmountRequest,
+};
 use crate::fs::commit::report::CommitReport;
-use crate::fs::commit::request::ControlRequest;
+use crate::fs::commit::request::{CommitPolicy, ControlRequest};
 use crate::host::terminal::progress::{Listener, Phase};
 use crate::value::codec::hex;
 

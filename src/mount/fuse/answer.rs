@@ -1,9 +1,15 @@
-//! Sends FUSE replies, and logs corruption.
+//! Sends FUSE replies in the kernel's types, and logs corruption.
 
-use fuser::{Errno, INodeNo, ReplyAttr, ReplyEmpty, ReplyEntry, ReplyXattr};
+use std::time::Duration;
 
-use super::convert::{GENERATION, errno, file_attr, ino, ttl};
-use crate::fs::vfs::{Attr, Error, Result, Vfs};
+use fuser::{
+    Errno, FileAttr, FileType, Generation, INodeNo, ReplyAttr, ReplyEmpty, ReplyEntry, ReplyXattr,
+    TimeOrNow,
+};
+use rustix::io::Errno as OsErrno;
+
+use crate::fs::overlay::{Ino, NodeKind};
+use crate::fs::vfs::{Attr, Error, Result, SetTime, Vfs};
 
 /// Logs why an operation on `at` failed, and returns the error for the kernel.
 pub(super) fn log_and_convert(vfs: &Vfs, at: INodeNo, e: Error) -> Errno {
@@ -55,5 +61,101 @@ pub(super) fn listing_result(
     match listed {
         Err(e) if !has_entries || matches!(e, Error::Lost) => Err(log_and_convert(vfs, at, e)),
         _ => Ok(()),
+    }
+}
+
+// Converts between our types and the kernel's.
+
+/// How long the kernel may cache a name or an attribute: for ever.
+pub(super) const FOREVER: Duration = Duration::from_secs(u32::MAX as u64);
+/// Inode numbers are never reused, so the generation is always 0.
+pub(super) const GENERATION: Generation = Generation(0);
+
+/// Maps an error to its errno. This is the only such table.
+pub(super) fn errno(e: Error) -> Errno {
+    match e {
+        Error::NotFound => Errno::ENOENT,
+        // "Numerical result out of range": revisions have a first and a last one.
+        Error::NoRevision => Errno::ERANGE,
+        Error::Exists => Errno::EEXIST,
+        Error::NotDirectory => Errno::ENOTDIR,
+        Error::IsDirectory => Errno::EISDIR,
+        Error::NotEmpty => Errno::ENOTEMPTY,
+        Error::NotExecutable => Errno::EACCES,
+        Error::NotPermitted => Errno::EPERM,
+        Error::OtherTree => Errno::EXDEV,
+        Error::ReadOnly | Error::EditsStopped => Errno::EROFS,
+        Error::NameTooLong => Errno::ENAMETOOLONG,
+        Error::Invalid => Errno::EINVAL,
+        Error::TooBig => Errno::EFBIG,
+        Error::TooManyDirectories => Errno::EOVERFLOW,
+        Error::NoAttribute => Errno::ENODATA,
+        Error::NotSupported => Errno::EOPNOTSUPP,
+        Error::Stale => Errno::ESTALE,
+        // These errors were logged where their location is known.
+        Error::Damaged(_) | Error::Lost | Error::LostEdit(_) | Error::Incomplete => Errno::EIO,
+        Error::NotCommitted | Error::OtherValue => Errno::EIO,
+        Error::NoMemory => Errno::ENOMEM,
+        // No program sees this one: the edit is repeated on a thread that can wait.
+        Error::Busy => Errno::EAGAIN,
+        Error::Journal(e) => {
+            log::warn!("an edit was refused, because the journal cannot be written: {e}");
+            match OsErrno::from_io_error(&e) {
+                Some(OsErrno::NOSPC) => Errno::ENOSPC,
+                Some(OsErrno::DQUOT) => Errno::EDQUOT,
+                Some(OsErrno::FBIG) => Errno::EFBIG,
+                Some(OsErrno::MFILE) => Errno::EMFILE,
+                Some(OsErrno::NFILE) => Errno::ENFILE,
+                Some(OsErrno::NOMEM) => Errno::ENOMEM,
+                _ => Errno::EIO,
+            }
+        }
+    }
+}
+
+pub(super) fn ino(ino: INodeNo) -> Ino {
+    Ino(ino.0)
+}
+
+pub(super) fn file_type(kind: NodeKind) -> FileType {
+    match kind {
+        NodeKind::Directory => FileType::Directory,
+        NodeKind::File => FileType::RegularFile,
+    }
+}
+
+pub(super) fn file_attr(attr: &Attr) -> FileAttr {
+    FileAttr {
+        ino: INodeNo(attr.ino.0),
+        size: attr.size,
+        blocks: attr.size.div_ceil(512),
+        atime: attr.attrs.atime,
+        mtime: attr.attrs.mtime,
+        ctime: attr.attrs.ctime,
+        crtime: attr.attrs.ctime,
+        kind: file_type(attr.kind),
+        perm: attr.attrs.mode,
+        nlink: attr.nlink,
+        uid: attr.attrs.uid,
+        gid: attr.attrs.gid,
+        rdev: 0,
+        blksize: 4096,
+        flags: 0,
+    }
+}
+
+/// Returns how long the kernel may cache `attr`.
+pub(super) fn ttl(vfs: &Vfs, attr: &Attr) -> Duration {
+    if attr.volatile || vfs.options().view.uncached_attributes {
+        Duration::ZERO
+    } else {
+        FOREVER
+    }
+}
+
+pub(super) fn set_time(time: TimeOrNow) -> SetTime {
+    match time {
+        TimeOrNow::SpecificTime(time) => SetTime::At(time),
+        TimeOrNow::Now => SetTime::Now,
     }
 }

@@ -11,7 +11,7 @@ use fuser::{
     ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
 };
 
-use super::convert::ino;
+use super::answer::ino;
 use super::panics::guarded;
 use super::{BusyPoll, Fuse, Prefetch, ReadyBarrier};
 use crate::fs::vfs;

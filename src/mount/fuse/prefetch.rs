@@ -43,14 +43,12 @@
 //! The storing thread answers no request and holds none of our locks while it stores. A store may
 //! wait for a READ or WRITE of the same file, and these never wait for the store: a resize (5)
 //! waits on a thread of its own. The READ of another file waits as a
-//! [reader](super::readers) waits for a disk, which leaves event loops free, and at most for
+//! [reader](super::workers) waits for a disk, which leaves event loops free, and at most for
 //! [`MAX_WAIT`].
 
-mod listed;
-
-use std::collections::{HashMap, VecDeque};
-use std::fs::File;
-use std::ops::Range;
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::fs::{self, File};
+use std::ops::{Bound, Range, RangeInclusive};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::sync::{Arc, OnceLock};
@@ -61,12 +59,11 @@ use parking_lot::{Condvar, Mutex};
 use rustix::fs::MemfdFlags;
 use rustix::io::Errno;
 
-use super::kernel_allowlist::{self, Version};
 use super::notify;
 use crate::bolt::Map;
+use crate::bolt::page::ELEMENT_SIZE;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::vfs::{Attr, Vfs};
-use listed::{Directory, Listed, MAX_RUN_LEN, Nearest, Position, STRIDE};
 
 /// Longest file that is stored, in bytes: its content must lie in one folio.
 const MAX_FILE_LEN: usize = 4096;
@@ -242,7 +239,7 @@ impl Prefetch {
     /// prefetch.
     pub fn start(self: &Arc<Prefetch>, device: Arc<OwnedFd>, has_writers: bool) -> io::Result<()> {
         let protocol = self.protocol.get().copied().unwrap_or_default();
-        if has_writers && let Some(reason) = kernel_allowlist::unverified_reason(protocol) {
+        if has_writers && let Some(reason) = unverified_reason(protocol) {
             return Err(io::Error::other(reason));
         }
         let memory = Memory::new()?;
@@ -452,5 +449,256 @@ impl Prefetch {
             }
         }
         Ok(())
+    }
+}
+
+// The small files that the kernel knows from listings, and that were not prefetched yet.
+//
+// Neighbours on a leaf page have evenly spaced inode numbers, so one entry describes a run of
+// them, and memory grows with the listed pages, not with their files.
+
+/// The difference between the inode numbers of neighbours on a page.
+pub const STRIDE: u64 = ELEMENT_SIZE as u64;
+/// The maximum number of files in a run.
+pub const MAX_RUN_LEN: u64 = 64;
+/// The number of runs at which all are forgotten: about 80 MiB.
+const MAX_RUNS: usize = 1 << 20;
+/// The number of concurrent listings whose latest reply is remembered.
+const MAX_LISTINGS: usize = 16;
+
+/// A directory of the base.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Directory(u32);
+
+impl Directory {
+    /// Returns the directory of `ino`; `None` for a node that is never prefetched.
+    pub fn of(ino: Ino) -> Option<Directory> {
+        if ino.undecoded().is_some() {
+            return None;
+        }
+        let (slot, _) = ino.element()?;
+        Some(Directory(slot << 1 | u32::from(ino.is_in_key_tree())))
+    }
+}
+
+/// The place of a run in the listing of its directory.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    pub directory: Directory,
+    /// Grows in listing order.
+    index: u32,
+}
+
+/// Files that were listed in a row, and whose inode numbers are [`STRIDE`] apart.
+#[derive(Clone, Copy)]
+struct Run {
+    first: Ino,
+    len: u64,
+}
+
+impl Run {
+    fn end(self) -> Ino {
+        Ino(self.first.0 + self.len * STRIDE)
+    }
+
+    fn files(self) -> impl DoubleEndedIterator<Item = Ino> {
+        (0..self.len).map(move |index| Ino(self.first.0 + index * STRIDE))
+    }
+}
+
+/// Whole runs, nearest first.
+#[derive(Default)]
+pub struct Nearest {
+    pub files: Vec<Ino>,
+    runs: Vec<Position>,
+}
+
+/// The runs of all listed directories.
+#[derive(Default)]
+pub struct Listed {
+    runs: BTreeMap<Position, Run>,
+    /// The index of each run, by its first file.
+    indexes: BTreeMap<Ino, u32>,
+    last_index: u32,
+    /// The first position of the latest reply for each directory that is being listed. The kernel
+    /// creates the inodes of a reply some time after it was sent, and refuses a store until then.
+    /// The next request of the listing shows that they exist, and so does a READ of one of them.
+    latest_replies: VecDeque<(Ino, Position)>,
+}
+
+impl Listed {
+    /// Adds the files of one reply to a listing of `dir`, except those that were added before.
+    pub fn add_reply(&mut self, dir: Ino, files: impl Iterator<Item = Ino>) {
+        if self.runs.len() >= MAX_RUNS || self.last_index > u32::MAX / 2 {
+            *self = Listed::default();
+        }
+        self.latest_replies.retain(|&(listed, _)| listed != dir);
+        let mut runs: Vec<Run> = Vec::new();
+        for ino in files.filter(|&ino| self.position(ino).is_none()) {
+            match runs.last_mut() {
+                Some(last) if last.end() == ino && last.len < MAX_RUN_LEN => last.len += 1,
+                _ => runs.push(Run { first: ino, len: 1 }),
+            }
+        }
+        // A single file has no neighbour whose READ would have it stored.
+        if matches!(runs[..], [Run { len: 1, .. }]) {
+            return;
+        }
+        let mut first = None;
+        for run in runs {
+            let Some(directory) = Directory::of(run.first) else {
+                continue;
+            };
+            self.last_index += 1;
+            let index = self.last_index;
+            let position = Position { directory, index };
+            first.get_or_insert(position);
+            self.runs.insert(position, run);
+            self.indexes.insert(run.first, index);
+        }
+        if let Some(first) = first {
+            self.latest_replies.push_front((dir, first));
+            self.latest_replies.truncate(MAX_LISTINGS);
+        }
+    }
+
+    /// Returns the position of the run that has `ino`.
+    pub fn position(&self, ino: Ino) -> Option<Position> {
+        let directory = Directory::of(ino)?;
+        let (_, &index) = self.indexes.range(..=ino).next_back()?;
+        let position = Position { directory, index };
+        (ino < self.runs.get(&position)?.end()).then_some(position)
+    }
+
+    /// Returns the runs that are nearest to `from` in its directory, on either side, until they
+    /// have `count` files.
+    pub fn nearest(&self, from: Position, count: usize) -> Nearest {
+        let is_beside = |(at, _): &(&Position, &Run)| at.directory == from.directory;
+        let mut before = self
+            .runs
+            .range(..from)
+            .rev()
+            .take_while(is_beside)
+            .peekable();
+        let replies = self.latest_replies.iter().map(|&(_, first)| first);
+        let unknown = replies.filter(|&first| first > from).min();
+        let end = unknown.map_or(Bound::Unbounded, Bound::Excluded);
+        let after = self.runs.range((Bound::Included(from), end));
+        let mut after = after.take_while(is_beside).peekable();
+        let distance = |(at, _): &(&Position, &Run)| at.index.abs_diff(from.index);
+        let mut nearest = Nearest::default();
+        while nearest.files.len() < count {
+            let to_after = after.peek().map_or(u32::MAX, distance);
+            if let Some((&at, run)) = before.next_if(|run| distance(run) < to_after) {
+                nearest.files.extend(run.files().rev());
+                nearest.runs.push(at);
+            } else if let Some((&at, run)) = after.next() {
+                nearest.files.extend(run.files());
+                nearest.runs.push(at);
+            } else {
+                break;
+            }
+        }
+        nearest
+    }
+
+    /// Removes the runs of `nearest`.
+    pub fn remove(&mut self, nearest: &Nearest) {
+        for position in &nearest.runs {
+            if let Some(run) = self.runs.remove(position) {
+                self.indexes.remove(&run.first);
+            }
+        }
+    }
+}
+
+// The kernels whose page cache is verified to behave as `prefetch` requires.
+
+/// The version of a kernel or of the FUSE protocol.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Version {
+    major: u32,
+    minor: u32,
+}
+
+impl Version {
+    pub const fn new(major: u32, minor: u32) -> Version {
+        Version { major, minor }
+    }
+
+    /// Parses the first two numbers of a kernel release, such as `5.10.0-32-amd64`.
+    fn parse_release(release: &str) -> Option<Version> {
+        let mut numbers = release.split(|c: char| !c.is_ascii_digit());
+        let major = numbers.next()?.parse().ok()?;
+        let minor = numbers.next()?.parse().ok()?;
+        Some(Version { major, minor })
+    }
+}
+
+/// Releases whose sources were read, and on which `scripts/test-kernels` has passed. An older
+/// number may stand for a newer FUSE, as in the kernels of Red Hat, so the protocol counts too.
+const RELEASES: RangeInclusive<Version> = Version::new(4, 18)..=Version::new(7, 3);
+
+/// Versions of the protocol that these kernels speak.
+const PROTOCOLS: RangeInclusive<Version> = Version::new(7, 31)..=Version::new(7, 46);
+
+/// Returns the reason why this kernel, with FUSE version `protocol`, is not verified; `None` if it
+/// is.
+pub(super) fn unverified_reason(protocol: Version) -> Option<String> {
+    // Unlike uname(2), this file is not affected by `setarch`.
+    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    unverified_reason_for(release.trim_end(), protocol)
+}
+
+fn unverified_reason_for(release: &str, protocol: Version) -> Option<String> {
+    let is_known_release = Version::parse_release(release).is_some_and(|v| RELEASES.contains(&v));
+    if is_known_release && PROTOCOLS.contains(&protocol) {
+        return None;
+    }
+    let Version { major, minor } = protocol;
+    Some(format!(
+        "this boltfs was not tried with Linux {release} (FUSE {major}.{minor}), so only \
+         read-only mounts have it: add -r, or use a newer boltfs"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kernels_are_known_by_release_and_protocol() {
+        let known = [
+            ("4.18.0-553.el8_10.x86_64", 33),
+            ("5.2.0", 31),
+            ("5.10.0-32-cloud-amd64", 32),
+            ("6.18.44", 45),
+            ("7.2.13+deb14-arm64", 45),
+            ("7.3-rc7", 46),
+            ("7.3.4+deb13-amd64", 46),
+        ];
+        for (release, minor) in known {
+            assert_eq!(
+                unverified_reason_for(release, Version::new(7, minor)),
+                None,
+                "{release}"
+            );
+        }
+        let unknown = [
+            // Newer releases with a known protocol.
+            ("7.4.0", 46),
+            ("7.10.1", 45),
+            ("8.0.0", 46),
+            ("10.1", 46),
+            // A known release with a backport of a newer FUSE.
+            ("6.12.0-900.el10", 47),
+            ("5.1.0", 29),
+            ("", 45),
+            ("7", 45),
+        ];
+        for (release, minor) in unknown {
+            let reason = unverified_reason_for(release, Version::new(7, minor)).expect(release);
+            assert!(reason.contains(&format!("Linux {release} (FUSE 7.{minor})")));
+        }
     }
 }

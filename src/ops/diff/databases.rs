@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use os_display::Quotable;
 
-use crate::fs::overlay::diff::change_value::ChangeValue;
-use crate::fs::overlay::diff::shown_change::{ShownChange, ShownKind};
+use crate::fs::overlay::diff::pending::{ChangeValue, ShownChange, ShownKind};
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::program::TREE;
 use crate::fs::store::Store;

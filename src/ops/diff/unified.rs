@@ -5,16 +5,16 @@
 //! hex, as `xxd` does, or by length and hash if they are long.
 
 use std::io::{self, Write};
+use std::time::Duration;
 
-use similar::ChangeTag;
+use similar::{ChangeTag, TextDiff};
 
-use super::fields::{self, Changed};
-use super::lines::{compare, split_lines};
 use crate::fs::overlay::Form;
-use crate::fs::overlay::diff::change_value::ChangeValue;
-use crate::fs::overlay::diff::shown_change::{ShownChange, ShownKind};
+use crate::fs::overlay::diff::pending::{ChangeValue, ShownChange, ShownKind};
 use crate::host::text::plural::count;
 use crate::host::text::visible::visible;
+use crate::value::decoded::render_structure;
+use crate::value::editable::{FieldLine, fields};
 
 /// Length of the longest value that is shown in hex, in bytes.
 const MAX_HEX: usize = 256;
@@ -176,7 +176,7 @@ impl<W: Write> Diff<W> {
                 None => {}
             }
         }
-        fields::diff_fields(values)
+        diff_fields(values)
     }
 
     /// Writes the names of the old and the new file; `None` for one that does not exist.
@@ -192,7 +192,7 @@ impl<W: Write> Diff<W> {
     }
 
     fn write_hunks(&mut self, old: &[&str], new: &[&str]) -> io::Result<()> {
-        let diff = compare(old, new);
+        let diff = compare_lines(old, new);
         for hunk in diff.unified_diff().context_radius(3).iter_hunks() {
             self.write_line(Part::Hunk, &hunk.header().to_string())?;
             for change in hunk.iter_changes() {
@@ -281,10 +281,77 @@ fn hex_lines(bytes: &[u8]) -> impl Iterator<Item = String> {
     })
 }
 
+// Compares binary values by their decoded fields.
+
+/// A field that only one of two values has.
+pub enum Changed {
+    Removed(String),
+    Added(String),
+}
+
+/// A function that lists the fields of a value, if it knows the format.
+type Decoder = fn(&[u8]) -> Option<Vec<FieldLine>>;
+
+/// Returns the fields that differ between the old and the new value, either of which may be
+/// missing. Returns `None` if a value cannot be decoded, or if no field shows the difference.
+pub fn diff_fields(values: [Option<&[u8]>; 2]) -> Option<Vec<Changed>> {
+    let decoders: [Decoder; 2] = [fields, decoded_lines];
+    for decode in decoders {
+        // A missing value has no fields.
+        let [Some(old), Some(new)] = values.map(|value| value.map_or(Some(Vec::new()), decode))
+        else {
+            continue;
+        };
+        let changed = diff_field_lines(&old, &new);
+        if !changed.is_empty() {
+            return Some(changed);
+        }
+    }
+    None
+}
+
+/// Returns the lines of `.boltfs/decoded`, for the formats that cannot be shown as JSON.
+fn decoded_lines(value: &[u8]) -> Option<Vec<FieldLine>> {
+    let line = |text: &str| FieldLine {
+        text: text.to_owned(),
+        identity: text.to_owned(),
+    };
+    Some(render_structure(value)?.lines().map(line).collect())
+}
+
+fn diff_field_lines(old: &[FieldLine], new: &[FieldLine]) -> Vec<Changed> {
+    let old_identities: Vec<&str> = old.iter().map(|line| &*line.identity).collect();
+    let new_identities: Vec<&str> = new.iter().map(|line| &*line.identity).collect();
+    let text = |lines: &[FieldLine], index: Option<usize>| Some(lines.get(index?)?.text.clone());
+    let diff = compare_lines(&old_identities, &new_identities);
+    let changed = diff.iter_all_changes().filter_map(|line| match line.tag() {
+        ChangeTag::Equal => None,
+        ChangeTag::Delete => text(old, line.old_index()).map(Changed::Removed),
+        ChangeTag::Insert => text(new, line.new_index()).map(Changed::Added),
+    });
+    changed.collect()
+}
+
+// Compares texts by their lines.
+
+/// How long the exact comparison of two values may take. After that it becomes coarser.
+pub const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Compares two texts by their lines.
+pub fn compare_lines<'t>(old: &[&'t str], new: &[&'t str]) -> TextDiff<'t, 't, str> {
+    TextDiff::configure()
+        .timeout(COMPARE_TIMEOUT)
+        .diff_slices(old, new)
+}
+
+/// Returns the lines of a text, each with its line end.
+pub fn split_lines(text: &str) -> Vec<&str> {
+    text.split_inclusive('\n').collect()
+}
+
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::ops::diff::lines::COMPARE_TIMEOUT;
+    use super::{COMPARE_TIMEOUT, *};
 
     fn change(kind: &str, path: &str) -> ShownChange {
         ShownChange {

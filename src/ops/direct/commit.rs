@@ -3,8 +3,8 @@
 use super::{DatabaseSource, vfs_failure};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::finish::{self, FinalAction};
-use crate::fs::commit::policy::CommitPolicy;
 use crate::fs::commit::report::CommitReport;
+use crate::fs::commit::request::CommitPolicy;
 use crate::fs::damage;
 use crate::fs::overlay::Selection;
 use crate::fs::store::Store;

@@ -21,7 +21,7 @@ use super::steps::read_all;
 use super::value::read_value;
 use super::vfs_failure;
 use crate::fs::commit::finish::{self, FinalAction};
-use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::request::CommitPolicy;
 use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};

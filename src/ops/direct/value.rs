@@ -5,7 +5,7 @@ use std::{io, mem};
 
 use super::path::PathEntry;
 use crate::fs::overlay::{Ino, NodeKind};
-use crate::fs::program::keyring::Undecryptable;
+use crate::fs::program::Undecryptable;
 use crate::fs::vfs::{self, Vfs};
 
 /// Size of one read, in bytes.

@@ -8,11 +8,10 @@ use os_display::Quotable;
 
 use super::exported::ExportedDir;
 use super::git;
-use super::intent::CommitIntent;
-use super::interrupted::recover_interrupted_apply;
+use super::intent::{CommitIntent, recover_interrupted_apply};
 use super::merge::{Merge, conflict_failure};
 use crate::fs::commit::destination::Destination;
-use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::request::CommitPolicy;
 use crate::fs::database::OpenMode;
 use crate::fs::program::wal::WalOptions;
 use crate::fs::store::Store;

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
-use super::metadata_dir::{BASE, MetadataDir};
-use super::origin::ExportOrigin;
+use super::origin::{BASE, ExportOrigin, MetadataDir};
 use super::scan::{ScanResult, stage};
 use super::stat_cache::StatCache;
 use crate::bolt::Snapshot;

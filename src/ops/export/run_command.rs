@@ -13,7 +13,7 @@ use rustix::io::{FdFlags, fcntl_setfd};
 
 use super::apply::{ApplyRequest, run_apply};
 use super::exported::ExportedDir;
-use super::ignored::has_unknown_files;
+use super::scan::has_unknown_files;
 use super::status::is_exported;
 use super::write::export_to;
 use crate::fs::commit::finish::list_pending;

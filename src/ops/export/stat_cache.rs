@@ -11,7 +11,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use super::metadata_dir::MetadataDir;
+use super::origin::MetadataDir;
 
 const FILES: &str = "files";
 const BUCKETS: &str = "buckets";

@@ -6,9 +6,8 @@ use os_display::Quotable;
 use serde_json::json;
 
 use super::exported::ExportedDir;
-use super::metadata_dir::MetadataDir;
-use super::origin::ExportOrigin;
-use crate::fs::overlay::diff::shown_change::{self, ShownChange};
+use super::origin::{ExportOrigin, MetadataDir};
+use crate::fs::overlay::diff::pending::{self, ShownChange};
 use crate::fs::overlay::{Selection, Values};
 use crate::host::failure::Result;
 use crate::host::mount::mountinfo;
@@ -46,7 +45,7 @@ pub fn run_status(directory: &Path, opener: Opener, as_json: bool) -> Result<u8>
     let mut json_changes = Vec::new();
     let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
         if as_json {
-            json_changes.push(shown_change::to_json(&change.pending));
+            json_changes.push(pending::to_json(&change.pending));
         } else {
             changes.push(ShownChange::from(&change.pending));
         }

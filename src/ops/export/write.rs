@@ -11,13 +11,12 @@ use std::path::Path;
 use os_display::Quotable;
 use rustix::fs::{Mode, OFlags, openat};
 
-use super::metadata_dir::{BASE, DIRECTORY, MetadataDir};
-use super::origin::ExportOrigin;
+use super::origin::{BASE, DIRECTORY, ExportOrigin, MetadataDir};
 use super::sequence_xattr::write_sequence;
 use super::stat_cache::StatCache;
 use crate::bolt::compact::compact_some;
 use crate::bolt::{DbFile, Error};
-use crate::fs::commit::progress_disk::ProgressDisk;
+use crate::fs::commit::write::ProgressDisk;
 use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
 use crate::host::failure::{Failure, Result};

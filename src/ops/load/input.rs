@@ -4,8 +4,7 @@
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 
-use super::spool::{Spool, SpoolKind, bad_line};
-use super::spool_writer::{Numbered, SpoolWriter, spool_failure};
+use super::spool::{Numbered, Spool, SpoolKind, SpoolWriter, bad_line, spool_failure};
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
 use crate::value::dump::parse::{DumpContent, DumpEntry, Line, LineError, parse, verify_start};

@@ -7,10 +7,21 @@
 //! The body of a key is its value. The body of a bucket is the records of its content, sorted.
 
 use std::borrow::Cow;
+use std::fmt::Display;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use os_display::Quotable;
 
 use crate::bolt::page::u64_at;
 use crate::bolt::{BucketEdit, Edit, Edits, Error, Map, Source};
-use crate::host::failure::Failure;
+use crate::fs::copy;
+use crate::host::failure::{Failure, Result};
+use crate::host::file::new_file::NewFile;
+use crate::host::file::side_file;
+use crate::value::dump::parse::{DumpContent, DumpEntry};
+use crate::value::ids::IdSurvey;
+use crate::value::name;
 
 /// Length of a record's header in bytes.
 pub(super) const HEADER_LEN: usize = 40;
@@ -197,4 +208,224 @@ impl<'a> Iterator for SpoolRecords<'a> {
         }
         Some(self.read().ok_or_else(unreadable))
     }
+}
+
+// Writes a `Spool` from entries in key order, and finds the entries that contradict each other.
+//
+// In that order a bucket is directly followed by its content. So a duplicate, and an entry below a
+// key, are both next to the entry that they contradict.
+
+/// The buffer is written to the file when it has this many bytes.
+const BUFFER_LEN: usize = 256 << 10;
+
+/// An entry, and the number of its line.
+pub(super) struct Numbered {
+    pub line: u64,
+    pub entry: DumpEntry,
+}
+
+/// A bucket whose content is being written.
+struct OpenBucket {
+    kind: SpoolKind,
+    /// The file offsets of the record, and of its body.
+    record_offset: u64,
+    body_offset: u64,
+    /// `None` if the input gives the sequence 0, which says that the application does not use it.
+    ids: Option<IdSurvey>,
+}
+
+/// An unfinished spool.
+pub(super) struct SpoolWriter {
+    file: NewFile,
+    name: String,
+    /// The bytes that are not in the file yet. A header is never split across a flush.
+    buffer: Vec<u8>,
+    flushed_len: u64,
+    /// The buckets along `last_path`, from the root down. If the last entry is a key, the path has
+    /// one more element than this list; otherwise both have the same length.
+    open_buckets: Vec<OpenBucket>,
+    last_path: Vec<Vec<u8>>,
+    last_line: u64,
+    summary: InputSummary,
+}
+
+impl SpoolWriter {
+    /// Starts the spool for the input `name`, next to `near` if possible: the temporary directory
+    /// is often small, or in memory.
+    pub fn new(name: &str, near: &Path) -> Result<SpoolWriter> {
+        let file = NewFile::start(&side_file::path(near, ".boltfs-load"))
+            .or_else(|_| NewFile::start(&copy::temporary()));
+        Ok(SpoolWriter {
+            file: file.map_err(|e| spool_failure(&e))?,
+            name: name.to_owned(),
+            buffer: Vec::new(),
+            flushed_len: 0,
+            open_buckets: Vec::new(),
+            last_path: Vec::new(),
+            last_line: 0,
+            summary: InputSummary::default(),
+        })
+    }
+
+    /// Returns true if `entry` does not come before the last one in key order.
+    pub fn can_append(&self, entry: &DumpEntry) -> bool {
+        entry.path >= self.last_path
+    }
+
+    /// Appends an entry for which [`can_append`](Self::can_append) is true.
+    pub fn push(&mut self, numbered: Numbered) -> Result<()> {
+        let Numbered { line, entry } = numbered;
+        let shared_depth = entry
+            .path
+            .iter()
+            .zip(&self.last_path)
+            .take_while(|(new, last)| new == last)
+            .count();
+        self.verify(line, entry.path.len(), shared_depth)?;
+        self.close_below(shared_depth)?;
+        let Some((key, ancestors)) = entry.path.split_last() else {
+            return Ok(());
+        };
+        for bucket in ancestors.iter().skip(shared_depth) {
+            self.open_bucket(SpoolKind::Implied, line, bucket)?;
+        }
+        match &entry.content {
+            DumpContent::Bucket { sequence } => {
+                self.open_bucket(SpoolKind::Bucket(*sequence), line, key)?
+            }
+            DumpContent::Value(value) => {
+                self.summary.keys += 1;
+                self.write_record(SpoolKind::Value, line, key, value)?;
+            }
+        }
+        self.last_path = entry.path;
+        self.last_line = line;
+        Ok(())
+    }
+
+    /// Refuses a path of `depth` keys that contradicts the last one, with which it has the first
+    /// `shared_depth` keys in common.
+    fn verify(&self, line: u64, depth: usize, shared_depth: usize) -> Result<()> {
+        let last_is_key = self.open_buckets.len() < self.last_path.len();
+        let leaves_last_path = shared_depth < self.last_path.len();
+        let is_in_last_bucket = depth > shared_depth && !last_is_key;
+        if leaves_last_path || is_in_last_bucket {
+            return Ok(());
+        }
+        let path = self.last_path_prefix(shared_depth);
+        let last_line = self.last_line;
+        let path = path.maybe_quote();
+        let why = if depth == shared_depth {
+            format!("{path} is on line {last_line} already")
+        } else {
+            format!("{path} is a bucket here, but a key on line {last_line}")
+        };
+        Err(bad_line(&self.name, line, &why))
+    }
+
+    /// Returns the first `depth` keys of the last path, for a message.
+    fn last_path_prefix(&self, depth: usize) -> String {
+        name::path(self.last_path.iter().take(depth).map(Vec::as_slice))
+    }
+
+    fn open_bucket(&mut self, kind: SpoolKind, line: u64, key: &[u8]) -> Result<()> {
+        let record_offset = self.len();
+        let sequence = kind.sequence();
+        self.write_record(kind, line, key, &[])?;
+        self.summary.buckets += 1;
+        self.open_buckets.push(OpenBucket {
+            kind,
+            record_offset,
+            body_offset: record_offset + (HEADER_LEN + key.len()) as u64,
+            ids: (sequence != Some(0)).then(|| IdSurvey::new(sequence.unwrap_or(0))),
+        });
+        Ok(())
+    }
+
+    /// Ends all open buckets but the first `depth`, and fills in their lengths.
+    fn close_below(&mut self, depth: usize) -> Result<()> {
+        while self.open_buckets.len() > depth
+            && let Some(bucket) = self.open_buckets.pop()
+        {
+            if self.summary.low_sequence.is_none()
+                && let Some(highest_id) = bucket.ids.and_then(|ids| ids.highest_unreached())
+            {
+                self.summary.low_sequence = Some(LowSequence {
+                    path: self.last_path_prefix(self.open_buckets.len() + 1),
+                    highest_id,
+                    sequence: bucket.kind.sequence(),
+                });
+            }
+            let len = (self.len() - bucket.body_offset).to_le_bytes();
+            let offset = bucket.record_offset + BODY_LEN_OFFSET as u64;
+            // The header is either wholly in the buffer, or wholly in the file.
+            if let Some(in_buffer) = offset.checked_sub(self.flushed_len)
+                && let Some(rest) = self.buffer.get_mut(in_buffer as usize..)
+                && let Some(field) = rest.first_chunk_mut()
+            {
+                *field = len;
+            } else {
+                self.write_at(&len, offset)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn write_record(&mut self, kind: SpoolKind, line: u64, key: &[u8], body: &[u8]) -> Result<()> {
+        if let Some(ids) = self
+            .open_buckets
+            .last_mut()
+            .and_then(|bucket| bucket.ids.as_mut())
+        {
+            ids.add(key);
+        }
+        let header = kind.header(line, key.len(), body.len());
+        self.buffer.extend_from_slice(header.as_flattened());
+        self.buffer.extend_from_slice(key);
+        if self.buffer.len() + body.len() < BUFFER_LEN {
+            self.buffer.extend_from_slice(body);
+            return Ok(());
+        }
+        self.flush()?;
+        self.write_at(body, self.flushed_len)?;
+        self.flushed_len += body.len() as u64;
+        Ok(())
+    }
+
+    fn len(&self) -> u64 {
+        self.flushed_len + self.buffer.len() as u64
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.write_at(&self.buffer, self.flushed_len)?;
+        self.flushed_len = self.len();
+        self.buffer.clear();
+        Ok(())
+    }
+
+    fn write_at(&self, bytes: &[u8], offset: u64) -> Result<()> {
+        self.file
+            .file()
+            .write_all_at(bytes, offset)
+            .map_err(|e| spool_failure(&e))
+    }
+
+    /// Ends the spool, and maps it for reading.
+    pub fn finish(mut self) -> Result<Spool> {
+        self.close_below(0)?;
+        self.flush()?;
+        Ok(Spool {
+            map: Map::of(self.file.file()).map_err(|e| spool_failure(&e))?,
+            name: self.name,
+            summary: self.summary,
+        })
+    }
+}
+
+/// Returns the failure for an I/O error of the spool.
+pub(super) fn spool_failure(e: &dyn Display) -> Failure {
+    Failure::new(
+        format!("cannot keep a temporary copy of the input: {e}"),
+        "Nothing was written. Free as much space as the input has, next to the database.",
+    )
 }

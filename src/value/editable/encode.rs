@@ -9,10 +9,9 @@ use std::cell::OnceCell;
 use std::collections::HashMap;
 use std::str::FromStr;
 
-use rmp::Marker;
+use rmp::{Marker, encode};
 
 use super::align::{self, JsonType};
-use super::pack::{self, Dialect};
 use super::part::{Encoding, MapEntry, Part, View, parse_binary};
 use super::usage::Usage;
 use super::{read, time};
@@ -20,8 +19,7 @@ use crate::value::binary_number::ByteOrder;
 use crate::value::codec::protobuf::{self, MAX_FIELD_NUMBER};
 use crate::value::decoded::msgpack::{self, Item};
 use crate::value::json::{Separators, inspect};
-use crate::value::object::error::{FieldPath, Reason, ValidationError};
-use crate::value::object::{MapMember, Node, Value, json};
+use crate::value::object::{FieldPath, MapMember, Node, Reason, ValidationError, Value, json};
 use crate::value::text::is_text;
 
 type Result<T> = std::result::Result<T, ValidationError>;
@@ -435,7 +433,7 @@ fn put_msgpack_item(
         (Encoding::Bool, Value::Bool(true)) => out.push(Marker::True.to_u8()),
         (Encoding::Bool, Value::Bool(false)) => out.push(Marker::False.to_u8()),
         (Encoding::Bool, _) => return Err(at.expected("true or false")),
-        (Encoding::Integer, _) => pack::put_integer(out, at.integer()?, stored),
+        (Encoding::Integer, _) => put_integer(out, at.integer()?, stored),
         (Encoding::Float32, _) => {
             out.push(Marker::F32.to_u8());
             out.extend(at.float::<f32>()?.to_be_bytes());
@@ -446,17 +444,17 @@ fn put_msgpack_item(
         }
         (Encoding::Timestamp, _) => {
             let data = at.parse_text(TIME, time::encode_msgpack)?;
-            pack::put_extension(out, msgpack::TIMESTAMP, &data);
+            put_extension(out, msgpack::TIMESTAMP, &data);
         }
         (Encoding::Extension, _) => {
             // The pattern was parsed as an extension, so this always matches.
             let Some(Item::Extension { kind, .. }) = msgpack::read_item(&mut stored) else {
                 return Err(at.expected(HEX));
             };
-            pack::put_extension(out, kind, &at.parse_text(HEX, parse_binary)?);
+            put_extension(out, kind, &at.parse_text(HEX, parse_binary)?);
         }
         (Encoding::Array, Value::List(items)) => {
-            pack::put_array_header(out, items.len());
+            put_array_header(out, items.len());
             let each = |pattern: Option<&Part<'_>>, at: Edited<'_>| {
                 put_msgpack_item(out, pattern, at, dialect)
             };
@@ -464,8 +462,8 @@ fn put_msgpack_item(
         }
         (Encoding::Array, _) => return Err(at.expected("an array")),
         (Encoding::Map, _) => put_msgpack_map(out, stored_entries(pattern), at, dialect)?,
-        (Encoding::Bin, _) => pack::put_bin(out, &encode_bytes()?),
-        _ => pack::put_string(out, &encode_bytes()?, dialect),
+        (Encoding::Bin, _) => put_bin(out, &encode_bytes()?),
+        _ => put_string(out, &encode_bytes()?, dialect),
     }
     Ok(())
 }
@@ -483,7 +481,7 @@ fn put_msgpack_map(
         msgpack::read_item(&mut &first_key[..]),
         Some(Item::Integer(_))
     );
-    pack::put_map_header(out, members.len());
+    put_map_header(out, members.len());
     for aligned in align::match_members(stored, members) {
         let name = &aligned.member.name;
         at.with_member(aligned.member, |at| {
@@ -491,9 +489,9 @@ fn put_msgpack_map(
                 Some(key) => out.extend(key),
                 None if has_integer_keys => {
                     let node = &Node::text(name);
-                    pack::put_integer(out, Edited { node, ..at }.integer()?, first_key);
+                    put_integer(out, Edited { node, ..at }.integer()?, first_key);
                 }
-                None => pack::put_string(out, name.as_bytes(), dialect),
+                None => put_string(out, name.as_bytes(), dialect),
             }
             put_msgpack_item(out, aligned.pattern, at, dialect)
         })?;
@@ -555,4 +553,95 @@ fn put_json_scalar(out: &mut Vec<u8>, node: &Node) {
     let mut text = String::new();
     json::write(&mut text, node);
     out.extend(text.as_bytes());
+}
+
+// Writes the scalars and headers of MessagePack, each in its shortest form.
+//
+// A write to a `Vec` cannot fail, and the limit on the length of the JSON keeps each length in 32
+// bits.
+
+/// The version of MessagePack that the reader of a value knows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Dialect {
+    /// Without `str8` and `bin`, as HashiCorp's codec writes it.
+    Old,
+    New,
+}
+
+impl Dialect {
+    /// Returns [`Dialect::New`] if `item` contains a `str8` or `bin`. Only then is the application
+    /// known to read these types.
+    pub fn of(item: &Part<'_>) -> Dialect {
+        let is_new = |item: &Part<'_>| Dialect::of(item) == Dialect::New;
+        let has_new = match &item.view {
+            View::List(items) => items.iter().any(is_new),
+            View::Map(entries) => entries
+                .iter()
+                .any(|entry| is_str8(entry.key) || is_new(&entry.part)),
+            View::Scalar(_) | View::Inner(_) => item.encoding == Encoding::Bin || is_str8(item.raw),
+        };
+        if has_new { Dialect::New } else { Dialect::Old }
+    }
+}
+
+fn is_str8(item: &[u8]) -> bool {
+    item.first() == Some(&Marker::Str8.to_u8())
+}
+
+pub fn put_array_header(out: &mut Vec<u8>, len: usize) {
+    let _ = encode::write_array_len(out, len as u32);
+}
+
+pub fn put_map_header(out: &mut Vec<u8>, len: usize) {
+    let _ = encode::write_map_len(out, len as u32);
+}
+
+pub fn put_string(out: &mut Vec<u8>, bytes: &[u8], dialect: Dialect) {
+    if dialect == Dialect::Old
+        && let Ok(len @ 32..) = u8::try_from(bytes.len())
+    {
+        out.extend([Marker::Str16.to_u8(), 0, len]);
+    } else {
+        let _ = encode::write_str_len(out, bytes.len() as u32);
+    }
+    out.extend(bytes);
+}
+
+pub fn put_bin(out: &mut Vec<u8>, bytes: &[u8]) {
+    let _ = encode::write_bin(out, bytes);
+}
+
+pub fn put_extension(out: &mut Vec<u8>, kind: i8, data: &[u8]) {
+    let _ = encode::write_ext_meta(out, data.len() as u32, kind);
+    out.extend(data);
+}
+
+/// Appends an integer between `i64::MIN` and `u64::MAX`. If the replaced item `stored` has a
+/// signed type, a signed type is used again, provided that the number fits.
+pub fn put_integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
+    use Marker::{FixNeg, I8, I16, I32, I64, U8, U16, U32, U64};
+    let bytes = number.to_be_bytes();
+    let low_bytes = |width: usize| &bytes[bytes.len() - width..];
+    // A fixint is its own marker.
+    if (-32..128).contains(&number) {
+        out.extend(low_bytes(1));
+        return;
+    }
+    let marker = stored.first().copied().map(Marker::from_u8);
+    let was_signed = matches!(marker, Some(FixNeg(_) | I8 | I16 | I32 | I64));
+    let is_signed = number < 0 || (was_signed && i64::try_from(number).is_ok());
+    let markers = if is_signed {
+        [I8, I16, I32, I64]
+    } else {
+        [U8, U16, U32, U64]
+    };
+    for (marker, width) in markers.into_iter().zip([1, 2, 4, 8]) {
+        let value_bits = 8 * width - usize::from(is_signed);
+        // The number fits if only copies of its sign bit remain above the value bits.
+        if matches!(number >> value_bits, 0 | -1) {
+            out.push(marker.to_u8());
+            out.extend(low_bytes(width));
+            return;
+        }
+    }
 }

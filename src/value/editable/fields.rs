@@ -2,8 +2,7 @@
 
 use super::part::{Part, View, binary};
 use super::read;
-use crate::value::object::error::FieldPath;
-use crate::value::object::{Node, Value, json};
+use crate::value::object::{FieldPath, Node, Value, json};
 
 /// The limit for all lines of a value, in bytes. Each line repeats the names above its field.
 const MAX_OUTPUT: usize = 16 << 20;

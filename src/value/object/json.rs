@@ -1,8 +1,7 @@
 //! A JSON reader that keeps line numbers and number literals, and a writer that matches Go's
 //! `encoding/json`.
 
-use super::error::{FieldPath, Reason, ValidationError};
-use super::{MapMember, Node, Value};
+use super::{FieldPath, MapMember, Node, Reason, ValidationError, Value};
 use crate::value::codec::go_json;
 
 /// The maximum nesting depth of JSON and YAML.

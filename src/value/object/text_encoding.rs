@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::error::{FieldPath, Reason, ValidationError};
+use super::{FieldPath, Reason, ValidationError};
 
 /// Decodes `content` as UTF-8, or as the UTF-16 that Notepad and PowerShell write, with or without
 /// a byte order mark. Every object starts with an ASCII character, so two bytes identify the

@@ -1,8 +1,8 @@
 //! Seeded property tests of the parsers for label selectors, field selectors and JSONPath.
 
-use boltfs::k8s::api::field_selector::FieldSelector;
 use boltfs::k8s::api::json_path::JsonPath;
-use boltfs::k8s::api::label_selector::LabelSelector;
+use boltfs::k8s::api::selectors::FieldSelector;
+use boltfs::k8s::api::selectors::LabelSelector;
 use boltfs::value::object::Node;
 use boltfs::value::object::json;
 use serde_json::{Map, Value, json};

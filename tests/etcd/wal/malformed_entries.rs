@@ -1,7 +1,7 @@
 //! Well-formed protobuf with arbitrary content, in the place of requests, membership changes and
 //! `.snap` files, never makes a replay panic.
 
-use boltfs::etcd::membership::members::raft::membership;
+use boltfs::etcd::membership::members::raft_membership;
 use boltfs::etcd::meta::Cluster;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::wal::continuity;
@@ -99,7 +99,7 @@ fn arbitrary_entries_are_applied_refused_or_reported() {
         let mut wal = Wal::read(vec![Segment { name: "", bytes }]);
         wal.snap_file = Some(&snap_file);
         let _ = continuity::check(&base, &index, &wal);
-        membership(&cluster, &wal, applied + 3);
+        raft_membership(&cluster, &wal, applied + 3);
         if let Ok(replayed) = replay(&base, &index, &wal, ReplayLimit::default()) {
             assert_eq!(replayed.applied_before, applied);
             assert_eq!(replayed.applied, applied + 5);

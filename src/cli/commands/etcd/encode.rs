@@ -19,8 +19,7 @@ use crate::k8s::placement::{self, Identity, KeyParts, Location};
 use crate::k8s::resources::{ROOTS, directory_of};
 use crate::k8s::server_defaults::{Finished, finish};
 use crate::k8s::{object, requirements, scalar};
-use crate::value::object::error::{FieldPath, ValidationError};
-use crate::value::object::{Node, json};
+use crate::value::object::{FieldPath, Node, ValidationError, json};
 
 /// Encode YAML in etcd's storage format, for `etcdctl put`
 ///

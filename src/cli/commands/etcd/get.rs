@@ -1,33 +1,42 @@
 //! `boltfs etcd get DB [KEY…]`: prints etcd's keys and values, with Kubernetes objects as YAML.
 
 mod args;
-mod kubectl;
 mod manifests;
-mod selection;
-mod values;
 
 use std::cell::LazyCell;
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::os::unix::ffi::OsStrExt;
 
+use jiff::Timestamp;
+
 use super::database_args::{DatabaseArgs, open_with_wal, state_at_revision};
-use super::not_found::{SearchedHistory, explain_empty_namespace, explain_missing_key};
+use super::not_found::{
+    SearchedHistory, explain_empty_namespace, explain_missing_key, selected_prefix,
+};
 use crate::bolt::Snapshot;
 use crate::cli::exit::failure_if;
+use crate::etcd::cluster::layout::{all_roots, default_roots};
 use crate::etcd::cluster::manifests::{ManifestScope, Manifests};
-use crate::etcd::cluster::selector::ResourceSelector;
+use crate::etcd::cluster::selector::{ResourceSelector, join_kind_and_names};
 use crate::etcd::datadir::history::HistoryRange;
 use crate::etcd::datadir::key_files::read_keys_for;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
-use crate::etcd::open::key_index::build_index;
+use crate::etcd::open::etcd::build_index;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::printed;
 use crate::host::text::plural;
 use crate::host::text::visible::{self, line};
+use crate::k8s::columns;
+use crate::k8s::display::ShownValue;
+use crate::k8s::object::{self, ENCRYPTED, MAGIC};
 use crate::k8s::object_key::Roots;
+use crate::k8s::schema::Schema;
+use crate::value::object::json;
+use crate::value::text::{self, is_text};
 pub use args::GetArgs;
 use args::{Format, Output};
-use selection::KeySelection;
 
 impl GetArgs {
     /// Prints keys and values. Returns the exit status: 1 if a key is missing.
@@ -55,7 +64,7 @@ impl GetArgs {
             let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
             index = index.with_keys(&snapshot, &keys);
         }
-        if let Some(referral) = kubectl::referral(&self, &snapshot, &index) {
+        if let Some(referral) = args::kubectl_referral(&self, &snapshot, &index) {
             return Err(referral);
         }
 
@@ -77,7 +86,7 @@ impl GetArgs {
             let pairs = read_all(&snapshot, &index, &selection.positions);
             match &pairs[..] {
                 [kv] if selection.is_single_key && !output.is_listing() => {
-                    values::print_named(&index, kv, output)?;
+                    print_named(&index, kv, output)?;
                     true
                 }
                 pairs => self.print(pairs, &selection.roots, &index, output)?,
@@ -98,8 +107,8 @@ impl GetArgs {
         output: Output,
     ) -> Result<bool> {
         match output {
-            Output::Table => values::print_table(pairs, roots, self.namespace.is_some()),
-            _ => values::print(index, pairs, output),
+            Output::Table => print_table(pairs, roots, self.namespace.is_some()),
+            _ => print_values(index, pairs, output),
         }
     }
 
@@ -219,4 +228,230 @@ fn damage_warning(file: &DatabaseArgs, places: u64) -> String {
          what is damaged: {check}; save the rest: {salvage} SAVED",
         plural::count(places, "place")
     )
+}
+
+// Resolves the arguments of `boltfs etcd get` to keys.
+
+/// The keys that the arguments select.
+#[derive(Default)]
+struct KeySelection {
+    /// The prefixes of the clusters, if the request needs to split keys.
+    pub roots: Roots,
+    /// Positions of the keys in the index.
+    pub positions: Vec<usize>,
+    /// True if the arguments name exactly one key.
+    pub is_single_key: bool,
+    /// True if objects were selected by kind.
+    pub has_kinds: bool,
+    /// Arguments that match no live key.
+    pub missing: Vec<Vec<u8>>,
+    /// Arguments whose keys are all outside of the selected namespace.
+    pub elsewhere: Vec<Vec<u8>>,
+}
+
+impl KeySelection {
+    /// Finds the keys that match both an argument and `--namespace`.
+    pub fn resolve(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> KeySelection {
+        let namespace = get.namespace.as_deref();
+        let is_table = matches!(get.output, Some(Format::Own(Output::Table)));
+        let roots = match namespace {
+            None if !is_table && !get.apply => Roots::default(),
+            Some(_) if get.keys.is_empty() => default_roots(snapshot, index),
+            _ => all_roots(snapshot, index),
+        };
+        let is_in_scope = |position: &usize| {
+            namespace.is_none_or(|namespace| {
+                let kv = index.get(snapshot, *position);
+                kv.is_some_and(|kv| roots.is_in_namespace(kv.key, namespace))
+            })
+        };
+        let mut selection = KeySelection::default();
+        if get.keys.is_empty() {
+            selection.positions = (0..index.len()).filter(is_in_scope).collect();
+        }
+        let arguments = join_kind_and_names(snapshot, index, &get.keys);
+        for argument in &arguments {
+            let key = argument.as_bytes();
+            let exact_position = if get.prefix {
+                None
+            } else {
+                index.find(snapshot, key).ok()
+            };
+            let range = match exact_position {
+                Some(position) => position..position + 1,
+                None => index.range(snapshot, &selected_prefix(key, get.prefix)),
+            };
+            let selector = if range.is_empty() && !get.prefix {
+                ResourceSelector::read(snapshot, index, key, namespace)
+            } else {
+                None
+            };
+            let positions = match &selector {
+                Some(selector) => selector.positions(snapshot, index),
+                None => range.clone().filter(is_in_scope).collect(),
+            };
+            if positions.is_empty() {
+                if range.is_empty() {
+                    selection.missing.push(key.to_vec());
+                } else {
+                    selection.elsewhere.push(key.to_vec());
+                }
+            }
+            selection.has_kinds |= selector.is_some();
+            let names_objects = exact_position.is_some() || selector.is_some();
+            selection.is_single_key = arguments.len() == 1 && positions.len() == 1 && names_objects;
+            selection.positions.extend(positions);
+        }
+        KeySelection { roots, ..selection }
+    }
+
+    /// Returns true if there are keys, and each argument has matched one.
+    pub fn is_complete(&self) -> bool {
+        !self.positions.is_empty() && self.missing.is_empty() && self.elsewhere.is_empty()
+    }
+}
+
+// Prints the selected keys and values in an output format.
+
+/// Prints one table for each resource. Returns false if none of the keys has a row.
+fn print_table(pairs: &[KeyValue<'_>], roots: &Roots, is_one_namespace: bool) -> Result<bool> {
+    let rows = pairs.iter().map(|kv| (kv.key, kv.value));
+    let text = columns::format_tables(rows, roots, is_one_namespace, Timestamp::now());
+    let mut out = io::stdout().lock();
+    printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))?;
+    let omitted_keys = pairs
+        .iter()
+        .filter(|kv| roots.split(kv.key).is_none())
+        .count() as u64;
+    if omitted_keys > 0 {
+        say(&format!(
+            "{} left out of the table: not Kubernetes objects. To list all keys: -o keys",
+            plural::subject(omitted_keys, "key")
+        ));
+    }
+    Ok(!text.is_empty())
+}
+
+/// Prints the value of the one key that the user has named.
+fn print_named(index: &Index, kv: &KeyValue<'_>, output: Output) -> Result<()> {
+    if output != Output::Raw
+        && let Some(failure) = decryption_failure(index, kv)
+    {
+        return Err(failure);
+    }
+    let mut out = BufWriter::new(io::stdout().lock());
+    let written = print_one(&mut out, kv, output)?;
+    printed(written.and_then(|()| out.flush()))
+}
+
+/// Prints values or keys. Returns false if encrypted values were left out.
+fn print_values(index: &Index, pairs: &[KeyValue<'_>], output: Output) -> Result<bool> {
+    if output == Output::Raw {
+        return Err(too_many_keys(pairs.len()));
+    }
+    let mut out = BufWriter::new(io::stdout().lock());
+    let written = print_all(&mut out, pairs, output);
+    printed(written.and_then(|()| out.flush()))?;
+    // The other formats describe an encrypted value in its place.
+    if output == Output::Json
+        && let Some(failure) = pairs.iter().find_map(|kv| decryption_failure(index, kv))
+    {
+        say(&failure);
+        return Ok(false);
+    }
+    Ok(true)
+}
+
+fn too_many_keys(count: usize) -> Failure {
+    Failure::new(
+        format!("-o raw prints one value, but {count} keys match"),
+        "Name one key. To list the keys: -o keys",
+    )
+}
+
+/// Returns the failure for an encrypted value that cannot be decrypted.
+fn decryption_failure(index: &Index, kv: &KeyValue<'_>) -> Option<Failure> {
+    let e = index.keys().decrypt(kv.key, kv.value).err()?;
+    let next = e.advice().unwrap_or_default();
+    Some(Failure::new(
+        format!("{} is {e}", visible::key(kv.key)),
+        format!("{next} To print the ciphertext: -o raw").trim_start(),
+    ))
+}
+
+/// Prints a value as a mount shows it.
+fn print_one(out: &mut dyn Write, kv: &KeyValue<'_>, output: Output) -> Result<io::Result<()>> {
+    let shown = match output {
+        Output::Raw => kv.value.to_vec(),
+        _ => match ShownValue::of(kv.value, output.form()) {
+            ShownValue::Object(text) => text,
+            ShownValue::AsStored => text::shown(kv.value).into_owned(),
+        },
+    };
+    if !is_text(&shown) && io::stdout().is_terminal() {
+        return Err(Failure::new(
+            format!("the value is binary ({})", describe_binary(kv.value)),
+            "Write it to a file, or look at it with: | xxd | less",
+        ));
+    }
+    Ok(out.write_all(&shown))
+}
+
+/// Prints several values, each preceded by its key. JSON output omits the keys, so that `jq` can
+/// read it.
+fn print_all(out: &mut dyn Write, pairs: &[KeyValue<'_>], output: Output) -> io::Result<()> {
+    let mut omitted_values = 0;
+    for kv in pairs {
+        let key = visible::key(kv.key);
+        if output == Output::Keys {
+            writeln!(out, "{key}")?;
+            continue;
+        }
+        let (text, is_json) = match ShownValue::of(kv.value, output.form()) {
+            ShownValue::Object(text) => (text, true),
+            ShownValue::AsStored => {
+                let text = std::str::from_utf8(kv.value);
+                let is_json = text.is_ok_and(|text| json::read(text).is_ok());
+                (text::shown(kv.value).into_owned(), is_json)
+            }
+        };
+        if output == Output::Json && !is_json {
+            omitted_values += 1;
+            continue;
+        }
+        if output == Output::Yaml {
+            writeln!(out, "---\n# {key}")?;
+        }
+        if is_text(&text) {
+            out.write_all(&text)?;
+        } else {
+            write!(out, "# {}", describe_binary(kv.value))?;
+        }
+        if !text.ends_with(b"\n") || !is_text(&text) {
+            writeln!(out)?;
+        }
+    }
+    if omitted_values > 0 {
+        log::warn!(
+            "{} left out: not JSON",
+            plural::count(omitted_values, "value")
+        );
+    }
+    Ok(())
+}
+
+/// Describes a binary value.
+fn describe_binary(value: &[u8]) -> String {
+    let len = value.len();
+    if let Some(rest) = value.strip_prefix(ENCRYPTED) {
+        // k8s:enc:PROVIDER:v1:KEY-NAME:
+        let mut parts = rest.split(|&byte| byte == b':').map(visible::key);
+        let provider = parts.next().unwrap_or_default();
+        let key = parts.nth(1).unwrap_or_default();
+        return format!("{len} bytes, encrypted by kube-apiserver ({provider}, key {key})");
+    }
+    match object::decode(Schema::get(), value) {
+        Err(e) if value.starts_with(MAGIC) => format!("{len} bytes, a Kubernetes object: {e}"),
+        _ => format!("{len} bytes of binary data"),
+    }
 }

@@ -1,33 +1,41 @@
 //! `boltfs etcd log DIR [KEY…]`: lists the changes of etcd's keys, newest first.
 
-mod format;
-mod selection;
-
-use std::ffi::OsString;
+use std::borrow::Cow;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, BufWriter, Write};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use jiff::{SignedDuration, Timestamp};
 use os_display::Quotable;
+use serde_json::json;
 
 use super::database_args::{DatabaseArgs, open_as_recorded, with_history};
+use crate::bolt::Snapshot;
 use crate::cli::commands::args::KeyFileArgs;
 use crate::cli::exit::failure_if;
-use crate::etcd::cluster::selector::join_kind_and_names;
+use crate::etcd::cluster::layout::all_roots;
+use crate::etcd::cluster::selector::{ResourceSelector, join_kind_and_names};
 use crate::etcd::datadir::history::{Unapplied, old_member};
 use crate::etcd::datadir::key_files::read_keys_for;
-use crate::etcd::mvcc::history::authorship::is_long_before;
-use crate::etcd::mvcc::history::changes::ChangeList;
-use crate::etcd::mvcc::history::rebuilt::GUESSED_SUB;
+use crate::etcd::mvcc::authorship::{Authorship, is_long_before};
+use crate::etcd::mvcc::history::{ChangeList, GUESSED_SUB, UNORDERED_SUB, is_guess};
+use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
-use crate::etcd::open::key_index::build_index;
-use crate::etcd::wal::history::unapplied::RequestedWrite;
+use crate::etcd::open::etcd::build_index;
+use crate::etcd::wal::history::RequestedWrite;
+use crate::etcd::wal::request::KeyRange;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::text::plural;
-use crate::k8s::encryption::EncryptionKeys;
-use format::ListedChange;
-use selection::LogSelection;
+use crate::host::text::visible::{self, line, visible};
+use crate::k8s::apply_form;
+use crate::k8s::display::{ObjectForm, write};
+use crate::k8s::encryption::{DecryptError, EncryptionKeys};
+use crate::k8s::object_key::Roots;
+use crate::ops::diff::compare_lines;
+use crate::value::text;
 
 /// List the changes of etcd's keys, newest first
 ///
@@ -296,4 +304,202 @@ impl<W: Write> Listing<'_, W> {
             );
         }
     }
+}
+
+// Selects the keys whose changes `boltfs etcd log` lists.
+
+/// Key prefixes and kubectl-style names, limited to a namespace.
+pub struct LogSelection<'a> {
+    prefixes: &'a [OsString],
+    objects: Vec<ResourceSelector<'a>>,
+    namespace: Option<&'a str>,
+    /// The prefixes of the clusters, if there is a namespace.
+    roots: Roots,
+}
+
+impl<'a> LogSelection<'a> {
+    /// Selects keys by `prefixes`, and objects by `names`, which need the `index` of the live keys.
+    pub fn new(
+        prefixes: &'a [OsString],
+        names: &'a [Cow<'a, OsStr>],
+        namespace: Option<&'a str>,
+        snapshot: &Snapshot,
+        index: Option<&Index>,
+    ) -> LogSelection<'a> {
+        let mut roots = Roots::default();
+        if namespace.is_some()
+            && let Ok(markers) =
+                Index::latest_of(snapshot, &mut |kv| Roots::marked_by(kv.key).is_some())
+        {
+            roots = all_roots(snapshot, &markers);
+        }
+        let objects = match index {
+            Some(index) => names
+                .iter()
+                .map(|name| name.as_encoded_bytes())
+                .filter_map(|name| ResourceSelector::read(snapshot, index, name, namespace))
+                .collect(),
+            None => Vec::new(),
+        };
+        LogSelection {
+            prefixes,
+            objects,
+            namespace,
+            roots,
+        }
+    }
+
+    /// Returns true if the changes of `key` are listed.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        let has_prefix = self.prefixes.is_empty() || self.prefixes().any(|p| key.starts_with(p));
+        (has_prefix && self.is_in_namespace(key))
+            || self.objects.iter().any(|name| name.matches(key))
+    }
+
+    /// Returns true if a change of `keys` may affect a selected key.
+    pub fn overlaps(&self, keys: KeyRange<'_>) -> bool {
+        let is_by_name = !self.objects.is_empty() || self.namespace.is_some();
+        let is_range = !keys.end.is_empty();
+        self.contains(keys.key)
+            || (is_range && (is_by_name || self.prefixes().any(|p| keys.contains(p))))
+    }
+
+    fn prefixes(&self) -> impl Iterator<Item = &[u8]> {
+        self.prefixes.iter().map(|prefix| prefix.as_encoded_bytes())
+    }
+
+    fn is_in_namespace(&self, key: &[u8]) -> bool {
+        let is_in = |namespace| self.roots.is_in_namespace(key, namespace);
+        self.namespace.is_none_or(is_in)
+    }
+}
+
+// Formats one change for `boltfs etcd log`: as a line, as a diff, or as JSON.
+
+/// One listed change.
+pub struct ListedChange<'a> {
+    /// The revision and the tombstone mark.
+    pub record: RecordKey,
+    /// The key and the value.
+    pub kv: KeyValue<'a>,
+    pub author: Authorship,
+    /// The raft index, for a request that could not be replayed.
+    pub wal_index: Option<u64>,
+    /// The `range_end` of such a request, if it deletes a range; otherwise empty.
+    pub range_end: &'a [u8],
+}
+
+impl ListedChange<'_> {
+    fn verb(&self) -> &'static str {
+        if self.record.is_tombstone {
+            "delete"
+        } else {
+            "put"
+        }
+    }
+
+    /// Returns the change as one line of text.
+    pub fn as_line(&self) -> String {
+        let revision = match self.record.revision {
+            revision if is_guess(revision) => format!("~{}", revision.main),
+            revision if revision.sub >= UNORDERED_SUB => revision.main.to_string(),
+            revision => revision.to_string(),
+        };
+        let verb = self.verb();
+        let size = self.kv.value.len();
+        let key = visible::key(self.kv.key);
+        let mut text = format!("{revision:>10}  {verb:6} {size:>8}  {key}");
+        if !self.range_end.is_empty() {
+            text.push_str(&format!(" up to {}", visible::key(self.range_end)));
+        }
+        let (after, doubt) = if self.author.is_exact {
+            ("", "")
+        } else {
+            ("after ", "?")
+        };
+        if let Some(time) = self.author.time {
+            text.push_str(&format!("  {after}{time}"));
+        }
+        if let Some(manager) = &self.author.manager {
+            text.push_str(&format!("  {}{doubt}", line(manager)));
+        }
+        if let Some(index) = self.wal_index {
+            text.push_str(&format!("  (WAL entry {index}, not applied)"));
+        }
+        text
+    }
+
+    /// Returns the change as a JSON object. `with_value` adds the stored bytes, in base64.
+    pub fn as_json(&self, with_value: bool) -> serde_json::Value {
+        let ListedChange { record, author, .. } = self;
+        let is_approximate = record.is_tombstone || (author.time.is_some() && !author.is_exact);
+        let mut object = json!({
+            "revision": record.revision.main,
+            "revisionIsCertain": !is_guess(record.revision),
+            "type": self.verb(),
+            "key": String::from_utf8_lossy(self.kv.key),
+            "bytes": self.kv.value.len(),
+            "time": author.time.map(|time| time.to_string()),
+            "timeIsAbout": is_approximate,
+            "manager": author.manager,
+            "managerIsCertain": author.manager.is_some() && author.is_exact,
+        });
+        if let Some(index) = self.wal_index {
+            object["unappliedEntry"] = index.into();
+        }
+        if !self.range_end.is_empty() {
+            object["rangeEnd"] = String::from_utf8_lossy(self.range_end).into();
+        }
+        if with_value && !record.is_tombstone {
+            object["value"] = STANDARD.encode(self.kv.value).into();
+        }
+        object
+    }
+
+    /// Prints the diff from `before`, which is `None` if the previous value is unknown. Ciphertext
+    /// that `keys` cannot decrypt is described in one line.
+    pub fn print_patch(
+        &self,
+        out: &mut dyn Write,
+        before: Option<&[u8]>,
+        keys: &EncryptionKeys,
+    ) -> io::Result<()> {
+        let render = |value: &[u8]| {
+            let value = keys.decrypt(self.kv.key, value)?;
+            let text = match apply_form::read(&value) {
+                Some(object) => write(&object, ObjectForm::Yaml),
+                None => text::shown(&value).into_owned(),
+            };
+            Ok(String::from_utf8_lossy(&text).into_owned())
+        };
+        let new = match render(self.kv.value) {
+            Ok(new) => new,
+            Err(e) => return writeln!(out, "(the value is {})\n", describe(&e)),
+        };
+        let old = match before.map(render) {
+            Some(Ok(old)) => old,
+            Some(Err(e)) => {
+                writeln!(out, "(the previous value is {})", describe(&e))?;
+                String::new()
+            }
+            None => {
+                writeln!(out, "(the previous value is unknown)")?;
+                String::new()
+            }
+        };
+        let old: Vec<&str> = old.split_terminator('\n').collect();
+        let new: Vec<&str> = new.split_terminator('\n').collect();
+        let diff = compare_lines(&old, &new);
+        let text = diff.unified_diff().context_radius(3).to_string();
+        writeln!(out, "{}", visible(&text))
+    }
+}
+
+/// Describes a value that cannot be decrypted.
+fn describe(e: &DecryptError) -> String {
+    let option = match e {
+        DecryptError::NoKey { given, .. } if given.is_empty() => "; add --encryption-config FILE",
+        _ => "",
+    };
+    format!("{}{option}", line(&e.to_string()))
 }

@@ -7,8 +7,7 @@ use os_display::Quotable;
 
 use super::database_args::DatabaseArgs;
 use super::encode::read_manifest;
-use crate::cli::commands::args::{KeyFileArgs, NameStyleArgs, ViewArgs};
-use crate::cli::commands::source_args::{EditArgs, SourceArgs};
+use crate::cli::commands::args::{EditArgs, KeyFileArgs, NameStyleArgs, SourceArgs, ViewArgs};
 use crate::etcd::cluster::put::{KeyOptions, Manifest, put_objects};
 use crate::etcd::datadir::key_files::read_keys_for;
 use crate::host::failure::Result;

@@ -17,7 +17,7 @@ use crate::etcd::api::kubeconfig::{self, Password, PrivateDirectory};
 use crate::etcd::api::launch::{Guard, Launch};
 use crate::etcd::api::objects::{Objects, find_roots};
 use crate::etcd::datadir::key_files::read_keys_for;
-use crate::etcd::open::key_index::build_index;
+use crate::etcd::open::etcd::build_index;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::process::signals::{self, Interrupt};

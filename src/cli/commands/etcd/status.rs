@@ -12,7 +12,7 @@ use crate::etcd::datadir::state::WalSummary;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::Revision;
-use crate::etcd::open::key_index::build_index;
+use crate::etcd::open::etcd::build_index;
 use crate::host::failure::Result;
 use crate::host::terminal::stdout::print;
 use crate::host::text::plural;

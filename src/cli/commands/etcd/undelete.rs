@@ -8,8 +8,7 @@ use clap::Args;
 use os_display::Quotable;
 
 use super::database_args::{DatabaseArgs, open_as_recorded};
-use crate::cli::commands::args::KeyFileArgs;
-use crate::cli::commands::source_args::EditArgs;
+use crate::cli::commands::args::{EditArgs, KeyFileArgs};
 use crate::cli::exit::{SUCCESS, TROUBLE, failure_if, reported};
 use crate::cli::programs::open_store;
 use crate::etcd::undelete::{

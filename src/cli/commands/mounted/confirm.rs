@@ -2,7 +2,7 @@
 
 use os_display::Quotable;
 
-use crate::fs::commit::policy::CommitPolicy;
+use crate::fs::commit::request::CommitPolicy;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::Mount;
 use crate::host::process::timeout::{SlowNotice, unanswered};

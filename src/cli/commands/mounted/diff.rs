@@ -7,7 +7,7 @@ use std::path::Path;
 use os_display::Quotable;
 
 use super::connect;
-use crate::fs::overlay::diff::shown_change;
+use crate::fs::overlay::diff::pending;
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::host::failure::{Failure, Result};
 use crate::ops::diff::Printer;
@@ -43,7 +43,7 @@ pub fn run_diff(path: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
     };
     let mut printer = Printer::new(view.form_in_buckets(), stat);
     let received = client.changes(&mut |value, sides| {
-        let change = shown_change::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
+        let change = pending::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
         if printer.print_change(&change, sides).is_continue() {
             Ok(())
         } else {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::connect::{self, ForeignMount, NoAnswer};
 use crate::cli::exit::{FAILURE, SUCCESS};
-use crate::fs::overlay::diff::shown_change::{self, ShownChange};
+use crate::fs::overlay::diff::pending::{self, ShownChange};
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint::no_table;
@@ -325,7 +325,7 @@ fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resu
         .as_array()
         .into_iter()
         .flatten()
-        .filter_map(shown_change::from_json)
+        .filter_map(pending::from_json)
         .collect();
     let full_list = mount.point.join(PENDING).maybe_quote().to_string();
     out.write_all(list::format_pending(&changes, pending_count, &full_list).as_bytes())?;

@@ -13,7 +13,7 @@ use super::confirm;
 use super::connect::{self, DeadMount, NoAnswer};
 use crate::fs::commit::report::CommitReport;
 use crate::fs::journal;
-use crate::fs::recovery::discard::discard;
+use crate::fs::recovery::journal_file::discard;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint::unmount_command;

@@ -1,8 +1,7 @@
 //! Raft histories that real clusters produce only by rare timing.
 
-use super::member::{Health, MemberState};
-use super::quorum::Reach;
-use super::{Choice, MemberComparison, quorum_of};
+use super::{Choice, Health, MemberComparison, MemberState, quorum_of};
+use crate::etcd::membership::quorum::Reach;
 use crate::etcd::meta::Member;
 use crate::etcd::proto::raft_request;
 use crate::etcd::wal::frame::{RecordType, WalWriter};

@@ -10,8 +10,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::record::{Record, Revision};
-use crate::etcd::wal::apply::auth::Auth;
-use crate::etcd::wal::apply::permissions::Caller;
+use crate::etcd::wal::apply::auth::{Auth, Caller};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Put, Request};
 
@@ -50,7 +49,11 @@ pub fn prove_foreign(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> Option
 
 /// Returns true if `database` has never had a user, and `wal` has a request of a user who cannot
 /// have been added after the entry `applied`.
-pub(super) fn lacks_users(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
+pub(in crate::etcd::repair) fn lacks_users(
+    database: &Snapshot,
+    applied: u64,
+    wal: &Wal<'_>,
+) -> bool {
     if !Auth::read(database).is_unused() {
         return false;
     }

@@ -1,5 +1,6 @@
-//! A plan as text, with all its lists.
+//! A plan as text: in a few lines for the terminal, and with all its lists for the report file.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -7,8 +8,9 @@ use os_display::Quotable;
 
 use super::{Exactness, NotReplayed, Plan, StateSource};
 use crate::etcd::repair::audit::{Lack, Loss, Witness};
-use crate::etcd::repair::rebuild::report::RevisionRange;
-use crate::host::text::{plural, visible};
+use crate::etcd::repair::rebuild::report::{KeyDoubt, RevisionRange, Unproved};
+use crate::host::text::plural::{self, count, subject};
+use crate::host::text::visible;
 
 /// Formats a key as one word for bash, so that no two keys look the same, and none forges a line.
 pub(super) fn quoted(key: &[u8]) -> String {
@@ -259,5 +261,267 @@ impl Plan {
                 path.map_or(String::new(), |path| path.maybe_quote().to_string())
             }
         }
+    }
+}
+
+// A plan in a few lines, for the terminal: the outcome with numbers, and the gravest findings.
+
+/// The number of lines that `check` and `repair` print about a data directory, at most.
+pub const MAX_LINES: usize = 12;
+/// The number of lines with findings, if they fit.
+const MAX_FINDINGS: usize = 5;
+/// The number of keys or ranges that a line names.
+const SHOWN_ITEMS: usize = 3;
+/// The length in bytes from which a key is cut.
+const SHOWN_KEY_LEN: usize = 80;
+
+/// Keeps the first `max_lines` lines. The last one then counts the omitted lines, and refers to
+/// `full_report` for them.
+pub fn fit(mut lines: Vec<String>, max_lines: usize, full_report: &str) -> Vec<String> {
+    let omitted = lines.len().saturating_sub(max_lines);
+    lines.truncate(max_lines);
+    if let Some(last) = lines.last_mut()
+        && omitted > 0
+    {
+        last.push_str(&format!(" ({omitted} more in {full_report})"));
+    }
+    lines
+}
+
+impl Plan {
+    /// Describes the state and its losses with numbers: "516 keys as of revision 1758; nothing is
+    /// lost."
+    pub fn outcome(&self) -> String {
+        let keys = count(self.keys, "key");
+        let revision = self.describe_revision();
+        if self.report.lacks_database {
+            let missing = match self.missing_revisions() {
+                0 => String::new(),
+                missing => format!(", and {missing} revisions are missing"),
+            };
+            return format!("only {keys}; most keys are lost: the database is gone{missing}.");
+        }
+        let mut losses = self.later_losses();
+        let doubts = self.loss_counts();
+        if self.exactness() == Exactness::Mixture {
+            let kind = match &self.report.base {
+                Some(base) => format!("{} with the newer values that survive", base.maybe_quote()),
+                None => "later writes without some earlier ones".to_owned(),
+            };
+            let losses: String = doubts
+                .iter()
+                .chain(&losses)
+                .flat_map(|loss| ["; ", loss])
+                .collect();
+            return format!("{keys} up to {revision}, a mixture of {kind}{losses}.");
+        }
+        if self.exactness() == Exactness::Exact {
+            losses.push("nothing is lost".to_owned());
+        } else if self.exactness() == Exactness::LastOfMember && self.served.is_none() {
+            losses.insert(0, "no write of this member is lost".to_owned());
+        } else if losses.is_empty() && doubts.is_empty() {
+            losses.push("no write is known to be lost, but that is not proved".to_owned());
+        }
+        losses.extend(doubts);
+        format!("{keys} as of {revision}; {}.", losses.join("; "))
+    }
+
+    /// Names the revision of the state, or its lower bound if a gap has left it unknown.
+    pub(super) fn describe_revision(&self) -> String {
+        match self.report.min_revision {
+            Some(revision) => format!("an unknown revision ({revision} or later)"),
+            None => format!("revision {}", self.revision),
+        }
+    }
+
+    /// Describes the writes after the state.
+    fn later_losses(&self) -> Vec<String> {
+        let has_doubt = |test: fn(&Unproved) -> bool| self.report.unproved.iter().any(test);
+        let lost_writes = self.report.cut.as_ref().map_or(0, |cut| cut.lost_writes);
+        let mut losses = Vec::new();
+        if lost_writes > 0 {
+            losses.push(format!(
+                "at least {} lost",
+                subject(lost_writes, "later write")
+            ));
+        } else if has_doubt(|doubt| matches!(doubt, Unproved::LostWalEnd { .. })) {
+            losses.push("the end of the WAL is lost, and with it any later write".to_owned());
+        } else if has_doubt(ends_state_early) {
+            losses.push("any later write is lost".to_owned());
+        }
+        for doubt in &self.report.unproved {
+            match *doubt {
+                Unproved::Uncommitted { requests } => losses.push(format!(
+                    "{} left out (see --include-uncommitted)",
+                    subject(requests, "later request")
+                )),
+                Unproved::OtherMembers { .. } => losses.push(doubt.to_string()),
+                _ => {}
+            }
+        }
+        if self.served.is_some() {
+            losses.push("the writes since an earlier repair or restore are left out".to_owned());
+        }
+        losses
+    }
+
+    /// Counts the keys and revisions of the state that are lost or in doubt.
+    fn loss_counts(&self) -> Vec<String> {
+        let outdated = self
+            .audit
+            .losses
+            .values()
+            .filter(|loss| loss.lack != Lack::Key)
+            .count();
+        let missing = if self.report.min_revision.is_some() {
+            "missing at most"
+        } else {
+            "missing"
+        };
+        let counts = [
+            (self.dropped_keys(), "key", "lost"),
+            (outdated as u64, "key", "outdated"),
+            (self.missing_revisions(), "revision", missing),
+            (self.doubtful_kept_keys().len() as u64, "key", "doubtful"),
+        ];
+        counts
+            .into_iter()
+            .filter(|&(number, ..)| number > 0)
+            .map(|(number, noun, state)| format!("{} {state}", subject(number, noun)))
+            .collect()
+    }
+
+    /// Returns the doubtful keys that do not count as lost.
+    fn doubtful_kept_keys(&self) -> Vec<&[u8]> {
+        self.report
+            .doubtful
+            .iter()
+            .filter(|(_, doubt)| *doubt != KeyDoubt::LeftOut)
+            .map(|(key, _)| key.as_slice())
+            .filter(|key| !self.audit.losses.contains_key(*key))
+            .collect()
+    }
+
+    fn missing_revisions(&self) -> u64 {
+        self.report
+            .missing
+            .iter()
+            .map(|range| range.count())
+            .fold(0, u64::saturating_add)
+    }
+
+    /// Returns a line for each kind of lost or doubtful data, with its first keys or revisions.
+    fn loss_lists(&self) -> Vec<String> {
+        let report = &self.report;
+        let left_out = report
+            .doubtful
+            .iter()
+            .filter(|(_, doubt)| *doubt == KeyDoubt::LeftOut);
+        let lost: BTreeSet<_> = self
+            .audit
+            .losses
+            .keys()
+            .chain(left_out.map(|(key, _)| key))
+            .collect();
+        let lost = lost.into_iter().map(|key| shorten_key(key));
+        let missing = report
+            .missing
+            .iter()
+            .map(|&range| self.describe_missing(range));
+        let doubtful = self.doubtful_kept_keys().into_iter().map(shorten_key);
+        let offered = self.offered_keys().into_iter().map(shorten_key);
+        let lists = [
+            list_first_items("lost:", lost),
+            list_first_items("missing: revisions", missing),
+            list_first_items("doubtful:", doubtful),
+            list_first_items("only in the snapshot:", offered),
+        ];
+        lists.into_iter().flatten().collect()
+    }
+
+    /// Returns the gravest findings in at most `max_lines` lines. `full_report` names the place
+    /// that has all of them.
+    pub fn findings(&self, max_lines: usize, full_report: &str) -> Vec<String> {
+        let report = &self.report;
+        let mut lines = self.loss_lists();
+        lines.extend(self.notes_on_inputs().into_iter().take(1));
+        let fragments = report.cut.as_ref().map_or(0, |cut| cut.fragments.len());
+        if fragments > 0 {
+            lines.push(format!(
+                "left out: later writes to {}, which --keep-later keeps in a mixture",
+                count(fragments as u64, "key")
+            ));
+        }
+
+        let doubt_texts = |test: fn(&Unproved) -> bool| -> Vec<String> {
+            report
+                .unproved
+                .iter()
+                .filter(|doubt| test(doubt))
+                .map(ToString::to_string)
+                .collect()
+        };
+        let minor = doubt_texts(is_minor);
+        let in_outcome = doubt_texts(is_in_outcome);
+        let mut major = self.doubts();
+        major.retain(|doubt| !minor.contains(doubt) && !in_outcome.contains(doubt));
+        let not_proved = |doubt: &String| format!("not proved: {doubt}");
+        lines.extend(major.iter().map(not_proved));
+        // Minor doubts get a line only if there is no other finding.
+        let wanted_lines = if lines.is_empty() {
+            1
+        } else {
+            lines.len().min(MAX_FINDINGS)
+        };
+        lines.extend(minor.iter().map(not_proved));
+        fit(lines, max_lines.min(wanted_lines), full_report)
+    }
+}
+
+fn ends_state_early(doubt: &Unproved) -> bool {
+    matches!(
+        doubt,
+        Unproved::Hole { .. }
+            | Unproved::LostWalEnd { .. }
+            | Unproved::LaterRecords
+            | Unproved::AfterSnapshot { .. }
+    )
+}
+
+fn is_in_outcome(doubt: &Unproved) -> bool {
+    ends_state_early(doubt)
+        || matches!(
+            doubt,
+            Unproved::Uncommitted { .. } | Unproved::OtherMembers { .. }
+        )
+}
+
+/// Returns true for a doubt on which an operator cannot act.
+fn is_minor(doubt: &Unproved) -> bool {
+    matches!(
+        doubt,
+        Unproved::LongValues { .. }
+            | Unproved::EstimatedRevisions { .. }
+            | Unproved::FreePagesOnly
+            | Unproved::FewAnchors
+            | Unproved::OpenOutcomes
+            | Unproved::EarlierBranch
+    )
+}
+
+/// Returns a line with the first `items` and the number of the others, if there are any items.
+fn list_first_items(label: &str, items: impl ExactSizeIterator<Item = String>) -> Option<String> {
+    let more = match items.len().saturating_sub(SHOWN_ITEMS) {
+        0 => String::new(),
+        more => format!(", and {more} more"),
+    };
+    let shown: Vec<_> = items.take(SHOWN_ITEMS).collect();
+    (!shown.is_empty()).then(|| format!("{label} {}{more}", shown.join(", ")))
+}
+
+fn shorten_key(key: &[u8]) -> String {
+    match key.split_at_checked(SHOWN_KEY_LEN) {
+        Some((head, rest)) if !rest.is_empty() => quoted(head) + "…",
+        _ => quoted(key),
     }
 }

@@ -1,18 +1,45 @@
-//! The inputs of a recovery, each with its relation to the directory.
+//! The options and the inputs of the planner, each input with its relation to the directory.
 
 use std::cmp::Reverse;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use super::options::Goal;
 use crate::bolt::Map;
 use crate::etcd::datadir::diagnosis::applied_of;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::repair::audit::OtherState;
-use crate::etcd::repair::audit::ownership::{Ownership, Position, Relation, relation};
 use crate::etcd::repair::input::Input;
+use crate::etcd::repair::ownership::{Ownership, Position, Relation, relation};
 use crate::etcd::repair::plan::{NotReplayed, Refusal};
 use crate::etcd::wal::continuity::Continuity;
 use crate::etcd::wal::read::Wal;
+
+/// The options of a recovery.
+#[derive(Clone, Copy, Default)]
+pub struct PlannerOptions<'o> {
+    /// Snapshots, and other members.
+    pub inputs: &'o [Input],
+    /// Also apply the entries that are not known to be committed.
+    pub include_uncommitted: bool,
+    /// Keep the writes after a lost revision, although the cluster never had that state.
+    pub keep_later: bool,
+    /// The place for an unnamed file with the result. With `None` only the plan is needed: a state
+    /// from pages then lacks its keys.
+    pub place: Option<&'o Path>,
+}
+
+/// The state that a recovery looks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Goal {
+    /// The last state, from the best source.
+    Best,
+    /// The only input with the WAL, even if the directory has later writes.
+    Replay {
+        /// The revision at which the replay stops.
+        revision: Option<i64>,
+    },
+}
+
+// The inputs of a recovery, each with its relation to the directory.
 
 /// An input that no record contradicts.
 #[derive(Clone, Copy)]

@@ -2,16 +2,15 @@
 
 use std::collections::HashMap;
 
-use super::anchors::Anchors;
 use super::base::BaseState;
 use super::holes::RevisionHole;
 use super::join::{Inputs, Joined, last_revision};
-use super::joined_key::JoinedKey;
+use super::joined_keys::JoinedKey;
 use super::leases::Leases;
 use super::ranges::{Ranges, RevisionRange};
 use super::records::{PageRecord, RecordOrigin, Removal};
 use super::report::{KeyDoubt, RebuildReport, Unproved};
-use super::steps::{StartState, WalStep};
+use super::steps::{Anchors, StartState, WalStep};
 use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 use crate::etcd::wal::timeline::EMPTY_REVISION;
 use crate::etcd::wal::verdicts::Verdict;

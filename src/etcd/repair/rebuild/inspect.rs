@@ -3,13 +3,12 @@
 
 use std::collections::HashSet;
 
-use super::anchors::Anchors;
 use super::leaf::{LeafRecord, ValueTrust};
 use super::records::PageRecord;
 use super::recreated::is_recreated;
 use super::root::{EtcdRoot, RootBuckets};
 use super::scan::PageSurvey;
-use super::steps::{AttemptedPut, StartState, Steps};
+use super::steps::{Anchors, AttemptedPut, StartState, Steps};
 use super::tree::{self, Tree};
 use crate::bolt::Map;
 use crate::bolt::bucket::BucketRef;

@@ -3,9 +3,9 @@
 
 use std::collections::{HashMap, HashSet};
 
+use super::report::{LOST_TTL, Unproved};
 use super::root::{Entries, SmallBuckets};
 use super::steps::{StartState, Steps};
-use super::unproved::{LOST_TTL, Unproved};
 use crate::etcd::buckets::LEASE_BUCKET;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::apply::leases::{encode_lease, with_remaining_ttl};

@@ -21,7 +21,6 @@
 use std::collections::HashMap;
 
 use super::account::ReportBuilder;
-use super::anchors::Anchors;
 use super::base::BaseState;
 use super::holes::{self, RevisionHole, Suspects};
 use super::join::{Inputs, Unseen, join};
@@ -31,7 +30,7 @@ use super::records::PageRecords;
 use super::report::{Cut, Fragment, KeyDoubt, RebuildReport, Unproved};
 use super::root::{EtcdRoot, SmallBuckets};
 use super::state::{Rebuilder, RebuiltContent};
-use super::steps::{StartState, Steps};
+use super::steps::{Anchors, StartState, Steps};
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::read::Wal;

@@ -7,12 +7,11 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
-use super::graft::{Branches, Grafts, MAX_LEVELS};
 use super::leaf::{self, LeafRecord, ValueTrust};
 use super::ranges::{Ranges, RevisionRange};
 use super::records::{LeafBounds, PageRecord, PageRecords, RecordOrigin, Removal};
 use super::root::EtcdRoot;
-use super::tree::{self, FIRST_REVISION, Leaf, Tree};
+use super::tree::{self, Branches, FIRST_REVISION, Grafts, Leaf, MAX_LEVELS, Tree};
 use crate::bolt::page::Page;
 use crate::bolt::raw::{RawFile, children};
 use crate::etcd::mvcc::record::{Record, RecordKey};

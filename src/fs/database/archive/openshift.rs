@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use super::members::Archive;
-use super::{ArchiveFormat, Problem, by_hand};
+use super::{Archive, ArchiveFormat, Problem};
+use crate::fs::database::archive;
 use crate::host::failure::{Failure, Result};
 
 /// The end of the path of kube-apiserver's key file in the archive.
@@ -91,7 +91,7 @@ pub fn key_files(archive: &File, format: ArchiveFormat, path: &Path) -> Result<V
         Ok(())
     });
     walked.map_err(|problem| {
-        let command = by_hand::command(&walker, path, &problem);
+        let command = archive::unpack_command(&walker, path, &problem);
         let failure = problem.explain(path, &command);
         let next = format!(
             "Give the snapshot file alone, or unpack what there is and look for the key file: \

@@ -1,20 +1,33 @@
 //! Compares two states of the tree key by key, and reports each difference as added, changed,
 //! deleted or moved.
 
-use std::ops::ControlFlow;
+use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::cmp::Ordering;
+use std::iter::Peekable;
+use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
 
-use super::dir_pair::{DirPair, Subdir};
-use super::pending::{Change, ChangeKind, ChangeVisitor, Selection};
-use super::source::SourceSearch;
+use super::pending::{Change, ChangeKind, ChangeVisitor, Pending, Selection};
+use super::sequence::{self, sequence};
+use super::source::{
+    BucketIndex, NewKey, OriginalBucket, OriginalDir, Pool, SourceSearch, SourceValue,
+};
 use crate::bolt::Result;
-use crate::fs::overlay::commit::startup_check::{refusal, refusal_of_deletion};
-use crate::fs::overlay::commit::stored_value::StoreRules;
+use crate::bolt::writer::Stats;
+use crate::fs::overlay::base::key_sample::KeySample;
+use crate::fs::overlay::commit::changes::{self, refusal_of_deletion};
+use crate::fs::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
+use crate::fs::overlay::form::warnings;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::key_tree::key_changes::compare_keys;
-use crate::fs::overlay::merged::Merged;
-use crate::fs::overlay::staged::Entry;
+use crate::fs::overlay::merged::{Merged, Position};
+use crate::fs::overlay::staged::{self, Entry, NodeKind, Staged};
 use crate::fs::program::Program;
-use crate::value::warning::Warning;
+use crate::value::ids::{self, check_new_key};
+use crate::value::text::{Note, Stored};
+use crate::value::warning::{IntendedKey, Warning};
+use crate::value::{leftover, name};
 
 /// A directory whose entries are being compared.
 struct OpenDir<'a> {
@@ -61,9 +74,9 @@ pub fn compare(
 
         let mut report_change = |mut change: Change<'_>| {
             if let Some(program) = program
-                && let Some(refusal) = startup_refusal(program, &change, new)
+                && let Some(startup_refusal) = startup_refusal(program, &change, new)
             {
-                change.pending.warnings.push(refusal);
+                change.pending.warnings.push(startup_refusal);
             }
             each(change)
         };
@@ -124,5 +137,510 @@ fn startup_refusal(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) 
     if !stores_entry {
         return None;
     }
-    refusal(program, &pending.path, change.new)
+    changes::startup_refusal(program, &pending.path, change.new)
+}
+
+// Compares the entries of one directory in two states of the tree, and adds the warnings on each
+// change.
+
+const CONTINUE: ControlFlow<()> = ControlFlow::Continue(());
+
+/// A key at which something is staged in either of two trees.
+pub(super) struct EntryPair<'a> {
+    pub key: Cow<'a, [u8]>,
+    old: Option<Entry>,
+    pub new: Option<Entry>,
+}
+
+/// Returns the keys of `dir` that are staged in either tree, in order.
+fn entries<'a>(old: &'a Staged, new: &'a Staged, dir: Ino) -> impl Iterator<Item = EntryPair<'a>> {
+    let entries_of = |staged: &'a Staged| staged.entries(dir, Bound::Unbounded).peekable();
+    let mut old_entries = entries_of(old);
+    let mut new_entries = entries_of(new);
+    std::iter::from_fn(move || {
+        let order = match (old_entries.peek(), new_entries.peek()) {
+            (Some((x, _)), Some((y, _))) => x.cmp(y),
+            (Some(_), None) => Ordering::Less,
+            (None, _) => Ordering::Greater,
+        };
+        match order {
+            Ordering::Less => {
+                let (key, old) = old_entries.next()?;
+                Some(EntryPair {
+                    key,
+                    old: Some(old),
+                    new: None,
+                })
+            }
+            Ordering::Greater => {
+                let (key, new) = new_entries.next()?;
+                Some(EntryPair {
+                    key,
+                    old: None,
+                    new: Some(new),
+                })
+            }
+            Ordering::Equal => {
+                let (key, old) = old_entries.next()?;
+                let (_, new) = new_entries.next()?;
+                Some(EntryPair {
+                    key,
+                    old: Some(old),
+                    new: Some(new),
+                })
+            }
+        }
+    })
+}
+
+/// A bucket that the comparison descends into.
+#[derive(Clone, Copy)]
+pub(super) struct Subdir {
+    pub ino: Ino,
+    /// The bucket that a new one was copied from, or that it replaces.
+    original: Option<OriginalBucket>,
+    /// The bucket is a tool's leftover, or inside one. Its content then needs no warnings.
+    is_leftover: bool,
+}
+
+impl Subdir {
+    /// Returns a bucket that both trees have at the same path.
+    pub fn existing(ino: Ino) -> Subdir {
+        Subdir {
+            ino,
+            original: None,
+            is_leftover: false,
+        }
+    }
+}
+
+/// The facts about a directory against which its new keys are checked.
+struct KnownIds {
+    /// Keys of the old directory.
+    sample: KeySample,
+    /// The sequence of the new directory.
+    sequence: u64,
+    /// The highest new ID, if the directory had no keys and its sequence is lower.
+    highest_id_in_unused: Option<u64>,
+}
+
+/// One directory of both trees.
+pub(super) struct DirPair<'a> {
+    old: StagedDir<'a>,
+    new: StagedDir<'a>,
+    dir: Ino,
+    original: Option<OriginalDir<'a>>,
+    is_leftover: bool,
+    /// Read for the first new key.
+    ids: OnceCell<KnownIds>,
+    /// Read for the first new value that could be damaged.
+    neighbors: OnceCell<Pool<'a>>,
+    pub entries: Peekable<Box<dyn Iterator<Item = EntryPair<'a>> + 'a>>,
+}
+
+impl<'a> DirPair<'a> {
+    /// Opens the directory in both trees.
+    pub fn new(
+        old: Merged<'a>,
+        new: Merged<'a>,
+        subdir: Subdir,
+        rules: StoreRules<'a>,
+    ) -> Result<DirPair<'a>> {
+        let dir = subdir.ino;
+        let open = |original| OriginalDir::open(old, original, rules).ok();
+        let entries: Box<dyn Iterator<Item = _>> = Box::new(entries(old.staged, new.staged, dir));
+        Ok(DirPair {
+            old: StagedDir::new(old, dir, rules)?,
+            new: StagedDir::new(new, dir, rules)?,
+            dir,
+            original: subdir.original.and_then(open),
+            is_leftover: subdir.is_leftover,
+            ids: OnceCell::new(),
+            neighbors: OnceCell::new(),
+            entries: entries.peekable(),
+        })
+    }
+
+    /// Returns the warning about a new key or bucket that conflicts with the IDs here.
+    fn check_new_key(&self, path: &[Vec<u8>], node: NodeKind) -> Option<Warning> {
+        let (key, parents) = path.split_last()?;
+        let old = self.old.tree;
+        let new = self.new.tree;
+        let known_ids = self.ids.get_or_init(|| KnownIds {
+            sample: KeySample::read(old, self.dir),
+            sequence: sequence(new, self.dir).unwrap_or(0),
+            highest_id_in_unused: sequence::highest_id_in_unused(old, new, self.dir),
+        });
+        if let Some(id) = known_ids.highest_id_in_unused
+            && ids::is_key_of(id, key)
+        {
+            let sequence = known_ids.sequence;
+            return Some(Warning::AboveSequence { id, sequence });
+        }
+        check_new_key(key, known_ids.sample.keys(node), known_ids.sequence, |id| {
+            let key = id.to_be_bytes();
+            let keys = [parents, &[key.to_vec()]].concat();
+            IntendedKey {
+                id,
+                path: name::path(keys.iter().map(Vec::as_slice)),
+                exists: !matches!(self.new.tree.find(self.dir, &key), Ok(None)),
+            }
+        })
+    }
+
+    /// Returns true if the entry is a file with the same content in both trees. Its stored value is
+    /// then unchanged, so nothing has to be read.
+    fn is_same_content(&self, entry: Option<Entry>) -> bool {
+        let Some(Entry::Node { ino, .. }) = entry else {
+            return false;
+        };
+        let content = |tree: &Merged<'a>| tree.staged.node(ino)?.content.as_ref();
+        let contents = (content(&self.old.tree), content(&self.new.tree));
+        matches!(contents, (Some(a), Some(b)) if Arc::ptr_eq(a, b))
+    }
+
+    /// Compares what is stored at one key. Unless `each` ends the comparison, returns the bucket to
+    /// descend into, if there is one.
+    pub fn compare(
+        &self,
+        entries: &EntryPair<'_>,
+        path: &[Vec<u8>],
+        sources: &SourceSearch<'a>,
+        each: &mut ChangeVisitor<'_>,
+    ) -> Result<ControlFlow<(), Option<Subdir>>> {
+        if entries.old == entries.new && self.is_same_content(entries.new) {
+            return Ok(ControlFlow::Continue(None));
+        }
+        let mut base_element = BaseElement::default();
+        // The new tree goes first. An entry that was edited in place leads to its base element
+        // without a lookup, and the old tree then reuses that element.
+        let new = self
+            .new
+            .stored(&entries.key, entries.new, &mut base_element)?;
+        let old = self
+            .old
+            .stored(&entries.key, entries.old, &mut base_element)?;
+        let original = self.original.as_ref();
+        let in_original = original.map_or(StoredEntry::Nothing, |dir| dir.entry(&entries.key));
+        let key = KeyPair {
+            dirs: self,
+            sources,
+            entry: entries.new,
+            old_tree: self.old.tree,
+            new_tree: self.new.tree,
+            path,
+            old: &old,
+            in_original: &in_original,
+        };
+        let (subdir, flow) = match (&old, &new) {
+            (StoredEntry::Bucket(a), StoredEntry::Bucket(b)) if a == b => (
+                Some(Subdir::existing(*b)),
+                key.report_sequence_change(*b, each)?,
+            ),
+            (_, StoredEntry::Bucket(new)) => {
+                if key.report_deletion(each).is_break() {
+                    return Ok(ControlFlow::Break(()));
+                }
+                let (subdir, pending) = key.describe_new_bucket(*new, &sources.buckets)?;
+                (Some(subdir), each(Change::of(pending)))
+            }
+            (_, StoredEntry::Value(new)) => (None, key.report_value(new, each)),
+            (_, StoredEntry::Nothing) => (None, key.report_deletion(each)),
+        };
+        Ok(flow.map_continue(|()| subdir))
+    }
+}
+
+/// One key of both trees.
+struct KeyPair<'a, 'b> {
+    /// The parent directory.
+    dirs: &'b DirPair<'a>,
+    sources: &'b SourceSearch<'a>,
+    /// The staged entry in the new tree.
+    entry: Option<Entry>,
+    old_tree: Merged<'a>,
+    new_tree: Merged<'a>,
+    path: &'b [Vec<u8>],
+    /// The entry in the old tree.
+    old: &'b StoredEntry<'a>,
+    /// The entry in the original of the parent directory.
+    in_original: &'b StoredEntry<'a>,
+}
+
+impl<'b> KeyPair<'_, 'b> {
+    /// Describes a change of this key, with the warning on its name if the key is new.
+    fn pending(&self, kind: ChangeKind, node: NodeKind) -> Pending<'b> {
+        let view = self.new_tree.base.view();
+        let is_new = matches!(kind, ChangeKind::Added | ChangeKind::Moved);
+        // A name needs no check if the old tree has it, here or in the bucket that was copied.
+        let is_named_by_user = matches!(
+            (self.old, self.in_original),
+            (StoredEntry::Nothing, StoredEntry::Nothing)
+        );
+        let key = self.path.last().map_or(&[][..], |key| key);
+        let warning = if is_new && is_named_by_user && !self.dirs.is_leftover {
+            leftover::check(key, view.names).or_else(|| self.dirs.check_new_key(self.path, node))
+        } else {
+            None
+        };
+        Pending {
+            kind,
+            path: Cow::Borrowed(self.path),
+            bucket: node == NodeKind::Directory,
+            old_len: self.old_value().map(|value| value.len() as u64),
+            new_len: None,
+            warnings: warning.into_iter().collect(),
+            from: None,
+            sequence: None,
+            view,
+        }
+    }
+
+    fn is_leftover(&self, pending: &Pending<'_>) -> bool {
+        self.dirs.is_leftover || pending.warnings.iter().any(Warning::is_leftover)
+    }
+
+    /// Returns the value that the file of this new key came from.
+    fn find_source<'k>(&'k self, new: &'k Stored<'_>) -> Option<SourceValue<'k>> {
+        let in_original = match self.in_original {
+            StoredEntry::Value(stored) => Some(&*stored.bytes),
+            StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
+        };
+        let original = self.dirs.original.as_ref();
+        if original.is_some_and(|dir| dir.original.is_replaced)
+            && let Some(value) = in_original
+        {
+            return Some(SourceValue::certain(Cow::Borrowed(value)));
+        }
+        if let Some(Entry::Node { ino, .. }) = self.entry
+            && let Some(source) = self.sources.of_renamed(ino)
+        {
+            return Some(source);
+        }
+        if new.note == Note::Unchanged {
+            return None;
+        }
+        self.sources.by_content(&NewKey {
+            dir: self.dirs.dir,
+            key: self.path.last()?,
+            value: &new.bytes,
+            in_original,
+            neighbors: &self.dirs.neighbors,
+        })
+    }
+
+    /// Returns the warnings on the value of a new key.
+    fn warnings_on_added(&self, new: &Stored<'_>) -> Vec<Warning> {
+        let mut warnings = warnings(None, new);
+        if matches!(self.in_original, StoredEntry::Value(_)) {
+            // The original may have the same oddity.
+            warnings.retain(|warning| !warning.is_damage() || warning.is_refusal());
+        }
+        let mut damage = self
+            .find_source(new)
+            .map_or(Vec::new(), |source| source.damage(new));
+        damage.retain(|warning| !warnings.contains(warning));
+        warnings.extend(damage);
+        warnings
+    }
+
+    fn old_value(&self) -> Option<&'b [u8]> {
+        match self.old {
+            StoredEntry::Value(stored) => Some(&stored.bytes),
+            StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
+        }
+    }
+
+    /// Reports the deletion of the old entry.
+    fn report_deletion(&self, each: &mut ChangeVisitor<'_>) -> ControlFlow<()> {
+        match self.old {
+            StoredEntry::Value(stored) => each(Change {
+                old: Some(&stored.bytes),
+                ..Change::of(self.pending(ChangeKind::Deleted, NodeKind::File))
+            }),
+            StoredEntry::Bucket(ino) => self.report_deleted_bucket(*ino, each),
+            StoredEntry::Nothing => CONTINUE,
+        }
+    }
+
+    /// Reports the deletion of a bucket. A moved bucket is reported at its destination instead.
+    fn report_deleted_bucket(&self, ino: Ino, each: &mut ChangeVisitor<'_>) -> ControlFlow<()> {
+        if self.new_tree.is_linked(ino) {
+            return CONTINUE;
+        }
+        each(Change {
+            deleted_bucket: Some(ino),
+            ..Change::of(self.pending(ChangeKind::Deleted, NodeKind::Directory))
+        })
+    }
+
+    /// Reports the new value, if it differs from the old one.
+    fn report_value(&self, new: &Stored<'_>, each: &mut ChangeVisitor<'_>) -> ControlFlow<()> {
+        if let StoredEntry::Bucket(ino) = self.old {
+            self.report_deleted_bucket(*ino, each)?;
+        }
+        let old = self.old_value();
+        if old == Some(&*new.bytes) {
+            return CONTINUE;
+        }
+        let kind = match old {
+            Some(_) => ChangeKind::Changed,
+            None => ChangeKind::Added,
+        };
+        let mut pending = Pending {
+            new_len: Some(new.bytes.len() as u64),
+            ..self.pending(kind, NodeKind::File)
+        };
+        // A leftover file should be deleted, so its content needs no warning.
+        if !self.is_leftover(&pending) {
+            pending.warnings.extend(match old {
+                Some(_) => warnings(old, new),
+                None => self.warnings_on_added(new),
+            });
+            let key = self.path.last().map_or(&[][..], |key| key);
+            if old.is_none()
+                && pending.warnings.contains(&Warning::EndsInNewline)
+                && !self.dirs.new.is_newline_odd(key, &new.bytes)
+            {
+                pending
+                    .warnings
+                    .retain(|warning| *warning != Warning::EndsInNewline);
+            }
+        }
+        each(Change {
+            old,
+            new: Some(&new.bytes),
+            ..Change::of(pending)
+        })
+    }
+
+    /// Reports a new sequence number of a bucket that stays.
+    fn report_sequence_change(
+        &self,
+        ino: Ino,
+        each: &mut ChangeVisitor<'_>,
+    ) -> Result<ControlFlow<()>> {
+        let old = self.old_tree;
+        let new = self.new_tree;
+        let old_sequence = sequence(old, ino)?;
+        let new_sequence = sequence(new, ino)?;
+        if old_sequence == new_sequence {
+            return Ok(CONTINUE);
+        }
+        Ok(each(Change::of(Pending {
+            sequence: Some([old_sequence, new_sequence]),
+            warnings: sequence::check_change(new, ino, old_sequence, new_sequence)
+                .into_iter()
+                .collect(),
+            ..self.pending(ChangeKind::Changed, NodeKind::Directory)
+        })))
+    }
+
+    /// Returns the change for the bucket `ino`, which is new here.
+    fn describe_new_bucket(&self, ino: Ino, index: &BucketIndex) -> Result<(Subdir, Pending<'b>)> {
+        let old = self.old_tree;
+        let new = self.new_tree;
+        let new_sequence = sequence(new, ino)?;
+        let mut original = None;
+        let mut pending = if old.kind(ino)?.is_some() && old.is_linked(ino) {
+            let from = old.path(ino).unwrap_or_default();
+            Pending {
+                from: Some(from.into_iter().map(Cow::into_owned).collect()),
+                sequence: sequence_change(sequence(old, ino)?, new_sequence),
+                ..self.pending(ChangeKind::Moved, NodeKind::Directory)
+            }
+        } else {
+            original = self
+                .find_original()
+                .or_else(|| index.with_same_keys(new, ino));
+            Pending {
+                sequence: sequence_change(sequence::INITIAL_SEQUENCE, new_sequence),
+                ..self.pending(ChangeKind::Added, NodeKind::Directory)
+            }
+        };
+        pending.old_len = None;
+        let is_leftover = self.is_leftover(&pending);
+        if pending.kind == ChangeKind::Added
+            && !is_leftover
+            && let Some(warning) = sequence::check_new_bucket(old, new, ino, original)
+        {
+            pending.warnings.push(warning);
+        }
+        let subdir = Subdir {
+            ino,
+            original,
+            is_leftover,
+        };
+        Ok((subdir, pending))
+    }
+
+    /// Returns the bucket that was at this path, or at this key in the original of the parent.
+    fn find_original(&self) -> Option<OriginalBucket> {
+        match (self.old, self.in_original, &self.dirs.original) {
+            (&StoredEntry::Bucket(ino), ..) => Some(OriginalBucket {
+                ino,
+                is_replaced: true,
+            }),
+            (_, &StoredEntry::Bucket(ino), Some(dir)) => Some(OriginalBucket {
+                ino,
+                ..dir.original
+            }),
+            _ => None,
+        }
+    }
+}
+
+/// Returns the old and the new sequence of a bucket, if they differ.
+fn sequence_change(old: u64, new: u64) -> Option<[u64; 2]> {
+    (old != new).then_some([old, new])
+}
+
+// Counts the keys and buckets by which two trees differ, by the same rules as the writer, which
+// counts what a transaction does to the mounted tree.
+
+/// Counts `change`, a difference between the trees `old` and `new`.
+///
+/// Skips changes in a key tree, which [`Appended`](crate::fs::program::tree::Appended) counts.
+pub fn count(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, change: &Change<'_>) {
+    if change.objects.is_some() {
+        return;
+    }
+    let is_bucket = change.pending.bucket;
+    match change.pending.kind {
+        ChangeKind::Added if is_bucket => stats.buckets_added += 1,
+        ChangeKind::Added => stats.keys_added += 1,
+        // A new sequence number is not counted.
+        ChangeKind::Changed if is_bucket => {}
+        ChangeKind::Changed => stats.keys_changed += 1,
+        ChangeKind::Deleted if is_bucket => {
+            if let Some(ino) = change.deleted_bucket {
+                count_deleted(stats, old, new, ino);
+            }
+        }
+        ChangeKind::Deleted => stats.keys_deleted += 1,
+        ChangeKind::Moved => stats.buckets_moved += 1,
+    }
+}
+
+/// Counts the bucket `ino` of `old` with all that is in it, except buckets that `new` still has.
+/// Damaged parts that cannot be read are not counted.
+fn count_deleted(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, ino: Ino) {
+    let mut todo = vec![ino];
+    while let Some(dir) = todo.pop() {
+        stats.buckets_deleted += 1;
+        let Ok(list) = old.list(dir, Position::Start) else {
+            continue;
+        };
+        // A nested bucket survives if it was moved out before `dir` was removed. `is_linked` alone
+        // cannot tell, because the staged entries of a removed directory are dropped.
+        let was_moved_out =
+            |ino| new.place(ino).is_some_and(|(parent, _)| parent != dir) && new.is_linked(ino);
+        for found in list.flatten().map(|entry| entry.found) {
+            match found.kind {
+                staged::NodeKind::File => stats.keys_deleted += 1,
+                staged::NodeKind::Directory if was_moved_out(found.ino) => {}
+                staged::NodeKind::Directory => todo.push(found.ino),
+            }
+        }
+    }
 }

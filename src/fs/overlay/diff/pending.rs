@@ -1,13 +1,19 @@
-//! A pending change, and its line in `.boltfs/pending`.
+//! A pending change: its line in `.boltfs/pending`, and its form for `boltfs status` and `diff`.
 
 use std::borrow::Cow;
 use std::fmt;
+use std::io::{self, Read};
 use std::ops::ControlFlow;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 
 use crate::fs::overlay::form::{Form, Objects};
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::naming;
 use crate::fs::overlay::options::ViewOptions;
+use crate::host::text::visible::line;
 use crate::value::warning::{Class, Warning};
 
 /// The kind of change to a key or bucket.
@@ -167,3 +173,333 @@ pub enum Selection {
 
 /// A callback that takes one change and returns whether to continue.
 pub type ChangeVisitor<'f> = dyn FnMut(Change<'_>) -> ControlFlow<()> + 'f;
+
+// The old and the new value of a change, as they are sent to the command that shows them.
+
+/// The longest value that is sent, in bytes. A longer one is sent as its length and hash.
+const LARGEST_SENT: usize = 4 << 20;
+
+/// The number of hex digits in a SHA-256.
+const SHA256_HEX_LEN: usize = 64;
+
+/// The old or the new value of a change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ChangeValue<'a> {
+    /// The whole value.
+    Whole(Cow<'a, [u8]>),
+    /// A value that is too long to be shown.
+    Long {
+        /// The value's length in bytes.
+        len: u64,
+        /// The value's SHA-256, in hex.
+        sha256: String,
+    },
+}
+
+/// The announcement of a [`ChangeValue`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+#[allow(missing_docs)] // The fields are those of `ChangeValue`.
+pub enum ValueHeader {
+    /// This many bytes follow.
+    Whole { sent: usize },
+    /// Nothing follows.
+    Long { len: u64, sha256: String },
+}
+
+impl<'a> ChangeValue<'a> {
+    /// Wraps `value`, or hashes it if it is too long to send.
+    pub fn of(value: &'a [u8]) -> ChangeValue<'a> {
+        if value.len() <= LARGEST_SENT {
+            return ChangeValue::Whole(Cow::Borrowed(value));
+        }
+        ChangeValue::Long {
+            len: value.len() as u64,
+            sha256: sha256(value),
+        }
+    }
+
+    /// Returns the header that is sent before the value.
+    pub fn header(&self) -> ValueHeader {
+        match self {
+            ChangeValue::Whole(bytes) => ValueHeader::Whole { sent: bytes.len() },
+            ChangeValue::Long { len, sha256 } => ValueHeader::Long {
+                len: *len,
+                sha256: sha256.clone(),
+            },
+        }
+    }
+
+    /// Reads the value that follows `header` in `reader`. Neither is trusted.
+    ///
+    /// # Errors
+    /// A read error, or `InvalidData` for a malformed header.
+    pub fn read(header: ValueHeader, reader: &mut impl Read) -> io::Result<ChangeValue<'static>> {
+        match header {
+            ValueHeader::Whole { sent } if sent <= LARGEST_SENT => {
+                let mut bytes = Vec::new();
+                if reader.take(sent as u64).read_to_end(&mut bytes)? < sent {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
+                Ok(ChangeValue::Whole(Cow::Owned(bytes)))
+            }
+            ValueHeader::Long { len, sha256 } if is_sha256(&sha256) => {
+                Ok(ChangeValue::Long { len, sha256 })
+            }
+            _ => Err(io::ErrorKind::InvalidData.into()),
+        }
+    }
+
+    /// Returns the length in bytes.
+    pub fn length(&self) -> u64 {
+        match self {
+            ChangeValue::Whole(bytes) => bytes.len() as u64,
+            ChangeValue::Long { len, .. } => *len,
+        }
+    }
+
+    /// Returns the SHA-256 in hex.
+    pub fn sha256(&self) -> String {
+        match self {
+            ChangeValue::Whole(bytes) => sha256(bytes),
+            ChangeValue::Long { sha256, .. } => sha256.clone(),
+        }
+    }
+}
+
+fn is_sha256(text: &str) -> bool {
+    text.len() == SHA256_HEX_LEN && text.bytes().all(|b| b.is_ascii_hexdigit())
+}
+
+fn sha256(bytes: &[u8]) -> String {
+    format!("{:x}", Sha256::digest(bytes))
+}
+
+// One pending change, as a mount daemon sends it to `boltfs status` and `boltfs diff`.
+
+/// The kind of a [`ShownChange`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ShownKind {
+    /// The key or bucket is new.
+    Added,
+    /// A key's value or a bucket's sequence number changes.
+    Changed,
+    /// The key or bucket is deleted.
+    Deleted,
+    /// A bucket is moved here.
+    Moved,
+    /// A kind that the daemon of another version has sent. It is shown by its name.
+    Unknown(String),
+}
+
+impl From<&str> for ShownKind {
+    fn from(name: &str) -> ShownKind {
+        match name {
+            "added" => ShownKind::Added,
+            "changed" => ShownKind::Changed,
+            "deleted" => ShownKind::Deleted,
+            "moved" => ShownKind::Moved,
+            _ => ShownKind::Unknown(name.to_owned()),
+        }
+    }
+}
+
+impl From<ChangeKind> for ShownKind {
+    fn from(kind: ChangeKind) -> ShownKind {
+        match kind {
+            ChangeKind::Added => ShownKind::Added,
+            ChangeKind::Changed => ShownKind::Changed,
+            ChangeKind::Deleted => ShownKind::Deleted,
+            ChangeKind::Moved => ShownKind::Moved,
+        }
+    }
+}
+
+impl fmt::Display for ShownKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            ShownKind::Added => "added",
+            ShownKind::Changed => "changed",
+            ShownKind::Deleted => "deleted",
+            ShownKind::Moved => "moved",
+            ShownKind::Unknown(name) => name,
+        })
+    }
+}
+
+/// A change, as commands show it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ShownChange {
+    /// The kind of change.
+    pub kind: ShownKind,
+    /// The path in the mount; a bucket's path ends in `/`.
+    pub path: String,
+    /// A bucket, not a key.
+    pub bucket: bool,
+    /// The previous path of a moved bucket.
+    pub from: Option<String>,
+    /// Length of the value in the database, in bytes.
+    pub old_len: Option<u64>,
+    /// Length of the value to be stored, in bytes.
+    pub new_len: Option<u64>,
+    /// Old and new sequence number of a bucket, where they differ.
+    pub sequence: Option<[u64; 2]>,
+    /// Warnings about the content.
+    pub warnings: Vec<String>,
+}
+
+impl From<&Pending<'_>> for ShownChange {
+    /// Converts a change of this process. Its strings are escaped as [`from_json`] escapes them.
+    fn from(pending: &Pending<'_>) -> ShownChange {
+        let escape = |text: String| line(&text).into_owned();
+        ShownChange {
+            kind: pending.kind.into(),
+            path: escape(pending.shown_path()),
+            bucket: pending.bucket,
+            from: pending.shown_from().map(escape),
+            old_len: pending.old_len,
+            new_len: pending.new_len,
+            sequence: pending.sequence,
+            warnings: pending.short_warnings().into_iter().map(escape).collect(),
+        }
+    }
+}
+
+/// Serializes a change.
+pub fn to_json(pending: &Pending) -> Value {
+    json!({
+        "kind": pending.kind.name(),
+        "path": pending.shown_path(),
+        "bucket": pending.bucket,
+        "from": pending.shown_from(),
+        "old_len": pending.old_len,
+        "new_len": pending.new_len,
+        "sequence": pending.sequence,
+        "remarks": pending.short_warnings(),
+    })
+}
+
+/// Parses a change. It may come from another user's process, so its strings are escaped for the
+/// terminal. Returns `None` if `value` is not a change.
+pub fn from_json(value: &Value) -> Option<ShownChange> {
+    let text = |value: &Value| value.as_str().map(|text| line(text).into_owned());
+    let sequence = match &value["sequence"] {
+        Value::Array(pair) => Some([pair.first()?.as_u64()?, pair.get(1)?.as_u64()?]),
+        _ => None,
+    };
+    Some(ShownChange {
+        kind: text(&value["kind"])?.as_str().into(),
+        path: text(&value["path"])?,
+        bucket: value["bucket"].as_bool()?,
+        from: text(&value["from"]),
+        old_len: value["old_len"].as_u64(),
+        new_len: value["new_len"].as_u64(),
+        sequence,
+        warnings: value["remarks"]
+            .as_array()?
+            .iter()
+            .filter_map(text)
+            .collect(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::fs::overlay::{ChangeKind, ViewOptions};
+    use crate::value::warning::Warning;
+
+    fn sent(side: &ChangeValue<'_>) -> Vec<u8> {
+        match side {
+            ChangeValue::Whole(bytes) => bytes.to_vec(),
+            ChangeValue::Long { .. } => Vec::new(),
+        }
+    }
+
+    #[test]
+    fn a_value_arrives_whole_or_as_its_hash() {
+        let long = vec![7; LARGEST_SENT + 1];
+        for value in [&b""[..], b"abc", &long[1..], &long] {
+            let side = ChangeValue::of(value);
+            let read = ChangeValue::read(side.header(), &mut &sent(&side)[..]).unwrap();
+            assert_eq!(read.length(), value.len() as u64);
+            assert_eq!(read.sha256(), sha256(value));
+            assert_eq!(read, side);
+        }
+        assert_eq!(
+            ChangeValue::of(b"abc").sha256(),
+            "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+        );
+    }
+
+    #[test]
+    fn a_malformed_header_is_rejected() {
+        for header in [
+            json!({ "sent": LARGEST_SENT + 1 }),
+            json!({ "sent": 4 }),
+            json!({ "sent": -1 }),
+            json!({}),
+            json!([]),
+            json!({ "len": 7 }),
+            json!({ "len": 7, "sha256": "\u{1b}[2J" }),
+        ] {
+            assert!(
+                !ValueHeader::deserialize(&header).is_ok_and(|header| ChangeValue::read(
+                    header,
+                    &mut &b"abc"[..]
+                )
+                .is_ok()),
+                "{header}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_change_round_trips_through_json() {
+        let pending = Pending {
+            kind: ChangeKind::Moved,
+            path: vec![b"new".to_vec(), vec![0xff]].into(),
+            bucket: true,
+            old_len: None,
+            new_len: Some(7),
+            warnings: vec![Warning::NoLongerJson],
+            from: Some(vec![b"o/d".to_vec()]),
+            sequence: Some([3, u64::MAX]),
+            view: &ViewOptions::default(),
+        };
+        let parsed = from_json(&to_json(&pending)).unwrap();
+        let wanted = ShownChange {
+            kind: ShownKind::Moved,
+            path: "new/0xff/".to_owned(),
+            bucket: true,
+            from: Some("o%2Fd/".to_owned()),
+            old_len: None,
+            new_len: Some(7),
+            sequence: Some([3, u64::MAX]),
+            warnings: vec!["no longer JSON".to_owned()],
+        };
+        assert_eq!(parsed, wanted);
+        assert_eq!(ShownChange::from(&pending), wanted);
+    }
+
+    #[test]
+    fn untrusted_json_is_escaped_or_rejected() {
+        let value = json!({
+            "kind": "added\x1b]0;", "path": "a\nb\x1b[2J", "bucket": false, "remarks": ["\r", 7]
+        });
+        let parsed = from_json(&value).unwrap();
+        assert_eq!(parsed.path, "a b^[[2J");
+        assert_eq!(parsed.kind.to_string(), "added^[]0;");
+        assert_eq!(parsed.warnings, ["^M"]);
+        for no_change in [
+            json!(null),
+            json!({}),
+            json!({ "kind": "added", "path": 7, "bucket": false, "remarks": [] }),
+            json!({ "kind": "x", "path": "", "bucket": true, "remarks": [], "sequence": [1] }),
+        ] {
+            assert_eq!(from_json(&no_change), None);
+        }
+    }
+}

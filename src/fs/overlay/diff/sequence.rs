@@ -5,7 +5,7 @@
 
 use std::ops::Bound;
 
-use super::original::OriginalBucket;
+use super::source::OriginalBucket;
 use crate::bolt::Result;
 use crate::fs::overlay::commit::changes::new_sequence;
 use crate::fs::overlay::ino::Ino;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
 
-use crate::fs::program::objects::Saved;
+use crate::fs::program::Saved;
 use crate::fs::program::tree::Original;
 use crate::host::sync::Mutex;
 use crate::value::warning::Warning;

@@ -16,10 +16,11 @@ use os_display::Quotable;
 use rustix::io::Errno;
 
 use super::journal_file::{ActiveJournal, JournalFile};
-use crate::bolt::{self, Meta};
-use crate::fs::journal::{Journal, Need, Op, Origin};
-use crate::fs::overlay::Staged;
-use crate::fs::vfs::{Error, JournalStorage, Result, Resumed, Vfs};
+use crate::bolt::{self, Meta, Snapshot};
+use crate::fs::journal::{self, Journal, Need, Op, Origin};
+use crate::fs::overlay::{Base, Entry, LastCommit, NodeKind, Staged, stored_file};
+use crate::fs::program::tree::Appended;
+use crate::fs::vfs::{Error, Invalidations, JournalStorage, Result, Resumed, Vfs};
 
 /// The state in which a later mount would find the journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -329,4 +330,135 @@ fn is_full(e: &io::Error) -> bool {
         e.kind(),
         StorageFull | QuotaExceeded | FileTooLarge | OutOfMemory
     ) || matches!(Errno::from_io_error(e), Some(Errno::MFILE | Errno::NFILE))
+}
+
+// Keeps the mount and the database in step at the point where a journal starts.
+//
+// A journal is recorded against the staged tree and replayed against the database. Both must have
+// the same files with the same leases when the journal starts. A commit can break that in a tree
+// of keys: it deletes an object whose last finalizer was removed, and an existing key keeps its
+// lease whichever file is moved over it.
+
+impl Vfs {
+    /// Makes `staged` agree with the database, which has the records `appended`. The result becomes
+    /// the current tree and is returned. The caller holds the edit lock.
+    pub(in crate::fs::vfs) fn align_with_commit(
+        &self,
+        staged: &Arc<Staged>,
+        appended: Option<&dyn Appended>,
+    ) -> Arc<Staged> {
+        let mut aligned = Arc::clone(staged);
+        let Some((_, keys)) = self.base.latest_tree() else {
+            return aligned;
+        };
+        let tree = self.merged(staged);
+        for (ino, node) in staged.nodes() {
+            if !ino.is_in_key_tree() || node.kind != NodeKind::File {
+                continue;
+            }
+            let Some((dir, step)) = tree.place(ino) else {
+                continue;
+            };
+            // Skip a file that was unlinked. Only a key that the base lacks has a position.
+            let in_base = match staged.entry(dir, &step) {
+                Some(Entry::Node {
+                    ino: occupant,
+                    position,
+                }) if occupant == ino => position.is_none(),
+                _ => continue,
+            };
+            let key = tree.key_of(dir, &step);
+            // `Some(None)`: the last appended record of the key is a deletion.
+            let is_deleted = appended.and_then(|appended| appended.value(&key)) == Some(None);
+            if is_deleted && node.content.is_some() {
+                let mut invalidations = self.removed_by_commit.lock();
+                let dir_number = self.kernel_number_of_dir(dir);
+                invalidations
+                    .names
+                    .push((dir_number, tree.naming(dir).name(&step)));
+                invalidations
+                    .nodes
+                    .extend([dir_number, staged.numbers().of(ino)]);
+                drop(invalidations);
+                Arc::make_mut(&mut aligned).retire(dir, &step, ino, in_base);
+            } else if let Some(lease) = keys.lease_of(self.snapshot(), appended, &key)
+                && lease != tree.lease(ino)
+            {
+                let node = Arc::make_mut(&mut aligned).node_mut(ino, NodeKind::File);
+                node.sequence = Some(lease.cast_unsigned());
+            }
+        }
+        if !Arc::ptr_eq(&aligned, staged) {
+            self.staged.replace(Arc::clone(&aligned));
+        }
+        aligned
+    }
+
+    /// Returns the files that commits have removed from the mount since the last call. The kernel
+    /// must forget them.
+    pub fn take_removed_by_commit(&self) -> Invalidations {
+        std::mem::take(&mut self.removed_by_commit.lock())
+    }
+}
+
+// Lets a recovery see the state that the killed mount had mounted.
+//
+// After a commit, a journal starts from the committed state. But the mounted state still decides
+// how saved content is stored: a file that is copied from `.boltfs/base` gets the original bytes.
+// No commit of a mount overwrites the pages of that state, and a journal is replayed only if
+// nothing was committed since. So the journal needs to name only the root page.
+//
+// The pages are free for the recovered mount. They are read once, before its first commit.
+
+impl Vfs {
+    /// Returns the operation that names the root page of the mounted state.
+    pub(super) fn mounted_root(&self) -> Option<Op<'static>> {
+        let snapshot = self.snapshot();
+        let root = snapshot.meta().root;
+        Some(Op::Bytes {
+            offset: root * snapshot.page_size() as u64,
+            mark: page_mark(snapshot, root)?,
+        })
+    }
+
+    /// Opens the state whose root page is at `offset`, if that page still has its `mark`.
+    pub(super) fn open_earlier_state(&self, offset: u64, mark: u64) -> Option<Base> {
+        let current = self.snapshot();
+        let root = current.pgid_at(offset);
+        if page_mark(current, root)? != mark {
+            return None;
+        }
+        let meta = Meta {
+            root,
+            ..*current.meta()
+        };
+        let snapshot = current.with_state(meta, current.slot()).ok()?;
+        Some(Base::new(snapshot, Arc::clone(&self.options.view)))
+    }
+
+    /// Fixes the values of the replayed files that depend on the `earlier` mounted state.
+    pub(super) fn keep_values_from(&self, earlier: Base) {
+        let staged = self.staged_snapshot().staged;
+        let tree = self.merged(&staged);
+        let before = LastCommit::after(earlier);
+        let now = LastCommit::default();
+        let mut recovered = LastCommit::default();
+        for (ino, node) in staged.nodes() {
+            // The commit reports damage that hides a value here.
+            if let Some(content) = &node.content
+                && tree.is_linked(ino)
+                && let Ok(Some(value)) = stored_file(tree, ino, self.rules(&before))
+                && stored_file(tree, ino, self.rules(&now))
+                    .is_ok_and(|now| now.as_ref() != Some(&value))
+            {
+                recovered.keep_value(ino, content, value);
+            }
+        }
+        *self.committed.write() = Arc::new(recovered);
+    }
+}
+
+fn page_mark(snapshot: &Snapshot, pgid: u64) -> Option<u64> {
+    let mark = || snapshot.run(pgid).map(|(_, bytes)| journal::mark(bytes));
+    snapshot.map().steady(mark).ok()
 }

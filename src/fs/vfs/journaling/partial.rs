@@ -6,11 +6,8 @@
 //! 3. `staging` turns the other changes into the records of a new journal, and tries them. If the
 //!    file system refuses one, it is skipped too, and this step is repeated.
 
-mod content;
-mod database;
 mod merge;
 mod net;
-mod skipped;
 mod staging;
 
 use std::sync::Arc;
@@ -18,11 +15,9 @@ use std::sync::Arc;
 use crate::fs::journal::{Op, Reader};
 use crate::fs::program::TREE;
 use crate::fs::vfs::Vfs;
-use database::Database;
-pub use merge::JournalBase;
-use merge::Merge;
+use merge::{Database, Merge};
+pub use merge::{JournalBase, SkipReason, Skipped, SkippedEdit};
 use net::NetResult;
-pub use skipped::{SkipReason, Skipped, SkippedEdit};
 
 /// The result of merging a journal with the database.
 pub struct MergedJournal<'a> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use boltfs::etcd::mvcc::history::rebuilt::{UNORDERED_SUB, is_guess};
+use boltfs::etcd::mvcc::history::{UNORDERED_SUB, is_guess};
 use boltfs::etcd::mvcc::record::{KeyValue, Record};
 use boltfs::etcd::wal::history::{RebuiltRevisions, Requests};
 use boltfs::etcd::wal::request::{KeyRange, Operation};

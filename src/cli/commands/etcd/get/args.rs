@@ -1,13 +1,24 @@
 //! The arguments of `boltfs etcd get`.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
 use clap::builder::{EnumValueParser, PossibleValue, TypedValueParser};
 use clap::{Arg, Args, Command, ValueEnum};
+use os_display::Quotable;
 
+use crate::bolt::Snapshot;
 use crate::cli::commands::args::KeyFileArgs;
 use crate::cli::commands::etcd::database_args::DatabaseArgs;
+use crate::etcd::cluster::layout::all_roots;
+use crate::etcd::cluster::selector::{ResourceSelector, is_key, join_kind_and_names};
+use crate::etcd::mvcc::index::Index;
+use crate::host::failure::Failure;
 use crate::k8s::display::ObjectForm;
+use crate::k8s::object_key::Roots;
+use crate::k8s::resources::{ROOTS, full_name};
 
 /// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
@@ -158,4 +169,191 @@ pub struct GetArgs {
     /// Read at this revision
     #[arg(long, value_name = "REV", value_parser = clap::value_parser!(i64).range(1..))]
     pub(super) revision: Option<i64>,
+}
+
+// Translates a request that only kubectl can answer to a `boltfs etcd shell` command line.
+
+/// Returns the message with the command to run instead, if the request needs kubectl.
+pub(super) fn kubectl_referral(
+    get: &GetArgs,
+    snapshot: &Snapshot,
+    index: &Index,
+) -> Option<Failure> {
+    let first_word = first_kubectl_word(get, snapshot, index).unwrap_or_default();
+    let is_describe = first_word == "describe";
+    let feature = if is_describe {
+        "describe".to_owned()
+    } else if first_word.split(',').any(|kind| kind == "all") {
+        "the category all".to_owned()
+    } else if let Some(Format::Kubectl(format)) = &get.output {
+        format!("-o {}", format.split('=').next()?)
+    } else if get.selector.is_some() {
+        "-l".to_owned()
+    } else if get.field_selector.is_some() {
+        "--field-selector".to_owned()
+    } else {
+        return None;
+    };
+
+    let words = if is_describe {
+        get.keys.get(1..)?
+    } else {
+        &get.keys
+    };
+    let format = if is_describe {
+        None
+    } else {
+        kubectl_format(get)
+    };
+    let mut line = shell_command(get);
+    line.push_str(if is_describe { " describe" } else { " get" });
+    let mut arguments = object_arguments(get, words, snapshot, index);
+    let options = [
+        ("-l", get.selector.as_deref()),
+        ("--field-selector", get.field_selector.as_deref()),
+        ("-o", format),
+    ];
+    for (option, value) in options {
+        if let Some(value) = value {
+            arguments.extend([option, value].map(OsString::from));
+        }
+    }
+    for argument in arguments {
+        line.push_str(&format!(" {}", argument.maybe_quote()));
+    }
+    Some(Failure::with_lines(
+        format!("{feature} needs kubectl, which can read this database too:"),
+        [format!("  {line}")],
+    ))
+}
+
+/// Returns the first operand if it can be a verb or a kind of kubectl: it is not an etcd key, and
+/// the database holds a Kubernetes cluster.
+fn first_kubectl_word<'a>(get: &'a GetArgs, snapshot: &Snapshot, index: &Index) -> Option<&'a str> {
+    let first = get.keys.first()?;
+    let bytes = first.as_bytes();
+    if get.prefix || bytes.starts_with(b"/") || is_key(snapshot, index, bytes) {
+        return None;
+    }
+    let has_keys = |root: &&str| !index.range(snapshot, root.as_bytes()).is_empty();
+    let has_cluster = ROOTS.iter().any(has_keys) || !all_roots(snapshot, index).all().is_empty();
+    if has_cluster { first.to_str() } else { None }
+}
+
+/// Returns the command line up to `kubectl`, with the options that decide which data is read.
+fn shell_command(get: &GetArgs) -> String {
+    let mut line = format!("boltfs etcd shell {} ", quote_path(&get.file.database));
+    if let Some(revision) = get.revision {
+        line.push_str(&format!("--revision {revision} "));
+    }
+    for file in &get.encryption.key_files {
+        line.push_str(&format!("--encryption-config {} ", quote_path(file)));
+    }
+    line.push_str(&get.file.wal.options().typed());
+    if !get.file.lock.wait.is_zero() {
+        line.push_str(&format!("--wait {} ", get.file.lock.wait.as_secs()));
+    }
+    line + "-- kubectl"
+}
+
+/// Quotes a path for a shell, so that it is not taken for an option either.
+fn quote_path(path: &Path) -> String {
+    if path.as_os_str().as_bytes().starts_with(b"-") {
+        Path::new(".").join(path).maybe_quote().to_string()
+    } else {
+        path.maybe_quote().to_string()
+    }
+}
+
+/// Returns kubectl's equivalent of `-o`; `None` for its default table.
+fn kubectl_format(get: &GetArgs) -> Option<&str> {
+    match get.output.as_ref()? {
+        Format::Kubectl(format) => Some(format),
+        Format::Own(Output::Yaml | Output::Raw) => Some("yaml"),
+        Format::Own(Output::Json) => Some("json"),
+        Format::Own(Output::Keys) => Some("name"),
+        Format::Own(Output::Table) => None,
+    }
+}
+
+/// Returns kubectl's arguments for the selected objects and their namespace. Without `-n`, boltfs
+/// reads all namespaces, but kubectl only `default`; and kubectl does not accept a name with `-A`.
+fn object_arguments(
+    get: &GetArgs,
+    words: &[OsString],
+    snapshot: &Snapshot,
+    index: &Index,
+) -> Vec<OsString> {
+    let roots = all_roots(snapshot, index);
+    let mut namespaces = BTreeSet::new();
+    let mut kinds = Vec::new();
+    let mut names = Vec::new();
+    for word in join_kind_and_names(snapshot, index, words) {
+        let word = if word.as_bytes().starts_with(b"/") {
+            resource_from_key(word.as_bytes(), &roots, snapshot, index, &mut namespaces)
+        } else {
+            word.into_owned()
+        };
+        if word.as_bytes().contains(&b'/') {
+            names.push(word);
+        } else {
+            kinds.push(word);
+        }
+    }
+
+    if namespaces.is_empty() {
+        let positions = names
+            .iter()
+            .filter_map(|name| ResourceSelector::read(snapshot, index, name.as_bytes(), None))
+            .flat_map(|selector| selector.positions(snapshot, index));
+        for position in positions {
+            if let Some(kv) = index.get(snapshot, position)
+                && let Some(key) = roots.object(kv.key)
+                && let Some(namespace) = key.namespace
+            {
+                namespaces.insert(namespace.to_owned());
+            }
+        }
+    }
+    let namespace = get.namespace.as_ref().or(namespaces.first());
+    let scope = match namespace {
+        // The objects are in several namespaces: print a placeholder for the user to fill in.
+        Some(_) if get.namespace.is_none() && namespaces.len() > 1 => vec!["-n", "NAMESPACE"],
+        Some(namespace) => vec!["-n", namespace],
+        None if names.is_empty() => vec!["-A"],
+        None => Vec::new(),
+    };
+    let has_keys = words.iter().any(|word| word.as_bytes().starts_with(b"/"));
+    if has_keys && !kinds.is_empty() {
+        kinds = vec![kinds.join(OsStr::new(","))];
+    } else if words.is_empty() {
+        kinds = vec!["all".into()];
+    }
+    let scope = scope.into_iter().map(OsString::from);
+    kinds.into_iter().chain(names).chain(scope).collect()
+}
+
+/// Translates the key of an object to `RESOURCE/NAME`, and a directory of keys to `RESOURCE`.
+/// Adds the namespace in the key to `namespaces`.
+fn resource_from_key(
+    key: &[u8],
+    roots: &Roots,
+    snapshot: &Snapshot,
+    index: &Index,
+    namespaces: &mut BTreeSet<String>,
+) -> OsString {
+    let directory = [key.strip_suffix(b"/").unwrap_or(key), b"/"].concat();
+    let is_directory = !index.range(snapshot, &directory).is_empty();
+    let Some(key) = roots.split(if is_directory { &directory } else { key }) else {
+        return "all".into();
+    };
+    if let Some(namespace) = key.namespace {
+        namespaces.insert(namespace.to_owned());
+    }
+    let (plural, group) = key.plural_and_group();
+    let resource = full_name(plural, group.unwrap_or_default());
+    match key.name {
+        "" => resource.into(),
+        name => format!("{resource}/{name}").into(),
+    }
 }

@@ -7,11 +7,11 @@
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 
-use super::content::first_effective_edit;
-use super::database::{StoredBucket, steps_to};
-use super::merge::{Merge, MergeDecision};
+use super::merge::{
+    Merge, MergeDecision, SkipReason, Skipped, SkippedEdit, StoredBucket, first_effective_edit,
+    steps_to,
+};
 use super::net::{NodeId, ROOT, SlotId};
-use super::skipped::{SkipReason, Skipped, SkippedEdit};
 use crate::fs::journal::{self, DirKey, Op};
 use crate::fs::overlay::three_way::{
     self, Conflict, MergeChange, MergeFact, MergeOutcome, UserEdit,

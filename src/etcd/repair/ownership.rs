@@ -14,12 +14,11 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use super::pages::visit_records;
-use super::requests::{NO_LEASE, Write, request_of};
+use super::audit::pages::visit_records;
+use super::audit::requests::{NO_LEASE, Write, request_of};
 use crate::bolt::{Map, Snapshot};
 use crate::etcd::meta::{Cluster, CompactionState};
-use crate::etcd::mvcc::history::rebuilt::is_guess;
-use crate::etcd::mvcc::history::versions::records;
+use crate::etcd::mvcc::history::{is_guess, records};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::etcd::wal::continuity::{self, Continuity, Mismatch};
