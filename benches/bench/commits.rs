@@ -100,33 +100,21 @@ pub fn committing(place: &Place, runner: &mut Runner<'_>) {
         &serde_json::json!({"empty": true, "of": place.many}),
         &|mount| {
             // The names would not fit on a command line.
-            sh(&format!(
-                "find {} -mindepth 1 -delete",
-                text(&mount.bucket())
-            ));
+            sh(&format!("find {} -mindepth 1 -delete", text(&mount.bucket())));
         },
     );
     let drop = format!("commit that deletes a bucket of {many} keys");
-    commit_row(
-        place,
-        runner,
-        &drop,
-        &serde_json::json!({"drop": true}),
-        &|mount| {
-            sh(&format!("rm -r {}", text(&mount.bucket())));
-        },
-    );
+    commit_row(place, runner, &drop, &serde_json::json!({"drop": true}), &|mount| {
+        sh(&format!("rm -r {}", text(&mount.bucket())));
+    });
 }
 
 pub fn sparse(place: &Place, runner: &mut Runner<'_>) {
-    for (freelist, what) in [
-        (Freelist::Missing, "no freelist stored"),
-        (Freelist::Stored, "freelist stored"),
-    ] {
-        let name = format!(
-            "commit of one change in a database of {} GiB, {what}",
-            place.sparse >> 30
-        );
+    for (freelist, what) in
+        [(Freelist::Missing, "no freelist stored"), (Freelist::Stored, "freelist stored")]
+    {
+        let name =
+            format!("commit of one change in a database of {} GiB, {what}", place.sparse >> 30);
         if !runner.wants(&[&name]) {
             continue;
         }
@@ -135,9 +123,7 @@ pub fn sparse(place: &Place, runner: &mut Runner<'_>) {
         runner.row(
             &name,
             &mut || {
-                run(Command::new("cp")
-                    .arg("--sparse=always")
-                    .args([&database, &copy]));
+                run(Command::new("cp").arg("--sparse=always").args([&database, &copy]));
                 run(Command::new("sync").arg(&copy));
                 let mount = Mount::new(&copy, &[]);
                 fs::write(mount.bucket().join("key-00000500"), "changed").unwrap();
@@ -203,9 +189,7 @@ pub fn copying(place: &Place, runner: &mut Runner<'_>) {
         &mut || ours("salvage"),
         Some(("cp and sync", &mut || {
             let sample = time(None, || {
-                run(Command::new("cp")
-                    .arg("--reflink=never")
-                    .args([&database, &copy]));
+                run(Command::new("cp").arg("--reflink=never").args([&database, &copy]));
                 run(Command::new("sync").arg(&copy));
             });
             fs::remove_file(&copy).unwrap();

@@ -148,9 +148,8 @@ impl Place {
             let mut rest = len;
             while rest > 0 {
                 for word in chunk.chunks_exact_mut(8) {
-                    state = state
-                        .wrapping_mul(6364136223846793005)
-                        .wrapping_add(1442695040888963407);
+                    state =
+                        state.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
                     word.copy_from_slice(&state.to_le_bytes());
                 }
                 let n = rest.min(chunk.len() as u64);
@@ -164,11 +163,7 @@ impl Place {
     /// Returns a database of `sparse` bytes with a few used pages. The free pages are a hole.
     pub fn sparse(&self, freelist: Freelist) -> PathBuf {
         let small = self.database("random", 1000, 200);
-        let name = if freelist == Freelist::Stored {
-            "sparse-listed.db"
-        } else {
-            "sparse.db"
-        };
+        let name = if freelist == Freelist::Stored { "sparse-listed.db" } else { "sparse.db" };
         let path = self.dir.join(name);
         if path.exists() {
             return path;
@@ -220,9 +215,5 @@ impl Drop for Place {
 
 /// Returns the n-th new value of a large commit; tests/oracle/bench.go writes the same.
 pub fn changed_value(n: u32, len: usize) -> Vec<u8> {
-    format!("changed {n:08} ")
-        .bytes()
-        .cycle()
-        .take(len)
-        .collect()
+    format!("changed {n:08} ").bytes().cycle().take(len).collect()
 }

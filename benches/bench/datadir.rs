@@ -49,9 +49,7 @@ fn data_directory(place: &Place) -> PathBuf {
     let server = Server::start(&new, &["--unsafe-no-fsync"]);
     let source = snapshot(&database);
     let index = Index::latest(&source).unwrap();
-    let objects = index
-        .iter(&source)
-        .take((place.etcd_mib * WRITES_PER_MIB) as usize);
+    let objects = index.iter(&source).take((place.etcd_mib * WRITES_PER_MIB) as usize);
     server.put_all(&Vec::from_iter(objects.map(|kv| (kv.key, kv.value))));
     server.stop();
     fs::remove_file(database).unwrap();
@@ -60,11 +58,7 @@ fn data_directory(place: &Place) -> PathBuf {
     let files = fs::read_dir(path.join("member/wal")).unwrap().flatten();
     let segments = files.filter(|file| file.path().extension().is_some_and(|end| end == "wal"));
     let size = fs::metadata(path.join(DATABASE)).unwrap().len();
-    eprintln!(
-        "database file: {} MiB, WAL segments: {}",
-        size >> 20,
-        segments.count()
-    );
+    eprintln!("database file: {} MiB, WAL segments: {}", size >> 20, segments.count());
     path
 }
 
@@ -92,11 +86,7 @@ pub fn checking(place: &Place, runner: &mut Runner<'_>) {
     let directory = data_directory(place);
     runner.row(
         &name,
-        &mut || {
-            time(None, || {
-                drop(run(Command::new(BOLTFS).arg("check").arg(&directory)))
-            })
-        },
+        &mut || time(None, || drop(run(Command::new(BOLTFS).arg("check").arg(&directory)))),
         Some(("etcd's start", &mut || {
             let mut server = None;
             let sample = time(None, || server = Some(Server::start(&directory, &[])));
@@ -119,9 +109,7 @@ pub fn mounting(place: &Place, runner: &mut Runner<'_>) {
     let mut statuses = Vec::new();
     for _ in 0..runner.rounds {
         let mut mounted = None;
-        mounts.push(time(None, || {
-            mounted = Some(Mount::new(&directory, &["-r"]))
-        }));
+        mounts.push(time(None, || mounted = Some(Mount::new(&directory, &["-r"]))));
         let mounted = mounted.unwrap();
         statuses.push(time(Some(mounted.pid), || {
             run(Command::new(BOLTFS).arg("status").arg(mounted.path()));
@@ -152,16 +140,12 @@ pub fn editing(place: &Place, runner: &mut Runner<'_>) {
     let put = || {
         copy_and_sync();
         let key = [".etcd/bench-key", "/dev/null"];
-        time(None, || {
-            drop(run(Command::new(BOLTFS).arg("put").arg(&copy).args(key)))
-        })
+        time(None, || drop(run(Command::new(BOLTFS).arg("put").arg(&copy).args(key))))
     };
     runner.row(
         &name,
         &mut || time_on_copy(&put),
-        Some(("cp and sync", &mut || {
-            time_on_copy(&|| time(None, copy_and_sync))
-        })),
+        Some(("cp and sync", &mut || time_on_copy(&|| time(None, copy_and_sync)))),
     );
 }
 
@@ -207,15 +191,8 @@ pub fn repairing(place: &Place, runner: &mut Runner<'_>) {
 fn repair(place: &Place, damaged: &Path, output: &Path) -> Sample {
     remove(output);
     let mut command = Command::new(BOLTFS);
-    command
-        .args(["repair", "--json"])
-        .arg(damaged)
-        .arg("--output")
-        .arg(output);
-    let child = command
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn();
+    command.args(["repair", "--json"]).arg(damaged).arg("--output").arg(output);
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let child = child.expect("boltfs runs");
     let mut result = None;
     let sample = time_and_watch(child.id(), || result = child.wait_with_output().ok());

@@ -19,11 +19,8 @@ use std::process::{Child, Command, Stdio};
 pub fn indexing(place: &Place, runner: &mut Runner<'_>) {
     let records = place.many;
     let keys = place.many / 5;
-    let name = format!(
-        "index of {} revisions of {} keys of etcd",
-        thousand(records),
-        thousand(keys)
-    );
+    let name =
+        format!("index of {} revisions of {} keys of etcd", thousand(records), thousand(keys));
     let memory = format!("{name}: anonymous memory");
     if !runner.wants(&[&name, &memory]) {
         return;
@@ -53,16 +50,11 @@ pub fn printing(place: &Place, runner: &mut Runner<'_>) {
     let database = place.etcd(place.keys, place.keys, 2000);
     let etcd = Etcd::start(place, &database);
     let ours = format!("{BOLTFS} etcd get {}", text(&database));
-    let theirs = format!(
-        "ETCDCTL_API=3 etcdctl --endpoints {} get / --prefix",
-        etcd.client
-    );
+    let theirs = format!("ETCDCTL_API=3 etcdctl --endpoints {} get / --prefix", etcd.client);
     runner.row(
         &name,
         &mut || time(None, || sh(&ours)),
-        Some(("etcdctl", &mut || {
-            time(Some(etcd.child.id()), || sh(&theirs))
-        })),
+        Some(("etcdctl", &mut || time(Some(etcd.child.id()), || sh(&theirs)))),
     );
 }
 
@@ -108,20 +100,14 @@ fn edit(database: &Path, count: usize) {
     let appended = append(&snapshot, &index, &changes, AppendOptions::default(), &none);
     let appended = appended.unwrap();
     let disk = open_writable(database);
-    let changes = Changes {
-        edits: appended.edits(),
-        moved: Default::default(),
-    };
+    let changes = Changes { edits: appended.edits(), moved: Default::default() };
     let done = commit(&disk, &snapshot, None, changes, &CommitOptions::default());
     done.unwrap();
 }
 
 /// `ls` and `grep` of the objects in a cold mount.
 pub fn looking(place: &Place, runner: &mut Runner<'_>) {
-    for (tool, line) in [
-        ("ls -lR", "ls -lR DIR"),
-        ("grep -r", "grep -r no-such-text DIR"),
-    ] {
+    for (tool, line) in [("ls -lR", "ls -lR DIR"), ("grep -r", "grep -r no-such-text DIR")] {
         let objects = thousand(place.keys);
         let name = format!("{tool} of {objects} objects of etcd, cold mount");
         if !runner.wants(&[&name]) {
@@ -185,12 +171,7 @@ impl Etcd {
         let child = Command::new("etcd")
             .args(["--name", "one", "--listen-peer-urls", PEER])
             .args(["--initial-advertise-peer-urls", PEER])
-            .args([
-                "--listen-client-urls",
-                &client,
-                "--advertise-client-urls",
-                &client,
-            ])
+            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .arg("--data-dir")
             .arg(&data)
             .stdout(Stdio::null())

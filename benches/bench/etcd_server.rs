@@ -105,9 +105,7 @@ fn post(connection: &mut BufReader<TcpStream>, path: &str, body: &str) -> io::Re
     connection.get_mut().write_all(request.as_bytes())?;
     let mut head = String::new();
     while connection.read_line(&mut head)? > "\r\n".len() {}
-    let len = head
-        .lines()
-        .find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
+    let len = head.lines().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
     match len.filter(|_| head.starts_with("HTTP/1.1 200")) {
         Some(len) => connection.read_exact(&mut vec![0; len]),
         None => Err(io::Error::other(head)),

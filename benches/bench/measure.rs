@@ -52,11 +52,7 @@ pub fn time(server: Option<u32>, work: impl FnOnce()) -> Sample {
     let started = Instant::now();
     work();
     let wall = started.elapsed().as_secs_f64();
-    Sample {
-        wall,
-        cpu: cpu() - before,
-        memory: server.map_or(0, anonymous),
-    }
+    Sample { wall, cpu: cpu() - before, memory: server.map_or(0, anonymous) }
 }
 
 /// Like [`time`], and samples the peak memory of the server during `work`.

@@ -53,9 +53,7 @@ pub fn finding(place: &Place, runner: &mut Runner<'_>) {
     runner.row(
         &name,
         &mut || time(None, || find_all(&|_| ())),
-        Some(("verifying each page", &mut || {
-            time(None, || find_all(&verify))
-        })),
+        Some(("verifying each page", &mut || time(None, || find_all(&verify)))),
     );
 }
 
@@ -91,20 +89,12 @@ pub fn merging(place: &Place, runner: &mut Runner<'_>) {
                 let value = Cow::Borrowed(&value[..]);
                 Ok((key, Edit::Put(value)))
             });
-            let edit = BucketEdit {
-                source: Source::Existing,
-                sequence: None,
-                edits: Box::new(puts),
-            };
+            let edit =
+                BucketEdit { source: Source::Existing, sequence: None, edits: Box::new(puts) };
             let edits = std::iter::once(Ok((Cow::Borrowed(BUCKET), Edit::Bucket(edit))));
-            let changes = Changes {
-                edits: Box::new(edits),
-                moved: Default::default(),
-            };
+            let changes = Changes { edits: Box::new(edits), moved: Default::default() };
             let sample = time(None, || {
-                commit(&disk, &base, None, changes, &CommitOptions::default())
-                    .map(drop)
-                    .unwrap();
+                commit(&disk, &base, None, changes, &CommitOptions::default()).map(drop).unwrap();
             });
             let _ = fs::remove_file(&mine);
             sample
@@ -120,18 +110,13 @@ pub fn merging(place: &Place, runner: &mut Runner<'_>) {
 
 /// Indentation that copies tokens, and indentation that parses and prints each value.
 pub fn rendering(place: &Place, runner: &mut Runner<'_>) {
-    let name = format!(
-        "library only: {} JSON values indented",
-        thousand(place.keys)
-    );
+    let name = format!("library only: {} JSON values indented", thousand(place.keys));
     if !runner.wants(&[&name]) {
         return;
     }
     let snapshot = snapshot(&place.database("json", place.keys, 200));
-    let values: Vec<&[u8]> = bucket(&snapshot)
-        .iter()
-        .map(|element| element.unwrap().value)
-        .collect();
+    let values: Vec<&[u8]> =
+        bucket(&snapshot).iter().map(|element| element.unwrap().value).collect();
     let mut text = Vec::new();
     runner.row(
         &name,

@@ -17,10 +17,7 @@ pub struct Mount {
 impl Mount {
     /// Mounts `database` on an empty directory beside it.
     pub fn new(database: &Path, options: &[&str]) -> Mount {
-        let mut mount = Mount {
-            point: Mount::point(database),
-            pid: 0,
-        };
+        let mut mount = Mount { point: Mount::point(database), pid: 0 };
         mount.start(database, options);
         mount.pid = mount.server();
         mount
@@ -73,10 +70,7 @@ impl Drop for Mount {
         unmount.args(["umount", "--discard"]).arg(&self.point);
         let done = unmount.stdout(Stdio::null()).stderr(Stdio::null()).status();
         if !done.is_ok_and(|status| status.success()) {
-            let _ = Command::new("fusermount3")
-                .args(["-u", "-z"])
-                .arg(&self.point)
-                .status();
+            let _ = Command::new("fusermount3").args(["-u", "-z"]).arg(&self.point).status();
         }
         let _ = fs::remove_dir(&self.point);
     }
@@ -84,14 +78,8 @@ impl Drop for Mount {
 
 /// Runs a program that must succeed.
 pub fn run(command: &mut Command) -> Vec<u8> {
-    let output = command
-        .output()
-        .unwrap_or_else(|e| panic!("{command:?}: {e}"));
+    let output = command.output().unwrap_or_else(|e| panic!("{command:?}: {e}"));
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        output.status.success(),
-        "{command:?}: {}\n{stderr}",
-        output.status
-    );
+    assert!(output.status.success(), "{command:?}: {}\n{stderr}", output.status);
     output.stdout
 }

@@ -26,11 +26,7 @@ pub fn searching(place: &Place, runner: &mut Runner<'_>) {
         let mount = Mount::new(&database, options);
         time(Some(mount.pid), || grep(&text(&mount.bucket())))
     };
-    runner.row(
-        &first,
-        &mut || cold(&[]),
-        Some(("tmpfs", &mut || time(None, || grep(&files)))),
-    );
+    runner.row(&first, &mut || cold(&[]), Some(("tmpfs", &mut || time(None, || grep(&files)))));
     runner.row(
         &prefetch,
         &mut || cold(&[]),
@@ -80,9 +76,7 @@ pub fn listing(place: &Place, runner: &mut Runner<'_>) {
                     sh(&format!("ls -U {}", text(&mount.bucket())));
                 })
             },
-            Some(("tmpfs", &mut || {
-                time(None, || sh(&format!("ls -U {files}")))
-            })),
+            Some(("tmpfs", &mut || time(None, || sh(&format!("ls -U {files}"))))),
         );
     }
 }
@@ -92,10 +86,7 @@ pub fn looking(place: &Place, runner: &mut Runner<'_>) {
     let rows = [
         (format!("ls -lU of {many} keys"), "ls -lU DIR"),
         (format!("find -size of {many} keys"), "find DIR -size +100k"),
-        (
-            format!("cat of one of {many} keys, cold mount"),
-            "cat DIR/key-00054321",
-        ),
+        (format!("cat of one of {many} keys, cold mount"), "cat DIR/key-00054321"),
     ];
     let names: Vec<&str> = rows.iter().map(|(name, ..)| name.as_str()).collect();
     if !runner.wants(&names) {
@@ -111,9 +102,7 @@ pub fn looking(place: &Place, runner: &mut Runner<'_>) {
                 let line = line.replace("DIR", &text(&mount.bucket()));
                 time(Some(mount.pid), || sh(&line))
             },
-            Some(("tmpfs", &mut || {
-                time(None, || sh(&line.replace("DIR", &files)))
-            })),
+            Some(("tmpfs", &mut || time(None, || sh(&line.replace("DIR", &files))))),
         );
     }
 }
@@ -215,11 +204,7 @@ pub fn large_value(place: &Place, runner: &mut Runner<'_>) {
     let usual = place.usual();
     let copy = place.shm("copy");
     let dd = |from: &Path, to: &Path| {
-        sh(&format!(
-            "dd bs=1M status=none if={} of={}",
-            text(from),
-            text(to)
-        ));
+        sh(&format!("dd bs=1M status=none if={} of={}", text(from), text(to)));
     };
     runner.row(
         &write,
@@ -250,17 +235,12 @@ pub fn large_value(place: &Place, runner: &mut Runner<'_>) {
             let file = mount.bucket().join("large");
             time(Some(mount.pid), || dd(&file, Path::new("/dev/null")))
         },
-        Some(("tmpfs", &mut || {
-            time(None, || dd(&blob, Path::new("/dev/null")))
-        })),
+        Some(("tmpfs", &mut || time(None, || dd(&blob, Path::new("/dev/null"))))),
     );
 }
 
 pub fn json(place: &Place, runner: &mut Runner<'_>) {
-    let name = format!(
-        "grep -r of {} JSON values, cost of indenting",
-        thousand(place.keys)
-    );
+    let name = format!("grep -r of {} JSON values, cost of indenting", thousand(place.keys));
     if !runner.wants(&[&name]) {
         return;
     }
@@ -270,11 +250,7 @@ pub fn json(place: &Place, runner: &mut Runner<'_>) {
         let line = format!("grep -r {NOWHERE} {}", text(&mount.bucket()));
         time(Some(mount.pid), || sh(&line))
     };
-    runner.row(
-        &name,
-        &mut || grep(&[]),
-        Some(("--raw", &mut || grep(&["--raw"]))),
-    );
+    runner.row(&name, &mut || grep(&[]), Some(("--raw", &mut || grep(&["--raw"]))));
 }
 
 pub fn mounting(place: &Place, runner: &mut Runner<'_>) {
@@ -313,10 +289,7 @@ pub fn mounting(place: &Place, runner: &mut Runner<'_>) {
 }
 
 pub fn memory(place: &Place, runner: &mut Runner<'_>) {
-    let name = format!(
-        "anonymous memory after ls -l and grep -r of {} keys",
-        thousand(place.many)
-    );
+    let name = format!("anonymous memory after ls -l and grep -r of {} keys", thousand(place.many));
     if !runner.wants(&[&name]) {
         return;
     }

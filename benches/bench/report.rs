@@ -30,11 +30,7 @@ impl Outcome {
 
 /// Formats a ratio. A row without a baseline has none.
 fn ratio(value: f64) -> String {
-    if value.is_finite() {
-        format!("{value:.2}")
-    } else {
-        String::new()
-    }
+    if value.is_finite() { format!("{value:.2}") } else { String::new() }
 }
 
 /// Formats the results as a table, headed by a description of the machine.

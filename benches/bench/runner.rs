@@ -38,11 +38,7 @@ impl<'a> Runner<'a> {
         wanted: &'a dyn Fn(&str) -> bool,
         results: &'a mut Vec<Outcome>,
     ) -> Self {
-        Runner {
-            rounds,
-            wanted,
-            results,
-        }
+        Runner { rounds, wanted, results }
     }
 
     /// Returns true if `--only` selects one of these rows.
@@ -79,12 +75,7 @@ impl<'a> Runner<'a> {
             eprint!(".");
         }
         eprintln!();
-        self.add(
-            name,
-            Metric::Time,
-            &mine,
-            label.map(|label| (label, &theirs[..])),
-        );
+        self.add(name, Metric::Time, &mine, label.map(|label| (label, &theirs[..])));
     }
 
     /// Adds a row labelse samples the caller has taken.
@@ -101,9 +92,7 @@ impl<'a> Runner<'a> {
             memory: median(samples.iter().map(|s| s.memory as f64)) as u64,
         };
         let ratio = |of: fn(&Sample) -> f64| {
-            let pairs = baseline
-                .iter()
-                .flat_map(|(_, theirs)| ours.iter().zip(*theirs));
+            let pairs = baseline.iter().flat_map(|(_, theirs)| ours.iter().zip(*theirs));
             median(pairs.map(|(a, b)| of(a) / of(b)))
         };
         let of: fn(&Sample) -> f64 = match metric {

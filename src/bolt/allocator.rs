@@ -25,12 +25,7 @@ impl Allocator {
         for (first, count) in avoid.runs() {
             available.remove_run(first, count);
         }
-        Allocator {
-            available,
-            hwm,
-            avoid,
-            no_fit_below: BTreeMap::new(),
-        }
+        Allocator { available, hwm, avoid, no_fit_below: BTreeMap::new() }
     }
 
     /// Returns the high-water mark: the first page that was never allocated.
@@ -75,11 +70,7 @@ mod tests {
 
     #[test]
     fn the_lowest_fit_is_used_before_the_file_grows() {
-        let mut a = Allocator::new(
-            [3, 5, 6, 7, 9, 10].into_iter().collect(),
-            12,
-            PageSet::new(),
-        );
+        let mut a = Allocator::new([3, 5, 6, 7, 9, 10].into_iter().collect(), 12, PageSet::new());
         assert_eq!(a.allocate(2), 5);
         assert_eq!(a.allocate(1), 3);
         assert_eq!(a.allocate(3), 12);
@@ -94,10 +85,7 @@ mod tests {
     fn avoided_pages_are_skipped() {
         let avoid = [4, 11, 14].into_iter().collect();
         let mut a = Allocator::new([3, 4, 5].into_iter().collect(), 10, avoid);
-        assert_eq!(
-            [2, 1, 1, 1, 4].map(|count| a.allocate(count)),
-            [12, 3, 5, 15, 16]
-        );
+        assert_eq!([2, 1, 1, 1, 4].map(|count| a.allocate(count)), [12, 3, 5, 15, 16]);
     }
 
     #[test]

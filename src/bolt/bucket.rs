@@ -39,12 +39,7 @@ impl BucketRef {
             return Err(value_error());
         }
         let value_offset = element.value_offset;
-        Ok(BucketRef {
-            root,
-            sequence,
-            value_offset,
-            value_len: value.len(),
-        })
+        Ok(BucketRef { root, sequence, value_offset, value_len: value.len() })
     }
 
     /// Returns true if the bucket is inline: its only page is stored in its value.
@@ -60,21 +55,7 @@ pub(crate) fn inline_page(pgid: u64, value: &[u8], offset: u64) -> Result<Page<'
     let header = Header::read(image).ok_or_else(value_error)?;
     if header.flags != LEAF {
         let want = "an inline leaf page";
-        return Err(Error::page(
-            pgid,
-            Damage::WrongKind {
-                found: header.flags,
-                want,
-            },
-        ));
+        return Err(Error::page(pgid, Damage::WrongKind { found: header.flags, want }));
     }
-    Page::new(
-        pgid,
-        Header {
-            overflow: 0,
-            ..header
-        },
-        offset + BUCKET_HEADER as u64,
-        image,
-    )
+    Page::new(pgid, Header { overflow: 0, ..header }, offset + BUCKET_HEADER as u64, image)
 }

@@ -157,18 +157,13 @@ impl OtherMeta {
 /// Returns true if checking `snapshot` is expected to be unnoticeably fast (about 0.1 s).
 pub fn is_quick(snapshot: &Snapshot) -> bool {
     const MAX_QUICK_BYTES: u64 = 128 << 20;
-    snapshot
-        .meta()
-        .bytes_in_use()
-        .is_some_and(|bytes| bytes <= MAX_QUICK_BYTES)
+    snapshot.meta().bytes_in_use().is_some_and(|bytes| bytes <= MAX_QUICK_BYTES)
 }
 
 /// Checks the state of `snapshot`, which may have been opened with `allow_truncated`.
 pub fn check(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Progress)) -> Report {
     // If the check is repeated, unreadable bytes are already known to be lost.
-    snapshot
-        .map()
-        .steady(|| check_once(snapshot, options, progress))
+    snapshot.map().steady(|| check_once(snapshot, options, progress))
 }
 
 fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Progress)) -> Report {
@@ -253,10 +248,7 @@ pub fn other_meta(snapshot: &Snapshot, progress: &mut dyn FnMut(Progress)) -> Ot
             warnings: walker.findings.count(Severity::Warning),
         })
     };
-    OtherMeta {
-        slot,
-        state: walk().unwrap_or_else(OtherState::Unusable),
-    }
+    OtherMeta { slot, state: walk().unwrap_or_else(OtherState::Unusable) }
 }
 
 fn walk_serially(walker: &mut Walker<'_, '_>, progress: &mut dyn FnMut(Progress)) -> Counts {
@@ -332,10 +324,7 @@ fn progress_ticker<'p>(
         let done = context.run_count.load(Relaxed);
         if done >= reported + PROGRESS_INTERVAL {
             reported = done;
-            progress(Progress {
-                done,
-                pages: context.page_count,
-            });
+            progress(Progress { done, pages: context.page_count });
         }
     }
 }

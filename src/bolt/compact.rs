@@ -29,11 +29,7 @@ pub fn compact(
     fill: u8,
     each: &mut dyn FnMut(),
 ) -> Result<Meta> {
-    let shape = Shape {
-        page_size: source.metas().page_size,
-        txid: source.meta().txid,
-        fill,
-    };
+    let shape = Shape { page_size: source.metas().page_size, txid: source.meta().txid, fill };
     write_whole(disk, shape, content(source.root()), each)
 }
 
@@ -48,11 +44,7 @@ pub fn compact_some<'a>(
     wanted: &'a [Vec<Vec<u8>>],
     each: &mut dyn FnMut(),
 ) -> Result<Meta> {
-    let shape = Shape {
-        page_size: source.metas().page_size,
-        txid: source.meta().txid,
-        fill: 100,
-    };
+    let shape = Shape { page_size: source.metas().page_size, txid: source.meta().txid, fill: 100 };
     let wanted = wanted.iter().map(|names| &names[..]).collect();
     let root = Descent::new(source.root());
     write_whole(disk, shape, selected_content(root, wanted), each)
@@ -91,9 +83,7 @@ fn selected_content<'a>(at: Descent<'a>, wanted: Vec<&'a [Vec<u8>]>) -> Edits<'a
         if below.is_empty() {
             return None;
         }
-        let copy = edit(&at, &element, |inner| {
-            selected_content(inner, below.clone())
-        });
+        let copy = edit(&at, &element, |inner| selected_content(inner, below.clone()));
         Some(copy.map(|edit| (Cow::Borrowed(element.key), edit)))
     }))
 }

@@ -16,33 +16,15 @@ use super::page::{FREELIST, HEADER, Header, LEAF};
 ///
 /// Write the bytes to a temporary file, sync it and rename it: a partial file is not a database.
 pub fn empty_database(page_size: u32) -> Vec<u8> {
-    let meta = |txid| Meta {
-        page_size,
-        flags: 0,
-        root: 3,
-        sequence: 0,
-        freelist: 2,
-        hwm: 4,
-        txid,
-    };
+    let meta = |txid| Meta { page_size, flags: 0, root: 3, sequence: 0, freelist: 2, hwm: 4, txid };
     let page = |id, flags| {
-        let header = Header {
-            id,
-            flags,
-            count: 0,
-            overflow: 0,
-        };
+        let header = Header { id, flags, count: 0, overflow: 0 };
         let mut page = header.to_bytes().to_vec();
         page.resize(page_size.max(HEADER as u32) as usize, 0);
         page
     };
-    let mut bytes = [
-        meta(0).to_page(0),
-        meta(1).to_page(1),
-        page(2, FREELIST),
-        page(3, LEAF),
-    ]
-    .concat();
+    let mut bytes =
+        [meta(0).to_page(0), meta(1).to_page(1), page(2, FREELIST), page(3, LEAF)].concat();
     bytes.resize(bytes.len().max(MIN_FILE as usize), 0);
     bytes
 }

@@ -151,13 +151,7 @@ impl<'a> Cursor<'a> {
         };
         // Take the tighter bounds. `None` is less than any key, which suits only the lower one.
         let high = [high, to].into_iter().flatten().min();
-        self.push(
-            page,
-            Bounds {
-                low: low.max(from),
-                high,
-            },
-        );
+        self.push(page, Bounds { low: low.max(from), high });
         Ok(())
     }
 
@@ -238,10 +232,7 @@ impl<'a> Cursor<'a> {
             self.greatest_key = key;
             return true;
         }
-        let mut keys = self
-            .returned_keys
-            .take()
-            .unwrap_or_else(|| self.keys_before());
+        let mut keys = self.returned_keys.take().unwrap_or_else(|| self.keys_before());
         let is_new = keys.insert(key);
         self.returned_keys = Some(keys);
         is_new

@@ -86,12 +86,7 @@ impl Db {
     /// Opens the current state in `map`, the content of the locked `file`.
     fn from_map(file: DbFile, map: Map) -> Result<Db> {
         let snapshot = Snapshot::open(map, OpenOptions::default())?;
-        Ok(Db {
-            file,
-            snapshot,
-            proof: None,
-            must_reopen: false,
-        })
+        Ok(Db { file, snapshot, proof: None, must_reopen: false })
     }
 
     /// Returns the current state, for use with the lower-level API.
@@ -112,11 +107,7 @@ impl Db {
         let map = self.snapshot.map();
         let losses = map.losses();
         let result = read(self.snapshot.root());
-        if map.has_lost_since(losses) {
-            Err(Error::lost())
-        } else {
-            result
-        }
+        if map.has_lost_since(losses) { Err(Error::lost()) } else { result }
     }
 
     /// Runs a read-write transaction and commits it durably. `change` receives the root bucket. If
@@ -149,17 +140,13 @@ impl Db {
         if staged.is_unchanged() {
             return Ok(result);
         }
-        let proof = self
-            .proof
-            .take()
-            .unwrap_or_else(|| Proof::Checked(Box::new(self.check())));
+        let proof = self.proof.take().unwrap_or_else(|| Proof::Checked(Box::new(self.check())));
         let outcome = self.commit(&staged, &proof);
         self.must_reopen = matches!(outcome, Err(CommitError::Unknown { .. }));
         match outcome {
             Ok(committed) => {
                 let txid = committed.meta.txid;
-                self.switch_to(committed)
-                    .map_err(|e| CommitError::from(e).after_commit(txid))?;
+                self.switch_to(committed).map_err(|e| CommitError::from(e).after_commit(txid))?;
             }
             Err(e) => {
                 self.proof = Some(proof);
@@ -172,15 +159,11 @@ impl Db {
     fn commit(&self, staged: &Staged, proof: &Proof) -> Result<Committed, CommitError> {
         let options = match proof {
             Proof::Checked(report) => CommitOptions::proven_by(report),
-            Proof::Inherited(free) => CommitOptions {
-                free: Some(free),
-                ..CommitOptions::default()
-            },
+            Proof::Inherited(free) => {
+                CommitOptions { free: Some(free), ..CommitOptions::default() }
+            }
         };
-        let changes = Changes {
-            edits: staged.edits(),
-            moved: HashSet::new(),
-        };
+        let changes = Changes { edits: staged.edits(), moved: HashSet::new() };
         commit(&self.file, &self.snapshot, None, changes, &options)
     }
 
@@ -226,11 +209,7 @@ impl Staged {
                 Entry::Value(value) => Edit::Put(Cow::Borrowed(value)),
                 Entry::Bucket(staged) if staged.is_unchanged() => return None,
                 Entry::Bucket(staged) => Edit::Bucket(BucketEdit {
-                    source: if staged.is_new {
-                        Source::New
-                    } else {
-                        Source::Existing
-                    },
+                    source: if staged.is_new { Source::New } else { Source::Existing },
                     sequence: staged.sequence,
                     edits: staged.edits(),
                 }),
@@ -342,11 +321,7 @@ impl<'a> BucketMut<'_, 'a> {
             Some(base) if !staged.is_new => base.bucket(name)?,
             _ => None,
         };
-        Ok(Some(BucketMut {
-            base,
-            staged,
-            is_root: false,
-        }))
+        Ok(Some(BucketMut { base, staged, is_root: false }))
     }
 
     /// Creates a sub-bucket.
@@ -360,13 +335,9 @@ impl<'a> BucketMut<'_, 'a> {
         if !matches!(self.look_up(name)?, Lookup::Nothing) {
             return Err(Error::edit(name, EditError::Exists));
         }
-        let entry = Entry::Bucket(Staged {
-            is_new: true,
-            ..Staged::default()
-        });
+        let entry = Entry::Bucket(Staged { is_new: true, ..Staged::default() });
         self.staged.entries.insert(name.to_vec(), entry);
-        self.bucket(name)?
-            .ok_or_else(|| Error::edit(name, EditError::NoBucket))
+        self.bucket(name)?.ok_or_else(|| Error::edit(name, EditError::NoBucket))
     }
 
     /// Returns the sub-bucket with this name, creating it if it does not exist.
@@ -377,8 +348,7 @@ impl<'a> BucketMut<'_, 'a> {
         if !matches!(self.look_up(name)?, Lookup::Bucket) {
             return self.create_bucket(name);
         }
-        self.bucket(name)?
-            .ok_or_else(|| Error::edit(name, EditError::NoBucket))
+        self.bucket(name)?.ok_or_else(|| Error::edit(name, EditError::NoBucket))
     }
 
     /// Deletes a sub-bucket and all its content.
@@ -418,12 +388,7 @@ impl<'a> BucketMut<'_, 'a> {
     /// # Errors
     /// An item is an error where a page is corrupted. Iteration continues after it.
     pub fn iter(&self) -> impl Iterator<Item = Result<(&[u8], Option<&[u8]>)>> {
-        let mut base = self
-            .base
-            .map(|base| base.iter())
-            .into_iter()
-            .flatten()
-            .peekable();
+        let mut base = self.base.map(|base| base.iter()).into_iter().flatten().peekable();
         let mut staged = self.staged.entries.iter().peekable();
         // Merge the two sorted sequences. A staged entry hides the base's element with its key.
         std::iter::from_fn(move || {

@@ -218,11 +218,7 @@ impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Damage::OutOfRange { hwm } => {
-                write!(
-                    f,
-                    "is outside the pages in use (2 to {})",
-                    hwm.saturating_sub(1)
-                )
+                write!(f, "is outside the pages in use (2 to {})", hwm.saturating_sub(1))
             }
             Damage::PastEndOfFile => write!(f, "lies past the end of the file"),
             Damage::Zeroed => write!(f, "is all zeros (a write that never reached the disk)"),
@@ -231,10 +227,7 @@ impl fmt::Display for Damage {
                 write!(f, "has flags {found:#x} where {want} must be")
             }
             Damage::OverflowPastEnd { overflow } => {
-                write!(
-                    f,
-                    "claims {overflow} overflow pages, more than the database has"
-                )
+                write!(f, "claims {overflow} overflow pages, more than the database has")
             }
             Damage::CountPastEnd { count } => {
                 write!(f, "claims {count} elements, more than it has room for")
@@ -264,10 +257,7 @@ impl fmt::Display for Damage {
             }
             Damage::BucketCycle => write!(f, "is the root of a bucket that contains itself"),
             Damage::Gone => {
-                write!(
-                    f,
-                    "cannot be read any more: the file was truncated by another program"
-                )
+                write!(f, "cannot be read any more: the file was truncated by another program")
             }
             Damage::Unreadable => write!(f, "cannot be read from the disk (input/output error)"),
         }
@@ -294,10 +284,7 @@ impl fmt::Display for OpenError {
                  are not portable between byte orders"
             ),
             OpenError::Version(v) => {
-                write!(
-                    f,
-                    "version mismatch: the file has format version {v}, bbolt's is 2"
-                )
+                write!(f, "version mismatch: the file has format version {v}, bbolt's is 2")
             }
             OpenError::Checksum => write!(f, "checksum error: both meta pages are damaged"),
             OpenError::PageSize(n) => write!(
@@ -305,10 +292,7 @@ impl fmt::Display for OpenError {
                 "invalid page size {n} in the meta page (must be a power of two, 512 to 16777216)"
             ),
             OpenError::PageSizeConflict(a, b) => {
-                write!(
-                    f,
-                    "the two meta pages name different page sizes ({a} and {b})"
-                )
+                write!(f, "the two meta pages name different page sizes ({a} and {b})")
             }
             OpenError::Truncated { need, have, .. } => write!(
                 f,
@@ -318,10 +302,9 @@ impl fmt::Display for OpenError {
             OpenError::HighWaterMark(n) => {
                 write!(f, "the meta page's high-water mark {n} cannot be right")
             }
-            OpenError::Root { root, hwm } => write!(
-                f,
-                "the meta page names page {root} as the root, and pages end at {hwm}"
-            ),
+            OpenError::Root { root, hwm } => {
+                write!(f, "the meta page names page {root} as the root, and pages end at {hwm}")
+            }
             OpenError::NoSuchMeta(slot) => write!(f, "meta page {slot} is not valid"),
         }
     }
@@ -351,10 +334,9 @@ impl fmt::Display for Limit {
         match self {
             Limit::Transactions => write!(f, "transaction numbers are exhausted"),
             Limit::FileSize => write!(f, "the file would have more than 2^64 bytes"),
-            Limit::PageSize { len } => write!(
-                f,
-                "a page would have {len} bytes; bbolt reads none longer than 2 GiB"
-            ),
+            Limit::PageSize { len } => {
+                write!(f, "a page would have {len} bytes; bbolt reads none longer than 2 GiB")
+            }
         }
     }
 }
@@ -400,10 +382,7 @@ impl From<OpenError> for Error {
 impl Error {
     /// Creates an I/O error. `doing` names the operation as a verb phrase.
     pub fn io(doing: impl Into<String>, source: io::Error) -> Self {
-        Error::Io {
-            doing: doing.into(),
-            source,
-        }
+        Error::Io { doing: doing.into(), source }
     }
 
     /// Wraps a caller's error, to abort a transaction.
@@ -413,10 +392,7 @@ impl Error {
 
     /// Creates the error for a refused edit of `key`.
     pub fn edit(key: &[u8], why: EditError) -> Self {
-        Error::Edit {
-            key: key.to_vec(),
-            why,
-        }
+        Error::Edit { key: key.to_vec(), why }
     }
 
     /// Creates the error for a file that was truncated or became unreadable while in use.

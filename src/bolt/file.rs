@@ -94,11 +94,7 @@ impl DbFile {
     /// known by that path, and always counts as [in place](Self::is_in_place).
     #[doc(hidden)]
     pub fn contained_in(file: File, container: &Path) -> DbFile {
-        DbFile {
-            writable: false,
-            is_contained: true,
-            ..DbFile::from_file(file, container)
-        }
+        DbFile { writable: false, is_contained: true, ..DbFile::from_file(file, container) }
     }
 
     /// Returns true for a file from [`contained_in`](Self::contained_in).
@@ -116,11 +112,7 @@ impl DbFile {
     /// # Errors
     /// Any other error from `flock(2)`.
     pub fn try_lock(&self) -> io::Result<bool> {
-        let taken = if self.writable {
-            self.file.try_lock()
-        } else {
-            self.file.try_lock_shared()
-        };
+        let taken = if self.writable { self.file.try_lock() } else { self.file.try_lock_shared() };
         match taken {
             Ok(()) => Ok(true),
             Err(TryLockError::WouldBlock) => Ok(false),
@@ -153,10 +145,7 @@ impl DbFile {
 
     /// Returns the same file with `layer` over it.
     pub(super) fn with_layer(&self, layer: Arc<Layer>) -> DbFile {
-        DbFile {
-            layer: Some(layer),
-            ..self.clone()
-        }
+        DbFile { layer: Some(layer), ..self.clone() }
     }
 
     /// Returns the file that holds the end of the content.

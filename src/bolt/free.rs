@@ -23,20 +23,12 @@ impl FreePages {
     /// Records that `pages` are unreachable in `state`, and that only its meta page refers to
     /// `list`.
     pub(super) fn proven(state: Meta, pages: PageSet, list: PageSet) -> FreePages {
-        FreePages {
-            state,
-            pages,
-            list,
-            plain_leaves: PageSet::new(),
-        }
+        FreePages { state, pages, list, plain_leaves: PageSet::new() }
     }
 
     /// Adds the leaves of this state that lead to no other page.
     pub(super) fn with_plain_leaves(self, plain_leaves: PageSet) -> FreePages {
-        FreePages {
-            plain_leaves,
-            ..self
-        }
+        FreePages { plain_leaves, ..self }
     }
 
     /// Returns leaves of this state that lead to no other page: a walk need not read them again.

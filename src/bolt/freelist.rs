@@ -21,13 +21,7 @@ pub fn ids(pgid: u64, bytes: &[u8]) -> Result<impl ExactSizeIterator<Item = u64>
     let header = Header::read(bytes).ok_or_else(|| count_past_end(0))?;
     if header.flags != FREELIST {
         let want = "a freelist page";
-        return Err(Error::page(
-            pgid,
-            Damage::WrongKind {
-                found: header.flags,
-                want,
-            },
-        ));
+        return Err(Error::page(pgid, Damage::WrongKind { found: header.flags, want }));
     }
     let (count, start) = match header.count {
         LONG => {

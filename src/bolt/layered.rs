@@ -32,10 +32,7 @@ impl Layered {
     /// Any I/O error.
     pub fn new(source: &DbFile, base: &Snapshot, new: File) -> io::Result<Layered> {
         let layer = Arc::new(create_layer(new, source, base)?);
-        Ok(Layered {
-            file: source.with_layer(Arc::clone(&layer)),
-            layer,
-        })
+        Ok(Layered { file: source.with_layer(Arc::clone(&layer)), layer })
     }
 
     /// Returns the database, including all writes, as a read-only file.

@@ -33,10 +33,7 @@ pub(super) fn verify(key: &[u8], value_len: usize, long_key: LongKey) -> Result<
         return Err(EditError::EmptyKey);
     }
     if long_key == LongKey::Refuse && key.len() > MAX_KEY {
-        return Err(EditError::KeyTooLong {
-            len: key.len(),
-            most: MAX_KEY,
-        });
+        return Err(EditError::KeyTooLong { len: key.len(), most: MAX_KEY });
     }
     let size = ELEMENT_SIZE.checked_add(key.len());
     match size.and_then(|size| size.checked_add(value_len)) {

@@ -174,8 +174,7 @@ impl Map {
         // A failed fstat is no evidence of a loss.
         let metadata = map.file.as_ref().and_then(|file| file.metadata().ok());
         let len = metadata.map_or(u64::MAX, |m| m.len());
-        map.watch
-            .record_file_len(usize::try_from(len).unwrap_or(usize::MAX));
+        map.watch.record_file_len(usize::try_from(len).unwrap_or(usize::MAX));
         self.losses() != losses
     }
 
@@ -457,9 +456,7 @@ impl Watch {
     fn claim() -> &'static Watch {
         for watch in watches() {
             let claimed =
-                watch
-                    .start
-                    .compare_exchange(FREE, CLAIMED, Ordering::SeqCst, Ordering::SeqCst);
+                watch.start.compare_exchange(FREE, CLAIMED, Ordering::SeqCst, Ordering::SeqCst);
             if claimed.is_ok() {
                 return watch;
             }

@@ -112,12 +112,7 @@ impl Meta {
     /// Encodes the meta page for `slot`, with header and checksum, padded with zeros to `page_size`
     /// bytes (at least 80).
     pub fn to_page(&self, slot: u8) -> Vec<u8> {
-        let header = Header {
-            id: u64::from(slot),
-            flags: META,
-            count: 0,
-            overflow: 0,
-        };
+        let header = Header { id: u64::from(slot), flags: META, count: 0, overflow: 0 };
         let mut b = Vec::with_capacity(self.page_size as usize);
         b.extend_from_slice(&header.to_bytes());
         for n in [MAGIC, VERSION, self.page_size, self.flags] {
@@ -176,23 +171,14 @@ impl Metas {
             (Ok(meta), None) => return Err(OpenError::PageSize(meta.page_size)),
             (Err(e), None) => return Err(diagnose(file, *e)),
         };
-        let bytes_from = |slot: usize| {
-            file.get(slot * page_size as usize..)
-                .ok_or(MetaError::Missing)
-        };
+        let bytes_from =
+            |slot: usize| file.get(slot * page_size as usize..).ok_or(MetaError::Missing);
         let read = |slot| {
             let meta = bytes_from(slot).and_then(Meta::read)?;
             // A record for another page size is not a meta of this file.
-            if meta.page_size == page_size {
-                Ok(meta)
-            } else {
-                Err(MetaError::Magic)
-            }
+            if meta.page_size == page_size { Ok(meta) } else { Err(MetaError::Magic) }
         };
-        Ok(Metas {
-            page_size,
-            slots: [read(0), read(1)],
-        })
+        Ok(Metas { page_size, slots: [read(0), read(1)] })
     }
 
     /// Returns the current slot: the valid meta page with the higher txid, or slot 0 on a tie.
@@ -207,10 +193,7 @@ impl Metas {
 
     /// Returns the meta record in `slot`, if it is valid.
     pub fn get(&self, slot: u8) -> Option<Meta> {
-        self.slots
-            .get(usize::from(slot))
-            .and_then(|m| m.as_ref().ok())
-            .copied()
+        self.slots.get(usize::from(slot)).and_then(|m| m.as_ref().ok()).copied()
     }
 }
 
@@ -225,9 +208,7 @@ fn is_valid_page_size(n: u32) -> bool {
 
 /// Probes each possible offset for meta page 1, and returns its page size.
 fn probe_second_meta(file: &[u8]) -> Option<u32> {
-    let mut sizes = (0..)
-        .map(|i| MIN_PAGE_SIZE << i)
-        .take_while(|&n| n <= MAX_PAGE_SIZE);
+    let mut sizes = (0..).map(|i| MIN_PAGE_SIZE << i).take_while(|&n| n <= MAX_PAGE_SIZE);
     sizes.find(|&size| {
         let Some(page) = file.get(size as usize..) else {
             return false;

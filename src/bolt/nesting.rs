@@ -35,9 +35,7 @@ pub(crate) struct Visits {
 impl Visits {
     /// Starts a walk in the bucket `top`.
     pub fn starting_in(top: BucketRef) -> Visits {
-        Visits {
-            counts: HashMap::from([(Content::RootPage(top.root), 1)]),
-        }
+        Visits { counts: HashMap::from([(Content::RootPage(top.root), 1)]) }
     }
 
     /// Counts a visit to `bucket`. `ancestors` are the buckets around it, the innermost first.
@@ -96,15 +94,8 @@ struct Walk {
 impl<'a> Descent<'a> {
     /// Starts a walk in `bucket`.
     pub fn new(bucket: Bucket<'a>) -> Descent<'a> {
-        let walk = Walk {
-            visits: Visits::starting_in(bucket.at()),
-            ancestors: Vec::new(),
-        };
-        Descent {
-            bucket,
-            depth: 0,
-            walk: Rc::new(RefCell::new(walk)),
-        }
+        let walk = Walk { visits: Visits::starting_in(bucket.at()), ancestors: Vec::new() };
+        Descent { bucket, depth: 0, walk: Rc::new(RefCell::new(walk)) }
     }
 
     /// Enters the sub-bucket in `element`.
@@ -117,10 +108,6 @@ impl<'a> Descent<'a> {
         ancestors.truncate(self.depth);
         ancestors.push(self.bucket.at());
         visits.enter(bucket.at(), ancestors.iter().rev().copied())?;
-        Ok(Descent {
-            bucket,
-            depth: self.depth + 1,
-            walk: Rc::clone(&self.walk),
-        })
+        Ok(Descent { bucket, depth: self.depth + 1, walk: Rc::clone(&self.walk) })
     }
 }

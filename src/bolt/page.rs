@@ -170,14 +170,7 @@ impl<'a> Page<'a> {
         if !leaf && count == 0 {
             return Err(Error::page(pgid, Damage::NoChild));
         }
-        let page = Page {
-            pgid,
-            leaf,
-            count,
-            overflow: header.overflow,
-            offset,
-            bytes,
-        };
+        let page = Page { pgid, leaf, count, overflow: header.overflow, offset, bytes };
         if count == 0 {
             page.verify_count()?;
         }
@@ -318,13 +311,7 @@ impl<'a> Page<'a> {
             return Err(self.error(Damage::EmptyKey { index }));
         }
         let offset = self.offset + at as u64;
-        Ok(Element {
-            flags,
-            key,
-            value,
-            offset,
-            value_offset: self.offset + start + ksize,
-        })
+        Ok(Element { flags, key, value, offset, value_offset: self.offset + start + ksize })
     }
 
     /// Returns element `index` of a branch page.
@@ -336,10 +323,7 @@ impl<'a> Page<'a> {
         let (at, h) = self.element_header(index)?;
         let [pos, ksize, lo, hi] = header_words(h);
         let key = self.data(index, at as u64 + u64::from(pos), u64::from(ksize))?;
-        Ok(Child {
-            key,
-            pgid: u64::from(lo) | u64::from(hi) << 32,
-        })
+        Ok(Child { key, pgid: u64::from(lo) | u64::from(hi) << 32 })
     }
 
     /// Returns the key of element `index` of a leaf or branch page.
@@ -347,11 +331,7 @@ impl<'a> Page<'a> {
     /// # Errors
     /// As [`leaf`](Self::leaf) and [`child`](Self::child).
     pub fn key(&self, index: usize) -> Result<&'a [u8]> {
-        if self.leaf {
-            Ok(self.leaf(index)?.key)
-        } else {
-            Ok(self.child(index)?.key)
-        }
+        if self.leaf { Ok(self.leaf(index)?.key) } else { Ok(self.child(index)?.key) }
     }
 
     /// Binary-searches for the first key not less than `key`. The index is `Ok` if it is equal.
@@ -430,13 +410,7 @@ pub(crate) fn element_at(file: &[u8], offset: u64) -> Option<Element<'_>> {
     let end = mid.checked_add(vsize as usize)?;
     let key = file.get(start..mid)?;
     let value = file.get(mid..end)?;
-    (!key.is_empty()).then_some(Element {
-        flags,
-        key,
-        value,
-        offset,
-        value_offset: mid as u64,
-    })
+    (!key.is_empty()).then_some(Element { flags, key, value, offset, value_offset: mid as u64 })
 }
 
 fn header_words(h: &[u8; ELEMENT_SIZE]) -> [u32; 4] {

@@ -77,10 +77,7 @@ impl PageSet {
     /// Returns true if the page is a member.
     pub fn contains(&self, pgid: u64) -> bool {
         let (block, word, bit) = Self::locate(pgid);
-        self.blocks
-            .get(block)
-            .and_then(Option::as_ref)
-            .is_some_and(|words| words[word] & bit != 0)
+        self.blocks.get(block).and_then(Option::as_ref).is_some_and(|words| words[word] & bit != 0)
     }
 
     /// Returns the number of members.
@@ -177,13 +174,10 @@ impl PageSet {
 
     /// Returns true if the sets have a page in common.
     pub fn intersects(&self, other: &PageSet) -> bool {
-        self.blocks
-            .iter()
-            .zip(&other.blocks)
-            .any(|pair| match pair {
-                (Some(a), Some(b)) => a.iter().zip(b.iter()).any(|(a, b)| a & b != 0),
-                _ => false,
-            })
+        self.blocks.iter().zip(&other.blocks).any(|pair| match pair {
+            (Some(a), Some(b)) => a.iter().zip(b.iter()).any(|(a, b)| a & b != 0),
+            _ => false,
+        })
     }
 }
 

@@ -52,10 +52,7 @@ impl<'a> RawFile<'a> {
     pub fn new(map: &'a Map) -> RawFile<'a> {
         let stored = Metas::find(map).ok().map(|metas| metas.page_size);
         let page_size = stored.or_else(|| salvage::page_size(map));
-        RawFile {
-            bytes: map,
-            page_size: page_size.unwrap_or(USUAL_PAGE_SIZE) as usize,
-        }
+        RawFile { bytes: map, page_size: page_size.unwrap_or(USUAL_PAGE_SIZE) as usize }
     }
 
     /// Returns the page size in bytes.
@@ -69,9 +66,7 @@ impl<'a> RawFile<'a> {
     }
 
     fn offset(&self, pgid: u64) -> Option<usize> {
-        (FIRST_DATA_PAGE..self.pages())
-            .contains(&pgid)
-            .then(|| pgid as usize * self.page_size)
+        (FIRST_DATA_PAGE..self.pages()).contains(&pgid).then(|| pgid as usize * self.page_size)
     }
 
     /// Returns the header of page `pgid`, if the page identifies itself.
@@ -89,9 +84,7 @@ impl<'a> RawFile<'a> {
             .take(header.overflow as usize)
             .take_while(|&next| self.header(next).is_none())
             .count();
-        let run = self
-            .bytes
-            .get(start..start + (1 + intact_overflow) * self.page_size)?;
+        let run = self.bytes.get(start..start + (1 + intact_overflow) * self.page_size)?;
         Page::new(pgid, header, start as u64, run).ok()
     }
 
@@ -100,18 +93,10 @@ impl<'a> RawFile<'a> {
         let pgid = element.offset / self.page_size as u64;
         let (tree, leaf) = match BucketRef::read(element, pgid) {
             Ok(bucket) if !bucket.is_inline() => (Some(self.walk(bucket.root)), None),
-            Ok(_) => (
-                None,
-                inline_page(pgid, element.value, element.value_offset).ok(),
-            ),
+            Ok(_) => (None, inline_page(pgid, element.value, element.value_offset).ok()),
             Err(_) => (None, None),
         };
-        let inline = tree.is_none().then_some(Part {
-            pgid,
-            leaf,
-            from: None,
-            to: None,
-        });
+        let inline = tree.is_none().then_some(Part { pgid, leaf, from: None, to: None });
         tree.into_iter().flatten().chain(inline)
     }
 
@@ -119,20 +104,10 @@ impl<'a> RawFile<'a> {
     pub fn walk(&self, root: u64) -> impl Iterator<Item = Part<'a>> + use<'a> {
         let file = *self;
         let mut seen = HashSet::new();
-        let mut stack = vec![Visit {
-            pgid: root,
-            from: None,
-            to: None,
-            depth: 0,
-        }];
+        let mut stack = vec![Visit { pgid: root, from: None, to: None, depth: 0 }];
         std::iter::from_fn(move || {
             loop {
-                let Visit {
-                    pgid,
-                    from,
-                    to,
-                    depth,
-                } = stack.pop()?;
+                let Visit { pgid, from, to, depth } = stack.pop()?;
                 let is_new = depth < MAX_DEPTH && seen.insert(pgid);
                 let page = if is_new { file.page(pgid) } else { None };
                 let page = page.filter(|page| fits_range(page, from, to));
@@ -152,12 +127,7 @@ impl<'a> RawFile<'a> {
                     continue;
                 }
                 let leaf = page.filter(Page::is_leaf);
-                return Some(Part {
-                    pgid,
-                    leaf,
-                    from,
-                    to,
-                });
+                return Some(Part { pgid, leaf, from, to });
             }
         })
     }

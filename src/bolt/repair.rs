@@ -41,10 +41,7 @@ impl Plan {
     pub fn of(snapshot: &Snapshot, report: &Report) -> Option<Plan> {
         // Without a proof of the free pages there is no plan.
         report.free.as_ref()?;
-        let mut plan = Plan {
-            go_back: snapshot.newer().is_some(),
-            ..Plan::default()
-        };
+        let mut plan = Plan { go_back: snapshot.newer().is_some(), ..Plan::default() };
         // A rebuilt bucket would lose bytes that may belong to a value.
         let mut untouchable = HashSet::new();
         for finding in report.findings.iter() {
@@ -94,17 +91,11 @@ impl Plan {
         for path in &self.buckets {
             rebuild.add(path);
         }
-        let changes = Changes {
-            edits: rebuild.edits(base.root()),
-            moved: HashSet::new(),
-        };
+        let changes = Changes { edits: rebuild.edits(base.root()), moved: HashSet::new() };
         let committed = commit(disk, base, None, changes, &options)?;
         // The previous state's meta page is no longer needed. It gets the new tree and the
         // preceding transaction ID, because a gap between the two IDs is a sign of a lost write.
-        let previous = Meta {
-            txid: committed.meta.txid - 1,
-            ..committed.meta
-        };
+        let previous = Meta { txid: committed.meta.txid - 1, ..committed.meta };
         let page = previous.to_page(base.slot());
         let offset = u64::from(base.slot()) * base.page_size() as u64;
         let written = disk.write_all_at(&page, offset).and_then(|()| disk.sync());
@@ -152,16 +143,9 @@ impl Rebuild {
         let mut elements = bucket.iter().peekable();
         if elements.peek().is_none() {
             // The bucket has only empty leaves. This edit enters one of them, and all are replaced.
-            return Box::new(std::iter::once(Ok((
-                Cow::Borrowed(&b"\0"[..]),
-                Edit::Delete,
-            ))));
+            return Box::new(std::iter::once(Ok((Cow::Borrowed(&b"\0"[..]), Edit::Delete))));
         }
-        Box::new(NoOpEdits {
-            elements,
-            bucket,
-            below: self.below,
-        })
+        Box::new(NoOpEdits { elements, bucket, below: self.below })
     }
 }
 
@@ -183,9 +167,7 @@ impl<'a> Iterator for NoOpEdits<'a> {
         let edit = if !element.is_bucket() {
             Ok(Edit::Put(Cow::Borrowed(element.value)))
         } else if let Some(inner) = self.below.remove(element.key) {
-            self.bucket
-                .sub_bucket(&element)
-                .map(|bucket| edit_existing(inner.edits(bucket)))
+            self.bucket.sub_bucket(&element).map(|bucket| edit_existing(inner.edits(bucket)))
         } else {
             Ok(edit_existing(no_edits()))
         };
@@ -199,9 +181,5 @@ fn no_edits<'a>() -> Edits<'a> {
 
 /// Wraps `edits` as an edit of an existing bucket.
 fn edit_existing(edits: Edits<'_>) -> Edit<'_> {
-    Edit::Bucket(BucketEdit {
-        source: Source::Existing,
-        sequence: None,
-        edits,
-    })
+    Edit::Bucket(BucketEdit { source: Source::Existing, sequence: None, edits })
 }

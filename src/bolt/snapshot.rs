@@ -53,17 +53,11 @@ impl Snapshot {
         let stored = Metas::find(&map).ok();
         let mut metas = stored
             .filter(|metas| metas.page_size == meta.page_size)
-            .unwrap_or(Metas {
-                page_size: meta.page_size,
-                slots: [Err(MetaError::Missing); 2],
-            });
+            .unwrap_or(Metas { page_size: meta.page_size, slots: [Err(MetaError::Missing); 2] });
         if let Some(place) = metas.slots.get_mut(usize::from(slot)) {
             *place = Ok(meta);
         }
-        let options = OpenOptions {
-            meta: Some(slot),
-            allow_truncated: false,
-        };
+        let options = OpenOptions { meta: Some(slot), allow_truncated: false };
         Snapshot::from_metas(map, metas, options)
     }
 
@@ -75,10 +69,7 @@ impl Snapshot {
     #[cfg(feature = "cli")]
     pub(crate) fn with_state(&self, meta: Meta, slot: u8) -> Result<Snapshot> {
         let state = Snapshot::as_if(self.map.clone(), meta, slot)?;
-        Ok(Snapshot {
-            metas: self.metas,
-            ..state
-        })
+        Ok(Snapshot { metas: self.metas, ..state })
     }
 
     fn from_metas(map: Map, metas: Metas, options: OpenOptions) -> Result<Snapshot> {
@@ -100,32 +91,15 @@ impl Snapshot {
             _ => return Err(OpenError::HighWaterMark(meta.hwm).into()),
         };
         if meta.root < FIRST_DATA_PAGE || meta.root >= meta.hwm {
-            return Err(OpenError::Root {
-                root: meta.root,
-                hwm: meta.hwm,
-            }
-            .into());
+            return Err(OpenError::Root { root: meta.root, hwm: meta.hwm }.into());
         }
         if need > have && !options.allow_truncated {
             let other = metas.get(other_slot(slot));
-            let other_fits = other
-                .and_then(|m| m.bytes_in_use())
-                .is_some_and(|len| len <= have);
-            return Err(OpenError::Truncated {
-                need,
-                have,
-                other_fits,
-            }
-            .into());
+            let other_fits = other.and_then(|m| m.bytes_in_use()).is_some_and(|len| len <= have);
+            return Err(OpenError::Truncated { need, have, other_fits }.into());
         }
         let readable_len = need.min(have) as usize;
-        Ok(Snapshot {
-            map,
-            metas,
-            slot,
-            meta,
-            readable_len,
-        })
+        Ok(Snapshot { map, metas, slot, meta, readable_len })
     }
 
     /// Returns the meta record of this state.
@@ -151,9 +125,7 @@ impl Snapshot {
 
     /// Returns true if the file was truncated below the high-water mark when it was opened.
     pub fn is_cut(&self) -> bool {
-        self.meta
-            .bytes_in_use()
-            .is_none_or(|need| need > self.readable_len as u64)
+        self.meta.bytes_in_use().is_none_or(|need| need > self.readable_len as u64)
     }
 
     /// Returns the page size in bytes.
@@ -211,25 +183,15 @@ impl Snapshot {
             return err(Damage::PastEndOfFile);
         };
         if header.id != pgid {
-            let is_zeroed = rest
-                .get(..page_size)
-                .is_some_and(|page| page.iter().all(|&b| b == 0));
+            let is_zeroed = rest.get(..page_size).is_some_and(|page| page.iter().all(|&b| b == 0));
             let found = header.id;
-            return err(if is_zeroed {
-                Damage::Zeroed
-            } else {
-                Damage::WrongId { found }
-            });
+            return err(if is_zeroed { Damage::Zeroed } else { Damage::WrongId { found } });
         }
         if u64::from(header.overflow) >= hwm - pgid {
-            return err(Damage::OverflowPastEnd {
-                overflow: header.overflow,
-            });
+            return err(Damage::OverflowPastEnd { overflow: header.overflow });
         }
         match rest.get(..(header.overflow as usize + 1) * page_size) {
-            Some(run) => self
-                .verify_not_lost(pgid, start, run.len())
-                .map(|()| (header, run)),
+            Some(run) => self.verify_not_lost(pgid, start, run.len()).map(|()| (header, run)),
             None => err(Damage::PastEndOfFile),
         }
     }
@@ -260,12 +222,7 @@ impl Snapshot {
     /// Returns the location of the root bucket.
     pub fn root_ref(&self) -> BucketRef {
         let Meta { root, sequence, .. } = self.meta;
-        BucketRef {
-            root,
-            sequence,
-            value_offset: 0,
-            value_len: 0,
-        }
+        BucketRef { root, sequence, value_offset: 0, value_len: 0 }
     }
 
     /// Returns the root bucket.
@@ -362,10 +319,7 @@ impl<'a> Bucket<'a> {
     /// # Errors
     /// [`Error::Page`] if a page on the path to the bucket, or its header, is corrupted.
     pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket<'a>>> {
-        self.get(name)?
-            .filter(Element::is_bucket)
-            .map(|e| self.sub_bucket(&e))
-            .transpose()
+        self.get(name)?.filter(Element::is_bucket).map(|e| self.sub_bucket(&e)).transpose()
     }
 
     /// Looks up the element with this key.

@@ -196,8 +196,7 @@ impl<'a> Walk<'a> {
             let result = if page.is_leaf() {
                 page.leaf(index).map(|element| self.count_element(&element))
             } else {
-                page.child(index)
-                    .and_then(|child| self.enter(child.pgid, Role::Child))
+                page.child(index).and_then(|child| self.enter(child.pgid, Role::Child))
             };
             if let Err(e) = result {
                 self.record_damage(e);
@@ -243,11 +242,8 @@ impl<'a> Walk<'a> {
         let is_large = |least: &Candidate<'_>| least.len < value_len;
         if self.largest.len() < MAX_LARGEST || self.largest.last().is_some_and(is_large) {
             let at = self.largest.partition_point(|other| other.len >= value_len);
-            let candidate = Candidate {
-                len: value_len,
-                key: element.key,
-                bucket: self.current_bucket,
-            };
+            let candidate =
+                Candidate { len: value_len, key: element.key, bucket: self.current_bucket };
             self.largest.insert(at, candidate);
             self.largest.truncate(MAX_LARGEST);
         }
@@ -376,10 +372,7 @@ impl<'a> Walk<'a> {
             path.reverse();
             path
         };
-        let large = |large| Large {
-            path: path(large),
-            len: large.len,
-        };
+        let large = |large| Large { path: path(large), len: large.len };
         stats.largest = self.largest.iter().map(large).collect();
         stats
     }

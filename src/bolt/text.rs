@@ -30,10 +30,7 @@ pub fn is_mostly_text(key: &[u8]) -> bool {
         return false;
     }
     let characters = key.utf8_chunks().flat_map(|chunk| chunk.valid().chars());
-    let text_bytes: usize = characters
-        .filter(|c| !c.is_control())
-        .map(char::len_utf8)
-        .sum();
+    let text_bytes: usize = characters.filter(|c| !c.is_control()).map(char::len_utf8).sum();
     text_bytes > 0 && text_bytes >= key.len() - key.len() / 4
 }
 
@@ -72,7 +69,5 @@ fn push_plain(out: &mut Vec<u8>, bytes: &[u8], end: usize) -> bool {
 /// Appends `%XX` for each of `bytes`, as many as fit before `end`. Returns true if all fit.
 fn push_escapes(out: &mut Vec<u8>, bytes: &[u8], end: usize) -> bool {
     let digit = |nibble: u8| b"0123456789ABCDEF"[usize::from(nibble)];
-    bytes
-        .iter()
-        .all(|&b| push_plain(out, &[b'%', digit(b >> 4), digit(b & 15)], end))
+    bytes.iter().all(|&b| push_plain(out, &[b'%', digit(b >> 4), digit(b & 15)], end))
 }

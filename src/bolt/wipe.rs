@@ -56,10 +56,8 @@ impl Unused {
         let mut unused = Unused::default();
         let mut scanned_bytes = scan_nonzero(disk, &ranges, tick, &mut |_, part| {
             let pages = part.chunks(snapshot.page_size());
-            unused.free += pages
-                .filter(|page| !is_zero(page))
-                .map(|page| page.len() as u64)
-                .sum::<u64>();
+            unused.free +=
+                pages.filter(|page| !is_zero(page)).map(|page| page.len() as u64).sum::<u64>();
             Ok(())
         })
         .map_err(|e| Error::io("read what is not in use", e))?;
@@ -101,9 +99,7 @@ fn has_slack(page: &Page<'_>) -> Result<bool> {
 
 fn is_zero(bytes: &[u8]) -> bool {
     // In chunks, so that the compiler can vectorise the comparison.
-    bytes
-        .chunks(4096)
-        .all(|piece| piece.iter().fold(0, |any, &byte| any | byte) == 0)
+    bytes.chunks(4096).all(|piece| piece.iter().fold(0, |any, &byte| any | byte) == 0)
 }
 
 /// Returns the byte ranges of `free`, and of the data past the high-water mark up to `len`.
@@ -111,9 +107,8 @@ fn unused_ranges(free: &PageSet, meta: &Meta, len: u64) -> Vec<Range<u64>> {
     let page_size = u64::from(meta.page_size);
     let hwm = meta.hwm;
     let runs = free.runs().map(|(first, count)| first..first + count);
-    let mut ranges: Vec<_> = runs
-        .map(|pages| pages.start * page_size..(pages.end * page_size).min(len))
-        .collect();
+    let mut ranges: Vec<_> =
+        runs.map(|pages| pages.start * page_size..(pages.end * page_size).min(len)).collect();
     ranges.push(hwm.saturating_mul(page_size)..len);
     ranges.retain(|range| !range.is_empty());
     ranges
@@ -129,10 +124,7 @@ pub fn renew(
     base: &Snapshot,
     report: &Report,
 ) -> std::result::Result<Committed, CommitError> {
-    let changes = Changes {
-        edits: Box::new(std::iter::empty()),
-        moved: HashSet::new(),
-    };
+    let changes = Changes { edits: Box::new(std::iter::empty()), moved: HashSet::new() };
     commit(disk, base, None, changes, &CommitOptions::proven_by(report))
 }
 
@@ -150,14 +142,10 @@ pub fn overwrite(
 ) -> Result<u64> {
     let io_error = |e| Error::io("overwrite what is not in use", e);
     // Replace the previous meta page, so that nothing refers to the old pages.
-    let older = Meta {
-        txid: committed.meta.txid.saturating_sub(1),
-        ..committed.meta
-    };
+    let older = Meta { txid: committed.meta.txid.saturating_sub(1), ..committed.meta };
     let slot = other_slot(committed.slot);
     let offset = u64::from(slot) * base.page_size() as u64;
-    disk.write_all_at(&older.to_page(slot), offset)
-        .map_err(io_error)?;
+    disk.write_all_at(&older.to_page(slot), offset).map_err(io_error)?;
     disk.sync().map_err(io_error)?;
 
     // If no freelist is stored, the commit reused no free page.
@@ -173,15 +161,10 @@ pub fn overwrite(
     let len = disk.size().map_err(io_error)?;
     let mut overwritten_bytes = 0;
     // Holes and already zeroed ranges are left alone.
-    scan_nonzero(
-        disk,
-        &unused_ranges(&free, &committed.meta, len),
-        tick,
-        &mut |at, part| {
-            overwritten_bytes += part.len() as u64;
-            disk.write_all_at(&ZEROS[..part.len()], at)
-        },
-    )
+    scan_nonzero(disk, &unused_ranges(&free, &committed.meta, len), tick, &mut |at, part| {
+        overwritten_bytes += part.len() as u64;
+        disk.write_all_at(&ZEROS[..part.len()], at)
+    })
     .map_err(io_error)?;
     disk.sync().map_err(io_error)?;
     Ok(overwritten_bytes)

@@ -135,10 +135,7 @@ impl Committed {
 
     /// Returns the page sets of this and earlier transactions that must not be overwritten.
     fn live(&self) -> impl Iterator<Item = Arc<PageSet>> {
-        self.held
-            .iter()
-            .filter_map(Weak::upgrade)
-            .chain([Arc::clone(&self.written)])
+        self.held.iter().filter_map(Weak::upgrade).chain([Arc::clone(&self.written)])
     }
 }
 
@@ -214,10 +211,7 @@ impl fmt::Display for CommitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             CommitError::Unknown { why, txid, .. } if self.is_committed() => {
-                write!(
-                    f,
-                    "transaction {txid} is committed, but a later step failed: {why}"
-                )
+                write!(f, "transaction {txid} is committed, but a later step failed: {why}")
             }
             CommitError::NotCommitted(why) => {
                 write!(f, "nothing was committed, the database is as it was: {why}")

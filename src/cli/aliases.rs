@@ -35,11 +35,7 @@ Example: boltfs edit db members/dd212e7b59732e04
 /// Rewrites the released spelling `--generate man|bash|zsh|fish` to the `generate` command.
 pub fn expand_generate(args: &[OsString]) -> Option<Vec<OsString>> {
     let suffix = args.first()?.to_str()?.strip_prefix("--generate")?;
-    let kind = if suffix.is_empty() {
-        args.get(1)?.to_str()?
-    } else {
-        suffix.strip_prefix('=')?
-    };
+    let kind = if suffix.is_empty() { args.get(1)?.to_str()? } else { suffix.strip_prefix('=')? };
     let words = match kind {
         "man" => vec!["generate", "man"],
         shell => vec!["generate", "completions", shell],
@@ -50,9 +46,7 @@ pub fn expand_generate(args: &[OsString]) -> Option<Vec<OsString>> {
 /// Returns the command line that the alias `word` stands for, or `None` if `word` is not an alias
 /// or is ambiguous here. `args` are the other arguments, and `operands` the indices of their operands.
 pub fn expand(word: &str, args: &[OsString], operands: &[usize]) -> Option<Vec<OsString>> {
-    let is_database = operands
-        .first()
-        .is_some_and(|&at| is_database(Path::new(&args[at])));
+    let is_database = operands.first().is_some_and(|&at| is_database(Path::new(&args[at])));
     let surround = |leading: &[&str], trailing: &[&str]| {
         let mut line: Vec<_> = leading.iter().map(OsString::from).collect();
         line.extend(args.iter().cloned());
@@ -101,13 +95,7 @@ const fn guess(
     line: &'static str,
     command: &'static str,
 ) -> Guess {
-    Guess {
-        words,
-        operands,
-        purpose,
-        line,
-        command,
-    }
+    Guess { words, operands, purpose, line, command }
 }
 
 const LIST: &str = "list dir keys buckets";
@@ -248,9 +236,7 @@ fn is_valid_operand(name: &str, argument: &OsStr) -> bool {
         "FILE" => path.is_file(),
         "LINES" => path.is_file() && starts_with_object(path),
         "NEW" => path.symlink_metadata().is_err() && has_directory(),
-        "EMPTY" => path
-            .read_dir()
-            .is_ok_and(|mut entries| entries.next().is_none()),
+        "EMPTY" => path.read_dir().is_ok_and(|mut entries| entries.next().is_none()),
         "MOUNT" => is_mount(),
         "EXPORT" => is_export(),
         "EDITED" => is_mount() || is_export(),

@@ -81,12 +81,7 @@ pub struct Cli {
     pub point: Option<PathBuf>,
 
     /// Mount, run COMMAND, and commit if it exits with 0; otherwise ask or discard
-    #[arg(
-        value_name = "COMMAND",
-        last = true,
-        hide = true,
-        conflicts_with = "shell"
-    )]
+    #[arg(value_name = "COMMAND", last = true, hide = true, conflicts_with = "shell")]
     pub run: Vec<OsString>,
 
     /// Mount and open a shell there; commit if the shell exits with 0
@@ -106,12 +101,7 @@ pub struct Cli {
     pub read_only: bool,
 
     /// With -r: mount a temporary copy (in TMPDIR) of a DB that is in use
-    #[arg(
-        long,
-        requires = "read_only",
-        conflicts_with = "meta",
-        hide_short_help = true
-    )]
+    #[arg(long, requires = "read_only", conflicts_with = "meta", hide_short_help = true)]
     pub snapshot: bool,
 
     /// Create a new, empty database first
@@ -263,8 +253,7 @@ fn parse_group(text: &str) -> Result<u32, &'static str> {
 
 fn parse_umask(text: &str) -> Result<u16, &'static str> {
     let mask = u16::from_str_radix(text, 8).ok();
-    mask.filter(|&mask| mask <= 0o777)
-        .ok_or("give three octal digits, such as 022")
+    mask.filter(|&mask| mask <= 0o777).ok_or("give three octal digits, such as 022")
 }
 
 fn parse_object_format(text: &str) -> Result<ObjectFormat, &'static str> {

@@ -34,11 +34,7 @@ pub fn view_options(cli: &Cli) -> ViewOptions {
         bump: cli.bump_revision,
         objects: mount.k8s.unwrap_or_default(),
         names: mount.names.unwrap_or_default(),
-        owner: Owner {
-            uid: mount.uid,
-            gid: mount.gid,
-            umask: mount.umask,
-        },
+        owner: Owner { uid: mount.uid, gid: mount.gid, umask: mount.umask },
         uncached_attributes: mount.allow_root,
         ..cli.view.view()
     }
@@ -46,10 +42,7 @@ pub fn view_options(cli: &Cli) -> ViewOptions {
 
 /// Returns `--force` and `--strict`.
 pub fn commit_policy(cli: &Cli) -> CommitPolicy {
-    CommitPolicy {
-        force: cli.force,
-        strict: cli.strict,
-    }
+    CommitPolicy { force: cli.force, strict: cli.strict }
 }
 
 /// Returns the option that decides about the edits of a killed mount.

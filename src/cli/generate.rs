@@ -193,10 +193,7 @@ fn add_file_completion(script: &str) -> String {
 fn add_path_completion(script: &str) -> String {
     const COMMANDS: [&str; 8] = ["ls", "cat", "put", "mv", "rm", "sequence", "export", "get"];
     let (head, rest) = script.split_once("\n_boltfs() {").unwrap_or((script, ""));
-    let mut text = format!(
-        "{head}\n{}_boltfs() {{",
-        include_str!("completions/paths.zsh")
-    );
+    let mut text = format!("{head}\n{}_boltfs() {{", include_str!("completions/paths.zsh"));
     let mut command = "";
     for line in rest.split_inclusive('\n') {
         // Each command is a `(NAME)` branch of a `case`, with one line for each argument.

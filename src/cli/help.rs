@@ -80,17 +80,11 @@ fn entries(command: &Command) -> Vec<Entry> {
     let name = command.get_name();
     if !command.has_subcommands() {
         let about = command.get_about().map(ToString::to_string);
-        return vec![Entry {
-            name: name.to_owned(),
-            about: about.unwrap_or_default(),
-        }];
+        return vec![Entry { name: name.to_owned(), about: about.unwrap_or_default() }];
     }
     command
         .get_subcommands()
         .flat_map(entries)
-        .map(|entry| Entry {
-            name: format!("{name} {}", entry.name),
-            about: entry.about,
-        })
+        .map(|entry| Entry { name: format!("{name} {}", entry.name), about: entry.about })
         .collect()
 }

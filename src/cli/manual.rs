@@ -16,10 +16,8 @@ use super::version::VERSION;
 
 const OVERVIEW: &str = include_str!("manual/boltfs.md");
 const COMMAND_NOTES: &str = include_str!("manual/commands.md");
-const SEMANTICS: [&str; 2] = [
-    include_str!("../../docs/semantics.md"),
-    include_str!("../../docs/semantics-etcd.md"),
-];
+const SEMANTICS: [&str; 2] =
+    [include_str!("../../docs/semantics.md"), include_str!("../../docs/semantics-etcd.md")];
 
 /// The first section of the overview that follows the options and commands.
 const AFTER_COMMANDS: &str = "\n# MOUNT OPTIONS\n";
@@ -48,11 +46,7 @@ impl ManPage {
         head.text([roman(format!("{name} - {summary}"))]);
         let mut text = Vec::new();
         head.to_writer(&mut text)?;
-        Ok(ManPage {
-            name: name.to_owned(),
-            section,
-            text,
-        })
+        Ok(ManPage { name: name.to_owned(), section, text })
     }
 
     /// Adjusts the roff that clap_mangen has written.
@@ -196,10 +190,7 @@ fn subcommands(parent: &Command) -> Vec<Subcommand> {
                 commands.push(Subcommand { words, ..inner });
             }
         } else if name != "help" {
-            commands.push(Subcommand {
-                words: name.to_owned(),
-                definition: command.clone(),
-            });
+            commands.push(Subcommand { words: name.to_owned(), definition: command.clone() });
         }
     }
     commands
@@ -219,11 +210,7 @@ fn with_all_options(command: Command) -> Command {
 
 /// Returns the one-line description of `command`, without Markdown.
 fn summary(command: &Command) -> String {
-    command
-        .get_about()
-        .map(ToString::to_string)
-        .unwrap_or_default()
-        .replace('`', "")
+    command.get_about().map(ToString::to_string).unwrap_or_default().replace('`', "")
 }
 
 /// Splits `text` before the first `mark`.
@@ -236,11 +223,8 @@ fn split_before<'a>(text: &'a str, mark: &str) -> (&'a str, &'a str) {
 /// Writes `text` as roff.
 pub fn write_markdown(text: &str, out: &mut dyn Write) -> io::Result<()> {
     let mut roff = Roff::new();
-    let mut blocks = Blocks {
-        roff: &mut roff,
-        open_block: BlockKind::Nothing,
-        words: String::new(),
-    };
+    let mut blocks =
+        Blocks { roff: &mut roff, open_block: BlockKind::Nothing, words: String::new() };
     for line in text.lines() {
         blocks.push_line(line);
     }
@@ -294,9 +278,7 @@ impl Blocks<'_> {
             self.push_row(cells.strip_suffix('|').unwrap_or(cells));
         } else if let Some(item) = line.strip_prefix("- ") {
             self.close_block();
-            let labelled = item
-                .strip_prefix("**")
-                .and_then(|item| item.split_once(' '));
+            let labelled = item.strip_prefix("**").and_then(|item| item.split_once(' '));
             // `**LABEL Title.** Text`: the label becomes the tag, and the title stays bold.
             let (label, width, words) = match labelled {
                 Some((label, rest)) => (label, "6", format!("**{rest}")),
@@ -327,8 +309,7 @@ impl Blocks<'_> {
                 let (term, meaning) = cells.split_once(" | ").unwrap_or((cells, ""));
                 self.roff.control("TP", []);
                 self.roff.text(parse_inlines(term.trim()));
-                self.roff
-                    .text(parse_inlines(&meaning.trim().replace(" | ", "; ")));
+                self.roff.text(parse_inlines(&meaning.trim().replace(" | ", "; ")));
             }
             BlockKind::TableHead => self.open_block = BlockKind::Table,
             _ => {
@@ -415,10 +396,7 @@ mod tests {
             ".SH A\n.PP\none two\n.IP \\(bu 2\nx y\n.IP \\(bu 2\nz\n.PP\n.RS 4\n.EX\ncode\n  more\n\
              .EE\n.RE\n.PP\nend\n"
         );
-        assert_eq!(
-            roff("- **N1 A title.** x\n  [y](z)\n"),
-            ".IP N1 6\n\\fBA title.\\fR x y\n"
-        );
+        assert_eq!(roff("- **N1 A title.** x\n  [y](z)\n"), ".IP N1 6\n\\fBA title.\\fR x y\n");
         assert_eq!(
             roff("| a | b |\n| --- | --- |\n| `x` | is *y* |\n"),
             ".TP\n\\fBx\\fR\nis \\fIy\\fR\n"

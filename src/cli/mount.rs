@@ -214,11 +214,7 @@ fn find_source(request: &MountRequest) -> Result<PathBuf> {
     let edits_in_place = !request.view.read_only
         && request.meta.is_none()
         && request.destination == Destination::Database { backup: None };
-    if edits_in_place {
-        find_file_to_edit(&request.database)
-    } else {
-        find_file(&request.database)
-    }
+    if edits_in_place { find_file_to_edit(&request.database) } else { find_file(&request.database) }
 }
 
 /// Removes a stale boltfs mount, whose daemon has died. The mount is unusable, and its edits are in
@@ -244,11 +240,7 @@ fn open_options(request: &MountRequest) -> open::Options {
         },
         wait: request.wait,
         wal: request.view.wal.clone(),
-        depth: if request.view.read_only && !request.salvage {
-            Depth::Quick
-        } else {
-            Depth::Full
-        },
+        depth: if request.view.read_only && !request.salvage { Depth::Quick } else { Depth::Full },
         force: request.policy.force,
         ..open::Options::default()
     }
@@ -286,9 +278,7 @@ fn notice_if_slow(source: &Path) -> SlowNotice {
     let notice = SlowNotice::new();
     let shown = source.maybe_quote().to_string();
     notice.wait_for(move || {
-        Some(format!(
-            "still at work on {shown}: all readable data is copied before it is mounted"
-        ))
+        Some(format!("still at work on {shown}: all readable data is copied before it is mounted"))
     });
     notice
 }

@@ -77,9 +77,7 @@ fn parse(helper: Helper, args: impl IntoIterator<Item = OsString>) -> Result<Req
         let mut flags = flags.iter();
         while let Some(&flag) = flags.next() {
             let mut take_value = || match flags.as_slice() {
-                [] => args
-                    .next()
-                    .ok_or("a value is missing after the last option"),
+                [] => args.next().ok_or("a value is missing after the last option"),
                 rest => Ok(OsStr::from_bytes(rest).to_owned()),
             };
             match (flag, helper) {
@@ -196,10 +194,7 @@ mod tests {
             args("/db /mnt -o rw,noexec,user -t fuse.boltfs"),
             Ok(words("/db /mnt -o rw,noexec,user"))
         );
-        assert_eq!(
-            args("umount -n -vs /mnt -oro,hm"),
-            Ok(words("./umount /mnt -o ro -v"))
-        );
+        assert_eq!(args("umount -n -vs /mnt -oro,hm"), Ok(words("./umount /mnt -o ro -v")));
         assert_eq!(mount_args(words("/db /mnt -f -o rw")), Ok(None));
         assert!(args("/db /mnt -f -o what").is_err());
         assert!(args("/db").is_err() && args("/db /mnt -o").is_err());
@@ -210,12 +205,8 @@ mod tests {
     fn umount_is_understood() {
         let (point, how) = umount_request(words("/mnt -lf -n -t fuse.boltfs")).unwrap();
         assert_eq!(point, Path::new("/mnt"));
-        let expected = Unmount {
-            discard: false,
-            policy: CommitPolicy::default(),
-            lazy: true,
-            force: true,
-        };
+        let expected =
+            Unmount { discard: false, policy: CommitPolicy::default(), lazy: true, force: true };
         assert_eq!(how, expected);
         assert!(umount_request(words("/a /b")).is_err());
     }

@@ -23,11 +23,7 @@ struct Word {
 }
 
 const fn word(name: &'static str, flag: &'static str, opposite: Option<&'static str>) -> Word {
-    Word {
-        name,
-        flag,
-        opposite,
-    }
+    Word { name, flag, opposite }
 }
 
 const WORDS: &[Word] = &[
@@ -330,9 +326,7 @@ const GENERIC_OPTIONS: &str = "\
 fn is_generic_option(name: &[u8]) -> bool {
     name.starts_with(b"x-")
         || name.starts_with(b"X-")
-        || GENERIC_OPTIONS
-            .split_whitespace()
-            .any(|word| word.as_bytes() == name)
+        || GENERIC_OPTIONS.split_whitespace().any(|word| word.as_bytes() == name)
 }
 
 #[cfg(test)]

@@ -27,8 +27,5 @@ pub fn open_store(
     let locked = LockedSource::new(source, purpose, state)?;
     let is_inexact = locked.opened.exactness().may_lack_writes();
     let program = program_of(&locked.opened.snapshot);
-    Ok(OpenedStore {
-        store: locked.into_store(program)?,
-        is_inexact,
-    })
+    Ok(OpenedStore { store: locked.into_store(program)?, is_inexact })
 }

@@ -196,9 +196,7 @@ fn long_option<'a>(long: &str, command: &'a Command) -> Option<&'a Arg> {
 }
 
 fn short_option(letter: char, command: &Command) -> Option<&Arg> {
-    command
-        .get_arguments()
-        .find(|arg| arg.get_short() == Some(letter))
+    command.get_arguments().find(|arg| arg.get_short() == Some(letter))
 }
 
 fn takes_value(arg: &Arg) -> bool {
@@ -216,10 +214,7 @@ fn move_options_after_command(
     if before.iter().any(|arg| arg == "-h" || arg == "--help") {
         return Meaning::Run(vec![name.into(), "--help".into()]);
     }
-    match before
-        .iter()
-        .find(|arg| !is_known_option(arg, command, boltfs))
-    {
+    match before.iter().find(|arg| !is_known_option(arg, command, boltfs)) {
         None if name != "grep" => Meaning::Run([&[name.into()], before, rest].concat()),
         None => {
             let moved: Vec<_> = before.iter().flat_map(spell_out_verbose).collect();
@@ -292,9 +287,7 @@ fn interpret_unknown_word(
             suggest_line_or_help(command, &other_args)
         }
     };
-    Some(Meaning::Mistake(format!(
-        "{word} is neither a file nor a command. {advice}"
-    )))
+    Some(Meaning::Mistake(format!("{word} is neither a file nor a command. {advice}")))
 }
 
 /// Detects a mount point before the database, or a command after it.
@@ -315,9 +308,7 @@ fn detect_swapped_operands(
         let mut other_args = args.to_owned();
         other_args.remove(second_index);
         let advice = suggest_line_or_help(command, &other_args);
-        return Some(Meaning::Mistake(format!(
-            "the command comes first. {advice}"
-        )));
+        return Some(Meaning::Mistake(format!("the command comes first. {advice}")));
     }
     if !Path::new(first).is_dir() || !Path::new(second).is_file() {
         return None;
@@ -343,10 +334,7 @@ fn may_be_command(word: &str) -> bool {
 
 /// Joins arguments into a shell-quoted command line.
 fn shell_join(args: &[OsString]) -> String {
-    let words: Vec<_> = args
-        .iter()
-        .map(|arg| arg.maybe_quote().to_string())
-        .collect();
+    let words: Vec<_> = args.iter().map(|arg| arg.maybe_quote().to_string()).collect();
     words.join(" ")
 }
 

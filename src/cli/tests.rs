@@ -10,24 +10,11 @@ fn the_definitions_are_sound() {
 #[test]
 fn help_fits_a_screen() {
     let help = definition().term_width(80).render_help().to_string();
-    for word in [
-        "boltfs db mnt",
-        "export",
-        "apply",
-        "cat",
-        "\netcd    etcd status|get",
-    ] {
+    for word in ["boltfs db mnt", "export", "apply", "cat", "\netcd    etcd status|get"] {
         assert!(help.contains(word), "{help}");
     }
-    assert!(
-        help.lines().count() <= 24,
-        "{} lines:\n{help}",
-        help.lines().count()
-    );
-    assert!(
-        help.lines().all(|line| line.chars().count() <= 80),
-        "{help}"
-    );
+    assert!(help.lines().count() <= 24, "{} lines:\n{help}", help.lines().count());
+    assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
 }
 
 fn parse(args: &str) -> Cli {
@@ -41,10 +28,7 @@ fn a_database_may_have_the_name_of_a_command() {
     assert!(cli.command.is_none());
     assert_eq!(cli.database.unwrap(), PathBuf::from("./umount"));
     assert!(parse("boltfs umount mnt").command.is_some());
-    assert_eq!(
-        parse("boltfs db umount").point.unwrap(),
-        PathBuf::from("umount")
-    );
+    assert_eq!(parse("boltfs db umount").point.unwrap(), PathBuf::from("umount"));
 }
 
 #[test]

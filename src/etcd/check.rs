@@ -150,12 +150,7 @@ fn walk_bucket(
     mut each: impl FnMut(&Element<'_>, &mut dyn FnMut(Finding)),
 ) {
     let fail = |problem, report: &mut dyn FnMut(Finding)| {
-        report(Finding {
-            bucket: name,
-            element: Vec::new(),
-            key: None,
-            problem,
-        });
+        report(Finding { bucket: name, element: Vec::new(), key: None, problem });
     };
     let root_bucket = match bucket(snapshot, name) {
         Ok(Some(bucket)) => bucket,
@@ -172,12 +167,7 @@ fn walk_bucket(
 }
 
 fn finding(bucket: &'static [u8], element: &Element<'_>, problem: Problem) -> Finding {
-    Finding {
-        bucket,
-        element: element.key.to_vec(),
-        key: None,
-        problem,
-    }
+    Finding { bucket, element: element.key.to_vec(), key: None, problem }
 }
 
 /// The counters of a live key.
@@ -229,20 +219,15 @@ fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn Fn
         entry.insert(KeyState {
             hash,
             offset: element.offset,
-            live: is_live.then_some(Counters {
-                create_revision: kv.create_revision,
-                version: kv.version,
-            }),
+            live: is_live
+                .then_some(Counters { create_revision: kv.create_revision, version: kv.version }),
             has_lost_lease: is_live && kv.lease != 0 && !leases.contains(&kv.lease),
         });
         // No client sees an empty key, which --bump-revision leaves.
         if is_live && !kv.key.is_empty() {
             for problem in put_problems(&record, previous, compact_revision) {
                 let key = Some(kv.key.to_vec());
-                report(Finding {
-                    key,
-                    ..finding(KEY_BUCKET, element, problem)
-                });
+                report(Finding { key, ..finding(KEY_BUCKET, element, problem) });
             }
         }
     });
@@ -260,11 +245,7 @@ fn check_objects(
     let live = states.iter().filter(|state| state.live.is_some());
     let mut offsets: Vec<_> = live.map(|state| state.offset).collect();
     offsets.sort_unstable();
-    let live_elements = || {
-        offsets
-            .iter()
-            .filter_map(|&at| snapshot.element_at(at).ok())
-    };
+    let live_elements = || offsets.iter().filter_map(|&at| snapshot.element_at(at).ok());
     let mut roots = HashSet::new();
     for element in live_elements() {
         if let Ok(Record { kv, .. }) = Record::read(&element)
@@ -298,11 +279,7 @@ fn check_objects(
 /// Returns the outermost directory of `key` with its slashes, such as `/registry/`. This prefix
 /// (`--etcd-prefix`) differs between clusters.
 fn key_prefix(key: &[u8]) -> Option<&[u8]> {
-    let (slash, _) = key
-        .iter()
-        .enumerate()
-        .skip(1)
-        .find(|&(_, &byte)| byte == b'/')?;
+    let (slash, _) = key.iter().enumerate().skip(1).find(|&(_, &byte)| byte == b'/')?;
     key.get(..=slash)
 }
 
@@ -346,25 +323,16 @@ fn put_problems(
     let kv = &record.kv;
     let mut problems = Vec::new();
     if kv.mod_revision != main {
-        problems.push(Problem::ModRevision {
-            stored: kv.mod_revision,
-            record: main,
-        });
+        problems.push(Problem::ModRevision { stored: kv.mod_revision, record: main });
     }
     let expected = match previous {
-        Previous::Put(before) => Counters {
-            version: before.version.wrapping_add(1),
-            ..before
-        },
+        Previous::Put(before) => Counters { version: before.version.wrapping_add(1), ..before },
         // A compaction may have removed the earlier records of the key.
         Previous::None if compact_revision.is_some_and(|revision| main <= revision) => {
             return problems;
         }
         // A compaction keeps the last record of a live key, so a key without one is new.
-        Previous::None | Previous::Tombstone => Counters {
-            create_revision: main,
-            version: 1,
-        },
+        Previous::None | Previous::Tombstone => Counters { create_revision: main, version: 1 },
     };
     if kv.create_revision != expected.create_revision {
         problems.push(Problem::CreateRevision {
@@ -373,10 +341,7 @@ fn put_problems(
         });
     }
     if kv.version != expected.version {
-        problems.push(Problem::Version {
-            stored: kv.version,
-            expected: expected.version,
-        });
+        problems.push(Problem::Version { stored: kv.version, expected: expected.version });
     }
     problems
 }
@@ -447,10 +412,9 @@ pub fn startup_problem(bucket: &[u8], element: &Element<'_>) -> Option<Problem> 
             meta::member(element).is_some(),
             "it must be a member in JSON, with its member ID in hex as the key",
         ),
-        (CLUSTER_BUCKET, meta::CLUSTER_VERSION) => (
-            is_version(value),
-            "it must be a version such as 3.5.0, without a newline",
-        ),
+        (CLUSTER_BUCKET, meta::CLUSTER_VERSION) => {
+            (is_version(value), "it must be a version such as 3.5.0, without a newline")
+        }
         (ALARM_BUCKET, _) => (meta::alarm(key).is_some(), "its key must be an alarm"),
         _ => return None,
     };
@@ -466,7 +430,5 @@ pub fn is_needed(bucket: &[u8]) -> bool {
 fn is_version(value: &[u8]) -> bool {
     let parts: Vec<_> = value.split(|&byte| byte == b'.').collect();
     parts.len() == 3
-        && parts
-            .iter()
-            .all(|part| !part.is_empty() && part.iter().all(u8::is_ascii_digit))
+        && parts.iter().all(|part| !part.is_empty() && part.iter().all(u8::is_ascii_digit))
 }

@@ -97,11 +97,8 @@ impl EtcdCompaction {
         let path = open::find(&self.database, &self.options.wal)?;
         let destination = self.destination.resolve(&path, None)?;
         let opened = self.open(&path, &destination)?;
-        let job = Job::start(
-            &path,
-            opened.locked(Etcd::of(&opened.snapshot)),
-            destination.clone(),
-        )?;
+        let job =
+            Job::start(&path, opened.locked(Etcd::of(&opened.snapshot)), destination.clone())?;
         let file = &opened.file;
         let base = job.base();
         let keeps_alarm = stays_in_cluster(&path, &destination, base);
@@ -110,29 +107,20 @@ impl EtcdCompaction {
         let plan = plan(base, self.revision).map_err(|e| plan_failure(&e))?;
         let alarms = Cluster::read(base).alarms;
         let has_alarm = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace);
-        let defrag = Defragmentation {
-            base,
-            plan: &plan,
-            disarm: has_alarm && !keeps_alarm,
-        };
+        let defrag = Defragmentation { base, plan: &plan, disarm: has_alarm && !keeps_alarm };
         let size_before = file.file().metadata().map_or(0, |metadata| metadata.len());
         let mut notes = alarm_notes(&defrag);
         let output = destination.output();
         let effect = if output.is_none() && gains_nothing(&defrag) {
             CompactionEffect::NothingToDo
         } else if destination == Destination::DryRun {
-            CompactionEffect::DryRun {
-                size: defrag.size(),
-            }
+            CompactionEffect::DryRun { size: defrag.size() }
         } else {
             let written = write_result(&defrag, &job)?;
             let size = written.size;
             notes.extend(written.notes);
             match output {
-                Some(output) => CompactionEffect::Copied {
-                    output: output.to_owned(),
-                    size,
-                },
+                Some(output) => CompactionEffect::Copied { output: output.to_owned(), size },
                 None => CompactionEffect::Replaced { size },
             }
         };
@@ -155,18 +143,10 @@ impl EtcdCompaction {
 
     /// Opens and locks the database.
     fn open(&self, path: &Path, destination: &Destination) -> Result<Opened> {
-        let access = if destination.writes_database() {
-            Access::Rewrite
-        } else {
-            Access::Copy
-        };
+        let access = if destination.writes_database() { Access::Rewrite } else { Access::Copy };
         let leaves_wal =
             open::peek(path).is_some_and(|state| stays_in_cluster(path, destination, &state));
-        let wal = if leaves_wal {
-            WalMode::Leave
-        } else {
-            WalMode::Replay
-        };
+        let wal = if leaves_wal { WalMode::Leave } else { WalMode::Replay };
         let options = open::Options {
             overwrite_lost_commit: self.force || destination.backup().is_some(),
             force: self.force,
@@ -198,9 +178,7 @@ fn stays_in_cluster(path: &Path, destination: &Destination, state: &Snapshot) ->
 fn gains_nothing(defrag: &Defragmentation<'_>) -> bool {
     defrag.plan.is_empty(defrag.base)
         && !defrag.disarm
-        && defrag
-            .size()
-            .is_some_and(|size| size >= snapshot_hash::len_without_hash(defrag.base))
+        && defrag.size().is_some_and(|size| size >= snapshot_hash::len_without_hash(defrag.base))
 }
 
 fn refuse_damaged(path: &Path, report: &Report) -> Result<()> {
@@ -281,9 +259,7 @@ impl Defragmentation<'_> {
     pub fn write(&self, job: &Job) -> Result<Written<()>> {
         let verify = |new_state: &Snapshot, _: &_| verify_same(self.base, new_state);
         let mut tick = job.progress.each(Phase::Compacting, self.plan.kept);
-        job.write(Start::Empty, &verify, |disk| {
-            Ok((self.write_to(disk, &mut tick)?, ()))
-        })
+        job.write(Start::Empty, &verify, |disk| Ok((self.write_to(disk, &mut tick)?, ())))
     }
 
     /// Returns the size of the result in bytes, without writing it.
@@ -311,9 +287,7 @@ fn verify_same(old_state: &Snapshot, new_state: &Snapshot) -> Result<(), String>
     let old_revision = old_index.revision();
     let new_revision = new_index.revision();
     if old_revision != new_revision {
-        return Err(format!(
-            "it is at revision {new_revision}, not {old_revision}"
-        ));
+        return Err(format!("it is at revision {new_revision}, not {old_revision}"));
     }
     if !old_index.iter(old_state).eq(new_index.iter(new_state)) {
         return Err("not all live keys are what they were".to_owned());

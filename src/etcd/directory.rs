@@ -54,16 +54,9 @@ pub fn classify(path: &Path) -> PathKind {
         DataDir::find(child).is_some() || child.ends_with(DEBIAN_NAME) && is_denied(child)
     };
     let non_files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_file()));
-    let mut children: Vec<_> = non_files
-        .map(|entry| entry.path())
-        .filter(is_data_dir)
-        .collect();
+    let mut children: Vec<_> = non_files.map(|entry| entry.path()).filter(is_data_dir).collect();
     children.sort_unstable();
-    if children.is_empty() {
-        PathKind::Directory
-    } else {
-        PathKind::Parent(children)
-    }
+    if children.is_empty() { PathKind::Directory } else { PathKind::Parent(children) }
 }
 
 /// Returns true if the user may not find out whether `directory` has etcd's database.

@@ -46,17 +46,12 @@ impl CompactionState {
     /// Parses both revisions. `get` looks a key of bucket `meta` up.
     fn parse<'e>(get: impl Fn(&'static [u8]) -> Option<&'e [u8]>) -> CompactionState {
         let revision = |name| Revision::from_bytes(get(name)?.get(..KEY_LEN)?).ok();
-        CompactionState {
-            scheduled: revision(SCHEDULED),
-            finished: revision(FINISHED),
-        }
+        CompactionState { scheduled: revision(SCHEDULED), finished: revision(FINISHED) }
     }
 
     /// Returns the compact revision, the oldest that can be read; `None` if nothing was compacted.
     pub fn compact_revision(&self) -> Option<i64> {
-        self.scheduled
-            .max(self.finished)
-            .map(|revision| revision.main)
+        self.scheduled.max(self.finished).map(|revision| revision.main)
     }
 
     /// Returns a lower bound for the current revision. An empty etcd is at revision 1.
@@ -181,12 +176,8 @@ impl Cluster {
             storage_version: text(META_BUCKET, STORAGE_VERSION),
             cluster_version: text(CLUSTER_BUCKET, CLUSTER_VERSION),
             members: entries(MEMBERS_BUCKET).filter_map(member).collect(),
-            removed: entries(REMOVED_BUCKET)
-                .filter_map(|(id, _)| parse_hex_id(id))
-                .collect(),
-            alarms: entries(ALARM_BUCKET)
-                .filter_map(|(key, _)| alarm(key))
-                .collect(),
+            removed: entries(REMOVED_BUCKET).filter_map(|(id, _)| parse_hex_id(id)).collect(),
+            alarms: entries(ALARM_BUCKET).filter_map(|(key, _)| alarm(key)).collect(),
             auth: get(AUTH_BUCKET, b"authEnabled") == Some(&[1]),
             leases: entries(LEASE_BUCKET).count() as u64,
         }

@@ -36,10 +36,7 @@ impl From<IndexError> for OpenError {
         let why = e.to_string();
         match e {
             IndexError::NotEtcd => OpenError::None,
-            IndexError::Damaged(e) => OpenError::Refused {
-                why,
-                damage: Some(e),
-            },
+            IndexError::Damaged(e) => OpenError::Refused { why, damage: Some(e) },
             IndexError::Compacted { .. } | IndexError::Future { .. } => {
                 OpenError::Refused { why, damage: None }
             }
@@ -110,9 +107,7 @@ impl Program for Etcd {
     fn has_started(&self, member: &[u8]) -> bool {
         // A member publishes its name when it first starts.
         let member: Option<Value> = serde_json::from_slice(member).ok();
-        let name = member
-            .as_ref()
-            .and_then(|member| member.get("name")?.as_str());
+        let name = member.as_ref().and_then(|member| member.get("name")?.as_str());
         name.is_some_and(|name| !name.is_empty())
     }
 
@@ -144,20 +139,12 @@ impl Program for Etcd {
     }
 
     fn find_startup_error(&self, snapshot: &Snapshot) -> Option<StartupError> {
-        let Finding {
-            bucket,
-            element,
-            problem,
-            ..
-        } = check::first_startup_problem(snapshot)?;
+        let Finding { bucket, element, problem, .. } = check::first_startup_problem(snapshot)?;
         let mut path = vec![bucket.to_vec()];
         // An empty element means that the finding is about the bucket.
         if !element.is_empty() {
             path.push(element);
         }
-        Some(StartupError {
-            path,
-            why: problem.to_string(),
-        })
+        Some(StartupError { path, why: problem.to_string() })
     }
 }

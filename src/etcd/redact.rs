@@ -143,16 +143,10 @@ impl RedactRequest {
 /// Writes the redacted content of the job's database to its output.
 fn write_copy(redaction: &Redaction<'_>, job: &Job) -> Result<()> {
     let base = job.base();
-    let shape = Shape {
-        page_size: base.metas().page_size,
-        txid: base.meta().txid,
-        fill: 100,
-    };
+    let shape = Shape { page_size: base.metas().page_size, txid: base.meta().txid, fill: 100 };
     let mut tick = job.progress.each(Phase::Copying, 0);
-    let content = redaction.redact_content(
-        Descent::new(base.root()),
-        Place::root(&redaction.stored_paths),
-    );
+    let content =
+        redaction.redact_content(Descent::new(base.root()), Place::root(&redaction.stored_paths));
     // Only the finished copy shows whether each path has matched.
     let mut verdict = Ok(());
     let written = job.write(Start::Empty, &accept_all, |disk| {
@@ -196,15 +190,11 @@ struct PathMatch<'a> {
 
 impl<'a> Place<'a> {
     fn root(paths: &'a [String]) -> Place<'a> {
-        let paths = paths.iter().enumerate().map(|(index, path)| PathMatch {
-            index,
-            rest: Some(path.trim_end_matches('/')),
-        });
-        Place {
-            depth: 0,
-            top_level: None,
-            paths: paths.collect(),
-        }
+        let paths = paths
+            .iter()
+            .enumerate()
+            .map(|(index, path)| PathMatch { index, rest: Some(path.trim_end_matches('/')) });
+        Place { depth: 0, top_level: None, paths: paths.collect() }
     }
 
     /// Returns the place of `key` in this bucket.
@@ -225,19 +215,12 @@ impl<'a> Place<'a> {
                 paths.push(PathMatch { index, rest: below });
             }
         }
-        Place {
-            depth: self.depth + 1,
-            top_level: is_root.then_some(key),
-            paths,
-        }
+        Place { depth: self.depth + 1, top_level: is_root.then_some(key), paths }
     }
 
     /// Returns the indexes of the given paths that name this place, or a bucket around it.
     fn matched_paths(&self) -> impl Iterator<Item = usize> {
-        self.paths
-            .iter()
-            .filter(|path| path.rest.is_none())
-            .map(|path| path.index)
+        self.paths.iter().filter(|path| path.rest.is_none()).map(|path| path.index)
     }
 }
 
@@ -342,10 +325,7 @@ impl Redaction<'_> {
                 value
             }
         };
-        let kv = KeyValue {
-            value: &value,
-            ..kv
-        };
+        let kv = KeyValue { value: &value, ..kv };
         Some(kv.to_bytes())
     }
 
@@ -354,9 +334,7 @@ impl Redaction<'_> {
     fn mark_matching_paths(&self, key: &str) -> bool {
         let mut is_selected = self.redacts_all;
         for (path, has_matched) in self.paths.iter().zip(&self.has_matched) {
-            let prefix = path
-                .strip_prefix(".etcd")
-                .filter(|rest| rest.starts_with('/'));
+            let prefix = path.strip_prefix(".etcd").filter(|rest| rest.starts_with('/'));
             if key.starts_with(prefix.unwrap_or(path).trim_end_matches('/')) {
                 has_matched.set(true);
                 is_selected = true;

@@ -31,19 +31,13 @@ impl Version {
     /// Returns the next minor release.
     #[must_use]
     pub fn next(self) -> Version {
-        Version {
-            minor: self.minor.saturating_add(1),
-            ..self
-        }
+        Version { minor: self.minor.saturating_add(1), ..self }
     }
 
     /// Parses a version such as `3.6.0`.
     fn parse(text: &[u8]) -> Option<Version> {
         let mut numbers = std::str::from_utf8(text).ok()?.split('.');
-        Some(Version {
-            major: numbers.next()?.parse().ok()?,
-            minor: numbers.next()?.parse().ok()?,
-        })
+        Some(Version { major: numbers.next()?.parse().ok()?, minor: numbers.next()?.parse().ok()? })
     }
 
     /// Returns the version that the metadata of a database records.
@@ -92,11 +86,9 @@ fn version_set_by(entry: EntryData<'_>) -> Option<Version> {
         return None;
     };
     match Request::read(data).ok()? {
-        Request::ClusterVersion(version)
-        | Request::V2 {
-            path: b"/0/version",
-            value: version,
-        } => Version::parse(version),
+        Request::ClusterVersion(version) | Request::V2 { path: b"/0/version", value: version } => {
+            Version::parse(version)
+        }
         _ => None,
     }
 }

@@ -111,10 +111,7 @@ impl Repaired {
                 Ok(RepairVerdict::Exact)
             }
             Repaired::Done { .. } => Ok(RepairVerdict::WithLosses),
-            Repaired::File {
-                file,
-                corrected_access,
-            } => Ok(match (&file.commit, file.trust) {
+            Repaired::File { file, corrected_access } => Ok(match (&file.commit, file.trust) {
                 (_, Trust::Stale) | (Some(_), Trust::Unverified) => RepairVerdict::WithLosses,
                 (Some(commit), Trust::Verified) if commit.plan.go_back => RepairVerdict::RolledBack,
                 (Some(_), Trust::Verified) => RepairVerdict::Exact,
@@ -165,11 +162,7 @@ impl Repair {
             !is_copied && open::whole_directory(&self.database, &self.options).is_some();
         let wal = self.options.wal.clone();
         let (path, opened, destination) = open::transaction(&request, wal, covers_wal)?;
-        let job = Job::start(
-            &path,
-            opened.locked(Etcd::of(&opened.snapshot)),
-            destination,
-        )?;
+        let job = Job::start(&path, opened.locked(Etcd::of(&opened.snapshot)), destination)?;
         let salvage =
             || Forecast::of(opened.file.path(), &opened.snapshot, &self.options).command();
         Ok(Repaired::File {
@@ -181,11 +174,7 @@ impl Repair {
     /// Diagnoses `directory`, and gives it a new `member` if it needs one.
     fn repair_directory(&self, directory: DataDir) -> Result<DirectoryOutcome> {
         let is_replaced = self.output.is_none() && !self.dry_run;
-        let mode = if is_replaced {
-            OpenMode::Write
-        } else {
-            OpenMode::Read
-        };
+        let mode = if is_replaced { OpenMode::Write } else { OpenMode::Read };
         let files = open::directory_files(directory, mode, &self.options)?;
         let progress = Progress::shown(&self.database);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
@@ -238,14 +227,9 @@ impl Repair {
         let plan = &recovered.plan;
         let invocation = self.invocation(inputs);
 
-        let overrides = Overrides {
-            force: self.force,
-            force_new_cluster: self.force_new_cluster,
-        };
-        if let Some(refusal) = plan
-            .refusals
-            .iter()
-            .find(|refusal| refusal.applies_despite(overrides))
+        let overrides = Overrides { force: self.force, force_new_cluster: self.force_new_cluster };
+        if let Some(refusal) =
+            plan.refusals.iter().find(|refusal| refusal.applies_despite(overrides))
         {
             return Err(plan.failure(refusal, &invocation));
         }
@@ -254,21 +238,11 @@ impl Repair {
         {
             copy::unchanged(file, path, NewFileOption::Backup, progress)?;
         }
-        let bump = if plan.exactness() == Exactness::Exact {
-            Bump::Keep
-        } else {
-            Bump::Automatic
-        };
+        let bump = if plan.exactness() == Exactness::Exact { Bump::Keep } else { Bump::Automatic };
         let installed =
-            self.restore_request(bump)
-                .run_recovered(files, &recovered, Purpose::Repair);
+            self.restore_request(bump).run_recovered(files, &recovered, Purpose::Repair);
         // The temporary file with the recovered state uses disk space until it is closed.
-        let Recovered {
-            plan,
-            file,
-            snapshot,
-            ..
-        } = recovered;
+        let Recovered { plan, file, snapshot, .. } = recovered;
         drop((file, snapshot));
         let installed = installed.map_err(|e| self.explain_full_disk(e, files, inputs))?;
 
@@ -278,20 +252,13 @@ impl Repair {
             invocation: &invocation,
             output: self.output.as_deref(),
         };
-        Ok(if self.dry_run {
-            reporter.dry_run_report()
-        } else {
-            reporter.save()
-        })
+        Ok(if self.dry_run { reporter.dry_run_report() } else { reporter.save() })
     }
 
     /// Returns the command-line options that affect the plan.
     fn options_of_plan(&self) -> Vec<String> {
-        let mut options: Vec<_> = self
-            .from
-            .iter()
-            .map(|path| format!("--from {}", path.maybe_quote()))
-            .collect();
+        let mut options: Vec<_> =
+            self.from.iter().map(|path| format!("--from {}", path.maybe_quote())).collect();
         if self.force {
             options.push("--force".to_owned());
         }
@@ -309,13 +276,10 @@ impl Repair {
         if let Some(backup) = &self.backup {
             files.push(format!("--backup {}", backup.maybe_quote()));
         }
-        let backups = inputs
-            .iter()
-            .filter(|input| input.member.is_none())
-            .map(|input| Backup {
-                path: input.path.clone(),
-                revision: last_revision(&input.state).unwrap_or(0),
-            });
+        let backups = inputs.iter().filter(|input| input.member.is_none()).map(|input| Backup {
+            path: input.path.clone(),
+            revision: last_revision(&input.state).unwrap_or(0),
+        });
         Invocation {
             options: self.options_of_plan(),
             files,
@@ -343,10 +307,7 @@ impl Repair {
     /// Warns if etcd cannot serve from the undamaged directory, so that the user does not mistake
     /// "nothing to repair" for a healthy member.
     fn warn_of_obstacle(&self, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Result<()> {
-        let Some(OpenDatabase {
-            snapshot: database, ..
-        }) = &diagnosis.database
-        else {
+        let Some(OpenDatabase { snapshot: database, .. }) = &diagnosis.database else {
             return Ok(());
         };
         let outlook = Outlook::of(&files.directory, database, &files.read_wal()?);
@@ -386,16 +347,10 @@ impl Repair {
             return Ok(());
         };
         let shown = self.database.maybe_quote();
-        let what = format!(
-            "{shown} is not damaged, so {} is not used",
-            first_input.maybe_quote()
-        );
+        let what = format!("{shown} is not damaged, so {} is not used", first_input.maybe_quote());
         if let Some(old_member) = backups_of(files.directory.member()).pop() {
-            let from: String = self
-                .from
-                .iter()
-                .map(|path| format!("--from {} ", path.maybe_quote()))
-                .collect();
+            let from: String =
+                self.from.iter().map(|path| format!("--from {} ", path.maybe_quote())).collect();
             let next = format!(
                 "To repeat an earlier repair with it: boltfs repair {} {from}--output NEWDIR",
                 old_member.maybe_quote()
@@ -425,10 +380,7 @@ impl Repair {
         if let Some(input) = diverged.map(|path| path.maybe_quote()) {
             let arguments = files.directory.arguments();
             return Err(not_repaired(&[
-                format!(
-                    "{what}: {}. --force keeps {shown} as it is.",
-                    Ownership::Diverged
-                ),
+                format!("{what}: {}. --force keeps {shown} as it is.", Ownership::Diverged),
                 format!(
                     "To drop its writes, and go back to {input}: boltfs etcd restore {input} {arguments}"
                 ),
@@ -453,9 +405,7 @@ impl Repair {
         let input = input.maybe_quote();
         let restore = format!("boltfs etcd restore {input} {}", directory.arguments());
         let keep = format!("--force keeps {shown} as it is.");
-        let revisions_behind = plan
-            .highest_revision
-            .saturating_sub(plan_without_inputs.revision);
+        let revisions_behind = plan.highest_revision.saturating_sub(plan_without_inputs.revision);
         if revisions_behind > 0 {
             let revisions = count(revisions_behind.unsigned_abs(), "revision");
             return not_repaired(&[

@@ -25,10 +25,7 @@ impl SalvagedKeys {
     /// Counts the keys of `snapshot`. Returns `None` if `lost+found` has no record.
     pub fn count(snapshot: &Snapshot) -> Option<SalvagedKeys> {
         fn records(bucket: Bucket<'_>) -> impl Iterator<Item = Record<'_>> {
-            bucket
-                .iter()
-                .flatten()
-                .flat_map(|element| Record::read(&element))
+            bucket.iter().flatten().flat_map(|element| Record::read(&element))
         }
         let root = snapshot.root();
         let mut last_records = HashMap::new();
@@ -37,10 +34,7 @@ impl SalvagedKeys {
         let folders = elements.filter(|element| element.key.starts_with(LOST_AND_FOUND));
         for folder in folders.flat_map(|element| root.sub_bucket(&element)) {
             let parts = folder.iter().flatten().filter(|part| part.is_bucket());
-            for record in parts
-                .flat_map(|part| folder.sub_bucket(&part))
-                .flat_map(records)
-            {
+            for record in parts.flat_map(|part| folder.sub_bucket(&part)).flat_map(records) {
                 let last = last_records.entry(record.kv.key).or_insert(record.key);
                 if last.revision < record.key.revision {
                     *last = record.key;
@@ -50,16 +44,10 @@ impl SalvagedKeys {
         if last_records.is_empty() {
             return None;
         }
-        let in_place = bucket(snapshot, KEY_BUCKET)
-            .ok()?
-            .into_iter()
-            .flat_map(records);
+        let in_place = bucket(snapshot, KEY_BUCKET).ok()?.into_iter().flat_map(records);
         let in_place: HashSet<_> = in_place.map(|record| record.kv.key).collect();
         last_records.retain(|key, last| !last.is_tombstone && !in_place.contains(key));
-        Some(SalvagedKeys {
-            in_place: in_place.len(),
-            orphaned: last_records.len(),
-        })
+        Some(SalvagedKeys { in_place: in_place.len(), orphaned: last_records.len() })
     }
 }
 

@@ -11,11 +11,8 @@ use crate::bolt::{Error, OpenError};
 use crate::host::text::{plural, visible};
 
 const NO_SNAPSHOT_DB: &[&str] = &["failed to find database snapshot file"];
-const BAD_PAGE: &[&str] = &[
-    "freepages: failed to get all reachable pages",
-    "Page expected to be",
-    "fatal error: fault",
-];
+const BAD_PAGE: &[&str] =
+    &["freepages: failed to get all reachable pages", "Page expected to be", "fatal error: fault"];
 
 /// The raft snapshot from which etcd replays the WAL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,10 +39,9 @@ impl StartingSnapshot {
     fn symptom_without_database(self) -> Symptom {
         match self.source {
             SnapshotSource::SnapFile | SnapshotSource::WalRecord => Symptom::Exits(NO_SNAPSHOT_DB),
-            SnapshotSource::Unknown => Symptom::MayExit(&[
-                "failed to find database snapshot file",
-                "wal: file not found",
-            ]),
+            SnapshotSource::Unknown => {
+                Symptom::MayExit(&["failed to find database snapshot file", "wal: file not found"])
+            }
         }
     }
 }
@@ -80,11 +76,7 @@ impl Symptom {
     /// Describes the symptom in a sentence about the data directory `shown`.
     pub fn describe(self, shown: &dyn std::fmt::Display) -> String {
         let quoted = |texts: &[&str]| {
-            texts
-                .iter()
-                .map(|text| format!("\"{text}\""))
-                .collect::<Vec<_>>()
-                .join(" or ")
+            texts.iter().map(|text| format!("\"{text}\"")).collect::<Vec<_>>().join(" or ")
         };
         match self {
             Symptom::Exits(texts) => {
@@ -124,10 +116,7 @@ pub struct Fault {
 
 impl Fault {
     fn new(symptom: Symptom, cause: impl Into<String>) -> Fault {
-        Fault {
-            symptom,
-            cause: cause.into(),
-        }
+        Fault { symptom, cause: cause.into() }
     }
 
     /// Describes a database file that does not exist.
@@ -146,10 +135,7 @@ impl Fault {
             0 => Symptom::WrongKeys,
             _ => snapshot.symptom_without_database(),
         };
-        Fault::new(
-            symptom,
-            format!("The database, member/snap/db, is {state}."),
-        )
+        Fault::new(symptom, format!("The database, member/snap/db, is {state}."))
     }
 
     /// Describes a database that cannot be opened.
@@ -163,10 +149,7 @@ impl Fault {
             ],
             _ => &["invalid database", "checksum error", "file size too small"],
         };
-        Fault::new(
-            Symptom::Exits(texts),
-            format!("The database cannot be opened: {error}."),
-        )
+        Fault::new(Symptom::Exits(texts), format!("The database cannot be opened: {error}."))
     }
 
     /// Describes a database that is not etcd's state.
@@ -210,10 +193,7 @@ impl Fault {
             ),
             Defect::Value(key) => Fault::new(
                 Symptom::WrongKeys,
-                format!(
-                    "A page of the value of {} was replaced by zeros.",
-                    visible::key(key)
-                ),
+                format!("A page of the value of {} was replaced by zeros.", visible::key(key)),
             ),
             Defect::Write(index) => Fault::new(
                 Symptom::WrongKeys,
@@ -273,19 +253,13 @@ pub fn wal_faults(
         let cause = "The WAL is missing. If etcd runs with --wal-dir, give boltfs the same option.";
         return vec![Fault::new(Symptom::NoWrites, cause)];
     };
-    let damage = wal
-        .damage
-        .iter()
-        .filter(|damage| !damage.is_torn || damage.at == 0);
+    let damage = wal.damage.iter().filter(|damage| !damage.is_torn || damage.at == 0);
     let mut faults: Vec<_> = damage.map(|damage| damaged_wal(wal, damage)).collect();
     if !faults.is_empty() {
         return faults;
     }
 
-    let last_index = wal
-        .last_entry()
-        .map_or(0, |entry| entry.index)
-        .max(wal.snapshot);
+    let last_index = wal.last_entry().map_or(0, |entry| entry.index).max(wal.snapshot);
     // A segment is named `SEQUENCE-FIRSTINDEX.wal`, in hex.
     let first_index = first_file
         .strip_suffix(".wal")
@@ -305,10 +279,7 @@ pub fn wal_faults(
     {
         let cause =
             format!("The WAL continues at raft index {first}, and no {source} reaches that far.");
-        faults.push(Fault::new(
-            Symptom::MayExit(&["slice bounds out of range"]),
-            cause,
-        ));
+        faults.push(Fault::new(Symptom::MayExit(&["slice bounds out of range"]), cause));
     }
 
     if last_index < applied_index {
@@ -341,11 +312,7 @@ fn damaged_wal(wal: &Wal<'_>, damage: &WalDamage) -> Fault {
         FrameError::Empty | FrameError::Zeros | FrameError::Missing => {
             Symptom::MayExit(&["wal: crc mismatch", "wal: file not found"])
         }
-        _ => Symptom::MayExit(&[
-            "wal: max entry size limit exceeded",
-            "unexpected EOF",
-            "proto: ",
-        ]),
+        _ => Symptom::MayExit(&["wal: max entry size limit exceeded", "unexpected EOF", "proto: "]),
     };
     Fault::new(symptom, format!("WAL segment {damage}."))
 }

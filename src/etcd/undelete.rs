@@ -117,15 +117,9 @@ impl Rebuilt {
         if let Some(history) = opened.history.take()
             && let Some((snapshot, range)) = history.read()?
         {
-            return Ok(Rebuilt {
-                snapshot,
-                range: Some(range),
-            });
+            return Ok(Rebuilt { snapshot, range: Some(range) });
         }
-        Ok(Rebuilt {
-            snapshot: opened.snapshot.clone(),
-            range: None,
-        })
+        Ok(Rebuilt { snapshot: opened.snapshot.clone(), range: None })
     }
 
     fn past(&self) -> DatabaseHistory<'_> {
@@ -160,9 +154,7 @@ impl Undelete<'_> {
     /// # Errors
     /// A source cannot be read.
     pub fn list(&self, opened: &mut Opened) -> Result<LoadedHistory<IncidentList>> {
-        self.with_history(opened, |history, _| {
-            Ok(IncidentList::new(history, self.namespace))
-        })
+        self.with_history(opened, |history, _| Ok(IncidentList::new(history, self.namespace)))
     }
 
     /// Opens the database, and stages the planned values for a commit to `destination`.
@@ -171,10 +163,7 @@ impl Undelete<'_> {
     /// A database cannot be opened, or nothing can be planned. Nothing was changed.
     pub fn stage(&self, destination: &Destination) -> Result<StagedUndelete> {
         let source = DatabaseSource {
-            view: ViewOptions {
-                raw: true,
-                ..self.source.view.clone()
-            },
+            view: ViewOptions { raw: true, ..self.source.view.clone() },
             ..self.source.clone()
         };
         let mut locked = LockedSource::new(&source, Purpose::Edit(destination), State::Current)?;
@@ -243,11 +232,7 @@ impl Undelete<'_> {
             return Err(failure);
         }
 
-        let databases = Databases {
-            roots: &all_roots(live, &index),
-            live,
-            index: &index,
-        };
+        let databases = Databases { roots: &all_roots(live, &index), live, index: &index };
         let sources = HistorySources {
             own: database.past(),
             old_members: members.iter().map(|old| old.past()).collect(),
@@ -307,10 +292,7 @@ impl Undelete<'_> {
     }
 
     fn open_older(&self, path: &Path, access: Access) -> Result<OlderSource> {
-        let mut options = open::Options {
-            wait: self.source.wait,
-            ..open::Options::default()
-        };
+        let mut options = open::Options { wait: self.source.wait, ..open::Options::default() };
         options.wal.include_uncommitted = self.source.view.wal.include_uncommitted;
         let mut opened = open::open(path, access, WalMode::Replay, &options)?;
         verify_etcd(path, &opened.snapshot)?;
@@ -325,19 +307,13 @@ impl Undelete<'_> {
         let mut members: Vec<OlderSource> = Vec::new();
         let paths = old_members(&self.source.database).into_iter().rev();
         for path in paths.take(MAX_OLD_MEMBERS) {
-            let newer = members
-                .last()
-                .map_or(database, |newer| &newer.rebuilt)
-                .past();
+            let newer = members.last().map_or(database, |newer| &newer.rebuilt).past();
             let has_whole_history = newer.oldest() == 0;
             if has_whole_history || self.source.view.wal.ignore {
                 break;
             }
             let old = find_file(&path).and_then(|path| self.open_older(&path, Access::ReadHistory));
-            let Some(old) = old
-                .ok()
-                .filter(|old| !old.opened.exactness().may_lack_writes())
-            else {
+            let Some(old) = old.ok().filter(|old| !old.opened.exactness().may_lack_writes()) else {
                 break;
             };
             let past = old.rebuilt.past();
@@ -380,24 +356,10 @@ impl Undelete<'_> {
     /// Returns the command line that selects the same keys, and replaces their live values.
     pub fn command_to_overwrite(&self) -> String {
         let mut words = vec![self.command(), "--overwrite".to_owned()];
-        words.extend(
-            self.incidents
-                .iter()
-                .map(|first| format!("--incident {first}")),
-        );
-        words.extend(
-            self.revision
-                .map(|revision| format!("--revision {revision}")),
-        );
-        words.extend(
-            self.namespace
-                .map(|name| format!("-n {}", name.maybe_quote())),
-        );
-        if self
-            .names
-            .iter()
-            .any(|name| name.as_encoded_bytes().starts_with(b"-"))
-        {
+        words.extend(self.incidents.iter().map(|first| format!("--incident {first}")));
+        words.extend(self.revision.map(|revision| format!("--revision {revision}")));
+        words.extend(self.namespace.map(|name| format!("-n {}", name.maybe_quote())));
+        if self.names.iter().any(|name| name.as_encoded_bytes().starts_with(b"-")) {
             words.push("--".to_owned());
         }
         words.extend(self.names.iter().map(|name| name.maybe_quote().to_string()));
@@ -467,10 +429,7 @@ impl Undelete<'_> {
             PlanError::NotAtRevision(..) => changes,
             PlanError::NoName(_) => "Give KIND/NAME, such as namespace/shop.".to_owned(),
             PlanError::Ambiguous(_, keys) => {
-                let keys: Vec<_> = keys
-                    .iter()
-                    .map(|key| visible::key(key).to_string())
-                    .collect();
+                let keys: Vec<_> = keys.iter().map(|key| visible::key(key).to_string()).collect();
                 let keys = plural::names(&keys);
                 format!("Add -n NAMESPACE, or give one of the keys: {keys}")
             }
@@ -509,35 +468,21 @@ fn stage_key(vfs: &Vfs, key: &[u8], put: &PlannedPut) -> vfs::Result<()> {
         dir = match vfs.lookup(dir, segment) {
             Ok(attr) if attr.kind == NodeKind::Directory => attr.ino,
             Ok(_) => {
-                vfs.rename(
-                    dir,
-                    segment,
-                    dir,
-                    &second_name(segment)?,
-                    RenameMode::Replace,
-                )?;
+                vfs.rename(dir, segment, dir, &second_name(segment)?, RenameMode::Replace)?;
                 make_bucket(vfs, dir, segment)?.ino
             }
             Err(vfs::Error::NotFound) => make_bucket(vfs, dir, segment)?.ino,
             Err(e) => return Err(e),
         };
     }
-    if vfs
-        .lookup(dir, &name)
-        .is_ok_and(|attr| attr.kind == NodeKind::Directory)
-    {
+    if vfs.lookup(dir, &name).is_ok_and(|attr| attr.kind == NodeKind::Directory) {
         name = second_name(&name)?;
     }
     store_value(vfs, dir, &name, Arc::new(put.value.clone().into()))?;
     if put.lease != 0 {
         let file = vfs.lookup(dir, &name)?.ino;
         let lease = format!("{:016x}", put.lease);
-        vfs.setxattr(
-            file,
-            well_known.lease.as_bytes(),
-            lease.as_bytes(),
-            SetXattr::Any,
-        )?;
+        vfs.setxattr(file, well_known.lease.as_bytes(), lease.as_bytes(), SetXattr::Any)?;
     }
     Ok(())
 }

@@ -79,11 +79,7 @@ pub struct Model<'a> {
 impl Model<'_> {
     /// Returns the model for a copy of `file` that gets a free name, and no hash.
     pub fn plain(file: &DbFile) -> Model<'_> {
-        Model {
-            file: file.file(),
-            trailer: SnapshotHash::None,
-            placement: Placement::NewName,
-        }
+        Model { file: file.file(), trailer: SnapshotHash::None, placement: Placement::NewName }
     }
 }
 
@@ -246,13 +242,10 @@ impl NewDatabase {
     /// The attributes cannot be read or set.
     pub fn stand_in_for(self, source: &DbFile) -> Result<DbFile, Error> {
         let failed = |e| Error::io("give the copy the database's owner and time", e);
-        self.unnamed
-            .copy_permissions_from(source.file())
-            .map_err(failed)?;
+        self.unnamed.copy_permissions_from(source.file()).map_err(failed)?;
         let modified = source.file().metadata().and_then(|m| m.modified());
         let file = self.file.file().try_clone().map_err(failed)?;
-        file.set_modified(modified.map_err(failed)?)
-            .map_err(failed)?;
+        file.set_modified(modified.map_err(failed)?).map_err(failed)?;
         Ok(DbFile::from_file(file, source.path()))
     }
 }

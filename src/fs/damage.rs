@@ -101,10 +101,7 @@ pub fn check_before_mount(store: &Store) {
 /// Reports the losses of a mount with `-o salvage`.
 pub fn report_losses(store: &Store, lost: &SalvageLosses) {
     let missing = lost.missing.iter().map(ToString::to_string);
-    let strays = lost
-        .strays
-        .iter()
-        .map(|stray| format!(".boltfs/lost+found/{stray}"));
+    let strays = lost.strays.iter().map(|stray| format!(".boltfs/lost+found/{stray}"));
     let older = lost.older.iter().cloned();
     let lines = missing.chain(older).chain(strays).map(|line| (None, line));
     store.vfs().note_check(lines, 0);
@@ -134,14 +131,10 @@ fn describe_other_state(path: &Path, slot: u8) -> String {
 /// has an effect.
 pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     let error_count = report.findings.count(Severity::Error);
-    let mut errors = report
-        .findings
-        .iter()
-        .filter(|finding| finding.severity() == Severity::Error);
+    let mut errors = report.findings.iter().filter(|finding| finding.severity() == Severity::Error);
     let unlisted_count = error_count.saturating_sub(errors.clone().count() as u64);
-    let lines = errors
-        .clone()
-        .map(|error| (error.pgid, format!("{}: {}", error.place, error.text)));
+    let lines =
+        errors.clone().map(|error| (error.pgid, format!("{}: {}", error.place, error.text)));
     let is_first_call = vfs.note_check(lines, unlisted_count);
     if !is_first_call {
         return;
@@ -218,10 +211,7 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
     if !is_medium || vfs.is_checked() {
         return None;
     }
-    let options = OpenOptions {
-        meta: Some(base.slot()),
-        allow_truncated: base.is_cut(),
-    };
+    let options = OpenOptions { meta: Some(base.slot()), allow_truncated: base.is_cut() };
     // A separate mapping, so that the pages no longer count towards this process's RSS after the
     // check.
     let map = store.base.map().ok()?;
@@ -235,20 +225,13 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
     let store = Arc::clone(store);
     let work = move || {
         let mut throttle = Throttle::start(&cancelled);
-        let options = check::Options {
-            threads: 1,
-            ..snapshot_hash::check_options()
-        };
+        let options = check::Options { threads: 1, ..snapshot_hash::check_options() };
         let report = check(&snapshot, options, &mut |_| throttle.pause());
         let report = lost_writes::add_stale_page_errors(&snapshot, report);
         // If the file was truncated meanwhile, the findings are worthless.
         if !cancelled.load(Ordering::Relaxed) && snapshot.map().cut().is_none() {
             store.doubts.add_from_check(&snapshot, &report);
-            warn(
-                &store.vfs,
-                store.path(),
-                store.base_check.get_or_init(|| report),
-            );
+            warn(&store.vfs, store.path(), store.base_check.get_or_init(|| report));
         }
     };
     let started = thread::Builder::new().name("check".to_owned()).spawn(work);
@@ -276,10 +259,7 @@ impl Throttle<'_> {
         if let Err(e) = rustix::process::setpriority_process(None, Self::LOWEST_PRIORITY) {
             log::debug!("a check in the background keeps its priority: {e}");
         }
-        Throttle {
-            cancelled,
-            working_since: Instant::now(),
-        }
+        Throttle { cancelled, working_since: Instant::now() }
     }
 
     fn pause(&mut self) {

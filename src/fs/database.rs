@@ -205,10 +205,7 @@ pub fn open_file(path: &Path, mode: OpenMode) -> Result<DbFile> {
     let file = file?;
     let database = match format {
         Some(format) => archive::unpack(file.file(), format, inner)?,
-        None => file
-            .file()
-            .try_clone()
-            .map_err(|e| cannot_open(inner, mode, &e))?,
+        None => file.file().try_clone().map_err(|e| cannot_open(inner, mode, &e))?,
     };
     Ok(DbFile::contained_in(database, path))
 }
@@ -300,10 +297,7 @@ pub fn create(path: &Path) -> Result<CreatedDatabase> {
             format!("{shown} exists already"),
             "Mount it without --create, or give another name.",
         ),
-        _ => Failure::new(
-            format!("cannot create {shown}: {e}"),
-            "Check its directory.",
-        ),
+        _ => Failure::new(format!("cannot create {shown}: {e}"), "Check its directory."),
     };
     if path.symlink_metadata().is_ok() {
         return Err(cannot_create(io::ErrorKind::AlreadyExists.into()));
@@ -341,17 +335,10 @@ mod tests {
         let directory = temporary.path();
         let path = directory.join("db");
         let created = create(&path).unwrap();
-        let locked = open(
-            &path,
-            OpenMode::Write,
-            OpenOptions::default(),
-            Duration::ZERO,
-        );
+        let locked = open(&path, OpenMode::Write, OpenOptions::default(), Duration::ZERO);
         assert!(locked.is_err(), "a new database must stay locked");
-        let OpenDatabase {
-            file: _file,
-            snapshot,
-        } = created.open(&path, OpenOptions::default()).unwrap();
+        let OpenDatabase { file: _file, snapshot } =
+            created.open(&path, OpenOptions::default()).unwrap();
         assert_eq!(snapshot.meta().txid, 1);
         assert_eq!(snapshot.root().iter().count(), 0);
         assert_eq!(
@@ -361,11 +348,7 @@ mod tests {
                 path.maybe_quote()
             )
         );
-        assert_eq!(
-            fs::read_dir(directory).unwrap().count(),
-            1,
-            "a temporary file was left"
-        );
+        assert_eq!(fs::read_dir(directory).unwrap().count(), 1, "a temporary file was left");
         assert!(create(&directory.join("no/db")).is_err());
         // A file that has replaced the database is not removed.
         fs::rename(&path, directory.join("moved")).unwrap();
@@ -384,15 +367,10 @@ mod tests {
         let file = directory.join("file");
         let open_error = |content: &[u8]| {
             fs::write(&file, content).unwrap();
-            open(
-                &file,
-                OpenMode::Write,
-                OpenOptions::default(),
-                Duration::ZERO,
-            )
-            .err()
-            .unwrap()
-            .to_string()
+            open(&file, OpenMode::Write, OpenOptions::default(), Duration::ZERO)
+                .err()
+                .unwrap()
+                .to_string()
         };
         assert!(
             open_error(b"").contains("the file is empty (0 bytes). There is nothing in it. Take")
@@ -402,9 +380,6 @@ mod tests {
         assert!(open_error(&[0; 16384]).contains("never finished. There is nothing in it."));
         let whole = empty_database(4096);
         let torn = open_error(&whole[..whole.len() - 1]);
-        assert!(
-            torn.contains("(a torn copy). Copy it again while nothing writes to it"),
-            "{torn}"
-        );
+        assert!(torn.contains("(a torn copy). Copy it again while nothing writes to it"), "{torn}");
     }
 }

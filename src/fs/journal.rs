@@ -51,10 +51,7 @@ pub fn path_of(database: &Path) -> PathBuf {
 /// Returns the path of the database that the journal at `path` is named after; `None` if `path` is
 /// not the name of a journal. That database need not exist.
 pub fn database_of(path: &Path) -> Option<PathBuf> {
-    let name = path
-        .file_name()?
-        .as_bytes()
-        .strip_suffix(SUFFIX.as_bytes())?;
+    let name = path.file_name()?.as_bytes().strip_suffix(SUFFIX.as_bytes())?;
     let database = path.with_file_name(OsStr::from_bytes(name));
     if side_file::is_shortened(name) {
         let entries = path.parent()?.read_dir().into_iter().flatten().flatten();

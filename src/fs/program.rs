@@ -235,12 +235,8 @@ pub enum ObjectFormat {
 }
 
 impl ObjectFormat {
-    const ALL: [ObjectFormat; 4] = [
-        ObjectFormat::Yaml,
-        ObjectFormat::Json,
-        ObjectFormat::Raw,
-        ObjectFormat::Apply,
-    ];
+    const ALL: [ObjectFormat; 4] =
+        [ObjectFormat::Yaml, ObjectFormat::Json, ObjectFormat::Raw, ObjectFormat::Apply];
 
     /// Returns the name in `-o k8s=NAME`.
     pub fn name(self) -> &'static str {
@@ -254,9 +250,7 @@ impl ObjectFormat {
 
     /// Parses the name in `-o k8s=NAME`.
     pub fn of_name(name: &[u8]) -> Option<ObjectFormat> {
-        Self::ALL
-            .into_iter()
-            .find(|format| format.name().as_bytes() == name)
+        Self::ALL.into_iter().find(|format| format.name().as_bytes() == name)
     }
 
     /// Parses the number that a journal stores.

@@ -75,10 +75,7 @@ fn find_leftover(
     decision: Option<Decision>,
 ) -> Option<LeftoverJournal> {
     if own_path.symlink_metadata().is_ok() {
-        return Some(LeftoverJournal {
-            path: own_path.to_owned(),
-            is_read_only: false,
-        });
+        return Some(LeftoverJournal { path: own_path.to_owned(), is_read_only: false });
     }
     let is_read_only = store.destination().output().is_some();
     let Uncommitted { journal, relation } = uncommitted::find(store.path())?;
@@ -95,10 +92,7 @@ fn find_leftover(
             warn_of_orphan_recovery(store.path(), &journal);
         }
     }
-    Some(LeftoverJournal {
-        path: journal,
-        is_read_only,
-    })
+    Some(LeftoverJournal { path: journal, is_read_only })
 }
 
 /// Recovers or drops the edits of a journal. If the edits are pending again, returns the journal to
@@ -190,12 +184,10 @@ fn remove_journal(store: &Store, leftover: &LeftoverJournal) -> Result<()> {
     if leftover.is_read_only {
         return Ok(());
     }
-    journal_file(store, leftover.path.clone())
-        .remove()
-        .map_err(|e| {
-            let what = format!("cannot remove {}: {e}", leftover.path.maybe_quote());
-            Failure::new(what, "Remove it yourself.")
-        })
+    journal_file(store, leftover.path.clone()).remove().map_err(|e| {
+        let what = format!("cannot remove {}: {e}", leftover.path.maybe_quote());
+        Failure::new(what, "Remove it yourself.")
+    })
 }
 
 /// Opens and locks the journal at `path`, if there is one.

@@ -198,9 +198,7 @@ impl Store {
 
     /// Returns the state of the snapshot hash. The first call reads all of an etcd snapshot.
     pub fn trailer(&self) -> SnapshotHash {
-        *self
-            .trailer
-            .get_or_init(|| snapshot_hash::of(self.vfs.snapshot(), &self.progress))
+        *self.trailer.get_or_init(|| snapshot_hash::of(self.vfs.snapshot(), &self.progress))
     }
 
     /// Returns true if commits create a new file instead of writing in place.
@@ -354,11 +352,7 @@ impl Store {
         let file = self.file_at_path(&written);
         // If a disk error hides the file, it was probably not moved.
         let is_recoverable = self.vfs.has_journal() && file.is_in_place().unwrap_or(true);
-        if is_recoverable {
-            self.vfs.journal_path()
-        } else {
-            None
-        }
+        if is_recoverable { self.vfs.journal_path() } else { None }
     }
 
     /// Drops the edits of this mount, but keeps those that it recovered from an earlier one.
@@ -384,16 +378,10 @@ impl Store {
         self.vfs.close_journal();
         drop(self.claim.lock().take());
         let written = self.written.lock();
-        let files = [&self.base]
-            .into_iter()
-            .chain(&self.original)
-            .chain(&written.file);
+        let files = [&self.base].into_iter().chain(&self.original).chain(&written.file);
         for file in files {
             if let Err(e) = file.file().unlock() {
-                log::warn!(
-                    "{}: cannot release the lock: {e}",
-                    file.path().maybe_quote()
-                );
+                log::warn!("{}: cannot release the lock: {e}", file.path().maybe_quote());
             }
         }
     }

@@ -72,10 +72,7 @@ impl Failure {
         lines: impl IntoIterator<Item: Into<String>>,
     ) -> Self {
         let lines = lines.into_iter().map(Into::into).collect();
-        Failure {
-            lines,
-            ..Failure::new(what, "")
-        }
+        Failure { lines, ..Failure::new(what, "") }
     }
 
     /// Sets the kind, which is [`FailureKind::Other`] by default.
@@ -96,19 +93,12 @@ impl Failure {
 
     /// Sets a sentence that follows the advice.
     pub fn with_alternative(self, alternative: impl Into<String>) -> Self {
-        Failure {
-            alternative: alternative.into(),
-            ..self
-        }
+        Failure { alternative: alternative.into(), ..self }
     }
 
     /// Replaces the alternatives by one on a line of its own.
     pub fn with_alternative_line(self, line: impl Into<String>) -> Self {
-        Failure {
-            alternative: String::new(),
-            lines: vec![line.into()],
-            ..self
-        }
+        Failure { alternative: String::new(), lines: vec![line.into()], ..self }
     }
 
     /// Returns the statement alone, for a caller that gives other advice.
@@ -173,10 +163,7 @@ mod tests {
 
     #[test]
     fn statement_and_advice_are_sentences() {
-        assert_eq!(
-            Failure::new("it broke", "Fix it.").to_string(),
-            "it broke. Fix it."
-        );
+        assert_eq!(Failure::new("it broke", "Fix it.").to_string(), "it broke. Fix it.");
         assert_eq!(Failure::new("it broke.\n", "").to_string(), "it broke.");
         assert_eq!(
             Failure::with_lines("these broke:\n  a\n  b", ["Mend them."]).to_string(),
@@ -191,13 +178,7 @@ mod tests {
             Failure::new(format!("a: {e}"), format!("Mend {e}, then {e}.")).to_string(),
             "a: Permission denied. Mend Permission denied, then Permission denied."
         );
-        for same in [
-            "",
-            "a (os error )",
-            "(os error 1)",
-            "a (os error 1",
-            "a (os error x)",
-        ] {
+        for same in ["", "a (os error )", "(os error 1)", "a (os error 1", "a (os error x)"] {
             assert_eq!(plain(same), same);
         }
         assert_eq!(plain("a (os error 1) b"), "a b");

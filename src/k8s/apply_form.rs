@@ -58,10 +58,7 @@ impl fmt::Display for NotApplicable {
         match self {
             NotApplicable::UnknownFields => f.write_str("it has fields that boltfs does not know"),
             NotApplicable::NotServed(version) => {
-                write!(
-                    f,
-                    "it is stored as {version}, which the server does not serve"
-                )
+                write!(f, "it is stored as {version}, which the server does not serve")
             }
         }
     }
@@ -93,10 +90,7 @@ pub fn has_finished(object: &Node) -> bool {
         FINAL.contains(&condition.text_at(&["type"])) && condition.text_at(&["status"]) == "True"
     };
     match built_in_kind(object) {
-        "Job" => object
-            .items_at(&["status", "conditions"])
-            .iter()
-            .any(is_final),
+        "Job" => object.items_at(&["status", "conditions"]).iter().any(is_final),
         "Pod" => matches!(object.text_at(&["status", "phase"]), "Succeeded" | "Failed"),
         _ => false,
     }
@@ -148,9 +142,7 @@ pub fn to_manifest(object: Node, served: Option<&[&str]>) -> Result<Node, NotApp
         .iter()
         .find_map(|version| convert(Schema::get(), &object, &join_api_version(group, version)));
 
-    converted
-        .map(strip)
-        .ok_or_else(|| NotApplicable::NotServed(stored_version.clone()))
+    converted.map(strip).ok_or_else(|| NotApplicable::NotServed(stored_version.clone()))
 }
 
 /// Removes the fields that the server sets.
@@ -228,9 +220,7 @@ fn strip_templates(spec: &mut Node) {
 }
 
 fn drop_if_empty(node: &mut Node, name: &str) {
-    let is_empty = node
-        .get(name)
-        .is_some_and(|node| node.value == Value::Map(Vec::new()));
+    let is_empty = node.get(name).is_some_and(|node| node.value == Value::Map(Vec::new()));
     if is_empty {
         node.remove(&[name]);
     }
@@ -239,9 +229,9 @@ fn drop_if_empty(node: &mut Node, name: &str) {
 /// Returns true if `node` has unknown fields at any depth.
 fn has_unknown_fields(node: &Node) -> bool {
     match &node.value {
-        Value::Map(members) => members
-            .iter()
-            .any(|member| member.name == UNKNOWN || has_unknown_fields(&member.node)),
+        Value::Map(members) => {
+            members.iter().any(|member| member.name == UNKNOWN || has_unknown_fields(&member.node))
+        }
         Value::List(items) => items.iter().any(has_unknown_fields),
         _ => false,
     }

@@ -17,20 +17,14 @@ use crate::value::object::{Node, Value};
 /// its cells.
 const COLUMNS: [(&str, &str, CellsFn); 19] = [
     ("Pod", "READY STATUS RESTARTS NODE", pod_row),
-    ("Node", "STATUS VERSION INTERNAL-IP", |object, _| {
-        node_row(object)
-    }),
+    ("Node", "STATUS VERSION INTERNAL-IP", |object, _| node_row(object)),
     ("Namespace", "STATUS", |object, _| vec![phase(object)]),
     ("Deployment", "READY AVAILABLE", |object, _| {
         let available = number(object, &["status", "availableReplicas"]);
         vec![ready_replicas(object), available.to_string()]
     }),
-    ("StatefulSet", "READY", |object, _| {
-        vec![ready_replicas(object)]
-    }),
-    ("ReplicaSet", "READY", |object, _| {
-        vec![ready_replicas(object)]
-    }),
+    ("StatefulSet", "READY", |object, _| vec![ready_replicas(object)]),
+    ("ReplicaSet", "READY", |object, _| vec![ready_replicas(object)]),
     ("DaemonSet", "READY", |object, _| {
         let desired = &["status", "desiredNumberScheduled"];
         vec![ratio(object, &["status", "numberReady"], desired)]
@@ -46,25 +40,15 @@ const COLUMNS: [(&str, &str, CellsFn); 19] = [
         two_cells(object, &["spec", "type"], &["spec", "clusterIP"])
     }),
     ("Ingress", "CLASS HOSTS", |object, _| ingress_row(object)),
-    ("PersistentVolume", "CAPACITY STATUS CLAIM", |object, _| {
-        volume_row(object)
-    }),
+    ("PersistentVolume", "CAPACITY STATUS CLAIM", |object, _| volume_row(object)),
     ("PersistentVolumeClaim", "STATUS VOLUME", |object, _| {
         vec![phase(object), cell(object, &["spec", "volumeName"])]
     }),
-    ("Secret", "TYPE DATA", |object, _| {
-        vec![cell(object, &["type"]), data(object)]
-    }),
+    ("Secret", "TYPE DATA", |object, _| vec![cell(object, &["type"]), data(object)]),
     ("ConfigMap", "DATA", |object, _| vec![data(object)]),
-    ("Event", "TYPE REASON MESSAGE", |object, _| {
-        event_row(object)
-    }),
-    ("Lease", "HOLDER", |object, _| {
-        vec![cell(object, &["spec", "holderIdentity"])]
-    }),
-    ("StorageClass", "PROVISIONER", |object, _| {
-        vec![cell(object, &["provisioner"])]
-    }),
+    ("Event", "TYPE REASON MESSAGE", |object, _| event_row(object)),
+    ("Lease", "HOLDER", |object, _| vec![cell(object, &["spec", "holderIdentity"])]),
+    ("StorageClass", "PROVISIONER", |object, _| vec![cell(object, &["provisioner"])]),
     ("CustomResourceDefinition", "GROUP KIND", |object, _| {
         two_cells(object, &["spec", "group"], &["spec", "names", "kind"])
     }),
@@ -114,15 +98,8 @@ pub fn format_tables<'a>(
         });
         table.rows.push((key, cells));
     }
-    let layout = Layout {
-        omits_namespace: is_one_namespace,
-        qualifies_names: tables.len() > 1,
-    };
-    tables
-        .into_values()
-        .map(|table| table.format(layout))
-        .collect::<Vec<_>>()
-        .join("\n")
+    let layout = Layout { omits_namespace: is_one_namespace, qualifies_names: tables.len() > 1 };
+    tables.into_values().map(|table| table.format(layout)).collect::<Vec<_>>().join("\n")
 }
 
 impl Table<'_> {
@@ -207,11 +184,7 @@ fn ready_replicas(object: &Node) -> String {
 }
 
 fn pod_row(object: &Node, now: Timestamp) -> Vec<String> {
-    let PodCells {
-        ready,
-        status,
-        restarts,
-    } = pod_cells(object, now);
+    let PodCells { ready, status, restarts } = pod_cells(object, now);
     vec![ready, status, restarts, cell(object, &["spec", "nodeName"])]
 }
 
@@ -229,26 +202,18 @@ pub struct PodCells {
 pub fn pod_cells(object: &Node, now: Timestamp) -> PodCells {
     let summary = PodSummary::of(object);
     let restarts = match summary.restarts {
-        Restarts {
-            count: count @ 1..,
-            last: Some(last),
-        } => format!("{count} ({} ago)", format_elapsed(last, now)),
+        Restarts { count: count @ 1.., last: Some(last) } => {
+            format!("{count} ({} ago)", format_elapsed(last, now))
+        }
         restarts => restarts.count.to_string(),
     };
     let ready = format!("{}/{}", summary.ready, summary.containers);
-    PodCells {
-        ready,
-        status: summary.status,
-        restarts,
-    }
+    PodCells { ready, status: summary.status, restarts }
 }
 
 /// Returns the first item of the list `status.LIST` that has this `type`.
 fn find_by_type<'n>(object: &'n Node, list: &str, wanted: &str) -> Option<&'n Node> {
-    object
-        .items_at(&["status", list])
-        .iter()
-        .find(|item| item.text_at(&["type"]) == wanted)
+    object.items_at(&["status", list]).iter().find(|item| item.text_at(&["type"]) == wanted)
 }
 
 /// Returns the cell STATUS of a Node.
@@ -268,11 +233,7 @@ pub fn node_status(object: &Node) -> String {
 fn node_row(object: &Node) -> Vec<String> {
     let address = find_by_type(object, "addresses", "InternalIP")
         .map_or("-".to_owned(), |address| cell(address, &["address"]));
-    vec![
-        node_status(object),
-        cell(object, &["status", "nodeInfo", "kubeletVersion"]),
-        address,
-    ]
+    vec![node_status(object), cell(object, &["status", "nodeInfo", "kubeletVersion"]), address]
 }
 
 fn ingress_row(object: &Node) -> Vec<String> {
@@ -282,11 +243,7 @@ fn ingress_row(object: &Node) -> Vec<String> {
         .map(|rule| rule.text_at(&["host"]))
         .filter(|host| !host.is_empty())
         .collect();
-    let hosts = if hosts.is_empty() {
-        "*".to_owned()
-    } else {
-        hosts.join(",")
-    };
+    let hosts = if hosts.is_empty() { "*".to_owned() } else { hosts.join(",") };
     vec![cell(object, &["spec", "ingressClassName"]), hosts]
 }
 
@@ -297,24 +254,16 @@ fn volume_row(object: &Node) -> Vec<String> {
         Some(_) => format!("{}/{}", cell(object, namespace), cell(object, name)),
         None => "-".to_owned(),
     };
-    vec![
-        cell(object, &["spec", "capacity", "storage"]),
-        phase(object),
-        claim,
-    ]
+    vec![cell(object, &["spec", "capacity", "storage"]), phase(object), claim]
 }
 
 fn event_row(object: &Node) -> Vec<String> {
-    ["type", "reason", "message"]
-        .map(|name| cell(object, &[name]))
-        .to_vec()
+    ["type", "reason", "message"].map(|name| cell(object, &[name])).to_vec()
 }
 
 /// Formats the time since `created`, or returns `-` if `created` is not an RFC 3339 time.
 pub fn age(created: &str, now: Timestamp) -> String {
-    created
-        .parse()
-        .map_or_else(|_| "-".to_owned(), |created| format_elapsed(created, now))
+    created.parse().map_or_else(|_| "-".to_owned(), |created| format_elapsed(created, now))
 }
 
 /// Formats the time from `then` to `now` in one or two units, as kubectl does.
@@ -368,9 +317,7 @@ fn number(object: &Node, path: &[&str]) -> i64 {
 }
 
 fn is_true(object: &Node, path: &[&str]) -> bool {
-    object
-        .at(path)
-        .is_some_and(|node| node.value == Value::Bool(true))
+    object.at(path).is_some_and(|node| node.value == Value::Bool(true))
 }
 
 // The READY, STATUS and RESTARTS columns of a Pod, as kube-apiserver 1.34 derives them from the
@@ -425,9 +372,8 @@ impl PodSummary {
 
         // Init containers run in order, so those after the first unfinished one do not count.
         let init_statuses = pod.items_at(&["status", "initContainerStatuses"]);
-        let blocked_at = init_statuses
-            .iter()
-            .position(|status| !has_succeeded(status) && !is_started(&status));
+        let blocked_at =
+            init_statuses.iter().position(|status| !has_succeeded(status) && !is_started(&status));
         let counted_statuses = match blocked_at {
             Some(position) => &init_statuses[..=position],
             None => init_statuses,
@@ -446,24 +392,15 @@ impl PodSummary {
         let mut restarts = Restarts::of(counted_statuses.iter());
         if blocked_at.is_none() || has_condition(pod, "Initialized") {
             let main_statuses = pod.items_at(&["status", "containerStatuses"]);
-            restarts = Restarts::of(
-                counted_statuses
-                    .iter()
-                    .filter(is_sidecar)
-                    .chain(main_statuses),
-            );
-            ready += main_statuses
-                .iter()
-                .filter(|status| is_ready(status))
-                .count();
+            restarts =
+                Restarts::of(counted_statuses.iter().filter(is_sidecar).chain(main_statuses));
+            ready += main_statuses.iter().filter(|status| is_ready(status)).count();
             status = main_status(pod, main_statuses).or(status);
         }
         PodSummary {
             ready,
             containers: pod.items_at(&["spec", "containers"]).len() + sidecars.len(),
-            status: deletion_status(pod)
-                .or(status)
-                .unwrap_or_else(|| pod_phase(pod)),
+            status: deletion_status(pod).or(status).unwrap_or_else(|| pod_phase(pod)),
             restarts,
         }
     }
@@ -476,11 +413,7 @@ fn main_status(pod: &Node, statuses: &[Node]) -> Option<String> {
     if !is_partly_done {
         return Some(reason);
     }
-    let status = if has_condition(pod, "Ready") {
-        "Running"
-    } else {
-        "NotReady"
-    };
+    let status = if has_condition(pod, "Ready") { "Running" } else { "NotReady" };
     Some(status.to_owned())
 }
 
@@ -515,13 +448,11 @@ fn container_reason(status: &Node) -> Option<String> {
         return Some(waiting.to_owned());
     }
     let ended = status.at(&["state", "terminated"])?;
-    Some(
-        match (ended.text_at(&["reason"]), number(ended, &["signal"])) {
-            ("", 0) => format!("ExitCode:{}", number(ended, &["exitCode"])),
-            ("", signal) => format!("Signal:{signal}"),
-            (reason, _) => reason.to_owned(),
-        },
-    )
+    Some(match (ended.text_at(&["reason"]), number(ended, &["signal"])) {
+        ("", 0) => format!("ExitCode:{}", number(ended, &["exitCode"])),
+        ("", signal) => format!("Signal:{signal}"),
+        (reason, _) => reason.to_owned(),
+    })
 }
 
 fn has_succeeded(status: &Node) -> bool {

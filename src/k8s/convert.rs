@@ -24,10 +24,7 @@ pub fn convert(schema: &Schema, object: &Node, api_version: &str) -> Option<Node
         return Some(converted);
     }
     if (kind, from) == ("EndpointSlice", "discovery.k8s.io/v1beta1") {
-        converted
-            .items_mut("endpoints")
-            .iter_mut()
-            .for_each(upgrade_endpoint);
+        converted.items_mut("endpoints").iter_mut().for_each(upgrade_endpoint);
     }
     if let Some(id) = schema.kind(api_version, kind) {
         // The encoder rejects a field that this version lacks.
@@ -46,10 +43,9 @@ fn upgrade_endpoint(endpoint: &mut Node) {
     let Some(mut topology) = endpoint.take("topology") else {
         return;
     };
-    for (label, field) in [
-        ("topology.kubernetes.io/zone", "zone"),
-        ("kubernetes.io/hostname", "nodeName"),
-    ] {
+    for (label, field) in
+        [("topology.kubernetes.io/zone", "zone"), ("kubernetes.io/hostname", "nodeName")]
+    {
         if let Some(value) = topology.take(label)
             && endpoint.get(field).is_none()
         {
@@ -139,11 +135,7 @@ pub fn split_api_version(api_version: &str) -> (&str, &str) {
 
 /// Joins group and version to an apiVersion.
 pub fn join_api_version(group: &str, version: &str) -> String {
-    if group.is_empty() {
-        version.to_owned()
-    } else {
-        format!("{group}/{version}")
-    }
+    if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") }
 }
 
 /// Returns the priority of a version: `v1` > `v1beta2` > `v1beta1` > `v2alpha1`. The tuple

@@ -64,11 +64,7 @@ pub fn encode(
 pub fn metadata_type(schema: &Schema) -> Option<MessageId> {
     // Every kind has the same metadata; ConfigMap is an arbitrary choice.
     let config_map = schema.kind("v1", "ConfigMap")?;
-    let field = schema
-        .message(config_map)?
-        .fields
-        .iter()
-        .find(|field| field.name == "metadata")?;
+    let field = schema.message(config_map)?.fields.iter().find(|field| field.name == "metadata")?;
     match field.kind {
         FieldType::Message(id) => Some(id),
         _ => None,
@@ -95,11 +91,8 @@ fn restore_order(node: &mut Node, before: Option<&Node>) {
                 Some(Value::Map(before)) => before,
                 _ => &[],
             };
-            let old_positions: HashMap<&str, usize> = before
-                .iter()
-                .enumerate()
-                .map(|(place, member)| (&*member.name, place))
-                .collect();
+            let old_positions: HashMap<&str, usize> =
+                before.iter().enumerate().map(|(place, member)| (&*member.name, place)).collect();
             if before.is_sorted_by(|one, other| one.name <= other.name) {
                 members.sort_by(|one, other| one.name.cmp(&other.name));
             } else {
@@ -108,9 +101,7 @@ fn restore_order(node: &mut Node, before: Option<&Node>) {
                 members.sort_by_key(|member| old_position(member).unwrap_or(usize::MAX));
             }
             for member in members {
-                let before = old_positions
-                    .get(&*member.name)
-                    .and_then(|&place| before.get(place));
+                let before = old_positions.get(&*member.name).and_then(|&place| before.get(place));
                 restore_order(&mut member.node, before.map(|member| &member.node));
             }
         }

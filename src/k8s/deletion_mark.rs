@@ -10,19 +10,14 @@ use crate::value::object::{MapMember, Node, Value};
 const DELETION_TIMESTAMP: u32 = 9;
 
 /// The finalizers that kube-apiserver adds together with the mark.
-const ADDED_FINALIZERS: [&str; 3] = [
-    "customresourcecleanup.apiextensions.k8s.io",
-    "foregroundDeletion",
-    "orphan",
-];
+const ADDED_FINALIZERS: [&str; 3] =
+    ["customresourcecleanup.apiextensions.k8s.io", "foregroundDeletion", "orphan"];
 
 /// Returns true if a stored value is an object with a `deletionTimestamp`.
 pub fn is_marked(value: &[u8]) -> bool {
     // This also works for a kind or a field that the schema lacks.
     if let Some((_, metadata)) = object::metadata(value) {
-        return Fields::new(metadata)
-            .flatten()
-            .any(|field| field.number == DELETION_TIMESTAMP);
+        return Fields::new(metadata).flatten().any(|field| field.number == DELETION_TIMESTAMP);
     }
     object::read(value).is_some_and(|node| {
         let time = node.at(&["metadata", "deletionTimestamp"]);

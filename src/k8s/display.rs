@@ -71,11 +71,7 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
 
     let text = text_encoding::decode(content)?;
     // Saving the shown text is not a change, even if the stored object is invalid.
-    let form = if is_json(&text) {
-        ObjectForm::Json
-    } else {
-        ObjectForm::Yaml
-    };
+    let form = if is_json(&text) { ObjectForm::Json } else { ObjectForm::Yaml };
     if write(&old_object, form) == text.as_bytes() {
         return Ok(Saved::Same);
     }
@@ -88,11 +84,7 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
         custom_resources::read(&new_bytes)
             .is_some_and(|new_object| custom_resources::is_same(&old_object, &new_object))
     };
-    Ok(if is_same {
-        Saved::Same
-    } else {
-        Saved::Changed(new_bytes)
-    })
+    Ok(if is_same { Saved::Same } else { Saved::Changed(new_bytes) })
 }
 
 /// Returns true if `node` has an apiVersion and a kind.

@@ -44,10 +44,7 @@ fn flatten(mut node: Node, objects: &mut Vec<Node>) {
 
     let api_version = Node::text(node.text_at(&["apiVersion"]));
     let items = match node.take("items") {
-        Some(Node {
-            value: Value::List(items),
-            ..
-        }) => items,
+        Some(Node { value: Value::List(items), .. }) => items,
         Some(item) if !super::scalar::is_null(&item) => vec![item],
         _ => Vec::new(),
     };

@@ -20,15 +20,10 @@ pub fn has_manual_selector(job: &Node) -> bool {
 
 /// Returns true if the selector has no other terms than those that a server generates.
 fn is_selector_generated(job: &Node) -> bool {
-    let labels = job
-        .at(&["spec", "selector", "matchLabels"])
-        .and_then(Node::members)
-        .unwrap_or_default();
+    let labels =
+        job.at(&["spec", "selector", "matchLabels"]).and_then(Node::members).unwrap_or_default();
     let expressions = job.items_at(&["spec", "selector", "matchExpressions"]);
-    labels
-        .iter()
-        .all(|label| UID_LABELS.contains(&&*label.name))
-        && expressions.is_empty()
+    labels.iter().all(|label| UID_LABELS.contains(&&*label.name)) && expressions.is_empty()
 }
 
 /// Returns true if the Job has a selector, and the pod labels for its own UID and name.
@@ -40,8 +35,7 @@ pub fn has_generated_labels(job: &Node) -> bool {
 }
 
 fn has_pod_label(job: &Node, key: &str) -> bool {
-    job.at(&POD_LABELS)
-        .is_some_and(|labels| labels.get(key).is_some())
+    job.at(&POD_LABELS).is_some_and(|labels| labels.get(key).is_some())
 }
 
 /// Gives a Job the selector and pod labels of `old`, the Job that it replaces, or generates them.

@@ -82,11 +82,7 @@ pub fn metadata(stored: &[u8]) -> Option<(&str, &[u8])> {
 /// length was changed by an editor, even in an object of an unknown kind.
 pub fn open(stored: &[u8]) -> Result<Envelope<'_>, DecodeError> {
     let unknown = stored.strip_prefix(MAGIC).ok_or(DecodeError::NotProtobuf)?;
-    let mut envelope = Envelope {
-        api_version: "",
-        kind: "",
-        message: b"",
-    };
+    let mut envelope = Envelope { api_version: "", kind: "", message: b"" };
     let as_text = |bytes| {
         std::str::from_utf8(bytes).map_err(|_| DecodeError::Uncertain("its kind is not UTF-8"))
     };
@@ -109,9 +105,7 @@ pub fn open(stored: &[u8]) -> Result<Envelope<'_>, DecodeError> {
             MESSAGE => envelope.message = bytes,
             CONTENT_ENCODING | CONTENT_TYPE if bytes.is_empty() => {}
             CONTENT_ENCODING | CONTENT_TYPE => {
-                return Err(DecodeError::Uncertain(
-                    "it has a contentEncoding or contentType",
-                ));
+                return Err(DecodeError::Uncertain("it has a contentEncoding or contentType"));
             }
             _ => return Err(DecodeError::Uncertain("its envelope has unknown fields")),
         }
@@ -172,11 +166,7 @@ pub fn is_built_in(api_version: &str, kind: &str) -> bool {
 /// a custom resource, whose kind may also be called Node, Service or Job.
 pub fn built_in_kind(node: &Node) -> &str {
     let kind = node.text_at(&["kind"]);
-    if is_built_in(node.text_at(&["apiVersion"]), kind) {
-        kind
-    } else {
-        ""
-    }
+    if is_built_in(node.text_at(&["apiVersion"]), kind) { kind } else { "" }
 }
 
 /// Encodes an object for storage, in the encoding of the `previous` value of the key. A new
@@ -227,11 +217,7 @@ pub fn encode(
     };
     let message =
         Encoder::strict(schema).encode_message(id, node, &root_path, &["apiVersion", "kind"])?;
-    let envelope = Envelope {
-        api_version,
-        kind,
-        message: &message,
-    };
+    let envelope = Envelope { api_version, kind, message: &message };
     Ok(envelope.encode())
 }
 

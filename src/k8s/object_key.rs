@@ -31,10 +31,7 @@ impl<'k> ObjectKey<'k> {
     /// Splits any key that lies in a resource directory. The name may be empty or contain slashes.
     /// The root is the first segment; [`Roots`] knows longer ones.
     pub fn split(key: &'k [u8]) -> Option<ObjectKey<'k>> {
-        let segment_len = key
-            .strip_prefix(b"/")?
-            .iter()
-            .position(|&byte| byte == b'/')?;
+        let segment_len = key.strip_prefix(b"/")?.iter().position(|&byte| byte == b'/')?;
         // The root includes the slashes before and after its segment.
         ObjectKey::split_at(key, segment_len + 2)
     }
@@ -63,9 +60,7 @@ impl<'k> ObjectKey<'k> {
             resource: key.get(..=root.len() + directory_len)?,
             namespace,
             name,
-            known: Resource::built_in()
-                .iter()
-                .find(|known| known.directory == directory),
+            known: Resource::built_in().iter().find(|known| known.directory == directory),
         })
     }
 
@@ -108,11 +103,8 @@ pub struct Roots(Vec<String>);
 impl Roots {
     /// Finds the clusters among `keys`.
     pub fn find<'k>(keys: impl IntoIterator<Item = &'k [u8]>) -> Roots {
-        let mut roots: Vec<_> = keys
-            .into_iter()
-            .filter_map(Roots::marked_by)
-            .map(str::to_owned)
-            .collect();
+        let mut roots: Vec<_> =
+            keys.into_iter().filter_map(Roots::marked_by).map(str::to_owned).collect();
         roots.sort_unstable();
         roots.dedup();
         Roots(roots)
@@ -188,19 +180,9 @@ mod tests {
     #[test]
     fn a_key_gives_resource_namespace_and_name() {
         let cases = [
-            (
-                "/registry/configmaps/shop/app",
-                "configmaps",
-                Some("shop"),
-                "app",
-            ),
+            ("/registry/configmaps/shop/app", "configmaps", Some("shop"), "app"),
             ("/registry/minions/one", "minions", None, "one"),
-            (
-                "/registry/services/specs/shop/web",
-                "services/specs",
-                Some("shop"),
-                "web",
-            ),
+            ("/registry/services/specs/shop/web", "services/specs", Some("shop"), "web"),
             (
                 "/registry/ex.example.com/gadgets/shop/a",
                 "ex.example.com/gadgets",
@@ -214,13 +196,9 @@ mod tests {
             assert_eq!(found.resource, format!("/registry/{resource}/").as_bytes());
             assert_eq!((found.namespace, found.name), (namespace, name));
         }
-        for key in [
-            "/registry/ranges/serviceips",
-            "/registry",
-            "/a",
-            "compact_rev_key",
-            "/a/b/c/d/e",
-        ] {
+        for key in
+            ["/registry/ranges/serviceips", "/registry", "/a", "compact_rev_key", "/a/b/c/d/e"]
+        {
             assert_eq!(ObjectKey::of(key.as_bytes()), None, "{key}");
         }
     }
@@ -248,24 +226,12 @@ mod tests {
     #[test]
     fn a_key_gives_the_plural_and_the_group() {
         let split = |key: &'static str| ObjectKey::split(key.as_bytes()).expect(key);
-        assert_eq!(
-            split("/registry/minions/a").plural_and_group(),
-            ("nodes", Some(""))
-        );
+        assert_eq!(split("/registry/minions/a").plural_and_group(), ("nodes", Some("")));
         let custom = split("/registry/ex.example.com/gadgets/a");
-        assert_eq!(
-            custom.plural_and_group(),
-            ("gadgets", Some("ex.example.com"))
-        );
-        assert_eq!(
-            split("/registry/widgets/a").plural_and_group(),
-            ("widgets", None)
-        );
+        assert_eq!(custom.plural_and_group(), ("gadgets", Some("ex.example.com")));
+        assert_eq!(split("/registry/widgets/a").plural_and_group(), ("widgets", None));
         // `clients` is a resource, not a namespace.
         let client = split("/openshift.io/oauth/clients/console");
-        assert_eq!(
-            (client.directory, client.namespace),
-            ("oauth/clients", None)
-        );
+        assert_eq!((client.directory, client.namespace), ("oauth/clients", None));
     }
 }

@@ -40,9 +40,9 @@ impl<'o> Identity<'o> {
     /// Returns the built-in resource of the object, also for the second API group of a resource.
     pub fn resource(&self) -> Option<&'static Resource> {
         match group_of(self.api_version) {
-            "extensions" | "events.k8s.io" => Resource::built_in()
-                .iter()
-                .find(|known| known.kind == self.kind),
+            "extensions" | "events.k8s.io" => {
+                Resource::built_in().iter().find(|known| known.kind == self.kind)
+            }
             _ => Resource::of_kind(self.api_version, self.kind),
         }
     }
@@ -78,17 +78,10 @@ impl Location {
     /// Splits a key of this resource, whatever its prefix.
     fn split<'k>(&self, key: &'k str) -> Option<KeyParts<'k>> {
         let (above, name) = key.rsplit_once('/')?;
-        let (above, namespace) = if self.is_namespaced {
-            above.rsplit_once('/')?
-        } else {
-            (above, "")
-        };
+        let (above, namespace) =
+            if self.is_namespaced { above.rsplit_once('/')? } else { (above, "") };
         let root = above.strip_suffix(&self.directory)?;
-        root.ends_with('/').then_some(KeyParts {
-            root,
-            namespace,
-            name,
-        })
+        root.ends_with('/').then_some(KeyParts { root, namespace, name })
     }
 }
 
@@ -127,11 +120,7 @@ impl<'k> KeyParts<'k> {
         if name.contains('/') {
             return None;
         }
-        Some(KeyParts {
-            root,
-            namespace,
-            name,
-        })
+        Some(KeyParts { root, namespace, name })
     }
 
     /// Splits a key whose first segment is taken for the cluster's prefix.
@@ -210,9 +199,7 @@ pub fn check(
     if INTERNAL.contains(&first) {
         return Ok(());
     }
-    let Identity {
-        namespace, name, ..
-    } = *identity;
+    let Identity { namespace, name, .. } = *identity;
     let is_invalid = |name: &&str| matches!(*name, "." | "..") || name.contains(['/', '%']);
     let Some(location) = location else {
         return check_end(key, identity);
@@ -222,20 +209,14 @@ pub fn check(
     }
     let parts = location.split(key).filter(|parts| parts.root == root);
     let Some(parts) = parts else {
-        return Err(Misplaced::Directory(intended_key(
-            relative_key,
-            root,
-            identity,
-            location,
-        )));
+        return Err(Misplaced::Directory(intended_key(relative_key, root, identity, location)));
     };
     if !location.is_namespaced && !namespace.is_empty() {
         return Err(Misplaced::ClusterScoped);
     }
-    for (field, found, expected) in [
-        ("metadata.name", name, parts.name),
-        ("metadata.namespace", namespace, parts.namespace),
-    ] {
+    for (field, found, expected) in
+        [("metadata.name", name, parts.name), ("metadata.namespace", namespace, parts.namespace)]
+    {
         if found.is_empty() && (field == "metadata.name" || location.is_namespaced) {
             return Err(Misplaced::Missing(field));
         }
@@ -277,9 +258,7 @@ fn intended_key(
 
 /// Checks the key of a resource whose directory is unknown, such as one of an aggregated API.
 fn check_end(key: &str, identity: &Identity<'_>) -> Result<(), Misplaced> {
-    let Identity {
-        namespace, name, ..
-    } = *identity;
+    let Identity { namespace, name, .. } = *identity;
     if name.is_empty() {
         return Ok(());
     }
@@ -292,11 +271,7 @@ fn check_end(key: &str, identity: &Identity<'_>) -> Result<(), Misplaced> {
     } else if !namespace.is_empty() && parent_name != namespace {
         // A key without a namespace ends in GROUP/RESOURCE/NAME.
         let lacks_namespace = directory.ends_with(&format!("/{}", group_of(identity.api_version)));
-        let directory = if lacks_namespace {
-            parent_path
-        } else {
-            directory
-        };
+        let directory = if lacks_namespace { parent_path } else { directory };
         let key = format!("{directory}/{namespace}/{name}");
         ("metadata.namespace", namespace, key)
     } else {

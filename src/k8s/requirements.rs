@@ -43,10 +43,7 @@ impl fmt::Display for Unmet {
         const APPLY: &str = "apply the manifest with kubectl once the cluster is up";
         match self {
             Unmet::Unassigned(field) => {
-                write!(
-                    f,
-                    "only a running kube-apiserver can assign {field}: {APPLY}"
-                )?;
+                write!(f, "only a running kube-apiserver can assign {field}: {APPLY}")?;
                 if *field == "spec.clusterIP" {
                     f.write_str(", or give a free address of the service IP range")?;
                 }
@@ -57,10 +54,9 @@ impl fmt::Display for Unmet {
                 "a Pod gets its service account token, priority and status from a running \
                  kube-apiserver: {APPLY}"
             ),
-            Unmet::Required(field) => write!(
-                f,
-                "{field} is required, and controllers fail without it: add that field"
-            ),
+            Unmet::Required(field) => {
+                write!(f, "{field} is required, and controllers fail without it: add that field")
+            }
             Unmet::Invalid { field, rule } => write!(f, "{field} {rule}: correct that field"),
             Unmet::Immutable(field) => write!(
                 f,
@@ -236,9 +232,7 @@ fn nonempty_at<'n>(object: &'n Node, path: &str) -> Option<&'n Node> {
             _ => scalar::is_null(node) || node.as_text() == Some(""),
         }
     }
-    path.split('.')
-        .try_fold(object, Node::get)
-        .filter(|node| !is_empty(node))
+    path.split('.').try_fold(object, Node::get).filter(|node| !is_empty(node))
 }
 
 fn items_at<'n>(object: &'n Node, path: &str) -> &'n [Node] {
@@ -310,10 +304,7 @@ fn check_workload(object: &Node, kind: &str, spec: &str, unmet: &mut Vec<Unmet>)
 /// Checks the fields that the Job controller dereferences without a test.
 fn check_job(job: &Node, unmet: &mut Vec<Unmet>) {
     // Zero is a valid number here.
-    let has = |name| {
-        job.at(&["spec", name])
-            .is_some_and(|field| !scalar::is_null(field))
-    };
+    let has = |name| job.at(&["spec", name]).is_some_and(|field| !scalar::is_null(field));
     if job.text_at(&["spec", "completionMode"]) == "Indexed" {
         // The default of one completion applies only if `parallelism` is missing too.
         if !has("completions") && has("parallelism") {
@@ -414,9 +405,7 @@ fn check_definition(object: &Node, unmet: &mut Vec<Unmet>) {
     let is_true =
         |node: &Node, path| nonempty_at(node, path).is_some_and(|on| on.value == Value::Bool(true));
     let versions = items_at(object, "spec.versions");
-    let storage_versions = versions
-        .iter()
-        .filter(|version| is_true(version, "storage"));
+    let storage_versions = versions.iter().filter(|version| is_true(version, "storage"));
     if storage_versions.count() != 1 && nonempty_at(object, "spec.version").is_none() {
         let rule = "must have exactly one version with `storage: true`";
         unmet.push(invalid("spec.versions", rule));

@@ -119,16 +119,13 @@ impl Resource {
 
     /// Returns false for a built-in resource whose objects have no namespace.
     pub fn is_namespaced(&self) -> bool {
-        !ROWS
-            .iter()
-            .any(|&[name, .., scope]| scope == "Cluster" && name == self.name)
+        !ROWS.iter().any(|&[name, .., scope]| scope == "Cluster" && name == self.name)
     }
 
     /// Returns the built-in resource of a kind.
     pub fn of_kind(api_version: &str, kind: &str) -> Option<&'static Resource> {
         let group = group_of(api_version);
-        ALL.iter()
-            .find(|known| known.kind == kind && known.group == group)
+        ALL.iter().find(|known| known.kind == kind && known.group == group)
     }
 }
 

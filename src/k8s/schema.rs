@@ -248,10 +248,7 @@ impl MessageType {
     /// Returns the field with this number, and its index.
     pub fn by_number(&self, number: u32) -> Option<(usize, &Field)> {
         let number_at = |&index: &usize| self.fields.get(index).map(|field| field.number);
-        let position = self
-            .by_number
-            .binary_search_by_key(&Some(number), number_at)
-            .ok()?;
+        let position = self.by_number.binary_search_by_key(&Some(number), number_at).ok()?;
         let index = *self.by_number.get(position)?;
         Some((index, self.fields.get(index)?))
     }

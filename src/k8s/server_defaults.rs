@@ -179,9 +179,7 @@ fn is_complete(value: &[u8], before: &[u8]) -> bool {
             .any(|field| field.number == number && field.bytes().is_ok_and(|b| !b.is_empty()))
     };
     let is_namespaced = || {
-        let resource = Resource::built_in()
-            .iter()
-            .find(|resource| resource.kind == kind);
+        let resource = Resource::built_in().iter().find(|resource| resource.kind == kind);
         resource.is_none_or(Resource::is_namespaced)
     };
 
@@ -198,9 +196,7 @@ fn is_complete(value: &[u8], before: &[u8]) -> bool {
 
 /// Returns a field of `metadata`, unless it is missing or null.
 fn metadata_field<'n>(object: &'n Node, name: &str) -> Option<&'n Node> {
-    object
-        .at(&["metadata", name])
-        .filter(|node| !scalar::is_null(node))
+    object.at(&["metadata", name]).filter(|node| !scalar::is_null(node))
 }
 
 /// Sets the metadata that the server controls, regardless of what the client wrote.
@@ -221,13 +217,9 @@ fn set_metadata(
     } else if !key.namespace.is_empty() {
         set_missing(metadata, "namespace", Some(&Node::text(key.namespace)));
     }
-    for (name, new) in [
-        ("uid", new_uid()),
-        (
-            "creationTimestamp",
-            creation_timestamp().unwrap_or_default(),
-        ),
-    ] {
+    for (name, new) in
+        [("uid", new_uid()), ("creationTimestamp", creation_timestamp().unwrap_or_default())]
+    {
         match previous(name) {
             Some(previous) => metadata.set(name, previous.clone()),
             None => set_missing(metadata, name, Some(&Node::text(new))),
@@ -266,28 +258,16 @@ fn new_uid(key: &[u8], value: &[u8]) -> String {
         .chain_update(key)
         .chain_update(value)
         .finalize();
-    let hex: String = hash
-        .iter()
-        .take(16)
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let hex: String = hash.iter().take(16).map(|byte| format!("{byte:02x}")).collect();
     let part = |range| hex.get(range).unwrap_or_default();
     // Formatted as a version 4 (random) UUID.
-    format!(
-        "{}-{}-4{}-8{}-{}",
-        part(0..8),
-        part(8..12),
-        part(13..16),
-        part(17..20),
-        part(20..32)
-    )
+    format!("{}-{}-4{}-8{}-{}", part(0..8), part(8..12), part(13..16), part(17..20), part(20..32))
 }
 
 /// Sets a member that is missing, null or empty.
 fn set_missing(map: &mut Node, name: &str, node: Option<&Node>) {
-    let is_missing = map
-        .get(name)
-        .is_none_or(|node| scalar::is_null(node) || node.as_text() == Some(""));
+    let is_missing =
+        map.get(name).is_none_or(|node| scalar::is_null(node) || node.as_text() == Some(""));
     if is_missing && let Some(node) = node {
         map.set(name, node.clone());
     }
@@ -467,10 +447,7 @@ fn inherit_metadata(manifest: &mut Node, old: &Node) {
     let annotations = old.at(&["metadata", "annotations"]).and_then(Node::members);
     for annotation in annotations.unwrap_or_default() {
         let name = &*annotation.name;
-        if STATE_ANNOTATIONS
-            .iter()
-            .any(|prefix| name.starts_with(prefix))
-        {
+        if STATE_ANNOTATIONS.iter().any(|prefix| name.starts_with(prefix)) {
             keep_field(manifest, old, &["metadata", "annotations", name]);
         }
     }

@@ -77,9 +77,7 @@ pub fn is_in_range(address: IpAddr, cidr: &str) -> bool {
         }
         _ => return false,
     };
-    length
-        .parse()
-        .is_ok_and(|length: u32| length <= common_bits)
+    length.parse().is_ok_and(|length: u32| length <= common_bits)
 }
 
 /// Returns the cluster IPs and node ports of a Service, as text: `node port 30080`.
@@ -156,11 +154,8 @@ pub fn keep_allocations(service: &mut Node, old: &Node) {
 /// Gives each port without a node port that of the former port with the same name, unless another
 /// port asks for that number.
 fn keep_node_ports(ports: &mut [Node], old_ports: &[Node]) {
-    let requested_numbers: Vec<String> = ports
-        .iter()
-        .filter_map(|port| port_number(port, "nodePort"))
-        .map(str::to_owned)
-        .collect();
+    let requested_numbers: Vec<String> =
+        ports.iter().filter_map(|port| port_number(port, "nodePort")).map(str::to_owned).collect();
     for port in ports {
         let is_same = |old: &&Node| old.text_at(&["name"]) == port.text_at(&["name"]);
         let old = old_ports.iter().find(is_same);

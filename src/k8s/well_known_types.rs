@@ -196,13 +196,10 @@ pub fn read_duration(text: &str) -> Option<i64> {
 
 /// Returns true if `text` is a valid quantity: a number with an optional suffix or exponent.
 pub fn is_quantity(text: &str) -> bool {
-    const UNITS: [&str; 16] = [
-        "", "n", "u", "m", "k", "M", "G", "T", "P", "E", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei",
-    ];
+    const UNITS: [&str; 16] =
+        ["", "n", "u", "m", "k", "M", "G", "T", "P", "E", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
     let number = text.strip_prefix(['+', '-']).unwrap_or(text);
-    let end = number
-        .find(|c: char| !c.is_ascii_digit() && c != '.')
-        .unwrap_or(number.len());
+    let end = number.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(number.len());
     let (number, unit) = number.split_at_checked(end).unwrap_or_default();
     let points = number.bytes().filter(|&byte| byte == b'.').count();
     let has_digits = number.len() > points;
@@ -251,10 +248,7 @@ mod tests {
         let shown = write_time(1_766_495_533, 490_084_070, Precision::Microseconds);
         assert_eq!(shown.as_deref(), Some("2025-12-23T13:12:13.490084Z"));
         assert_eq!(write_time(0, 1, Precision::Seconds), None);
-        assert_eq!(
-            read_time("2025-12-23T13:12:13.490084070Z", Precision::Microseconds),
-            None
-        );
+        assert_eq!(read_time("2025-12-23T13:12:13.490084070Z", Precision::Microseconds), None);
     }
 
     #[test]
@@ -313,14 +307,11 @@ mod tests {
 
     #[test]
     fn quantities_are_known_by_their_syntax() {
-        for text in [
-            "0", "1.5", "100m", "1Gi", "12e6", "1E", "1E3", ".5", "5.", "-1k", "+2",
-        ] {
+        for text in ["0", "1.5", "100m", "1Gi", "12e6", "1E", "1E3", ".5", "5.", "-1k", "+2"] {
             assert!(is_quantity(text), "{text}");
         }
-        for text in [
-            "", "1.5x", "1gb", "Gi", ".", "1 Gi", "1.2.3", "e3", "1e", "--1", "1KI", "0x1",
-        ] {
+        for text in ["", "1.5x", "1gb", "Gi", ".", "1 Gi", "1.2.3", "e3", "1e", "--1", "1KI", "0x1"]
+        {
             assert!(!is_quantity(text), "{text}");
         }
     }

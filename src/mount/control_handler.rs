@@ -97,11 +97,7 @@ impl ControlHandler {
 
     /// Returns the outcome of an unmount that found no mount in this mount namespace.
     fn outcome_if_not_mounted(&self) -> UnmountAttempt {
-        if self.own_mount.is_alive() {
-            UnmountAttempt::NotHere
-        } else {
-            UnmountAttempt::Ended
-        }
+        if self.own_mount.is_alive() { UnmountAttempt::NotHere } else { UnmountAttempt::Ended }
     }
 }
 
@@ -318,14 +314,9 @@ impl CommitDiscardHandler {
         }
         let work = || match request {
             ControlRequest::Commit(policy) => self.commit(policy),
-            ControlRequest::Discard => {
-                self.discard()
-                    .map(Message::from)
-                    .map_err(|error| RequestFailure {
-                        message: format!("nothing was discarded: {error}").into(),
-                        error,
-                    })
-            }
+            ControlRequest::Discard => self.discard().map(Message::from).map_err(|error| {
+                RequestFailure { message: format!("nothing was discarded: {error}").into(), error }
+            }),
         };
         let result = match listener {
             Some(listener) => self.store.progress.during(listener, work),
@@ -348,10 +339,7 @@ impl CommitDiscardHandler {
         if report.failed {
             report.message.text.push_str(&self.describe_pending_edits());
             log::error!("{}", report.message);
-            return Err(RequestFailure {
-                error: Error::NotCommitted,
-                message: report.message,
-            });
+            return Err(RequestFailure { error: Error::NotCommitted, message: report.message });
         }
         if !log::log_enabled!(log::Level::Info) {
             logging::record_end(report.failed, &report.message);
@@ -382,10 +370,9 @@ impl Control for CommitDiscardHandler {
     fn command(&self, command: &[u8]) -> Result<(), Error> {
         let word = String::from_utf8_lossy(command.trim_ascii());
         match ControlRequest::parse(&word) {
-            Some(request) => self
-                .run_request(request, None)
-                .map(drop)
-                .map_err(|failed| failed.error),
+            Some(request) => {
+                self.run_request(request, None).map(drop).map_err(|failed| failed.error)
+            }
             None => {
                 let outcome = format!(
                     "unknown command {word:?}: write commit [--strict] [--force], or discard"

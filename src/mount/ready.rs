@@ -114,9 +114,7 @@ fn probe_result(output: Output) -> io::Result<()> {
     if output.status.success() {
         Ok(())
     } else {
-        Err(io::Error::other(
-            String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-        ))
+        Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()))
     }
 }
 
@@ -157,9 +155,7 @@ fn send_probes(point: &Path, mount_id: &str) -> io::Result<()> {
         let threads = threads?;
         send_request()?;
         for thread in threads {
-            thread
-                .join()
-                .map_err(|_| io::Error::other("a thread has failed"))??;
+            thread.join().map_err(|_| io::Error::other("a thread has failed"))??;
         }
         Ok(())
     })

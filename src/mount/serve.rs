@@ -77,31 +77,16 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
         Failure::new(format!("cannot block signals: {}", e.desc()), next)
     })?;
     let (mount, session) = session::begin(plan, store, in_background)?;
-    let undo = Undo {
-        mount: &mount,
-        in_background,
-    };
+    let undo = Undo { mount: &mount, in_background };
     let mut live = announce_and_start(mode, plan, store, session, blocked_signals, &undo)?;
     let background_check = damage::check_in_background(store);
 
-    let MountEnd {
-        session,
-        exit,
-        interrupted,
-    } = wait_for_end(
-        &live.event_rx,
-        &mount,
-        &live.own_mount,
-        store,
-        live.command.take(),
-    );
+    let MountEnd { session, exit, interrupted } =
+        wait_for_end(&live.event_rx, &mount, &live.own_mount, store, live.command.take());
     drop(background_check);
     // A shell whose terminal was closed can exit as if the user had typed `exit`.
     let terminal_closed = command_has_terminal && !io::stdin().is_terminal();
-    let exit = exit.map(|exit| Exit {
-        hung_up: exit.hung_up || terminal_closed,
-        ..exit
-    });
+    let exit = exit.map(|exit| Exit { hung_up: exit.hung_up || terminal_closed, ..exit });
     if let (ServeMode::Command(command), Some(exit)) = (mode, exit)
         && !mentions_mount_variable(command)
         && exit.status < command::NOT_RUN
@@ -117,10 +102,7 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
         chosen_action = confirm_damage(store, &live.event_rx);
     }
     let report = conclude(session, live, store, chosen_action, in_background);
-    Ok(Ended {
-        report,
-        command: exit.map(|exit| exit.status),
-    })
+    Ok(Ended { report, command: exit.map(|exit| exit.status) })
 }
 
 /// Reports the mount as ready to the user and to the waiting parent, and starts the command.
@@ -132,15 +114,7 @@ fn announce_and_start(
     blocked_signals: Blocked,
     undo: &Undo<'_>,
 ) -> Result<LiveMount> {
-    let Session {
-        own_mount,
-        commits,
-        socket,
-        accessed,
-        no_prefetch,
-        events,
-        event_rx,
-    } = session;
+    let Session { own_mount, commits, socket, accessed, no_prefetch, events, event_rx } = session;
     let command_pid = matches!(mode, ServeMode::Command(_)).then(Arc::<OnceLock<u32>>::default);
     let handler = ControlHandler {
         vfs: store.vfs(),
@@ -182,14 +156,7 @@ fn announce_and_start(
             Some(running)
         }
     };
-    Ok(LiveMount {
-        event_rx,
-        own_mount,
-        commits,
-        server,
-        command,
-        accessed,
-    })
+    Ok(LiveMount { event_rx, own_mount, commits, server, command, accessed })
 }
 
 /// Starts the thread that sends each terminating signal to `events`.
@@ -218,9 +185,7 @@ fn print_keys_location(plan: &MountPlan, store: &Store) {
     let Some(summary) = store.vfs().key_tree_summary() else {
         return;
     };
-    let keys = summary
-        .keys
-        .map_or(String::new(), |keys| format!(", {keys} keys"));
+    let keys = summary.keys.map_or(String::new(), |keys| format!(", {keys} keys"));
     say(&format!(
         "etcd's keys are in {} (revision {}{keys})",
         plan.point.path().join(summary.name).join("").maybe_quote(),
@@ -257,9 +222,7 @@ fn listen(
 
 /// Returns true if the command line names the environment variable with the mount point.
 fn mentions_mount_variable(command: &[OsString]) -> bool {
-    command
-        .iter()
-        .any(|word| word.to_string_lossy().contains(command::MOUNT))
+    command.iter().any(|word| word.to_string_lossy().contains(command::MOUNT))
 }
 
 /// Returns the note for a command that never accessed the mount. Users expect the command to run
@@ -320,9 +283,7 @@ fn conclude(
             show_on_terminal(doing, percent);
         }
     });
-    let report = store
-        .progress
-        .during(listener, || finish::finish(store, action));
+    let report = store.progress.during(listener, || finish::finish(store, action));
     drop(slow_notice);
 
     let delivered = waiters.is_some_and(|waiters| waiters.send_report(&report));
@@ -369,11 +330,7 @@ pub fn decide_on_command_exit(
     if let Some(damage) = store.damage_to_confirm_at_end() {
         situation.push_str(&format!("\n{damage}"));
     }
-    Some(prompt_for_action(
-        &situation,
-        FinalAction::CommandFailed,
-        event_rx,
-    ))
+    Some(prompt_for_action(&situation, FinalAction::CommandFailed, event_rx))
 }
 
 /// Prompts the user if the edits have damage warnings. Returns `None` for an ordinary commit.
@@ -395,10 +352,6 @@ fn prompt_for_action(
         ("discard", on_discard),
         ("keep", FinalAction::Keep),
     ];
-    let is_interrupted = || {
-        event_rx
-            .try_iter()
-            .any(|event| matches!(event, Event::Signal(_)))
-    };
+    let is_interrupted = || event_rx.try_iter().any(|event| matches!(event, Event::Signal(_)));
     prompt::choose(situation, question, choices, is_interrupted).unwrap_or(FinalAction::Keep)
 }

@@ -87,10 +87,7 @@ pub fn begin(
     let mut clone_device = syscall::can_open_device();
     loop {
         let (device, mount) = syscall::mount(plan)?;
-        let undo = Undo {
-            mount: &mount,
-            in_background,
-        };
+        let undo = Undo { mount: &mount, in_background };
         match start(device, &undo, plan, store, clone_device) {
             Ok(session) => return Ok((mount, session)),
             Err(StartError::CloneUnsupported) => clone_device = false,
@@ -201,8 +198,5 @@ fn config(plan: &MountPlan, clone_device: bool) -> fuser::Config {
 
 /// Returns true if the kernel does not support an ioctl. Linux before 4.5 cannot clone the device.
 fn is_unsupported(e: &io::Error) -> bool {
-    matches!(
-        Errno::from_io_error(e),
-        Some(Errno::NOSYS | Errno::NOTTY | Errno::INVAL)
-    )
+    matches!(Errno::from_io_error(e), Some(Errno::NOSYS | Errno::NOTTY | Errno::INVAL))
 }

@@ -114,11 +114,7 @@ pub fn wait_for_end(
             }
         }
     };
-    MountEnd {
-        session,
-        exit,
-        interrupted,
-    }
+    MountEnd { session, exit, interrupted }
 }
 
 /// Warns that the mount has ended while its command runs.
@@ -157,10 +153,7 @@ fn unmount_everywhere(own_mount: &OwnMount, store: &Store) -> bool {
                 }
             }
             Err(reason) => {
-                log::warn!(
-                    "{} cannot be unmounted: {reason}",
-                    place.point.maybe_quote()
-                );
+                log::warn!("{} cannot be unmounted: {reason}", place.point.maybe_quote());
             }
         }
         own_mount.flush();

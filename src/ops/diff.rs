@@ -34,11 +34,7 @@ impl Printer {
     /// Creates a printer that shows values in `form`. With `stat` it prints only a summary.
     pub fn new(form: Form, stat: bool) -> Printer {
         Printer {
-            diff: Diff {
-                out: BufWriter::new(io::stdout().lock()),
-                form,
-                colours: wants_colours(),
-            },
+            diff: Diff { out: BufWriter::new(io::stdout().lock()), form, colours: wants_colours() },
             stat: stat.then(Stat::default),
             is_different: false,
             write_error: None,
@@ -49,9 +45,7 @@ impl Printer {
     pub fn print_staged(&mut self, change: &Change<'_>) {
         let shown = ShownChange::from(&change.pending);
         let values = change.values();
-        let [old, new] = values
-            .each_ref()
-            .map(|value| value.as_deref().map(ChangeValue::of));
+        let [old, new] = values.each_ref().map(|value| value.as_deref().map(ChangeValue::of));
         let _ = self.print_change(&shown, [old, new]);
     }
 
@@ -67,11 +61,7 @@ impl Printer {
         } else if self.write_error.is_none() {
             self.write_error = self.diff.write_change(change, sides).err();
         }
-        if self.has_failed() {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        }
+        if self.has_failed() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
     /// Returns true after a write error.

@@ -131,11 +131,7 @@ impl DatabaseSource {
         meta: Option<u8>,
         earlier_edits: Option<Decision>,
     ) -> Result<Store> {
-        let purpose = if self.view.read_only {
-            Purpose::Read
-        } else {
-            Purpose::Edit(destination)
-        };
+        let purpose = if self.view.read_only { Purpose::Read } else { Purpose::Edit(destination) };
         let state = meta.map_or(State::Current, State::Meta);
         let store = (self.opener)(self, purpose, state)?.store;
         damage::check_before_mount(&store);

@@ -259,10 +259,9 @@ impl Job {
                 let next = space_advice(source).unwrap_or("Write a copy to another disk.");
                 Failure::new(what, next).with_kind(kind_of(why))
             }
-            _ => Failure::new(
-                what,
-                format!("See whether {shown} is damaged: boltfs check {shown}"),
-            ),
+            _ => {
+                Failure::new(what, format!("See whether {shown} is damaged: boltfs check {shown}"))
+            }
         }
     }
 }

@@ -81,11 +81,7 @@ impl Load {
         }
         let source = DatabaseSource {
             database: self.database.clone(),
-            view: ViewOptions {
-                raw: true,
-                wal: self.wal.clone(),
-                ..ViewOptions::default()
-            },
+            view: ViewOptions { raw: true, wal: self.wal.clone(), ..ViewOptions::default() },
             wait: self.wait,
             force: false,
             snapshot: false,
@@ -116,10 +112,7 @@ impl Load {
         if self.destination != Destination::DryRun {
             create(&self.database, spool)?;
         }
-        Ok(Loaded::Created {
-            buckets: spool.summary.buckets,
-            keys: spool.summary.keys,
-        })
+        Ok(Loaded::Created { buckets: spool.summary.buckets, keys: spool.summary.keys })
     }
 }
 
@@ -132,10 +125,7 @@ fn low_sequence_failure(low: &LowSequence) -> Failure {
             low.highest_id,
             sequence.as_deref().unwrap_or("no sequence")
         ),
-        format!(
-            "To raise it, {}",
-            sequence_advice(&low.path, low.highest_id)
-        ),
+        format!("To raise it, {}", sequence_advice(&low.path, low.highest_id)),
     )
 }
 
@@ -218,15 +208,9 @@ pub fn stage(store: &Store, spool: Spool, force: bool) -> Result<()> {
     // The commit does not validate streamed keys. So every key is staged if boltfs knows the
     // application, or if the input has an ID above the sequence of its bucket.
     let streams_new_buckets = vfs.program().is_none() && spool.summary.low_sequence.is_none();
-    let guarded_bucket = vfs
-        .program()
-        .filter(|_| !force)
-        .map(|program| program.names().records.as_bytes());
-    let mut stager = Stager {
-        vfs: &vfs,
-        streams_new_buckets,
-        kept_sequences: 0,
-    };
+    let guarded_bucket =
+        vfs.program().filter(|_| !force).map(|program| program.names().records.as_bytes());
+    let mut stager = Stager { vfs: &vfs, streams_new_buckets, kept_sequences: 0 };
     let mut stack = vec![Level {
         key: &[],
         ino: Ino::ROOT,
@@ -357,9 +341,7 @@ impl<'a> Stager<'a> {
                 return Err(Refusal::Conflict("is a view of etcd's keys, not a bucket"));
             }
             (_, None) if key.len() > MAX_KEY => {
-                return Err(Refusal::Conflict(
-                    "has a name so long that it needs a new database",
-                ));
+                return Err(Refusal::Conflict("has a name so long that it needs a new database"));
             }
             (_, None) => None,
         };
@@ -376,12 +358,7 @@ impl<'a> Stager<'a> {
         if self.streams_new_buckets && base.is_none() {
             return Ok(None);
         }
-        Ok(Some(Level {
-            key,
-            ino,
-            base,
-            records: record.children(),
-        }))
+        Ok(Some(Level { key, ino, base, records: record.children() }))
     }
 
     fn is_key_tree(&self, key: &[u8]) -> bool {

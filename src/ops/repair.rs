@@ -195,12 +195,10 @@ impl FileRepair {
             notes.push(note);
         }
         let keys = report.counts.keys;
-        let result = self
-            .job
-            .write(Start::Database, &has_all_keys(report), |disk| {
-                let committed = self.plan.commit(disk, base, report)?;
-                Ok((committed.meta, committed))
-            })?;
+        let result = self.job.write(Start::Database, &has_all_keys(report), |disk| {
+            let committed = self.plan.commit(disk, base, report)?;
+            Ok((committed.meta, committed))
+        })?;
         notes.extend(result.notes);
         notes.extend(unlisted_pages(result.value.pages_unlisted));
         if report.findings.dropped() > 0 {
@@ -241,11 +239,7 @@ fn has_findings(examination: &Examination) -> bool {
 }
 
 fn trust_in(examination: &Examination) -> Trust {
-    if examination.is_verified() {
-        Trust::Verified
-    } else {
-        Trust::Unverified
-    }
+    if examination.is_verified() { Trust::Verified } else { Trust::Unverified }
 }
 
 fn damage_refusal(examination: &Examination, can_be_forced: bool) -> Refusal {
@@ -260,10 +254,7 @@ fn damage_refusal(examination: &Examination, can_be_forced: bool) -> Refusal {
 fn newer_state(base: &Snapshot) -> Option<Snapshot> {
     // Without a newer meta page, `base` is the current state.
     base.newer()?;
-    let options = OpenOptions {
-        meta: None,
-        allow_truncated: true,
-    };
+    let options = OpenOptions { meta: None, allow_truncated: true };
     Snapshot::open(base.map().clone(), options).ok()
 }
 
@@ -271,14 +262,9 @@ fn newer_state(base: &Snapshot) -> Option<Snapshot> {
 fn explain_refusal(path: &Path, refusal: &Refusal, salvage: &str) -> Failure {
     let shown = path.maybe_quote();
     let (what, force_effect) = match refusal {
-        Refusal::Damaged {
-            first,
-            errors,
-            can_be_forced,
-        } => {
-            let first = first
-                .as_ref()
-                .map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
+        Refusal::Damaged { first, errors, can_be_forced } => {
+            let first =
+                first.as_ref().map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
             let what = format!(
                 "content of {shown} is damaged ({}), and no complete state was found{first}",
                 count(*errors, "error")

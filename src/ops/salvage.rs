@@ -89,13 +89,7 @@ impl SalvageRequest {
         warn_of_edits(path);
         let progress = Progress::shown(path);
         let salvaged = read(&target, &progress)?;
-        let Salvaged {
-            source,
-            new,
-            meta,
-            start,
-            lost,
-        } = salvaged;
+        let Salvaged { source, new, meta, start, lost } = salvaged;
         let size = new.file.size().unwrap_or(0);
         let copy = Target::Copy(new, Model::plain(&source));
         let _locked =

@@ -42,10 +42,7 @@ impl Output {
         let path = resolve_new(output, NewFileOption::Output, database, None)?;
         let claim = output_lock::claim(&path)?;
         warn_of_edits(database);
-        Ok(Output {
-            path,
-            _claim: claim,
-        })
+        Ok(Output { path, _claim: claim })
     }
 
     /// Gives the copy of `database` its name.
@@ -53,19 +50,10 @@ impl Output {
     /// # Errors
     /// The new file cannot be written.
     pub fn publish(&self, database: &Path, verified: VerifiedCopy) -> Result<CommittedCopy> {
-        let VerifiedCopy {
-            source,
-            copied,
-            how,
-            trailer,
-            ..
-        } = verified;
+        let VerifiedCopy { source, copied, how, trailer, .. } = verified;
         let LiveCopy { new, meta, .. } = copied;
         let progress = Progress::shown(database);
-        let model = Model {
-            trailer,
-            ..Model::plain(&source)
-        };
+        let model = Model { trailer, ..Model::plain(&source) };
         let (copy, ()) = write(Target::Copy(new, model), &progress, |_| Ok((meta, ())))
             .map_err(|e| copy::failed(&self.path, &e))?;
         Ok(CommittedCopy {

@@ -89,12 +89,7 @@ pub fn wipe(job: &Job, force: bool) -> Result<Wiped> {
         }
         commit_and_overwrite(job, &unused, &mut notes)?
     };
-    Ok(Wiped {
-        database: path.to_owned(),
-        effect,
-        pages_with_slack: unused.slack,
-        notes,
-    })
+    Ok(Wiped { database: path.to_owned(), effect, pages_with_slack: unused.slack, notes })
 }
 
 /// Commits the content again, and then overwrites the space that the new state does not use.
@@ -127,10 +122,8 @@ fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
     if hidden.symlink_metadata().is_err() {
         return Ok(());
     }
-    let leftover = format!(
-        "{}, a copy that an interrupted command left behind",
-        hidden.maybe_quote()
-    );
+    let leftover =
+        format!("{}, a copy that an interrupted command left behind", hidden.maybe_quote());
     if dry_run {
         say(&format!("dry run: would remove {leftover}"));
         return Ok(());

@@ -76,11 +76,7 @@ impl NumberLayout {
         } else {
             (BigEndian, false)
         };
-        Some(NumberLayout {
-            width: value.len(),
-            order,
-            is_float,
-        })
+        Some(NumberLayout { width: value.len(), order, is_float })
     }
 
     /// Returns the `boltfs value` command that prints `number` in this layout.
@@ -127,9 +123,7 @@ pub fn typed_number(value: &[u8]) -> Option<&str> {
         return None;
     }
     let text = str::from_utf8(value.trim_ascii()).ok()?;
-    text.parse::<f64>()
-        .is_ok_and(f64::is_finite)
-        .then_some(text)
+    text.parse::<f64>().is_ok_and(f64::is_finite).then_some(text)
 }
 
 /// Returns the layout of `old` if it is a binary number and `new` cannot be one in the same layout:

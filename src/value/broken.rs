@@ -17,19 +17,12 @@ pub fn describe_syntax_error(text: &[u8]) -> Option<String> {
     }
     let e = serde_json::from_slice::<IgnoredAny>(text).err()?;
     if e.classify() == Category::Eof {
-        return Some(format!(
-            "line {}: a bracket or quote is not closed",
-            e.line()
-        ));
+        return Some(format!("line {}: a bracket or quote is not closed", e.line()));
     }
     let message = e.to_string();
-    let message = message
-        .rsplit_once(" at line ")
-        .map_or(&*message, |(cause, _)| cause);
+    let message = message.rsplit_once(" at line ").map_or(&*message, |(cause, _)| cause);
     let (before, rest) = text.split_at(error_offset(text, &e).min(text.len()));
-    let next = str::from_utf8(rest)
-        .ok()
-        .and_then(|rest| rest.chars().next());
+    let next = str::from_utf8(rest).ok().and_then(|rest| rest.chars().next());
     let cause = match next {
         Some(close @ ('}' | ']')) if before.trim_ascii_end().ends_with(b",") => {
             format!("there is a comma before {close}")
@@ -64,22 +57,12 @@ mod tests {
             ("{\n  \"a\": 1,\n}", "line 3: there is a comma before }"),
             ("[1,]", "line 1: there is a comma before ]"),
             ("{\n“a”: 1}", "line 2: “ is no quote of JSON, which is \""),
-            (
-                "{\n  \"a\": “b”}",
-                "line 2: “ is no quote of JSON, which is \"",
-            ),
+            ("{\n  \"a\": “b”}", "line 2: “ is no quote of JSON, which is \""),
             ("{\n  a: 1}", "line 2: key must be a string"),
-            (
-                "{\"a\":\n [1, 2",
-                "line 2: a bracket or quote is not closed",
-            ),
+            ("{\"a\":\n [1, 2", "line 2: a bracket or quote is not closed"),
             ("[1]\nx", "line 2: trailing characters"),
         ] {
-            assert_eq!(
-                describe_syntax_error(text.as_bytes()).as_deref(),
-                Some(wanted),
-                "{text}"
-            );
+            assert_eq!(describe_syntax_error(text.as_bytes()).as_deref(), Some(wanted), "{text}");
         }
         let latin = b"[1,\n\"Gr\xfc\xdfe\"]";
         let wanted = "line 2 has a letter that is not UTF-8";

@@ -83,10 +83,7 @@ fn write_readings(out: &mut Out, value: &[u8], depth: usize) {
         return;
     }
     if let Some((kind, content)) = packed::decompress(value) {
-        out.line(format_args!(
-            "can be {kind}, {} bytes uncompressed:",
-            content.len()
-        ));
+        out.line(format_args!("can be {kind}, {} bytes uncompressed:", content.len()));
         out.indented(|out| {
             if text::is_text(&content) {
                 out.text(&text::shown(&content));
@@ -100,9 +97,7 @@ fn write_readings(out: &mut Out, value: &[u8], depth: usize) {
         out.line(format_args!("can be a time, as Go stores it: {time}"));
     }
     if let Some(key) = packed::vault_key(value) {
-        out.line(format_args!(
-            "can be encrypted by Vault, with key {key} of its keyring"
-        ));
+        out.line(format_args!("can be encrypted by Vault, with key {key} of its keyring"));
     }
     write_prefixed_json(out, value);
     if gob::write_reading(out, value, depth, write_field) {
@@ -159,17 +154,11 @@ fn write_field(out: &mut Out, name: &str, value: &[u8], depth: usize) {
     } else if let Some(time) = numbers::parse_go_time(value) {
         out.value(name, format_args!("{time}"));
     } else if depth < MAX_DEPTH && gob::is_structure(value) {
-        out.block(name, |out| {
-            gob::write_structure(out, value, depth + 1, write_field)
-        });
+        out.block(name, |out| gob::write_structure(out, value, depth + 1, write_field));
     } else if depth < MAX_DEPTH && msgpack::is_structure(value) {
-        out.block(name, |out| {
-            msgpack::write_reading(out, value, depth + 1, write_field)
-        });
+        out.block(name, |out| msgpack::write_reading(out, value, depth + 1, write_field));
     } else if depth < MAX_DEPTH && protobuf::is_message(value) {
-        out.block(name, |out| {
-            protobuf::write_fields(out, value, depth + 1, write_field)
-        });
+        out.block(name, |out| protobuf::write_fields(out, value, depth + 1, write_field));
     } else {
         out.value(name, format_args!("{}", hex(value)));
     }
@@ -179,9 +168,7 @@ fn write_field(out: &mut Out, name: &str, value: &[u8], depth: usize) {
 fn write_hex_dump(out: &mut Out, value: &[u8]) {
     const SHOWN_BYTES: usize = 1024;
     const BYTES_PER_LINE: usize = 16;
-    let lines = value
-        .chunks(BYTES_PER_LINE)
-        .take(SHOWN_BYTES / BYTES_PER_LINE);
+    let lines = value.chunks(BYTES_PER_LINE).take(SHOWN_BYTES / BYTES_PER_LINE);
     for (index, line) in lines.enumerate() {
         let digits: String = line.iter().map(|byte| format!("{byte:02x} ")).collect();
         let text = line.iter().map(|&byte| match byte {
@@ -189,10 +176,7 @@ fn write_hex_dump(out: &mut Out, value: &[u8]) {
             _ => '.',
         });
         let text: String = text.collect();
-        out.line(format_args!(
-            "{:08x}: {digits:<48} {text}",
-            index * BYTES_PER_LINE
-        ));
+        out.line(format_args!("{:08x}: {digits:<48} {text}", index * BYTES_PER_LINE));
     }
     if value.len() > SHOWN_BYTES {
         out.line(format_args!("…"));

@@ -147,13 +147,9 @@ fn encode_over(
 ) -> SaveOutcome {
     match encode::value(pattern, node) {
         Ok(Encoded { bytes, doubt: None }) => outcome(bytes),
-        Ok(Encoded {
-            bytes,
-            doubt: Some(doubt),
-        }) => SaveOutcome::Guessed {
-            bytes,
-            doubt: doubt.to_string(),
-        },
+        Ok(Encoded { bytes, doubt: Some(doubt) }) => {
+            SaveOutcome::Guessed { bytes, doubt: doubt.to_string() }
+        }
         Err(e) => SaveOutcome::Refused(e.to_string()),
     }
 }

@@ -39,22 +39,13 @@ pub fn with_line_feeds(content: &[u8], previous: &[u8]) -> Option<Vec<u8>> {
     }
     let crlf_count = content.windows(2).filter(|pair| pair == b"\r\n").count();
     let is_all_crlf = crlf_count == count(b'\n') && crlf_count == count(b'\r');
-    is_all_crlf.then(|| {
-        content
-            .iter()
-            .copied()
-            .filter(|&byte| byte != b'\r')
-            .collect()
-    })
+    is_all_crlf.then(|| content.iter().copied().filter(|&byte| byte != b'\r').collect())
 }
 
 /// Returns true for UTF-8 without control characters other than tab, LF and CR.
 pub fn is_text(bytes: &[u8]) -> bool {
-    std::str::from_utf8(bytes).is_ok_and(|text| {
-        !text
-            .chars()
-            .any(|c| c.is_control() && !matches!(c, '\t' | '\n' | '\r'))
-    })
+    std::str::from_utf8(bytes)
+        .is_ok_and(|text| !text.chars().any(|c| c.is_control() && !matches!(c, '\t' | '\n' | '\r')))
 }
 
 /// Returns true if `content` is text that starts with a byte order mark.
@@ -83,10 +74,7 @@ mod tests {
     fn marked_text_becomes_plain() {
         for text in ["", "a\r\n", "é😀\n", "{\"a\": 1}"] {
             let little = utf16_le(text);
-            let big: Vec<u8> = little
-                .chunks(2)
-                .flat_map(|unit| [unit[1], unit[0]])
-                .collect();
+            let big: Vec<u8> = little.chunks(2).flat_map(|unit| [unit[1], unit[0]]).collect();
             for content in [little, big, [UTF8_BOM, text.as_bytes()].concat()] {
                 assert_eq!(
                     to_plain_utf8(&content).as_deref(),
@@ -96,12 +84,8 @@ mod tests {
             }
             assert_eq!(to_plain_utf8(text.as_bytes()), None);
         }
-        let no_text: [&[u8]; 4] = [
-            b"\xff\xfea",
-            b"\xff\xfe\0\xd8",
-            b"\xff\xfe\0\0",
-            b"\xef\xbb\xbf\0",
-        ];
+        let no_text: [&[u8]; 4] =
+            [b"\xff\xfea", b"\xff\xfe\0\xd8", b"\xff\xfe\0\0", b"\xef\xbb\xbf\0"];
         for content in no_text {
             assert_eq!(to_plain_utf8(content), None, "{content:?}");
         }

@@ -52,16 +52,12 @@ impl Encoding {
 
 /// Returns the ID in `key`, in any common encoding, if a sequence at `sequence` will assign it.
 pub fn ahead_of(sequence: u64, key: &[u8]) -> Option<u64> {
-    ENCODINGS
-        .into_iter()
-        .find_map(|encoding| encoding.ahead_of(sequence, key))
+    ENCODINGS.into_iter().find_map(|encoding| encoding.ahead_of(sequence, key))
 }
 
 /// Returns true if `key` is `id` in any common encoding.
 pub fn is_key_of(id: u64, key: &[u8]) -> bool {
-    ENCODINGS
-        .into_iter()
-        .any(|encoding| encoding.read(key) == Some(id))
+    ENCODINGS.into_iter().any(|encoding| encoding.read(key) == Some(id))
 }
 
 /// Finds the highest ID among all keys of a bucket, if they seem to come from a sequence.
@@ -86,11 +82,7 @@ struct Tally {
 impl IdSurvey {
     /// Starts the survey of a bucket with this `sequence`.
     pub fn new(sequence: u64) -> IdSurvey {
-        IdSurvey {
-            sequence,
-            key_count: 0,
-            tallies: Default::default(),
-        }
+        IdSurvey { sequence, key_count: 0, tallies: Default::default() }
     }
 
     /// Adds one key.
@@ -192,10 +184,8 @@ fn check_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warni
         return None; // the application has never used it
     }
     let is_in_use = |encoding: &Encoding| {
-        let has_assigned_id = sample
-            .iter()
-            .filter_map(|key| encoding.read(key))
-            .any(|id| id <= sequence);
+        let has_assigned_id =
+            sample.iter().filter_map(|key| encoding.read(key)).any(|id| id <= sequence);
         has_assigned_id || (sample.is_empty() && *encoding == BIG_ENDIAN_U64)
     };
     let id = ENCODINGS
@@ -210,11 +200,7 @@ mod tests {
     use super::*;
 
     fn locate(id: u64) -> IntendedKey {
-        IntendedKey {
-            id,
-            path: String::new(),
-            exists: false,
-        }
+        IntendedKey { id, path: String::new(), exists: false }
     }
 
     fn check_new_key(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warning> {
@@ -259,19 +245,11 @@ mod tests {
     fn ids_from_a_sequence_are_distinguished_from_other_numbers() {
         let of = |keys: &[&str]| highest_unreached(0, keys.iter());
         assert_eq!(highest_unreached(0, [big(700), big(701)].iter()), Some(701));
-        assert_eq!(
-            highest_unreached(0, (1..300u32).map(u32::to_le_bytes)),
-            Some(299)
-        );
+        assert_eq!(highest_unreached(0, (1..300u32).map(u32::to_le_bytes)), Some(299));
         assert_eq!(of(&["1", "3", "4", "count"]), Some(4));
         assert_eq!(highest_unreached(0, [big(0), big(1)].iter()), None);
         assert_eq!(highest_unreached(0, [big(1_700_000_000)].iter()), None);
-        for keys in [
-            &[][..],
-            &["1"],
-            &["2024", "2025"],
-            &["1", "2", "a", "b", "c"],
-        ] {
+        for keys in [&[][..], &["1"], &["2024", "2025"], &["1", "2", "a", "b", "c"]] {
             assert_eq!(of(keys), None, "{keys:?}");
         }
     }
@@ -280,12 +258,8 @@ mod tests {
     #[test]
     fn a_key_of_another_form_is_found() {
         let ids = [big(1), big(2), big(3)];
-        let unlike = |id: Option<u64>| {
-            Some(Warning::UnlikeIds {
-                width: 8,
-                intended: id.map(locate),
-            })
-        };
+        let unlike =
+            |id: Option<u64>| Some(Warning::UnlikeIds { width: 8, intended: id.map(locate) });
         assert_eq!(check_new_key(b"21", &ids[..1], 0), unlike(Some(21)));
         assert_eq!(check_new_key(b"\x15", &ids, 0), unlike(None));
         assert_eq!(check_new_key(b"name", &ids, 0), unlike(None));

@@ -87,10 +87,7 @@ pub fn render(value: &[u8], out: &mut Vec<u8>) -> Option<ShownJson> {
     let shown = walk_stored(value, &mut rewrite).and_then(|style| {
         // A final newline, if there is one, is the last byte of the value and copied with it.
         rewrite.copy_up_to(value.len(), if style.newline { b"" } else { b"\n" })?;
-        Some(ShownJson {
-            style,
-            len: (rewrite.out.len() - start) as u64,
-        })
+        Some(ShownJson { style, len: (rewrite.out.len() - start) as u64 })
     });
     if shown.is_none() {
         out.truncate(start);
@@ -202,13 +199,7 @@ fn rewrite_loose(
     space: impl Fn(Slot) -> &'static [u8],
 ) -> Option<Vec<u8>> {
     let mut out = Vec::new();
-    let mut rewrite = Rewrite {
-        text,
-        out: &mut out,
-        copied: 0,
-        limit: usize::MAX,
-        space,
-    };
+    let mut rewrite = Rewrite { text, out: &mut out, copied: 0, limit: usize::MAX, space };
     let end = walk::<ANY_SPACE, _>(text, &mut rewrite)?.end;
     if skip_space(text, end) != text.len() {
         return None;
@@ -222,11 +213,7 @@ fn walk_stored(value: &[u8], sink: &mut impl Sink) -> Option<JsonStyle> {
     if value.len() > MAX_VALUE {
         return None;
     }
-    let Walked {
-        end,
-        separator_count,
-        spaced_count,
-    } = walk::<STORED_SPACE, _>(value, sink)?;
+    let Walked { end, separator_count, spaced_count } = walk::<STORED_SPACE, _>(value, sink)?;
     let newline = match value.get(end..)? {
         b"" => false,
         b"\n" => true,
@@ -239,10 +226,7 @@ fn walk_stored(value: &[u8], sink: &mut impl Sink) -> Option<JsonStyle> {
     } else {
         return None;
     };
-    Some(JsonStyle {
-        separators,
-        newline,
-    })
+    Some(JsonStyle { separators, newline })
 }
 
 // A validating, non-recursive tokenizer for JSON objects and arrays.
@@ -297,22 +281,13 @@ fn walk<const LOOSE: bool, S: Sink>(text: &[u8], sink: &mut S) -> Option<Walked>
         string_bits: 0,
     };
     let end = walker.walk_document()?;
-    let Walker {
-        separator_count,
-        spaced_count,
-        string_bits,
-        ..
-    } = walker;
+    let Walker { separator_count, spaced_count, string_bits, .. } = walker;
     // The grammar allows only ASCII outside of strings, so the text needs UTF-8 validation only if
     // a string has a non-ASCII byte.
     if string_bits & HIGH_BITS != 0 && std::str::from_utf8(text).is_err() {
         return None;
     }
-    Some(Walked {
-        end,
-        separator_count,
-        spaced_count,
-    })
+    Some(Walked { end, separator_count, spaced_count })
 }
 
 struct Walker<'t, 's, const LOOSE: bool, S> {
@@ -493,11 +468,7 @@ fn skip_number(text: &[u8], mut at: usize) -> Option<usize> {
     if *text.get(at)? == b'-' {
         at += 1;
     }
-    at = if *text.get(at)? == b'0' {
-        at + 1
-    } else {
-        skip_digits(text, at)?
-    };
+    at = if *text.get(at)? == b'0' { at + 1 } else { skip_digits(text, at)? };
     if text.get(at) == Some(&b'.') {
         at = skip_digits(text, at + 1)?;
     }
@@ -550,11 +521,7 @@ impl Nesting {
     fn push(&mut self, is_object: bool) -> Option<()> {
         let word = self.outer.get_mut(self.depth / 64)?;
         let bit = 1 << (self.depth % 64);
-        *word = if self.is_object {
-            *word | bit
-        } else {
-            *word & !bit
-        };
+        *word = if self.is_object { *word | bit } else { *word & !bit };
         self.is_object = is_object;
         self.depth += 1;
         Some(())
@@ -564,10 +531,8 @@ impl Nesting {
     #[inline(always)]
     fn pop(&mut self) {
         self.depth = self.depth.saturating_sub(1);
-        self.is_object = self
-            .outer
-            .get(self.depth / 64)
-            .is_some_and(|word| word >> (self.depth % 64) & 1 == 1);
+        self.is_object =
+            self.outer.get(self.depth / 64).is_some_and(|word| word >> (self.depth % 64) & 1 == 1);
     }
 }
 

@@ -300,8 +300,7 @@ fn derived_key(name: &[u8], parent: Parent, style: NameStyle) -> Option<Vec<u8>>
 
 /// Returns the derived name that `key` has, if any.
 fn derived_name(key: &[u8], parent: Parent, style: NameStyle) -> Option<&[u8]> {
-    key.strip_suffix(DERIVED_MARK)
-        .filter(|name| is_derived(name, parent, style))
+    key.strip_suffix(DERIVED_MARK).filter(|name| is_derived(name, parent, style))
 }
 
 fn is_derived(name: &[u8], parent: Parent, style: NameStyle) -> bool {
@@ -311,13 +310,11 @@ fn is_derived(name: &[u8], parent: Parent, style: NameStyle) -> bool {
     {
         return false;
     }
-    (1..name.len())
-        .filter_map(|at| name.split_at_checked(at))
-        .any(|(stem, suffix)| {
-            matches!(suffix, [b'~', ..] | [b'.', _, ..])
-                && is_its_own_name(suffix, Parent::Other)
-                && matches!(decode_escaped(stem, parent, style), Ok(Decoded::Key(_)))
-        })
+    (1..name.len()).filter_map(|at| name.split_at_checked(at)).any(|(stem, suffix)| {
+        matches!(suffix, [b'~', ..] | [b'.', _, ..])
+            && is_its_own_name(suffix, Parent::Other)
+            && matches!(decode_escaped(stem, parent, style), Ok(Decoded::Key(_)))
+    })
 }
 
 /// Appends the name that rules 1 to 3 give to `key`.
@@ -355,9 +352,9 @@ fn decode_escaped(name: &[u8], parent: Parent, style: NameStyle) -> Result<Decod
 /// Returns true for printable ASCII that needs no escape: the fast path of both directions.
 fn is_its_own_name(key: &[u8], parent: Parent) -> bool {
     // There is no branch for each byte, so that the compiler can use vector instructions.
-    let plain = key.iter().fold(true, |plain, &b| {
-        plain & (0x20..0x7f).contains(&b) & (b != b'/') & (b != b'%')
-    });
+    let plain = key
+        .iter()
+        .fold(true, |plain, &b| plain & (0x20..0x7f).contains(&b) & (b != b'/') & (b != b'%'));
     plain && key.len() <= MAX_NAME && !key.is_empty() && escaped_head(key, parent) == 0
 }
 
@@ -393,11 +390,7 @@ fn encode_text(out: &mut Vec<u8>, key: &[u8], parent: Parent) {
 
 fn encode_hex(out: &mut Vec<u8>, key: &[u8]) {
     let fits = HEX_PREFIX.len() + 2 * key.len() <= MAX_NAME;
-    let shown = if fits {
-        key
-    } else {
-        &key[..(HEX_CUT - HEX_PREFIX.len()) / 2]
-    };
+    let shown = if fits { key } else { &key[..(HEX_CUT - HEX_PREFIX.len()) / 2] };
     out.reserve(HEX_PREFIX.len() + 2 * shown.len() + if fits { 0 } else { HASH_LEN });
     out.extend_from_slice(HEX_PREFIX);
     hex::encode_into(out, shown);
@@ -422,23 +415,14 @@ fn split_hash(name: &[u8]) -> Option<(&[u8], u64)> {
 fn decode_prefix(shown: &[u8], parent: Parent, style: NameStyle) -> Option<Vec<u8>> {
     if let Some(digits) = shown.strip_prefix(HEX_PREFIX) {
         // Any bytes are valid: the part that makes the key binary may come after the cut.
-        return if shown.len() == HEX_CUT {
-            hex::decode(digits)
-        } else {
-            None
-        };
+        return if shown.len() == HEX_CUT { hex::decode(digits) } else { None };
     }
     if !(MIN_TEXT_CUT..=MAX_CUT).contains(&shown.len()) {
         return None;
     }
     let prefix = unescape(shown)?;
     let mut encoded = Vec::with_capacity(shown.len());
-    push_escaped(
-        &mut encoded,
-        &prefix,
-        escaped_head(&prefix, parent),
-        MAX_CUT,
-    );
+    push_escaped(&mut encoded, &prefix, escaped_head(&prefix, parent), MAX_CUT);
     // The part that makes the key text may come after the cut too.
     let is_possible = style != NameStyle::Hex || is_text(&prefix);
     (encoded == shown && is_possible).then_some(prefix)

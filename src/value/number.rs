@@ -86,10 +86,7 @@ fn number_tokens(text: &[u8]) -> impl Iterator<Item = &str> {
                 b'-' | b'0'..=b'9' => {
                     let is_number_byte =
                         |b: &u8| matches!(b, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
-                    let len = rest
-                        .iter()
-                        .position(|b| !is_number_byte(b))
-                        .unwrap_or(rest.len());
+                    let len = rest.iter().position(|b| !is_number_byte(b)).unwrap_or(rest.len());
                     let (number, after) = rest.split_at(len);
                     rest = after;
                     return str::from_utf8(number).ok(); // cannot fail: the bytes are ASCII
@@ -132,15 +129,9 @@ mod tests {
         ] {
             let double: f64 = id.parse().unwrap();
             let is_same_double = rounded_to.parse::<f64>().unwrap() == double;
-            let found = check(
-                &format!("{{\"id\":{id}}}"),
-                &format!("{{\n  \"id\": {rounded_to}\n}}"),
-            );
-            assert_eq!(
-                found.as_deref(),
-                is_same_double.then_some(id),
-                "{rounded_to}"
-            );
+            let found =
+                check(&format!("{{\"id\":{id}}}"), &format!("{{\n  \"id\": {rounded_to}\n}}"));
+            assert_eq!(found.as_deref(), is_same_double.then_some(id), "{rounded_to}");
         }
         assert!(check("[14897328164050071356]", "[14897328164050072000]").is_some());
         assert!(check("[-9007199254740993]", "[-9007199254740992]").is_some());
@@ -151,42 +142,22 @@ mod tests {
         let old = "{\"id\":9223940723929199765,\"n\":17}";
         assert_eq!(check(old, old), None);
         assert_eq!(check(old, "{\"id\":9223940723929199766,\"n\":17}"), None);
-        assert_eq!(
-            check(
-                old,
-                "{\"n\":9223940723929200000,\"id\":9223940723929199765}"
-            ),
-            None
-        );
+        assert_eq!(check(old, "{\"n\":9223940723929200000,\"id\":9223940723929199765}"), None);
         assert_eq!(check(old, "{\"id\":1}"), None);
         assert_eq!(check(old, "{}"), None);
         assert_eq!(check(old, ""), None);
         // In a string it is text.
-        assert_eq!(
-            check("[\"9223940723929199765\"]", "[9223940723929200000]"),
-            None
-        );
-        assert_eq!(
-            check("[9223940723929199765]", "[\"\\\"9223940723929200000\"]"),
-            None
-        );
+        assert_eq!(check("[\"9223940723929199765\"]", "[9223940723929200000]"), None);
+        assert_eq!(check("[9223940723929199765]", "[\"\\\"9223940723929200000\"]"), None);
         // A number that a double can hold is not at risk.
         assert_eq!(check("[9007199254740992]", "[9007199254740990]"), None);
     }
 
     #[test]
     fn malformed_input_does_not_panic() {
-        for text in [
-            "",
-            "\"",
-            "\"\\",
-            "-",
-            "1e",
-            "[1e999999]",
-            "{\"a",
-            "--5",
-            "\u{ff}12345678901234567",
-        ] {
+        for text in
+            ["", "\"", "\"\\", "-", "1e", "[1e999999]", "{\"a", "--5", "\u{ff}12345678901234567"]
+        {
             assert_eq!(check(text, text), None);
             assert_eq!(check("[9223940723929199765]", text), None);
         }

@@ -65,10 +65,7 @@ impl Node {
 
     /// Returns the member `name` of a map.
     pub fn get(&self, name: &str) -> Option<&Node> {
-        self.members()?
-            .iter()
-            .find(|member| member.name == name)
-            .map(|member| &member.node)
+        self.members()?.iter().find(|member| member.name == name).map(|member| &member.node)
     }
 
     /// Like [`get`](Self::get), but mutable.
@@ -76,10 +73,7 @@ impl Node {
         let Value::Map(members) = &mut self.value else {
             return None;
         };
-        members
-            .iter_mut()
-            .find(|member| member.name == name)
-            .map(|member| &mut member.node)
+        members.iter_mut().find(|member| member.name == name).map(|member| &mut member.node)
     }
 
     /// Adds or replaces a member of a map.
@@ -143,10 +137,7 @@ impl Node {
     /// Returns the items of the list at `path`, or an empty slice if there is no list.
     pub fn items_at(&self, path: &[&str]) -> &[Node] {
         match self.at(path) {
-            Some(Node {
-                value: Value::List(items),
-                ..
-            }) => items,
+            Some(Node { value: Value::List(items), .. }) => items,
             _ => &[],
         }
     }
@@ -172,11 +163,7 @@ impl MapMember {
     /// Creates a member without a source line.
     pub fn new(name: impl Into<String>, node: Node) -> MapMember {
         let name = name.into();
-        MapMember {
-            name,
-            line: 0,
-            node,
-        }
+        MapMember { name, line: 0, node }
     }
 }
 
@@ -317,11 +304,7 @@ pub enum FieldPath<'a> {
 impl FieldPath<'_> {
     /// Creates an error for the field at this path.
     pub fn refuse(&self, line: usize, reason: Reason) -> ValidationError {
-        ValidationError {
-            line,
-            path: self.to_string(),
-            reason,
-        }
+        ValidationError { line, path: self.to_string(), reason }
     }
 
     /// Returns the number of segments of the path.
@@ -343,9 +326,8 @@ impl fmt::Display for FieldPath<'_> {
             FieldPath::Item(above, index) => write!(f, "{above}[{index}]"),
             FieldPath::Field(above, name) => {
                 above.fmt(f)?;
-                let is_plain = name
-                    .bytes()
-                    .all(|byte| byte.is_ascii_alphanumeric() || b"-_$".contains(&byte));
+                let is_plain =
+                    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_$".contains(&byte));
                 if !is_plain || name.is_empty() {
                     write!(f, "[{name:?}]")
                 } else if matches!(above, FieldPath::Object) {

@@ -52,11 +52,7 @@ pub struct Stored<'a> {
 impl<'a> Stored<'a> {
     /// Creates a value whose content is not the JSON of a binary value.
     pub fn new(bytes: Cow<'a, [u8]>, note: Note) -> Stored<'a> {
-        Stored {
-            bytes,
-            note,
-            binary: None,
-        }
+        Stored { bytes, note, binary: None }
     }
 }
 
@@ -217,10 +213,7 @@ fn compact_original(content: &[u8]) -> Option<Vec<u8>> {
     if !matches!(content, [b'{' | b'[', .., b'\n']) {
         return None;
     }
-    let style = json::JsonStyle {
-        separators: json::Separators::Compact,
-        newline: false,
-    };
+    let style = json::JsonStyle { separators: json::Separators::Compact, newline: false };
     let value = json::collapse(content, style)?;
     (*shown(&value) == *content).then_some(value)
 }

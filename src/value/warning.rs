@@ -225,11 +225,9 @@ impl Warning {
             Warning::BrokenJson(why) => {
                 format!("was JSON and is not any more: {why}; correct that").into()
             }
-            Warning::NoLonger {
-                format,
-                place,
-                lengths,
-            } => broken_format_advice(format, place, *lengths).into(),
+            Warning::NoLonger { format, place, lengths } => {
+                broken_format_advice(format, place, *lengths).into()
+            }
             Warning::Emptied(len) => format!(
                 "had {}, and is empty now, as after a failed command before > or |",
                 byte_count(*len)
@@ -403,11 +401,7 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
         warnings.push(invalid_json_warning(new));
     }
     if only_line_ends_differ(old, new) {
-        warnings.push(if was_text {
-            Warning::OnlyLineEnds
-        } else {
-            Warning::BinaryLineEnds
-        });
+        warnings.push(if was_text { Warning::OnlyLineEnds } else { Warning::BinaryLineEnds });
     }
     warnings.extend(on_numbers(old, new));
     if only_escapes_differ(old, new) {

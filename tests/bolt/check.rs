@@ -16,25 +16,16 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use serde_json::Value;
 
 fn open(bytes: Vec<u8>) -> Result<Snapshot, boltfs::bolt::Error> {
-    let options = OpenOptions {
-        allow_truncated: true,
-        ..Default::default()
-    };
+    let options = OpenOptions { allow_truncated: true, ..Default::default() };
     Snapshot::open(Map::from(bytes), options)
 }
 
 /// Checks `snapshot` with one thread and with three, and asserts that the reports agree.
 fn check_consistently(snapshot: &Snapshot) -> Report {
-    let options = Options {
-        threads: 1,
-        ..Default::default()
-    };
+    let options = Options { threads: 1, ..Default::default() };
     let report = check(snapshot, options, &mut |_| {});
     assert_consistent(snapshot, &report);
-    let options = Options {
-        threads: 3,
-        ..options
-    };
+    let options = Options { threads: 3, ..options };
     let parallel = check(snapshot, options, &mut |_| {});
     assert_eq!(findings_text(&parallel), findings_text(&report));
     assert_eq!(parallel.counts, report.counts);
@@ -58,11 +49,7 @@ fn assert_stats_agree(snapshot: &Snapshot, report: &Report) {
     assert_eq!(stats.reached, report.reachable);
     assert_eq!(
         (total.keys, total.buckets, total.inline_buckets),
-        (
-            counts.keys,
-            counts.buckets + counts.inline_buckets,
-            counts.inline_buckets
-        )
+        (counts.keys, counts.buckets + counts.inline_buckets, counts.inline_buckets)
     );
     assert_eq!(
         (total.branches, total.leaves, total.overflow, total.used),
@@ -103,9 +90,7 @@ fn findings_text(report: &Report) -> String {
 fn bbolt_reports_error(fixture: &Fixture) -> bool {
     let result = &fixture.entry["go_bbolt_1_5_0_readonly"];
     let check = &result["check"];
-    let has_errors = check
-        .as_array()
-        .is_some_and(|lines| lines != &[Value::from("ok")]);
+    let has_errors = check.as_array().is_some_and(|lines| lines != &[Value::from("ok")]);
     has_errors || result.get("crash").is_some()
 }
 
@@ -118,10 +103,7 @@ fn findings_on_fixtures_match_the_manifest() {
         let snapshot = match open(read(&path)) {
             Ok(snapshot) => snapshot,
             Err(e) => {
-                assert!(
-                    class == "corrupt" || name.starts_with("big-endian"),
-                    "{name}: {e}"
-                );
+                assert!(class == "corrupt" || name.starts_with("big-endian"), "{name}: {e}");
                 continue;
             }
         };

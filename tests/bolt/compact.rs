@@ -138,11 +138,7 @@ fn a_snapshot_that_is_replaced_keeps_its_attributes() {
         .expect_success();
     shell("ln -f *.db other");
     let wipe = run(Command::new(BOLTFS).arg("wipe").arg(&path));
-    assert_stderr(
-        &wipe,
-        1,
-        "has 1 other name (hard links), which would keep the deleted data",
-    );
+    assert_stderr(&wipe, 1, "has 1 other name (hard links), which would keep the deleted data");
 }
 
 /// At 100% fill the result has no more leaves than bbolt's compaction.
@@ -153,16 +149,9 @@ fn pages_are_filled_to_the_requested_percentage() {
     let directory = TempDir::new("fill");
     let path = directory.join("db");
     let theirs = directory.join("theirs");
-    let bulk = Bulk {
-        buckets: 3,
-        keys: 5000,
-        value: 100,
-        ..Bulk::default()
-    };
+    let bulk = Bulk { buckets: 3, keys: 5000, value: 100, ..Bulk::default() };
     let oracle = Oracle::shared();
-    oracle
-        .create_bulk(&path, &bulk, Options::default())
-        .unwrap();
+    oracle.create_bulk(&path, &bulk, Options::default()).unwrap();
     oracle.compact(&path, &theirs).unwrap();
     let count_leaves = |file: &Path| {
         let pages = oracle.pages(file).unwrap();
@@ -182,10 +171,7 @@ fn pages_are_filled_to_the_requested_percentage() {
     let their_leaves = count_leaves(&theirs);
     assert!(full <= their_leaves, "{full} pages, bbolt {their_leaves}");
     assert!(most > full && most < full * 12 / 10, "{most}, {full}");
-    assert!(
-        half > full * 19 / 10 && half < full * 22 / 10,
-        "{half}, {full}"
-    );
+    assert!(half > full * 19 / 10 && half < full * 22 / 10, "{half}, {full}");
     assert_eq!(compact(&[&path, &"x", &"--fill", &"49"]).code(), Some(2));
 }
 
@@ -196,15 +182,9 @@ fn long_values_share_pages() {
     for value in [4100, 5000, 6000, 9000, 17_000, 33_000] {
         let path = directory.join("db");
         let copy = directory.join("made");
-        let bulk = Bulk {
-            keys: 300,
-            value,
-            ..Bulk::default()
-        };
+        let bulk = Bulk { keys: 300, value, ..Bulk::default() };
         let oracle = Oracle::shared();
-        oracle
-            .create_bulk(&path, &bulk, Options::default())
-            .unwrap();
+        oracle.create_bulk(&path, &bulk, Options::default()).unwrap();
         compact(&[&path, &copy]).expect_success();
         read_all(&path).assert_same(&read_all(&copy), "compacted");
         oracle.assert_sound(&copy);
@@ -230,11 +210,7 @@ fn invalid_input_is_refused_with_a_reason() {
 
     let compact_to_copy = |db: &Path| compact(&[&db, &copy]);
     assert_stderr(&compact_to_copy(directory.path()), 1, "is a directory");
-    assert_stderr(
-        &compact_to_copy(&directory.join("none")),
-        1,
-        "does not exist",
-    );
+    assert_stderr(&compact_to_copy(&directory.join("none")), 1, "does not exist");
     assert_stderr(
         &compact(&[&path, &directory.join("none/made")]),
         1,
@@ -255,11 +231,8 @@ fn invalid_input_is_refused_with_a_reason() {
     fs::remove_file(&journal).unwrap();
 
     let original = fs::read(&path).unwrap();
-    let limited = format!(
-        "ulimit -f 8; exec {BOLTFS} compact {} {}",
-        path.display(),
-        copy.display()
-    );
+    let limited =
+        format!("ulimit -f 8; exec {BOLTFS} compact {} {}", path.display(), copy.display());
     let output = run(Command::new("bash").args(["-c", &limited]));
     assert_stderr(&output, 1, "Try again with a higher limit (ulimit -f).");
     assert!(original == fs::read(&path).unwrap());

@@ -49,10 +49,7 @@ fn with_bucket_at<T>(
 
 /// Returns the content that a write transaction sees.
 fn read_uncommitted(bucket: &mut BucketMut<'_, '_>) -> Tree {
-    let mut tree = Tree {
-        seq: bucket.sequence(),
-        ..Tree::default()
-    };
+    let mut tree = Tree { seq: bucket.sequence(), ..Tree::default() };
     let mut names = Vec::new();
     for item in bucket.iter() {
         let (key, value) = item.expect("nothing is damaged");
@@ -73,10 +70,7 @@ fn read_uncommitted(bucket: &mut BucketMut<'_, '_>) -> Tree {
 
 /// Returns the content that a read transaction sees.
 fn read(bucket: Bucket<'_>) -> Result<Tree, Error> {
-    let mut tree = Tree {
-        seq: bucket.sequence(),
-        ..Tree::default()
-    };
+    let mut tree = Tree { seq: bucket.sequence(), ..Tree::default() };
     for element in bucket.iter() {
         let e = element?;
         let node = match bucket.bucket(e.key)? {
@@ -89,18 +83,11 @@ fn read(bucket: Bucket<'_>) -> Result<Tree, Error> {
 }
 
 fn random_edit(rng: &mut Rng, model: &Tree) -> Edit {
-    let paths: Vec<_> = model
-        .bucket_paths()
-        .into_iter()
-        .filter(|p| !p.is_empty())
-        .collect();
+    let paths: Vec<_> = model.bucket_paths().into_iter().filter(|p| !p.is_empty()).collect();
     let random_name = |rng: &mut Rng| format!("n{:02}", rng.below(40)).into_bytes();
     if paths.is_empty() || rng.one_in(12) {
-        let mut path = if paths.is_empty() || rng.one_in(3) {
-            Vec::new()
-        } else {
-            rng.pick(&paths).clone()
-        };
+        let mut path =
+            if paths.is_empty() || rng.one_in(3) { Vec::new() } else { rng.pick(&paths).clone() };
         path.truncate(3);
         path.push(random_name(rng));
         return Edit::CreateBucket { path };
@@ -108,14 +95,8 @@ fn random_edit(rng: &mut Rng, model: &Tree) -> Edit {
     let path = rng.pick(&paths).clone();
     match rng.below(20) {
         0 => Edit::DeleteBucket { path },
-        1 => Edit::SetSequence {
-            path,
-            seq: rng.next(),
-        },
-        2..7 => Edit::Delete {
-            path,
-            key: random_name(rng),
-        },
+        1 => Edit::SetSequence { path, seq: rng.next() },
+        2..7 => Edit::Delete { path, key: random_name(rng) },
         _ => {
             let len = match rng.below(10) {
                 0 => rng.below(9000),
@@ -173,11 +154,7 @@ fn db_and_bbolt_edit_the_same_file_in_turn() {
                         );
                     }
                     next.assert_same(&read_uncommitted(root), "the write transaction");
-                    if rolls_back {
-                        Err(Error::other("roll back"))
-                    } else {
-                        Ok(())
-                    }
+                    if rolls_back { Err(Error::other("roll back")) } else { Ok(()) }
                 });
                 assert_eq!(result.is_err(), rolls_back, "{result:?}");
                 if !rolls_back {
@@ -245,8 +222,7 @@ fn truncation_during_a_read_is_an_error() {
     let path = dir.join("db");
     std::fs::write(&path, boltfs::bolt::empty_database(4096)).unwrap();
     let mut db = Db::open(&path).unwrap();
-    db.update(|root| root.create_bucket(b"b")?.put(b"k", &[7; 5000]))
-        .unwrap();
+    db.update(|root| root.create_bucket(b"b")?.put(b"k", &[7; 5000])).unwrap();
     let result = db.view(|root| {
         let other = std::fs::File::options().write(true).open(&path).unwrap();
         other.set_len(16384 + 8192).unwrap();
@@ -270,10 +246,7 @@ fn a_failed_remap_reports_that_the_commit_is_durable() {
     file.set_len(4 << 30).unwrap();
     let test = std::thread::current().name().unwrap().to_owned();
     let mut child = Command::new(std::env::current_exe().unwrap());
-    run(child
-        .args([&test, "--exact", "--nocapture"])
-        .env(FILE, &path))
-    .expect_success();
+    run(child.args([&test, "--exact", "--nocapture"]).env(FILE, &path)).expect_success();
     let content = Oracle::shared().dump(&path).unwrap();
     assert_eq!(content.nodes.len(), 1);
 }
@@ -283,22 +256,12 @@ fn commit_without_address_space(path: &Path) {
     let sizes = fs::read_to_string("/proc/self/statm").unwrap();
     let pages: u64 = sizes.split(' ').next().unwrap().parse().unwrap();
     let bytes = Some(pages * 4096 + (1 << 30));
-    let limit = Rlimit {
-        current: bytes,
-        maximum: bytes,
-    };
+    let limit = Rlimit { current: bytes, maximum: bytes };
     setrlimit(Resource::As, limit).unwrap();
-    let e = db
-        .update(|root| root.create_bucket(b"b").map(drop))
-        .unwrap_err();
+    let e = db.update(|root| root.create_bucket(b"b").map(drop)).unwrap_err();
     assert!(e.is_committed(), "{e}");
-    assert!(
-        e.to_string().starts_with("transaction 2 is committed"),
-        "{e}"
-    );
+    assert!(e.to_string().starts_with("transaction 2 is committed"), "{e}");
     assert!(matches!(e, CommitError::Unknown { txid: 2, .. }));
-    let e = db
-        .update(|root| root.create_bucket(b"c").map(drop))
-        .unwrap_err();
+    let e = db.update(|root| root.create_bucket(b"c").map(drop)).unwrap_err();
     assert!(matches!(e, CommitError::NotCommitted(_)) && !e.is_committed());
 }

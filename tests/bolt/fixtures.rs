@@ -21,9 +21,7 @@ fn describe(bucket: Bucket<'_>) -> Value {
         let element = element.expect("the bucket is readable");
         let name = to_hex(element.key);
         if element.is_bucket() {
-            let sub = bucket
-                .sub_bucket(&element)
-                .expect("the sub-bucket is readable");
+            let sub = bucket.sub_bucket(&element).expect("the sub-bucket is readable");
             buckets.insert(name, describe(sub));
         } else {
             let sum = to_hex(&Sha256::digest(element.value));
@@ -49,18 +47,8 @@ fn sizes_and_hashes_match_the_manifest() {
     for fixture in Fixture::all() {
         let (_dir, file) = fixture.copy();
         let bytes = fs::read(&file).unwrap();
-        assert_eq!(
-            Some(bytes.len() as u64),
-            fixture.number("size"),
-            "{}",
-            fixture.name()
-        );
-        assert_eq!(
-            to_hex(&Sha256::digest(&bytes)),
-            fixture.text("sha256"),
-            "{}",
-            fixture.name()
-        );
+        assert_eq!(Some(bytes.len() as u64), fixture.number("size"), "{}", fixture.name());
+        assert_eq!(to_hex(&Sha256::digest(&bytes)), fixture.text("sha256"), "{}", fixture.name());
         count += 1;
     }
     assert_eq!(count, 106);
@@ -76,17 +64,9 @@ fn sound_and_recoverable_files_read_exactly() {
             let snapshot = read::open(&file).unwrap_or_else(|e| panic!("{name}: {e}"));
             let reading = read::read(&snapshot);
             assert!(reading.errors.is_empty(), "{name}: {:?}", reading.errors);
-            assert!(
-                reading.lost.is_empty(),
-                "{name}: lookup misses {:?}",
-                reading.lost
-            );
+            assert!(reading.lost.is_empty(), "{name}: lookup misses {:?}", reading.lost);
             assert!(reading.doubled.is_empty(), "{name}: {:?}", reading.doubled);
-            assert_eq!(
-                describe(snapshot.root()),
-                fixture.entry["content"],
-                "{name}"
-            );
+            assert_eq!(describe(snapshot.root()), fixture.entry["content"], "{name}");
         }
     }
 }
@@ -95,51 +75,29 @@ fn sound_and_recoverable_files_read_exactly() {
 #[ignore = "slow: scripts/test --all"]
 fn metas_and_freelists_match_the_manifest() {
     // Fixtures whose freelist page cannot be parsed.
-    let unreadable = [
-        "freelist-zeroed.db",
-        "freelist-count-huge.db",
-        "freelist-count-past-page.db",
-    ];
+    let unreadable =
+        ["freelist-zeroed.db", "freelist-count-huge.db", "freelist-count-past-page.db"];
     for class in ["healthy", "quirk", "recoverable"] {
         for fixture in Fixture::of_class(class).filter(|f| !is_refused_by_design(f)) {
             let name = fixture.name();
             let (_dir, file) = fixture.copy();
             let snapshot = read::open(&file).unwrap();
             let meta = snapshot.meta();
-            assert_eq!(
-                Some(snapshot.page_size() as u64),
-                fixture.number("page_size"),
-                "{name}"
-            );
-            assert_eq!(
-                Some(u64::from(snapshot.slot())),
-                fixture.number("active_meta"),
-                "{name}"
-            );
+            assert_eq!(Some(snapshot.page_size() as u64), fixture.number("page_size"), "{name}");
+            assert_eq!(Some(u64::from(snapshot.slot())), fixture.number("active_meta"), "{name}");
             assert_eq!(Some(meta.txid), fixture.number("txid"), "{name}");
             assert_eq!(Some(meta.root), fixture.number("root_pgid"), "{name}");
             assert_eq!(Some(meta.hwm), fixture.number("hwm"), "{name}");
             match snapshot.freelist() {
                 Ok(None) => assert_eq!(fixture.text("freelist"), "none", "{name}"),
                 Ok(Some(ids)) => {
-                    assert_eq!(
-                        meta.freelist.to_string(),
-                        fixture.text("freelist"),
-                        "{name}"
-                    );
-                    assert_eq!(
-                        Some(ids.len() as u64),
-                        fixture.number("free_count"),
-                        "{name}"
-                    );
+                    assert_eq!(meta.freelist.to_string(), fixture.text("freelist"), "{name}");
+                    assert_eq!(Some(ids.len() as u64), fixture.number("free_count"), "{name}");
                 }
                 Err(error) => {
                     assert!(unreadable.contains(&name), "{name}: {error}");
                     let text = error.to_string();
-                    assert!(
-                        text.contains(&format!("page {}", meta.freelist)),
-                        "{name}: {text}"
-                    );
+                    assert!(text.contains(&format!("page {}", meta.freelist)), "{name}: {text}");
                 }
             }
         }
@@ -152,9 +110,7 @@ fn bbolt_reads_the_same_from_healthy_files() {
     let oracle = Oracle::new();
     for fixture in Fixture::of_class("healthy") {
         let (_dir, file) = fixture.copy();
-        let theirs = oracle
-            .dump(&file)
-            .unwrap_or_else(|e| panic!("{}: {e}", fixture.name()));
+        let theirs = oracle.dump(&file).unwrap_or_else(|e| panic!("{}: {e}", fixture.name()));
         theirs.assert_same(&read::read_all(&file), fixture.name());
         oracle.assert_sound(&file);
     }

@@ -30,15 +30,10 @@ fn write_concurrently(case: &Case, arguments: &str) -> Result<(), Failure> {
     let inode = fs::metadata(&db).unwrap().ino();
     let before = count_openers(inode);
     let writer = thread::spawn(move || {
-        let options = Options {
-            patient: true,
-            ..Options::default()
-        };
+        let options = Options { patient: true, ..Options::default() };
         Oracle::new().edit(&db, &[edits], options)
     });
-    wait_until("the program has opened the database", WAIT_LIMIT, || {
-        count_openers(inode) > before
-    });
+    wait_until("the program has opened the database", WAIT_LIMIT, || count_openers(inode) > before);
     signal("CONT", &stopped);
     let (status, stderr) = boltfs.end();
     assert_eq!(status, 0, "{stderr}");
@@ -60,9 +55,7 @@ fn count_openers(inode: u64) -> usize {
 }
 
 fn has_key_of_waiter(db: &Path) -> bool {
-    read_all(db)
-        .value(&[b"from outside".to_vec()], b"key")
-        .is_some()
+    read_all(db).value(&[b"from outside".to_vec()], b"key").is_some()
 }
 
 // Proves R2.
@@ -78,11 +71,9 @@ fn a_waiter_can_write_after_a_compaction_in_place() {
 #[test]
 fn a_waiter_for_a_replaced_snapshot_gets_an_error() {
     let edit = "rm db cluster/clusterVersion";
-    for (before, arguments) in [
-        ("check db", edit),
-        (edit, "wipe db"),
-        ("check db", "compact --in-place db"),
-    ] {
+    for (before, arguments) in
+        [("check db", edit), (edit, "wipe db"), ("check db", "compact --in-place db")]
+    {
         let case = Case::of_fixture("etcd-snapshot.db");
         case.sh_ok(&format!("boltfs {before}"));
         match write_concurrently(&case, arguments) {

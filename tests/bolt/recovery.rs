@@ -21,9 +21,7 @@ use workloads::PAGE;
 
 fn boltfs(directory: &TempDir, words: &[impl AsRef<str>]) -> Output {
     let words = words.iter().map(AsRef::as_ref);
-    run(Command::new(BOLTFS)
-        .current_dir(directory.path())
-        .args(words))
+    run(Command::new(BOLTFS).current_dir(directory.path()).args(words))
 }
 
 /// Returns the arguments of the `repair` or `salvage` command that ends the output of a check.
@@ -44,11 +42,7 @@ impl Database {
     fn new() -> Database {
         Database {
             directory: TempDir::new("lost-writes"),
-            options: Options {
-                page_size: Some(PAGE as u32),
-                no_sync: true,
-                ..Options::default()
-            },
+            options: Options { page_size: Some(PAGE as u32), no_sync: true, ..Options::default() },
         }
     }
 
@@ -65,10 +59,7 @@ impl Database {
         edits.push(put("v1/leases", "the-lease", &"l".repeat(600)));
         for number in 10..30 {
             let container = format!("v1/containers/c{number}");
-            edits.extend([
-                bucket(&container),
-                put(&container, "spec", &"s".repeat(600)),
-            ]);
+            edits.extend([bucket(&container), put(&container, "spec", &"s".repeat(600))]);
         }
         self.commit(edits);
         let before = self.content("db");
@@ -78,9 +69,7 @@ impl Database {
 
     fn commit(&self, edits: Vec<Edit>) {
         let path = self.directory.join("db");
-        Oracle::shared()
-            .edit(&path, &[edits], self.options)
-            .unwrap();
+        Oracle::shared().edit(&path, &[edits], self.options).unwrap();
     }
 
     fn boltfs(&self, line: &str) -> Output {
@@ -151,17 +140,11 @@ fn split_path(path: &str) -> Vec<Vec<u8>> {
 }
 
 fn bucket(path: &str) -> Edit {
-    Edit::CreateBucket {
-        path: split_path(path),
-    }
+    Edit::CreateBucket { path: split_path(path) }
 }
 
 fn put(path: &str, key: &str, value: &str) -> Edit {
-    Edit::Put {
-        path: split_path(path),
-        key: key.into(),
-        value: value.into(),
-    }
+    Edit::Put { path: split_path(path), key: key.into(), value: value.into() }
 }
 
 /// Returns the edits that create the bucket `users` with 300 keys.

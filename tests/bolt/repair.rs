@@ -63,10 +63,7 @@ fn repair(path: &Path, options: &[&str]) -> Output {
 /// Returns the content of one state, which our reader must read without errors.
 fn content(path: &Path, meta: Option<u8>) -> Tree {
     let map = Map::of(&File::open(path).unwrap()).unwrap();
-    let options = OpenOptions {
-        meta,
-        allow_truncated: false,
-    };
+    let options = OpenOptions { meta, allow_truncated: false };
     let reading = read(&Snapshot::open(map, options).unwrap());
     assert!(reading.errors.is_empty(), "{:?}", reading.errors);
     reading.tree
@@ -160,10 +157,8 @@ fn a_power_cut_leaves_all_content() {
         for op in disk.ops() {
             if let Op::Write { offset, bytes } = &op {
                 // The write ends inside the record of a meta page.
-                let torn = Op::Write {
-                    offset: *offset,
-                    bytes: bytes[..bytes.len().min(60)].to_vec(),
-                };
+                let torn =
+                    Op::Write { offset: *offset, bytes: bytes[..bytes.len().min(60)].to_vec() };
                 let mut torn_file = written.clone();
                 apply(&mut torn_file, &torn);
                 assert_holds(&torn_file, &before, name);
@@ -222,17 +217,10 @@ fn a_sound_file_can_be_rolled_back() {
 
 #[test]
 fn check_advises_a_repair_only_if_it_helps() {
-    for name in [
-        "freelist-live-page.db",
-        "freelist-missing.db",
-        "meta-stale-bad.db",
-    ] {
+    for name in ["freelist-live-page.db", "freelist-missing.db", "meta-stale-bad.db"] {
         let (_directory, path) = Fixture::named(name).copy();
         let check = run(Command::new(BOLTFS).arg("check").arg(&path));
-        let next = format!(
-            "with no change of content: boltfs repair {}\n",
-            path.display()
-        );
+        let next = format!("with no change of content: boltfs repair {}\n", path.display());
         assert!(check.text().contains(&next), "{check}");
     }
     let (_directory, path) = Fixture::named("page-zeroed.db").copy();
@@ -251,11 +239,7 @@ fn backup_output_and_dry_run() {
     let kept = in_directory("kept");
 
     let dry = repair(&path, &["--dry-run"]);
-    assert_stderr(
-        &dry,
-        0,
-        "boltfs: dry run, nothing was written; would repair ",
-    );
+    assert_stderr(&dry, 0, "boltfs: dry run, nothing was written; would repair ");
     assert!(bytes == fs::read(&path).unwrap());
 
     assert_stderr(
@@ -294,12 +278,7 @@ fn an_etcd_snapshot_is_replaced_and_gets_no_wrong_hash() {
     let inode = fs::metadata(&path).unwrap().ino();
     // Corrupt the unused meta page: the content is intact, but the hash no longer matches.
     let meta = 4096 + 60;
-    File::options()
-        .write(true)
-        .open(&path)
-        .unwrap()
-        .write_all_at(&[1], meta)
-        .unwrap();
+    File::options().write(true).open(&path).unwrap().write_all_at(&[1], meta).unwrap();
     let done = repair(&path, &[]);
     assert_stderr(&done, 0, "both meta pages are valid");
     assert_stderr(&done, 0, "does not match its content, and is left out");
@@ -325,11 +304,7 @@ fn a_journal_or_a_lock_prevents_the_repair() {
     let journal = directory.join("freelist-past-hwm.db.boltfs-journal");
     fs::write(&journal, b"edits").unwrap();
     assert_stderr(&repair(&path, &[]), 1, "holds edits of an earlier mount");
-    assert_stderr(
-        &repair(&path, &["--dry-run"]),
-        0,
-        "dry run, nothing was written",
-    );
+    assert_stderr(&repair(&path, &["--dry-run"]), 0, "dry run, nothing was written");
     fs::remove_file(&journal).unwrap();
 
     let refused = while_in_use(&path, || repair(&path, &[]));
@@ -344,10 +319,7 @@ fn a_full_disk_leaves_the_file_unchanged() {
     let bytes = fs::read(&path).unwrap();
     let made = directory.join("made");
     let repair_with_size_limit = |options: &str| {
-        let line = format!(
-            "ulimit -f 8; exec {BOLTFS} repair {} {options}",
-            path.display()
-        );
+        let line = format!("ulimit -f 8; exec {BOLTFS} repair {} {options}", path.display());
         run(Command::new("bash").args(["-c", &line]))
     };
     let output = repair_with_size_limit(&format!("--output {}", made.display()));
@@ -377,16 +349,9 @@ fn copies_of_a_sparse_file_are_sparse() {
     for copy in [&made, &kept] {
         let metadata = fs::metadata(copy).unwrap();
         assert_eq!(metadata.len(), len);
-        assert!(
-            metadata.blocks() * 512 < 8 << 20,
-            "{} blocks",
-            metadata.blocks()
-        );
+        assert!(metadata.blocks() * 512 < 8 << 20, "{} blocks", metadata.blocks());
         let mut far = [0; 3];
-        File::open(copy)
-            .unwrap()
-            .read_exact_at(&mut far, 3 << 30)
-            .unwrap();
+        File::open(copy).unwrap().read_exact_at(&mut far, 3 << 30).unwrap();
         assert_eq!(&far, b"far");
     }
 }
@@ -420,10 +385,7 @@ fn removal_is_not_advised_for_a_file_without_meta_pages() {
                 "the file starts with {leading_zeros} zero bytes, where the two meta pages"
             );
             assert!(output.stderr.contains(&expected), "{output}");
-            assert!(
-                output.stderr.contains("Keep this file as it is"),
-                "{output}"
-            );
+            assert!(output.stderr.contains("Keep this file as it is"), "{output}");
             assert!(!output.stderr.contains("remove"), "{output}");
         }
         assert!(bytes == fs::read(&path).unwrap());

@@ -38,10 +38,7 @@ impl Salvaged {
             Some(Node::Bucket(orphans)) => orphans,
             _ => Tree::default(),
         };
-        Salvaged {
-            in_place: tree,
-            orphans,
-        }
+        Salvaged { in_place: tree, orphans }
     }
 
     /// Reads `file`, which must pass bbolt's check.
@@ -157,27 +154,17 @@ fn corrupted_fixtures_lose_only_the_expected_entries() {
         let output = salvage(&[&path, &out]);
         if output.code() == Some(2) {
             let unsalvageable = ["zero-length.db", "random-16k.db"];
-            assert!(
-                unsalvageable.contains(&name) && !out.exists(),
-                "{name}: {output}"
-            );
+            assert!(unsalvageable.contains(&name) && !out.exists(), "{name}: {output}");
             continue;
         }
         let salvaged = Salvaged::read(&out);
         let in_place = elements(&salvaged.in_place);
         let orphans = elements(&salvaged.orphans);
         for (path, content) in &in_place {
-            assert_eq!(
-                original.get(path),
-                Some(content),
-                "{name}: invented {}",
-                show(path)
-            );
+            assert_eq!(original.get(path), Some(content), "{name}: invented {}", show(path));
         }
-        let missing: Vec<_> = original
-            .iter()
-            .filter(|(path, _)| !in_place.contains_key(*path))
-            .collect();
+        let missing: Vec<_> =
+            original.iter().filter(|(path, _)| !in_place.contains_key(*path)).collect();
         let is_orphan = |path: &[Vec<u8>], content: &Content| {
             orphans
                 .iter()
@@ -193,11 +180,7 @@ fn corrupted_fixtures_lose_only_the_expected_entries() {
         let is_whole = missing.is_empty() && orphans.is_empty();
         assert!(is_whole || output.code() == Some(1), "{output}");
         if !missing.is_empty() {
-            losses.push(Loss {
-                name,
-                missing: missing.len(),
-                lost_keys,
-            });
+            losses.push(Loss { name, missing: missing.len(), lost_keys });
         }
     }
     assert_eq!(losses, LOST);
@@ -219,10 +202,7 @@ fn missing_key_ranges_are_reported() {
     assert_eq!(report["whole"], false);
     let missing = &report["missing"][0];
     assert_eq!(missing["bucket"], serde_json::json!(["bad"]));
-    assert_eq!(
-        (&missing["from"], &missing["to"]),
-        (&"key-010".into(), &"key-021".into())
-    );
+    assert_eq!((&missing["from"], &missing["to"]), (&"key-010".into(), &"key-021".into()));
     assert_eq!(missing["page"], 9);
 }
 
@@ -247,21 +227,10 @@ fn deleted_keys_are_recovered_from_free_pages() {
         key: key.into(),
         value: format!("the value of {key}").into(),
     };
-    let creation = vec![
-        Edit::CreateBucket {
-            path: bucket.clone(),
-        },
-        put("kept"),
-        put("gone"),
-    ];
-    let deletion = Edit::Delete {
-        path: bucket.clone(),
-        key: b"gone".to_vec(),
-    };
+    let creation = vec![Edit::CreateBucket { path: bucket.clone() }, put("kept"), put("gone")];
+    let deletion = Edit::Delete { path: bucket.clone(), key: b"gone".to_vec() };
     let options = Options::default();
-    Oracle::shared()
-        .edit(&path, &[creation, vec![deletion]], options)
-        .unwrap();
+    Oracle::shared().edit(&path, &[creation, vec![deletion]], options).unwrap();
     let out = directory.join("found");
     assert_output(
         &salvage(&[&path, &out]),
@@ -279,15 +248,9 @@ fn deleted_keys_are_recovered_from_free_pages() {
     assert_eq!(orphans, [(Some(b"gone".to_vec()), value)]);
 
     let compacted = directory.join("compacted");
-    run(Command::new(BOLTFS)
-        .arg("compact")
-        .args([&path, &compacted]))
-    .expect_success();
+    run(Command::new(BOLTFS).arg("compact").args([&path, &compacted])).expect_success();
     let bytes = fs::read(&compacted).unwrap();
-    assert!(
-        !bytes.windows(12).any(|bytes| bytes == b"value of gon"),
-        "the deleted value survived"
-    );
+    assert!(!bytes.windows(12).any(|bytes| bytes == b"value of gon"), "the deleted value survived");
 }
 
 /// Stale branch pages may link to reused pages, or form a cycle. Their leaves are still salvaged.
@@ -330,46 +293,24 @@ fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("page-zeroed.db").copy();
     let out = directory.join("made");
     fs::write(&out, "mine").unwrap();
-    assert_output(
-        &salvage(&[&path, &out]),
-        2,
-        "exists already, and is never replaced",
-    );
-    assert_output(
-        &salvage(&[&path, &path]),
-        2,
-        "exists already, and is never replaced",
-    );
+    assert_output(&salvage(&[&path, &out]), 2, "exists already, and is never replaced");
+    assert_output(&salvage(&[&path, &path]), 2, "exists already, and is never replaced");
     let report = salvage(&[&path, &directory.join("new"), &"--report", &out]);
     assert_output(&report, 2, "exists already, and is never replaced");
     assert_eq!(fs::read(&out).unwrap(), b"mine");
     fs::remove_file(&out).unwrap();
-    assert_output(
-        &salvage(&[&path, &out, &"--report", &out]),
-        2,
-        "Give two names.",
-    );
+    assert_output(&salvage(&[&path, &out, &"--report", &out]), 2, "Give two names.");
     assert_output(&salvage(&[&directory.path(), &out]), 2, "is a directory");
-    assert_output(
-        &salvage(&[&directory.join("none"), &out]),
-        2,
-        "does not exist",
-    );
+    assert_output(&salvage(&[&directory.join("none"), &out]), 2, "does not exist");
     assert_eq!(salvage(&[&path]).code(), Some(2));
-    assert_eq!(
-        salvage(&[&path, &out, &"--meta", &"0", &"--root", &"3"]).code(),
-        Some(2)
-    );
+    assert_eq!(salvage(&[&path, &out, &"--meta", &"0", &"--root", &"3"]).code(), Some(2));
     let (_other, foreign) = Fixture::named("big-endian-s390x.db").copy();
     assert_output(&salvage(&[&foreign, &out]), 2, "big-endian");
 
     let refused = while_in_use(&path, || salvage(&[&path, &out]));
     assert_output(&refused, 2, "is in use by ");
-    let limited = format!(
-        "ulimit -f 8; exec {BOLTFS} salvage {} {}",
-        path.display(),
-        out.display()
-    );
+    let limited =
+        format!("ulimit -f 8; exec {BOLTFS} salvage {} {}", path.display(), out.display());
     let output = run(Command::new("bash").args(["-c", &limited]));
     assert_output(&output, 2, "Try again with a higher limit (ulimit -f).");
 }
@@ -393,12 +334,7 @@ fn the_rest_of_a_truncated_file_is_salvaged() {
 fn an_interrupted_salvage_leaves_no_partial_file() {
     let (directory, path) = Fixture::named("freelist-missing.db").copy();
     let out = directory.join("made");
-    let command = [
-        BOLTFS,
-        "salvage",
-        path.to_str().unwrap(),
-        out.to_str().unwrap(),
-    ];
+    let command = [BOLTFS, "salvage", path.to_str().unwrap(), out.to_str().unwrap()];
     let steps = at_each_step(&command, |step| {
         let file_count = fs::read_dir(directory.path()).unwrap().count();
         if out.exists() {

@@ -57,20 +57,14 @@ fn verify_and_remove(copy: &Path) -> u64 {
     let Some(Node::Bucket(bucket)) = tree.nodes.get(&b"b"[..]) else {
         panic!("the bucket is not there");
     };
-    let marks = bucket
-        .nodes
-        .iter()
-        .filter(|(key, _)| key.ends_with(b"-mark"));
+    let marks = bucket.nodes.iter().filter(|(key, _)| key.ends_with(b"-mark"));
     let mut count = 0;
     for (key, node) in marks {
         let Node::Value(value) = node else {
             panic!("a mark is a key");
         };
         let mut numbers = value.chunks(8);
-        assert!(
-            numbers.all(|number| number == txid.to_be_bytes()),
-            "{key:?} of {txid}"
-        );
+        assert!(numbers.all(|number| number == txid.to_be_bytes()), "{key:?} of {txid}");
         count += 1;
     }
     assert_eq!(count, 8);
@@ -111,11 +105,7 @@ fn there_is_no_copy_if_commits_come_too_fast() {
             verify_and_remove(&copy);
             return false;
         }
-        assert_stderr(
-            &output,
-            1,
-            "etcdctl snapshot save FILE. Any other program can be stopped",
-        );
+        assert_stderr(&output, 1, "etcdctl snapshot save FILE. Any other program can be stopped");
         true
     });
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
@@ -286,9 +276,7 @@ fn freeze_works_with_short_lived_lock_holders() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
     let copy = directory.join("copy");
     let mut visitor = Command::new("bash");
-    visitor
-        .args(["-c", "while flock \"$0\" true; do :; done"])
-        .arg(&path);
+    visitor.args(["-c", "while flock \"$0\" true; do :; done"]).arg(&path);
     let visitor = Writer(visitor.spawn().unwrap());
     for _ in 0..20 {
         snapshot(&[&path, &copy, &"--freeze"]).expect_success();
@@ -315,10 +303,7 @@ fn the_copy_of_a_sparse_file_is_sparse() {
     };
     let file = File::options().write(true).open(&path).unwrap();
     file.set_len(4 << 30).unwrap();
-    for (slot, txid) in [
-        (meta.txid % 2, meta.txid),
-        (1 - meta.txid % 2, meta.txid - 1),
-    ] {
+    for (slot, txid) in [(meta.txid % 2, meta.txid), (1 - meta.txid % 2, meta.txid - 1)] {
         let page = boltfs::bolt::Meta { txid, ..meta }.to_page(slot as u8);
         file.write_all_at(&page, slot * size).unwrap();
     }

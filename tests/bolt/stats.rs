@@ -21,10 +21,7 @@ fn stats(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
 /// Runs `boltfs stats --json`, and returns the parsed output.
 #[track_caller]
 fn stats_json(file: &Path, more: &[&str]) -> Value {
-    let output = run(Command::new(BOLTFS)
-        .args(["stats", "--json"])
-        .arg(file)
-        .args(more));
+    let output = run(Command::new(BOLTFS).args(["stats", "--json"]).arg(file).args(more));
     assert!(matches!(output.code(), Some(0 | 1)), "{output}");
     let value: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(output.is_success(), value["whole"] == true, "{output}");
@@ -88,31 +85,18 @@ fn the_counts_of_each_bucket_match_bbolt() {
 #[ignore = "slow: scripts/test --all"]
 fn the_predicted_compacted_size_is_exact() {
     let directory = TempDir::new("stats");
-    let mut files: Vec<_> = Fixture::of_class("healthy")
-        .map(|fixture| fixture.copy_to(directory.path()))
-        .collect();
+    let mut files: Vec<_> =
+        Fixture::of_class("healthy").map(|fixture| fixture.copy_to(directory.path())).collect();
     for (key, value) in [("text", 20), ("binary", 900), ("random", 5000)] {
         let path = directory.join(key);
-        let bulk = Bulk {
-            buckets: 3,
-            depth: 1,
-            keys: 3000,
-            key,
-            value,
-            ..Bulk::default()
-        };
-        Oracle::shared()
-            .create_bulk(&path, &bulk, Options::default())
-            .unwrap();
+        let bulk = Bulk { buckets: 3, depth: 1, keys: 3000, key, value, ..Bulk::default() };
+        Oracle::shared().create_bulk(&path, &bulk, Options::default()).unwrap();
         files.push(path);
     }
     for path in files {
         let predicted = stats_json(&path, &[])["file"]["compacted_bytes"].as_u64();
         let compacted = directory.join("made");
-        let compact = run(Command::new(BOLTFS)
-            .arg("compact")
-            .arg(&path)
-            .arg(&compacted));
+        let compact = run(Command::new(BOLTFS).arg("compact").arg(&path).arg(&compacted));
         let name = path.display();
         assert!(compact.is_success(), "{name}: {compact}");
         let len = fs::metadata(&compacted).unwrap().len();
@@ -130,24 +114,17 @@ fn one_bucket_can_be_selected() {
     let row = |value: &Value, name: &str| {
         let rows = value["buckets"].as_array().unwrap();
         let row = rows.iter().find(|row| row["name"] == name);
-        row.unwrap_or_else(|| panic!("no {name} in {value}"))
-            .clone()
+        row.unwrap_or_else(|| panic!("no {name} in {value}")).clone()
     };
     assert_eq!(row(&whole, "bad")["total"]["keys"], bad["total"]["keys"]);
     assert_eq!(row(&bad, "bad/sub")["total"]["keys"], 8);
     assert_eq!(row(&bad, "bad/tiny")["inline"], true);
     assert_eq!(bad["own"]["keys"], 61);
     assert!(bad["file"].is_null());
-    assert_eq!(
-        stats_json(&path, &["bad/sub/"])["own"]["value_bytes"],
-        8 * 40
-    );
+    assert_eq!(stats_json(&path, &["bad/sub/"])["own"]["value_bytes"], 8 * 40);
     // The largest values have their paths.
     let largest = whole["largest"].as_array().unwrap();
-    let bytes: Vec<_> = largest
-        .iter()
-        .map(|large| large["bytes"].as_u64())
-        .collect();
+    let bytes: Vec<_> = largest.iter().map(|large| large["bytes"].as_u64()).collect();
     assert!(bytes.is_sorted_by(|a, b| a >= b), "{bytes:?}");
     assert_eq!(largest[0]["name"], "bad/sub/s0", "{whole}");
 

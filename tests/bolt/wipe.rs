@@ -27,10 +27,7 @@ fn wipe(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
 /// Counts the occurrences of the secret in `file`.
 fn count_secrets(file: &Path) -> usize {
     let bytes = fs::read(file).unwrap();
-    bytes
-        .windows(SECRET.len())
-        .filter(|&bytes| bytes == SECRET)
-        .count()
+    bytes.windows(SECRET.len()).filter(|&bytes| bytes == SECRET).count()
 }
 
 /// Creates a database from which bbolt has deleted the secret three times: as a short value, as a
@@ -41,9 +38,7 @@ pub fn with_deleted_secret(path: &Path) {
         key: key.into(),
         value,
     };
-    let bucket = |name: &str| Edit::CreateBucket {
-        path: vec![name.into()],
-    };
+    let bucket = |name: &str| Edit::CreateBucket { path: vec![name.into()] };
     let mut first = vec![bucket("b"), bucket("gone")];
     for n in 0..400 {
         first.push(put("b", format!("key-{n:04}"), vec![b'v'; n]));
@@ -51,18 +46,11 @@ pub fn with_deleted_secret(path: &Path) {
     }
     first.push(put("b", "short".into(), SECRET.to_vec()));
     first.push(put("b", "long".into(), SECRET.repeat(1000)));
-    let delete = |key: &str| Edit::Delete {
-        path: vec![b"b".to_vec()],
-        key: key.into(),
-    };
-    let gone = Edit::DeleteBucket {
-        path: vec![b"gone".to_vec()],
-    };
+    let delete = |key: &str| Edit::Delete { path: vec![b"b".to_vec()], key: key.into() };
+    let gone = Edit::DeleteBucket { path: vec![b"gone".to_vec()] };
     let last = vec![put("b", "last".into(), b"x".to_vec())];
     let script = [first, vec![delete("short"), delete("long"), gone], last];
-    Oracle::shared()
-        .edit(path, &script, Options::default())
-        .unwrap();
+    Oracle::shared().edit(path, &script, Options::default()).unwrap();
 }
 
 /// Asserts that bbolt can check and write the file, and reads `content` from it.
@@ -85,11 +73,7 @@ fn mvcc_records_of_deleted_keys_are_reported() {
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/etcd-sample.db");
     fs::copy(sample, &path).unwrap();
     for _ in 0..2 {
-        assert_stderr(
-            &wipe(&[&path]),
-            0,
-            "etcd keeps 3 old records of deleted keys",
-        );
+        assert_stderr(&wipe(&[&path]), 0, "etcd keeps 3 old records of deleted keys");
     }
 }
 
@@ -142,11 +126,7 @@ fn every_sound_fixture_keeps_its_content() {
 // Proves R34.
 #[test]
 fn a_power_cut_leaves_all_content() {
-    for name in [
-        "three-levels.db",
-        "nofreelistsync.db",
-        "freelist-missing.db",
-    ] {
+    for name in ["three-levels.db", "nofreelistsync.db", "freelist-missing.db"] {
         let (_directory, path) = Fixture::named(name).copy();
         let content = read_all(&path);
         let bytes = fs::read(&path).unwrap();
@@ -238,17 +218,13 @@ fn stale_data_in_live_pages_is_reported() {
     let page = snapshot.page(pgid).unwrap();
     let end = page.offset() + page.bytes().len() as u64;
     let file = File::options().write(true).open(&path).unwrap();
-    file.write_all_at(SECRET, end - SECRET.len() as u64)
-        .unwrap();
+    file.write_all_at(SECRET, end - SECRET.len() as u64).unwrap();
     let output = wipe(&[&path]);
     assert_stderr(&output, 1, "boltfs: 1 page in use");
     let next = format!("boltfs compact --in-place {}", path.display());
     assert_stderr(&output, 1, &next);
     assert_eq!(count_secrets(&path), 1);
-    run(Command::new(BOLTFS)
-        .args(["compact", "--in-place"])
-        .arg(&path))
-    .expect_success();
+    run(Command::new(BOLTFS).args(["compact", "--in-place"]).arg(&path)).expect_success();
     assert_eq!(count_secrets(&path), 0);
     content.assert_same(&read_all(&path), "compacted");
 }

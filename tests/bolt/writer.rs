@@ -88,9 +88,7 @@ fn a_deep_tree_shrinks() {
                 }
             }
             for _ in 0..rng.below(3) {
-                bucket
-                    .nodes
-                    .insert(rng.pick(&names).clone(), Item::Value(vec![]));
+                bucket.nodes.insert(rng.pick(&names).clone(), Item::Value(vec![]));
             }
             let changes = staged.changes(&base, &db.tree);
             commit(&disk, &base, None, changes, &CommitOptions::default()).unwrap();

@@ -42,10 +42,7 @@ fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
          [ $(boltfs cat db users/0x000000000000000e) = new ]",
     );
     let printed = case.sh("printf new | boltfs put db users/2").to_string();
-    assert!(
-        printed.contains("exists already as users/0x0000000000000002"),
-        "{printed}"
-    );
+    assert!(printed.contains("exists already as users/0x0000000000000002"), "{printed}");
     assert!(!printed.contains("rename it to"), "{printed}");
 }
 
@@ -64,12 +61,7 @@ fn sequence_shows_every_refusal_that_force_overrides() {
     assert_failed(&refused, 1, "Give 20");
     assert_failed(&refused, 1, "would destroy");
     let forced = case.boltfs(&["sequence", "db", "users", "3", "--force"]);
-    assert!(
-        forced
-            .expect_success()
-            .to_string()
-            .contains("would destroy")
-    );
+    assert!(forced.expect_success().to_string().contains("would destroy"));
 }
 
 // Proves U53.
@@ -78,12 +70,7 @@ fn the_help_names_every_refusal_that_force_overrides() {
     let case = Case::new();
     for command in ["put", "mv", "rm", "apply", "sequence"] {
         let help = case.boltfs(&[command, "--help"]).expect_success().text();
-        for refusal in [
-            "kube-apiserver could",
-            "meta page",
-            "v2 store",
-            "edits of members",
-        ] {
+        for refusal in ["kube-apiserver could", "meta page", "v2 store", "edits of members"] {
             assert!(help.contains(refusal), "{command}: {refusal}");
         }
     }
@@ -93,11 +80,7 @@ fn the_help_names_every_refusal_that_force_overrides() {
 fn messages_about_invalid_names_are_accurate() {
     let case = case_with_users();
     let long = format!("users/{}", "n".repeat(300));
-    assert_failed(
-        &case.boltfs(&["put", "db", &long, "/dev/null"]),
-        1,
-        "255 bytes",
-    );
+    assert_failed(&case.boltfs(&["put", "db", &long, "/dev/null"]), 1, "255 bytes");
     let dots = case.boltfs(&["rm", "-n", "-r", "db", "users/.."]);
     assert_failed(&dots, 1, "has no 'users/..'");
     assert_failed(&dots, 1, "cannot contain");
@@ -106,9 +89,7 @@ fn messages_about_invalid_names_are_accurate() {
 #[test]
 fn empty_json_is_stored_without_its_newline() {
     let case = Case::new();
-    let printed = case
-        .sh("echo {} | boltfs put -p db notes/empty")
-        .to_string();
+    let printed = case.sh("echo {} | boltfs put -p db notes/empty").to_string();
     assert!(printed.contains("without its final newline"), "{printed}");
     assert_eq!(case.value("notes", "empty").as_deref(), Some("{}"));
 }

@@ -34,8 +34,7 @@ fn json_report_has_everything_that_the_text_report_has() {
     assert!(first["page"].is_u64(), "{first}");
 
     let etcd = Case::cluster();
-    etcd.sh("printf junk | boltfs put --force db members/junk")
-        .expect_success();
+    etcd.sh("printf junk | boltfs put --force db members/junk").expect_success();
     let report = json_report(&etcd);
     let mut findings = report["findings"].as_array().unwrap().iter();
     assert!(findings.any(|f| f["layer"] == "etcd" && f["place"] == "members/junk"));

@@ -27,10 +27,7 @@ fn diff_shows_changed_keys_and_buckets_of_two_databases() {
     assert!(text.contains(expected), "{text}");
     assert!(text.contains("a/c/ is deleted"), "{text}");
     assert!(text.contains("b/e/ is new"), "{text}");
-    assert!(
-        text.contains("+++ b/e/f/k\n@@ -0,0 +1 @@\n+hello\n"),
-        "{text}"
-    );
+    assert!(text.contains("+++ b/e/f/k\n@@ -0,0 +1 @@\n+hello\n"), "{text}");
     assert!(text.contains(" c/       | bucket added\n"), "{text}");
 }
 
@@ -47,9 +44,6 @@ fn diff_compares_etcd_databases_by_key() {
     let text = output.expect_success().text();
     let change = "\n-  database: 10.0.0.99\n+  database: 10.0.0.11\n";
     assert!(text.contains(change), "{text}");
-    assert!(
-        text.contains("a/.etcd/registry/secrets/shop/db-password is deleted"),
-        "{text}"
-    );
+    assert!(text.contains("a/.etcd/registry/secrets/shop/db-password is deleted"), "{text}");
     assert!(!text.contains("b/key/"), "{text}");
 }

@@ -38,11 +38,10 @@ fn ls_and_cat_show_what_a_mount_shows() {
 #[test]
 fn ls_json_prints_exact_values() {
     let case = Case::rich();
-    let output = case.sh(
-        "boltfs ls --json db b | jq -r 'select(.text) | .path, .text' | grep -x -A1 b/text
+    let output =
+        case.sh("boltfs ls --json db b | jq -r 'select(.text) | .path, .text' | grep -x -A1 b/text
          boltfs ls --json db b/binary | jq -j .base64 | base64 -d | cmp - <(boltfs cat db b/binary)
-         boltfs ls --json db b/json | jq -j .text | cmp - <(boltfs cat --raw db b/json)",
-    );
+         boltfs ls --json db b/json | jq -j .text | cmp - <(boltfs cat --raw db b/json)");
     assert_eq!(output.expect_success().text(), "b/text\nsome text\n");
 }
 
@@ -60,11 +59,7 @@ fn each_edit_command_commits_one_transaction() {
          boltfs rm db 'b/e*' b/binary
          boltfs rm -r db d");
     let stderr = output.expect_success().stderr;
-    assert_eq!(
-        stderr.matches("committed transaction").count(),
-        6,
-        "{stderr}"
-    );
+    assert_eq!(stderr.matches("committed transaction").count(), 6, "{stderr}");
     let path = |path: &str| -> Vec<Vec<u8>> { path.split('/').map(Into::into).collect() };
     let old_value = |bucket: &str, key: &str| before.value(&path(bucket), key.as_bytes());
     let text = [b"new-", old_value("b", "text").unwrap()].concat();
@@ -76,12 +71,7 @@ fn each_edit_command_commits_one_transaction() {
     assert_eq!(new_value("x/y", "z"), Some(&b"1"[..]));
     assert_eq!(new_value("c/deep", "line"), Some(&line[..]));
     assert_eq!(new_value("c", "k"), Some(&deep[..]));
-    for (bucket, key) in [
-        ("b", "line"),
-        ("b", "empty"),
-        ("b", "binary"),
-        ("c/deep", "k"),
-    ] {
+    for (bucket, key) in [("b", "line"), ("b", "empty"), ("b", "binary"), ("c/deep", "k")] {
         assert_eq!(new_value(bucket, key), None, "{bucket}/{key}");
     }
     assert!(before.nodes.contains_key(&b"d"[..]));
@@ -126,12 +116,7 @@ fn a_dry_run_changes_nothing() {
     let case = Case::rich();
     let before = fs::read(case.db()).unwrap();
     let output = case.sh_ok("boltfs rm -n db 'b/t*' c/deep/k; boltfs mv -n db b/line c");
-    assert!(
-        output
-            .text()
-            .starts_with("deleted b/text\ndeleted c/deep/k\n"),
-        "{output}"
-    );
+    assert!(output.text().starts_with("deleted b/text\ndeleted c/deep/k\n"), "{output}");
     assert!(fs::read(case.db()).unwrap() == before);
 }
 

@@ -29,15 +29,9 @@ const TABLE: &[(&str, &str)] = &[
     ("mv", "boltfs mv db notes/k notes/l"),
     ("rm", "boltfs rm db notes/k --dry-run"),
     ("sequence", "boltfs sequence db notes"),
-    (
-        "load",
-        r#"echo '{"path":"notes/l","text":""}' | boltfs load db"#,
-    ),
+    ("load", r#"echo '{"path":"notes/l","text":""}' | boltfs load db"#),
     ("export", "boltfs export db out notes"),
-    (
-        "apply",
-        "boltfs export db out notes 2>/dev/null; touch out/notes/l; boltfs apply out",
-    ),
+    ("apply", "boltfs export db out notes 2>/dev/null; touch out/notes/l; boltfs apply out"),
     ("repair", "boltfs repair db --output out"),
     ("salvage", "boltfs salvage db out"),
     ("snapshot", "boltfs snapshot db out"),
@@ -50,15 +44,9 @@ const TABLE: &[(&str, &str)] = &[
     ("etcd undelete", "boltfs etcd undelete db"),
     ("etcd shell", "boltfs etcd shell db -- true"),
     ("etcd du", "boltfs etcd du db"),
-    (
-        "etcd put",
-        "echo '{apiVersion: v1, kind: Node, metadata: {name: a}}' | boltfs etcd put db -",
-    ),
+    ("etcd put", "echo '{apiVersion: v1, kind: Node, metadata: {name: a}}' | boltfs etcd put db -"),
     ("etcd compact", "boltfs etcd compact db --output out"),
-    (
-        "etcd restore",
-        "boltfs etcd restore db out --skip-hash-check",
-    ),
+    ("etcd restore", "boltfs etcd restore db out --skip-hash-check"),
 ];
 
 /// The commands that open no database, and `check`, whose report has every finding.

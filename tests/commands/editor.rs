@@ -61,8 +61,7 @@ fn only_the_value_is_an_edit() {
            test -e seen/text~ -a -e seen/.text.swp -a -e old"#,
     );
     let b = expected.bucket_mut(&[b"b".to_vec()]).unwrap();
-    b.nodes
-        .insert(b"text".to_vec(), crate::common::fs::value("more text"));
+    b.nodes.insert(b"text".to_vec(), crate::common::fs::value("more text"));
     expected.assert_same(&case.content(), "after the edit");
 }
 
@@ -75,11 +74,9 @@ fn a_failed_editor_and_an_unsaved_key_change_nothing() {
     let failed = case.sh("EDITOR='sh fails' boltfs edit db cluster/clusterVersion");
     assert_failed(&failed, 3, "discarded");
     case.sh_ok("export EDITOR=true; boltfs edit db cluster/new; boltfs edit db /new/key");
-    for (path, reason) in [
-        ("none/k", "no bucket"),
-        ("cluster", "is a bucket"),
-        ("cluster/a%b", "%25"),
-    ] {
+    for (path, reason) in
+        [("none/k", "no bucket"), ("cluster", "is a bucket"), ("cluster/a%b", "%25")]
+    {
         let output = case.sh(&format!("EDITOR='touch ran' boltfs edit db {path}"));
         assert_failed(&output, 125, reason);
     }
@@ -95,11 +92,7 @@ fn a_failed_editor_and_an_unsaved_key_change_nothing() {
 fn a_closed_terminal_keeps_the_saved_text() {
     let case = Case::rich();
     fs::write(case.join("hangs-up"), "echo new >\"$1\"; kill -HUP $$").unwrap();
-    assert_failed(
-        &case.sh("EDITOR='sh hangs-up' boltfs edit db b/line"),
-        125,
-        "--recover",
-    );
+    assert_failed(&case.sh("EDITOR='sh hangs-up' boltfs edit db b/line"), 125, "--recover");
     case.sh_ok("EDITOR=true boltfs edit --recover db b/line");
     assert_eq!(case.value("b", "line").as_deref(), Some("new\n"));
 }
@@ -109,8 +102,7 @@ fn a_closed_terminal_keeps_the_saved_text() {
 fn the_plaintext_of_an_encrypted_object_stays_in_memory() {
     let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
     let edit = "EDITOR='stat -f -c %T' boltfs edit db /registry/configmaps/shop/app";
-    let output = Case::cluster().sh_ok(&format!(
-        "TMPDIR=$PWD/none {edit} --encryption-config {keys}"
-    ));
+    let output =
+        Case::cluster().sh_ok(&format!("TMPDIR=$PWD/none {edit} --encryption-config {keys}"));
     assert_eq!(output.text(), "tmpfs\n");
 }

@@ -109,10 +109,7 @@ fn redact_terminates_on_a_bucket_cycle() {
     let page = build.next();
     build.leaf(&[paged(b"again", page)]);
     let root = build.leaf(&[paged(b"b", page)]);
-    let meta = |txid| Meta {
-        root,
-        ..build.meta(txid)
-    };
+    let meta = |txid| Meta { root, ..build.meta(txid) };
     let case = Case::with(|db| fs::write(db, build.file_with(meta(2), meta(3))).unwrap());
     let output = case.sh("ulimit -v 4000000; boltfs redact --all db out");
     assert_failed(&output, 1, "contains itself");

@@ -16,18 +16,14 @@ fn varied() -> Case {
     let mut many = Tree::default();
     for n in 0..700 {
         let record = format!(r#"{{"id":{n},"mail":"user{n}+a@example.org"}}"#);
-        many.nodes
-            .insert(format!("{n:04}").into_bytes(), value(record));
+        many.nodes.insert(format!("{n:04}").into_bytes(), value(record));
     }
     let text = bucket([
         ("a", value("one\ntwo two\n\nthree (3) [x] a+b a|b\n")),
         ("b/c", value("no final newline {1} ^a$ a*b \\ aab")),
         ("crlf", value("one\r\ntwo\r\n")),
         ("empty", value("")),
-        (
-            "in",
-            bucket([("k", value("Two\n-a-")), ("none", bucket([]))]),
-        ),
+        ("in", bucket([("k", value("Two\n-a-")), ("none", bucket([]))])),
         ("invalid", value(b"two \xff\ntwo ok\nb")),
         ("long", value("ab ".repeat(40_000) + "two")),
         ("newline", value("\n")),
@@ -36,9 +32,7 @@ fn varied() -> Case {
     ]);
     let content = tree([("many", Node::Bucket(many)), ("text", text)]);
     Case::with(|db| {
-        Oracle::shared()
-            .create(db, &content, Options::default())
-            .unwrap();
+        Oracle::shared().create(db, &content, Options::default()).unwrap();
     })
 }
 
@@ -47,27 +41,14 @@ fn varied() -> Case {
 #[track_caller]
 fn assert_as_gnu(case: &Case, directory: &str, view: &[&str], args: &[&str]) {
     let mut gnu = Command::new("grep");
-    gnu.env("LC_ALL", "C.UTF-8")
-        .current_dir(case.join(directory));
+    gnu.env("LC_ALL", "C.UTF-8").current_dir(case.join(directory));
     let expected = run(gnu.arg("-r").args(args));
-    let found = run(case
-        .command(BOLTFS)
-        .arg("grep")
-        .args(view)
-        .arg("db")
-        .args(args));
+    let found = run(case.command(BOLTFS).arg("grep").args(view).arg("db").args(args));
     assert_eq!(found.code(), expected.code(), "{args:?}: {found}");
-    assert!(
-        found.stdout == expected.stdout,
-        "{args:?}: {found}\nGNU grep: {expected}"
-    );
+    assert!(found.stdout == expected.stdout, "{args:?}: {found}\nGNU grep: {expected}");
     let binary = |stderr: &str| -> Vec<String> {
-        let lines = stderr
-            .lines()
-            .filter(|line| line.ends_with("binary file matches"));
-        lines
-            .map(|line| line.split_once(' ').unwrap().1.to_owned())
-            .collect()
+        let lines = stderr.lines().filter(|line| line.ends_with("binary file matches"));
+        lines.map(|line| line.split_once(' ').unwrap().1.to_owned()).collect()
     };
     assert_eq!(binary(&found.stderr), binary(&expected.stderr), "{args:?}");
 }
@@ -78,18 +59,12 @@ fn assert_as_gnu(case: &Case, directory: &str, view: &[&str], args: &[&str]) {
 fn options_and_paths_give_the_output_of_gnu_grep() {
     let case = varied();
     case.sh_ok("boltfs -r db mnt");
-    for flags in [
-        "-r", "-i", "-F", "-l", "-c", "-v", "-Z", "-lZ", "-cZ", "-lv", "-cv", "-lc",
-    ] {
+    for flags in ["-r", "-i", "-F", "-l", "-c", "-v", "-Z", "-lZ", "-cZ", "-lv", "-cv", "-lc"] {
         for pattern in ["two", "^two$", "^$", "user69.+a", "ärger", "absent"] {
             assert_as_gnu(&case, "mnt", &[], &[flags, pattern]);
         }
-        let operands: [&[&str]; 4] = [
-            &["text/a"],
-            &["text/in"],
-            &["text/in/k", "text/a"],
-            &["text/none", "text/a"],
-        ];
+        let operands: [&[&str]; 4] =
+            [&["text/a"], &["text/in"], &["text/in/k", "text/a"], &["text/none", "text/a"]];
         for paths in operands {
             assert_as_gnu(&case, "mnt", &[], &[&[flags, "wo"], paths].concat());
         }
@@ -145,20 +120,8 @@ fn random_patterns_select_the_lines_of_gnu_grep() {
         }
         pattern += *rng.pick(&["", "", "$", r"\>", "\nthree"]);
         // Word boundaries and negated classes next to an invalid byte depend on GNU's matcher.
-        let paths = [
-            "text/a",
-            "text/b%2Fc",
-            "text/crlf",
-            "text/in",
-            "text/umlaut",
-            "text/zero",
-        ];
-        assert_as_gnu(
-            &case,
-            "mnt",
-            &[],
-            &[&[flag, "--", &pattern], &paths[..]].concat(),
-        );
+        let paths = ["text/a", "text/b%2Fc", "text/crlf", "text/in", "text/umlaut", "text/zero"];
+        assert_as_gnu(&case, "mnt", &[], &[&[flag, "--", &pattern], &paths[..]].concat());
     });
     for pattern in ["*b", "a^", "$a", "^^a", "a$ ", r"\(^one\|b$\)", "a{1}"] {
         assert_as_gnu(&case, "mnt", &[], &["-c", pattern, "text"]);
@@ -169,21 +132,10 @@ fn random_patterns_select_the_lines_of_gnu_grep() {
 #[test]
 fn a_pattern_that_would_be_misread_is_refused() {
     let case = Case::rich();
-    for pattern in [
-        r"\d+",
-        r"\(a\)\1",
-        "[a",
-        r"a\",
-        r"a\{x",
-        r"\(a",
-        "[[:word:]]",
-    ] {
+    for pattern in [r"\d+", r"\(a\)\1", "[a", r"a\", r"a\{x", r"\(a", "[[:word:]]"] {
         assert_failed(&case.boltfs(&["grep", "db", pattern]), 2, "add -F");
     }
-    assert_eq!(
-        case.boltfs(&["-v", "grep", "db", "some", "b/text"]).text(),
-        "some text\n"
-    );
+    assert_eq!(case.boltfs(&["-v", "grep", "db", "some", "b/text"]).text(), "some text\n");
 }
 
 // Proves U61.
@@ -192,22 +144,13 @@ fn the_forms_of_cat_are_searched() {
     let case = Case::of_program("containerd");
     case.sh_ok("boltfs -r --values json db mnt");
     assert_as_gnu(&case, "mnt", &["--values", "json"], &["2026-12"]);
-    assert_as_gnu(
-        &case,
-        "mnt/.boltfs/decoded",
-        &["--decoded"],
-        &["20[0-9][0-9]-"],
-    );
+    assert_as_gnu(&case, "mnt/.boltfs/decoded", &["--decoded"], &["20[0-9][0-9]-"]);
     case.sh_ok("boltfs grep --snapshot -l db 2026-12-18 | grep gc.expire");
 
     let case = Case::cluster();
     case.sh_ok("boltfs -r db mnt");
     assert_as_gnu(&case, "mnt", &[], &["10.0.0", ".etcd"]);
-    assert_failed(
-        &case.boltfs(&["grep", "db", "kind: ConfigMap"]),
-        1,
-        "add the path .etcd",
-    );
+    assert_failed(&case.boltfs(&["grep", "db", "kind: ConfigMap"]), 1, "add the path .etcd");
     let found = case.sh_ok("boltfs grep -l db 10.0.0.99 /registry/configmaps");
     assert_eq!(found.text(), ".etcd/registry/configmaps/shop/app\n");
 }
@@ -246,9 +189,7 @@ fn rm_deletes_the_listed_records_of_a_real_database() {
     let mut expected = case.content();
     for path in expected.bucket_paths() {
         let bucket = expected.bucket_mut(&path).unwrap();
-        bucket
-            .nodes
-            .retain(|key, _| key != b"createdat" && key != b"updatedat");
+        bucket.nodes.retain(|key, _| key != b"createdat" && key != b"updatedat");
     }
     case.sh_ok("boltfs grep -lZ --values json db 2026-12-17 | xargs -0 boltfs rm db");
     expected.assert_same(&case.content(), "after rm");

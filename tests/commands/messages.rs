@@ -99,10 +99,8 @@ fn masked_output(case: &Case, line: &str) -> String {
     let text = text.replace(repository, "/boltfs");
     // The advice depends on the user, and the list of mounts on other tests.
     let text = text.replace("fusermount3 -u ", "umount ");
-    let text = text.replace(
-        "No database is mounted by boltfs at the moment.",
-        "Mounted by boltfs: ",
-    );
+    let text =
+        text.replace("No database is mounted by boltfs at the moment.", "Mounted by boltfs: ");
     let text = mask(&text, "Mounted by boltfs: ", |c| c != '\n', "…");
     let text = mask(&text, ".rescued-", |c| c.is_ascii_digit(), "N");
     let text = mask(&text, "db.old-", |c| c != '\n', "DATE");
@@ -125,7 +123,5 @@ fn masked_output(case: &Case, line: &str) -> String {
 fn mask(text: &str, mark: &str, is_variable: fn(char) -> bool, placeholder: &str) -> String {
     let mut parts = text.split(mark);
     let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |text, part| {
-        text + mark + placeholder + part.trim_start_matches(is_variable)
-    })
+    parts.fold(first, |text, part| text + mark + placeholder + part.trim_start_matches(is_variable))
 }

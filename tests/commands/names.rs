@@ -26,10 +26,7 @@ fn name_and_key_convert_in_both_directions() {
 fn name_and_key_refuse_invalid_input() {
     let case = Case::new();
     for (args, message) in [
-        (
-            &["name", "--int", "x"][..],
-            "x is not a number. Give an integer",
-        ),
+        (&["name", "--int", "x"][..], "x is not a number. Give an integer"),
         (&["name", "--hex", "0"], "Give pairs of digits"),
         (&["name", ""], "a key has at least one byte"),
         (&["key", "%41"], "not the name of any key"),
@@ -130,10 +127,7 @@ fn patterns_match_keys_as_the_user_reads_them() {
         assert_eq!(names, expected, "{pattern}");
     }
     let left = case.sh("boltfs rm db 'i/[!a]*'; boltfs ls db i");
-    assert_eq!(
-        left.expect_success().text(),
-        format!("i/{slash}\ni/{alice}\n")
-    );
+    assert_eq!(left.expect_success().text(), format!("i/{slash}\ni/{alice}\n"));
 }
 
 // Proves U22.

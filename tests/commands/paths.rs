@@ -9,48 +9,18 @@ const COMMANDS: &[(&str, &str)] = &[
     ("ls", r#"boltfs ls -l db "$B" | grep '^ *6 '"#),
     ("cat", r#"test "$(boltfs cat db "$K")" = secret"#),
     ("cat", r#"boltfs cat --decoded db "$K" | grep secret"#),
-    (
-        "cat",
-        r#"test "$(boltfs cat -o names=text db "$K")" = secret"#,
-    ),
-    (
-        "grep",
-        r#"boltfs grep db secret "$K"; boltfs grep db secret "$B""#,
-    ),
-    (
-        "dump",
-        r#"boltfs dump db "$K" | grep secret; boltfs dump db "$B" | grep secret"#,
-    ),
-    (
-        "stats",
-        r#"boltfs stats --json db "$B" | grep '"keys": 1,'"#,
-    ),
-    (
-        "put",
-        r#"printf new | boltfs put db "$K"; not boltfs grep db secret"#,
-    ),
-    (
-        "mv",
-        r#"boltfs mv db "$K" other/k; test "$(boltfs cat db other/k)" = secret"#,
-    ),
-    (
-        "mv",
-        r#"boltfs mv db other/k "$K"; not boltfs grep db secret"#,
-    ),
+    ("cat", r#"test "$(boltfs cat -o names=text db "$K")" = secret"#),
+    ("grep", r#"boltfs grep db secret "$K"; boltfs grep db secret "$B""#),
+    ("dump", r#"boltfs dump db "$K" | grep secret; boltfs dump db "$B" | grep secret"#),
+    ("stats", r#"boltfs stats --json db "$B" | grep '"keys": 1,'"#),
+    ("put", r#"printf new | boltfs put db "$K"; not boltfs grep db secret"#),
+    ("mv", r#"boltfs mv db "$K" other/k; test "$(boltfs cat db other/k)" = secret"#),
+    ("mv", r#"boltfs mv db other/k "$K"; not boltfs grep db secret"#),
     ("rm", r#"boltfs rm db "$K"; not boltfs grep db secret"#),
     ("sequence", r#"test "$(boltfs sequence db "$B")" = 7"#),
-    (
-        "export",
-        r#"rm -rf files; boltfs export db files "$B"; cat files/*/* | grep secret"#,
-    ),
-    (
-        "redact",
-        r#"rm -f out; boltfs redact db out "$K"; not boltfs grep out secret"#,
-    ),
-    (
-        "edit",
-        r#"EDITOR='sed -i s/secret/new/' boltfs edit db "$K"; not boltfs grep db secret"#,
-    ),
+    ("export", r#"rm -rf files; boltfs export db files "$B"; cat files/*/* | grep secret"#),
+    ("redact", r#"rm -f out; boltfs redact db out "$K"; not boltfs grep out secret"#),
+    ("edit", r#"EDITOR='sed -i s/secret/new/' boltfs edit db "$K"; not boltfs grep db secret"#),
 ];
 
 /// Runs all commands on the one key of `bucket`. `print` prints the path of that key.
@@ -65,9 +35,7 @@ fn assert_all_accept(bucket: &str, key: &str, print: &str) {
 END"#
     ));
     for (_, script) in COMMANDS {
-        let output = case.sh(&format!(
-            "cp start db; K=$({print}); B=${{K%/*}}/\n{script}"
-        ));
+        let output = case.sh(&format!("cp start db; K=$({print}); B=${{K%/*}}/\n{script}"));
         assert!(output.is_success(), "{print}: {script}: {output}");
     }
 }
@@ -122,10 +90,7 @@ fn the_table_has_every_command_that_takes_a_path() {
     assert!(commands.lines().count() >= 10, "{commands}");
     // The paths of `check` are more databases.
     for command in commands.lines().filter(|&command| command != "check") {
-        assert!(
-            COMMANDS.iter().any(|(name, _)| *name == command),
-            "{command}"
-        );
+        assert!(COMMANDS.iter().any(|(name, _)| *name == command), "{command}");
     }
 }
 

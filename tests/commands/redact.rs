@@ -25,13 +25,8 @@ fn etcd_serves_the_same_keys_without_their_secrets() {
     let output = output.expect_success();
     let text = output.text();
     // This Secret is stored as JSON, and remains a Secret. "eHh4" is "xxx" in base64.
-    let (_, secret) = text
-        .split_once("apiVersion: v1\n")
-        .expect("no object in the output");
-    assert!(
-        secret.contains("\nkind: Secret\n") && secret.contains(": eHh4"),
-        "{output}"
-    );
+    let (_, secret) = text.split_once("apiVersion: v1\n").expect("no object in the output");
+    assert!(secret.contains("\nkind: Secret\n") && secret.contains(": eHh4"), "{output}");
     // The data is not left elsewhere in the file either, such as on a free page.
     // The pattern is "not a real key" in base64.
     let found = case.sh("grep -la bm90IGEgcmVhbCBrZXk db out");
@@ -67,21 +62,14 @@ fn redacted_values_leave_no_trace_in_the_file() {
     let case = Case::rich();
     let refused = case.boltfs(&["redact", "db", "out"]);
     assert_failed(&refused, 1, "has no Kubernetes Secrets");
-    assert_failed(
-        &case.boltfs(&["redact", "db", "out", "b/no"]),
-        1,
-        "has no b/no",
-    );
+    assert_failed(&case.boltfs(&["redact", "db", "out", "b/no"]), 1, "has no b/no");
     assert!(!case.join("out").exists());
 
     let redacted = case.sh("boltfs redact db out b/text c
          not grep 'some text' out
          boltfs cat out b/text c/deep/k b/line");
     let masked = "x".repeat("some text".len() + "v".len());
-    assert_eq!(
-        redacted.expect_success().text(),
-        masked + "one\ntwo\nthree\n"
-    );
+    assert_eq!(redacted.expect_success().text(), masked + "one\ntwo\nthree\n");
 }
 
 // Proves U18.
@@ -199,10 +187,7 @@ fn the_report_names_the_paths_that_redact_the_rest() {
             'spec: {containers: [{name: c, args: [hidden], env: [{name: P, value: hidden}]}]}'
         object /registry/example.com/pods/shop/a example.com/v1 Pod 'spec: {p: hidden}'",
     );
-    let report = case
-        .boltfs(&["redact", "db", "out"])
-        .expect_success()
-        .stderr;
+    let report = case.boltfs(&["redact", "db", "out"]).expect_success().stderr;
     let listed: Vec<_> = report
         .lines()
         .filter_map(|line| line.strip_prefix("  "))

@@ -54,10 +54,7 @@ fn a_command_works_on_plain_files() {
     let before = fs::read(case.db()).unwrap();
     let edits = "sed -i s/some/more/ b/text; rm b/line";
     let output = run_unmounted(&case, "--backup old", edits).expect_success();
-    assert!(
-        output.stderr.contains("committed transaction 3"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("committed transaction 3"), "{output}");
     assert_eq!(count_leftovers(&case), 0);
     assert_eq!(case.value("b", "text").as_deref(), Some("more text"));
     assert!(fs::read(case.join("old")).unwrap() == before);
@@ -106,11 +103,7 @@ fn edits_of_a_read_only_copy_are_not_dropped_silently() {
     ));
     let output = output.expect_success();
     assert_eq!(count_leftovers(&case), 0);
-    assert_eq!(
-        output.stderr.matches("Permission denied").count(),
-        4,
-        "{output}"
-    );
+    assert_eq!(output.stderr.matches("Permission denied").count(), 4, "{output}");
     assert!(fs::read(case.db()).unwrap() == before);
 }
 

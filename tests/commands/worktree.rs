@@ -35,11 +35,7 @@ fn an_export_equals_a_mount() {
              boltfs umount mnt
              boltfs apply out");
         let stderr = output.expect_success().stderr;
-        assert!(
-            stderr.contains("nothing to commit"),
-            "{}: {stderr}",
-            fixture.name()
-        );
+        assert!(stderr.contains("nothing to commit"), "{}: {stderr}", fixture.name());
         assert!(fs::read(case.db()).unwrap() == before, "{}", fixture.name());
         exported += 1;
     }
@@ -80,8 +76,7 @@ fn apply_commits_the_same_as_a_mount() {
     oracle.assert_sound(&case.join("other"));
     let other = oracle.dump(&case.join("other")).unwrap();
     assert!(other.nodes.contains_key(&b"new"[..]));
-    case.content()
-        .assert_same(&other, "the directory and the mount");
+    case.content().assert_same(&other, "the directory and the mount");
 }
 
 // Proves U4, U29.
@@ -275,11 +270,7 @@ fn merge_combines_changes_that_do_not_conflict() {
     // The directory still has the old values of the keys that changed in the database.
     case.sh_ok("echo ours > out/b/line; rm -r out/c");
     assert_refused(&case, "apply out", "b/line");
-    assert_refused(
-        &case,
-        "apply --merge out",
-        "conflicting changes: b/line, c/",
-    );
+    assert_refused(&case, "apply --merge out", "conflicting changes: b/line, c/");
     case.sh_ok(
         "boltfs cat db b/line > out/b/line
          mkdir -p out/c/deep/k
@@ -301,9 +292,7 @@ fn moving_a_directory_moves_the_bucket() {
     deep.nodes.insert(long.clone().into_bytes(), value);
     deep.seq = 42;
     fs::remove_file(case.db()).unwrap();
-    Oracle::shared()
-        .create(&case.db(), &tree, Default::default())
-        .unwrap();
+    Oracle::shared().create(&case.db(), &tree, Default::default()).unwrap();
     let output = case.sh("boltfs export db out
          mkdir out/new
          mv out/c/deep out/new/moved

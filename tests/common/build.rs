@@ -13,20 +13,12 @@ pub struct Item {
 
 /// Returns an element for a key and its value.
 pub fn plain(key: &[u8], value: &[u8]) -> Item {
-    Item {
-        flags: 0,
-        key: key.to_vec(),
-        value: value.to_vec(),
-    }
+    Item { flags: 0, key: key.to_vec(), value: value.to_vec() }
 }
 
 /// Returns an element for a bucket whose root is the page `root`.
 pub fn paged(name: &[u8], root: u64) -> Item {
-    Item {
-        flags: BUCKET_FLAG,
-        key: name.to_vec(),
-        value: [root.to_le_bytes(), [0; 8]].concat(),
-    }
+    Item { flags: BUCKET_FLAG, key: name.to_vec(), value: [root.to_le_bytes(), [0; 8]].concat() }
 }
 
 /// Returns an element for an inline bucket.
@@ -50,12 +42,7 @@ pub fn leaf_image(id: u64, overflow: u32, items: &[Item]) -> Vec<u8> {
     let mut data = Vec::new();
     for (i, item) in items.iter().enumerate() {
         let pos = HEADER * (items.len() - i) + data.len();
-        for n in [
-            item.flags,
-            pos as u32,
-            item.key.len() as u32,
-            item.value.len() as u32,
-        ] {
+        for n in [item.flags, pos as u32, item.key.len() as u32, item.value.len() as u32] {
             page_bytes.extend_from_slice(&n.to_le_bytes());
         }
         data.extend_from_slice(&item.key);
@@ -78,13 +65,7 @@ pub struct Build {
 impl Build {
     /// Creates a file without a stored freelist. The caller must set `root`.
     pub fn new(page_size: usize) -> Build {
-        Build {
-            page_size,
-            root: 0,
-            freelist: u64::MAX,
-            hwm: None,
-            pages: vec![0; 2 * page_size],
-        }
+        Build { page_size, root: 0, freelist: u64::MAX, hwm: None, pages: vec![0; 2 * page_size] }
     }
 
     /// Returns the ID of the next page.
@@ -111,10 +92,7 @@ impl Build {
 
     /// Appends a branch page, with overflow pages as needed, and returns its ID.
     pub fn branch(&mut self, children: &[(&[u8], u64)]) -> u64 {
-        let len = children
-            .iter()
-            .map(|(key, _)| HEADER + key.len())
-            .sum::<usize>();
+        let len = children.iter().map(|(key, _)| HEADER + key.len()).sum::<usize>();
         let header = Header {
             id: self.next(),
             flags: BRANCH,

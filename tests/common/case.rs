@@ -29,9 +29,7 @@ impl Case {
     pub fn new() -> Case {
         let content = tree([("b", bucket([("k", value("value"))]))]);
         Case::with(|db| {
-            Oracle::shared()
-                .create(db, &content, Options::default())
-                .unwrap();
+            Oracle::shared().create(db, &content, Options::default()).unwrap();
         })
     }
 
@@ -131,9 +129,7 @@ impl Case {
                 assert_says_as_root(test);
             }
         }
-        run(self
-            .command("bash")
-            .args(["-euo", "pipefail", "-c", &script(lines)]))
+        run(self.command("bash").args(["-euo", "pipefail", "-c", &script(lines)]))
     }
 
     /// Like [`sh`](Self::sh), and asserts that the script succeeds.
@@ -170,9 +166,7 @@ impl Case {
     pub fn mount_entry_of(&self, name: &str) -> Option<String> {
         let table = mount_table();
         let point = self.join(name);
-        let line = table
-            .lines()
-            .rfind(|line| line.split(' ').nth(4) == point.to_str());
+        let line = table.lines().rfind(|line| line.split(' ').nth(4) == point.to_str());
         line.map(str::to_owned)
     }
 
@@ -198,9 +192,7 @@ impl Case {
             .filter(|pid| {
                 // A command line may have relative paths, so look at the open files. If the tests
                 // run in a chroot, the paths of another mount namespace have a different prefix.
-                let files = fs::read_dir(format!("/proc/{pid}/fd"))
-                    .into_iter()
-                    .flatten();
+                let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten();
                 files
                     .flatten()
                     .filter_map(|file| fs::read_link(file.path()).ok())
@@ -224,9 +216,7 @@ impl Case {
     /// Waits until `mnt` is mounted.
     #[track_caller]
     pub fn await_mounted(&self) {
-        wait_until("mnt is mounted", WAIT_LIMIT, || {
-            self.mount_entry().is_some()
-        });
+        wait_until("mnt is mounted", WAIT_LIMIT, || self.mount_entry().is_some());
     }
 
     /// Waits until the database is locked.
@@ -294,10 +284,7 @@ fn is_inside(path: &Path, directory: &Path) -> bool {
 #[track_caller]
 pub fn assert_failed(output: &Output, status: i32, message: &str) {
     assert_eq!(output.code(), Some(status), "{output}");
-    assert!(
-        output.stderr.contains(message),
-        "expected {message:?} in {output}"
-    );
+    assert!(output.stderr.contains(message), "expected {message:?} in {output}");
 }
 
 /// A child process, which is killed on drop.
@@ -306,11 +293,8 @@ pub struct Running(Child);
 impl Running {
     /// Starts `command`. [`end`](Self::end) returns its stderr.
     pub fn start(command: &mut Command) -> Running {
-        let child = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn();
+        let child =
+            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
         Running(child.unwrap_or_else(|e| panic!("cannot run {command:?}: {e}")))
     }
 
@@ -386,11 +370,7 @@ pub fn signal(name: &str, pid: &str) {
 /// Runs `act` while the database is locked, as if by another program. The lock is released
 /// explicitly, because a child that another test is forking shares the descriptor.
 pub fn while_in_use<T>(database: &Path, act: impl FnOnce() -> T) -> T {
-    let holder = File::options()
-        .read(true)
-        .write(true)
-        .open(database)
-        .unwrap();
+    let holder = File::options().read(true).write(true).open(database).unwrap();
     holder.lock().unwrap();
     let result = act();
     holder.unlock().unwrap();
@@ -407,7 +387,5 @@ fn make_rich(db: &Path) {
     ]);
     let c = bucket([("deep", bucket([("k", value("v"))]))]);
     let content = tree([("b", b), ("c", c), ("d", bucket([]))]);
-    Oracle::shared()
-        .create(db, &content, Options::default())
-        .unwrap();
+    Oracle::shared().create(db, &content, Options::default()).unwrap();
 }

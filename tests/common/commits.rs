@@ -11,10 +11,7 @@ use super::tree::Tree;
 
 /// Checks `snapshot`. Returns the report, and each finding as text.
 pub fn findings(snapshot: &Snapshot) -> (Report, Vec<String>) {
-    let options = check::Options {
-        threads: 1,
-        ..check::Options::default()
-    };
+    let options = check::Options { threads: 1, ..check::Options::default() };
     let report = check::check(snapshot, options, &mut |_| {});
     let texts = report
         .findings
@@ -44,11 +41,7 @@ impl Leaks {
     /// Returns the policy for a commit with `options`: without a verified freelist, the writer
     /// may leak pages.
     pub fn expected_with(options: &CommitOptions<'_>) -> Leaks {
-        if options.free.is_some() {
-            Leaks::Forbidden
-        } else {
-            Leaks::Allowed
-        }
+        if options.free.is_some() { Leaks::Forbidden } else { Leaks::Allowed }
     }
 }
 
@@ -89,10 +82,7 @@ pub fn assert_packed(snapshot: &Snapshot, pages: &PageSet) {
             let at = 16 + 16 * element;
             let (pos, size) = match header.flags {
                 BRANCH => (u32_at(run, at), u32_at(run, at + 4)),
-                LEAF => (
-                    u32_at(run, at + 4),
-                    u32_at(run, at + 8) + u32_at(run, at + 12),
-                ),
+                LEAF => (u32_at(run, at + 4), u32_at(run, at + 8) + u32_at(run, at + 12)),
                 _ => break,
             };
             assert_eq!(at + pos, end, "page {pgid} element {element}");
@@ -100,11 +90,7 @@ pub fn assert_packed(snapshot: &Snapshot, pages: &PageSet) {
         }
         if header.flags == FREELIST {
             let has_long_count = header.count == 0xffff;
-            let ids = if has_long_count {
-                u32_at(run, 16)
-            } else {
-                count
-            };
+            let ids = if has_long_count { u32_at(run, 16) } else { count };
             end = 16 + 8 * (ids + usize::from(has_long_count));
         } else {
             assert!(
@@ -112,10 +98,7 @@ pub fn assert_packed(snapshot: &Snapshot, pages: &PageSet) {
                 "page {pgid}"
             );
         }
-        assert!(
-            run[end..].iter().all(|&b| b == 0),
-            "page {pgid}: nonzero bytes after {end}"
-        );
+        assert!(run[end..].iter().all(|&b| b == 0), "page {pgid}: nonzero bytes after {end}");
     }
 }
 
@@ -136,11 +119,8 @@ impl Db {
         let base = self.disk.snapshot();
         let (report, _) = findings(&base);
         let free = report.free.as_ref().filter(|_| !rng.one_in(4));
-        let options = CommitOptions {
-            free,
-            abandon_freelist: rng.one_in(40),
-            ..CommitOptions::default()
-        };
+        let options =
+            CommitOptions { free, abandon_freelist: rng.one_in(40), ..CommitOptions::default() };
         let had_freelist = base.meta().freelist != u64::MAX;
         let base_pages = pages(&base, &report);
         let mut staged = Staged::new(&self.tree, vec![]);
@@ -149,9 +129,7 @@ impl Db {
         for _ in 0..commits {
             staged.mutate(rng, self.page_size);
             if !self.root_keys {
-                staged
-                    .nodes
-                    .retain(|_, item| matches!(item, Item::Bucket(_)));
+                staged.nodes.retain(|_, item| matches!(item, Item::Bucket(_)));
             }
             // A commit must overwrite neither the mounted base nor the current state.
             self.disk.reset();
@@ -165,26 +143,16 @@ impl Db {
             let committed = commit(&self.disk, &base, prior.as_ref(), changes, &options)
                 .unwrap_or_else(|e| panic!("commit: {e}"));
             let after = self.disk.snapshot();
-            assert_eq!(
-                (*after.meta(), after.slot()),
-                (committed.meta, committed.slot)
-            );
+            assert_eq!((*after.meta(), after.slot()), (committed.meta, committed.slot));
             let has_freelist = after.meta().freelist != u64::MAX;
-            assert_eq!(
-                has_freelist,
-                had_freelist && !options.abandon_freelist,
-                "freelist stored"
-            );
+            assert_eq!(has_freelist, had_freelist && !options.abandon_freelist, "freelist stored");
             assert_eq!(committed.freelist_abandoned, had_freelist && !has_freelist);
             let expected = staged.tree();
             assert_content(&after, &expected, Leaks::expected_with(&options));
             let new_pages = committed.pages().len();
             let used = check::check_changed(&after, &base, &report.reachable, new_pages);
             assert!(used == check::check_changed_since(&after, &base, &report, new_pages));
-            assert!(
-                used.unwrap() == findings(&after).0.reachable,
-                "pages in use"
-            );
+            assert!(used.unwrap() == findings(&after).0.reachable, "pages in use");
             assert_packed(&after, committed.pages());
             assert_counts(&self.tree, &expected, &committed);
             prior = Some(committed);
@@ -198,11 +166,7 @@ fn assert_counts(before: &Tree, after: &Tree, done: &Committed) {
     let (keys, buckets) = before.count();
     let (keys_now, buckets_now) = after.count();
     let stats = done.stats;
-    assert_eq!(
-        keys as u64 + stats.keys_added - stats.keys_deleted,
-        keys_now as u64,
-        "{stats:?}"
-    );
+    assert_eq!(keys as u64 + stats.keys_added - stats.keys_deleted, keys_now as u64, "{stats:?}");
     assert_eq!(
         buckets as u64 + stats.buckets_added - stats.buckets_deleted,
         buckets_now as u64,

@@ -55,9 +55,7 @@ impl MemDisk {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state
-            .lock()
-            .unwrap_or_else(|poisoned| poisoned.into_inner())
+        self.state.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
     }
 
     /// Returns a copy of the content.
@@ -82,9 +80,7 @@ impl MemDisk {
     /// Makes any later write to `pages` panic.
     pub fn guard(&self, pages: &PageSet, page_size: usize) {
         let size = page_size as u64;
-        let ranges = pages
-            .runs()
-            .map(|(first, n)| first * size..(first + n) * size);
+        let ranges = pages.runs().map(|(first, n)| first * size..(first + n) * size);
         self.lock().guarded.extend(ranges);
     }
 
@@ -125,14 +121,8 @@ impl State {
     fn perform(&mut self, op: Op) -> io::Result<()> {
         if let Op::Write { offset, bytes } = &op {
             let end = offset + bytes.len() as u64;
-            let hit = self
-                .guarded
-                .iter()
-                .find(|r| r.start < end && *offset < r.end);
-            assert!(
-                hit.is_none(),
-                "{offset}..{end} overwrites live pages {hit:?}"
-            );
+            let hit = self.guarded.iter().find(|r| r.start < end && *offset < r.end);
+            assert!(hit.is_none(), "{offset}..{end} overwrites live pages {hit:?}");
         }
         let failure = self.fail.filter(|fail| fail.at == self.ops.len());
         let performed = match (failure, op) {

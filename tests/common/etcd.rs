@@ -43,10 +43,7 @@ impl Etcd {
         let options = [&["--initial-cluster", &cluster], options].concat();
         let etcd = Etcd::start_with(data, name, &peer, &options);
         wait_until(
-            &format!(
-                "etcd has its cluster version; its log is {}",
-                etcd.log.display()
-            ),
+            &format!("etcd has its cluster version; its log is {}", etcd.log.display()),
             Duration::from_secs(60),
             || etcd.has_cluster_version(),
         );
@@ -85,18 +82,8 @@ impl Etcd {
         command
             .args(["--name", name, "--data-dir"])
             .arg(data)
-            .args([
-                "--listen-client-urls",
-                &client,
-                "--advertise-client-urls",
-                &client,
-            ])
-            .args([
-                "--listen-peer-urls",
-                peer,
-                "--initial-advertise-peer-urls",
-                peer,
-            ])
+            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
+            .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
             .stdin(Stdio::null())
             .stderr(out.try_clone().expect("the descriptor can be duplicated"))
             .stdout(out);
@@ -104,9 +91,7 @@ impl Etcd {
             command.env("ETCD_UNSUPPORTED_ARCH", "arm64");
         }
         command.args(options);
-        let child = command
-            .spawn()
-            .unwrap_or_else(|e| panic!("cannot run etcd: {e}; {NEEDS}"));
+        let child = command.spawn().unwrap_or_else(|e| panic!("cannot run etcd: {e}; {NEEDS}"));
         Etcd {
             child,
             data: data.to_path_buf(),
@@ -145,20 +130,14 @@ impl Etcd {
     /// Runs etcdctl against this member.
     #[track_caller]
     pub fn ctl(&self, arguments: &[&str]) -> Output {
-        run(etcdctl()
-            .args(["--endpoints", &self.client, "--command-timeout=10s"])
-            .args(arguments))
+        run(etcdctl().args(["--endpoints", &self.client, "--command-timeout=10s"]).args(arguments))
     }
 
     /// Runs etcdctl, which must succeed, and returns its output.
     #[track_caller]
     pub fn ask(&self, arguments: &[&str]) -> String {
         let output = self.ctl(arguments);
-        assert!(
-            output.is_success(),
-            "{output}\netcd's log ends:\n{}",
-            self.log_tail()
-        );
+        assert!(output.is_success(), "{output}\netcd's log ends:\n{}", self.log_tail());
         output.text()
     }
 
@@ -211,10 +190,7 @@ impl Etcd {
 
     /// Returns true if the process has ended.
     pub fn has_exited(&mut self) -> bool {
-        self.child
-            .try_wait()
-            .expect("the child can be polled")
-            .is_some()
+        self.child.try_wait().expect("the child can be polled").is_some()
     }
 
     /// Waits until the process has ended. Returns its log.
@@ -238,14 +214,8 @@ impl Etcd {
                 return false;
             }
             let url = &self.client;
-            run(etcdctl().args([
-                "--endpoints",
-                url,
-                "--command-timeout=1s",
-                "endpoint",
-                "health",
-            ]))
-            .is_success()
+            run(etcdctl().args(["--endpoints", url, "--command-timeout=1s", "endpoint", "health"]))
+                .is_success()
         };
         wait_until(
             &format!("etcd is healthy; its log is {}", self.log.display()),
@@ -301,12 +271,7 @@ pub fn restore(database: &Path, data: &Path, name: &str, peer: &str) {
         .arg(database)
         .args(["--skip-hash-check", "--data-dir"])
         .arg(data)
-        .args([
-            "--name",
-            name,
-            "--initial-cluster",
-            &format!("{name}={peer}"),
-        ])
+        .args(["--name", name, "--initial-cluster", &format!("{name}={peer}")])
         .args(["--initial-advertise-peer-urls", peer]))
     .expect_success();
 }

@@ -17,9 +17,7 @@ pub struct Fixture {
 
 impl Fixture {
     pub fn all() -> impl Iterator<Item = Fixture> {
-        let list = manifest()["fixtures"]
-            .as_array()
-            .expect("the manifest lists fixtures");
+        let list = manifest()["fixtures"].as_array().expect("the manifest lists fixtures");
         list.iter().map(|entry| Fixture { entry })
     }
 

@@ -45,13 +45,8 @@ pub fn value(bytes: impl AsRef<[u8]>) -> Node {
 
 /// Returns a root bucket with these entries.
 pub fn tree<const N: usize>(entries: [(&str, Node); N]) -> Tree {
-    let nodes = entries
-        .into_iter()
-        .map(|(key, node)| (key.as_bytes().to_vec(), node));
-    Tree {
-        seq: 0,
-        nodes: nodes.collect(),
-    }
+    let nodes = entries.into_iter().map(|(key, node)| (key.as_bytes().to_vec(), node));
+    Tree { seq: 0, nodes: nodes.collect() }
 }
 
 /// Returns a database file with this content, written by boltfs.
@@ -71,10 +66,7 @@ pub fn database(content: &Tree, page_size: u32) -> Vec<u8> {
     let disk = MemDisk::new(empty_database(page_size));
     let base = disk.snapshot();
     let empty = Tree::default();
-    let staged = Staged {
-        origin: Some(Vec::new()),
-        ..stage(content)
-    };
+    let staged = Staged { origin: Some(Vec::new()), ..stage(content) };
     let changes = staged.changes(&base, &empty);
     commit(&disk, &base, None, changes, &CommitOptions::default()).unwrap();
     disk.bytes()
@@ -128,13 +120,10 @@ impl Fs {
             let meta = recovered.vfs.snapshot().meta();
             let raw = self.vfs.options().view.raw;
             assert_eq!(reader.origin(), Origin::of(meta, raw));
-            recovered
-                .vfs
-                .replay(&mut reader)
-                .unwrap_or_else(|(number, e)| {
-                    let op = reader.again().nth(number as usize - 1);
-                    panic!("operation {number} of the journal, {op:?}: {e:?}")
-                });
+            recovered.vfs.replay(&mut reader).unwrap_or_else(|(number, e)| {
+                let op = reader.again().nth(number as usize - 1);
+                panic!("operation {number} of the journal, {op:?}: {e:?}")
+            });
             assert_eq!(reader.rest(), 0, "all of the journal was read");
         }
         recovered
@@ -158,9 +147,7 @@ impl Fs {
 
     fn attr_at(&self, path: &[u8]) -> Result<Attr> {
         let names = path.split(|&b| b == b'/').filter(|name| !name.is_empty());
-        names.fold(self.vfs.getattr(Ino::ROOT), |dir, name| {
-            self.vfs.lookup(dir?.ino, name)
-        })
+        names.fold(self.vfs.getattr(Ino::ROOT), |dir, name| self.vfs.lookup(dir?.ino, name))
     }
 
     /// Returns the parent directory of `path`, and its file name.
@@ -224,10 +211,7 @@ impl Fs {
 
     /// Truncates or extends a file.
     pub fn truncate(&self, ino: Ino, size: u64) -> Result<Attr> {
-        let set = SetAttr {
-            size: Some(size),
-            ..SetAttr::default()
-        };
+        let set = SetAttr { size: Some(size), ..SetAttr::default() };
         self.vfs.setattr(ino, set)
     }
 
@@ -318,10 +302,7 @@ impl Fs {
     /// Returns the lines of `.boltfs/pending`.
     #[track_caller]
     pub fn pending(&self) -> Vec<String> {
-        self.text(".boltfs/pending")
-            .lines()
-            .map(str::to_owned)
-            .collect()
+        self.text(".boltfs/pending").lines().map(str::to_owned).collect()
     }
 
     /// Commits, and returns the content as bbolt reads it. Asserts that the checks pass.
@@ -380,9 +361,9 @@ impl Fs {
         options: &CommitOptions<'_>,
     ) -> std::result::Result<(), CommitError> {
         let prior = self.prior.as_ref();
-        let done = self.vfs.commit(&self.disk, |disk, base, changes| {
-            commit(disk, base, prior, changes, options)
-        });
+        let done = self
+            .vfs
+            .commit(&self.disk, |disk, base, changes| commit(disk, base, prior, changes, options));
         self.prior = Some(done?);
         Ok(())
     }

@@ -40,10 +40,7 @@ impl JournalStorage for MemJournal {
         let disk = Arc::<MemDisk>::default();
         fill(&*disk)?;
         fail_if_scheduled(&self.0.failing_syncs)?;
-        Ok(ReplacedJournal {
-            disk: self.install(disk),
-            named: Ok(()),
-        })
+        Ok(ReplacedJournal { disk: self.install(disk), named: Ok(()) })
     }
 
     fn remove(&mut self) -> io::Result<()> {
@@ -59,10 +56,7 @@ impl JournalStorage for MemJournal {
 impl MemJournal {
     fn install(&self, disk: Arc<MemDisk>) -> Box<dyn Disk> {
         *self.0.file.lock().unwrap() = Some(disk.clone());
-        Box::new(Shared {
-            disk,
-            failing_syncs: self.0.failing_syncs.clone(),
-        })
+        Box::new(Shared { disk, failing_syncs: self.0.failing_syncs.clone() })
     }
 
     /// Returns the journal file, if it exists.
@@ -96,10 +90,7 @@ pub struct Shared {
 
 impl From<Arc<MemDisk>> for Shared {
     fn from(disk: Arc<MemDisk>) -> Shared {
-        Shared {
-            disk,
-            failing_syncs: Arc::default(),
-        }
+        Shared { disk, failing_syncs: Arc::default() }
     }
 }
 

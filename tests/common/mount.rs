@@ -40,23 +40,13 @@ impl Mount {
         let directory = TempDir::new("mount");
         let point = directory.join("mnt");
         fs::create_dir(&point).unwrap();
-        let mut mount = Mount {
-            point,
-            stderr: String::new(),
-            _directory: directory,
-        };
+        let mut mount = Mount { point, stderr: String::new(), _directory: directory };
         let output = boltfs().args(options).arg(database).arg(&mount.point).run();
         if !output.is_success() {
-            assert!(
-                !is_mounted(&mount.point),
-                "{output}\nfailed, but left a mount"
-            );
+            assert!(!is_mounted(&mount.point), "{output}\nfailed, but left a mount");
             return Err(output);
         }
-        assert!(
-            is_mounted(&mount.point),
-            "{output}\nsucceeded, but nothing is mounted"
-        );
+        assert!(is_mounted(&mount.point), "{output}\nsucceeded, but nothing is mounted");
         mount.stderr = output.stderr;
         Ok(mount)
     }
@@ -78,9 +68,7 @@ impl Mount {
     /// Runs a bash script in the mount, asserts that it succeeds, and returns its stdout.
     #[track_caller]
     pub fn sh(&self, line: &str) -> String {
-        super::process::sh(&self.point, line)
-            .expect_success()
-            .text()
+        super::process::sh(&self.point, line).expect_success().text()
     }
 
     /// Runs `boltfs umount`, asserts that it succeeds, and returns its report.
@@ -114,9 +102,7 @@ impl Mount {
     /// Waits until the mount's processes have exited, after an asynchronous unmount.
     #[track_caller]
     pub fn wait_until_gone(&self) {
-        wait_until("boltfs has ended", Duration::from_secs(30), || {
-            self.processes().is_empty()
-        });
+        wait_until("boltfs has ended", Duration::from_secs(30), || self.processes().is_empty());
     }
 }
 
@@ -127,9 +113,8 @@ impl Drop for Mount {
             for pid in self.processes() {
                 let _ = run(Command::new("kill").args(["-9", &pid.to_string()]));
             }
-            let unmounted = run(Command::new("fusermount3")
-                .args(["-u", "-z", "-q"])
-                .arg(&self.point));
+            let unmounted =
+                run(Command::new("fusermount3").args(["-u", "-z", "-q"]).arg(&self.point));
             if !unmounted.is_success() {
                 let _ = run(Command::new("umount").args(["-i", "-l"]).arg(&self.point));
             }
@@ -176,9 +161,7 @@ impl Boltfs {
 pub fn is_mounted(point: &Path) -> bool {
     let table = mount_table();
     // Temporary directories have no character that the table escapes.
-    table
-        .lines()
-        .any(|line| line.split(' ').nth(4) == point.to_str())
+    table.lines().any(|line| line.split(' ').nth(4) == point.to_str())
 }
 
 /// Panics with instructions if FUSE is unavailable. Tests are never skipped silently.

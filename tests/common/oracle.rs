@@ -104,9 +104,8 @@ pub struct Page {
 
 impl Probe {
     fn from_json(response: &Value) -> Probe {
-        let write = response["write"]
-            .as_str()
-            .expect("the oracle reports the result of the writes");
+        let write =
+            response["write"].as_str().expect("the oracle reports the result of the writes");
         Probe {
             before: strings(&response["errors"]),
             write: match write {
@@ -128,9 +127,7 @@ impl Oracle {
     /// Builds the program if necessary. The first request starts it.
     pub fn new() -> Self {
         program();
-        Oracle {
-            process: Mutex::new(None),
-        }
+        Oracle { process: Mutex::new(None) }
     }
 
     /// Returns an instance that all tests of the binary share.
@@ -186,11 +183,7 @@ impl Oracle {
     /// Asserts that boltdb/bolt 1.3.1 finds no errors, and can write to a copy.
     #[track_caller]
     pub fn assert_sound_for_original(&self, file: &Path) {
-        let sound = Probe {
-            before: Vec::new(),
-            write: Ok(()),
-            after: Vec::new(),
-        };
+        let sound = Probe { before: Vec::new(), write: Ok(()), after: Vec::new() };
         let found = self.probe_by_original(file);
         assert_eq!(found, Ok(sound), "{}", file.display());
     }
@@ -203,20 +196,13 @@ impl Oracle {
         script: &[Vec<Edit>],
         options: Options,
     ) -> Result<Vec<Duration>, Failure> {
-        let script: Vec<Value> = script
-            .iter()
-            .map(|edits| edits.iter().map(edit_json).collect())
-            .collect();
+        let script: Vec<Value> =
+            script.iter().map(|edits| edits.iter().map(edit_json).collect()).collect();
         let response = self.request(json!({
             "op": "edit", "file": path_text(file), "script": script, "options": options.json(),
         }))?;
-        let times = response["update_ns"]
-            .as_array()
-            .expect("the oracle times each transaction");
-        Ok(times
-            .iter()
-            .map(|t| Duration::from_nanos(t.as_u64().unwrap_or(0)))
-            .collect())
+        let times = response["update_ns"].as_array().expect("the oracle times each transaction");
+        Ok(times.iter().map(|t| Duration::from_nanos(t.as_u64().unwrap_or(0))).collect())
     }
 
     /// Creates a database with this content.
@@ -243,9 +229,7 @@ impl Oracle {
         let request = json!({"op": "compact", "file": path_text(file), "copy": path_text(copy)});
         let response = self.request(request)?;
         let time = response["update_ns"].as_u64();
-        Ok(Duration::from_nanos(
-            time.expect("the oracle reports the duration"),
-        ))
+        Ok(Duration::from_nanos(time.expect("the oracle reports the duration")))
     }
 
     /// Lists all pages. Overflow pages are part of their first page, unless they are free.
@@ -272,10 +256,7 @@ impl Oracle {
     /// Sends one request and waits for its answer. A process that died is replaced at the next
     /// request.
     fn request(&self, request: Value) -> Result<Value, Failure> {
-        let mut slot = self
-            .process
-            .lock()
-            .unwrap_or_else(|poisoned| poisoned.into_inner());
+        let mut slot = self.process.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         let mut process = slot.take().unwrap_or_else(Process::start);
         // A broken pipe is reported below, as a missing response.
         let _ = writeln!(process.stdin, "{request}").and_then(|()| process.stdin.flush());
@@ -326,11 +307,7 @@ impl Process {
                 }
             }
         });
-        Process {
-            child,
-            stdin,
-            responses,
-        }
+        Process { child, stdin, responses }
     }
 
     /// Returns the first lines of a dead process's stderr. The rest is a stack trace.
@@ -339,11 +316,7 @@ impl Process {
         if let Some(mut stderr) = self.child.stderr.take() {
             let mut bytes = Vec::new();
             let _ = stderr.read_to_end(&mut bytes);
-            text = String::from_utf8_lossy(&bytes)
-                .lines()
-                .take(3)
-                .collect::<Vec<_>>()
-                .join("; ");
+            text = String::from_utf8_lossy(&bytes).lines().take(3).collect::<Vec<_>>().join("; ");
         }
         format!("the process died: {text}")
     }
@@ -388,35 +361,21 @@ fn edit_json(edit: &Edit) -> Value {
 
 fn tree_from_json(bucket: &Value) -> Tree {
     let empty = Map::new();
-    let mut tree = Tree {
-        seq: bucket["seq"].as_u64().unwrap_or(0),
-        ..Tree::default()
-    };
+    let mut tree = Tree { seq: bucket["seq"].as_u64().unwrap_or(0), ..Tree::default() };
     for (key, value) in bucket["keys"].as_object().unwrap_or(&empty) {
-        let value = from_hex(
-            value
-                .as_str()
-                .expect("a dump without hashes has values in hex"),
-        );
+        let value = from_hex(value.as_str().expect("a dump without hashes has values in hex"));
         tree.nodes.insert(from_hex(key), Node::Value(value));
     }
     for (name, sub) in bucket["buckets"].as_object().unwrap_or(&empty) {
-        let before = tree
-            .nodes
-            .insert(from_hex(name), Node::Bucket(tree_from_json(sub)));
-        assert!(
-            before.is_none(),
-            "bbolt lists {name} as a key and as a bucket"
-        );
+        let before = tree.nodes.insert(from_hex(name), Node::Bucket(tree_from_json(sub)));
+        assert!(before.is_none(), "bbolt lists {name} as a key and as a bucket");
     }
     tree
 }
 
 fn strings(list: &Value) -> Vec<String> {
     let list = list.as_array().map(Vec::as_slice).unwrap_or_default();
-    list.iter()
-        .map(|text| text.as_str().unwrap_or("").to_string())
-        .collect()
+    list.iter().map(|text| text.as_str().unwrap_or("").to_string()).collect()
 }
 
 fn path_text(file: &Path) -> &str {
@@ -430,9 +389,7 @@ pub fn program() -> &'static Path {
 }
 
 fn build_program() -> PathBuf {
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR"))
-        .parent()
-        .expect("target/tmp has a parent");
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("target/tmp has a parent");
     let directory = target.join("oracle");
     fs::create_dir_all(&directory)
         .unwrap_or_else(|e| panic!("cannot create {}: {e}", directory.display()));
@@ -440,9 +397,7 @@ fn build_program() -> PathBuf {
     let sources = source_files();
     let modified = |file: &Path| fs::metadata(file).and_then(|m| m.modified()).ok();
     if let Some(built) = modified(&program)
-        && sources
-            .iter()
-            .all(|source| modified(source).is_some_and(|changed| changed < built))
+        && sources.iter().all(|source| modified(source).is_some_and(|changed| changed < built))
     {
         return program;
     }
@@ -451,11 +406,7 @@ fn build_program() -> PathBuf {
                  does it).";
     for library in ["src/go.etcd.io/bbolt", "src/github.com/boltdb/bolt"] {
         let library = Path::new(GOPATH).join(library);
-        assert!(
-            library.is_dir(),
-            "{} is missing. {install_hint}",
-            library.display()
-        );
+        assert!(library.is_dir(), "{} is missing. {install_hint}", library.display());
     }
     // Two test binaries may build at once, so each writes to its own file and then renames it.
     let fresh = directory.join(format!("oracle.{}", std::process::id()));
@@ -470,10 +421,7 @@ fn build_program() -> PathBuf {
         .output()
         .unwrap_or_else(|e| panic!("cannot run go: {e}. {install_hint}"));
     let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        output.status.success(),
-        "go build of tests/oracle failed: {errors}\n{install_hint}"
-    );
+    assert!(output.status.success(), "go build of tests/oracle failed: {errors}\n{install_hint}");
     fs::rename(&fresh, &program).unwrap_or_else(|e| panic!("cannot move {}: {e}", fresh.display()));
     program
 }
@@ -483,7 +431,5 @@ fn source_files() -> Vec<PathBuf> {
     let entries = fs::read_dir(&directory)
         .unwrap_or_else(|e| panic!("cannot read {}: {e}", directory.display()));
     let files = entries.map(|entry| entry.unwrap().path());
-    files
-        .filter(|file| file.extension() == Some(OsStr::new("go")))
-        .collect()
+    files.filter(|file| file.extension() == Some(OsStr::new("go"))).collect()
 }

@@ -55,10 +55,7 @@ impl Output {
     /// Asserts that the program failed without timing out or panicking.
     #[track_caller]
     pub fn expect_failure(self) -> Output {
-        assert!(
-            self.status.is_some_and(|status| !status.success()),
-            "{self}"
-        );
+        assert!(self.status.is_some_and(|status| !status.success()), "{self}");
         assert_ne!(self.code(), Some(PANIC_STATUS), "{self}");
         self
     }
@@ -70,13 +67,7 @@ impl fmt::Display for Output {
             Some(status) => status.to_string(),
             None => "timed out".to_string(),
         };
-        write!(
-            f,
-            "`{}`: {status}\nstdout: {}\nstderr: {}",
-            self.command,
-            self.text(),
-            self.stderr
-        )
+        write!(f, "`{}`: {status}\nstdout: {}\nstderr: {}", self.command, self.text(), self.stderr)
     }
 }
 
@@ -157,9 +148,7 @@ fn capture_output(timeout: Duration, command: &mut Command, input: &[u8]) -> Out
     };
     let read_all = |file: &mut File| {
         let mut bytes = Vec::new();
-        file.rewind()
-            .and_then(|()| file.read_to_end(&mut bytes))
-            .unwrap();
+        file.rewind().and_then(|()| file.read_to_end(&mut bytes)).unwrap();
         bytes
     };
     let stdout = read_all(&mut stdout);
@@ -167,12 +156,7 @@ fn capture_output(timeout: Duration, command: &mut Command, input: &[u8]) -> Out
     // No message of boltfs may contain the `Display` output of a raw `io::Error`.
     let mut ours = stderr.lines().filter(|line| line.starts_with("boltfs: "));
     assert!(!ours.any(|line| line.contains("(os error ")), "{stderr}");
-    Output {
-        command: line,
-        status,
-        stdout,
-        stderr,
-    }
+    Output { command: line, status, stdout, stderr }
 }
 
 /// Returns `lines` as a bash script, in which `not COMMAND` asserts that the command fails. A panic
@@ -191,10 +175,7 @@ pub fn script(lines: &str) -> String {
 "#;
     let commands = lines.split(['\n', ';']).flat_map(|part| part.split("&&"));
     for command in commands.map(str::trim_start) {
-        assert!(
-            !command.starts_with("! "),
-            "this asserts nothing, use `not`: {command}"
-        );
+        assert!(!command.starts_with("! "), "this asserts nothing, use `not`: {command}");
     }
     [NOT, lines].concat()
 }
@@ -202,9 +183,7 @@ pub fn script(lines: &str) -> String {
 /// Runs a [`script`] in `directory`, stopping at the first command that fails.
 #[track_caller]
 pub fn sh(directory: &Path, line: &str) -> Output {
-    run(Command::new("bash")
-        .args(["-euo", "pipefail", "-c", &script(line)])
-        .current_dir(directory))
+    run(Command::new("bash").args(["-euo", "pipefail", "-c", &script(line)]).current_dir(directory))
 }
 
 /// Starts a test that needs root. For an ordinary user, reruns the test with `sudo -n` and returns.
@@ -238,9 +217,7 @@ pub fn as_root(program: impl AsRef<OsStr>) -> Command {
 /// `binary::module::test::here`.
 #[track_caller]
 pub fn again_as_root(inside: &str) {
-    let test = inside
-        .split_once("::")
-        .and_then(|(_, path)| path.rsplit_once("::"));
+    let test = inside.split_once("::").and_then(|(_, path)| path.rsplit_once("::"));
     let (test, _) = test.expect("the test is in a module");
     assert_says_as_root(test);
     let test_binary = std::env::current_exe().unwrap();
@@ -262,10 +239,7 @@ pub fn again_as_root(inside: &str) {
 /// with `--skip as_root`.
 #[track_caller]
 pub fn assert_says_as_root(test: &str) {
-    assert!(
-        test.contains("as_root"),
-        "{test} needs root: put as_root into its name"
-    );
+    assert!(test.contains("as_root"), "{test} needs root: put as_root into its name");
 }
 
 /// Polls until `done` returns true. Panics after `timeout`, naming the condition `what`.
@@ -290,15 +264,12 @@ fn pause(started: Instant, longest: Duration) {
 /// Returns the PIDs of the processes that have all of `words` as arguments.
 pub fn processes_with(words: &[&OsStr]) -> Vec<i32> {
     let processes = fs::read_dir("/proc").unwrap();
-    let pids = processes
-        .flatten()
-        .filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+    let pids =
+        processes.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
     pids.filter(|pid| {
         let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         let arguments: Vec<_> = line.split(|&byte| byte == 0).collect();
-        words
-            .iter()
-            .all(|word| arguments.contains(&word.as_encoded_bytes()))
+        words.iter().all(|word| arguments.contains(&word.as_encoded_bytes()))
     })
     .collect()
 }
@@ -342,9 +313,5 @@ fn output_file() -> File {
 /// Returns the prefix that runs a shell command as an ordinary user. The prefix is empty unless the
 /// tests run as root.
 pub fn as_ordinary_user() -> &'static str {
-    if is_root() {
-        "setpriv --reuid=65534 --regid=65534 --clear-groups"
-    } else {
-        ""
-    }
+    if is_root() { "setpriv --reuid=65534 --regid=65534 --clear-groups" } else { "" }
 }

@@ -40,10 +40,7 @@ pub fn read(snapshot: &Snapshot) -> Reading {
 /// Like [`read`], but returns `None` if the limit of `entries` is reached. In a corrupted file,
 /// buckets can share pages, so the number of entries is not bounded by the file size.
 pub fn read_at_most(snapshot: &Snapshot, entries: usize) -> Option<Reading> {
-    let mut reading = Reading {
-        remaining: entries,
-        ..Reading::default()
-    };
+    let mut reading = Reading { remaining: entries, ..Reading::default() };
     reading.tree = reading.read_bucket(snapshot.root(), &mut Vec::new(), &mut Vec::new());
     (reading.remaining > 0).then_some(reading)
 }
@@ -57,11 +54,7 @@ pub fn read_all(file: &Path) -> Tree {
         panic!("{}: {}: {error}", file.display(), show(path));
     }
     if let Some(path) = reading.lost.iter().chain(&reading.doubled).next() {
-        panic!(
-            "{}: {}: listed, but not found by lookup",
-            file.display(),
-            show(path)
-        );
+        panic!("{}: {}: listed, but not found by lookup", file.display(), show(path));
     }
     reading.tree
 }
@@ -75,14 +68,10 @@ impl Reading {
         path: &mut Vec<Vec<u8>>,
         ancestors: &mut Vec<u64>,
     ) -> Tree {
-        let mut tree = Tree {
-            seq: bucket.sequence(),
-            ..Tree::default()
-        };
+        let mut tree = Tree { seq: bucket.sequence(), ..Tree::default() };
         let root = bucket.at().root;
         if root != 0 && ancestors.contains(&root) {
-            self.errors
-                .push((path.clone(), Error::page(root, Damage::BucketCycle)));
+            self.errors.push((path.clone(), Error::page(root, Damage::BucketCycle)));
             return tree;
         }
         ancestors.push(root);
@@ -130,7 +119,5 @@ impl Reading {
 
 /// Formats a path for a message.
 pub fn show(path: &[Vec<u8>]) -> String {
-    path.iter()
-        .map(|name| format!("/{}", name.escape_ascii()))
-        .collect()
+    path.iter().map(|name| format!("/{}", name.escape_ascii())).collect()
 }

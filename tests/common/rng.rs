@@ -24,11 +24,7 @@ impl Rng {
 
     /// Returns a number in `0..n`, or 0 if `n` is 0.
     pub fn below(&mut self, n: usize) -> usize {
-        if n == 0 {
-            0
-        } else {
-            (self.next() % n as u64) as usize
-        }
+        if n == 0 { 0 } else { (self.next() % n as u64) as usize }
     }
 
     /// Returns a number in `low..=high`.
@@ -63,10 +59,7 @@ pub struct SeedGuard(u64);
 impl Drop for SeedGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!(
-                "seed {0}; to reproduce: BOLTFS_SEED={0} cargo test …",
-                self.0
-            );
+            eprintln!("seed {0}; to reproduce: BOLTFS_SEED={0} cargo test …", self.0);
         }
     }
 }
@@ -106,6 +99,5 @@ pub fn runs_all_cases() -> bool {
 }
 
 fn parse_variable(name: &str, text: &str) -> u64 {
-    text.parse()
-        .unwrap_or_else(|_| panic!("{name} must be a number, not {text:?}"))
+    text.parse().unwrap_or_else(|_| panic!("{name} must be a number, not {text:?}"))
 }

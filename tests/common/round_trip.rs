@@ -24,14 +24,7 @@ const NEW: u64 = u64::MAX;
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
 /// The system calls at which an apply is killed.
-const CALLS: [&str; 6] = [
-    "pwrite64",
-    "write",
-    "fdatasync",
-    "renameat",
-    "openat",
-    "ftruncate",
-];
+const CALLS: [&str; 6] = ["pwrite64", "write", "fdatasync", "renameat", "openat", "ftruncate"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Transfer {
@@ -134,20 +127,13 @@ impl RoundTrip<'_> {
     }
 
     fn file(&self, path: &[Vec<u8>]) -> PathBuf {
-        let names = path
-            .iter()
-            .map(|name| String::from_utf8_lossy(name).into_owned());
-        [self.case.join("out").display().to_string()]
-            .into_iter()
-            .chain(names)
-            .collect()
+        let names = path.iter().map(|name| String::from_utf8_lossy(name).into_owned());
+        [self.case.join("out").display().to_string()].into_iter().chain(names).collect()
     }
 
     /// Changes the database with bbolt, as another program would.
     fn external_edit(&mut self) {
-        let ours: Vec<_> = changed_paths(&self.synced, &self.files)
-            .into_iter()
-            .collect();
+        let ours: Vec<_> = changed_paths(&self.synced, &self.files).into_iter().collect();
         let path = if !ours.is_empty() && self.rng.one_in(8) {
             self.rng.pick(&ours).clone()
         } else {
@@ -173,9 +159,7 @@ impl RoundTrip<'_> {
         };
         self.history.push(format!("others: {edit:?}"));
         self.stored.apply(&edit).unwrap();
-        Oracle::shared()
-            .edit(&self.case.db(), &[vec![edit]], Options::default())
-            .unwrap();
+        Oracle::shared().edit(&self.case.db(), &[vec![edit]], Options::default()).unwrap();
     }
 
     /// Makes one random edit in the directory.
@@ -193,12 +177,10 @@ impl RoundTrip<'_> {
                 remove(&mut self.files, &path);
             }
             (Some(Node::Bucket(mut bucket)), _) => {
-                self.history
-                    .push(format!("number {} {number}", display_path(&path)));
+                self.history.push(format!("number {} {number}", display_path(&path)));
                 let mut set = Command::new("setfattr");
                 let digits = number.to_string();
-                set.args(["-n", "user.bbolt.sequence", "-v", &digits])
-                    .arg(&file);
+                set.args(["-n", "user.bbolt.sequence", "-v", &digits]).arg(&file);
                 run(&mut set).expect_success();
                 bucket.seq = number;
                 put(&mut self.files, &path, Node::Bucket(bucket));
@@ -206,10 +188,7 @@ impl RoundTrip<'_> {
             (None, 0..=2) if path.len() < 4 => {
                 self.history.push(format!("mkdir {}", display_path(&path)));
                 fs::create_dir(&file).unwrap();
-                let new = Tree {
-                    seq: NEW,
-                    ..Tree::default()
-                };
+                let new = Tree { seq: NEW, ..Tree::default() };
                 put(&mut self.files, &path, Node::Bucket(new));
             }
             (Some(Node::Value(_)), 0 | 1) => {
@@ -249,8 +228,7 @@ impl RoundTrip<'_> {
         let from = display_path(&path);
         let place = display_path(&to);
         self.history.push(format!("{command} {from} {place}"));
-        self.case
-            .sh_ok(&format!("cd out; {command} {from} {place}"));
+        self.case.sh_ok(&format!("cd out; {command} {from} {place}"));
         if transfer == Transfer::Move {
             if self.synced.bucket(&path).is_some() {
                 self.moved.insert(path.clone());
@@ -271,10 +249,8 @@ impl RoundTrip<'_> {
         ));
         let trace = fs::read_to_string(self.case.join("trace")).unwrap();
         let is_killed = trace.contains("killed by SIGKILL");
-        self.history.push(format!(
-            "apply, {call} {number}, killed: {is_killed}: {}",
-            output.stderr
-        ));
+        self.history
+            .push(format!("apply, {call} {number}, killed: {is_killed}: {}", output.stderr));
         let expected = self.expected_merge();
         let found = self.read_database();
         if expected.is_none() && self.compare_trees(&self.stored, &found).is_err() {
@@ -377,9 +353,7 @@ impl RoundTrip<'_> {
                         .into_iter()
                         .filter(|old| old.last() == path.last())
                         .any(|old| {
-                            self.synced
-                                .bucket(&old)
-                                .is_some_and(|old| old.seq == *found_seq)
+                            self.synced.bucket(&old).is_some_and(|old| old.seq == *found_seq)
                         })
                 };
                 let found_seq = found_seq.filter(|found_seq| {
@@ -467,9 +441,5 @@ fn changed_paths(old: &Tree, current: &Tree) -> BTreeSet<Path> {
 
 /// Returns true if a path of one set equals or contains a path of the other.
 fn paths_overlap(one: &BTreeSet<Path>, other: &BTreeSet<Path>) -> bool {
-    one.iter().any(|one| {
-        other
-            .iter()
-            .any(|other| one.starts_with(other) || other.starts_with(one))
-    })
+    one.iter().any(|one| other.iter().any(|other| one.starts_with(other) || other.starts_with(one)))
 }

@@ -36,18 +36,13 @@ impl Staged {
     pub fn new(tree: &Tree, path: Path) -> Staged {
         let item = |name: &Vec<u8>, node: &Node| match node {
             Node::Value(value) => Item::Value(value.clone()),
-            Node::Bucket(sub) => Item::Bucket(Staged::new(
-                sub,
-                [&path[..], std::slice::from_ref(name)].concat(),
-            )),
+            Node::Bucket(sub) => {
+                Item::Bucket(Staged::new(sub, [&path[..], std::slice::from_ref(name)].concat()))
+            }
         };
         Staged {
             seq: tree.seq,
-            nodes: tree
-                .nodes
-                .iter()
-                .map(|(name, node)| (name.clone(), item(name, node)))
-                .collect(),
+            nodes: tree.nodes.iter().map(|(name, node)| (name.clone(), item(name, node))).collect(),
             origin: Some(path),
         }
     }
@@ -60,30 +55,22 @@ impl Staged {
         };
         Tree {
             seq: self.seq,
-            nodes: self
-                .nodes
-                .iter()
-                .map(|(name, item)| (name.clone(), node(item)))
-                .collect(),
+            nodes: self.nodes.iter().map(|(name, item)| (name.clone(), node(item))).collect(),
         }
     }
 
     pub fn bucket_mut(&mut self, path: &[Vec<u8>]) -> &mut Staged {
-        path.iter()
-            .fold(self, |at, name| match at.nodes.get_mut(name) {
-                Some(Item::Bucket(sub)) => sub,
-                _ => panic!("no bucket at {path:?}"),
-            })
+        path.iter().fold(self, |at, name| match at.nodes.get_mut(name) {
+            Some(Item::Bucket(sub)) => sub,
+            _ => panic!("no bucket at {path:?}"),
+        })
     }
 
     /// Returns the changes from `tree`, the content of `base`, to the staged content.
     pub fn changes<'a>(&'a self, base: &'a Snapshot, tree: &'a Tree) -> Changes<'a> {
         let mut moved = HashSet::new();
         let edits = self.edits(base, tree, Some(tree), &mut moved);
-        Changes {
-            edits: Box::new(edits.into_iter().map(Ok)),
-            moved,
-        }
+        Changes { edits: Box::new(edits.into_iter().map(Ok)), moved }
     }
 
     fn edits<'a>(
@@ -94,10 +81,7 @@ impl Staged {
         moved: &mut HashSet<u64>,
     ) -> Vec<(Cow<'a, [u8]>, Edit<'a>)> {
         let mut edits: BTreeMap<&'a [u8], Edit<'a>> = BTreeMap::new();
-        for name in base_bucket
-            .iter()
-            .flat_map(|base_bucket| base_bucket.nodes.keys())
-        {
+        for name in base_bucket.iter().flat_map(|base_bucket| base_bucket.nodes.keys()) {
             if !self.nodes.contains_key(name) {
                 edits.insert(name, Edit::Delete);
             }
@@ -123,10 +107,8 @@ impl Staged {
                             Source::Moved(element)
                         }
                     };
-                    let base_bucket = sub
-                        .origin
-                        .as_ref()
-                        .and_then(|origin| base_root.bucket(origin));
+                    let base_bucket =
+                        sub.origin.as_ref().and_then(|origin| base_root.bucket(origin));
                     let edits = sub.edits(base, base_root, base_bucket, moved);
                     let sequence = Some(sub.seq).filter(|&seq| {
                         base_bucket.is_none_or(|base_bucket| base_bucket.seq != seq)
@@ -144,10 +126,7 @@ impl Staged {
             };
             edits.insert(name, edit);
         }
-        edits
-            .into_iter()
-            .map(|(name, edit)| (Cow::Borrowed(name), edit))
-            .collect()
+        edits.into_iter().map(|(name, edit)| (Cow::Borrowed(name), edit)).collect()
     }
 
     /// Applies one to three random mutations.
@@ -165,11 +144,7 @@ impl Staged {
                 7 | 8 => self.edit_buckets(rng, page_size, &path),
                 9 => {
                     let bucket = self.bucket_mut(&path);
-                    if bucket
-                        .origin
-                        .as_ref()
-                        .is_none_or(|origin| !origin.is_empty())
-                    {
+                    if bucket.origin.as_ref().is_none_or(|origin| !origin.is_empty()) {
                         bucket.seq = rng.next();
                     }
                 }
@@ -198,10 +173,7 @@ impl Staged {
             if rng.one_in(2) || names.is_empty() {
                 let style = rng.below(5);
                 let n = rng.below(300);
-                bucket.put(
-                    random_key(rng, style, n, page_size),
-                    random_value(rng, page_size),
-                );
+                bucket.put(random_key(rng, style, n, page_size), random_value(rng, page_size));
             } else if rng.one_in(2) {
                 bucket.put(rng.pick(&names).clone(), random_value(rng, page_size));
             } else {
@@ -283,22 +255,14 @@ impl Staged {
         match rng.below(6) {
             0 | 1 if path.len() < 6 => {
                 let mut new = Staged::default();
-                let names = self
-                    .bucket_mut(path)
-                    .nodes
-                    .keys()
-                    .cloned()
-                    .collect::<Vec<_>>();
+                let names = self.bucket_mut(path).nodes.keys().cloned().collect::<Vec<_>>();
                 let name = if names.is_empty() || rng.one_in(2) {
                     random_key(rng, 0, 0, page_size)
                 } else {
                     rng.pick(&names).clone()
                 };
                 for n in 0..rng.below(20) {
-                    new.put(
-                        random_key(rng, 1, n, page_size),
-                        random_value(rng, page_size),
-                    );
+                    new.put(random_key(rng, 1, n, page_size), random_value(rng, page_size));
                 }
                 self.bucket_mut(path).nodes.insert(name, Item::Bucket(new));
             }
@@ -321,11 +285,8 @@ impl Staged {
                 let Some(item) = self.bucket_mut(parent).nodes.remove(name) else {
                     return;
                 };
-                let name = if rng.one_in(2) {
-                    name.clone()
-                } else {
-                    random_key(rng, 0, 0, page_size)
-                };
+                let name =
+                    if rng.one_in(2) { name.clone() } else { random_key(rng, 0, 0, page_size) };
                 // The move replaces any existing key or bucket.
                 self.bucket_mut(&to).nodes.insert(name, item);
             }
@@ -376,9 +337,7 @@ pub fn element<'a>(base: &'a Snapshot, path: &[Vec<u8>]) -> Element<'a> {
 
 fn random_key(rng: &mut Rng, style: usize, n: usize, page_size: usize) -> Vec<u8> {
     match style {
-        0 => (0..rng.range(1, 6))
-            .map(|_| b'a' + rng.below(8) as u8)
-            .collect(),
+        0 => (0..rng.range(1, 6)).map(|_| b'a' + rng.below(8) as u8).collect(),
         1 => format!("{n:06}").into_bytes(),
         2 => (n as u64).to_be_bytes().to_vec(),
         3 => {
@@ -387,11 +346,7 @@ fn random_key(rng: &mut Rng, style: usize, n: usize, page_size: usize) -> Vec<u8
             key
         }
         _ => {
-            let max = if rng.one_in(8) {
-                3 * page_size
-            } else {
-                page_size / 2
-            };
+            let max = if rng.one_in(8) { 3 * page_size } else { page_size / 2 };
             let len = rng.range(1, max.min(MAX_KEY_SIZE));
             let mut key = format!("{n:04}").into_bytes();
             key.resize(len.max(4), b'k');

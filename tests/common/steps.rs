@@ -76,9 +76,7 @@ pub fn stopped_at(case: &Case, call: &str, number: u32, args: &str) -> (Running,
     wait_until("boltfs has stopped or ended", WAIT_LIMIT, || {
         let has_ended = !running.is_running();
         let trace = std::fs::read_to_string(case.join("trace")).unwrap_or_default();
-        let line = trace
-            .lines()
-            .find(|line| line.contains("stopped by SIGSTOP"));
+        let line = trace.lines().find(|line| line.contains("stopped by SIGSTOP"));
         stopped = line.and_then(|line| Some(line.split(' ').next()?.to_owned()));
         stopped.is_some() || has_ended
     });

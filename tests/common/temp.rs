@@ -23,9 +23,7 @@ impl TempDir {
             // `tempfile` cannot remove root's files, so `drop` does the cleanup.
             .keep();
         // Tests compare paths that programs print, which have their symbolic links resolved.
-        let path = directory
-            .canonicalize()
-            .expect("failed to resolve the temporary directory");
+        let path = directory.canonicalize().expect("failed to resolve the temporary directory");
         TempDir { path }
     }
 
@@ -47,9 +45,7 @@ impl Drop for TempDir {
         let removed = fs::remove_dir_all(&self.path);
         // The test may have created files as root.
         if removed.is_err() && self.path.exists() && !is_root() {
-            let _ = run(as_root("rm")
-                .args(["-rf", "--one-file-system"])
-                .arg(&self.path));
+            let _ = run(as_root("rm").args(["-rf", "--one-file-system"]).arg(&self.path));
         }
     }
 }

@@ -18,16 +18,10 @@ pub fn is_full() -> bool {
 
 /// Returns `full` in the full tier, and a tenth of it, rounded up, in the quick tier.
 pub fn scaled(full: usize) -> usize {
-    if is_full() {
-        full
-    } else {
-        full.div_ceil(FACTOR)
-    }
+    if is_full() { full } else { full.div_ceil(FACTOR) }
 }
 
 /// Returns all `cases` in the full tier. In the quick tier, returns every tenth, from the first on.
 pub fn sampled<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
-    cases
-        .into_iter()
-        .step_by(if is_full() { 1 } else { FACTOR })
+    cases.into_iter().step_by(if is_full() { 1 } else { FACTOR })
 }

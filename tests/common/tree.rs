@@ -24,11 +24,7 @@ pub enum Node {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Edit {
     /// Sets a key. Fails if a bucket has that name.
-    Put {
-        path: Vec<Vec<u8>>,
-        key: Vec<u8>,
-        value: Vec<u8>,
-    },
+    Put { path: Vec<Vec<u8>>, key: Vec<u8>, value: Vec<u8> },
     /// Removes a key, if it exists. Fails if it is a bucket.
     Delete { path: Vec<Vec<u8>>, key: Vec<u8> },
     /// Creates the bucket at `path`. Fails if the name is taken, or the parent is missing.
@@ -42,19 +38,17 @@ pub enum Edit {
 impl Tree {
     /// Returns the bucket at `path`.
     pub fn bucket(&self, path: &[Vec<u8>]) -> Option<&Tree> {
-        path.iter()
-            .try_fold(self, |tree, name| match tree.nodes.get(name) {
-                Some(Node::Bucket(sub)) => Some(sub),
-                _ => None,
-            })
+        path.iter().try_fold(self, |tree, name| match tree.nodes.get(name) {
+            Some(Node::Bucket(sub)) => Some(sub),
+            _ => None,
+        })
     }
 
     pub fn bucket_mut(&mut self, path: &[Vec<u8>]) -> Option<&mut Tree> {
-        path.iter()
-            .try_fold(self, |tree, name| match tree.nodes.get_mut(name) {
-                Some(Node::Bucket(sub)) => Some(sub),
-                _ => None,
-            })
+        path.iter().try_fold(self, |tree, name| match tree.nodes.get_mut(name) {
+            Some(Node::Bucket(sub)) => Some(sub),
+            _ => None,
+        })
     }
 
     /// Returns the value of `key` in the bucket at `path`.
@@ -67,15 +61,13 @@ impl Tree {
 
     /// Returns the total numbers of keys and of buckets below this bucket.
     pub fn count(&self) -> (usize, usize) {
-        self.nodes
-            .values()
-            .fold((0, 0), |(keys, buckets), node| match node {
-                Node::Value(_) => (keys + 1, buckets),
-                Node::Bucket(sub) => {
-                    let (k, b) = sub.count();
-                    (keys + k, buckets + b + 1)
-                }
-            })
+        self.nodes.values().fold((0, 0), |(keys, buckets), node| match node {
+            Node::Value(_) => (keys + 1, buckets),
+            Node::Bucket(sub) => {
+                let (k, b) = sub.count();
+                (keys + k, buckets + b + 1)
+            }
+        })
     }
 
     /// Returns the paths of all buckets except the root, parents first.
@@ -126,9 +118,7 @@ impl Tree {
                 if parent.nodes.contains_key(name) {
                     return Err("there is a key or a bucket of that name".into());
                 }
-                parent
-                    .nodes
-                    .insert(name.clone(), Node::Bucket(Tree::default()));
+                parent.nodes.insert(name.clone(), Node::Bucket(Tree::default()));
             }
             Edit::DeleteBucket { path } => {
                 let (name, parent) = path.split_last().ok_or("bucket name required")?;
@@ -167,14 +157,9 @@ impl Tree {
                 Node::Bucket(sub) => {
                     let mut child_path = path.to_vec();
                     child_path.push(name.clone());
-                    edits.push(Edit::CreateBucket {
-                        path: child_path.clone(),
-                    });
+                    edits.push(Edit::CreateBucket { path: child_path.clone() });
                     if sub.seq != 0 {
-                        edits.push(Edit::SetSequence {
-                            path: child_path.clone(),
-                            seq: sub.seq,
-                        });
+                        edits.push(Edit::SetSequence { path: child_path.clone(), seq: sub.seq });
                     }
                     sub.add_edits(&child_path, edits);
                 }
@@ -199,10 +184,9 @@ impl Tree {
                     }
                     (Node::Bucket(_), _) => edits.push(Edit::DeleteBucket { path: child_path }),
                     (Node::Value(_), Some(Node::Value(_))) => {}
-                    (Node::Value(_), _) => edits.push(Edit::Delete {
-                        path: path.to_vec(),
-                        key: name.clone(),
-                    }),
+                    (Node::Value(_), _) => {
+                        edits.push(Edit::Delete { path: path.to_vec(), key: name.clone() })
+                    }
                 }
             }
             let mut new = Tree::default();
@@ -229,10 +213,7 @@ impl Tree {
 
     fn difference_at(&self, other: &Tree, at: &str) -> Option<String> {
         if self.seq != other.seq {
-            return Some(format!(
-                "bucket {at}/: sequence {} vs. {}",
-                self.seq, other.seq
-            ));
+            return Some(format!("bucket {at}/: sequence {} vs. {}", self.seq, other.seq));
         }
         for (name, node) in &self.nodes {
             let here = format!("{at}/{}", format_bytes(name));
@@ -254,10 +235,7 @@ impl Tree {
                 _ => return Some(format!("{here}: a key in one, a bucket in the other")),
             }
         }
-        let extra = other
-            .nodes
-            .keys()
-            .find(|name| !self.nodes.contains_key(*name))?;
+        let extra = other.nodes.keys().find(|name| !self.nodes.contains_key(*name))?;
         Some(format!("{at}/{}: only in the second", format_bytes(extra)))
     }
 
@@ -273,11 +251,8 @@ impl Tree {
 /// Formats bytes for a message, escaped and truncated.
 fn format_bytes(bytes: &[u8]) -> String {
     let start = &bytes[..bytes.len().min(40)];
-    let tail = if bytes.len() > 40 {
-        format!("… ({} bytes)", bytes.len())
-    } else {
-        String::new()
-    };
+    let tail =
+        if bytes.len() > 40 { format!("… ({} bytes)", bytes.len()) } else { String::new() };
     format!("{}{tail}", start.escape_ascii())
 }
 
@@ -294,14 +269,7 @@ pub fn to_hex(bytes: &[u8]) -> String {
 
 /// Decodes hex. Panics on invalid input.
 pub fn from_hex(text: &str) -> Vec<u8> {
-    let digit = |c: u8| {
-        (c as char)
-            .to_digit(16)
-            .unwrap_or_else(|| panic!("not hex: {text}")) as u8
-    };
+    let digit = |c: u8| (c as char).to_digit(16).unwrap_or_else(|| panic!("not hex: {text}")) as u8;
     assert!(text.len().is_multiple_of(2), "not hex: {text}");
-    text.as_bytes()
-        .chunks(2)
-        .map(|pair| digit(pair[0]) << 4 | digit(pair[1]))
-        .collect()
+    text.as_bytes().chunks(2).map(|pair| digit(pair[0]) << 4 | digit(pair[1])).collect()
 }

@@ -76,10 +76,7 @@ fn all_objects(server: &ApiServer) -> BTreeMap<String, Value> {
         .filter(|object| !is_recreated(object))
         .map(|object| {
             let mut object = object.clone();
-            object["metadata"]
-                .as_object_mut()
-                .expect("metadata")
-                .remove("resourceVersion");
+            object["metadata"].as_object_mut().expect("metadata").remove("resourceVersion");
             let name = |name: &str| object["metadata"][name].as_str().unwrap_or("");
             let path = format!(
                 "{}/{}/{}",
@@ -123,10 +120,8 @@ fn served_resources(server: &ApiServer) -> Vec<Resource> {
 
 /// Returns the objects of a stream whose kinds the server has, in the versions that it serves.
 fn adapt_to_server(resources: &[Resource], stream: &str) -> String {
-    let objects: Vec<_> = stream
-        .split("\n---\n")
-        .filter_map(|object| adapt_object(resources, object))
-        .collect();
+    let objects: Vec<_> =
+        stream.split("\n---\n").filter_map(|object| adapt_object(resources, object)).collect();
     objects.join("\n---\n")
 }
 
@@ -166,16 +161,12 @@ fn every_kind_is_edited_as_yaml_and_served() {
     let server = start_new(&dir, "before");
     let resources = served_resources(&server);
     let objects = adapt_to_server(&resources, OBJECTS);
-    server
-        .kubectl_with_manifests(&["create"], &objects)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], &objects).expect_success();
     await_widgets(&server);
     // Older servers leave out the fields that they do not know.
     let validate = format!("--validate={}", server.minor >= 34);
     let kinds = adapt_to_server(&resources, KINDS);
-    server
-        .kubectl_with_manifests(&["create", &validate], &kinds)
-        .expect_success();
+    server.kubectl_with_manifests(&["create", &validate], &kinds).expect_success();
     let mut expected = all_objects(&server);
     let is_missing = |resource: &&Resource| {
         let start = format!("{}/", resource.kind);
@@ -184,38 +175,26 @@ fn every_kind_is_edited_as_yaml_and_served() {
     };
     let missing: Vec<_> = resources.iter().filter(is_missing).collect();
     println!("{} objects; none of {missing:?}", expected.len());
-    assert!(
-        missing.is_empty() || server.minor < 34,
-        "no object of {missing:?}"
-    );
+    assert!(missing.is_empty() || server.minor < 34, "no object of {missing:?}");
     let file = dir.join("snapshot.db");
     let minor = server.minor;
     server.save_and_stop(&file);
 
     let edited = edit_every_object(&file);
     // The new widget has the same encoding as the existing ones.
-    let mut widgets = live_values(&file)
-        .into_iter()
-        .filter(|(key, _)| key.contains("/widgets/shop/"));
+    let mut widgets =
+        live_values(&file).into_iter().filter(|(key, _)| key.contains("/widgets/shop/"));
     assert!(widgets.all(|(_, value)| value.starts_with(cbor::MAGIC) == (minor >= 32)));
     let server = start_from_snapshot(&dir, &file);
     let mut served = all_objects(&server);
-    let new = served
-        .remove("Widget/shop/new")
-        .expect("the new widget is served");
+    let new = served.remove("Widget/shop/new").expect("the new widget is served");
     assert_eq!(new["spec"], json!({"size": 1.5}));
     let patch = ["--type=merge", "-p", r#"{"spec":{"size":2}}"#];
     server.ask(&[&["-n", "shop", "patch", "widget", "new"], &patch[..]].concat());
-    assert!(
-        edited >= expected.len(),
-        "{edited} edits of {} objects",
-        expected.len()
-    );
+    assert!(edited >= expected.len(), "{edited} edits of {} objects", expected.len());
     for (path, object) in &mut expected {
         let metadata = object["metadata"].as_object_mut().expect("metadata");
-        metadata
-            .entry("generateName")
-            .or_insert_with(|| json!("edited-"));
+        metadata.entry("generateName").or_insert_with(|| json!("edited-"));
         assert_eq!(served.get(path), Some(&*object), "{path}");
     }
     assert_eq!(served.len(), expected.len());
@@ -225,16 +204,12 @@ fn every_kind_is_edited_as_yaml_and_served() {
 fn edit_every_object(file: &Path) -> usize {
     let mount = Mount::new(file, &["--etcd"]);
     // grep -L exits with 1 when no file at all has the line.
-    mount.sh(
-        r"{ grep -rLZ '^  generateName:' registry || (($? == 1)); } |
+    mount.sh(r"{ grep -rLZ '^  generateName:' registry || (($? == 1)); } |
             xargs -0 grep -lZ '^  uid:' |
-            xargs -0 sed -i 's/^metadata:$/&\n  generateName: edited-/'",
-    );
+            xargs -0 sed -i 's/^metadata:$/&\n  generateName: edited-/'");
     let edited = mount.sh("cat .boltfs/pending").lines().count();
-    mount.sh(
-        r"printf 'apiVersion: example.com/v1\nkind: Widget\nspec: {size: 1.5}\n' \
-            >registry/example.com/widgets/shop/new",
-    );
+    mount.sh(r"printf 'apiVersion: example.com/v1\nkind: Widget\nspec: {size: 1.5}\n' \
+            >registry/example.com/widgets/shop/new");
     mount.umount();
     check(&open(file), &mut |finding| panic!("{finding:?}"));
     edited
@@ -260,13 +235,9 @@ fn edited_objects_are_served_patched_and_deleted() {
     let dir = TempDir::new("apiserver");
     let server = start_new(&dir, "before");
     let objects = adapt_to_server(&served_resources(&server), OBJECTS);
-    server
-        .kubectl_with_manifests(&["create"], &objects)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], &objects).expect_success();
     server.ask(&["delete", "pv", "pv-1", "--wait=false"]);
-    server
-        .kubectl_with_manifests(&["create"], WEBHOOK)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], WEBHOOK).expect_success();
     let patch = "{\"data\":{\"a\":\"b\"}}";
     let patch_app = ["-n", "shop", "patch", "configmap", "app", "-p", patch];
     let refused = server.kubectl(&patch_app).expect_failure();
@@ -284,17 +255,12 @@ fn edited_objects_are_served_patched_and_deleted() {
     let server = start_from_snapshot(&dir, &file);
 
     let mut served = all_objects(&server);
-    for gone in [
-        "ValidatingWebhookConfiguration//broken",
-        "Secret/shop/leaked",
-    ] {
+    for gone in ["ValidatingWebhookConfiguration//broken", "Secret/shop/leaked"] {
         assert!(expected.remove(gone).is_some(), "{gone}");
     }
     // Its last finalizer is gone, so nothing holds it any more.
     assert!(expected.remove("PersistentVolume//pv-1").is_some());
-    let new = served
-        .remove("Secret/shop/new")
-        .expect("the new secret is served");
+    let new = served.remove("Secret/shop/new").expect("the new secret is served");
     assert_eq!(new["data"], json!({"a": "Yg=="}));
     let config = &mut expected.get_mut("ConfigMap/shop/app").unwrap()["data"]["app.conf"];
     *config = json!(config.as_str().unwrap().replace("10.0.0.99", "10.0.0.11"));

@@ -19,15 +19,9 @@ pub fn put_edit<'a>(bucket: &'static [u8], key: &[u8], value: &[u8]) -> Edits<'a
     let edit = BucketEdit {
         source: Source::Existing,
         sequence: None,
-        edits: Box::new(std::iter::once(Ok((
-            Cow::Owned(key),
-            Edit::Put(Cow::Owned(value)),
-        )))),
+        edits: Box::new(std::iter::once(Ok((Cow::Owned(key), Edit::Put(Cow::Owned(value)))))),
     };
-    Box::new(std::iter::once(Ok((
-        Cow::Borrowed(bucket),
-        Edit::Bucket(edit),
-    ))))
+    Box::new(std::iter::once(Ok((Cow::Borrowed(bucket), Edit::Bucket(edit)))))
 }
 
 /// An invalid element, and the finding that it must cause.
@@ -46,13 +40,7 @@ fn faults<'a>(key: &'a [u8], good: KeyValue<'_>) -> Vec<Fault<'a>> {
     let served_wrongly = |change: fn(&mut KeyValue<'_>), words| {
         let mut kv = good;
         change(&mut kv);
-        Fault {
-            bucket: b"key",
-            key,
-            value: kv.to_bytes(),
-            severity: ServedWrongly,
-            words,
-        }
+        Fault { bucket: b"key", key, value: kv.to_bytes(), severity: ServedWrongly, words }
     };
     let ends_etcd = |bucket: &'static [u8], key, value: &[u8], words| Fault {
         bucket,
@@ -91,10 +79,7 @@ fn each_kind_of_invalid_record_is_found() {
     check(&snapshot, &mut |finding| panic!("{finding:?}"));
 
     let main = revision + 1;
-    let record = RecordKey {
-        revision: Revision::first_of(main),
-        is_tombstone: false,
-    };
+    let record = RecordKey { revision: Revision::first_of(main), is_tombstone: false };
     let key = record.to_bytes();
     let good = KeyValue {
         key: b"/known",
@@ -105,20 +90,10 @@ fn each_kind_of_invalid_record_is_found() {
         lease: 0,
     };
     for (number, fault) in faults(&key, good).into_iter().enumerate() {
-        let Fault {
-            bucket,
-            key,
-            value,
-            severity,
-            words,
-        } = fault;
+        let Fault { bucket, key, value, severity, words } = fault;
         let wrong = dir.join(&format!("{number}.db"));
         std::fs::copy(&file, &wrong).unwrap();
-        commit_to(
-            &open_writable(&wrong),
-            &open(&wrong),
-            put_edit(bucket, key, &value),
-        );
+        commit_to(&open_writable(&wrong), &open(&wrong), put_edit(bucket, key, &value));
         let mut found: Vec<Finding> = Vec::new();
         check(&open(&wrong), &mut |finding| found.push(finding));
         let is_expected = |f: &Finding| {
@@ -129,11 +104,7 @@ fn each_kind_of_invalid_record_is_found() {
         assert!(found.iter().any(is_expected), "{number} {words}: {found:?}");
     }
     // The same record without a fault has no finding.
-    commit_to(
-        &open_writable(&file),
-        &snapshot,
-        put_edit(b"key", &key, &good.to_bytes()),
-    );
+    commit_to(&open_writable(&file), &snapshot, put_edit(b"key", &key, &good.to_bytes()));
     check(&open(&file), &mut |finding| panic!("{finding:?}"));
 }
 

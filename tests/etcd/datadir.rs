@@ -45,16 +45,13 @@ fn put_keys(etcd: &Etcd, prefix: &str, count: usize) {
 #[track_caller]
 fn key_names(etcd: &Etcd) -> Vec<String> {
     let keys = served_keys(etcd).into_keys();
-    keys.map(|key| String::from_utf8(key).expect("a text key"))
-        .collect()
+    keys.map(|key| String::from_utf8(key).expect("a text key")).collect()
 }
 
 /// Returns the first block of commands under a heading of docs/etcd.md, for the directory `d`.
 fn recipe(heading: &str) -> String {
     let page = include_str!("../../docs/etcd.md");
-    let (_, section) = page
-        .split_once(&format!("\n## {heading}\n"))
-        .expect("the section");
+    let (_, section) = page.split_once(&format!("\n## {heading}\n")).expect("the section");
     section
         .split("\n\n")
         .find(|block| block.starts_with("    "))
@@ -65,8 +62,7 @@ fn recipe(heading: &str) -> String {
 /// Returns the command that a report prints after `words`, up to the end of the line.
 #[track_caller]
 fn advised_command<'a>(report: &'a str, words: &str) -> &'a str {
-    let (_, rest) = report
-        .split_once(words)
-        .unwrap_or_else(|| panic!("no {words:?} in:\n{report}"));
+    let (_, rest) =
+        report.split_once(words).unwrap_or_else(|| panic!("no {words:?} in:\n{report}"));
     rest.lines().next().unwrap_or_default()
 }

@@ -118,10 +118,7 @@ fn comments_and_quoting_are_no_change() {
         assert_eq!(save_text(&text), Ok(Saved::Same), "{text}");
     }
     // A missing value is accepted, but counts as a change.
-    assert_eq!(
-        save_text(&blank).map(|saved| saved == Saved::Same),
-        Ok(false)
-    );
+    assert_eq!(save_text(&blank).map(|saved| saved == Saved::Same), Ok(false));
 }
 
 // Proves K94.
@@ -176,10 +173,7 @@ fn a_definition_is_applied_in_the_version_that_is_served() {
     let widgets = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";
     let stored = &fixture_values("k136.snap.db")[&format!("/registry/{widgets}")];
     let stored = object::read(stored).unwrap();
-    assert_eq!(
-        stored.text_at(&["apiVersion"]),
-        "apiextensions.k8s.io/v1beta1"
-    );
+    assert_eq!(stored.text_at(&["apiVersion"]), "apiextensions.k8s.io/v1beta1");
     let applied = apply_form::to_manifest(stored, Some(&["v1"])).unwrap();
     assert_eq!(applied.text_at(&["apiVersion"]), "apiextensions.k8s.io/v1");
     assert_eq!(applied.get("spec").unwrap().get("validation"), None);
@@ -234,12 +228,7 @@ fn an_object_to_apply_has_nothing_that_the_server_sets() {
         let applied = apply_form::strip(node);
         let text = yaml_write::write(&applied);
         let metadata = applied.get("metadata");
-        for name in [
-            "uid",
-            "resourceVersion",
-            "creationTimestamp",
-            "managedFields",
-        ] {
+        for name in ["uid", "resourceVersion", "creationTimestamp", "managedFields"] {
             let found = metadata.and_then(|metadata| metadata.get(name));
             assert_eq!(found, None, "{key}: {name}");
         }
@@ -298,10 +287,7 @@ def text(name):
 assert yaml.safe_load(text('/texts.yaml')) == json.load(text('/texts.json'))
 ";
     let output = run(Command::new("python3").args(["-c", script]).arg(dir.path()));
-    assert!(
-        output.is_success(),
-        "apt-get install python3-yaml? {output}"
-    );
+    assert!(output.is_success(), "apt-get install python3-yaml? {output}");
 }
 
 /// Mutates real objects and their YAML. If the result is accepted, saving its text again is no
@@ -326,11 +312,7 @@ fn damaged_objects_and_texts_never_panic_and_still_round_trip() {
         let text = mutate(&mut rng, yaml_of(stored).as_bytes());
         if let Ok(Saved::Changed(bytes)) = save(&text, Some(stored)) {
             let text = yaml_of(&bytes);
-            assert_eq!(
-                save(text.as_bytes(), Some(&bytes)),
-                Ok(Saved::Same),
-                "{text}"
-            );
+            assert_eq!(save(text.as_bytes(), Some(&bytes)), Ok(Saved::Same), "{text}");
             taken += 1;
         }
     }

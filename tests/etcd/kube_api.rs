@@ -27,9 +27,7 @@ fn copy_sample(dir: &TempDir) -> PathBuf {
 }
 
 fn example_path(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("examples")
-        .join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("examples").join(name)
 }
 
 /// Encodes YAML as kube-apiserver stores the object.
@@ -42,13 +40,7 @@ fn encode_object(yaml: &str) -> Vec<u8> {
 #[track_caller]
 fn put(etcd: &Etcd, key: &str, value: &[u8]) {
     let mut command = etcdctl();
-    command.args([
-        "--endpoints",
-        etcd.client(),
-        "--command-timeout=60s",
-        "put",
-        key,
-    ]);
+    command.args(["--endpoints", etcd.client(), "--command-timeout=60s", "put", key]);
     run_with_input(&mut command, value).expect_success();
 }
 

@@ -113,12 +113,8 @@ impl DataDirs {
 
 /// Returns the messages of etcd that a report of `check` quotes.
 fn quoted(report: &str) -> Vec<&str> {
-    let lines = report
-        .lines()
-        .filter(|line| line.contains("will not start"));
-    lines
-        .flat_map(|line| line.split('"').skip(1).step_by(2))
-        .collect()
+    let lines = report.lines().filter(|line| line.contains("will not start"));
+    lines.flat_map(|line| line.split('"').skip(1).step_by(2)).collect()
 }
 
 /// Runs boltfs with arguments that spaces separate. `check` and `repair` must be brief, whatever
@@ -225,10 +221,7 @@ fn try_read_state(gateway: &Gateway) -> Option<(Keys, i64)> {
     let Ok(Some(answer)) = gateway.call("kv/range", &all_keys) else {
         return None;
     };
-    Some((
-        keys_in_response(&answer),
-        number(&answer["header"]["revision"]),
-    ))
+    Some((keys_in_response(&answer), number(&answer["header"]["revision"])))
 }
 
 /// Returns the keys of a range response.
@@ -259,14 +252,11 @@ fn differences(
 ) -> Vec<String> {
     let extra = served.keys().filter(|key| !truth.contains_key(*key));
     let wrong = truth.iter().filter_map(|(key, key_state)| {
-        let is_right = served
-            .get(key)
-            .is_some_and(|other| is_same(key_state, other));
+        let is_right = served.get(key).is_some_and(|other| is_same(key_state, other));
         (!is_right).then_some(key)
     });
     let keys = wrong.chain(extra);
-    keys.map(|key| String::from_utf8_lossy(key).into_owned())
-        .collect()
+    keys.map(|key| String::from_utf8_lossy(key).into_owned()).collect()
 }
 
 /// Returns the keys that are missing, should not exist, or have a wrong value.

@@ -30,9 +30,7 @@ const HASH_LEN: usize = 32;
 fn records(snapshot: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let bucket = snapshot.root().bucket(b"key").unwrap().unwrap();
     let records = bucket.iter().flatten();
-    records
-        .map(|record| (record.key.to_vec(), record.value.to_vec()))
-        .collect()
+    records.map(|record| (record.key.to_vec(), record.value.to_vec())).collect()
 }
 
 /// Returns the ID of each page of the bucket `key`, and its length in pages.
@@ -64,11 +62,7 @@ fn salvage_bytes(bytes: Vec<u8>, confidence: Confidence) -> Snapshot {
     let map = Map::from(bytes);
     let salvaged = etcd::repair::rebuild::salvage::salvage(&map, likely, &|| ())
         .expect("the database is damaged");
-    let shape = Shape {
-        page_size: 4096,
-        txid: 2,
-        fill: 90,
-    };
+    let shape = Shape { page_size: 4096, txid: 2, fill: 90 };
     let disk = MemDisk::new(Vec::new());
     write_whole(&disk, shape, salvaged.content.edits(), &mut || ()).unwrap();
     disk.snapshot()
@@ -89,22 +83,14 @@ fn lose_each_page(file: &Path) {
         let new = salvage_bytes(damaged, Confidence::Certain);
         let saved = records(&new);
         for (key, value) in &saved {
-            assert_eq!(
-                whole.get(key),
-                Some(value),
-                "page {pgid}: {key:?} came back"
-            );
+            assert_eq!(whole.get(key), Some(value), "page {pgid}: {key:?} came back");
         }
         // An outdated value is only allowed together with a reported loss.
         let missing = etcd::salvage::missing_revisions(&new);
         let index = Index::latest(&new).unwrap();
         if missing.is_empty() && index.revision() == latest {
             for (key, key_state) in indexed_keys(&new, &index) {
-                assert_eq!(
-                    original.get(&key),
-                    Some(&key_state),
-                    "page {pgid}: an old value"
-                );
+                assert_eq!(original.get(&key), Some(&key_state), "page {pgid}: an old value");
             }
         }
     }
@@ -299,12 +285,7 @@ fn etcd_serves_a_salvaged_database() {
 fn salvaged_keys(file: &Path, options: &[&str]) -> (Option<i32>, BTreeSet<String>) {
     let dir = TempDir::new("salvaged-keys");
     let saved = dir.join("saved");
-    let output = boltfs()
-        .arg("salvage")
-        .args(options)
-        .arg(file)
-        .arg(&saved)
-        .run();
+    let output = boltfs().arg("salvage").args(options).arg(file).arg(&saved).run();
     let get = boltfs().args(&["etcd", "get", "-o", "keys"]).arg(&saved);
     let keys = get.run().text();
     println!("{output}");
@@ -350,24 +331,15 @@ fn a_stale_top_page_loses_no_key_of_a_file_or_a_data_directory() {
     let (leaf, _) = pages[pages.len() - 1];
     let mut bytes = fs::read(&file).unwrap();
     drop(sound);
-    bytes.copy_within(
-        leaf as usize * size..(leaf as usize + 1) * size,
-        top as usize * size,
-    );
+    bytes.copy_within(leaf as usize * size..(leaf as usize + 1) * size, top as usize * size);
     bytes[top as usize * size..][..8].copy_from_slice(&top.to_le_bytes());
     let alone = dir.join("alone.db");
     for path in [&file, &alone] {
         fs::write(path, &bytes).unwrap();
     }
-    assert_eq!(
-        salvaged_keys(&dir.join("data"), &[]),
-        (Some(0), all.clone())
-    );
+    assert_eq!(salvaged_keys(&dir.join("data"), &[]), (Some(0), all.clone()));
     assert_eq!(salvaged_keys(&file, &[]), (Some(0), all.clone()));
-    assert_eq!(
-        salvaged_keys(&file, &["--ignore-wal"]),
-        (Some(1), all.clone())
-    );
+    assert_eq!(salvaged_keys(&file, &["--ignore-wal"]), (Some(1), all.clone()));
     assert_eq!(salvaged_keys(&alone, &[]), (Some(1), all));
 }
 
@@ -377,10 +349,8 @@ fn the_highest_sub_revision_does_not_overflow() {
     let tombstone_key = [&put_key[..], b"t"].concat();
     // A KeyValue with only the key `k`.
     let record = value(b"\x0a\x01k");
-    let records = Tree {
-        seq: 0,
-        nodes: [(put_key, record.clone()), (tombstone_key, record)].into(),
-    };
+    let records =
+        Tree { seq: 0, nodes: [(put_key, record.clone()), (tombstone_key, record)].into() };
     let bytes = database(&tree([("key", Node::Bucket(records))]), 4096);
     let snapshot = Snapshot::open(Map::from(bytes), Default::default()).unwrap();
     assert_eq!(etcd::salvage::missing_revisions(&snapshot), [2..=2]);

@@ -17,11 +17,7 @@ use crate::common::{Etcd, TempDir};
 pub fn add_second_member(first: &Etcd, dir: &TempDir) -> Etcd {
     let peer = free_url();
     first.ask(&["member", "add", "two", "--peer-urls", &peer]);
-    let cluster = format!(
-        "--initial-cluster={}={},two={peer}",
-        first.name(),
-        first.peer()
-    );
+    let cluster = format!("--initial-cluster={}={},two={peer}", first.name(), first.peer());
     let mut flags = vec!["--initial-cluster-state=existing", &cluster];
     flags.extend(DEFAULT_ELECTION);
     Etcd::start_existing_with(&dir.join("two"), "two", &peer, &flags)

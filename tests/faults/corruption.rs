@@ -23,14 +23,10 @@ use crate::common::{Node, Tree};
 /// Mounts `db` on `mnt` with a foreground daemon, whose standard error goes to the file `stderr`.
 #[track_caller]
 pub fn mount(case: &Case, options: &str) {
-    case.sh_ok(&format!(
-        "boltfs -f {options} db mnt > /dev/null 2> stderr &"
-    ));
+    case.sh_ok(&format!("boltfs -f {options} db mnt > /dev/null 2> stderr &"));
     case.await_mounted();
     // The mount appears shortly before the daemon answers commands.
-    wait_until("the daemon answers", WAIT_LIMIT, || {
-        case.boltfs(&["status", "mnt"]).is_success()
-    });
+    wait_until("the daemon answers", WAIT_LIMIT, || case.boltfs(&["status", "mnt"]).is_success());
 }
 
 /// Returns what the daemon has written to standard error so far.
@@ -45,12 +41,7 @@ pub fn read_files(directory: &Path) -> (BTreeMap<String, Vec<u8>>, usize) {
     let mut files = BTreeMap::new();
     let mut errors = 0;
     let mut count_error = |e: &std::io::Error, path: &Path| {
-        assert_eq!(
-            Errno::from_io_error(e),
-            Some(Errno::IO),
-            "{}: {e}",
-            path.display()
-        );
+        assert_eq!(Errno::from_io_error(e), Some(Errno::IO), "{}: {e}", path.display());
         errors += 1;
     };
     let mut directories = vec![directory.to_path_buf()];

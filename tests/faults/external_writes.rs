@@ -29,18 +29,13 @@ fn create_large(file: &Path, buckets: usize, keys: usize) -> Tree {
         let free = findings(&base).0.free;
         let mut staged = Staged::new(&tree, vec![]);
         change(&mut staged);
-        let options = CommitOptions {
-            free: free.as_ref(),
-            ..CommitOptions::default()
-        };
+        let options = CommitOptions { free: free.as_ref(), ..CommitOptions::default() };
         commit(&disk, &base, None, staged.changes(&base, &tree), &options).unwrap();
         tree = staged.tree();
     };
     let add_junk = |staged: &mut Staged| {
         let mut bucket = Staged::default();
-        bucket
-            .nodes
-            .insert(b"k".to_vec(), Item::Value(vec![b'x'; 100_000]));
+        bucket.nodes.insert(b"k".to_vec(), Item::Value(vec![b'x'; 100_000]));
         staged.nodes.insert(b"junk".to_vec(), Item::Bucket(bucket));
     };
     commit_change(&add_junk);
@@ -49,21 +44,16 @@ fn create_large(file: &Path, buckets: usize, keys: usize) -> Tree {
             let mut bucket = Staged::default();
             for n in 0..keys {
                 let value = format!("bucket {b} key {n:06} ").repeat(20);
-                bucket.nodes.insert(
-                    format!("{n:06}").into_bytes(),
-                    Item::Value(value.into_bytes()),
-                );
+                bucket
+                    .nodes
+                    .insert(format!("{n:06}").into_bytes(), Item::Value(value.into_bytes()));
             }
-            staged
-                .nodes
-                .insert(format!("b{b}").into_bytes(), Item::Bucket(bucket));
+            staged.nodes.insert(format!("b{b}").into_bytes(), Item::Bucket(bucket));
         });
     }
     commit_change(&|staged| drop(staged.nodes.remove(&b"junk"[..])));
     commit_change(&|staged| {
-        staged
-            .nodes
-            .extend([(b"last".to_vec(), Item::Bucket(Staged::default()))])
+        staged.nodes.extend([(b"last".to_vec(), Item::Bucket(Staged::default()))])
     });
     tree
 }
@@ -131,10 +121,7 @@ fn a_mount_outlives_the_truncation_of_its_database() {
         assert!(started.elapsed() < WAIT_LIMIT);
         // Each quarter of the file holds one bucket. The kernel may also have cached lost values.
         assert!(correct + failed == 6000 && correct >= 1500 * (kept_percent as usize / 25));
-        assert!(
-            failed > 0 || kept_percent > 90,
-            "the kernel may know the rest of the last bucket"
-        );
+        assert!(failed > 0 || kept_percent > 90, "the kernel may know the rest of the last bucket");
         // The base view and the control files also give correct content or EIO.
         let (correct, failed) = read_through(&mount.join(".boltfs/base"), &tree);
         assert!(correct + failed == 6000 && failed > 0, "{correct} {failed}");
@@ -142,15 +129,8 @@ fn a_mount_outlives_the_truncation_of_its_database() {
             ["diff", "status"].map(|name| boltfs().arg(name).arg(mount.path()).run());
         // Both commands need the pages of the edited bucket, which is in the first quarter.
         if kept_percent > 25 {
-            assert_eq!(
-                (diff.code(), status.code()),
-                (Some(1), Some(0)),
-                "{diff}{status}"
-            );
-            assert!(
-                diff.text().contains("+an edit that is to be kept"),
-                "{diff}"
-            );
+            assert_eq!((diff.code(), status.code()), (Some(1), Some(0)), "{diff}{status}");
+            assert!(diff.text().contains("+an edit that is to be kept"), "{diff}");
             assert!(status.text().contains("b0/new"), "{status}");
             assert!(status.text().contains("truncated"), "{status}");
         } else {
@@ -190,10 +170,7 @@ fn a_check_terminates_while_the_file_shrinks() {
             let other = File::options().write(true).open(&file).unwrap();
             other.set_len(len * percent / 100).unwrap();
         };
-        let options = check::Options {
-            threads,
-            ..check::Options::default()
-        };
+        let options = check::Options { threads, ..check::Options::default() };
         if threads == 1 {
             // Truncate from the progress callback, in the middle of the check.
             let mut once = Some(truncate);
@@ -230,10 +207,7 @@ fn the_check_command_reports_a_file_that_shrinks() {
         signal("CONT", &stopped.expect("the command makes this call"));
         let (status, stderr) = check.end();
         let report = fs::read_to_string(case.join("report")).unwrap() + &stderr;
-        assert!(
-            status == expected && report.contains(words),
-            "{call}: {status}: {report}"
-        );
+        assert!(status == expected && report.contains(words), "{call}: {status}: {report}");
     }
 }
 
@@ -267,9 +241,7 @@ const MODIFICATIONS: [Modification; 5] = [
         name: "longer",
         apply: |file| {
             let other = File::options().append(true).open(file).unwrap();
-            other
-                .write_all_at(&[0; 4096], other.metadata().unwrap().len())
-                .unwrap();
+            other.write_all_at(&[0; 4096], other.metadata().unwrap().len()).unwrap();
         },
         message: "another program wrote to",
     },
@@ -296,12 +268,7 @@ fn a_commit_is_refused_after_an_external_write() {
     let dir = TempDir::new("foreign");
     let file = dir.join("db");
     create_large(&file, 1, 100);
-    for Modification {
-        name,
-        apply,
-        message,
-    } in MODIFICATIONS
-    {
+    for Modification { name, apply, message } in MODIFICATIONS {
         // File times are coarse. Backdate the file, so that any write changes its time.
         let yesterday = SystemTime::now() - Duration::from_secs(24 * 60 * 60);
         File::open(&file).unwrap().set_modified(yesterday).unwrap();
@@ -313,10 +280,7 @@ fn a_commit_is_refused_after_an_external_write() {
         assert_eq!(output.code(), Some(1), "{name}: {output}");
         assert!(output.stderr.contains("NOT COMMITTED"), "{name}: {output}");
         assert!(output.stderr.contains(message), "{name}: {output}");
-        assert!(
-            output.stderr.contains("Your edits are safe"),
-            "{name}: {output}"
-        );
+        assert!(output.stderr.contains("Your edits are safe"), "{name}: {output}");
         mount.wait_until_gone();
         assert_eq!(fs::read(&file).ok(), before, "{name}: it was written to");
         if name == "gone" {
@@ -334,11 +298,7 @@ fn a_commit_is_refused_after_an_external_write() {
             continue;
         }
         let mount = Mount::new(&file, &["--recover"]);
-        assert_eq!(
-            fs::read(mount.join("b0/000001")).unwrap(),
-            b"changed",
-            "{name}"
-        );
+        assert_eq!(fs::read(mount.join("b0/000001")).unwrap(), b"changed", "{name}");
         mount.umount_with(&["--discard"]).expect_success();
     }
 }

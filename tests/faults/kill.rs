@@ -34,18 +34,13 @@ struct Script {
 
 impl Script {
     fn last_state(&self) -> &Tree {
-        self.states
-            .last()
-            .expect("`states` starts with the initial tree")
+        self.states.last().expect("`states` starts with the initial tree")
     }
 
     /// Returns the tree that the interrupted operation would have produced.
     fn state_after_interrupted(&self) -> Tree {
         let mut tree = self.last_state().clone();
-        let op = self
-            .interrupted
-            .as_ref()
-            .expect("the script was interrupted");
+        let op = self.interrupted.as_ref().expect("the script was interrupted");
         op.apply(&mut tree);
         tree
     }
@@ -62,12 +57,8 @@ enum Fsync {
 fn run_script(seed: u64, start: Tree, root: &Path, journal: &Path, fsync: Fsync) -> Script {
     let mut rng = Rng::new(seed);
     let mut serial = 0;
-    let mut script = Script {
-        states: vec![start],
-        interrupted: None,
-        synced_state: 0,
-        synced_len: 0,
-    };
+    let mut script =
+        Script { states: vec![start], interrupted: None, synced_state: 0, synced_len: 0 };
     loop {
         let tree = script.last_state();
         let op = random_op(&mut rng, tree, &mut serial);
@@ -95,12 +86,9 @@ fn initial_tree(rng: &mut Rng) -> Tree {
         let mut content = Tree::default();
         for key in 0..rng.below(40) {
             let len = rng.range(0, 300);
-            content
-                .nodes
-                .insert(format!("k{key}").into(), Node::Value(rng.bytes(len)));
+            content.nodes.insert(format!("k{key}").into(), Node::Value(rng.bytes(len)));
         }
-        tree.nodes
-            .insert(format!("b{bucket}").into(), Node::Bucket(content));
+        tree.nodes.insert(format!("b{bucket}").into(), Node::Bucket(content));
     }
     tree
 }
@@ -145,22 +133,12 @@ fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync, after: KillAfter) ->
         .recv_timeout(Duration::from_secs(60))
         .expect("the script ends when the file system is gone");
     drop(mount);
-    Killed {
-        _dir: dir,
-        database,
-        journal,
-        script,
-    }
+    Killed { _dir: dir, database, journal, script }
 }
 
 /// Like [`run_until_killed`], but the journal has edits.
 fn killed_with_edits(seed: u64) -> Killed {
-    run_until_killed(
-        seed,
-        &mut Rng::new(seed),
-        Fsync::Never,
-        KillAfter::FirstEdit,
-    )
+    run_until_killed(seed, &mut Rng::new(seed), Fsync::Never, KillAfter::FirstEdit)
 }
 
 impl Killed {
@@ -169,10 +147,7 @@ impl Killed {
         // The killed daemon may still hold the lock. boltfs waits for it.
         let mount = Mount::new(&self.database, &["--raw", "--recover"]);
         mount.umount();
-        assert!(
-            !self.journal.exists(),
-            "the journal is still there after the commit"
-        );
+        assert!(!self.journal.exists(), "the journal is still there after the commit");
         let oracle = Oracle::shared();
         oracle.assert_sound(&self.database);
         oracle.dump(&self.database).unwrap()
@@ -209,11 +184,7 @@ fn edits_before_fsync_survive_a_power_cut() {
         let journal = fs::read(&killed.journal).unwrap_or_default();
         if journal.len() < JOURNAL_HEADER as usize {
             // The daemon was killed before it acknowledged the first operation.
-            assert_eq!(
-                killed.script.states.len(),
-                1,
-                "operations returned without a journal"
-            );
+            assert_eq!(killed.script.states.len(), 1, "operations returned without a journal");
             return;
         }
         // Any prefix of the unsynced bytes may have reached the disk, followed by zeros or garbage.
@@ -230,9 +201,8 @@ fn edits_before_fsync_survive_a_power_cut() {
         }
         fs::write(&killed.journal, torn).unwrap();
         let found = killed.recover();
-        let steps_after_sync = killed.script.states[synced_state..]
-            .iter()
-            .position(|tree| *tree == found);
+        let steps_after_sync =
+            killed.script.states[synced_state..].iter().position(|tree| *tree == found);
         if steps_after_sync.is_none() {
             // The interrupted operation was in the journal too.
             let last = killed.script.state_after_interrupted();
@@ -257,21 +227,12 @@ fn the_edits_of_a_killed_mount_wait_for_a_decision() {
         .run()
         .expect_failure();
     assert_eq!(output.code(), Some(1));
-    for word in [
-        "never committed",
-        "--recover",
-        "--discard",
-        "boltfs journal",
-    ] {
+    for word in ["never committed", "--recover", "--discard", "boltfs journal"] {
         assert!(output.stderr.contains(word), "{output}");
     }
     assert_eq!(fs::read(&killed.journal).unwrap(), journal);
 
-    let shown = boltfs()
-        .args(&["journal"])
-        .arg(&killed.journal)
-        .run()
-        .expect_success();
+    let shown = boltfs().args(&["journal"]).arg(&killed.journal).run().expect_success();
     assert!(shown.text().lines().count() > 1, "{shown}");
 
     // A read-only mount is always possible, and warns about the uncommitted edits.
@@ -290,19 +251,11 @@ fn the_edits_of_a_killed_mount_wait_for_a_decision() {
 #[test]
 fn edits_are_not_mixed_with_a_database_that_was_changed_since() {
     let killed = killed_with_edits(8);
-    let edit = crate::common::Edit::CreateBucket {
-        path: vec![b"since".to_vec()],
-    };
-    let again = crate::common::Edit::CreateBucket {
-        path: vec![b"again".to_vec()],
-    };
+    let edit = crate::common::Edit::CreateBucket { path: vec![b"since".to_vec()] };
+    let again = crate::common::Edit::CreateBucket { path: vec![b"again".to_vec()] };
     // Use two transactions: after one, the older meta page would still have the journal's base.
     Oracle::shared()
-        .edit(
-            &killed.database,
-            &[vec![edit], vec![again]],
-            Options::default(),
-        )
+        .edit(&killed.database, &[vec![edit], vec![again]], Options::default())
         .unwrap();
     let before = fs::read(&killed.database).unwrap();
     let mountpoint = TempDir::new("refused");
@@ -326,9 +279,7 @@ fn a_journal_of_committed_edits_is_removed() {
     let database = dir.join("db");
     let journal = dir.join("db.boltfs-journal");
     let tree = initial_tree(&mut Rng::new(9));
-    Oracle::shared()
-        .create(&database, &tree, Options::default())
-        .unwrap();
+    Oracle::shared().create(&database, &tree, Options::default()).unwrap();
     let mount = Mount::new(&database, &["--raw"]);
     fs::write(mount.join("b0/new"), "x").unwrap();
     // A hard link preserves the journal with its commit record, as it is just before its removal.
@@ -339,10 +290,7 @@ fn a_journal_of_committed_edits_is_removed() {
     fs::rename(dir.join("kept"), &journal).unwrap();
 
     let mount = Mount::new(&database, &["--raw", "--recover"]);
-    assert_eq!(
-        fs::read_to_string(mount.join(".boltfs/pending")).unwrap(),
-        ""
-    );
+    assert_eq!(fs::read_to_string(mount.join(".boltfs/pending")).unwrap(), "");
     mount.umount();
     assert!(!journal.exists(), "the journal is still there");
     assert_eq!(fs::read(&database).unwrap(), committed);
@@ -354,9 +302,7 @@ fn a_read_only_directory_is_a_warning_as_root() {
     // Only the database is writable in a read-only bind mount of its directory. That needs root.
     let tree = initial_tree(&mut Rng::new(10));
     let case = Case::with(|db| {
-        Oracle::shared()
-            .create(db, &tree, Options::default())
-            .unwrap();
+        Oracle::shared().create(db, &tree, Options::default()).unwrap();
     });
     let lines = "mkdir folder
         touch folder/db

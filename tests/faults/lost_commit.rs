@@ -109,10 +109,7 @@ fn a_mount_warns_at_once_and_keeps_its_edits() {
     case.refuses(&["commit", "mnt"]);
     case.refuses(&["umount", "mnt"]);
     // The advice must work while the mount holds the lock.
-    assert!(
-        stderr.contains(" COPY; boltfs salvage COPY OUT"),
-        "{stderr}"
-    );
+    assert!(stderr.contains(" COPY; boltfs salvage COPY OUT"), "{stderr}");
     case.sh_ok("cp db copy");
     assert_salvaged(&case, "copy");
     case.boltfs(&["umount", "--force", "mnt"]).expect_success();
@@ -121,9 +118,7 @@ fn a_mount_warns_at_once_and_keeps_its_edits() {
 
 #[test]
 fn a_check_advises_salvage_before_repair() {
-    let text = with_damaged_meta(MetaPage::Newer)
-        .boltfs(&["check", "db"])
-        .text();
+    let text = with_damaged_meta(MetaPage::Newer).boltfs(&["check", "db"]).text();
     let salvage = text.find("boltfs salvage").expect(&text);
     let repair = text.find("boltfs repair").expect(&text);
     assert!(salvage < repair, "{text}");

@@ -28,24 +28,16 @@ fn create_database(db: &Path) {
         let key = format!("key{n:03}").into_bytes();
         bucket.nodes.insert(key, Node::Value(vec![b'a'; 100]));
     }
-    bucket
-        .nodes
-        .insert(b"k".to_vec(), Node::Value(b"value".to_vec()));
-    bucket
-        .nodes
-        .insert(b"l".to_vec(), Node::Value(b"other".to_vec()));
+    bucket.nodes.insert(b"k".to_vec(), Node::Value(b"value".to_vec()));
+    bucket.nodes.insert(b"l".to_vec(), Node::Value(b"other".to_vec()));
     let mut tree = Tree::default();
     tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
-    Oracle::shared()
-        .create(db, &tree, Options::default())
-        .unwrap();
+    Oracle::shared().create(db, &tree, Options::default()).unwrap();
     let put = |value: &[u8]| crate::common::Edit::Put {
         path: vec![b"b".to_vec()],
         key: b"key050".to_vec(),
         value: value.to_vec(),
     };
     let edits = [vec![put(b"once")], vec![put(b"twice")]];
-    Oracle::shared()
-        .edit(db, &edits, Options::default())
-        .unwrap();
+    Oracle::shared().edit(db, &edits, Options::default()).unwrap();
 }

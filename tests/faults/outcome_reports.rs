@@ -83,14 +83,8 @@ fn messages_name_lost_content_before_a_wrong_freelist() {
     for command in [mount, "compact db out", "repair db", "wipe db"] {
         let stderr = case.sh(&format!("boltfs {command}")).stderr;
         assert!(stderr.contains("root bucket: page"), "{command}: {stderr}");
-        assert!(
-            !stderr.contains("No content is lost"),
-            "{command}: {stderr}"
-        );
-        assert!(
-            command != mount || stderr.contains("No bucket can"),
-            "{stderr}"
-        );
+        assert!(!stderr.contains("No content is lost"), "{command}: {stderr}");
+        assert!(command != mount || stderr.contains("No bucket can"), "{stderr}");
     }
 }
 
@@ -144,11 +138,9 @@ fn a_state_with_a_lost_write_never_becomes_current() {
 // Proves T80.
 #[test]
 fn a_replaced_file_that_stays_valid_fails_the_command() {
-    for (command, value) in [
-        ("put db b/k /dev/null", ""),
-        ("compact --in-place db", "value"),
-        ("wipe db", "value"),
-    ] {
+    for (command, value) in
+        [("put db b/k /dev/null", ""), ("compact --in-place db", "value"), ("wipe db", "value")]
+    {
         let case = Case::new();
         case.sh_ok("seq 1000 | boltfs put db b/secret; boltfs rm db b/secret");
         append_hash(&case);

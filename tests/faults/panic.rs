@@ -36,17 +36,10 @@ fn a_panic_fails_one_request_and_commits_nothing() {
         assert_read_only_with_edits(&case);
         let journal = format!("{}.boltfs-journal", case.db().display());
         let ended = case.boltfs(&["umount", "mnt"]);
-        assert_failed(
-            &ended,
-            1,
-            "boltfs: NOT COMMITTED: internal error in boltfs ",
-        );
+        assert_failed(&ended, 1, "boltfs: NOT COMMITTED: internal error in boltfs ");
         assert_failed(&ended, 1, &format!("safe in {journal}"));
         assert_failed(&ended, 1, "--recover");
-        assert!(
-            fs::read(case.db()).unwrap() == before,
-            "{request}: the database was written to"
-        );
+        assert!(fs::read(case.db()).unwrap() == before, "{request}: the database was written to");
         case.sh_ok(
             r#"boltfs --recover db mnt
              [ "$(wc -l < mnt/.boltfs/pending)" = 3 ]
@@ -65,20 +58,12 @@ fn assert_read_only_with_edits(case: &Case) {
         assert_failed(&case.sh(edit), 1, "Read-only file system");
     }
 
-    case.sh("echo commit > mnt/.boltfs/control")
-        .expect_failure();
+    case.sh("echo commit > mnt/.boltfs/control").expect_failure();
     let refusal = case.sh_ok("cat mnt/.boltfs/control").text();
     assert_eq!(refusal.lines().count(), 1, "{refusal}");
-    assert!(
-        refusal.starts_with("NOT COMMITTED: internal error"),
-        "{refusal}"
-    );
+    assert!(refusal.starts_with("NOT COMMITTED: internal error"), "{refusal}");
     let journal = format!("{}.boltfs-journal", case.db().display());
-    for part in [
-        "Nothing was written",
-        &journal,
-        "No more edits are accepted: unmount",
-    ] {
+    for part in ["Nothing was written", &journal, "No more edits are accepted: unmount"] {
         assert!(refusal.contains(part), "{refusal}");
     }
     let unedited = case.sh_ok("cat mnt/b/key000");

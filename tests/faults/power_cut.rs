@@ -59,9 +59,7 @@ fn verify_content<'t>(
         let difference = |tree: &Tree| tree.difference(&reading.tree).unwrap_or_default();
         let old = difference(old);
         let new = difference(new);
-        return Err(format!(
-            "{allowed:?} content expected; old: {old}; new: {new}"
-        ));
+        return Err(format!("{allowed:?} content expected; old: {old}; new: {new}"));
     };
     let (report, texts) = findings(&snapshot);
     if report.findings.count(Severity::Error) > 0 {
@@ -141,9 +139,7 @@ impl Case {
 
     /// Removes plain keys from the root bucket, which bbolt cannot create.
     fn remove_root_keys(&self, staged: &mut Staged) {
-        staged
-            .nodes
-            .retain(|_, item| matches!(item, Item::Bucket(_)));
+        staged.nodes.retain(|_, item| matches!(item, Item::Bucket(_)));
     }
 
     /// Rewrites the meta pages as `Tx.WriteTo` does for backups and etcd snapshots: slot 0 has the
@@ -224,9 +220,7 @@ impl PowerCuts<'_> {
             counters.new += usize::from(content == self.new);
             verify_next_commit(rng, &state.bytes, content).unwrap_or_else(|e| fail(e));
             counters.next_commits += 1;
-            bbolt
-                .verify(&state, content, counters)
-                .unwrap_or_else(|e| fail(e));
+            bbolt.verify(&state, content, counters).unwrap_or_else(|e| fail(e));
         });
     }
 }
@@ -266,14 +260,8 @@ impl Bbolt<'_> {
         }
         counters.by_bbolt += 1;
         if counters.by_bbolt.is_multiple_of(Self::WRITE_INTERVAL) {
-            let options = Options {
-                no_sync: true,
-                ..Options::default()
-            };
-            let probe = self
-                .oracle
-                .probe(&file, options)
-                .map_err(|e| e.to_string())?;
+            let options = Options { no_sync: true, ..Options::default() };
+            let probe = self.oracle.probe(&file, options).map_err(|e| e.to_string())?;
             if probe.write.is_err() || !probe.after.is_empty() {
                 return Err(format!("bbolt's next write fails: {probe:?}"));
             }
@@ -287,10 +275,7 @@ impl Bbolt<'_> {
 #[ignore = "slow: scripts/test --all"]
 fn every_power_cut_leaves_the_old_content_or_the_new() {
     let directory = TempDir::new("power-cut");
-    let mut bbolt = Bbolt {
-        oracle: Oracle::shared(),
-        directory: directory.path(),
-    };
+    let mut bbolt = Bbolt { oracle: Oracle::shared(), directory: directory.path() };
     let mut counters = Counters::default();
     // With this many cases, the thresholds at the end hold for any seed.
     seeded(0x9a2e_3bf0_63b4, 900, |_, rng| {
@@ -333,10 +318,7 @@ fn every_power_cut_leaves_the_old_content_or_the_new() {
     if runs_all_cases() {
         assert!(counters.states >= 20_000, "{counters:?}");
         assert!(counters.old > 1000 && counters.new > 1000, "{counters:?}");
-        assert!(
-            counters.by_bbolt > 400 && counters.written_by_bbolt > 50,
-            "{counters:?}"
-        );
+        assert!(counters.by_bbolt > 400 && counters.written_by_bbolt > 50, "{counters:?}");
     }
 }
 
@@ -372,9 +354,7 @@ fn a_writer_without_syncs_is_detected() {
             let before = case.disk.bytes();
             let base = case.disk.snapshot();
             let mut staged = Staged::new(&case.tree, vec![]);
-            staged
-                .nodes
-                .insert(b"one more".to_vec(), Item::Value(rng.bytes(900)));
+            staged.nodes.insert(b"one more".to_vec(), Item::Value(rng.bytes(900)));
             let changes = staged.changes(&base, &case.tree);
             commit(&case.disk, &base, None, changes, &CommitOptions::default()).unwrap();
             let mut ops = sabotage(case.disk.ops());
@@ -408,10 +388,7 @@ fn a_writer_without_syncs_is_detected() {
 }
 
 fn options_reusing(free: Option<&FreePages>) -> CommitOptions<'_> {
-    CommitOptions {
-        free,
-        ..CommitOptions::default()
-    }
+    CommitOptions { free, ..CommitOptions::default() }
 }
 
 /// A commit based on the older state leaves the newest state, the new one, or, if its meta page is
@@ -432,10 +409,7 @@ fn a_commit_on_the_older_state_survives_power_cuts() {
             .expect("the in-memory disk does not fail");
         let newest_tree = staged.tree();
         let before = case.disk.bytes();
-        let open_options = OpenOptions {
-            meta: Some(older.slot()),
-            ..OpenOptions::default()
-        };
+        let open_options = OpenOptions { meta: Some(older.slot()), ..OpenOptions::default() };
         let base = Snapshot::open(Map::from(before.clone()), open_options).unwrap();
         let now = case.disk.snapshot();
         let mut live = pages(&now, &findings(&now).0);

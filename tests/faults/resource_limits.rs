@@ -52,11 +52,7 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
     ));
     assert_failed(&output, 1, "NOT COMMITTED: ");
     assert_failed(&output, 1, "File too large");
-    assert_failed(
-        &output,
-        1,
-        "Try again with a higher limit (ulimit -f). Your edits are safe in ",
-    );
+    assert_failed(&output, 1, "Try again with a higher limit (ulimit -f). Your edits are safe in ");
     assert_failed(&output, 1, "db.boltfs-journal: mount again with --recover.");
     grown.assert_same(&dump(&case.db()), "after the commit that failed");
     let output = case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
@@ -164,10 +160,7 @@ fn a_full_disk_accepts_removals_as_root() {
              $as_root umount -l full"
     ));
     assert_eq!(output.text(), "db\n", "{output}");
-    assert!(
-        output.stderr.contains("1 key added, 90 deleted"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("1 key added, 90 deleted"), "{output}");
     assert_eq!(case.value("b", "key001"), None);
     assert_eq!(case.value("b", "key050"), None);
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
@@ -276,10 +269,7 @@ fn an_edit_that_does_not_fit_changes_nothing_as_root() {
     ] {
         let output = case.sh(&edit);
         assert!(!output.is_success(), "{output}");
-        assert!(
-            output.stderr.contains("No space left on device"),
-            "{output}"
-        );
+        assert!(output.stderr.contains("No space left on device"), "{output}");
         let after = case.sh_ok(state).text();
         assert_eq!(after, before, "{edit}");
     }
@@ -300,10 +290,7 @@ fn an_edit_that_does_not_fit_changes_nothing_as_root() {
 #[test]
 fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
     let case = Case::with(|db| {
-        let fixtures = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/tests/fixtures/etcd-snapshot.db"
-        );
+        let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-snapshot.db");
         fs::copy(fixtures, db).unwrap();
     });
     let output = case.sh_ok(&format!(
@@ -381,9 +368,7 @@ fn the_limit_of_open_files_is_raised() {
     let case = Case::with(create_database);
     case.sh_ok("(ulimit -Sn 64; ulimit -Hn 300; boltfs db mnt)");
     let limits = fs::read_to_string(format!("/proc/{}/limits", case.daemon())).unwrap();
-    let line = limits
-        .lines()
-        .find(|line| line.starts_with("Max open files"));
+    let line = limits.lines().find(|line| line.starts_with("Max open files"));
     let words: Vec<_> = line.unwrap().split_whitespace().collect();
     assert_eq!(words[3..5], ["300", "300"], "{limits}");
     let output = case.sh("boltfs umount mnt

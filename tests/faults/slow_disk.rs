@@ -10,19 +10,13 @@ use crate::syscall_errors::inject;
 
 /// Blocks the daemon's system calls `calls` until the returned strace is dropped.
 fn block_calls(case: &Case, calls: &str) -> Running {
-    inject(
-        case,
-        calls,
-        &format!("delay_enter={}s", WAIT_LIMIT.as_secs()),
-    )
+    inject(case, calls, &format!("delay_enter={}s", WAIT_LIMIT.as_secs()))
 }
 
 /// Waits until the daemon has entered a traced system call whose name contains `name`.
 fn await_call(case: &Case, name: &str) {
     wait_until("the daemon enters the call", WAIT_LIMIT, || {
-        fs::read_to_string(case.join("trace"))
-            .unwrap()
-            .contains(name)
+        fs::read_to_string(case.join("trace")).unwrap().contains(name)
     });
 }
 
@@ -61,10 +55,7 @@ fn a_slow_commit_prints_a_notice_as_root() {
         lines[0].starts_with("boltfs: still at work on ") && lines[0].ends_with("/db"),
         "{output}"
     );
-    assert!(
-        lines[1].starts_with("boltfs: committed transaction "),
-        "{output}"
-    );
+    assert!(lines[1].starts_with("boltfs: committed transaction "), "{output}");
 }
 
 /// A discard involves no commit, so it prints no progress message about one.
@@ -75,9 +66,7 @@ fn a_slow_discard_prints_no_commit_notice_as_root() {
     let case = Case::with(create_database);
     case.sh_ok("boltfs db mnt; echo hello > mnt/b/k");
     let strace = inject(&case, "unlink,unlinkat", "delay_enter=3s:when=1");
-    let output = case
-        .boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
+    let output = case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
     drop(strace);
     let trace = std::fs::read_to_string(case.join("trace")).unwrap();
     assert!(trace.contains("db.boltfs-journal"), "{trace}");
@@ -108,12 +97,7 @@ const STALLS: [Stall; 3] = [
     },
     Stall {
         cause: "echo commit > mnt/.boltfs/control",
-        queued: &[
-            "echo 5 > mnt/c/five",
-            "echo 6 > mnt/c/six",
-            "rm mnt/d/three",
-            "sync mnt/c/k",
-        ],
+        queued: &["echo 5 > mnt/c/five", "echo 6 > mnt/c/six", "rm mnt/d/three", "sync mnt/c/k"],
         unaffected: &[],
     },
 ];
@@ -133,11 +117,8 @@ fn readers_do_not_wait_for_a_slow_disk() {
         let strace = block_calls(&case, "fdatasync,fsync");
         let mut cause = start_until_blocked(&case, stall.cause);
         await_call(&case, "sync");
-        let queued: Vec<_> = stall
-            .queued
-            .iter()
-            .map(|command| start_until_blocked(&case, command))
-            .collect();
+        let queued: Vec<_> =
+            stall.queued.iter().map(|command| start_until_blocked(&case, command)).collect();
 
         let edits = case.sh(&stall.unaffected.join("\n"));
         let reads = case.sh("for i in 1 2 3; do
@@ -235,9 +216,6 @@ fn a_database_that_is_replaced_during_a_commit_is_left_alone_as_root() {
 
     let (status, stderr) = umount.end();
     assert_eq!(status, 1, "{stderr}");
-    assert!(
-        stderr.contains("it was moved or replaced meanwhile"),
-        "{stderr}"
-    );
+    assert!(stderr.contains("it was moved or replaced meanwhile"), "{stderr}");
     assert!(stderr.contains("Your edits are safe"), "{stderr}");
 }

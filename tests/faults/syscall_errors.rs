@@ -8,14 +8,7 @@ use crate::common::{Oracle, Tree};
 use crate::create_database;
 
 /// The system calls with which a commit changes the disk.
-const CALLS: [&str; 6] = [
-    "pwrite64",
-    "ftruncate",
-    "fallocate",
-    "fdatasync",
-    "fsync",
-    "unlink",
-];
+const CALLS: [&str; 6] = ["pwrite64", "ftruncate", "fallocate", "fdatasync", "fsync", "unlink"];
 
 /// Commits while the mount continues.
 const INTERMEDIATE_COMMIT: &str = "echo commit > mnt/.boltfs/control";
@@ -41,9 +34,8 @@ fn content(file: &Path) -> Tree {
 /// unmount a traced mount of an ordinary user, and a test that unmounts one needs root.
 pub fn inject(case: &Case, call: &str, how: &str) -> Running {
     let daemon = case.daemon();
-    let strace = case.start(&format!(
-        "strace -f -p {daemon} -o trace -e trace={call} -e inject={call}:{how}"
-    ));
+    let strace = case
+        .start(&format!("strace -f -p {daemon} -o trace -e trace={call} -e inject={call}:{how}"));
     // Wait until every thread is traced.
     case.sh_ok(&format!(
         "for task in /proc/{daemon}/task/*; do
@@ -250,11 +242,7 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
                 } else {
                     assert_failed(&output, 1, "boltfs: NOT COMMITTED: ");
                     assert_failed(&output, 1, reason);
-                    assert_failed(
-                        &output,
-                        1,
-                        "/db.boltfs-journal: mount again with --recover.",
-                    );
+                    assert_failed(&output, 1, "/db.boltfs-journal: mount again with --recover.");
                     states.assert_old_unless_unknown(&found, &output.stderr, &what);
                     case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
                 }
@@ -294,16 +282,9 @@ fn verify_failed_commit(
         let refused = case.sh("not sh -c 'echo x > mnt/b/k'
              not sh -c 'echo commit > mnt/.boltfs/control'
              cat mnt/.boltfs/control");
-        assert!(
-            refused.stderr.contains("Read-only file system"),
-            "{what}: {refused}"
-        );
+        assert!(refused.stderr.contains("Read-only file system"), "{what}: {refused}");
         assert_eq!(refused.text(), text, "{what}");
-        assert_failed(
-            &case.boltfs(&["umount", "mnt"]),
-            1,
-            "it is not known whether",
-        );
+        assert_failed(&case.boltfs(&["umount", "mnt"]), 1, "it is not known whether");
         case.sh_ok(
             r#"boltfs db mnt
              [ -z "$(cat mnt/.boltfs/pending)" ]

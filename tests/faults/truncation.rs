@@ -91,13 +91,9 @@ fn create_random_database(rng: &mut Rng, file: &Path, page_size: usize) -> Tree 
         let mut bucket = Staged::default();
         for n in 0..rng.range(50, 400) {
             let size = rng.below(page_size / 3);
-            bucket
-                .nodes
-                .insert(format!("{n:04}").into_bytes(), Item::Value(rng.bytes(size)));
+            bucket.nodes.insert(format!("{n:04}").into_bytes(), Item::Value(rng.bytes(size)));
         }
-        staged
-            .nodes
-            .insert(vec![b'a' + rng.below(3) as u8], Item::Bucket(bucket));
+        staged.nodes.insert(vec![b'a' + rng.below(3) as u8], Item::Bucket(bucket));
         let changes = staged.changes(&base, &tree);
         commit(&disk, &base, None, changes, &CommitOptions::default()).unwrap();
         tree = staged.tree();
@@ -107,10 +103,7 @@ fn create_random_database(rng: &mut Rng, file: &Path, page_size: usize) -> Tree 
 
 /// Asserts that even an empty commit is refused, once a truncation was detected.
 fn assert_still_refused(disk: &TruncatingDisk, base: &Snapshot, options: &CommitOptions<'_>) {
-    let nothing = Changes {
-        edits: Box::new(std::iter::empty()),
-        moved: Default::default(),
-    };
+    let nothing = Changes { edits: Box::new(std::iter::empty()), moved: Default::default() };
     let result = commit(disk, base, None, nothing, options);
     let is_refused = matches!(result, Err(CommitError::Changed { .. }));
     assert!(is_refused, "{result:?}");
@@ -134,9 +127,7 @@ fn truncated_pages_are_never_committed() {
         }
         // A write has at most 1 MiB, so this value takes several.
         if rng.one_in(4) {
-            staged
-                .nodes
-                .insert(b"large".to_vec(), Item::Value(rng.bytes(3 << 20)));
+            staged.nodes.insert(b"large".to_vec(), Item::Value(rng.bytes(3 << 20)));
         }
         let new = staged.tree();
         let len = file.size().unwrap() as usize;

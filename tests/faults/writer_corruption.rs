@@ -155,11 +155,7 @@ fn commits_to_any_fixture_lose_nothing() {
         if !refused.is_empty() {
             println!("    {} of {seeds} refused: {}", refused.len(), refused[0]);
         }
-        assert!(
-            refused.is_empty() || class == "corrupt",
-            "{}: {refused:?}",
-            fixture.name()
-        );
+        assert!(refused.is_empty() || class == "corrupt", "{}: {refused:?}", fixture.name());
     }
 }
 
@@ -233,11 +229,8 @@ fn commit_to_damaged<'a>(
     report: &'a Report,
     changes: Changes<'a>,
 ) {
-    let options = CommitOptions {
-        avoid: Some(&report.dangling),
-        damaged: true,
-        ..CommitOptions::default()
-    };
+    let options =
+        CommitOptions { avoid: Some(&report.dangling), damaged: true, ..CommitOptions::default() };
     commit(disk, base, None, changes, &options).unwrap();
 }
 
@@ -262,11 +255,7 @@ fn corrupt(rng: &mut Rng, bytes: &mut [u8], page_size: usize) {
             5 | 6 => {
                 // Replace a field of an element header by a plausible value.
                 let at = a + 16 + 4 * rng.below(24);
-                let number = if rng.one_in(2) {
-                    rng.below(pages + 8)
-                } else {
-                    rng.below(600)
-                };
+                let number = if rng.one_in(2) { rng.below(pages + 8) } else { rng.below(600) };
                 if at + 4 <= bytes.len() {
                     bytes[at..at + 4].copy_from_slice(&(number as u32).to_le_bytes());
                 }

@@ -166,12 +166,8 @@ fn all_at_once() {
         spawn(&fs, |fs| drop(fs.vfs.discard().unwrap())),
         spawn(&fs, move |fs| {
             fs.vfs.sync().unwrap();
-            fs.vfs
-                .readdir(b, 0, &mut |_| ControlFlow::Continue(()))
-                .unwrap();
-            fs.vfs
-                .readdir(Ino::ROOT, 0, &mut |_| ControlFlow::Continue(()))
-                .unwrap();
+            fs.vfs.readdir(b, 0, &mut |_| ControlFlow::Continue(())).unwrap();
+            fs.vfs.readdir(Ino::ROOT, 0, &mut |_| ControlFlow::Continue(())).unwrap();
             fs.vfs.pending_count().unwrap();
             // After a discard the file has another inode number.
             let read = fs.read("b/k");
@@ -183,10 +179,7 @@ fn all_at_once() {
         thread.join().unwrap();
     }
     let content = fs.text("b/k");
-    assert!(
-        ["value", "value1", "value2", "value12"].contains(&&content[..]),
-        "{content}"
-    );
+    assert!(["value", "value1", "value2", "value12"].contains(&&content[..]), "{content}");
     // A replay of the journal over the committed database gives the same pending changes.
     assert_eq!(pending_lines(&fs.recover()), pending_lines(&fs));
 }

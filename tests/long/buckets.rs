@@ -20,11 +20,7 @@ fn twenty_thousand_sibling_buckets() {
     for number in 0..BUCKETS {
         fs::create_dir(mount.join(&format!("sibling-{number}"))).unwrap();
     }
-    println!(
-        "{BUCKETS} buckets: {} MiB, {:?}",
-        daemon_memory(&mount),
-        started.elapsed()
-    );
+    println!("{BUCKETS} buckets: {} MiB, {:?}", daemon_memory(&mount), started.elapsed());
     let report = mount.umount();
     assert!(report.contains("20000 buckets added"), "{report}");
     let mount = Mount::new(&database, &["-r"]);
@@ -57,11 +53,7 @@ fn twenty_thousand_nested_buckets() {
         |words: &[&str], path: &Path| crate::common::mount::boltfs().args(words).arg(path).run();
     let mut clock = Instant::now();
     let mut check_memory = |what: &str, mount: &Mount| {
-        println!(
-            "{what}: {} MiB, {:?}",
-            daemon_memory(mount),
-            clock.elapsed()
-        );
+        println!("{what}: {} MiB, {:?}", daemon_memory(mount), clock.elapsed());
         assert!(daemon_memory(mount) < 100, "{what}");
         clock = Instant::now();
     };
@@ -82,10 +74,7 @@ fn twenty_thousand_nested_buckets() {
         assert!(status.contains("20000 changes are pending:"), "{status}");
         let diff = boltfs(&["diff"], mount.path());
         assert_eq!(diff.code(), Some(1));
-        assert_eq!(
-            mount.sh("find n -type d -printf x | wc -c").trim(),
-            NESTED.to_string()
-        );
+        assert_eq!(mount.sh("find n -type d -printf x | wc -c").trim(), NESTED.to_string());
     };
     inspect(&mount);
     check_memory("pending, status, diff, find", &mount);

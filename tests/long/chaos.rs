@@ -94,10 +94,7 @@ fn acknowledged_edits_survive_every_end_of_a_mount() {
                     }
                 };
                 let name = format!("worker {worker}");
-                thread::Builder::new()
-                    .name(name)
-                    .spawn_scoped(scope, work)
-                    .unwrap();
+                thread::Builder::new().name(name).spawn_scoped(scope, work).unwrap();
             }
         });
     });
@@ -147,11 +144,7 @@ impl Worker {
         let words = [options, &["db", "mnt"]].concat();
         let output = self.case.boltfs(&words);
         assert!(output.is_success(), "{output}\n{}", self.history());
-        assert!(
-            self.case.mount_entry().is_some(),
-            "{output}\n{}",
-            self.history()
-        );
+        assert!(self.case.mount_entry().is_some(), "{output}\n{}", self.history());
         assert_eq!(self.mounted_content(), self.staged, "{}", self.history());
     }
 
@@ -295,9 +288,7 @@ impl Worker {
             if output.is_success() {
                 return;
             }
-            let busy = ["busy", "in use"]
-                .iter()
-                .any(|word| output.stderr.contains(word));
+            let busy = ["busy", "in use"].iter().any(|word| output.stderr.contains(word));
             assert!(busy, "{output}\n{}", self.history());
             self.note(format!("{program}: busy"));
             thread::sleep(Duration::from_millis(20));
@@ -390,10 +381,7 @@ impl Worker {
     fn verify(&mut self) {
         let content = self.content();
         let lengths = |content: &Content| -> Vec<(String, usize)> {
-            content
-                .iter()
-                .map(|(key, value)| (key.clone(), value.len()))
-                .collect()
+            content.iter().map(|(key, value)| (key.clone(), value.len())).collect()
         };
         assert!(
             content == self.stored,
@@ -406,11 +394,7 @@ impl Worker {
     }
 
     fn history(&self) -> String {
-        format!(
-            "in {}: {}",
-            self.case.dir().display(),
-            self.steps.join("; ")
-        )
+        format!("in {}: {}", self.case.dir().display(), self.steps.join("; "))
     }
 }
 

@@ -25,19 +25,13 @@ fn measure(status: u8, args: &[&dyn AsRef<OsStr>]) -> Cost {
     let run = || peak_in(|| boltfs::cli::run_as_typed(&args));
     let ((ended_with, peak_bytes), allocations) = allocations_in(run);
     assert_eq!(ended_with, status, "{args:?}");
-    Cost {
-        allocations,
-        peak_bytes,
-    }
+    Cost { allocations, peak_bytes }
 }
 
 /// Makes a database whose bucket `b` has `count` entries, each a copy of `node`.
 fn case_with_entries(count: usize, node: &Node) -> Case {
     let nodes = (0..count).map(|n| (format!("key-{n:06}").into_bytes(), node.clone()));
-    let bucket = Tree {
-        seq: 0,
-        nodes: nodes.collect(),
-    };
+    let bucket = Tree { seq: 0, nodes: nodes.collect() };
     let content = tree([("b", Node::Bucket(bucket))]);
     Case::with(|db| fs::write(db, database(&content, 4096)).unwrap())
 }

@@ -35,10 +35,7 @@ fn replay(target: &str, run: fn(&[u8])) {
         assert!(took < LIMIT, "{}: took {took:?}", path.display());
         slowest = slowest.max(took);
     }
-    println!(
-        "{target}: {} inputs, the slowest took {slowest:?}",
-        inputs.len()
-    );
+    println!("{target}: {} inputs, the slowest took {slowest:?}", inputs.len());
     assert!(inputs.len() > 20, "the corpus is gone");
 }
 

@@ -29,10 +29,7 @@ pub fn run_within_limit(work: impl FnOnce() + Send + 'static) {
 /// Returns a bucket `b` with [`MANY`] keys, which `key` generates.
 fn large_bucket(key: impl Fn(usize) -> Vec<u8>) -> Tree {
     let nodes = (0..MANY).map(|n| (key(n), Node::Value(b"value".to_vec())));
-    let b = Tree {
-        seq: 0,
-        nodes: nodes.collect(),
-    };
+    let b = Tree { seq: 0, nodes: nodes.collect() };
     tree([("b", Node::Bucket(b))])
 }
 
@@ -147,10 +144,8 @@ fn long_names_that_share_a_prefix() {
         let Some(Node::Bucket(b)) = after.nodes.get(&b"b"[..]) else {
             panic!("the bucket is gone");
         };
-        let changed = b
-            .nodes
-            .values()
-            .filter(|node| matches!(node, Node::Value(v) if v == b"Value"));
+        let changed =
+            b.nodes.values().filter(|node| matches!(node, Node::Value(v) if v == b"Value"));
         assert_eq!((b.nodes.len(), changed.count()), (MANY, MANY / 2));
     });
 }

@@ -26,10 +26,7 @@ fn encode_request(field: u32, arguments: &[&str]) -> Vec<u8> {
 fn keys_after(first: Vec<u8>) -> Vec<Vec<u8>> {
     let jobs = (0..JOBS).flat_map(|job| {
         let put = encode_request(raft_request::PUT, &[&format!("/jobs/{job}"), "run"]);
-        [
-            encode_request(raft_request::DELETE_RANGE, &["/jobs/", "/jobs0"]),
-            put,
-        ]
+        [encode_request(raft_request::DELETE_RANGE, &["/jobs/", "/jobs0"]), put]
     });
     let mut writer = WalWriter::after(0);
     for (index, request) in (1000..).zip(std::iter::once(first).chain(jobs)) {
@@ -39,12 +36,7 @@ fn keys_after(first: Vec<u8>) -> Vec<Vec<u8>> {
     let bytes = &writer.into_bytes()[..];
     let wal = Wal::read(vec![Segment { name: "", bytes }]);
     let rebuilt = Rebuilder::new(&map, &wal, &|| {}).join(&wal, JoinOptions::up_to(u64::MAX));
-    rebuilt
-        .content
-        .records
-        .iter()
-        .map(|record| record.kv.key.to_vec())
-        .collect()
+    rebuilt.content.records.iter().map(|record| record.kv.key.to_vec()).collect()
 }
 
 #[test]

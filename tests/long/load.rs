@@ -15,29 +15,21 @@ use crate::common::{Bulk, Mount, Node, Options, Oracle, Rng, TempDir, Tree};
 pub fn daemon_memory(mount: &Mount) -> u64 {
     let pid = mount.processes()[0];
     let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the daemon runs");
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("RssAnon:"));
-    let kib = line
-        .and_then(|line| line.trim().strip_suffix(" kB"))
-        .unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
+    let kib = line.and_then(|line| line.trim().strip_suffix(" kB")).unwrap();
     kib.parse::<u64>().unwrap() / 1024
 }
 
 pub fn create_database(dir: &TempDir, content: &Tree) -> std::path::PathBuf {
     let database = dir.join("db");
-    Oracle::shared()
-        .create(&database, content, Options::default())
-        .unwrap();
+    Oracle::shared().create(&database, content, Options::default()).unwrap();
     database
 }
 
 fn one_bucket(values: &[(&str, &[u8])]) -> Tree {
     let mut bucket = Tree::default();
     for (key, value) in values {
-        bucket
-            .nodes
-            .insert(key.as_bytes().to_vec(), Node::Value(value.to_vec()));
+        bucket.nodes.insert(key.as_bytes().to_vec(), Node::Value(value.to_vec()));
     }
     let mut tree = Tree::default();
     tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
@@ -62,10 +54,7 @@ fn run_random_operation(
             let got = file.read_at(&mut buffer, at as u64).unwrap();
             let expected = model.get(at..).unwrap_or_default();
             let expected = &expected[..expected.len().min(len)];
-            assert!(
-                buffer[..got] == *expected,
-                "operation {number}: read of {len} at {at}"
-            );
+            assert!(buffer[..got] == *expected, "operation {number}: read of {len} at {at}");
         }
         6..=12 => {
             let data = rng.bytes(len);
@@ -81,10 +70,7 @@ fn run_random_operation(
             // SAFETY: nothing else changes the file while the map is there.
             let map = unsafe { memmap2::Mmap::map(file) }.unwrap();
             let end = (at + len).min(model.len());
-            assert!(
-                map[at..end] == model[at..end],
-                "operation {number}: map at {at}"
-            );
+            assert!(map[at..end] == model[at..end], "operation {number}: map at {at}");
         }
         15 if at < model.len() => {
             // SAFETY: as above.
@@ -111,11 +97,7 @@ fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
         let database = create_database(&dir, &one_bucket(&[("value", b"")]));
         let mount = Mount::new(&database, &["--raw"]);
         let path = mount.join("b/value");
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .open(&path)
-            .unwrap();
+        let file = OpenOptions::new().read(true).write(true).open(&path).unwrap();
         let mut model: Vec<u8> = Vec::new();
         for number in 0..OPERATIONS {
             // Most operations are small: large ones would only measure memory bandwidth.
@@ -124,10 +106,7 @@ fn a_million_random_reads_writes_truncations_and_maps_of_one_value() {
             let len = rng.range(1, max_len.min(MAX_SIZE - at));
             run_random_operation(rng, &path, &file, &mut model, at..at + len, number);
         }
-        println!(
-            "fsx: {OPERATIONS} operations, {} MiB",
-            daemon_memory(&mount)
-        );
+        println!("fsx: {OPERATIONS} operations, {} MiB", daemon_memory(&mount));
         assert!(daemon_memory(&mount) < 64, "a value of 256 KiB was edited");
         drop(file);
         mount.umount();
@@ -144,8 +123,7 @@ fn sixteen_processes_in_the_same_buckets() {
         let dir = TempDir::new("processes");
         let mut tree = Tree::default();
         for bucket in 0..4 {
-            tree.nodes
-                .insert(format!("b{bucket}").into(), Node::Bucket(Tree::default()));
+            tree.nodes.insert(format!("b{bucket}").into(), Node::Bucket(Tree::default()));
         }
         let database = create_database(&dir, &tree);
         let mount = Mount::new(&database, &["--raw"]);
@@ -156,10 +134,7 @@ fn sixteen_processes_in_the_same_buckets() {
                     let name = format!("w{number}");
                     let seed = (seed + number).to_string();
                     let mut python = Command::new("python3");
-                    python
-                        .args(["-c", WORKER, &name])
-                        .arg(&root)
-                        .args(["8", &seed]);
+                    python.args(["-c", WORKER, &name]).arg(&root).args(["8", &seed]);
                     run(&mut python).expect_success()
                 })
             })
@@ -172,15 +147,10 @@ fn sixteen_processes_in_the_same_buckets() {
                 let (path, value) = line.split_once('\t').unwrap();
                 let (bucket, key) = path.split_once('/').unwrap();
                 let bucket = tree.bucket_mut(&[bucket.into()]).unwrap();
-                bucket
-                    .nodes
-                    .insert(key.into(), Node::Value(format!("{value}\n").into()));
+                bucket.nodes.insert(key.into(), Node::Value(format!("{value}\n").into()));
             }
         }
-        println!(
-            "16 processes: {operations} operations, {} MiB",
-            daemon_memory(&mount)
-        );
+        println!("16 processes: {operations} operations, {} MiB", daemon_memory(&mount));
         mount.umount();
         let found = Oracle::shared().dump(&database).unwrap();
         tree.assert_same(&found, "the files of the workers");
@@ -193,15 +163,8 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
     const KEYS: u64 = 1_000_000;
     let dir = TempDir::new("million");
     let database = dir.join("db");
-    let bulk = Bulk {
-        keys: KEYS as u32,
-        value: 100,
-        seed: 1,
-        ..Bulk::default()
-    };
-    Oracle::shared()
-        .create_bulk(&database, &bulk, Options::default())
-        .unwrap();
+    let bulk = Bulk { keys: KEYS as u32, value: 100, seed: 1, ..Bulk::default() };
+    Oracle::shared().create_bulk(&database, &bulk, Options::default()).unwrap();
     let mount = Mount::new(&database, &[]);
     let sh = |line: &str| {
         let mut bash = Command::new("bash");
@@ -209,29 +172,17 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
         run(&mut bash).expect_success().text()
     };
     let bucket = sh("ls -d */").trim().trim_end_matches('/').to_owned();
-    assert_eq!(
-        sh(&format!("ls -U {bucket} | wc -l")).trim(),
-        KEYS.to_string()
-    );
+    assert_eq!(sh(&format!("ls -U {bucket} | wc -l")).trim(), KEYS.to_string());
     let listed = daemon_memory(&mount);
-    assert_eq!(
-        sh(&format!("find {bucket} -type f -size +0 | wc -l")).trim(),
-        KEYS.to_string()
-    );
+    assert_eq!(sh(&format!("find {bucket} -type f -size +0 | wc -l")).trim(), KEYS.to_string());
     // No value contains this text, so grep has to read all of them.
     assert_eq!(
-        sh(&format!(
-            "grep -rc --include='*' no-such-text {bucket} | wc -l"
-        ))
-        .trim(),
+        sh(&format!("grep -rc --include='*' no-such-text {bucket} | wc -l")).trim(),
         KEYS.to_string()
     );
     let read = daemon_memory(&mount);
     sh(&format!("find {bucket} -type f -name '*[02468]' -delete"));
-    assert_eq!(
-        sh(&format!("ls -U {bucket} | wc -l")).trim(),
-        (KEYS / 2).to_string()
-    );
+    assert_eq!(sh(&format!("ls -U {bucket} | wc -l")).trim(), (KEYS / 2).to_string());
     let deleted = daemon_memory(&mount);
     println!(
         "a million keys: {listed} MiB after listing, {read} MiB after reading, {deleted} \
@@ -240,16 +191,10 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
     assert!(read < 24, "reads have used {read} MiB");
     assert!(deleted < read + 128, "deletions have used {deleted} MiB");
     let report = mount.umount();
-    assert!(
-        report.contains(&format!("{} keys deleted", KEYS / 2)),
-        "{report}"
-    );
+    assert!(report.contains(&format!("{} keys deleted", KEYS / 2)), "{report}");
     Oracle::shared().assert_sound(&database);
     let stats = Oracle::shared().stats(&database).unwrap();
-    assert!(
-        stats.to_string().contains(&(KEYS / 2).to_string()),
-        "{stats}"
-    );
+    assert!(stats.to_string().contains(&(KEYS / 2).to_string()), "{stats}");
 }
 
 // Proves T23.
@@ -260,9 +205,7 @@ fn one_value_of_a_gibibyte() {
     let database = create_database(&dir, &one_bucket(&[("small", b"x")]));
     // Each piece encodes its position, so that a misplaced piece is detected.
     let piece = |number: u64| -> Vec<u8> {
-        (0..(1 << 20) / 8)
-            .flat_map(|word| (number << 32 | word).to_le_bytes())
-            .collect()
+        (0..(1 << 20) / 8).flat_map(|word| (number << 32 | word).to_le_bytes()).collect()
     };
     let verify = |path: &Path| {
         let file = File::open(path).unwrap();
@@ -320,9 +263,7 @@ fn cpu_ticks(mount: &Mount) -> u64 {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("the daemon runs");
     let (_, fields) = stat.rsplit_once(") ").unwrap();
     let user_and_system = fields.split(' ').skip(11).take(2);
-    user_and_system
-        .map(|ticks| ticks.parse::<u64>().unwrap())
-        .sum()
+    user_and_system.map(|ticks| ticks.parse::<u64>().unwrap()).sum()
 }
 
 #[test]

@@ -57,10 +57,7 @@ impl Stats {
         let (outcome, memory) = memory::peak_in(run);
         let took = processor_time() - started;
         assert!(took < TIME_LIMIT, "{what}: took {took:?}");
-        assert!(
-            memory < MEMORY_LIMIT + 8 * len,
-            "{what}: took {memory} bytes of memory"
-        );
+        assert!(memory < MEMORY_LIMIT + 8 * len, "{what}: took {memory} bytes of memory");
         self.cases += 1;
         self.committed += outcome.committed;
         self.too_large += usize::from(outcome.too_large);
@@ -166,31 +163,22 @@ fn nothing_readable_is_lost_by_50_000_mutations_of_sound_databases() {
         let mut stats = Stats::default();
         let cases = MUTATIONS / THREADS;
         crate::common::rng::seeded((thread * cases) as u64, cases, |seed, rng| {
-            let among = if rng.one_in(LARGE_INTERVAL) {
-                &large
-            } else {
-                &small
-            };
+            let among = if rng.one_in(LARGE_INTERVAL) { &large } else { &small };
             let fixture = *rng.pick(among);
             let input = random_input(rng, fixture);
-            stats.run_case(
-                &format!("seed {seed}"),
-                FIXTURES[fixture].bytes.len(),
-                || {
-                    let mut input = Input::new(&input);
-                    let file = mutant::database(&mut input);
-                    reader::read_database(file.clone());
-                    mount_and_edit(file, &mut input)
-                },
-            );
+            stats.run_case(&format!("seed {seed}"), FIXTURES[fixture].bytes.len(), || {
+                let mut input = Input::new(&input);
+                let file = mutant::database(&mut input);
+                reader::read_database(file.clone());
+                mount_and_edit(file, &mut input)
+            });
         });
         stats
     };
     let mut stats = Stats::default();
     thread::scope(|scope| {
-        let workers: Vec<_> = (0..THREADS)
-            .map(|thread| scope.spawn(move || work(thread)))
-            .collect();
+        let workers: Vec<_> =
+            (0..THREADS).map(|thread| scope.spawn(move || work(thread))).collect();
         for worker in workers {
             match worker.join() {
                 Ok(done) => stats.add(done),
@@ -200,18 +188,12 @@ fn nothing_readable_is_lost_by_50_000_mutations_of_sound_databases() {
     });
     stats.print("mutations of sound databases");
     if stats.cases == MUTATIONS {
-        assert!(
-            stats.committed > MUTATIONS / 4,
-            "hardly anything was committed"
-        );
+        assert!(stats.committed > MUTATIONS / 4, "hardly anything was committed");
         assert!(
             stats.refused.values().sum::<usize>() > MUTATIONS / 1000,
             "hardly anything was refused"
         );
-        assert!(
-            stats.too_large < MUTATIONS / 100,
-            "too many cases were skipped"
-        );
+        assert!(stats.too_large < MUTATIONS / 100, "too many cases were skipped");
     }
 }
 
@@ -294,10 +276,7 @@ fn truncation_of_shared_content_copies_only_the_rest() {
 #[test]
 fn an_edit_without_memory_is_refused() {
     let small = value(b"{\"a\":1}");
-    let mut fs = Fs::new(&tree([(
-        "b",
-        bucket([("old", small), ("json", value("{}"))]),
-    )]));
+    let mut fs = Fs::new(&tree([("b", bucket([("old", small), ("json", value("{}"))]))]));
     fs.keep_journal();
     let committed = fs.save("b/committed", "before").unwrap();
     fs.commit();

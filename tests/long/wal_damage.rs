@@ -40,9 +40,7 @@ fn records(entries: &[Vec<u8>]) -> Vec<u8> {
 /// Returns the first 24 bytes of an entry record of `size` bytes with a wrong CRC. `flags` is the
 /// top byte of the length field, where etcd would write 0.
 fn long_record(size: usize, flags: u8) -> Vec<u8> {
-    let mut head = ((size - 8) as u64 | u64::from(flags) << 56)
-        .to_le_bytes()
-        .to_vec();
+    let mut head = ((size - 8) as u64 | u64::from(flags) << 56).to_le_bytes().to_vec();
     // The tag and the value of the type and of the CRC, and then the tag of the data.
     head.extend([0x08, RecordType::Entry as u8, 0x10, 0x01, 0x1a]);
     // The length of the data follows as a varint of four bytes.
@@ -86,11 +84,7 @@ fn a_long_invalid_record_after_each_valid_one_takes_linear_time() {
 #[test]
 fn many_holes_take_linear_time() {
     read_in_time(Vec::new(), |at| {
-        [
-            records(&[entry(at as u64), entry(at as u64 + 1)]),
-            vec![0; 8],
-        ]
-        .concat()
+        [records(&[entry(at as u64), entry(at as u64 + 1)]), vec![0; 8]].concat()
     });
 }
 

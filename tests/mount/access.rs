@@ -38,10 +38,7 @@ fn case() -> Case {
 /// Runs a bash script after [`PREAMBLE`], stopping at the first failing command.
 #[track_caller]
 fn run_script(case: &Case, lines: &str) -> Output {
-    fs::write(
-        case.join("script"),
-        crate::common::process::script(&[PREAMBLE, lines].concat()),
-    )
-    .unwrap();
+    fs::write(case.join("script"), crate::common::process::script(&[PREAMBLE, lines].concat()))
+        .unwrap();
     run(case.command("bash").args(["-euo", "pipefail", "script"]))
 }

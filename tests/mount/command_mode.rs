@@ -15,19 +15,10 @@ use crate::common::process::script;
 fn edits_are_committed_only_if_the_command_succeeds() {
     let case = Case::new();
     let output = case
-        .boltfs(&[
-            "db",
-            "--",
-            "sh",
-            "-c",
-            "cd \"$BOLTFS_MOUNT\" && echo one > b/k && pwd",
-        ])
+        .boltfs(&["db", "--", "sh", "-c", "cd \"$BOLTFS_MOUNT\" && echo one > b/k && pwd"])
         .expect_success();
     let mount_point = output.text();
-    assert!(
-        !Path::new(mount_point.trim()).exists(),
-        "{mount_point} is left"
-    );
+    assert!(!Path::new(mount_point.trim()).exists(), "{mount_point} is left");
     assert_eq!(case.value("b", "k").as_deref(), Some("one"));
 
     let output = case.sh("boltfs db mnt -- sh -c 'echo two > mnt/b/k; exit 7'");
@@ -50,11 +41,7 @@ fn a_command_that_ignores_the_mount_gets_a_hint() {
     let case = Case::new();
     let output = case.boltfs(&["db", "--", "ls"]).expect_success();
     assert!(output.stderr.contains("note: "), "{output}");
-    for script in [
-        "ls \"$BOLTFS_MOUNT\"",
-        "cat \"$BOLTFS_MOUNT\"/b/k",
-        "no-such-program",
-    ] {
+    for script in ["ls \"$BOLTFS_MOUNT\"", "cat \"$BOLTFS_MOUNT\"/b/k", "no-such-program"] {
         let output = case.boltfs(&["db", "--", "sh", "-c", script]);
         assert!(!output.stderr.contains("note: "), "{output}");
     }
@@ -93,9 +80,7 @@ fn after_an_unmount_the_command_still_decides() {
         echo x > mnt/b/k
         fusermount3 -u mnt
         until grep "was unmounted while the command runs: " msgs; do sleep 0.05; done"#;
-    let output = case.sh_ok(&format!(
-        "boltfs db mnt -- sh -c '{command}' 2> msgs; cat msgs"
-    ));
+    let output = case.sh_ok(&format!("boltfs db mnt -- sh -c '{command}' 2> msgs; cat msgs"));
     assert!(output.text().contains("committed"), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("x"));
 }

@@ -44,12 +44,7 @@ struct Block {
 
 const BLOCKS: &[Block] = &[
     // This command builds and installs boltfs.
-    Block {
-        page: "README.md",
-        start: "cargo install --path .",
-        place: Elsewhere,
-        check: "",
-    },
+    Block { page: "README.md", start: "cargo install --path .", place: Elsewhere, check: "" },
     Block {
         page: "README.md",
         start: "cp examples/cluster.db db",
@@ -65,12 +60,7 @@ const BLOCKS: &[Block] = &[
          not boltfs etcd get db /registry/validatingwebhookconfigurations/broken",
     },
     // scripts/test-bare runs these scripts.
-    Block {
-        page: "README.md",
-        start: "scripts/demo",
-        place: Elsewhere,
-        check: "",
-    },
+    Block { page: "README.md", start: "scripts/demo", place: Elsewhere, check: "" },
     Block {
         page: "docs/troubleshooting.md",
         start: "boltfs repair DIR",
@@ -297,10 +287,7 @@ fn table_rows(name: &str, heading: &str) -> Vec<(String, Vec<String>)> {
         .split_once(&format!("\n## {heading}\n"))
         .unwrap_or_else(|| panic!("{name} has no {heading}"));
     let section = section.split("\n## ").next().unwrap_or_default();
-    let table = section
-        .split("\n\n")
-        .map(str::trim_start)
-        .find(|part| part.starts_with("| "));
+    let table = section.split("\n\n").map(str::trim_start).find(|part| part.starts_with("| "));
     let rows = table.unwrap_or_else(|| panic!("{heading} has no table"));
     rows.lines()
         .skip(2)
@@ -310,9 +297,8 @@ fn table_rows(name: &str, heading: &str) -> Vec<(String, Vec<String>)> {
                 panic!("{row}");
             };
             let code = commands.split('`').skip(1).step_by(2);
-            let commands = code
-                .filter(|code| code.contains(' '))
-                .map(|code| code.replace("\\|", "|"));
+            let commands =
+                code.filter(|code| code.contains(' ')).map(|code| code.replace("\\|", "|"));
             (task.to_owned(), commands.collect())
         })
         .collect()

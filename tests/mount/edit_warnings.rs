@@ -35,9 +35,7 @@ fn application() -> Case {
     ];
     let nodes = nodes.map(|(key, node)| (key.into(), node)).into();
     Case::with(|db| {
-        Oracle::shared()
-            .create(db, &Tree { seq: 0, nodes }, Options::default())
-            .unwrap();
+        Oracle::shared().create(db, &Tree { seq: 0, nodes }, Options::default()).unwrap();
     })
 }
 
@@ -81,11 +79,7 @@ fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
     for (edit, bucket, needed) in [
         ("cp -r users new", "new", 25),
         ("rsync -a jobs/ new", "new", 3),
-        (
-            "mkdir new; tar c outer | tar x -C new",
-            "new/outer/inner",
-            9,
-        ),
+        ("mkdir new; tar c outer | tar x -C new", "new/outer/inner", 9),
         ("cp -r ../far/away .", "away", 8),
         ("cp ../far/away/* empty", "empty", 8),
         ("cp -a outer/inner/. users", "users", 25),
@@ -140,22 +134,13 @@ fn strict_refuses_damage_and_accepts_harmless_edits() {
     for (edit, message) in [
         (format!("{round} other/number"), "was rounded"),
         (format!("cp -a users new; {round} new/*"), "was rounded"),
-        (
-            format!("cp -a users new; {round} new/*; {replace}"),
-            "and 10 more changes",
-        ),
-        (
-            "cp -r outer new; rm -r outer; mv new outer".into(),
-            "inner/",
-        ),
+        (format!("cp -a users new; {round} new/*; {replace}"), "and 10 more changes"),
+        ("cp -r outer new; rm -r outer; mv new outer".into(), "inner/"),
         (": >jobs/job-1".into(), "is empty now"),
         ("echo { >other/spaced".into(), "was JSON"),
         (": >other/message".into(), "is empty now"),
         ("sed -i \"s/\\r/\\n/\" other/binary".into(), "line endings"),
-        (
-            "git init -q".into(),
-            "1 change:\n  .git/: looks like a tool",
-        ),
+        ("git init -q".into(), "1 change:\n  .git/: looks like a tool"),
     ] {
         let output = edit_copy(&case, WORKFLOWS[0], "--strict", &edit);
         assert_eq!(output.code(), Some(1), "{edit}: {output}");
@@ -204,9 +189,7 @@ fn an_emptied_value_is_damage_in_every_format_and_every_way_to_edit() {
             assert_eq!(refused.code(), Some(1), "{way}: {refused}");
             assert!(refused.stderr.contains("is empty now"), "{way}: {refused}");
             case.sh_ok("cmp db copy");
-            let stderr = edit_copy(&case, &way, "", ": >$KEY")
-                .expect_success()
-                .stderr;
+            let stderr = edit_copy(&case, &way, "", ": >$KEY").expect_success().stderr;
             let is_reported = stderr.contains("is empty now") && stderr.contains("to undo");
             assert!(is_reported, "{way}: {stderr}");
         }
@@ -334,11 +317,8 @@ fn empty_buckets_that_git_drops_are_damage() {
              boltfs apply --strict {files}"
         ));
         assert_eq!(output.code(), Some(1), "{output}");
-        let advice: Vec<_> = output
-            .stderr
-            .lines()
-            .filter_map(|line| line.split_once("bucket: "))
-            .collect();
+        let advice: Vec<_> =
+            output.stderr.lines().filter_map(|line| line.split_once("bucket: ")).collect();
         assert_eq!(advice.len(), 2, "{output}");
         for (_, command) in advice {
             case.sh_ok(command.trim_end_matches('.'));
@@ -388,11 +368,7 @@ fn all_notes_take_one_line() {
     let case = application();
     let edit = "cp -a users new; echo 5 >other/number";
     let output = edit_copy(&case, WORKFLOWS[0], "--strict", edit).expect_success();
-    let notes: Vec<_> = output
-        .stderr
-        .lines()
-        .filter(|line| line.contains("note: "))
-        .collect();
+    let notes: Vec<_> = output.stderr.lines().filter(|line| line.contains("note: ")).collect();
     assert_eq!(notes.len(), 1, "{output}");
     for part in [
         " 21 values ",

@@ -38,11 +38,9 @@ fn take_snapshot() -> Vec<u8> {
 /// Asserts that the file consists of the used pages and their SHA-256.
 #[track_caller]
 fn assert_valid_hash(file: &Path) {
-    let snapshot = Snapshot::open(
-        Map::of(&File::open(file).unwrap()).unwrap(),
-        OpenOptions::default(),
-    )
-    .unwrap();
+    let snapshot =
+        Snapshot::open(Map::of(&File::open(file).unwrap()).unwrap(), OpenOptions::default())
+            .unwrap();
     // `check` refuses a mounted database, so check a copy.
     let copy = file.with_extension("checked");
     fs::copy(file, &copy).unwrap();
@@ -136,18 +134,9 @@ fn an_edited_snapshot_passes_the_hash_check_of_restore() {
     assert!(!case.is_locked());
     let key = from_hex(&first[2..]);
     let mut edited = expected.clone();
-    edited
-        .apply(&crate::common::Edit::Delete {
-            path: vec![b"key".to_vec()],
-            key,
-        })
-        .unwrap();
+    edited.apply(&crate::common::Edit::Delete { path: vec![b"key".to_vec()], key }).unwrap();
     edited.assert_same(&content(&case.db()), "the edited snapshot");
-    assert_eq!(
-        case.sh("ls -A").text(),
-        "db\nfirst\nmnt\ntwo\n",
-        "stray files"
-    );
+    assert_eq!(case.sh("ls -A").text(), "db\nfirst\nmnt\ntwo\n", "stray files");
 
     let etcd = restore(&case, &case.db());
     assert_eq!(etcd.ask(&["get", "/k/5"]), "/k/5\nvvvvv\n");
@@ -190,10 +179,7 @@ fn a_commit_removes_a_wrong_hash() {
     let output = case.sh_ok("boltfs db mnt; echo x > mnt/meta/note; boltfs umount mnt");
     let warning = "boltfs: warning: ";
     assert!(output.stderr.starts_with(warning), "{output}");
-    assert!(
-        output.stderr.contains("does not match its content"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("does not match its content"), "{output}");
     assert!(output.stderr.contains("--skip-hash-check"), "{output}");
     let len = fs::metadata(case.db()).unwrap().len();
     assert_eq!(len % 512, 0, "etcd would take the end for a hash");

@@ -53,11 +53,7 @@ enum Level {
 /// Returns the file name of a key. Implements the documented rules independently of boltfs.
 fn name_of(key: &[u8], level: Level) -> Vec<u8> {
     let characters = split_characters(key);
-    let text_len = characters
-        .iter()
-        .flatten()
-        .map(|c| c.len_utf8())
-        .sum::<usize>();
+    let text_len = characters.iter().flatten().map(|c| c.len_utf8()).sum::<usize>();
     let escape = |byte: u8| format!("%{byte:02X}").into_bytes();
     let parts: Vec<Vec<u8>> = if key == b"." || key == b".." {
         vec![b"%2E".repeat(key.len())]
@@ -101,16 +97,10 @@ fn expected_listing(bucket: &Value, level: Level) -> Listing {
     let entries = |field: &str| bucket[field].as_object().unwrap_or(&empty).clone();
     let files = entries("keys").into_iter().map(|(key, value)| {
         let sum = value["sha256"].as_str().unwrap().to_string();
-        (
-            name_of(&from_hex(&key), level),
-            Entry::File(value["len"].as_u64().unwrap(), sum),
-        )
+        (name_of(&from_hex(&key), level), Entry::File(value["len"].as_u64().unwrap(), sum))
     });
     let directories = entries("buckets").into_iter().map(|(key, sub)| {
-        (
-            name_of(&from_hex(&key), level),
-            Entry::Directory(expected_listing(&sub, Level::Nested)),
-        )
+        (name_of(&from_hex(&key), level), Entry::Directory(expected_listing(&sub, Level::Nested)))
     });
     files.chain(directories).collect()
 }
@@ -183,10 +173,7 @@ fn readable_fixtures_show_their_content_and_are_not_modified() {
             );
             let report = mount.umount();
             assert!(report.contains("nothing to commit"), "{name}: {report}");
-            assert!(
-                content_and_mtime(&file) == before,
-                "{name}: the file was modified"
-            );
+            assert!(content_and_mtime(&file) == before, "{name}: the file was modified");
         }
     }
 }
@@ -203,12 +190,7 @@ fn corruption_causes_eio_only_on_the_affected_path() {
         let mut errors = Vec::new();
         let mut listing = read_listing(mount.path(), &mut errors);
         for (key, node) in expected_listing(&fixture.entry["content"], Level::Root) {
-            assert_eq!(
-                listing.remove(&key),
-                Some(node),
-                "{name}: {}",
-                key.escape_ascii()
-            );
+            assert_eq!(listing.remove(&key), Some(node), "{name}: {}", key.escape_ascii());
         }
         let bad: PathBuf = match fixture.entry["bad_path"].as_array() {
             Some(path) => {
@@ -222,11 +204,7 @@ fn corruption_causes_eio_only_on_the_affected_path() {
             None => mount.join("bad"),
         };
         for (path, error) in &errors {
-            assert!(
-                path.starts_with(&bad),
-                "{name}: {}: {error}",
-                path.display()
-            );
+            assert!(path.starts_with(&bad), "{name}: {}: {error}", path.display());
             assert_eq!(
                 error.raw_os_error(),
                 Some(Errno::IO.raw_os_error()),
@@ -240,10 +218,7 @@ fn corruption_causes_eio_only_on_the_affected_path() {
             assert!(!errors.is_empty(), "{name}: no error occurred");
         }
         mount.umount();
-        assert!(
-            content_and_mtime(&file) == before,
-            "{name}: the file was modified"
-        );
+        assert!(content_and_mtime(&file) == before, "{name}: the file was modified");
     }
 }
 
@@ -258,11 +233,7 @@ fn unusable_fixtures_are_refused_with_advice() {
         let before = content_and_mtime(&file);
         // A truncated file can be mounted read-only, which the tests of faults cover.
         let is_truncated = fixture.name().starts_with("truncated");
-        let option_sets: &[&[&str]] = if is_truncated {
-            &[&[]]
-        } else {
-            &[&[], &["-r"]]
-        };
+        let option_sets: &[&[&str]] = if is_truncated { &[&[]] } else { &[&[], &["-r"]] };
         for options in option_sets {
             let refused = Mount::try_new(&file, options).err();
             let refused = refused.unwrap_or_else(|| panic!("{} is mounted", fixture.name()));
@@ -270,16 +241,9 @@ fn unusable_fixtures_are_refused_with_advice() {
             // One message names the file, the problem and the next step.
             assert!(refused.stderr.starts_with("boltfs: "), "{refused}");
             assert!(refused.stderr.contains(file.to_str().unwrap()), "{refused}");
-            assert!(
-                refused.stderr.trim_end().contains(". "),
-                "no advice: {refused}"
-            );
+            assert!(refused.stderr.trim_end().contains(". "), "no advice: {refused}");
         }
-        assert!(
-            content_and_mtime(&file) == before,
-            "{}: the file was modified",
-            fixture.name()
-        );
+        assert!(content_and_mtime(&file) == before, "{}: the file was modified", fixture.name());
         count += 1;
     }
     assert_eq!(count, 10);
@@ -289,13 +253,9 @@ fn unusable_fixtures_are_refused_with_advice() {
 fn corruption_is_reported_when_mounting() {
     let (_dir, file) = Fixture::named("page-zeroed.db").copy();
     let mount = Mount::new(&file, &[]);
-    for words in [
-        " is damaged: bucket bad",
-        "all zeros",
-        "torn",
-        "boltfs salvage",
-        "/.boltfs/damage",
-    ] {
+    for words in
+        [" is damaged: bucket bad", "all zeros", "torn", "boltfs salvage", "/.boltfs/damage"]
+    {
         assert!(mount.stderr.contains(words), "{}", mount.stderr);
     }
     mount.umount();

@@ -84,18 +84,13 @@ fn mount_and_umount_as_root() {
     );
     let text = output.text();
     let lines: Vec<_> = text.lines().collect();
-    let [fstype, options, value] = lines[..] else {
-        panic!("{output}")
-    };
+    let [fstype, options, value] = lines[..] else { panic!("{output}") };
     assert_eq!(fstype, "fuse.boltfs");
     assert!(options.starts_with("ro,nosuid,nodev,"), "{options}");
     assert!(options.contains(",allow_other"), "{options}");
     assert_eq!(value, "value");
     assert!(output.stderr.contains("nothing to commit"), "{output}");
-    assert!(
-        output.stderr.contains("boltfs: committed transaction 3"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("boltfs: committed transaction 3"), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("changed"));
 }
 
@@ -174,10 +169,7 @@ END
     );
     let text = output.text();
     assert!(text.contains("noexec"), "{text}");
-    assert!(
-        text.contains("\nnobody root 750\nnobody root 640\n"),
-        "{text}"
-    );
+    assert!(text.contains("\nnobody root 750\nnobody root 640\n"), "{text}");
     // With `raw`, the final newline is kept.
     assert_eq!(case.value("b", "k").as_deref(), Some("changed\n"));
 }
@@ -248,10 +240,7 @@ fn invalid_mount_options_are_refused() {
         assert!(case.mount_entry().is_none());
     };
     assert_refused("ro,alow_other", "unknown mount option 'alow_other'");
-    assert_refused(
-        "uid=no-such-user",
-        "'uid=no-such-user': there is no such user",
-    );
+    assert_refused("uid=no-such-user", "'uid=no-such-user': there is no such user");
     assert_refused("gid=", "'gid=': there is no such group");
     assert_refused("umask=99", "'umask=99': give three octal digits");
     assert_refused("backup=", "'backup=': give the file");
@@ -281,28 +270,14 @@ fn the_helpers_fail_with_the_exit_statuses_of_mount_as_root() {
     );
     let text = output.text();
     let lines: Vec<_> = text.lines().collect();
-    let [
-        bad_option,
-        missing_file,
-        options,
-        remount,
-        umount_usage,
-        mount_usage,
-    ] = lines[..]
-    else {
+    let [bad_option, missing_file, options, remount, umount_usage, mount_usage] = lines[..] else {
         panic!("{output}")
     };
-    assert_eq!(
-        [bad_option, remount, umount_usage, mount_usage],
-        ["status 1"; 4]
-    );
+    assert_eq!([bad_option, remount, umount_usage, mount_usage], ["status 1"; 4]);
     assert_eq!(missing_file, "status 32");
     assert!(options.starts_with("ro,"), "{output}");
     assert!(output.stderr.contains("none does not exist"), "{output}");
-    assert!(
-        output.stderr.contains("unmount (which commits)"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("unmount (which commits)"), "{output}");
 }
 
 // Proves T67.
@@ -330,15 +305,8 @@ fn umount_of_a_busy_mount_as_root() {
          is_free",
     );
     assert_eq!(output.text(), "status 32\nfuse.boltfs\n");
-    for message in [
-        "/mnt is in use: bash (pid ",
-        "still in use: bash (pid ",
-        "waits for it\n",
-    ] {
-        assert!(
-            output.stderr.contains(message),
-            "expected {message:?} in {output}"
-        );
+    for message in ["/mnt is in use: bash (pid ", "still in use: bash (pid ", "waits for it\n"] {
+        assert!(output.stderr.contains(message), "expected {message:?} in {output}");
     }
     assert_eq!(case.value("b", "open").as_deref(), Some("written later\n"));
     assert_eq!(case.value("b", "k").as_deref(), Some("lazy"));
@@ -397,12 +365,7 @@ fn umount_without_the_helper_commits_too_as_root() {
          umount db
          is_free",
     );
-    for (key, value) in [
-        ("1", "one\n"),
-        ("2", "two\n"),
-        ("3", "three\n"),
-        ("4", "four\n"),
-    ] {
+    for (key, value) in [("1", "one\n"), ("2", "two\n"), ("3", "three\n"), ("4", "four\n")] {
         assert_eq!(case.value("b", key).as_deref(), Some(value));
     }
 }

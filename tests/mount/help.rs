@@ -10,9 +10,7 @@ pub fn listed_commands() -> BTreeSet<String> {
     let help = boltfs().arg("--help").run().expect_success().text();
     let (_, groups) = help.split_once("\nLook:\n").unwrap();
     let (groups, _) = groups.split_once("\nUsage:").unwrap();
-    let names = groups
-        .lines()
-        .filter_map(|line| line.strip_prefix("  ")?.split("  ").next());
+    let names = groups.lines().filter_map(|line| line.strip_prefix("  ")?.split("  ").next());
     let mut commands = BTreeSet::new();
     for name in names {
         assert!(commands.insert(name.to_owned()), "{name} is listed twice");
@@ -38,11 +36,7 @@ fn the_example_of_each_command_succeeds() {
         } else {
             "printf note > note.txt; boltfs put db cluster/note note.txt"
         };
-        let export = if example.contains("apply") {
-            "boltfs export db files"
-        } else {
-            ""
-        };
+        let export = if example.contains("apply") { "boltfs export db files" } else { "" };
         let output = case.sh(&format!(
             "{setup}
              cp db db1
@@ -73,16 +67,10 @@ fn the_opening_example_reads_and_edits_an_ordinary_database() {
     case.sh_ok(fill);
     let help = case.boltfs(&["--help"]).expect_success().text();
     let (intro, _) = help.split_once("\nLook:\n").unwrap();
-    let example = intro
-        .lines()
-        .filter_map(|line| line.strip_prefix("    "))
-        .collect::<Vec<_>>()
-        .join("\n");
+    let example =
+        intro.lines().filter_map(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n");
     let mail = r#"  "mail": "alice@example.org""#;
-    assert_eq!(
-        case.sh_ok(&example).text(),
-        format!("{{\n{mail}\n}}\nmnt/users/alice:{mail}\n")
-    );
+    assert_eq!(case.sh_ok(&example).text(), format!("{{\n{mail}\n}}\nmnt/users/alice:{mail}\n"));
     assert!(case.value("users", "alice").is_some());
     assert_eq!(case.value("users", "bob"), None);
 }

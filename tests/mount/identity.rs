@@ -24,9 +24,7 @@ fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
         let case = Case::new();
         case.sh_ok("cp db a; mv db b; mkdir ma mb look");
         let a = case.start(mount);
-        wait_until("a is mounted", WAIT_LIMIT, || {
-            case.mount_entry_of("ma").is_some()
-        });
+        wait_until("a is mounted", WAIT_LIMIT, || case.mount_entry_of("ma").is_some());
         let device = |name: &str| {
             let line = case.mount_entry_of(name).unwrap();
             line.split(' ').nth(2).unwrap().to_owned()
@@ -45,9 +43,7 @@ fn reuse_device_number(mount: &str, ending: &str) -> ReusedDevice {
         for n in 0..200 {
             case.sh_ok(&format!("mkdir f{n}; mount -t tmpfs none f{n}"));
             if device(&format!("f{n}")) == expected {
-                case.sh_ok(&format!(
-                    "umount f{n}; boltfs b mb; echo of-b > mb/b/edited"
-                ));
+                case.sh_ok(&format!("umount f{n}; boltfs b mb; echo of-b > mb/b/edited"));
                 if device("mb") == expected {
                     return ReusedDevice { case, a };
                 }
@@ -126,10 +122,7 @@ fn a_signal_to_a_stale_daemon_spares_other_mounts_as_root() {
     reused.a.signal("TERM");
     reused.a.signal("CONT");
     case.sh_ok("flock a true");
-    assert!(
-        case.mount_entry_of("mb").is_some(),
-        "another mount was removed"
-    );
+    assert!(case.mount_entry_of("mb").is_some(), "another mount was removed");
     case.sh_ok("echo later > mb/b/later");
     drop(user);
     case.boltfs(&["umount", "mb"]).expect_success();
@@ -267,18 +260,11 @@ fn a_covered_mount_is_left_alone_as_root() {
              {cover}"
         ));
         let covering = cover.rsplit(' ').next().unwrap();
-        let covered = format!(
-            "{} covers {}",
-            case.join(covering).display(),
-            case.join("r/mnt").display()
-        );
+        let covered =
+            format!("{} covers {}", case.join(covering).display(), case.join("r/mnt").display());
         let mnt = case.join("r/mnt");
         let mnt = mnt.to_str().unwrap();
-        for args in [
-            &["status", mnt][..],
-            &["umount", mnt],
-            &["umount", "--discard", mnt],
-        ] {
+        for args in [&["status", mnt][..], &["umount", mnt], &["umount", "--discard", mnt]] {
             let output = case.boltfs(args);
             if covering == "r/mnt" {
                 // The path now leads to the tmpfs.
@@ -366,20 +352,13 @@ fn a_path_inside_a_mount_selects_the_mount() {
 // Proves T60.
 #[test]
 fn discarding_a_dead_mount_removes_its_journal() {
-    for (options, journal) in [
-        ("", "db.boltfs-journal"),
-        ("--output out", "out.boltfs-journal"),
-    ] {
+    for (options, journal) in [("", "db.boltfs-journal"), ("--output out", "out.boltfs-journal")] {
         let case = Case::new();
         let before = fs::read(case.db()).unwrap();
-        case.sh_ok(&format!(
-            "boltfs {options} db mnt; echo x > mnt/b/k; [ -e {journal} ]"
-        ));
+        case.sh_ok(&format!("boltfs {options} db mnt; echo x > mnt/b/k; [ -e {journal} ]"));
         signal("KILL", &case.daemon().to_string());
         case.await_unlocked();
-        let output = case
-            .boltfs(&["umount", "--discard", "mnt"])
-            .expect_success();
+        let output = case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
         let dropped = format!("discarded: {} was removed", case.join(journal).display());
         assert!(output.stderr.contains(&dropped), "{output}");
         assert!(case.mount_entry().is_none() && !case.join(journal).exists());
@@ -404,12 +383,8 @@ fn the_mount_of_another_user_is_listed_without_an_error_as_root() {
     assert!(output.text().contains(&listed), "{output}");
     // Run as root of a user namespace that maps only the caller.
     case.sh_ok("unshare --user --map-root-user ./program status mnt");
-    let outside = case.sh(&format!(
-        "{user} unshare --user --map-root-user ./program status mnt 2>&1 || true"
-    ));
-    assert!(
-        outside.text().contains("outside this namespace"),
-        "{outside}"
-    );
+    let outside = case
+        .sh(&format!("{user} unshare --user --map-root-user ./program status mnt 2>&1 || true"));
+    assert!(outside.text().contains("outside this namespace"), "{outside}");
     case.boltfs(&["umount", "mnt"]).expect_success();
 }

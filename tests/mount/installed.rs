@@ -21,10 +21,7 @@ fn stdout_of(args: &[&str]) -> String {
 fn help_is_on_one_screen() {
     let help = stdout_of(&["-h"]);
     assert!(help.lines().count() <= 24, "{help}");
-    assert!(
-        help.lines().all(|line| line.chars().count() <= 80),
-        "{help}"
-    );
+    assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
     for line in ["boltfs umount mnt ", "Look ", "Change ", "Repair ", "etcd "] {
         assert!(help.contains(line), "no {line}in {help}");
     }
@@ -33,10 +30,7 @@ fn help_is_on_one_screen() {
     let long = stdout_of(&["--help"]);
     assert!(long.contains("Exit status: "), "{long}");
     for hidden in ["--bump-revision <N>", "--mark-compacted"] {
-        assert!(
-            long.contains(hidden) && !help.contains(hidden),
-            "{hidden}: {long}"
-        );
+        assert!(long.contains(hidden) && !help.contains(hidden), "{hidden}: {long}");
     }
 }
 
@@ -63,10 +57,7 @@ fn the_test_script_lists_its_changes() {
     let output = run(Command::new(script).arg("--plan").env("PATH", dir.path()));
     let plan = output.expect_success().text();
     let line = plan.lines().find(|line| line.contains("apt-get"));
-    assert!(
-        line.is_some_and(|line| line.contains(" golang-go ")),
-        "{plan}"
-    );
+    assert!(line.is_some_and(|line| line.contains(" golang-go ")), "{plan}");
 }
 
 #[test]

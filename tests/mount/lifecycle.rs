@@ -16,9 +16,7 @@ fn mount_and_umount_return_when_they_are_done() {
     let content = fs::read(case.db()).unwrap();
     let output = case.boltfs(&["db", "mnt"]).expect_success();
     assert_eq!((output.text().as_str(), output.stderr.as_str()), ("", ""));
-    let line = case
-        .mount_entry()
-        .expect("not mounted when the command returns");
+    let line = case.mount_entry().expect("not mounted when the command returns");
     let source = format!(" - fuse.boltfs {} rw,", case.db().display());
     assert!(line.contains(&source), "{line}");
     assert!(line.contains(" rw,nosuid,nodev,"), "{line}");
@@ -73,8 +71,7 @@ fn umount_discard_drops_everything() {
     let case = Case::new();
     let before = fs::read(case.db()).unwrap();
     case.sh_ok("boltfs db mnt; rm mnt/b/k; echo new > mnt/b/n");
-    case.boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
+    case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
     assert_eq!(fs::read(case.db()).unwrap(), before);
     assert!(case.mount_entry().is_none() && !case.is_locked());
 }
@@ -150,9 +147,7 @@ fn every_kind_of_unmount_commits() {
         &["fusermount3 -u mnt", "fusermount3 -uz mnt"]
     };
     for unmount in unmounts {
-        case.sh_ok(&format!(
-            "boltfs db mnt; echo '{unmount}' > mnt/b/k; {unmount}"
-        ));
+        case.sh_ok(&format!("boltfs db mnt; echo '{unmount}' > mnt/b/k; {unmount}"));
         case.await_end();
         // The value had no final newline, so the one from `echo` is stripped.
         assert_eq!(case.value("b", "k").as_deref(), Some(*unmount));
@@ -282,9 +277,7 @@ fn an_interrupted_start_leaves_nothing() {
     let (status, stderr) = waiting.end();
     assert_eq!(status, 128 + 2, "{stderr}");
     // No process is left that could mount once the lock is free.
-    wait_until("no daemon is left", WAIT_LIMIT, || {
-        case.daemons().is_empty()
-    });
+    wait_until("no daemon is left", WAIT_LIMIT, || case.daemons().is_empty());
     drop(holder);
     assert!(case.mount_entry().is_none() && !case.is_locked());
 }
@@ -418,8 +411,7 @@ fn root_cannot_execute_a_file_without_execute_bits() {
     let ran = case.sh("chmod u+x mnt/b/k && test -x mnt/b/k && mnt/b/k && chmod a-x mnt/b/k");
     assert_eq!(ran.expect_success().text(), "ran\n");
     assert_eq!(case.sh("test -x mnt/b/k").code(), Some(1));
-    case.boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
+    case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
 }
 
 #[test]
@@ -430,11 +422,7 @@ fn small_files_are_prefetched_unless_noprefetch() {
         case.sh_ok(&format!("boltfs {option} db mnt"));
         let status = case.sh_ok("boltfs status mnt").text();
         let is_disabled = option == "-o noprefetch";
-        assert_eq!(
-            status.contains("not read ahead: -o noprefetch"),
-            is_disabled,
-            "{status}"
-        );
+        assert_eq!(status.contains("not read ahead: -o noprefetch"), is_disabled, "{status}");
 
         let threads = fs::read_dir(format!("/proc/{}/task", case.daemon())).unwrap();
         let has_thread = threads

@@ -118,8 +118,7 @@ fn a_boltfs_command_without_a_mount_is_named() {
 fn a_mount_in_another_namespace_is_named_as_root() {
     needs_root!();
     let case = Case::new();
-    case.sh_in_namespace("boltfs db mnt; mkdir other; echo edit > mnt/b/k")
-        .expect_success();
+    case.sh_in_namespace("boltfs db mnt; mkdir other; echo edit > mnt/b/k").expect_success();
     assert!(case.mount_entry().is_none());
     let daemon = case.daemon();
     let refused = case.boltfs(&["db", "other"]);
@@ -174,10 +173,7 @@ fn the_holder_is_named_while_another_file_system_hangs() {
     });
     let daemon = hung.daemon().to_string();
     signal("STOP", &daemon);
-    let output = run_within(
-        Duration::from_secs(20),
-        case.command("boltfs").args(["db", "mnt"]),
-    );
+    let output = run_within(Duration::from_secs(20), case.command("boltfs").args(["db", "mnt"]));
     signal("CONT", &daemon);
     signal("KILL", &pid);
     assert_failed(&output, 1, &format!("is in use by sleep (pid {pid})"));

@@ -27,13 +27,8 @@ fn application() -> Case {
         bucket("samples", 0, vec![value(&time, &21.5f64.to_be_bytes())]),
     ];
     Case::with(|db| {
-        let content = Tree {
-            seq: 0,
-            nodes: nodes.into(),
-        };
-        Oracle::shared()
-            .create(db, &content, Options::default())
-            .unwrap();
+        let content = Tree { seq: 0, nodes: nodes.into() };
+        Oracle::shared().create(db, &content, Options::default()).unwrap();
     })
 }
 

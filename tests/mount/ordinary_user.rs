@@ -23,8 +23,7 @@ user() { $user "$@"; }
 
 #[track_caller]
 fn run_with_user(case: &Case, lines: &str) -> Output {
-    case.sh_in_namespace(&[WITH_USER, lines].concat())
-        .expect_success()
+    case.sh_in_namespace(&[WITH_USER, lines].concat()).expect_success()
 }
 
 /// All unmapped users of a user namespace have the same ID there. Such a daemon must not be
@@ -136,11 +135,7 @@ fn an_ordinary_user_mounts_through_fusermount3_as_root() {
     let expected = format!("fuse.boltfs {db} rw,user_id=65534,group_id=65534,default_permissions");
     assert_eq!(lines.next(), Some(expected.as_str()), "{output}");
     assert_eq!(lines.next(), Some("value"), "{output}");
-    assert_eq!(
-        lines.next(),
-        Some("has its working directory in it"),
-        "{output}"
-    );
+    assert_eq!(lines.next(), Some("has its working directory in it"), "{output}");
     let nothing_to_commit = format!("boltfs: nothing to commit, {db} is unchanged");
     assert_eq!(lines.next(), Some(nothing_to_commit.as_str()), "{output}");
     assert_eq!(lines.next(), Some(nothing_to_commit.as_str()), "{output}");
@@ -173,10 +168,7 @@ fn an_ordinary_user_is_told_which_permission_is_missing_as_root() {
          boltfs as a user with write access, or commit to a copy: --output FILE",
         "cannot be opened: permission denied",
     ] {
-        assert!(
-            lines.next().is_some_and(|line| line.contains(expected)),
-            "{expected} {output}"
-        );
+        assert!(lines.next().is_some_and(|line| line.contains(expected)), "{expected} {output}");
     }
     assert_eq!(lines.next(), None, "{output}");
 }
@@ -253,14 +245,8 @@ fn a_reader_of_the_database_can_edit_a_copy_as_root() {
     let text = output.text();
     let shown = "65534 0 755\n65534 0 644\n";
     assert_eq!(text.matches(shown).count(), 2, "{output}");
-    assert!(
-        text.contains("\nboltfs: committed transaction "),
-        "{output}"
-    );
-    assert!(
-        text.contains("\nboltfs: dry run: would commit "),
-        "{output}"
-    );
+    assert!(text.contains("\nboltfs: committed transaction "), "{output}");
+    assert!(text.contains("\nboltfs: dry run: would commit "), "{output}");
     // The user cannot give the copy the group of the database.
     let last_lines = "\noutput: 65534 404\nvalue: new\nwith umask: 65534 400\n";
     assert!(text.ends_with(last_lines), "{output}");
@@ -319,9 +305,6 @@ fn the_file_mode_restricts_other_users_as_root() {
         )
         .expect_success();
     let text = output.text();
-    assert!(
-        text.contains("Permission denied") && text.ends_with("value"),
-        "{output}"
-    );
+    assert!(text.contains("Permission denied") && text.ends_with("value"), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
 }

@@ -21,14 +21,9 @@ const SKIPPED: [&str; 1] = ["link::link_count_max"];
 
 /// Returns the path of the suite's program.
 fn suite_path() -> PathBuf {
-    let suite = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!(
-        "target/tools/pjdfstest-{VERSION}-patched/bin/pjdfstest"
-    ));
-    assert!(
-        suite.exists(),
-        "{} is missing: run scripts/build-pjdfstest",
-        suite.display()
-    );
+    let suite = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join(format!("target/tools/pjdfstest-{VERSION}-patched/bin/pjdfstest"));
+    assert!(suite.exists(), "{} is missing: run scripts/build-pjdfstest", suite.display());
     suite
 }
 
@@ -44,12 +39,7 @@ fn pjdfstest_as_root() {
     let test_dir = mount.join("bucket");
     fs::create_dir(&test_dir).unwrap();
     // The suite's other users need access to every directory on the path.
-    for ancestor in [
-        directory.path(),
-        mount.path().parent().unwrap(),
-        mount.path(),
-        &test_dir,
-    ] {
+    for ancestor in [directory.path(), mount.path().parent().unwrap(), mount.path(), &test_dir] {
         fs::set_permissions(ancestor, fs::Permissions::from_mode(0o755)).unwrap();
     }
     let configuration = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/pjdfstest.toml");
@@ -71,11 +61,7 @@ fn pjdfstest_as_root() {
         .filter_map(|line| Some(line.strip_suffix(" skipped")?.trim()))
         .partition(|test| test.contains("::erofs_"));
     assert_eq!(skipped, SKIPPED, "{output}");
-    assert!(
-        output.is_success(),
-        "{}\n{output}",
-        failures(&text).join("\n")
-    );
+    assert!(output.is_success(), "{}\n{output}", failures(&text).join("\n"));
 
     // The EROFS tests need their own process, because other tests leave files open for writing.
     let text = fs::read_to_string(&configuration).unwrap();
@@ -104,11 +90,7 @@ fn path_with_mount(directory: &Path) -> String {
     let mount = directory.join("mount");
     let path = std::env::var("PATH").unwrap_or_default();
     if !mount.exists() {
-        fs::write(
-            &mount,
-            format!("#!/bin/sh\nPATH='{path}' exec mount -i \"$@\"\n"),
-        )
-        .unwrap();
+        fs::write(&mount, format!("#!/bin/sh\nPATH='{path}' exec mount -i \"$@\"\n")).unwrap();
         fs::set_permissions(&mount, fs::Permissions::from_mode(0o755)).unwrap();
     }
     format!("{}:{path}", directory.display())

@@ -106,10 +106,7 @@ fn mvcc_records(contents: &[Vec<u8>], rng: &mut Rng) -> Vec<(Vec<u8>, Vec<u8>)> 
         files.swap(last, rng.range(0, last));
     }
     let records = (2..).zip(files).map(|(main, file)| {
-        let record = RecordKey {
-            revision: Revision::first_of(main),
-            is_tombstone: false,
-        };
+        let record = RecordKey { revision: Revision::first_of(main), is_tombstone: false };
         let kv = KeyValue {
             key: format!("/files/{}", key(file)).as_bytes(),
             create_revision: main,
@@ -156,17 +153,10 @@ fn create_database(path: &Path, place: Place, rng: &mut Rng) -> Vec<Vec<u8>> {
         let puts = values
             .into_iter()
             .map(|(key, value)| Ok((Cow::Owned(key), Edit::Put(Cow::Owned(value)))));
-        let bucket = BucketEdit {
-            source: Source::New,
-            sequence: None,
-            edits: Box::new(puts),
-        };
+        let bucket = BucketEdit { source: Source::New, sequence: None, edits: Box::new(puts) };
         Ok((Cow::Borrowed(name.as_bytes()), Edit::Bucket(bucket)))
     });
-    let changes = Changes {
-        edits: Box::new(edits),
-        moved: Default::default(),
-    };
+    let changes = Changes { edits: Box::new(edits), moved: Default::default() };
     commit(&disk, &base, None, changes, &CommitOptions::default()).unwrap();
     contents
 }
@@ -253,11 +243,7 @@ fn assert_same(file: usize, found: &[u8], expected: &[u8]) {
     if found == expected {
         return;
     }
-    let common_len = found
-        .iter()
-        .zip(expected)
-        .take_while(|(a, b)| a == b)
-        .count();
+    let common_len = found.iter().zip(expected).take_while(|(a, b)| a == b).count();
     let at = common_len - common_len % RECORD;
     let show = |bytes: &[u8]| {
         let record = bytes.get(at..(at + RECORD).min(bytes.len()));
@@ -333,11 +319,7 @@ fn run_round(database: &Path, place: Place, contents: &mut Vec<Vec<u8>>, rng: &m
             }
         }
     });
-    *contents = stress
-        .files
-        .iter()
-        .map(|file| file.content().clone())
-        .collect();
+    *contents = stress.files.iter().map(|file| file.content().clone()).collect();
     mount.umount();
     stress.compared.into_inner()
 }

@@ -14,9 +14,7 @@ fn small_case() -> Case {
             ("c", bucket([("k", value("other"))])),
             ("d", bucket([])),
         ]);
-        Oracle::shared()
-            .create(db, &content, Options::default())
-            .unwrap();
+        Oracle::shared().create(db, &content, Options::default()).unwrap();
     })
 }
 
@@ -25,14 +23,11 @@ fn case_with_keys(count: usize) -> (Case, Tree) {
     let mut keys = Tree::default();
     for number in 0..count {
         let key = format!("key{number:04}");
-        keys.nodes
-            .insert(key.clone().into_bytes(), Node::Value(key.into_bytes()));
+        keys.nodes.insert(key.clone().into_bytes(), Node::Value(key.into_bytes()));
     }
     let content = tree([("b", Node::Bucket(keys))]);
     let case = Case::with(|db| {
-        Oracle::shared()
-            .create(db, &content, Options::default())
-            .unwrap();
+        Oracle::shared().create(db, &content, Options::default()).unwrap();
     });
     (case, content)
 }

@@ -18,11 +18,7 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
     if rng.one_in(4) {
         vec![0, rng.below(40) as u8, 0xff]
     } else {
-        let length = if rng.one_in(10) {
-            rng.range(30, 200)
-        } else {
-            rng.range(1, 3)
-        };
+        let length = if rng.one_in(10) { rng.range(30, 200) } else { rng.range(1, 3) };
         (0..length).map(|_| b'a' + rng.below(4) as u8).collect()
     }
 }
@@ -38,20 +34,12 @@ fn random_value(rng: &mut Rng) -> Vec<u8> {
 }
 
 fn file_name(key: &[u8]) -> Vec<u8> {
-    if key.first() == Some(&0) {
-        format!("0x{}", to_hex(key)).into_bytes()
-    } else {
-        key.to_vec()
-    }
+    if key.first() == Some(&0) { format!("0x{}", to_hex(key)).into_bytes() } else { key.to_vec() }
 }
 
 fn path_in(mount: &Mount, path: &[Vec<u8>]) -> PathBuf {
-    let names = path
-        .iter()
-        .map(|key| PathBuf::from(std::ffi::OsString::from_vec(file_name(key))));
-    std::iter::once(mount.path().to_path_buf())
-        .chain(names)
-        .collect()
+    let names = path.iter().map(|key| PathBuf::from(std::ffi::OsString::from_vec(file_name(key))));
+    std::iter::once(mount.path().to_path_buf()).chain(names).collect()
 }
 
 fn child_path(path: &[Vec<u8>], key: &[u8]) -> Path {
@@ -60,23 +48,10 @@ fn child_path(path: &[Vec<u8>], key: &[u8]) -> Path {
 
 /// Picks a bucket and a key, which is either an existing or a random one.
 fn choose_entry(rng: &mut Rng, tree: &Tree, buckets: &[Path]) -> (Path, Vec<u8>) {
-    let bucket = if buckets.is_empty() {
-        vec![]
-    } else {
-        rng.pick(buckets).clone()
-    };
-    let keys: Vec<Vec<u8>> = tree
-        .bucket(&bucket)
-        .unwrap()
-        .nodes
-        .keys()
-        .cloned()
-        .collect();
-    let key = if !keys.is_empty() && rng.one_in(2) {
-        rng.pick(&keys).clone()
-    } else {
-        random_key(rng)
-    };
+    let bucket = if buckets.is_empty() { vec![] } else { rng.pick(buckets).clone() };
+    let keys: Vec<Vec<u8>> = tree.bucket(&bucket).unwrap().nodes.keys().cloned().collect();
+    let key =
+        if !keys.is_empty() && rng.one_in(2) { rng.pick(&keys).clone() } else { random_key(rng) };
     (bucket, key)
 }
 
@@ -93,18 +68,11 @@ fn make_random_edit(rng: &mut Rng, mount: &Mount, tree: &mut Tree) {
             let path = child_path(&parent, &key);
             let created = fs::create_dir(path_in(mount, &path));
             let expected = tree.apply(&Edit::CreateBucket { path: path.clone() });
-            assert_eq!(
-                created.is_ok(),
-                expected.is_ok(),
-                "mkdir {path:?}: {created:?}"
-            );
+            assert_eq!(created.is_ok(), expected.is_ok(), "mkdir {path:?}: {created:?}");
         }
         (1, Some(Node::Bucket(_))) if rng.one_in(3) => {
             fs::remove_dir_all(&target).unwrap();
-            tree.apply(&Edit::DeleteBucket {
-                path: child_path(&bucket, &key),
-            })
-            .unwrap();
+            tree.apply(&Edit::DeleteBucket { path: child_path(&bucket, &key) }).unwrap();
         }
         // Move a bucket with its content.
         (2 | 3, Some(Node::Bucket(_))) => {
@@ -112,11 +80,7 @@ fn make_random_edit(rng: &mut Rng, mount: &Mount, tree: &mut Tree) {
             let outside = buckets.iter().filter(|path| !path.starts_with(&from));
             let parents: Vec<Path> = outside.cloned().collect();
             let is_to_root = parents.is_empty() || rng.one_in(4);
-            let parent = if is_to_root {
-                vec![]
-            } else {
-                rng.pick(&parents).clone()
-            };
+            let parent = if is_to_root { vec![] } else { rng.pick(&parents).clone() };
             let to = child_path(&parent, &random_key(rng));
             if node_at(tree, &to).is_none() {
                 move_node(mount, tree, &from, &to);
@@ -167,13 +131,7 @@ fn move_node(mount: &Mount, tree: &mut Tree, from: &[Vec<u8>], to: &[Vec<u8>]) {
 
 /// Makes one random kind of write to `target`, whose content is `value`. Returns the new content.
 fn make_random_write(rng: &mut Rng, target: &std::path::Path, mut value: Vec<u8>) -> Vec<u8> {
-    let open = || {
-        OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(target)
-    };
+    let open = || OpenOptions::new().write(true).create(true).truncate(false).open(target);
     match rng.below(6) {
         0 => {
             let more = random_value(rng);
@@ -227,36 +185,23 @@ fn without_sequences(tree: &Tree) -> Tree {
         Node::Bucket(sub) => (key.clone(), Node::Bucket(without_sequences(sub))),
         value => (key.clone(), value.clone()),
     });
-    Tree {
-        seq: 0,
-        nodes: nodes.collect(),
-    }
+    Tree { seq: 0, nodes: nodes.collect() }
 }
 
 fn random_tree(rng: &mut Rng) -> Tree {
     let mut tree = Tree::default();
     for _ in 0..rng.below(150) {
         let paths = tree.bucket_paths();
-        let mut path = if paths.is_empty() || rng.one_in(9) {
-            vec![]
-        } else {
-            rng.pick(&paths).clone()
-        };
+        let mut path =
+            if paths.is_empty() || rng.one_in(9) { vec![] } else { rng.pick(&paths).clone() };
         let key = random_key(rng);
         let edit = match rng.below(8) {
-            0 => Edit::SetSequence {
-                path,
-                seq: rng.next(),
-            },
+            0 => Edit::SetSequence { path, seq: rng.next() },
             1 => {
                 path.push(key);
                 Edit::CreateBucket { path }
             }
-            _ => Edit::Put {
-                path,
-                key,
-                value: random_value(rng),
-            },
+            _ => Edit::Put { path, key, value: random_value(rng) },
         };
         let _ = tree.apply(&edit);
     }
@@ -286,10 +231,8 @@ fn bbolt_finds_what_was_edited_in_a_mount() {
             for _ in 0..rng.range(1, 80) {
                 make_random_edit(rng, &mount, &mut tree);
             }
-            without_sequences(&tree).assert_same(
-                &read_tree(mount.path()),
-                &format!("{context}: what the mount shows"),
-            );
+            without_sequences(&tree)
+                .assert_same(&read_tree(mount.path()), &format!("{context}: what the mount shows"));
             if rng.one_in(5) {
                 let report = mount.umount_with(&["--discard"]).expect_success();
                 assert!(report.stderr.contains("discard"), "{report}");
@@ -297,10 +240,7 @@ fn bbolt_finds_what_was_edited_in_a_mount() {
             } else {
                 mount.umount();
             }
-            tree.assert_same(
-                &oracle.dump(&file).unwrap(),
-                &format!("{context}: what bbolt finds"),
-            );
+            tree.assert_same(&oracle.dump(&file).unwrap(), &format!("{context}: what bbolt finds"));
             oracle.assert_sound(&file);
             let probe = oracle.probe(&file, options).unwrap();
             assert_eq!(

@@ -15,10 +15,7 @@ fn options_and_help_are_accepted_in_any_position() {
     let help = case.boltfs(&["--help"]).expect_success().text();
     assert_eq!(case.boltfs(&["help"]).expect_success().text(), help);
     let help = case.boltfs(&["umount", "--help"]).expect_success().text();
-    assert_eq!(
-        case.boltfs(&["help", "umount"]).expect_success().text(),
-        help
-    );
+    assert_eq!(case.boltfs(&["help", "umount"]).expect_success().text(), help);
     let version = format!("boltfs {}\n", env!("CARGO_PKG_VERSION"));
     for word in ["version", "--version"] {
         assert_eq!(case.boltfs(&[word]).expect_success().text(), version);
@@ -121,11 +118,7 @@ fn missing_proc_and_dev_are_reported_as_root() {
     };
     for options in ["", "-f "] {
         let printed = "no /proc and no /dev/null";
-        assert_failed(
-            &run_in_bare_root(&format!("boltfs {options}db mnt")),
-            1,
-            printed,
-        );
+        assert_failed(&run_in_bare_root(&format!("boltfs {options}db mnt")), 1, printed);
     }
     // Creating new files works without /proc too.
     run_in_bare_root("boltfs compact db small && echo new > f && boltfs put db b/k f")

@@ -20,10 +20,7 @@ fn common_tools_copy_all_salvaged_data() {
     case.sh_ok("mkdir tmp other");
     let mounted = case.sh("TMPDIR=$PWD/tmp boltfs -o salvage db mnt");
     let stderr = mounted.expect_success().stderr;
-    assert!(
-        stderr.contains("shows the salvaged data: 1 part is missing"),
-        "{stderr}"
-    );
+    assert!(stderr.contains("shows the salvaged data: 1 part is missing"), "{stderr}");
     case.sh_ok(
         "
         ls -R mnt > list
@@ -42,11 +39,8 @@ fn common_tools_copy_all_salvaged_data() {
     );
     let damage = fs::read_to_string(case.join("mnt/.boltfs/damage")).unwrap();
     assert_eq!(damage.lines().count(), 1, "{damage}");
-    for part in [
-        "missing: bucket bad",
-        "\"key-010\" to before \"key-021\"",
-        "page 9 is all zeros",
-    ] {
+    for part in ["missing: bucket bad", "\"key-010\" to before \"key-021\"", "page 9 is all zeros"]
+    {
         assert!(damage.contains(part), "{damage}");
     }
     let status = case.boltfs(&["status", "mnt"]).expect_success().text();
@@ -63,8 +57,7 @@ fn common_tools_copy_all_salvaged_data() {
 #[test]
 fn orphaned_pages_are_in_lost_and_found() {
     let case = Case::of_fixture("page-id-mismatch.db");
-    case.boltfs(&["-o", "salvage", "db", "mnt"])
-        .expect_success();
+    case.boltfs(&["-o", "salvage", "db", "mnt"]).expect_success();
     case.sh_ok(
         r"
         not ls mnt/lost+found
@@ -80,12 +73,8 @@ fn orphaned_pages_are_in_lost_and_found() {
     case.boltfs(&["umount", "mnt"]).expect_success();
 
     let healthy = Case::new();
-    healthy
-        .boltfs(&["-o", "salvage", "db", "mnt"])
-        .expect_success();
-    healthy
-        .sh("grep -qx value mnt/b/k; [ ! -s mnt/.boltfs/damage ]")
-        .expect_success();
+    healthy.boltfs(&["-o", "salvage", "db", "mnt"]).expect_success();
+    healthy.sh("grep -qx value mnt/b/k; [ ! -s mnt/.boltfs/damage ]").expect_success();
     healthy.boltfs(&["umount", "mnt"]).expect_success();
 }
 
@@ -93,13 +82,7 @@ fn orphaned_pages_are_in_lost_and_found() {
 #[test]
 fn salvage_refuses_options_for_editing() {
     let case = Case::new();
-    for option in [
-        "--output=out",
-        "--create",
-        "--dry-run",
-        "--recover",
-        "--backup=out",
-    ] {
+    for option in ["--output=out", "--create", "--dry-run", "--recover", "--backup=out"] {
         let refused = case.boltfs(&["-o", "salvage", option, "db", "mnt"]);
         assert_failed(&refused, 2, "`boltfs salvage DB OUT` and edit OUT");
     }

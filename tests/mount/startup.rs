@@ -13,16 +13,10 @@ fn try_mount(case: &Case, line: &str) -> bool {
     let output = run(case.command("bash").args(["-c", line]));
     if !output.is_success() {
         assert!(!output.stderr.is_empty(), "no error message: {output}");
-        assert!(
-            case.mount_entry().is_none(),
-            "failed, but left a mount: {output}"
-        );
+        assert!(case.mount_entry().is_none(), "failed, but left a mount: {output}");
         return false;
     }
-    assert!(
-        case.mount_entry().is_some(),
-        "succeeded, but nothing is mounted: {output}"
-    );
+    assert!(case.mount_entry().is_some(), "succeeded, but nothing is mounted: {output}");
     let listed = run_within(Duration::from_secs(20), case.command("ls").arg("mnt"));
     assert_eq!(listed.text(), "b\n", "{output}{listed}");
     true
@@ -47,10 +41,7 @@ fn under_a_memory_limit_a_mount_works_or_fails_cleanly() {
             failed += 1;
         }
     }
-    assert!(
-        failed > 0 && mounted > 0,
-        "{failed} failed, {mounted} mounted"
-    );
+    assert!(failed > 0 && mounted > 0, "{failed} failed, {mounted} mounted");
 }
 
 // Proves T27, T47.
@@ -82,10 +73,7 @@ fn under_a_descriptor_limit_a_mount_works_or_fails_cleanly() {
         case.sh_ok(&lines);
         assert_eq!(case.value("b", "k"), Some(format!("{files}.")));
     }
-    assert!(
-        failed > 0 && mounted == 8,
-        "{failed} failed, {mounted} mounted"
-    );
+    assert!(failed > 0 && mounted == 8, "{failed} failed, {mounted} mounted");
 }
 
 // Proves T27.
@@ -128,10 +116,7 @@ fn under_a_thread_limit_a_mount_works_or_fails_cleanly_as_root() {
         );
         assert_eq!(case.sh_ok(&lines).text(), "b\n");
     }
-    assert!(
-        failed > 0 && mounted > 0,
-        "{failed} failed, {mounted} mounted"
-    );
+    assert!(failed > 0 && mounted > 0, "{failed} failed, {mounted} mounted");
 }
 
 // Proves T48.
@@ -157,10 +142,7 @@ fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
         ",
     );
     let text = output.text();
-    assert!(
-        text.contains("something else was put in the place of "),
-        "{output}"
-    );
+    assert!(text.contains("something else was put in the place of "), "{output}");
     assert!(text.ends_with("status 1\nimportant\n"), "{output}");
     let table = crate::common::mount::mount_table();
     let here = case.dir().to_str().unwrap();
@@ -190,10 +172,7 @@ fn a_new_database_is_locked_until_it_is_mounted() {
     );
     let text = output.text();
     assert!(text.starts_with("second 1\n"), "{output}");
-    assert!(
-        text.contains("the mount point none does not exist"),
-        "{output}"
-    );
+    assert!(text.contains("the mount point none does not exist"), "{output}");
     assert!(text.contains("new is in use by boltfs (pid "), "{output}");
     assert!(!case.join("new").exists(), "{output}");
     assert_failed(&case.boltfs(&["new", "mnt"]), 1, "new does not exist");

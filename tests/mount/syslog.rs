@@ -41,9 +41,7 @@ impl SyslogCase {
         let case = Case::new();
         let socket = UnixDatagram::bind(case.join("log")).unwrap();
         fs::set_permissions(case.join("log"), fs::Permissions::from_mode(0o666)).unwrap();
-        socket
-            .set_read_timeout(Some(Duration::from_millis(300)))
-            .unwrap();
+        socket.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
         SyslogCase { case, socket }
     }
 
@@ -92,10 +90,8 @@ fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
          umount -i mnt
          await_free",
     );
-    let mounted = format!(
-        "<30>boltfs[PID]: {db} is mounted on {}",
-        syslog.case.join("mnt").display()
-    );
+    let mounted =
+        format!("<30>boltfs[PID]: {db} is mounted on {}", syslog.case.join("mnt").display());
     let committed =
         format!("<29>boltfs[PID]: committed transaction 3 to {db}: 1 key added, 1 changed");
     let note = "<29>boltfs[PID]: warning: b/4913: ";
@@ -118,14 +114,8 @@ fn a_line_feed_in_a_path_stays_in_one_line_as_root() {
     assert!(!log.is_empty());
     for line in &log {
         let starts = ["<30>boltfs[PID]: $'/", "<29>boltfs[PID]: committed"];
-        assert!(
-            starts.iter().any(|start| line.starts_with(start)),
-            "{log:?}"
-        );
-        assert!(
-            line.contains(r"/db\nboltfs: forged'") && !line.contains('\n'),
-            "{log:?}"
-        );
+        assert!(starts.iter().any(|start| line.starts_with(start)), "{log:?}");
+        assert!(line.contains(r"/db\nboltfs: forged'") && !line.contains('\n'), "{log:?}");
     }
 }
 
@@ -134,9 +124,8 @@ fn a_line_feed_in_a_path_stays_in_one_line_as_root() {
 fn a_failed_commit_is_in_syslog_as_root() {
     needs_root!();
     let syslog = SyslogCase::new();
-    let log = syslog.log_of(&until_daemon_exits(
-        "echo new > mnt/b/k; cp db other; mv other db; umount -i mnt",
-    ));
+    let log = syslog
+        .log_of(&until_daemon_exits("echo new > mnt/b/k; cp db other; mv other db; umount -i mnt"));
     let failed = log
         .iter()
         .any(|line| line.starts_with("<27>boltfs[PID]: NOT COMMITTED: another file was put"));
@@ -170,9 +159,7 @@ fn a_commit_through_control_is_in_syslog_once_as_root() {
              echo commit > mnt/.boltfs/control
              boltfs umount mnt"
         ));
-        let commits = log
-            .iter()
-            .filter(|line| line.contains("committed transaction"));
+        let commits = log.iter().filter(|line| line.contains("committed transaction"));
         assert_eq!(commits.count(), 1, "{log:?}");
     }
 }
@@ -188,11 +175,7 @@ fn a_full_syslog_socket_does_not_block_as_root() {
          for n in $(seq 50); do echo $n > mnt/b/$n; done
          boltfs umount mnt",
     );
-    assert!(
-        log.iter()
-            .any(|line| line.starts_with("<31>boltfs[PID]: debug: ")),
-        "{log:?}"
-    );
+    assert!(log.iter().any(|line| line.starts_with("<31>boltfs[PID]: debug: ")), "{log:?}");
 }
 
 #[test]
@@ -223,17 +206,10 @@ fn the_report_goes_to_the_starting_terminal() {
     let line = until_daemon_exits("echo new > mnt/b/k; fusermount3 -u mnt");
     let output = run(case.command("script").args(["-qec", &line, "msgs"])).expect_success();
     let printed = fs::read_to_string(case.join("msgs")).unwrap();
-    assert!(
-        printed.contains("boltfs: committed transaction 3"),
-        "{printed:?} {output}"
-    );
+    assert!(printed.contains("boltfs: committed transaction 3"), "{printed:?} {output}");
     // If `boltfs umount` prints the report, the daemon does not repeat it.
     let line = until_daemon_exits("echo newer > mnt/b/k; boltfs umount mnt");
     run(case.command("script").args(["-qec", &line, "msgs"])).expect_success();
     let printed = fs::read_to_string(case.join("msgs")).unwrap();
-    assert_eq!(
-        printed.matches("committed transaction").count(),
-        1,
-        "{printed:?}"
-    );
+    assert_eq!(printed.matches("committed transaction").count(), 1, "{printed:?}");
 }

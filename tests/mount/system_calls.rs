@@ -19,14 +19,7 @@ use crate::common::{Fixture, Mount, Oracle, TempDir, Tree, read};
 
 fn sample() -> Tree {
     tree([
-        (
-            "b",
-            bucket([
-                ("k", value("v")),
-                ("l", value("{\"a\":1}")),
-                ("sub", bucket([])),
-            ]),
-        ),
+        ("b", bucket([("k", value("v")), ("l", value("{\"a\":1}")), ("sub", bucket([]))])),
         ("c", bucket([])),
     ])
 }
@@ -84,10 +77,7 @@ fn commands_to_the_control_file() {
         ".:\nb\nc\nd\n\nb:\nk\nsub\neditededited6\n"
     );
     assert_eq!(
-        mount
-            .sh("cat .boltfs/control .boltfs/pending; ls e 2>&1 || true")
-            .lines()
-            .count(),
+        mount.sh("cat .boltfs/control .boltfs/pending; ls e 2>&1 || true").lines().count(),
         2
     );
 
@@ -110,10 +100,7 @@ fn commands_to_the_control_file() {
 fn the_control_directory_exists_but_is_not_listed() {
     let (_directory, file) = create_database(&sample());
     let mount = Mount::new(&file, &[]);
-    assert_eq!(
-        mount.sh("ls -A; find . -name '.boltfs*'; echo .b*"),
-        "b\nc\n.b*\n"
-    );
+    assert_eq!(mount.sh("ls -A; find . -name '.boltfs*'; echo .b*"), "b\nc\n.b*\n");
     assert_eq!(
         mount.sh("ls -A .boltfs; ls .boltfs/base"),
         "base\ncontrol\ndamage\ndecoded\ninfo\npending\nb\nc\n"
@@ -133,10 +120,7 @@ fn the_mount_is_nosuid_and_nodev() {
     let mount = Mount::new(&file, &[]);
     let table = crate::common::mount::mount_table();
     let mount_point = mount.path().to_str().unwrap();
-    let line = table
-        .lines()
-        .find(|line| line.split(' ').nth(4) == Some(mount_point))
-        .unwrap();
+    let line = table.lines().find(|line| line.split(' ').nth(4) == Some(mount_point)).unwrap();
     let options = line.split(' ').nth(5).unwrap();
     for option in ["nosuid", "nodev"] {
         assert!(options.split(',').any(|o| o == option), "{line}");
@@ -153,33 +137,17 @@ fn rename_with_noreplace_and_exchange() {
         let here = File::open(mount.path()).unwrap();
         renameat_with(&here, from, &here, to, flags)
     };
-    assert_eq!(
-        rename("b/k", "b/l", RenameFlags::NOREPLACE),
-        Err(Errno::EXIST)
-    );
+    assert_eq!(rename("b/k", "b/l", RenameFlags::NOREPLACE), Err(Errno::EXIST));
     assert_eq!(rename("b/k", "b/m", RenameFlags::NOREPLACE), Ok(()));
-    assert_eq!(
-        rename("b/m", "b/none", RenameFlags::EXCHANGE),
-        Err(Errno::NOENT)
-    );
+    assert_eq!(rename("b/m", "b/none", RenameFlags::EXCHANGE), Err(Errno::NOENT));
     assert_eq!(rename("b/m", "b/sub", RenameFlags::EXCHANGE), Ok(()));
-    assert_eq!(
-        rename("b/sub", "c", RenameFlags::EXCHANGE),
-        Err(Errno::PERM)
-    );
+    assert_eq!(rename("b/sub", "c", RenameFlags::EXCHANGE), Err(Errno::PERM));
     assert_eq!(rename("b", "c", RenameFlags::EXCHANGE), Ok(()));
     assert_eq!(rename("b", "d", RenameFlags::WHITEOUT), Err(Errno::INVAL));
     mount.umount();
     let expected = tree([
         ("b", bucket([])),
-        (
-            "c",
-            bucket([
-                ("l", value("{\"a\":1}")),
-                ("m", bucket([])),
-                ("sub", value("v")),
-            ]),
-        ),
+        ("c", bucket([("l", value("{\"a\":1}")), ("m", bucket([])), ("sub", value("v"))])),
     ]);
     expected.assert_same(&dump(&file), "committed");
 }
@@ -193,16 +161,9 @@ fn inode_numbers_and_link_counts() {
     let before = (inode("b"), inode("b/k"));
     mount.sh("echo x > b/k; mv b/k c/moved; mv b e");
     assert_eq!((inode("e"), inode("c/moved")), before);
-    let open = File::options()
-        .read(true)
-        .write(true)
-        .open(mount.join("c/moved"))
-        .unwrap();
+    let open = File::options().read(true).write(true).open(mount.join("c/moved")).unwrap();
     assert_eq!(
-        (
-            open.metadata().unwrap().nlink(),
-            fs::metadata(mount.join("e")).unwrap().nlink()
-        ),
+        (open.metadata().unwrap().nlink(), fs::metadata(mount.join("e")).unwrap().nlink()),
         (1, 1)
     );
     fs::remove_file(mount.join("c/moved")).unwrap();
@@ -217,15 +178,8 @@ fn an_unreadable_bucket_gives_eio_and_can_be_removed() {
     let mount = Mount::new(&file, &[]);
     let listed = sh(mount.path(), "ls bad").expect_failure();
     assert!(listed.stderr.contains("Input/output error"), "{listed}");
-    assert!(
-        !listed.text().is_empty(),
-        "the readable keys are not listed: {listed}"
-    );
-    sh(
-        mount.path(),
-        "grep -r . good > /dev/null; touch good/new; rm -r good/new",
-    )
-    .expect_success();
+    assert!(!listed.text().is_empty(), "the readable keys are not listed: {listed}");
+    sh(mount.path(), "grep -r . good > /dev/null; touch good/new; rm -r good/new").expect_success();
     sh(mount.path(), "rmdir bad").expect_failure();
     // rm removes the keys that it can list, and reports an error. rmdir removes the rest.
     sh(mount.path(), "rm -r bad").expect_failure();
@@ -236,20 +190,13 @@ fn an_unreadable_bucket_gives_eio_and_can_be_removed() {
     let (_, buckets) = after.count();
     let (_, good_buckets) = good.count();
     assert_eq!(buckets, 1 + good_buckets);
-    good.assert_same(
-        after.bucket(&[b"good".to_vec()]).unwrap(),
-        "the sound bucket",
-    );
+    good.assert_same(after.bucket(&[b"good".to_vec()]).unwrap(), "the sound bucket");
 }
 
 fn dump_readable(file: &Path, bucket: &str) -> Tree {
     let reading = read::read(&read::open(file).unwrap());
     assert!(!reading.errors.is_empty());
-    reading
-        .tree
-        .bucket(&[bucket.as_bytes().to_vec()])
-        .unwrap()
-        .clone()
+    reading.tree.bucket(&[bucket.as_bytes().to_vec()]).unwrap().clone()
 }
 
 /// If the journal's disk is full, new edits fail with ENOSPC and earlier ones are kept. The mount
@@ -271,39 +218,21 @@ fn edits_survive_a_full_disk_as_root() {
     assert_eq!(mount.sh("cat b/k b/l"), "first\n{\n  \"a\": 1\n}\n");
     // A commit fails too, and the edits stay staged.
     let commit = sh(mount.path(), "echo commit > .boltfs/control").expect_failure();
-    assert!(
-        mount.sh("cat .boltfs/control").contains("NOT COMMITTED"),
-        "{commit}"
-    );
+    assert!(mount.sh("cat .boltfs/control").contains("NOT COMMITTED"), "{commit}");
     sample().assert_same(&read::read_all(&file), "the database");
-    assert!(
-        mount
-            .sh("cat .boltfs/pending")
-            .contains("changed\tb/k\t1\t5\t")
-    );
+    assert!(mount.sh("cat .boltfs/pending").contains("changed\tb/k\t1\t5\t"));
 
     drop(ballast);
     fs::remove_file(disk.point.join("ballast")).unwrap();
     mount.sh("echo second > b/l; rm -f b/large; mkdir d");
     mount.umount();
     let expected = tree([
-        (
-            "b",
-            bucket([
-                ("k", value("first")),
-                ("l", value("second\n")),
-                ("sub", bucket([])),
-            ]),
-        ),
+        ("b", bucket([("k", value("first")), ("l", value("second\n")), ("sub", bucket([]))])),
         ("c", bucket([])),
         ("d", bucket([])),
     ]);
     expected.assert_same(&dump(&file), "committed");
-    assert_eq!(
-        fs::read_dir(&disk.point).unwrap().count(),
-        1,
-        "no journal is left"
-    );
+    assert_eq!(fs::read_dir(&disk.point).unwrap().count(), 1, "no journal is left");
 }
 
 /// A file system of 256 KiB.
@@ -334,18 +263,10 @@ impl Drop for SmallDisk {
 fn errors_of_system_calls() {
     let (_directory, file) = create_database(&sample());
     let mount = Mount::new(&file, &[]);
-    let k = File::options()
-        .read(true)
-        .write(true)
-        .open(mount.join("b/k"))
-        .unwrap();
+    let k = File::options().read(true).write(true).open(mount.join("b/k")).unwrap();
     let mknod = |path: &str, kind| mknodat(CWD, mount.join(path), kind, Mode::RUSR, 0);
-    for kind in [
-        FileType::Fifo,
-        FileType::CharacterDevice,
-        FileType::BlockDevice,
-        FileType::Socket,
-    ] {
+    for kind in [FileType::Fifo, FileType::CharacterDevice, FileType::BlockDevice, FileType::Socket]
+    {
         assert_eq!(mknod("b/x", kind), Err(Errno::PERM), "{kind:?}");
     }
     assert_eq!(mknod("b/made", FileType::RegularFile), Ok(()));
@@ -353,10 +274,7 @@ fn errors_of_system_calls() {
 
     let punch = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
     assert_eq!(fallocate(&k, punch, 0, 1), Err(Errno::OPNOTSUPP));
-    assert_eq!(
-        fallocate(&k, FallocateFlags::empty(), 0, 3 << 30),
-        Err(Errno::FBIG)
-    );
+    assert_eq!(fallocate(&k, FallocateFlags::empty(), 0, 3 << 30), Err(Errno::FBIG));
     assert_eq!(ftruncate(&k, 2 << 30), Err(Errno::FBIG));
     assert_eq!(k.metadata().unwrap().len(), 1);
 
@@ -380,8 +298,5 @@ fn a_listing_and_a_large_write_take_one_request_each() {
     let printed = fs::read_to_string(case.join("msgs")).unwrap();
     // The kernel gets the attributes with the names, and sends a whole megabyte in one write.
     assert!(printed.contains(" READDIRPLUS "), "{printed}");
-    assert!(
-        printed.contains(", size 1048576, write flags "),
-        "{printed}"
-    );
+    assert!(printed.contains(", size 1048576, write flags "), "{printed}");
 }

@@ -75,11 +75,8 @@ fn is_test_file(path: &Path) -> bool {
 
 /// Returns the module of the file at `path`, which is relative to `src`.
 fn module_of(path: &Path) -> Module {
-    let mut module: Module = path
-        .with_extension("")
-        .iter()
-        .map(|part| part.to_str().unwrap().to_owned())
-        .collect();
+    let mut module: Module =
+        path.with_extension("").iter().map(|part| part.to_str().unwrap().to_owned()).collect();
     if matches!(module.last().map(String::as_str), Some("lib" | "main")) {
         module.pop();
     }
@@ -107,9 +104,7 @@ impl Crate {
     fn definition(&self, path: &Module) -> Option<&Source> {
         let mut path = path.clone();
         for _ in 0..16 {
-            let module = (0..=path.len())
-                .rev()
-                .find(|&n| self.0.contains_key(&path[..n]))?;
+            let module = (0..=path.len()).rev().find(|&n| self.0.contains_key(&path[..n]))?;
             let source = &self.0[&path[..module]];
             let name = path.get(module)?;
             match source.exports.get(name) {
@@ -127,9 +122,7 @@ impl Crate {
     fn imports(&self) -> BTreeMap<&str, BTreeSet<&str>> {
         let imports = self.0.values().map(|source| {
             let named = source.paths.iter().filter_map(|path| self.definition(path));
-            let others = named
-                .map(|of| &*of.file)
-                .filter(|&file| file != source.file);
+            let others = named.map(|of| &*of.file).filter(|&file| file != source.file);
             (&*source.file, others.collect())
         });
         imports.collect()
@@ -146,16 +139,8 @@ impl Source {
             exports: BTreeMap::new(),
             paths: BTreeSet::new(),
         };
-        Declarations {
-            source: &mut source,
-            module,
-        }
-        .visit_file(&syntax);
-        Paths {
-            source: &mut source,
-            module,
-        }
-        .visit_file(&syntax);
+        Declarations { source: &mut source, module }.visit_file(&syntax);
+        Paths { source: &mut source, module }.visit_file(&syntax);
         source
     }
 }
@@ -274,9 +259,7 @@ struct Paths<'a> {
 impl<'ast> Visit<'ast> for Paths<'_> {
     fn visit_path(&mut self, path: &'ast syn::Path) {
         let segments: Vec<String> = path.segments.iter().map(|s| s.ident.to_string()).collect();
-        let known = segments
-            .first()
-            .and_then(|first| self.source.names.get(first));
+        let known = segments.first().and_then(|first| self.source.names.get(first));
         let found = absolute_path(&segments, self.module)
             .or_else(|| Some(known?.iter().chain(&segments[1..]).cloned().collect()));
         self.source.paths.extend(found);
@@ -304,9 +287,7 @@ fn top_module(file: &str) -> &str {
 }
 
 fn layer_of(file: &str) -> Option<usize> {
-    LAYERS
-        .iter()
-        .position(|modules| modules.contains(&top_module(file)))
+    LAYERS.iter().position(|modules| modules.contains(&top_module(file)))
 }
 
 #[test]
@@ -326,11 +307,7 @@ fn imports_run_downward() {
             }
         }
     }
-    assert!(
-        upward.is_empty(),
-        "imports that do not run downward:\n{}",
-        upward.join("\n")
-    );
+    assert!(upward.is_empty(), "imports that do not run downward:\n{}", upward.join("\n"));
 }
 
 #[test]
@@ -363,18 +340,10 @@ fn no_files_import_each_other_in_a_cycle() {
             let inside = imports[file].iter().filter(|other| cycle.contains(other));
             inside.map(move |other| format!("    {file} -> {other}"))
         });
-        format!(
-            "{} files:\n{}",
-            cycle.len(),
-            edges.collect::<Vec<_>>().join("\n")
-        )
+        format!("{} files:\n{}", cycle.len(), edges.collect::<Vec<_>>().join("\n"))
     });
     let report: Vec<_> = report.collect();
-    assert!(
-        report.is_empty(),
-        "files that import each other:\n{}",
-        report.join("\n")
-    );
+    assert!(report.is_empty(), "files that import each other:\n{}", report.join("\n"));
 }
 
 /// The modules that edit a database know its application through `keyspace` and `programs` alone.
@@ -385,9 +354,8 @@ fn the_editing_modules_import_no_application() {
     let sources = Crate::read();
     let mut violations = Vec::new();
     for (file, imports) in sources.imports() {
-        let of_program = imports
-            .iter()
-            .filter(|import| ["etcd", "k8s"].contains(&top_module(import)));
+        let of_program =
+            imports.iter().filter(|import| ["etcd", "k8s"].contains(&top_module(import)));
         if WITHOUT_PROGRAMS.contains(&top_module(file)) {
             violations.extend(of_program.map(|import| format!("{file} imports from {import}")));
         }

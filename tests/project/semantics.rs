@@ -14,10 +14,7 @@ fn read_page(page: &str) -> String {
 
 /// Returns the labels of the statements, each of which starts with `- **LABEL Title.** `.
 fn labels() -> Vec<String> {
-    statements()
-        .iter()
-        .map(|statement| label_of(statement))
-        .collect()
+    statements().iter().map(|statement| label_of(statement)).collect()
 }
 
 /// Returns the text of each statement, without the `- ` of its list item.
@@ -35,9 +32,7 @@ fn statements() -> Vec<String> {
 }
 
 fn label_of(statement: &str) -> String {
-    let heading = statement
-        .strip_prefix("**")
-        .and_then(|rest| rest.split_once(".** "));
+    let heading = statement.strip_prefix("**").and_then(|rest| rest.split_once(".** "));
     match heading.and_then(|(heading, _)| heading.split_once(' ')) {
         Some((label, _title)) => label.to_owned(),
         None => panic!("no label and title: {statement}"),
@@ -88,10 +83,7 @@ fn every_statement_is_proved_by_a_test() {
     let known: HashSet<_> = labels.iter().collect();
     assert_eq!(known.len(), labels.len(), "a label occurs twice");
     proved.retain(|label, _| !known.contains(label));
-    assert!(
-        proved.is_empty(),
-        "there are no such statements: {proved:?}"
-    );
+    assert!(proved.is_empty(), "there are no such statements: {proved:?}");
 }
 
 /// A `// Proves` comment vouches for a whole statement, so a statement must stay small.

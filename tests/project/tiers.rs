@@ -6,11 +6,8 @@ use crate::sources::{self, File};
 const SLOW: &str = r#"#[ignore = "slow: scripts/test --all"]"#;
 
 /// The tests in these places need a program that only the full tier installs.
-const NEED_A_DOWNLOAD: [&str; 3] = [
-    "tests/etcd/apiserver",
-    "tests/etcd/apiserver.rs",
-    "tests/mount/posix.rs",
-];
+const NEED_A_DOWNLOAD: [&str; 3] =
+    ["tests/etcd/apiserver", "tests/etcd/apiserver.rs", "tests/mount/posix.rs"];
 
 /// Returns the files of which a user with Debian's packages can run every test.
 fn files() -> Vec<File> {
@@ -21,10 +18,7 @@ fn files() -> Vec<File> {
 
 /// Returns the number of lines that contain an attribute with this start.
 fn count(file: &File, attribute: &str) -> usize {
-    let lines = file
-        .text
-        .lines()
-        .map(|line| line.trim_start_matches([' ', '$', '(']));
+    let lines = file.text.lines().map(|line| line.trim_start_matches([' ', '$', '(']));
     lines.filter(|line| line.starts_with(attribute)).count()
 }
 

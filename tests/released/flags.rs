@@ -16,10 +16,7 @@ fn rejected_flags(flags: &str) -> Vec<&str> {
 
 #[test]
 fn an_unknown_option_is_rejected() {
-    assert_eq!(
-        rejected_flags("ls --no-such-option"),
-        ["ls --no-such-option"]
-    );
+    assert_eq!(rejected_flags("ls --no-such-option"), ["ls --no-such-option"]);
 }
 
 #[test]

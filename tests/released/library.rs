@@ -33,10 +33,7 @@ fn create_database() -> (TempDir, PathBuf) {
 
 fn open_snapshot(path: &PathBuf) -> Snapshot {
     let map = Map::of(&File::open(path).unwrap()).unwrap();
-    let options = OpenOptions {
-        meta: None,
-        allow_truncated: false,
-    };
+    let options = OpenOptions { meta: None, allow_truncated: false };
     Snapshot::open(map, options).unwrap()
 }
 

@@ -36,17 +36,8 @@ impl BrokenCluster {
         etcd.ask(&["put", "/registry/pods/shop/pod-7", "changed once"]);
         etcd.ask(&["del", "/registry/pods/shop/pod-8"]);
         let lease = etcd.ask(&["lease", "grant", "86400"]);
-        let lease = lease
-            .split(' ')
-            .nth(1)
-            .expect("lease ID granted")
-            .to_string();
-        etcd.ask(&[
-            "put",
-            &format!("--lease={lease}"),
-            "/registry/leases/worker-1",
-            "alive",
-        ]);
+        let lease = lease.split(' ').nth(1).expect("lease ID granted").to_string();
+        etcd.ask(&["put", &format!("--lease={lease}"), "/registry/leases/worker-1", "alive"]);
         etcd.ask(&["role", "add", "backup operators"]);
         etcd.ask(&["user", "add", "backup:secret"]);
         let content = etcd.everything();
@@ -54,31 +45,16 @@ impl BrokenCluster {
 
         // The mistake: the new member never starts, and one of two members is no quorum.
         let dead_peer = free_url();
-        etcd.ask(&[
-            "member",
-            "add",
-            "control-plane-2",
-            &format!("--peer-urls={dead_peer}"),
-        ]);
-        let put = etcd
-            .ctl(&["--command-timeout=2s", "put", "/registry/lost", "quorum"])
-            .expect_failure();
-        assert!(
-            put.stderr.contains("timed out") || put.stderr.contains("deadline"),
-            "{put}"
-        );
+        etcd.ask(&["member", "add", "control-plane-2", &format!("--peer-urls={dead_peer}")]);
+        let put =
+            etcd.ctl(&["--command-timeout=2s", "put", "/registry/lost", "quorum"]).expect_failure();
+        assert!(put.stderr.contains("timed out") || put.stderr.contains("deadline"), "{put}");
 
         let database = etcd.database();
         etcd.kill();
         let copy = dir.join("db");
         fs::copy(&database, &copy).unwrap();
-        BrokenCluster {
-            dir,
-            copy,
-            content,
-            dead_peer,
-            lease,
-        }
+        BrokenCluster { dir, copy, content, dead_peer, lease }
     }
 
     /// Restores `database`, starts etcd from it, and checks that it has one member and every key.
@@ -89,10 +65,7 @@ impl BrokenCluster {
         let etcd = Etcd::start_existing(&data, NAME, &peer);
         let members = etcd.ask(&["member", "list"]);
         assert_eq!(members.lines().count(), 1, "{members}");
-        assert!(
-            members.contains(NAME) && members.contains(&peer),
-            "{members}"
-        );
+        assert!(members.contains(NAME) && members.contains(&peer), "{members}");
         // Every key with its value, its revisions and its lease.
         assert_eq!(etcd.everything(), self.content);
         assert!(etcd.ask(&["lease", "list"]).contains(&self.lease));
@@ -101,21 +74,17 @@ impl BrokenCluster {
         etcd.ask(&["put", "/registry/again", "writable"]);
         let database = etcd.database();
         etcd.kill();
-        let dead = members_of(&database)
-            .into_iter()
-            .find(|(_, value)| value.contains(&self.dead_peer));
+        let dead =
+            members_of(&database).into_iter().find(|(_, value)| value.contains(&self.dead_peer));
         assert_eq!(dead, None, "the dead member was restored");
     }
 }
 
 /// Returns the IDs and values of the bucket `members`.
 fn members_of(database: &Path) -> Vec<(String, String)> {
-    let tree = Oracle::shared()
-        .dump(database)
-        .unwrap_or_else(|e| panic!("{}: {e}", database.display()));
-    let members = tree
-        .bucket(&[b"members".to_vec()])
-        .expect("etcd has a bucket members");
+    let tree =
+        Oracle::shared().dump(database).unwrap_or_else(|e| panic!("{}: {e}", database.display()));
+    let members = tree.bucket(&[b"members".to_vec()]).expect("etcd has a bucket members");
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("members are text");
     members
         .nodes
@@ -141,10 +110,7 @@ fn removing_a_dead_member_restores_quorum() {
     assert_eq!(dead.lines().count(), 1, "{found}");
     // The file reads as indented text.
     let peer = mount.sh(&format!("grep -A1 peerURLs {dead}"));
-    assert_eq!(
-        peer,
-        format!("  \"peerURLs\": [\n    \"{}\"\n", broken.dead_peer)
-    );
+    assert_eq!(peer, format!("  \"peerURLs\": [\n    \"{}\"\n", broken.dead_peer));
     mount.sh(&format!("rm {dead}"));
     assert!(!mount.join(dead).exists());
     assert_eq!(mount.sh("ls members").lines().count(), 1);
@@ -157,16 +123,8 @@ fn removing_a_dead_member_restores_quorum() {
     Oracle::shared().assert_sound(&broken.copy);
     let mut expected = before;
     let id = dead.strip_prefix("members/").unwrap().as_bytes().to_vec();
-    expected
-        .apply(&Edit::Delete {
-            path: vec![b"members".to_vec()],
-            key: id,
-        })
-        .unwrap();
-    expected.assert_same(
-        &Oracle::shared().dump(&broken.copy).unwrap(),
-        "the edited copy",
-    );
+    expected.apply(&Edit::Delete { path: vec![b"members".to_vec()], key: id }).unwrap();
+    expected.assert_same(&Oracle::shared().dump(&broken.copy).unwrap(), "the edited copy");
     broken.assert_recovers(&broken.copy);
 }
 
@@ -178,16 +136,11 @@ fn a_database_is_refused_while_etcd_runs_and_left_unchanged_afterwards() {
     let database = etcd.database();
 
     for options in [&[][..], &["-r"]] {
-        let refused = Mount::try_new(&database, options)
-            .err()
-            .expect("etcd holds the lock");
+        let refused = Mount::try_new(&database, options).err().expect("etcd holds the lock");
         assert_eq!(refused.code(), Some(1), "{refused}");
         let holder = format!("etcd (pid {})", etcd.pid());
         assert!(refused.stderr.contains(&holder), "{refused}");
-        assert!(
-            refused.stderr.contains("boltfs snapshot"),
-            "no advice: {refused}"
-        );
+        assert!(refused.stderr.contains("boltfs snapshot"), "no advice: {refused}");
     }
     etcd.ask(&["put", "key", "still writable"]);
     // etcd batches its writes, and commits them to the database before it takes a snapshot.
@@ -202,10 +155,7 @@ fn a_database_is_refused_while_etcd_runs_and_left_unchanged_afterwards() {
     assert!(mount.sh("cat members/*").contains(NAME));
     let report = mount.umount();
     assert!(report.contains("nothing to commit"), "{report}");
-    assert!(
-        fs::read(&database).unwrap() == before,
-        "the file was written to"
-    );
+    assert!(fs::read(&database).unwrap() == before, "the file was written to");
 
     // A read-only mount gets no warning.
     let mount = Mount::new(&database, &["-r"]);
@@ -251,18 +201,11 @@ fn without_the_edit_the_dead_member_comes_back() {
     let data = broken.dir.join("unedited");
     restore(&broken.copy, &data, NAME, &peer);
     let members = members_of(&data.join("member/snap/db"));
-    let dead = members
-        .iter()
-        .find(|(_, value)| value.contains(&broken.dead_peer));
+    let dead = members.iter().find(|(_, value)| value.contains(&broken.dead_peer));
     let (id, _) = dead.expect("a restore keeps bucket members as it was");
 
     let path = vec![b"members".to_vec()];
-    let edit = Edit::Delete {
-        path,
-        key: id.clone().into_bytes(),
-    };
-    Oracle::shared()
-        .edit(&broken.copy, &[vec![edit]], Options::default())
-        .unwrap();
+    let edit = Edit::Delete { path, key: id.clone().into_bytes() };
+    Oracle::shared().edit(&broken.copy, &[vec![edit]], Options::default()).unwrap();
     broken.assert_recovers(&broken.copy);
 }

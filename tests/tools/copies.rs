@@ -217,12 +217,6 @@ as_everybody! {
 
 /// Replaces the JSON values of `config` by the compact form in which their copies are stored.
 fn compact_json_values(nodes: &mut std::collections::BTreeMap<Vec<u8>, Node>) {
-    nodes.insert(
-        b"python".to_vec(),
-        Node::Value(br#"{"log":"debug","ports":[80,443]}"#.to_vec()),
-    );
-    nodes.insert(
-        b"with-newline".to_vec(),
-        Node::Value(br#"{"log":"debug"}"#.to_vec()),
-    );
+    nodes.insert(b"python".to_vec(), Node::Value(br#"{"log":"debug","ports":[80,443]}"#.to_vec()));
+    nodes.insert(b"with-newline".to_vec(), Node::Value(br#"{"log":"debug"}"#.to_vec()));
 }

@@ -9,10 +9,7 @@ use crate::tools::terminal::Terminal;
 const BINARY: [(&str, &[u8]); 8] = [
     ("boltdb-number", b"\0\0\0\0\0\0\x01\x2c"),
     ("carriage-return", b"\r\xff\x01"),
-    (
-        "go-time",
-        b"\x01\0\0\0\x0e\xdd\x1f\x2e\x3b\x09\x0b\x0c\x1d\xff\xff",
-    ),
+    ("go-time", b"\x01\0\0\0\x0e\xdd\x1f\x2e\x3b\x09\x0b\x0c\x1d\xff\xff"),
     ("latin-1", b"Gr\xfc\xdfe aus K\xf6ln"),
     ("nul", b"\0"),
     ("one", b"\x05"),

@@ -63,12 +63,7 @@ impl TestMount {
     /// Mounts a database whose bucket `bucket-000000` has `keys` keys.
     #[track_caller]
     pub fn large(user: User, keys: u32) -> TestMount {
-        let bulk = Bulk {
-            keys,
-            value: 100,
-            seed: 1,
-            ..Bulk::default()
-        };
+        let bulk = Bulk { keys, value: 100, seed: 1, ..Bulk::default() };
         let mut mount = TestMount::with_file(user, Tree::default(), |file, _| {
             Oracle::shared().create_bulk(file, &bulk, without_fsync())
         });
@@ -86,12 +81,7 @@ impl TestMount {
     ) -> TestMount {
         need_fuse();
         let directory = TempDir::new("tools");
-        let mount = TestMount {
-            user,
-            directory,
-            expected: content.clone(),
-            before: content,
-        };
+        let mount = TestMount { user, directory, expected: content.clone(), before: content };
         // If vim cannot put a swap file next to the file, it tries ~/tmp and then /var/tmp, which
         // all tests share.
         for name in ["mnt", "out", "home", "home/tmp"] {
@@ -101,10 +91,7 @@ impl TestMount {
             .unwrap_or_else(|e| panic!("failed to create the database: {e}"));
         // rsync and find compare times, so the database must be older than the test's files.
         let an_hour_ago = SystemTime::now() - Duration::from_secs(3600);
-        let file = fs::File::options()
-            .write(true)
-            .open(mount.database())
-            .unwrap();
+        let file = fs::File::options().write(true).open(mount.database()).unwrap();
         file.set_modified(an_hour_ago).unwrap();
         fs::set_permissions(mount.database(), fs::Permissions::from_mode(0o644)).unwrap();
         if mount.switches_user() {
@@ -138,11 +125,8 @@ impl TestMount {
     /// Returns a command that runs as the test's user, with the mount point in `$MNT`, the scratch
     /// directory in `$OUT`, and its own home directory.
     pub fn command(&self, program: &str) -> Command {
-        let mut command = if self.switches_user() {
-            as_nobody(program)
-        } else {
-            Command::new(program)
-        };
+        let mut command =
+            if self.switches_user() { as_nobody(program) } else { Command::new(program) };
         command
             .env("MNT", self.mount_point())
             .env("OUT", self.out())
@@ -159,22 +143,14 @@ impl TestMount {
 
     /// Returns the path by which the test's user can run `boltfs`.
     fn boltfs(&self) -> &'static str {
-        if self.switches_user() {
-            boltfs_for_nobody()
-        } else {
-            BOLTFS
-        }
+        if self.switches_user() { boltfs_for_nobody() } else { BOLTFS }
     }
 
     /// Mounts the database.
     #[track_caller]
     pub fn start(&self, options: &[&str]) {
-        run(self
-            .command(self.boltfs())
-            .args(options)
-            .arg(self.database())
-            .arg(self.mount_point()))
-        .expect_success();
+        run(self.command(self.boltfs()).args(options).arg(self.database()).arg(self.mount_point()))
+            .expect_success();
         assert!(is_mounted(&self.mount_point()));
     }
 
@@ -183,10 +159,7 @@ impl TestMount {
     pub fn try_sh(&self, line: &str) -> Output {
         // Even root cannot enter another user's mount, so the shell changes directory itself.
         let line = script(&format!("cd \"$MNT\"\n{line}"));
-        run_within(
-            WAIT_LIMIT,
-            self.command("bash").args(["-euo", "pipefail", "-c", &line]),
-        )
+        run_within(WAIT_LIMIT, self.command("bash").args(["-euo", "pipefail", "-c", &line]))
     }
 
     /// Runs a bash script in the mount, and returns its stdout. Asserts that it succeeds with an
@@ -210,10 +183,7 @@ impl TestMount {
     #[track_caller]
     pub fn assert_fails(&self, line: &str, message: &str) {
         let output = self.try_sh(line).expect_failure();
-        assert!(
-            output.stderr.contains(message),
-            "no `{message}` in {output}"
-        );
+        assert!(output.stderr.contains(message), "no `{message}` in {output}");
     }
 
     /// Returns the lines of `.boltfs/pending`, with the nonempty columns joined by a space.
@@ -225,10 +195,7 @@ impl TestMount {
                 .collect::<Vec<_>>()
                 .join(" ")
         };
-        self.sh("cat .boltfs/pending")
-            .lines()
-            .map(columns)
-            .collect()
+        self.sh("cat .boltfs/pending").lines().map(columns).collect()
     }
 
     /// Waits until no process has its working directory in the mount.
@@ -255,11 +222,7 @@ impl TestMount {
     /// Expects the key at `path` to have this value after the commit.
     pub fn expect_value(&mut self, path: &str, value: impl AsRef<[u8]>) {
         let (path, key) = split(path);
-        self.apply(Edit::Put {
-            path,
-            key,
-            value: value.as_ref().to_vec(),
-        });
+        self.apply(Edit::Put { path, key, value: value.as_ref().to_vec() });
     }
 
     /// Expects the key at `path` to be deleted.
@@ -270,16 +233,12 @@ impl TestMount {
 
     /// Expects a new, empty bucket at `path`.
     pub fn expect_bucket(&mut self, path: &str) {
-        self.apply(Edit::CreateBucket {
-            path: path_keys(path),
-        });
+        self.apply(Edit::CreateBucket { path: path_keys(path) });
     }
 
     /// Expects the bucket at `path` to be deleted.
     pub fn expect_bucket_deleted(&mut self, path: &str) {
-        self.apply(Edit::DeleteBucket {
-            path: path_keys(path),
-        });
+        self.apply(Edit::DeleteBucket { path: path_keys(path) });
     }
 
     /// Expects the key or bucket at `from` to be moved to `to`.
@@ -294,15 +253,11 @@ impl TestMount {
 
     /// Returns the expected content of the bucket at `path`.
     pub fn expected(&mut self, path: &str) -> &mut Tree {
-        self.expected
-            .bucket_mut(&path_keys(path))
-            .expect("no such bucket")
+        self.expected.bucket_mut(&path_keys(path)).expect("no such bucket")
     }
 
     fn apply(&mut self, edit: Edit) {
-        self.expected
-            .apply(&edit)
-            .unwrap_or_else(|e| panic!("{edit:?}: {e}"));
+        self.expected.apply(&edit).unwrap_or_else(|e| panic!("{edit:?}: {e}"));
     }
 
     /// Unmounts, and asserts that the database is consistent and has exactly the expected content.
@@ -316,26 +271,17 @@ impl TestMount {
     fn unmount_and_verify(&mut self) -> String {
         let pending = self.pending();
         let old = self.file_state();
-        let output = run(self
-            .command(self.boltfs())
-            .arg("umount")
-            .arg(self.mount_point()))
-        .expect_success();
+        let output =
+            run(self.command(self.boltfs()).arg("umount").arg(self.mount_point())).expect_success();
         assert!(!is_mounted(&self.mount_point()), "{output}\nstill mounted");
-        let found = Oracle::shared()
-            .dump(&self.database())
-            .unwrap_or_else(|e| panic!("{output}\n{e}"));
-        self.expected.assert_same(
-            &found,
-            &format!("{output}\npending was {pending:#?}\nthe database"),
-        );
+        let found =
+            Oracle::shared().dump(&self.database()).unwrap_or_else(|e| panic!("{output}\n{e}"));
+        self.expected
+            .assert_same(&found, &format!("{output}\npending was {pending:#?}\nthe database"));
         Oracle::shared().assert_sound(&self.database());
         if pending.is_empty() {
             assert!(output.stderr.contains("nothing to commit"), "{output}");
-            assert!(
-                old == self.file_state(),
-                "{output}\nthe file was written to"
-            );
+            assert!(old == self.file_state(), "{output}\nthe file was written to");
         } else {
             assert!(output.stderr.contains("committed transaction"), "{output}");
         }
@@ -377,9 +323,7 @@ impl Drop for TestMount {
             for pid in processes() {
                 let _ = run(Command::new("kill").args(["-9", &pid.to_string()]));
             }
-            let unmounted = run(Command::new("fusermount3")
-                .args(["-u", "-z", "-q"])
-                .arg(&point));
+            let unmounted = run(Command::new("fusermount3").args(["-u", "-z", "-q"]).arg(&point));
             if !unmounted.is_success() {
                 let _ = run(Command::new("umount").args(["-i", "-l"]).arg(&point));
             }
@@ -396,10 +340,7 @@ struct FileState {
 }
 
 fn without_fsync() -> Options {
-    Options {
-        no_sync: true,
-        ..Options::default()
-    }
+    Options { no_sync: true, ..Options::default() }
 }
 
 fn as_nobody(program: &str) -> Command {
@@ -425,9 +366,7 @@ fn boltfs_for_nobody() -> &'static str {
         let directory = std::env::temp_dir().join("boltfs-tools-program");
         fs::create_dir_all(&directory).unwrap();
         let program = directory.join("boltfs");
-        let copy = tempfile::NamedTempFile::new_in(&directory)
-            .unwrap()
-            .into_temp_path();
+        let copy = tempfile::NamedTempFile::new_in(&directory).unwrap().into_temp_path();
         fs::copy(BOLTFS, &copy).unwrap();
         copy.persist(&program).unwrap();
         program
@@ -437,10 +376,7 @@ fn boltfs_for_nobody() -> &'static str {
 
 /// Splits a path into keys. An empty path is the root.
 fn path_keys(path: &str) -> Vec<Vec<u8>> {
-    path.split('/')
-        .filter(|key| !key.is_empty())
-        .map(|key| key.as_bytes().to_vec())
-        .collect()
+    path.split('/').filter(|key| !key.is_empty()).map(|key| key.as_bytes().to_vec()).collect()
 }
 
 fn split(path: &str) -> (Vec<Vec<u8>>, Vec<u8>) {

@@ -4,10 +4,7 @@ use crate::tools::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount, sampl
 
 /// Pending changes, each with its warning.
 const WARNINGS: [(&str, &str); 8] = [
-    (
-        "changed cluster/clusterVersion 5 5",
-        "final newline left off",
-    ),
+    ("changed cluster/clusterVersion 5 5", "final newline left off"),
     ("added config/copy 64", "stored as compact JSON"),
     ("changed config/id 1 1", "ends in a newline"),
     ("changed config/name 2 2", "ends in a newline"),

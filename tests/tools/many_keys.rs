@@ -46,10 +46,7 @@ fn listing_and_deleting_among_100_000_keys() {
         find . -type f | wc -l
     ");
     assert_eq!(counted, "100000\n100000\n0\n100000\n");
-    assert_eq!(
-        mount.sh("compgen -f bucket-000000/key-000999 | wc -l"),
-        "100\n"
-    );
+    assert_eq!(mount.sh("compgen -f bucket-000000/key-000999 | wc -l"), "100\n");
     assert_eq!(
         mount.sh("
             cd bucket-000000
@@ -68,9 +65,7 @@ fn listing_and_deleting_among_100_000_keys() {
     nodes.retain(|key, _| key.ends_with(b"0") && !key.ends_with(b"00"));
     let first: Vec<_> = nodes.keys().take(400).cloned().collect();
     for key in first {
-        let Some(Node::Value(value)) = nodes.get_mut(&key) else {
-            panic!("no key")
-        };
+        let Some(Node::Value(value)) = nodes.get_mut(&key) else { panic!("no key") };
         *value = with_x_before_each_line(value);
     }
     for number in 1..=2000 {
@@ -81,10 +76,7 @@ fn listing_and_deleting_among_100_000_keys() {
 
 /// Returns the output of `sed s/^/x/` for `value`.
 fn with_x_before_each_line(value: &[u8]) -> Vec<u8> {
-    value
-        .split_inclusive(|&byte| byte == b'\n')
-        .flat_map(|line| [b"x", line].concat())
-        .collect()
+    value.split_inclusive(|&byte| byte == b'\n').flat_map(|line| [b"x", line].concat()).collect()
 }
 
 /// Each copied key is a separate create request.

@@ -20,16 +20,10 @@ fn long_keys() -> [Vec<u8>; 4] {
 fn with_long_keys() -> Tree {
     let path = vec![BUCKET.as_bytes().to_vec()];
     let mut tree = sample();
-    tree.apply(&Edit::CreateBucket { path: path.clone() })
-        .unwrap();
+    tree.apply(&Edit::CreateBucket { path: path.clone() }).unwrap();
     for (number, key) in long_keys().into_iter().enumerate() {
         let value = format!("{{\"number\":{number}}}").into_bytes();
-        tree.apply(&Edit::Put {
-            path: path.clone(),
-            key,
-            value,
-        })
-        .unwrap();
+        tree.apply(&Edit::Put { path: path.clone(), key, value }).unwrap();
     }
     tree
 }

@@ -58,12 +58,7 @@ impl Terminal {
                 written.lock().unwrap().extend_from_slice(&buffer[..n]);
             }
         });
-        Terminal {
-            keys,
-            screen,
-            seen: 0,
-            child,
-        }
+        Terminal { keys, screen, seen: 0, child }
     }
 
     /// Returns the output so far, without escape sequences.
@@ -83,10 +78,7 @@ impl Terminal {
                 std::thread::sleep(POLL_INTERVAL);
                 return self;
             }
-            assert!(
-                Instant::now() < deadline,
-                "`{text}` never appeared on the screen: {screen}"
-            );
+            assert!(Instant::now() < deadline, "`{text}` never appeared on the screen: {screen}");
             std::thread::sleep(POLL_INTERVAL);
         }
     }
@@ -94,9 +86,7 @@ impl Terminal {
     /// Sends `keys` to the program.
     #[track_caller]
     pub fn send_keys(&mut self, keys: &str) -> &mut Terminal {
-        self.keys
-            .write_all(keys.as_bytes())
-            .expect("failed to write to the terminal");
+        self.keys.write_all(keys.as_bytes()).expect("failed to write to the terminal");
         self
     }
 
@@ -108,11 +98,7 @@ impl Terminal {
             status = self.child.try_wait().unwrap();
             status.is_some()
         });
-        assert!(
-            status.is_some_and(|s| s.success()),
-            "{status:?}; the screen: {}",
-            self.text()
-        );
+        assert!(status.is_some_and(|s| s.success()), "{status:?}; the screen: {}", self.text());
     }
 }
 
@@ -138,21 +124,14 @@ impl Pty {
         unlockpt(&master)?;
         let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
         let slave = rustix::fs::open(ptsname(&master, Vec::new())?, flags, Mode::empty())?;
-        let size = Winsize {
-            ws_row: 24,
-            ws_col: 100,
-            ws_xpixel: 0,
-            ws_ypixel: 0,
-        };
+        let size = Winsize { ws_row: 24, ws_col: 100, ws_xpixel: 0, ws_ypixel: 0 };
         tcsetwinsize(&slave, size)?;
         Ok(Pty { master, slave })
     }
 }
 
 fn spawn(command: &mut Command) -> Child {
-    command
-        .spawn()
-        .unwrap_or_else(|e| panic!("cannot run {command:?}: {e}"))
+    command.spawn().unwrap_or_else(|e| panic!("cannot run {command:?}: {e}"))
 }
 
 /// Removes the escape sequences from terminal output.

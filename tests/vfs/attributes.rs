@@ -33,11 +33,7 @@ fn owner_mode_and_times_start_as_those_of_the_database_file() {
         for (path, mode) in [("", dir), ("b", dir), ("b/sub", dir), ("b/k", key)] {
             let attrs = fs.stat(path).unwrap().attrs;
             assert_eq!((attrs.uid, attrs.gid, attrs.mode), (7, 8, mode), "{path}");
-            assert_eq!(
-                (attrs.atime, attrs.mtime, attrs.ctime),
-                (time, time, time),
-                "{path}"
-            );
+            assert_eq!((attrs.atime, attrs.mtime, attrs.ctime), (time, time, time), "{path}");
         }
     }
 }
@@ -79,14 +75,8 @@ fn attributes_last_as_long_as_the_mount() {
     sample().assert_same(&fs.commit(), "committed");
     assert_eq!(fs.stat("b/k").unwrap().attrs.uid, 3, "after a commit too");
     assert_eq!(fs.stat(".boltfs/base/b/k").unwrap().attrs.uid, 0);
-    assert_refused!(
-        fs.vfs.setattr(fs.at(".boltfs/base/b/k").unwrap(), all),
-        Error::ReadOnly
-    );
-    assert_refused!(
-        fs.vfs.setattr(fs.at(".boltfs/pending").unwrap(), all),
-        Error::NotPermitted
-    );
+    assert_refused!(fs.vfs.setattr(fs.at(".boltfs/base/b/k").unwrap(), all), Error::ReadOnly);
+    assert_refused!(fs.vfs.setattr(fs.at(".boltfs/pending").unwrap(), all), Error::NotPermitted);
 }
 
 // Proves A4.
@@ -120,14 +110,8 @@ fn writes_and_renames_change_the_times() {
     assert!(advanced("b", &write).is_empty());
     let truncate = || drop(fs.truncate(k, 1));
     assert_eq!(advanced("b/k", &truncate), ["mtime", "ctime"]);
-    let mode = SetAttr {
-        mode: Some(0o600),
-        ..SetAttr::default()
-    };
-    assert_eq!(
-        advanced("b/k", &|| _ = set_attrs(&fs, "b/k", mode)),
-        ["ctime"]
-    );
+    let mode = SetAttr { mode: Some(0o600), ..SetAttr::default() };
+    assert_eq!(advanced("b/k", &|| _ = set_attrs(&fs, "b/k", mode)), ["ctime"]);
     for (what, edit) in [
         ("create", &(|| drop(fs.create("b/n"))) as &dyn Fn()),
         ("mkdir", &|| drop(fs.mkdir("b/d"))),
@@ -148,18 +132,8 @@ fn writes_and_renames_change_the_times() {
 // Proves A7.
 #[test]
 fn the_link_count_is_one_and_zero_after_unlink() {
-    let fs = Fs::new(&tree([(
-        "b",
-        bucket([("k", value("v")), ("l", value("w"))]),
-    )]));
-    for path in [
-        "",
-        "b",
-        "b/k",
-        ".boltfs",
-        ".boltfs/pending",
-        ".boltfs/base/b",
-    ] {
+    let fs = Fs::new(&tree([("b", bucket([("k", value("v")), ("l", value("w"))]))]));
+    for path in ["", "b", "b/k", ".boltfs", ".boltfs/pending", ".boltfs/base/b"] {
         assert_eq!(fs.stat(path).unwrap().nlink, 1, "{path}");
     }
     let k = fs.at("b/k").unwrap();
@@ -188,24 +162,12 @@ fn a_node_keeps_its_inode_number() {
     fs.mv("c/sub", "top").unwrap();
     fs.commit();
     assert_eq!(
-        (
-            fs.at("top/moved").unwrap(),
-            fs.at("c").unwrap(),
-            fs.at("top").unwrap()
-        ),
+        (fs.at("top/moved").unwrap(), fs.at("c").unwrap(), fs.at("top").unwrap()),
         (k, b, sub)
     );
     fs.rm("top/moved").unwrap();
-    assert_ne!(
-        fs.create("top/moved").unwrap(),
-        k,
-        "a new file has a new inode number"
-    );
-    assert_ne!(
-        fs.at(".boltfs/base/b").unwrap(),
-        b,
-        "the base view has its own inode numbers"
-    );
+    assert_ne!(fs.create("top/moved").unwrap(), k, "a new file has a new inode number");
+    assert_ne!(fs.at(".boltfs/base/b").unwrap(), b, "the base view has its own inode numbers");
 }
 
 // Proves A2.
@@ -213,11 +175,7 @@ fn a_node_keeps_its_inode_number() {
 fn new_nodes_inherit_the_group_of_a_set_group_id_directory() {
     let fs = Fs::new(&tree([("b", bucket([]))]));
     let dir = fs.at("b").unwrap();
-    let set = SetAttr {
-        mode: Some(0o2775),
-        gid: Some(77),
-        ..SetAttr::default()
-    };
+    let set = SetAttr { mode: Some(0o2775), gid: Some(77), ..SetAttr::default() };
     assert_eq!(
         fs.vfs.setattr(dir, set).unwrap().attrs.mode,
         0o2775,
@@ -236,15 +194,10 @@ fn new_nodes_inherit_the_group_of_a_set_group_id_directory() {
 fn set_id_bits_are_cleared_by_chown_and_writes() {
     let fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();
-    let mode = |mode| SetAttr {
-        mode: Some(mode),
-        ..SetAttr::default()
-    };
+    let mode = |mode| SetAttr { mode: Some(mode), ..SetAttr::default() };
     let current_mode = || fs.stat("b/k").unwrap().attrs.mode;
     let ways: [(&str, &dyn Fn(SetIdBits)); 2] = [
-        ("write", &|set_ids| {
-            fs.vfs.write_with(k, 0, b"x", set_ids).unwrap()
-        }),
+        ("write", &|set_ids| fs.vfs.write_with(k, 0, b"x", set_ids).unwrap()),
         ("truncate", &|set_ids| {
             let set = SetAttr {
                 size: Some(0),
@@ -262,19 +215,8 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
         assert_eq!(current_mode(), 0o755, "{what} by an ordinary user");
     }
     set_attrs(&fs, "b/k", mode(0o6745));
-    set_attrs(
-        &fs,
-        "b/k",
-        SetAttr {
-            gid: Some(9),
-            ..SetAttr::default()
-        },
-    );
-    assert_eq!(
-        current_mode(),
-        0o2745,
-        "set-group-ID is kept without group execute permission"
-    );
+    set_attrs(&fs, "b/k", SetAttr { gid: Some(9), ..SetAttr::default() });
+    assert_eq!(current_mode(), 0o2745, "set-group-ID is kept without group execute permission");
 }
 
 // Proves N6, X6.
@@ -282,25 +224,17 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
 fn the_key_of_a_name_can_be_read_as_an_attribute() {
     let mut content = sample();
     let key = vec![0, 0xff];
-    content
-        .nodes
-        .insert(key, bucket([(&"x".repeat(300), value("long"))]));
+    content.nodes.insert(key, bucket([(&"x".repeat(300), value("long"))]));
     let fs = Fs::new(&content);
     let attribute = |path: &str, name: &str| fs.vfs.getxattr(fs.at(path).unwrap(), name.as_bytes());
     assert_eq!(attribute("b", "user.bbolt.key").unwrap(), b"62");
     assert_eq!(attribute("0x00ff", "user.bbolt.key").unwrap(), b"00ff");
     let long = format!("0x00ff/{}", fs.ls("0x00ff")[0]);
-    assert_eq!(
-        attribute(&long, "user.bbolt.key").unwrap(),
-        "78".repeat(300).as_bytes()
-    );
+    assert_eq!(attribute(&long, "user.bbolt.key").unwrap(), "78".repeat(300).as_bytes());
     fs.mv("b/k", "b/m").unwrap();
     assert_eq!(attribute("b/m", "user.bbolt.key").unwrap(), b"6d");
     assert_refused!(attribute("", "user.bbolt.key"), Error::NoAttribute);
-    assert_eq!(
-        fs.vfs.listxattr(fs.at("b/m").unwrap()).unwrap(),
-        b"user.bbolt.key\0"
-    );
+    assert_eq!(fs.vfs.listxattr(fs.at("b/m").unwrap()).unwrap(), b"user.bbolt.key\0");
     assert_eq!(
         fs.vfs.listxattr(fs.at("b").unwrap()).unwrap(),
         b"user.bbolt.key\0user.bbolt.sequence\0"
@@ -308,8 +242,7 @@ fn the_key_of_a_name_can_be_read_as_an_attribute() {
     assert!(fs.vfs.listxattr(Ino::ROOT).unwrap().is_empty());
     // Setting the attribute has no effect: the file name determines the key.
     let set = |path: &str, text: &[u8]| {
-        fs.vfs
-            .setxattr(fs.at(path).unwrap(), b"user.bbolt.key", text, SetXattr::Any)
+        fs.vfs.setxattr(fs.at(path).unwrap(), b"user.bbolt.key", text, SetXattr::Any)
     };
     assert_refused!(set("b/m", b"6e"), Error::NotPermitted);
     set("b/m", b"6d").unwrap();
@@ -327,8 +260,7 @@ fn the_sequence_of_a_bucket_is_an_attribute() {
     let name = b"user.bbolt.sequence";
     let get_sequence = |fs: &Fs, path: &str| fs.vfs.getxattr(fs.at(path).unwrap(), name);
     let set_sequence = |fs: &Fs, path: &str, text: &str| {
-        fs.vfs
-            .setxattr(fs.at(path).unwrap(), name, text.as_bytes(), SetXattr::Any)
+        fs.vfs.setxattr(fs.at(path).unwrap(), name, text.as_bytes(), SetXattr::Any)
     };
     assert_eq!(get_sequence(&fs, "b").unwrap(), b"41");
     assert_eq!(get_sequence(&fs, "b/sub").unwrap(), b"0");
@@ -349,13 +281,7 @@ fn the_sequence_of_a_bucket_is_an_attribute() {
     set_sequence(&fs, "b/sub", "7").unwrap();
     let committed = fs.commit();
     assert_eq!(committed.bucket(&[b"b".to_vec()]).unwrap().seq, 41);
-    assert_eq!(
-        committed
-            .bucket(&[b"b".to_vec(), b"sub".to_vec()])
-            .unwrap()
-            .seq,
-        7
-    );
+    assert_eq!(committed.bucket(&[b"b".to_vec(), b"sub".to_vec()]).unwrap().seq, 7);
 }
 
 // Proves X2.
@@ -363,12 +289,7 @@ fn the_sequence_of_a_bucket_is_an_attribute() {
 fn there_are_no_other_extended_attributes() {
     let fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();
-    for name in [
-        "user.comment",
-        "security.selinux",
-        "trusted.x",
-        "system.posix_acl_access",
-    ] {
+    for name in ["user.comment", "security.selinux", "trusted.x", "system.posix_acl_access"] {
         assert_refused!(
             fs.vfs.setxattr(k, name.as_bytes(), b"x", SetXattr::Any),
             Error::NotSupported
@@ -382,21 +303,9 @@ fn there_are_no_other_extended_attributes() {
 #[test]
 fn statfs_reports_the_free_space_of_the_database_disk() {
     let mut with_space = options();
-    with_space.space = Some(std::sync::Arc::new(|| {
-        Some(FreeSpace {
-            free: 40_960,
-            available: 4_096,
-        })
-    }));
+    with_space.space =
+        Some(std::sync::Arc::new(|| Some(FreeSpace { free: 40_960, available: 4_096 })));
     let stats = Fs::with(&sample(), with_space).vfs.statfs();
-    assert_eq!(
-        (
-            stats.block_size,
-            stats.free,
-            stats.available,
-            stats.name_max
-        ),
-        (4096, 10, 1, 255)
-    );
+    assert_eq!((stats.block_size, stats.free, stats.available, stats.name_max), (4096, 10, 1, 255));
     assert!(stats.blocks >= stats.free + 3, "{stats:?}");
 }

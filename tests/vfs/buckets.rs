@@ -11,10 +11,7 @@ use crate::vfs::assert_refused;
 
 fn sample() -> Tree {
     let mut content = tree([
-        (
-            "a",
-            bucket([("k", value("1")), ("sub", bucket([("deep", value("2"))]))]),
-        ),
+        ("a", bucket([("k", value("1")), ("sub", bucket([("deep", value("2"))]))])),
         ("b", bucket([("k", value("3"))])),
         ("empty", bucket([])),
     ]);
@@ -29,18 +26,12 @@ fn the_root_holds_only_buckets() {
     assert_refused!(fs.create("file"), Error::NotPermitted);
     assert_refused!(fs.mv("a/k", "k"), Error::NotPermitted);
     assert_refused!(fs.mv("a/k", "b"), Error::NotPermitted);
-    assert_refused!(
-        fs.rename("a/k", "b", RenameMode::Exchange),
-        Error::NotPermitted
-    );
+    assert_refused!(fs.rename("a/k", "b", RenameMode::Exchange), Error::NotPermitted);
     fs.mkdir("c").unwrap();
     fs.mv("a/sub", "sub").unwrap();
     assert_eq!(fs.ls(""), ["a", "b", "c", "empty", "sub"]);
     let committed = fs.commit();
-    assert_eq!(
-        committed.value(&[b"sub".to_vec()], b"deep"),
-        Some(&b"2"[..])
-    );
+    assert_eq!(committed.value(&[b"sub".to_vec()], b"deep"), Some(&b"2"[..]));
 }
 
 // Proves B2.
@@ -90,8 +81,7 @@ fn a_bucket_that_is_moved_and_then_removed_is_deleted() {
     assert_eq!(fs.pending(), ["moved\tb/moved/\t-\t-\tfrom a/"]);
     fs.rm_r("b/moved").unwrap();
     assert_eq!(fs.pending(), ["deleted\ta/\t-\t-\t"]);
-    fs.commit()
-        .assert_same(&tree([("b", bucket([]))]), "committed");
+    fs.commit().assert_same(&tree([("b", bucket([]))]), "committed");
 }
 
 // Proves B4.
@@ -110,9 +100,7 @@ fn a_bucket_moves_as_a_whole() {
         ]
     );
     let committed = fs.commit();
-    let moved = committed
-        .bucket(&[b"b".to_vec(), b"moved".to_vec()])
-        .unwrap();
+    let moved = committed.bucket(&[b"b".to_vec(), b"moved".to_vec()]).unwrap();
     assert_eq!((moved.seq, moved.count()), (5, (3, 1)));
     assert!(committed.bucket(&[b"a".to_vec()]).is_none());
 }
@@ -123,14 +111,8 @@ fn a_bucket_cannot_be_moved_into_itself() {
     let fs = Fs::new(&sample());
     assert_refused!(fs.mv("a", "a/a"), Error::Invalid);
     assert_refused!(fs.mv("a", "a/sub/a"), Error::Invalid);
-    assert_refused!(
-        fs.rename("a/sub", "a", RenameMode::Exchange),
-        Error::Invalid
-    );
-    assert_refused!(
-        fs.rename("a", "a/sub", RenameMode::Exchange),
-        Error::Invalid
-    );
+    assert_refused!(fs.rename("a/sub", "a", RenameMode::Exchange), Error::Invalid);
+    assert_refused!(fs.rename("a", "a/sub", RenameMode::Exchange), Error::Invalid);
     fs.mv("a", "b/a").unwrap();
     assert_refused!(fs.mv("b", "b/a/sub/b"), Error::Invalid);
     fs.mv("b/a/sub", "b/sub").unwrap();
@@ -160,27 +142,15 @@ fn a_rename_replaces_only_keys_and_empty_buckets() {
 #[test]
 fn the_flags_of_renameat2_work() {
     let mut fs = Fs::new(&sample());
-    assert_refused!(
-        fs.rename("a/k", "b/k", RenameMode::NoReplace),
-        Error::Exists
-    );
+    assert_refused!(fs.rename("a/k", "b/k", RenameMode::NoReplace), Error::Exists);
     fs.rename("a/k", "b/free", RenameMode::NoReplace).unwrap();
-    assert_refused!(
-        fs.rename("b/free", "b/none", RenameMode::Exchange),
-        Error::NotFound
-    );
+    assert_refused!(fs.rename("b/free", "b/none", RenameMode::Exchange), Error::NotFound);
     fs.rename("b/free", "b/k", RenameMode::Exchange).unwrap();
     fs.rename("a/sub", "b/k", RenameMode::Exchange).unwrap();
-    assert_eq!(
-        (fs.text("a/sub"), fs.text("b/free")),
-        ("1".to_owned(), "3".to_owned())
-    );
+    assert_eq!((fs.text("a/sub"), fs.text("b/free")), ("1".to_owned(), "3".to_owned()));
     fs.rename("a", "b", RenameMode::Exchange).unwrap();
     let mut expected = tree([
-        (
-            "a",
-            bucket([("free", value("3")), ("k", bucket([("deep", value("2"))]))]),
-        ),
+        ("a", bucket([("free", value("3")), ("k", bucket([("deep", value("2"))]))])),
         ("b", bucket([("sub", value("1"))])),
         ("empty", bucket([])),
     ]);
@@ -198,11 +168,7 @@ fn a_recreated_bucket_is_new() {
     fs.save("a/k", "1").unwrap();
     assert_eq!(
         fs.pending(),
-        [
-            "deleted\ta/\t-\t-\t",
-            "added\ta/\t-\t-\tsequence number was 5",
-            "added\ta/k\t-\t1\t"
-        ]
+        ["deleted\ta/\t-\t-\t", "added\ta/\t-\t-\tsequence number was 5", "added\ta/k\t-\t1\t"]
     );
     let committed = fs.commit();
     let a = committed.bucket(&[b"a".to_vec()]).unwrap();
@@ -224,13 +190,9 @@ fn a_removed_directory_is_empty() {
         assert_refused!(fs.vfs.mkdir(gone, b"x", 0o755, 0, 0), Error::NotFound);
         let b = fs.at("b").unwrap();
         let root = fs.at("").unwrap();
+        assert_refused!(fs.vfs.rename(b, b"k", gone, b"k", RenameMode::Replace), Error::NotFound);
         assert_refused!(
-            fs.vfs.rename(b, b"k", gone, b"k", RenameMode::Replace),
-            Error::NotFound
-        );
-        assert_refused!(
-            fs.vfs
-                .rename(root, b"empty", gone, b"e", RenameMode::Replace),
+            fs.vfs.rename(root, b"empty", gone, b"e", RenameMode::Replace),
             Error::NotFound
         );
     }
@@ -242,24 +204,13 @@ fn a_removed_directory_is_empty() {
 fn a_listing_has_each_entry_once() {
     let mut content = Tree::default();
     let keys = (0..300).map(|n| (format!("key-{n:03}").into_bytes(), value("v")));
-    content.nodes.insert(
-        b"b".to_vec(),
-        Node::Bucket(Tree {
-            seq: 0,
-            nodes: keys.collect(),
-        }),
-    );
+    content.nodes.insert(b"b".to_vec(), Node::Bucket(Tree { seq: 0, nodes: keys.collect() }));
     let fs = Fs::new(&content);
     for n in 0..50 {
         fs.save(&format!("b/new-{n:02}"), "v").unwrap();
         fs.rm(&format!("b/key-{:03}", n * 3)).unwrap();
-        fs.mv(
-            &format!("b/key-{:03}", n * 3 + 1),
-            &format!("b/moved-{n:02}"),
-        )
-        .unwrap();
-        fs.save(&format!("b/key-{:03}", n * 3 + 2), "edited")
-            .unwrap();
+        fs.mv(&format!("b/key-{:03}", n * 3 + 1), &format!("b/moved-{n:02}")).unwrap();
+        fs.save(&format!("b/key-{:03}", n * 3 + 2), "edited").unwrap();
     }
     let dir = fs.at("b").unwrap();
     let all = fs.list(dir, usize::MAX).0;
@@ -278,10 +229,7 @@ fn a_listing_has_each_entry_once() {
 // Proves B10, B12.
 #[test]
 fn a_listing_ends_while_entries_are_renamed() {
-    let content = tree([(
-        "b",
-        bucket([("1", value("")), ("2", value("")), ("3", value(""))]),
-    )]);
+    let content = tree([("b", bucket([("1", value("")), ("2", value("")), ("3", value(""))]))]);
     let fs = Fs::new(&content);
     for name in ["4", "5", "6"] {
         fs.create(&format!("b/{name}")).unwrap();
@@ -295,16 +243,9 @@ fn a_listing_ends_while_entries_are_renamed() {
             .readdir(dir, cookie, &mut |entry| {
                 let first = next.is_none();
                 if first {
-                    next = Some((
-                        entry.cookie,
-                        String::from_utf8(entry.name.to_vec()).unwrap(),
-                    ));
+                    next = Some((entry.cookie, String::from_utf8(entry.name.to_vec()).unwrap()));
                 }
-                if first {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                }
+                if first { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             })
             .unwrap();
         let Some((next_cookie, name)) = next else {
@@ -312,8 +253,7 @@ fn a_listing_ends_while_entries_are_renamed() {
         };
         cookie = next_cookie;
         if name != "." && name != ".." {
-            fs.mv(&format!("b/{name}"), &format!("b/{name}.bak"))
-                .unwrap();
+            fs.mv(&format!("b/{name}"), &format!("b/{name}.bak")).unwrap();
             seen.push(name);
         }
     }

@@ -14,10 +14,7 @@ use crate::common::tree::Tree;
 use crate::vfs::assert_refused;
 
 fn sample() -> Tree {
-    tree([
-        ("b", bucket([("k", value("v")), ("l", value("w"))])),
-        ("c", bucket([])),
-    ])
+    tree([("b", bucket([("k", value("v")), ("l", value("w"))])), ("c", bucket([]))])
 }
 
 // Proves T1.
@@ -62,22 +59,11 @@ fn edits_continue_after_a_commit() {
     fs.mv("b", "e").unwrap();
     assert_eq!(
         fs.pending(),
-        [
-            "moved\te/\t-\t-\tfrom b/",
-            "added\te/k\t-\t4\t",
-            "changed\te/new\t3\t5\t"
-        ]
+        ["moved\te/\t-\t-\tfrom b/", "added\te/k\t-\t4\t", "changed\te/new\t3\t5\t"]
     );
     let expected = tree([
         ("c", bucket([])),
-        (
-            "e",
-            bucket([
-                ("k", value("back")),
-                ("l", value("w")),
-                ("new", value("three")),
-            ]),
-        ),
+        ("e", bucket([("k", value("back")), ("l", value("w")), ("new", value("three"))])),
     ]);
     expected.assert_same(&fs.commit(), "committed");
     fs.mv("e", "b").unwrap();
@@ -111,10 +97,7 @@ fn a_discard_goes_back_to_the_last_commit() {
     fs.rm_r("c").unwrap();
     let forgotten = fs.vfs.discard().unwrap();
     let b = fs.at("b").unwrap();
-    assert!(
-        forgotten.names.contains(&(b, b"new".to_vec())),
-        "the kernel's entry is invalidated"
-    );
+    assert!(forgotten.names.contains(&(b, b"new".to_vec())), "the kernel's entry is invalidated");
     assert_eq!(fs.text("b/k"), "committed");
     assert_eq!(fs.ls("b"), ["k", "l"]);
     assert_eq!(fs.ls(""), ["b", "c"]);
@@ -126,28 +109,15 @@ fn a_discard_goes_back_to_the_last_commit() {
 fn a_commit_that_fails_leaves_the_database_and_the_edits() {
     let mut fs = Fs::new(&sample());
     fs.save("b/k", "edited").unwrap();
-    fs.disk.fail(Fail {
-        at: 0,
-        through: 10,
-        errno: Errno::NOSPC.raw_os_error(),
-    });
+    fs.disk.fail(Fail { at: 0, through: 10, errno: Errno::NOSPC.raw_os_error() });
     match fs.try_commit() {
         Err(CommitError::NotCommitted(_)) => {}
         other => panic!("{other:?}"),
     }
-    sample().assert_same(
-        &crate::common::read::read(&fs.disk.snapshot()).tree,
-        "the database",
-    );
-    assert_eq!(
-        (fs.text("b/k"), fs.pending().len()),
-        ("edited".to_owned(), 1)
-    );
+    sample().assert_same(&crate::common::read::read(&fs.disk.snapshot()).tree, "the database");
+    assert_eq!((fs.text("b/k"), fs.pending().len()), ("edited".to_owned(), 1));
     fs.disk.reset();
-    assert_eq!(
-        fs.commit().value(&[b"b".to_vec()], b"k"),
-        Some(&b"edited"[..])
-    );
+    assert_eq!(fs.commit().value(&[b"b".to_vec()], b"k"), Some(&b"edited"[..]));
 }
 
 // Proves T9.
@@ -159,10 +129,7 @@ fn edits_are_refused_after_stop_edits() {
     assert_refused!(fs.save("b/k", "too late"), Error::EditsStopped);
     assert_refused!(fs.mkdir("d"), Error::EditsStopped);
     assert_eq!(fs.text("b/k"), "edited");
-    assert_eq!(
-        fs.commit().value(&[b"b".to_vec()], b"k"),
-        Some(&b"edited"[..])
-    );
+    assert_eq!(fs.commit().value(&[b"b".to_vec()], b"k"), Some(&b"edited"[..]));
 }
 
 // Proves T6.
@@ -170,10 +137,7 @@ fn edits_are_refused_after_stop_edits() {
 fn every_edit_is_journaled_before_it_is_acknowledged() {
     let fs = Fs::new(&sample());
     fs.keep_journal();
-    assert!(
-        fs.journal().is_none(),
-        "nothing is kept while nothing is staged"
-    );
+    assert!(fs.journal().is_none(), "nothing is kept while nothing is staged");
     let edits: [&dyn Fn(&Fs); 7] = [
         &|fs| _ = fs.save("b/k", "edited").unwrap(),
         &|fs| _ = fs.mkdir("c/sub").unwrap(),
@@ -202,10 +166,7 @@ fn after_a_commit_the_journal_starts_from_it() {
     fs.save("b/text", "two\n").unwrap();
     fs.save("b/json", "{\"a\":2}\n").unwrap();
     let committed = fs.commit();
-    assert_eq!(
-        committed.value(&[b"b".to_vec()], b"text"),
-        Some(&b"two"[..])
-    );
+    assert_eq!(committed.value(&[b"b".to_vec()], b"text"), Some(&b"two"[..]));
     assert!(fs.journal().is_none());
 
     let text = fs.at("b/text").unwrap();
@@ -218,11 +179,7 @@ fn after_a_commit_the_journal_starts_from_it() {
     fs.save("b/new", "x").unwrap();
     let journal = fs.journal().unwrap();
     for at in 0..2 {
-        journal.fail(Fail {
-            at,
-            through: 5,
-            errno: Errno::NOSPC.raw_os_error(),
-        });
+        journal.fail(Fail { at, through: 5, errno: Errno::NOSPC.raw_os_error() });
         assert!(append(&fs, text, b"three\n").is_err(), "at {at}");
         journal.reset();
         assert_eq!(fs.recover().pending(), fs.pending(), "at {at}");
@@ -334,8 +291,5 @@ fn after_a_failed_sync_there_is_a_new_journal() {
     assert_eq!(again.text("b/second"), "two");
 
     storage.fail_syncs(2);
-    assert!(
-        !fs.vfs.has_safe_journal(),
-        "the content of the disk is unknown"
-    );
+    assert!(!fs.vfs.has_safe_journal(), "the content of the disk is unknown");
 }

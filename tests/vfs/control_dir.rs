@@ -9,14 +9,7 @@ use crate::vfs::assert_refused;
 
 fn sample() -> Tree {
     tree([
-        (
-            "b",
-            bucket([
-                ("json", value("{\"a\":1}")),
-                ("k", value("v")),
-                ("old", value("12345")),
-            ]),
-        ),
+        ("b", bucket([("json", value("{\"a\":1}")), ("k", value("v")), ("old", value("12345"))])),
         ("c", bucket([])),
     ])
 }
@@ -26,10 +19,7 @@ fn sample() -> Tree {
 fn the_control_directory_exists_and_is_not_listed() {
     let fs = Fs::new(&sample());
     assert_eq!(fs.ls(""), ["b", "c"]);
-    assert_eq!(
-        fs.ls(".boltfs"),
-        ["base", "control", "damage", "decoded", "info", "pending"]
-    );
+    assert_eq!(fs.ls(".boltfs"), ["base", "control", "damage", "decoded", "info", "pending"]);
     assert_eq!(fs.ls(".boltfs/base"), ["b", "c"]);
     assert_refused!(fs.at(".boltfs/none"), Error::NotFound);
     assert_refused!(fs.at(".boltfs/base/.boltfs"), Error::NotFound);
@@ -142,14 +132,8 @@ fn info_is_json() {
     fs.save("b/new", "x").unwrap();
     let info: serde_json::Value = serde_json::from_str(&fs.text(".boltfs/info")).unwrap();
     assert_eq!(info["database"], "/some/db");
-    assert_eq!(
-        (&info["page_size"], &info["pending"]),
-        (&4096.into(), &1.into())
-    );
-    assert_eq!(
-        (&info["read_only"], &info["raw"]),
-        (&false.into(), &false.into())
-    );
+    assert_eq!((&info["page_size"], &info["pending"]), (&4096.into(), &1.into()));
+    assert_eq!((&info["read_only"], &info["raw"]), (&false.into(), &false.into()));
     assert_eq!(info["pid"], std::process::id());
     for field in ["txid", "meta", "file_size", "pages"] {
         assert!(info[field].is_u64(), "{field}: {info}");

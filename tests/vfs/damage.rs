@@ -48,10 +48,7 @@ fn a_damaged_listing_ends_in_an_error() {
 #[test]
 fn the_rest_of_a_damaged_bucket_can_be_edited() {
     let mut fs = with_zeroed_leaf();
-    assert_eq!(
-        (fs.text("bad/a"), fs.text("bad/z")),
-        ("v".to_owned(), "v".to_owned())
-    );
+    assert_eq!((fs.text("bad/a"), fs.text("bad/z")), ("v".to_owned(), "v".to_owned()));
     for path in ["bad/m", "bad/o"] {
         match fs.at(path) {
             Err(Error::Damaged(boltfs::bolt::Error::Page { damage, .. })) => {
@@ -118,10 +115,7 @@ fn a_long_name_next_to_a_zeroed_page_is_found() {
     build.at(leaves[1])[..512].fill(0);
     let fs = Fs::over(build.file(), options());
     let path_of = |key: &[u8]| {
-        format!(
-            "bad/{}",
-            String::from_utf8(name::encode(key, Parent::Other)).unwrap()
-        )
+        format!("bad/{}", String::from_utf8(name::encode(key, Parent::Other)).unwrap())
     };
     assert_eq!(fs.text(&path_of(&long)), "long");
     // Another long name could belong to a key on the unreadable page.
@@ -150,11 +144,7 @@ fn unordered_keys_are_listed_once() {
         end.unwrap();
         names.sort();
         let expected = ["0", "aa", "b", "c", "m", "mm", "n", "o", "q", "z"];
-        assert_eq!(
-            names,
-            expected.map(|name| name.as_bytes().to_vec()),
-            "batches of {batch_size}"
-        );
+        assert_eq!(names, expected.map(|name| name.as_bytes().to_vec()), "batches of {batch_size}");
     }
 }
 
@@ -168,13 +158,8 @@ fn a_continued_listing_survives_a_shared_page() {
     let between = leaf(&mut build, [b"d", b"e"]);
     let last = leaf(&mut build, [b"x", b"y"]);
     // A seek for the keys of the shared page leads to its second position.
-    let branch = build.branch(&[
-        (b"a", first),
-        (b"c", twice),
-        (b"d", between),
-        (b"m", twice),
-        (b"x", last),
-    ]);
+    let branch =
+        build.branch(&[(b"a", first), (b"c", twice), (b"d", between), (b"m", twice), (b"x", last)]);
     build.root = build.leaf(&[paged(b"bucket", branch)]);
     let file = build.file();
     for batch_size in [1, 2, 3, 5, 100] {
@@ -182,11 +167,7 @@ fn a_continued_listing_survives_a_shared_page() {
         let (names, end) = fs.list(fs.at("bucket").unwrap(), batch_size);
         end.unwrap();
         let expected = ["a", "b", "m", "n", "d", "e", "x", "y"];
-        assert_eq!(
-            names,
-            expected.map(|name| name.as_bytes().to_vec()),
-            "batches of {batch_size}"
-        );
+        assert_eq!(names, expected.map(|name| name.as_bytes().to_vec()), "batches of {batch_size}");
     }
 }
 
@@ -225,28 +206,19 @@ fn misplaced_keys_cannot_be_edited() {
     // An edit would go to another page, and the listing would keep showing the old value.
     assert_refused!(fs.vfs.write(ino(b"q"), 0, b"edited"), Error::Damaged(_));
     assert_refused!(fs.truncate(ino(b"q"), 0), Error::Damaged(_));
-    assert_refused!(
-        fs.vfs.create(ino(b"r"), b"new", 0o600, 0, 0),
-        Error::Damaged(_)
-    );
+    assert_refused!(fs.vfs.create(ino(b"r"), b"new", 0o600, 0, 0), Error::Damaged(_));
     assert_refused!(fs.vfs.unlink(ino(b"r"), b"k"), Error::Damaged(_));
     assert_refused!(fs.rm("bucket/q"), Error::Damaged(_));
     assert_refused!(fs.mv("bucket/q", "bucket/z"), Error::Damaged(_));
     assert_refused!(fs.mv("bucket/m", "bucket/q"), Error::Damaged(_));
-    assert_refused!(
-        fs.vfs.unlink(fs.at("bucket").unwrap(), b"q"),
-        Error::Damaged(_)
-    );
+    assert_refused!(fs.vfs.unlink(fs.at("bucket").unwrap(), b"q"), Error::Damaged(_));
     assert_eq!(fs.read("bucket/q").unwrap(), b"lost");
     assert_eq!(fs.pending(), [""; 0]);
     // Correctly placed keys can still be edited.
     fs.save("bucket/n", "edited").unwrap();
     assert_eq!(fs.text("bucket/n"), "edited");
     match fs.try_commit() {
-        Ok(()) => assert_eq!(
-            Fs::over(fs.disk.bytes(), options()).text("bucket/n"),
-            "edited"
-        ),
+        Ok(()) => assert_eq!(Fs::over(fs.disk.bytes(), options()).text("bucket/n"), "edited"),
         Err(_) => assert_eq!(fs.disk.bytes(), file),
     }
 }
@@ -264,10 +236,7 @@ fn a_misplaced_key_is_never_duplicated() {
     checked.vfs.note_disordered(&[b"bad".to_vec()]);
     assert!(checked.read("bad/aaaa").is_ok());
     let bad = checked.at("bad").unwrap();
-    assert_refused!(
-        checked.vfs.create(bad, b"aaaa", 0o600, 0, 0),
-        Error::Damaged(_)
-    );
+    assert_refused!(checked.vfs.create(bad, b"aaaa", 0o600, 0, 0), Error::Damaged(_));
     assert_refused!(checked.mkdir("bad/aaaa"), Error::Damaged(_));
     assert_refused!(checked.rm("bad/aaaa"), Error::Damaged(_));
     assert_refused!(checked.mv("bad/key-000", "bad/aaaa"), Error::Damaged(_));
@@ -278,10 +247,7 @@ fn a_misplaced_key_is_never_duplicated() {
     late.vfs.create(bad, b"aaaa", 0o600, 0, 0).unwrap();
     late.vfs.note_disordered(&[b"bad".to_vec()]);
     let why = late.try_commit().unwrap_err().to_string();
-    assert!(
-        why.contains("holds a key that belongs to another page"),
-        "{why}"
-    );
+    assert!(why.contains("holds a key that belongs to another page"), "{why}");
     assert_eq!(late.disk.bytes(), file);
     late.rm("bad/aaaa").unwrap();
     assert_eq!(late.pending(), [""; 0]);
@@ -299,10 +265,7 @@ fn every_damaged_fixture_can_be_walked_and_cleared() {
         let Ok(dir) = fs.at(path) else { return };
         let (names, _) = fs.list(dir, 5);
         for name in names {
-            let path = format!(
-                "{path}/{}",
-                String::from_utf8(name).expect("a name is text")
-            );
+            let path = format!("{path}/{}", String::from_utf8(name).expect("a name is text"));
             match fs.stat(&path) {
                 Ok(attr) if attr.kind == boltfs::fs::overlay::NodeKind::Directory && depth < 40 => {
                     clear(fs, &path, depth + 1);
@@ -365,10 +328,7 @@ fn each_place_is_noted_once_with_its_bucket() {
     assert_eq!(fs.vfs.damage(), lines);
     // The result of a check is accepted only once.
     let check_findings = || [(Some(9), "known".to_owned()), (None, "new".to_owned())].into_iter();
-    assert!(
-        fs.text(".boltfs/damage")
-            .contains("\nNot all of the database was looked at yet.")
-    );
+    assert!(fs.text(".boltfs/damage").contains("\nNot all of the database was looked at yet."));
     assert!(fs.vfs.note_check(check_findings(), 2));
     assert!(!fs.vfs.note_check(check_findings(), 2));
     // A finding of the check replaces the earlier note about the same page.

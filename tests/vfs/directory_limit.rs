@@ -36,9 +36,8 @@ fn a_bucket_past_the_limit_is_neither_damaged_nor_empty() {
     let name = |number: u32| format!("{number:04}").into_bytes();
     let key = || [plain(b"k", b"v")];
     let group: Vec<_> = (0..1024).map(|n| inline(&name(n), &key())).collect();
-    let groups: Vec<_> = (0..MAX_SLOTS / 1024)
-        .map(|n| paged(&name(n), build.leaf(&group)))
-        .collect();
+    let groups: Vec<_> =
+        (0..MAX_SLOTS / 1024).map(|n| paged(&name(n), build.leaf(&group))).collect();
     let many = build.leaf(&groups);
     let [early, late] = [&b"early"[..], b"late"].map(|name| inline(name, &key()));
     build.root = build.leaf(&[early, late, paged(b"many", many)]);
@@ -49,20 +48,14 @@ fn a_bucket_past_the_limit_is_neither_damaged_nor_empty() {
     // The root, `.boltfs/base` and `early` count too.
     assert_eq!(visited, MAX_SLOTS - 3);
     let e = end.unwrap_err();
-    assert!(
-        e.to_string().contains("at most 2,097,152 directories"),
-        "{e}"
-    );
+    assert!(e.to_string().contains("at most 2,097,152 directories"), "{e}");
     fs.vfs.note(Ino::ROOT, &e);
     assert!(!fs.text(".boltfs/damage").contains("2,097,152"));
 
     assert_refused!(fs.at("late/k"), Error::TooManyDirectories);
     assert_refused!(fs.rmdir("late"), Error::TooManyDirectories);
     fs.mkdir("new").unwrap();
-    assert_refused!(
-        fs.rename("new", "late", RenameMode::Replace),
-        Error::TooManyDirectories
-    );
+    assert_refused!(fs.rename("new", "late", RenameMode::Replace), Error::TooManyDirectories);
     assert_eq!(fs.text("early/k"), "edited");
     fs.try_commit().unwrap();
 }
@@ -74,10 +67,7 @@ fn a_directory_of_etcd_past_the_limit_is_not_empty() {
     let mut build = Build::new(4096);
     let record = |number: u32| {
         let main = i64::from(number) + 2;
-        let key = RecordKey {
-            revision: Revision::first_of(main),
-            is_tombstone: false,
-        };
+        let key = RecordKey { revision: Revision::first_of(main), is_tombstone: false };
         let path = format!("/{number}{}/k", "/d".repeat(DEPTH as usize));
         let value = KeyValue {
             key: path.as_bytes(),

@@ -16,10 +16,7 @@ use crate::vfs::assert_refused;
 const KEEP_SIZE: i32 = FallocateFlags::KEEP_SIZE.bits().cast_signed();
 
 fn sample() -> Tree {
-    tree([(
-        "b",
-        bucket([("k", value("0123456789")), ("sub", bucket([]))]),
-    )])
+    tree([("b", bucket([("k", value("0123456789")), ("sub", bucket([]))]))])
 }
 
 // Proves F1.
@@ -27,10 +24,7 @@ fn sample() -> Tree {
 fn a_new_file_is_a_key_with_an_empty_value() {
     let mut fs = Fs::new(&sample());
     fs.create("b/new").unwrap();
-    assert_eq!(
-        (fs.text("b/new"), fs.stat("b/new").unwrap().size),
-        (String::new(), 0)
-    );
+    assert_eq!((fs.text("b/new"), fs.stat("b/new").unwrap().size), (String::new(), 0));
     assert_refused!(fs.create("b/new"), Error::Exists);
     assert_refused!(fs.create("b/k"), Error::Exists);
     assert_refused!(fs.create("b/k/x"), Error::NotDirectory);
@@ -59,10 +53,7 @@ fn writes_and_truncations_work_at_any_offset() {
     assert_eq!(fs.vfs.read(k, 4, 100, <[u8]>::to_vec).unwrap(), b"\0\0");
     assert_eq!(fs.vfs.read(k, 6, 100, <[u8]>::to_vec).unwrap(), b"");
     assert_eq!(fs.vfs.read(k, u64::MAX, 100, <[u8]>::to_vec).unwrap(), b"");
-    assert_eq!(
-        fs.commit().value(&[b"b".to_vec()], b"k"),
-        Some(&b"012x\0\0"[..])
-    );
+    assert_eq!(fs.commit().value(&[b"b".to_vec()], b"k"), Some(&b"012x\0\0"[..]));
 }
 
 // Proves F3.
@@ -111,10 +102,7 @@ fn a_directory_has_no_content() {
         assert!(fs.vfs.write(dir, 0, b"x").is_err());
         assert!(fs.truncate(dir, 0).is_err());
     }
-    assert_refused!(
-        fs.vfs.write(fs.at("b").unwrap(), 0, b"x"),
-        Error::IsDirectory
-    );
+    assert_refused!(fs.vfs.write(fs.at("b").unwrap(), 0, b"x"), Error::IsDirectory);
 }
 
 // Proves F5.
@@ -140,10 +128,7 @@ fn an_open_unlinked_file_works_and_is_not_stored() {
     fs.vfs.write(other, 0, b"lost").unwrap();
     fs.vfs.forget(k);
     fs.vfs.forget(other);
-    assert_eq!(
-        fs.commit().value(&[b"b".to_vec()], b"k"),
-        Some(&b"third"[..])
-    );
+    assert_eq!(fs.commit().value(&[b"b".to_vec()], b"k"), Some(&b"third"[..]));
 }
 
 #[test]
@@ -161,10 +146,7 @@ fn forget_keeps_linked_nodes() {
         "b",
         bucket([
             ("new", value("kept")),
-            (
-                "sub",
-                bucket([("deep", value("kept")), ("k", value("kept"))]),
-            ),
+            ("sub", bucket([("deep", value("kept")), ("k", value("kept"))])),
         ]),
     )]);
     expected.assert_same(&fs.commit(), "committed");
@@ -175,21 +157,9 @@ fn an_unknown_inode_number_is_refused() {
     let fs = Fs::new(&sample());
     let k = fs.at("b/k").unwrap();
     for number in [0, 15, 1000, 1024, 4096, u64::MAX, 1 << 63] {
-        assert_refused!(
-            fs.vfs.getattr(Ino(number)),
-            Error::Stale | Error::Damaged(_)
-        );
+        assert_refused!(fs.vfs.getattr(Ino(number)), Error::Stale | Error::Damaged(_));
     }
-    for number in [
-        0,
-        15,
-        1000,
-        4096,
-        k.0 + 1,
-        k.0 + (1 << 60),
-        k.0 | 1 << 40,
-        u64::MAX,
-    ] {
+    for number in [0, 15, 1000, 4096, k.0 + 1, k.0 + (1 << 60), k.0 | 1 << 40, u64::MAX] {
         let ino = Ino(number);
         let _ = fs.vfs.read(ino, 0, 10, <[u8]>::len);
         let _ = fs.vfs.lookup(ino, b"k");
@@ -200,9 +170,7 @@ fn an_unknown_inode_number_is_refused() {
     }
     let dir = fs.at("b").unwrap();
     for cookie in [3, 500, 4096, 1 << 40, 1 << 62, (1 << 62) + 9, u64::MAX] {
-        let _ = fs
-            .vfs
-            .readdir(dir, cookie, &mut |_| ControlFlow::Continue(()));
+        let _ = fs.vfs.readdir(dir, cookie, &mut |_| ControlFlow::Continue(()));
     }
     assert_eq!(fs.pending(), Vec::<String>::new());
 }
@@ -238,11 +206,7 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
     let pending = fs.pending();
     assert_eq!(pending, ["added\tb/new\t-\t7\t"]);
     for (number, edit) in edits.iter().enumerate() {
-        journal.fail(Fail {
-            at: 0,
-            through: 5,
-            errno: Errno::NOSPC.raw_os_error(),
-        });
+        journal.fail(Fail { at: 0, through: 5, errno: Errno::NOSPC.raw_os_error() });
         match edit() {
             Err(Error::Journal(e)) => assert_eq!(Errno::from_io_error(&e), Some(Errno::NOSPC)),
             other => panic!("edit {number}: {other:?}"),
@@ -250,10 +214,7 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
         journal.reset();
         assert_eq!(fs.pending(), pending, "edit {number}");
         assert_eq!(fs.ls("b"), ["k", "new", "sub"], "edit {number}");
-        assert_eq!(
-            (fs.text("b/k"), fs.text("b/new")),
-            ("value".into(), "content".into())
-        );
+        assert_eq!((fs.text("b/k"), fs.text("b/new")), ("value".into(), "content".into()));
         assert_eq!(fs.stat("b/k").unwrap().nlink, 1);
         assert_eq!(fs.recover().pending(), pending, "edit {number}");
     }

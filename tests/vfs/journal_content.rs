@@ -116,23 +116,14 @@ fn lost_content_is_an_error_and_not_committed() {
                 Err(Error::LostEdit(_)) => {}
                 other => panic!("{what}: {:?}", other.map(|bytes| bytes.len())),
             }
-            assert_eq!(
-                fs.text("b/short"),
-                "short",
-                "{what}: short content is in memory"
-            );
+            assert_eq!(fs.text("b/short"), "short", "{what}: short content is in memory");
             assert!(!fs.vfs.has_safe_journal(), "{what}");
             let e = fs.try_commit().expect_err(what);
             let message = e.to_string();
-            assert!(
-                message.contains("cannot read what was written to b/"),
-                "{what}: {message}"
-            );
+            assert!(message.contains("cannot read what was written to b/"), "{what}: {message}");
             assert_eq!(*fs.disk.snapshot().meta(), before, "{what}: committed");
             assert!(
-                fs.vfs
-                    .pending_count()
-                    .is_err_and(|e| matches!(e, bolt::Error::LostEdit { .. })),
+                fs.vfs.pending_count().is_err_and(|e| matches!(e, bolt::Error::LostEdit { .. })),
                 "{what}"
             );
 
@@ -148,10 +139,7 @@ fn lost_content_is_an_error_and_not_committed() {
             for n in 0..extra_edits {
                 fs.rm(&format!("b/behind{n}")).unwrap();
             }
-            assert!(
-                !fs.vfs.has_safe_journal(),
-                "{what}: a replay stops at the damage"
-            );
+            assert!(!fs.vfs.has_safe_journal(), "{what}: a replay stops at the damage");
             let committed = fs.commit();
             let value = committed.value(&[b"b".to_vec()], b"long").unwrap();
             assert!(value == [8; 300_000], "{what}");
@@ -239,15 +227,11 @@ fn committed_and_lost(commits: usize) -> Fs {
     fs.keep_journal();
     fs.save("b/json", indented_json("first", 2)).unwrap();
     fs.save("b/moved", indented_json("moved", 2)).unwrap();
-    fs.save("b/text", [&[b't'; 300][..], b"\n"].concat())
-        .unwrap();
+    fs.save("b/text", [&[b't'; 300][..], b"\n"].concat()).unwrap();
     let journal = fs.journal().unwrap();
     journal.refuse_maps();
     let tree = fs.commit();
-    assert_eq!(
-        value_at(&tree, "b", "json"),
-        Some(&compact_json("first")[..])
-    );
+    assert_eq!(value_at(&tree, "b", "json"), Some(&compact_json("first")[..]));
     assert_eq!(value_at(&tree, "b", "text"), Some(&[b't'; 300][..]));
     for number in 1..commits {
         fs.save("b/second", format!("{number}")).unwrap();
@@ -271,21 +255,11 @@ fn lost_content_is_taken_from_the_last_commit() {
         fs.mv("b/text", "b/to").unwrap();
         assert_eq!(
             fs.pending(),
-            [
-                "added\tb/other\t-\t5\t",
-                "deleted\tb/text\t300\t-\t",
-                "added\tb/to\t-\t300\t"
-            ]
+            ["added\tb/other\t-\t5\t", "deleted\tb/text\t300\t-\t", "added\tb/to\t-\t300\t"]
         );
         let tree = fs.commit();
-        assert_eq!(
-            value_at(&tree, "b", "json"),
-            Some(&compact_json("first")[..])
-        );
-        assert_eq!(
-            value_at(&tree, "b", "moved"),
-            Some(&compact_json("moved")[..])
-        );
+        assert_eq!(value_at(&tree, "b", "json"), Some(&compact_json("first")[..]));
+        assert_eq!(value_at(&tree, "b", "moved"), Some(&compact_json("moved")[..]));
         assert_eq!(value_at(&tree, "b", "to"), Some(&[b't'; 300][..]));
         assert_eq!(value_at(&tree, "b", "text"), None);
 
@@ -304,10 +278,7 @@ fn lost_content_is_taken_from_the_last_commit() {
         );
         for _ in 0..3 {
             let tree = fs.commit();
-            assert_eq!(
-                value_at(&tree, "b", "json"),
-                Some(&compact_json("again")[..])
-            );
+            assert_eq!(value_at(&tree, "b", "json"), Some(&compact_json("again")[..]));
             assert_eq!(value_at(&tree, "b", "moved"), None);
             assert_eq!(value_at(&tree, "b", "to"), Some(&[b'u'; 400][..]));
             assert_eq!(fs.pending(), Vec::<String>::new());
@@ -344,22 +315,13 @@ fn stored_values_do_not_depend_on_the_old_journal() {
 
     journal.set_len(0).unwrap();
     fs.save("b/json", indented_json("again", 4)).unwrap();
-    assert_eq!(
-        value_at(&fs.commit(), "b", "json"),
-        Some(&compact_json("again")[..])
-    );
+    assert_eq!(value_at(&fs.commit(), "b", "json"), Some(&compact_json("again")[..]));
     journal.write_all_at(&whole, 0).unwrap();
     fs.save("b/other", "other").unwrap();
     assert_eq!(fs.pending(), ["added\tb/other\t-\t5\t"]);
-    assert_eq!(
-        value_at(&fs.commit(), "b", "json"),
-        Some(&compact_json("again")[..])
-    );
+    assert_eq!(value_at(&fs.commit(), "b", "json"), Some(&compact_json("again")[..]));
     fs.save("b/json", indented_json("last", 4)).unwrap();
-    assert_eq!(
-        value_at(&fs.commit(), "b", "json"),
-        Some(&compact_json("last")[..])
-    );
+    assert_eq!(value_at(&fs.commit(), "b", "json"), Some(&compact_json("last")[..]));
 }
 
 /// A discard must not wait to read the content that it drops.

@@ -139,8 +139,7 @@ fn run_random_operation(fs: &Fs, rng: &mut Rng, dirs: &[&str], open: &mut Vec<In
         (11, _) => fs.rmdir(&source),
         (12, Ok(ino)) => {
             open.push(ino);
-            fs.vfs
-                .setxattr(ino, b"user.bbolt.sequence", b"77", SetXattr::Any)
+            fs.vfs.setxattr(ino, b"user.bbolt.sequence", b"77", SetXattr::Any)
         }
         _ => match open.last() {
             Some(&ino) => fs.vfs.write(ino, size, &content),

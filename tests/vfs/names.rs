@@ -9,10 +9,7 @@ use crate::vfs::assert_refused;
 
 fn tree_with_keys(keys: &[&[u8]]) -> Tree {
     let nodes = keys.iter().map(|key| (key.to_vec(), value("v")));
-    let sub = Tree {
-        seq: 0,
-        nodes: nodes.collect(),
-    };
+    let sub = Tree { seq: 0, nodes: nodes.collect() };
     tree([("b", Node::Bucket(sub))])
 }
 
@@ -53,18 +50,9 @@ fn every_key_is_found_by_the_name_it_is_listed_with() {
 #[test]
 fn names_without_a_key_are_refused() {
     let fs = Fs::new(&tree_with_keys(&[b"A", b"k"]));
-    for bad in [
-        "%41",
-        "a%2fb",
-        "%",
-        "%2Ex",
-        "0x41",
-        "0xAB",
-        "0x1",
-        "0x",
-        "tab\t",
-        "x%~0000000000000000",
-    ] {
+    for bad in
+        ["%41", "a%2fb", "%", "%2Ex", "0x41", "0xAB", "0x1", "0x", "tab\t", "x%~0000000000000000"]
+    {
         let path = format!("b/{bad}");
         assert_refused!(fs.at(&path), Error::NotFound);
         assert_refused!(fs.create(&path), Error::Invalid);
@@ -87,19 +75,14 @@ fn a_hashed_name_works_for_an_existing_key() {
     let key = "long ".repeat(100).into_bytes();
     let binary = vec![1; 500];
     let mut fs = Fs::new(&tree_with_keys(&[&key, &binary, b"k"]));
-    let path = |key: &[u8]| {
-        format!(
-            "b/{}",
-            String::from_utf8(name::encode(key, Parent::Other)).unwrap()
-        )
-    };
+    let path =
+        |key: &[u8]| format!("b/{}", String::from_utf8(name::encode(key, Parent::Other)).unwrap());
     for key in [&key, &binary] {
         let path = path(key);
         assert!(path.len() > 240, "{path}");
         assert_eq!(fs.text(&path), "v");
         fs.save(&path, "edited").unwrap();
-        fs.save_by_rename_from("b/temporary", &path, "renamed over")
-            .unwrap();
+        fs.save_by_rename_from("b/temporary", &path, "renamed over").unwrap();
         assert_eq!(fs.text(&path), "renamed over");
     }
     // A deleted key can be recreated by its hashed name, as a copy from `.boltfs/base` does.
@@ -171,8 +154,5 @@ fn the_name_of_the_control_directory_is_reserved_only_in_the_root() {
     assert_eq!(fs.ls(""), ["%2Eboltfs", "b"]);
     let committed = fs.commit();
     assert!(committed.bucket(&[b".boltfs".to_vec()]).is_some());
-    assert_eq!(
-        committed.value(&[b"b".to_vec()], b".boltfs"),
-        Some(&b"a key"[..])
-    );
+    assert_eq!(committed.value(&[b"b".to_vec()], b".boltfs"), Some(&b"a key"[..]));
 }

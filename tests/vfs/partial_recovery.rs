@@ -18,22 +18,16 @@ pub fn merge_into(fs: &Fs, killed: &Fs) -> Vec<Skipped> {
     let Some(journal) = killed.journal().map(|journal| journal.bytes()) else {
         return Vec::new();
     };
-    let merged = fs
-        .vfs
-        .merge_journal(&Reader::new(&journal).unwrap(), JournalBase::Changed);
+    let merged = fs.vfs.merge_journal(&Reader::new(&journal).unwrap(), JournalBase::Changed);
     assert_eq!((fs.pending().len(), merged.invalid), (0, 0));
     let origin = fs.vfs.origin(fs.vfs.snapshot().meta());
     let disk = MemDisk::default();
     Journal::write_all(&disk, origin, &merged.records).unwrap();
     let journal = disk.bytes();
     // The new journal must have the fingerprints for another partial recovery.
-    let again = fs
-        .vfs
-        .merge_journal(&Reader::new(&journal).unwrap(), JournalBase::Changed);
+    let again = fs.vfs.merge_journal(&Reader::new(&journal).unwrap(), JournalBase::Changed);
     assert!(again.skipped.is_empty(), "{:?}", again.skipped);
-    fs.vfs
-        .replay(&mut Reader::new(&journal).unwrap())
-        .expect("the merged journal fits");
+    fs.vfs.replay(&mut Reader::new(&journal).unwrap()).expect("the merged journal fits");
     merged.skipped
 }
 
@@ -135,10 +129,7 @@ fn edits_of_buckets_do_not_reach_what_the_application_has_added() {
     killed.save("taken/mine", "user").unwrap();
     let ids = killed.at("ids").unwrap();
     let sequence = b"user.bbolt.sequence";
-    killed
-        .vfs
-        .setxattr(ids, sequence, b"5", SetXattr::Any)
-        .unwrap();
+    killed.vfs.setxattr(ids, sequence, b"5", SetXattr::Any).unwrap();
     killed.save("ids/5", "user").unwrap();
 
     let ids = |keys| Node::Bucket(Tree { seq: 9, ..keys });
@@ -176,13 +167,7 @@ fn a_bucket_that_was_replaced_by_an_edited_copy_is_merged_key_by_key() {
     for (path, content) in [("b/1", "user"), ("b/2", &copy), ("b/3", &copy)] {
         killed.save(path, content).unwrap();
     }
-    let now = [
-        ("1", old),
-        ("2", old),
-        ("3", theirs),
-        ("4", old),
-        ("5", theirs),
-    ];
+    let now = [("1", old), ("2", old), ("3", theirs), ("4", old), ("5", theirs)];
     let (mut recovered, skipped) = recover_over(&killed, &users(&now));
     let expected = users(&[("1", "user"), ("2", old), ("3", theirs), ("5", theirs)]);
     expected.assert_same(&recovered.commit(), "the database");

@@ -17,8 +17,7 @@ fn fs_with_keys(count: usize) -> Fs {
     let mut keys = crate::common::Tree::default();
     for number in 0..count {
         let key = format!("key{number:04}");
-        keys.nodes
-            .insert(key.clone().into_bytes(), Node::Value(key.into_bytes()));
+        keys.nodes.insert(key.clone().into_bytes(), Node::Value(key.into_bytes()));
     }
     Fs::new(&tree([("b", Node::Bucket(keys))]))
 }
@@ -36,9 +35,8 @@ fn a_discard_racing_with_forget_keeps_committed_content() {
         }
         fs.commit();
         let b = fs.at("b").unwrap();
-        let nodes: Vec<Ino> = (0..KEYS)
-            .map(|number| fs.at(&format!("b/key{number:04}")).unwrap())
-            .collect();
+        let nodes: Vec<Ino> =
+            (0..KEYS).map(|number| fs.at(&format!("b/key{number:04}")).unwrap()).collect();
         let unlinked = AtomicBool::default();
         thread::scope(|scope| {
             let vfs = &fs.vfs;
@@ -197,11 +195,7 @@ fn a_slow_reader_blocks_no_other_operation() {
                     vfs.unlink(b, b"key0002").unwrap();
                     done.send(vfs.lookup(b, b"later").is_ok()).unwrap();
                 });
-                assert_eq!(
-                    others.recv_timeout(TIMEOUT),
-                    Ok(true),
-                    "other threads are blocked"
-                );
+                assert_eq!(others.recv_timeout(TIMEOUT), Ok(true), "other threads are blocked");
             }
             ControlFlow::Continue(())
         });
@@ -209,11 +203,7 @@ fn a_slow_reader_blocks_no_other_operation() {
     });
     // The listing shows the state at its start.
     assert_eq!(names, [".", "..", "new", "key0000", "key0001", "key0002"]);
-    let pending = [
-        "deleted\tb/key0002\t7\t-\t",
-        "added\tb/later\t-\t0\t",
-        "added\tb/new\t-\t3\t",
-    ];
+    let pending = ["deleted\tb/key0002\t7\t-\t", "added\tb/later\t-\t0\t", "added\tb/new\t-\t3\t"];
     assert_eq!(fs.pending(), pending);
     fs.commit();
 }
@@ -221,10 +211,8 @@ fn a_slow_reader_blocks_no_other_operation() {
 // Proves C14.
 #[test]
 fn readers_do_not_wait_for_a_commit() {
-    let mut fs = Fs::with(
-        &tree([("b", bucket([("k", value("value"))])), ("c", bucket([]))]),
-        options(),
-    );
+    let mut fs =
+        Fs::with(&tree([("b", bucket([("k", value("value"))])), ("c", bucket([]))]), options());
     fs.save("b/new", "new").unwrap();
     let c = fs.at("c").unwrap();
     // The commit stays in progress while this closure runs.

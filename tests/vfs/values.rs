@@ -30,9 +30,7 @@ fn commit_edit(key: &str, edit: impl Fn(&Fs)) -> (String, Option<String>) {
     let line = fs.pending().into_iter().find(is_about_key);
     let warning = line.map(|line| line.rsplit('\t').next().unwrap_or_default().to_owned());
     let committed = fs.commit();
-    let stored = committed
-        .value(&[b"b".to_vec()], key.as_bytes())
-        .unwrap_or(b"(none)");
+    let stored = committed.value(&[b"b".to_vec()], key.as_bytes()).unwrap_or(b"(none)");
     (String::from_utf8_lossy(stored).into_owned(), warning)
 }
 
@@ -76,30 +74,21 @@ fn assert_saves(key: &str, content: &str, stored: &str, warning: Option<&str>) {
 fn json_is_shown_indented_and_other_values_unchanged() {
     let fs = Fs::new(&sample());
     assert_eq!(fs.text("b/compact"), SHOWN);
-    assert_eq!(
-        fs.text("b/python"),
-        "{\n  \"a\": 1,\n  \"b\": [\n    2,\n    3\n  ]\n}\n"
-    );
+    assert_eq!(fs.text("b/python"), "{\n  \"a\": 1,\n  \"b\": [\n    2,\n    3\n  ]\n}\n");
     assert_eq!(fs.text("b/odd"), "{ \"a\":1 }");
     assert_eq!(fs.text("b/text"), "3.5.0");
     assert_eq!(fs.read("b/binary").unwrap(), b"\x00\x01\n");
     for key in fs.ls("b") {
         let path = format!("b/{key}");
         let size = fs.stat(&path).unwrap().size;
-        assert_eq!(
-            size,
-            fs.read(&path).unwrap().len() as u64,
-            "{key}: size and content differ"
-        );
+        assert_eq!(size, fs.read(&path).unwrap().len() as u64, "{key}: size and content differ");
     }
 }
 
 // Proves V4.
 #[test]
 fn saving_what_was_read_changes_nothing() {
-    for key in [
-        "binary", "bytes", "compact", "line", "odd", "python", "text",
-    ] {
+    for key in ["binary", "bytes", "compact", "line", "odd", "python", "text"] {
         let path = format!("b/{key}");
         let (_, warning) = commit_edit(key, |fs| {
             let content = fs.read(&path).unwrap();
@@ -221,25 +210,10 @@ fn json_with_rewritten_escapes_has_a_warning() {
 #[test]
 fn json_keeps_the_style_of_its_key() {
     let changed = SHOWN.replace("\"a\"", "\"b\"");
-    assert_saves(
-        "compact",
-        &changed,
-        &STORED.replace("\"a\"", "\"b\""),
-        Some(""),
-    );
+    assert_saves("compact", &changed, &STORED.replace("\"a\"", "\"b\""), Some(""));
     assert_saves("compact", "[1, 2]", "[1,2]", Some(""));
-    assert_saves(
-        "python",
-        "{\"a\":1,\n\"b\":[]}",
-        "{\"a\": 1, \"b\": []}\n",
-        Some(""),
-    );
-    assert_saves(
-        "odd",
-        "{\n  \"a\": 2\n}\n",
-        "{\n  \"a\": 2\n}",
-        Some("final newline left off"),
-    );
+    assert_saves("python", "{\"a\":1,\n\"b\":[]}", "{\"a\": 1, \"b\": []}\n", Some(""));
+    assert_saves("odd", "{\n  \"a\": 2\n}\n", "{\n  \"a\": 2\n}", Some("final newline left off"));
 }
 
 // Proves V6.
@@ -265,12 +239,7 @@ fn windows_encodings_and_line_ends_are_converted_back() {
     assert_saves("text", &with_bom("3.6.0\r\n"), "3.6.0", kept);
     assert_saves("line", "a line\r\n", "a line\n", None);
     assert_saves("line", "other\r\n", "other\n", Some("line ends as before"));
-    assert_saves(
-        "compact",
-        &with_bom(&SHOWN.replace('\n', "\r\n")),
-        STORED,
-        None,
-    );
+    assert_saves("compact", &with_bom(&SHOWN.replace('\n', "\r\n")), STORED, None);
     let edited = with_bom(&SHOWN.replace("\"a\"", "\"b\""));
     assert_saves("compact", &edited, &STORED.replace("\"a\"", "\"b\""), kept);
     let new = with_bom("new");
@@ -278,10 +247,7 @@ fn windows_encodings_and_line_ends_are_converted_back() {
 
     let utf16 = |text: &str| {
         let units = with_bom(text).encode_utf16().collect::<Vec<_>>();
-        units
-            .into_iter()
-            .flat_map(u16::to_le_bytes)
-            .collect::<Vec<_>>()
+        units.into_iter().flat_map(u16::to_le_bytes).collect::<Vec<_>>()
     };
     let save_utf16 = |key: &str, content: &str| {
         commit_edit(key, |fs| {
@@ -299,12 +265,7 @@ fn windows_encodings_and_line_ends_are_converted_back() {
 #[test]
 fn one_newline_at_the_end_of_a_text_without_one_is_left_off() {
     assert_saves("text", "3.6.0\n", "3.6.0", Some("final newline left off"));
-    assert_saves(
-        "text",
-        "3.6.0\n\n",
-        "3.6.0\n",
-        Some("final newline left off"),
-    );
+    assert_saves("text", "3.6.0\n\n", "3.6.0\n", Some("final newline left off"));
     assert_saves("text", "3.6.0", "3.6.0", Some(""));
     assert_saves("line", "other\n", "other\n", Some(""));
     assert_saves("line", "other", "other", Some(""));
@@ -349,25 +310,15 @@ fn a_new_key_gets_what_was_written() {
 // Proves V10.
 #[test]
 fn a_moved_value_keeps_its_bytes() {
-    for key in [
-        "binary", "bytes", "compact", "line", "odd", "python", "text",
-    ] {
-        let before = sample()
-            .value(&[b"b".to_vec()], key.as_bytes())
-            .unwrap()
-            .to_vec();
+    for key in ["binary", "bytes", "compact", "line", "odd", "python", "text"] {
+        let before = sample().value(&[b"b".to_vec()], key.as_bytes()).unwrap().to_vec();
         let (stored, _) = commit_edit("moved", |fs| fs.mv(&format!("b/{key}"), "b/moved").unwrap());
         assert_eq!(stored, String::from_utf8_lossy(&before), "{key}");
         // The same holds for a move over a key with another style.
         for other in ["compact", "python", "text"] {
-            let (stored, _) = commit_edit(other, |fs| {
-                fs.mv(&format!("b/{key}"), &format!("b/{other}")).unwrap()
-            });
-            assert_eq!(
-                stored,
-                String::from_utf8_lossy(&before),
-                "{key} over {other}"
-            );
+            let (stored, _) =
+                commit_edit(other, |fs| fs.mv(&format!("b/{key}"), &format!("b/{other}")).unwrap());
+            assert_eq!(stored, String::from_utf8_lossy(&before), "{key} over {other}");
         }
     }
     // A moved value that is then edited keeps its style.
@@ -385,10 +336,7 @@ fn a_value_that_is_brought_back_keeps_its_bytes() {
     let content = sample();
     let mut fs = Fs::new(&content);
     let keys = fs.ls("b");
-    let shown: Vec<_> = keys
-        .iter()
-        .map(|key| fs.read(&format!("b/{key}")).unwrap())
-        .collect();
+    let shown: Vec<_> = keys.iter().map(|key| fs.read(&format!("b/{key}")).unwrap()).collect();
     for change in ["value", "key", "bucket"] {
         for key in &keys {
             if change == "value" {
@@ -409,10 +357,8 @@ fn a_value_that_is_brought_back_keeps_its_bytes() {
         }
         let now = fs.commit();
         for key in &keys {
-            let value = |tree: &Tree| {
-                tree.value(&[b"b".to_vec()], key.as_bytes())
-                    .map(<[u8]>::to_vec)
-            };
+            let value =
+                |tree: &Tree| tree.value(&[b"b".to_vec()], key.as_bytes()).map(<[u8]>::to_vec);
             assert_eq!(value(&now), value(&content), "{key} after its {change}");
         }
     }
@@ -459,10 +405,7 @@ fn raw_shows_and_stores_the_bytes() {
     std::sync::Arc::make_mut(&mut raw.view).raw = true;
     let mut fs = Fs::with(&sample(), raw);
     for key in fs.ls("b") {
-        let stored = sample()
-            .value(&[b"b".to_vec()], key.as_bytes())
-            .unwrap()
-            .to_vec();
+        let stored = sample().value(&[b"b".to_vec()], key.as_bytes()).unwrap().to_vec();
         assert_eq!(fs.read(&format!("b/{key}")).unwrap(), stored);
     }
     let contents = [
@@ -480,15 +423,7 @@ fn raw_shows_and_stores_the_bytes() {
         .into_iter()
         .map(|line| line.rsplit('\t').next().unwrap_or_default().to_owned())
         .collect();
-    assert_eq!(
-        warnings,
-        [
-            "ends in a newline",
-            "",
-            "no longer JSON",
-            "ends in a newline"
-        ]
-    );
+    assert_eq!(warnings, ["ends in a newline", "", "no longer JSON", "ends in a newline"]);
     let committed = fs.commit();
     for (key, content) in contents {
         assert_eq!(

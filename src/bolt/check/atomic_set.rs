@@ -23,9 +23,7 @@ impl AtomicPageSet {
     /// Creates an empty set for pages below `end`.
     pub(super) fn new(end: u64) -> AtomicPageSet {
         let blocks = end.div_ceil(BLOCK);
-        AtomicPageSet {
-            blocks: (0..blocks).map(|_| OnceLock::new()).collect(),
-        }
+        AtomicPageSet { blocks: (0..blocks).map(|_| OnceLock::new()).collect() }
     }
 
     /// Adds a page; `false` if it was a member already, or is not below the bound.

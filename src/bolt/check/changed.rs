@@ -42,10 +42,7 @@ pub fn check_changed_since(
     report: &Report,
     pages_written: u64,
 ) -> Result<PageSet, String> {
-    let proof = report
-        .free
-        .as_ref()
-        .filter(|free| free.applies_to(base.meta()));
+    let proof = report.free.as_ref().filter(|free| free.applies_to(base.meta()));
     let leaves = proof.map(FreePages::plain_leaves);
     check(now, base, &report.reachable, leaves, pages_written)
 }
@@ -60,20 +57,10 @@ fn check(
     let mut findings = Findings::default();
     let list = StoredFreelist::read(now, &mut findings);
     fail_on_error(&findings)?;
-    let threads = if pages_written < MIN_PAGES_FOR_THREADS {
-        1
-    } else {
-        cpu_count()
-    };
+    let threads = if pages_written < MIN_PAGES_FOR_THREADS { 1 } else { cpu_count() };
     let in_now = walk(now, &list, known, None, threads)?;
     let no_list = StoredFreelist::default();
-    let in_base = walk(
-        base,
-        &no_list,
-        &in_now.skipped_roots,
-        leaves_of_base,
-        threads,
-    )?;
+    let in_base = walk(base, &no_list, &in_now.skipped_roots, leaves_of_base, threads)?;
     // The walk of `base` stops at the subtrees that `now` keeps. If it misses one, that one lies
     // inside another, and `now` reaches it twice: directly, and through the other.
     let twice = difference(&in_now.skipped_roots, &in_base.skipped_roots);
@@ -109,10 +96,8 @@ fn walk(
     checked_leaves: Option<&PageSet>,
     threads: usize,
 ) -> Result<Reached, String> {
-    let new_context = || WalkContext {
-        checked_leaves,
-        ..WalkContext::skipping(snapshot, list, Some(known))
-    };
+    let new_context =
+        || WalkContext { checked_leaves, ..WalkContext::skipping(snapshot, list, Some(known)) };
     let mut context = new_context();
     if threads == 1 || walk_in_parallel(&context, threads, &mut |_| {}).is_none() {
         context = new_context();

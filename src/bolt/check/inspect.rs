@@ -64,11 +64,7 @@ fn read_item<'a>(page: &Page<'a>, index: usize) -> Result<Item<'a>> {
         })
     } else {
         let key = page.child(index)?.key;
-        Ok(Item {
-            key,
-            len: key.len(),
-            flags: None,
-        })
+        Ok(Item { key, len: key.len(), flags: None })
     }
 }
 
@@ -91,9 +87,8 @@ impl<'a> Walker<'_, 'a> {
             let last = scan.keys.last;
             let below = bounds.below;
             self.report(Kind::Unreadable, page.pgid(), || {
-                let to = below.map_or(String::new(), |key| {
-                    format!(", to before {},", show_key(key))
-                });
+                let to =
+                    below.map_or(String::new(), |key| format!(", to before {},", show_key(key)));
                 match last.map(show_key) {
                     Some(key) => {
                         format!("{e}; the keys after {key}{to} of this bucket cannot be read")
@@ -135,11 +130,7 @@ impl<'a> Walker<'_, 'a> {
     fn scan(&mut self, page: &Page<'a>) -> Scan<'a> {
         let data_start = page.headers_end();
         let mut scan = Scan {
-            layout: Layout {
-                next: data_start,
-                packed: true,
-                used: data_start,
-            },
+            layout: Layout { next: data_start, packed: true, used: data_start },
             keys: Keys::default(),
             buckets: 0,
             plain_keys: 0,
@@ -245,11 +236,7 @@ impl<'a> Walker<'_, 'a> {
 
     fn report_lost_element(&mut self, page: &Page<'a>, e: Error, last: Option<&[u8]>) {
         self.report(Kind::Unreadable, page.pgid(), || {
-            let what = if page.is_leaf() {
-                "this element"
-            } else {
-                "what is below it"
-            };
+            let what = if page.is_leaf() { "this element" } else { "what is below it" };
             match last {
                 Some(key) => format!("{e}, after {}; {what} cannot be read", show_key(key)),
                 None => format!("{e}; {what} cannot be read"),
@@ -259,12 +246,7 @@ impl<'a> Walker<'_, 'a> {
 
     /// Verifies that the keys ascend, fit the parent's keys, and are not empty (P1 to P3, P7).
     fn check_order(&mut self, pgid: u64, keys: &Keys<'_>, bounds: &Bounds<'_>) {
-        if let Some(Offender {
-            index,
-            key,
-            previous,
-        }) = keys.offender
-        {
+        if let Some(Offender { index, key, previous }) = keys.offender {
             let more = keys.out_of_order - 1;
             self.report(Kind::KeyOrder, pgid, || {
                 let a = show_key(key);
@@ -416,11 +398,7 @@ impl<'a> Keys<'a> {
         match self.last {
             Some(last) if last >= key => {
                 self.out_of_order += 1;
-                self.offender.get_or_insert(Offender {
-                    index,
-                    key,
-                    previous: last,
-                });
+                self.offender.get_or_insert(Offender { index, key, previous: last });
             }
             Some(_) => {}
             None => self.first = Some(key),

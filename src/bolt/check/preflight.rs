@@ -105,9 +105,7 @@ impl StoredFreelist {
         if (FIRST_DATA_PAGE..pages).contains(&pgid) {
             list.run = pgid..pgid + 1;
         }
-        let ids = snapshot
-            .run(pgid)
-            .and_then(|(header, _)| Ok((header, snapshot.freelist()?)));
+        let ids = snapshot.run(pgid).and_then(|(header, _)| Ok((header, snapshot.freelist()?)));
         let (header, ids) = match ids {
             Ok((header, Some(ids))) => (header, ids),
             Ok((_, None)) => return list,
@@ -157,12 +155,7 @@ struct InvalidIds {
 impl InvalidIds {
     /// Reports the invalid IDs of the freelist on page `pgid`. `hwm` is the high-water mark.
     fn report(&self, pgid: u64, hwm: u64, findings: &mut Findings) {
-        let InvalidIds {
-            outside,
-            first_outside,
-            duplicates,
-            own_pages,
-        } = self;
+        let InvalidIds { outside, first_outside, duplicates, own_pages } = self;
         let mut add =
             |kind, text: String| findings.add(kind, || (Place::Freelist, Some(pgid), text));
         if let Some(first) = first_outside {
@@ -183,10 +176,7 @@ impl InvalidIds {
             add(Kind::FreelistTwice, text);
         }
         if !own_pages.is_empty() {
-            let text = format!(
-                "page {pgid} lists pages of its own: {}",
-                show_pages(own_pages)
-            );
+            let text = format!("page {pgid} lists pages of its own: {}", show_pages(own_pages));
             add(Kind::FreelistLive, text);
         }
     }
@@ -236,10 +226,7 @@ pub(super) fn check_metas(snapshot: &Snapshot, findings: &mut Findings) {
 
 /// Opens the state of the meta page in `slot`.
 pub(super) fn open_slot(snapshot: &Snapshot, slot: u8) -> crate::bolt::Result<Snapshot> {
-    let options = OpenOptions {
-        meta: Some(slot),
-        allow_truncated: false,
-    };
+    let options = OpenOptions { meta: Some(slot), allow_truncated: false };
     Snapshot::open(snapshot.map().clone(), options)
 }
 

@@ -110,10 +110,7 @@ impl Kind {
     /// Returns true if the stored freelist is wrong and must not be carried into the next commit.
     pub fn condemns_freelist(self) -> bool {
         use Kind::*;
-        matches!(
-            self,
-            FreelistUnreadable | FreelistRange | FreelistTwice | FreelistLive
-        )
+        matches!(self, FreelistUnreadable | FreelistRange | FreelistTwice | FreelistLive)
     }
 
     /// Returns true if a page may have a second reference, or one that the check did not follow.
@@ -126,20 +123,14 @@ impl Kind {
     /// its next write. Rewriting the bucket with the same content repairs it.
     pub fn misshapes_bucket(self) -> bool {
         use Kind::*;
-        matches!(
-            self,
-            Hidden | BranchKey | LoneChild | EmptyLeaf | UnevenDepth | Inline
-        )
+        matches!(self, Hidden | BranchKey | LoneChild | EmptyLeaf | UnevenDepth | Inline)
     }
 
     /// Returns true if it is uncertain which pages are in use: orphaned pages may still hold
     /// content that can be salvaged.
     pub fn hides_pages(self) -> bool {
         use Kind::*;
-        matches!(
-            self,
-            Unreadable | Shared | Cycle | KeyOrder | EmptyKey | Overlap | Truncated
-        )
+        matches!(self, Unreadable | Shared | Cycle | KeyOrder | EmptyKey | Overlap | Truncated)
     }
 }
 
@@ -310,12 +301,7 @@ impl Findings {
             self.name_bytes += path_bytes(path);
         }
         self.kept_counts[rank] += 1;
-        self.kept.push(Finding {
-            kind,
-            place,
-            pgid,
-            text,
-        });
+        self.kept.push(Finding { kind, place, pgid, text });
     }
 
     /// Drops the last kept finding of this severity that is not the first of its kind.

@@ -74,12 +74,7 @@ pub(super) struct Bounds<'a> {
 
 impl Bounds<'_> {
     /// The bounds of a bucket's root page.
-    const ROOT: Bounds<'static> = Bounds {
-        first: None,
-        below: None,
-        level: 1,
-        inline: false,
-    };
+    const ROOT: Bounds<'static> = Bounds { first: None, below: None, level: 1, inline: false };
 }
 
 /// Facts about a page that are needed to walk its children.
@@ -201,10 +196,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             && let Some(bucket) = self.buckets.last_mut()
         {
             bucket.split = true;
-            tasks.push_back(Task {
-                frame,
-                bucket: *bucket,
-            });
+            tasks.push_back(Task { frame, bucket: *bucket });
         }
     }
 
@@ -229,11 +221,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 return false;
             };
             let next = frame.page.child(index + 1).ok().map(|c| c.key);
-            let below = if frame.facts.unsorted {
-                None
-            } else {
-                next.or(frame.bounds.below)
-            };
+            let below = if frame.facts.unsorted { None } else { next.or(frame.bounds.below) };
             let bounds = Bounds {
                 first: Some(child.key),
                 below,
@@ -357,20 +345,12 @@ impl<'g, 'a> Walker<'g, 'a> {
                 )
             });
         }
-        let bounds = Bounds {
-            inline: true,
-            ..Bounds::ROOT
-        };
+        let bounds = Bounds { inline: true, ..Bounds::ROOT };
         let facts = self.inspect(&page, bounds);
         if facts.buckets == 0 {
             return false;
         }
-        self.stack.push(Frame {
-            page,
-            next: 0,
-            bounds,
-            facts,
-        });
+        self.stack.push(Frame { page, next: 0, bounds, facts });
         true
     }
 
@@ -410,11 +390,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         let page = match self.context.snapshot.page(pgid) {
             Ok(page) => page,
             Err(e) => {
-                if let Error::Page {
-                    damage: Damage::OverflowPastEnd { overflow },
-                    ..
-                } = e
-                {
+                if let Error::Page { damage: Damage::OverflowPastEnd { overflow }, .. } = e {
                     // Its tail may still be there, after the pages in use.
                     let end = self.pages_in_file().min(pgid + 1 + u64::from(overflow));
                     let count = end.saturating_sub(hwm).min(MAX_DANGLING);
@@ -431,12 +407,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             }
             return false;
         }
-        self.stack.push(Frame {
-            page,
-            next: 0,
-            bounds,
-            facts,
-        });
+        self.stack.push(Frame { page, next: 0, bounds, facts });
         true
     }
 
@@ -591,8 +562,7 @@ impl Walker<'_, '_> {
     /// Adds a finding about the current bucket.
     pub(super) fn report(&mut self, kind: Kind, pgid: u64, text: impl FnOnce() -> String) {
         let buckets = &self.buckets;
-        self.findings
-            .add(kind, || (bucket_place(buckets), Some(pgid), text()));
+        self.findings.add(kind, || (bucket_place(buckets), Some(pgid), text()));
     }
 
     fn place(&self) -> Place {
@@ -616,11 +586,7 @@ fn bucket_place(buckets: &[BucketFrame<'_>]) -> Place {
     let mut path_bytes = 0;
     // The first bucket is the root bucket, which has no name.
     for bucket in buckets.iter().skip(1) {
-        let limit = if path_bytes < MAX_PATH {
-            MAX_NAME
-        } else {
-            SHORT_NAME
-        };
+        let limit = if path_bytes < MAX_PATH { MAX_NAME } else { SHORT_NAME };
         let name = bucket.name.get(..limit).unwrap_or(bucket.name);
         path_bytes += name.len();
         path.push(name.to_vec());

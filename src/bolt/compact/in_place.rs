@@ -48,8 +48,7 @@ pub fn compact_in_place(
         }
         let final_meta = *relocate(disk, &current, FIRST_DATA_PAGE, fill, each)?.meta();
         let truncate_error = |e| Error::io("truncate the file", e);
-        disk.set_len(needed_len(&final_meta)?)
-            .map_err(truncate_error)?;
+        disk.set_len(needed_len(&final_meta)?).map_err(truncate_error)?;
         disk.sync().map_err(truncate_error)?;
         Ok(final_meta)
     };
@@ -84,11 +83,8 @@ fn relocate(
     let old_len = size()?;
     let slot = other_slot(source.slot());
     let mut write = || -> Result<Meta, CommitError> {
-        let shape = Shape {
-            page_size: source.metas().page_size,
-            txid: next_transaction(source)?,
-            fill,
-        };
+        let shape =
+            Shape { page_size: source.metas().page_size, txid: next_transaction(source)?, fill };
         let content = content(source.root());
         let (meta, probes) = write_from(disk, shape, first_page, content, each)?;
         let need = needed_len(&meta)?;
@@ -108,17 +104,10 @@ fn relocate(
             let _ = disk.set_len(old_len);
         }
     })?;
-    let unknown_outcome = |why| CommitError::Unknown {
-        why,
-        shows: None,
-        txid: meta.txid,
-    };
+    let unknown_outcome = |why| CommitError::Unknown { why, shows: None, txid: meta.txid };
     write_meta(disk, meta, slot).map_err(unknown_outcome)?;
     let renew = || -> Result<Snapshot> {
-        let older = Meta {
-            txid: meta.txid - 1,
-            ..meta
-        };
+        let older = Meta { txid: meta.txid - 1, ..meta };
         write_meta(disk, older, other_slot(slot))?;
         let map = disk.map().map_err(|e| Error::io("map the file", e))?;
         Snapshot::open(map, OpenOptions::default())
@@ -129,11 +118,7 @@ fn relocate(
 /// Returns the next transaction ID. Its parity selects the meta slot, which must differ from the
 /// slot of `source`.
 fn next_transaction(source: &Snapshot) -> Result<u64> {
-    let after_next = source
-        .meta()
-        .txid
-        .checked_add(2)
-        .ok_or(Error::Limit(Limit::Transactions))?;
+    let after_next = source.meta().txid.checked_add(2).ok_or(Error::Limit(Limit::Transactions))?;
     let next = after_next - 1;
     let overwrites_source = next % 2 == u64::from(source.slot());
     Ok(if overwrites_source { after_next } else { next })
@@ -142,9 +127,7 @@ fn next_transaction(source: &Snapshot) -> Result<u64> {
 fn write_meta(disk: &dyn Disk, meta: Meta, slot: u8) -> Result<()> {
     let write_error = |e| Error::io(format!("write meta page {slot}"), e);
     let offset = u64::from(slot) * u64::from(meta.page_size);
-    disk.write_all_at(&meta.to_page(slot), offset)
-        .and_then(|()| disk.sync())
-        .map_err(write_error)
+    disk.write_all_at(&meta.to_page(slot), offset).and_then(|()| disk.sync()).map_err(write_error)
 }
 
 /// Verifies that no other program has modified or truncated the file, so the data read is valid.
@@ -167,7 +150,5 @@ fn verify_unchanged(
     } else {
         return Ok(());
     };
-    Err(CommitError::Changed {
-        what: what.to_owned(),
-    })
+    Err(CommitError::Changed { what: what.to_owned() })
 }

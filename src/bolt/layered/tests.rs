@@ -40,11 +40,7 @@ fn commit_edits(disk: &dyn Disk, base: &Snapshot, first: u32) {
         let value = vec![first as u8; 3000];
         Ok((n.to_be_bytes().to_vec().into(), Edit::Put(value.into())))
     }));
-    let edit = Edit::Bucket(BucketEdit {
-        source: Source::Existing,
-        sequence: None,
-        edits,
-    });
+    let edit = Edit::Bucket(BucketEdit { source: Source::Existing, sequence: None, edits });
     let changes = Changes {
         edits: Box::new([Ok((b"bucket"[..].into(), edit))].into_iter()),
         moved: Default::default(),
@@ -124,12 +120,7 @@ fn truncation_below_the_layer_is_detected() {
     let sum = now.map().steady(sum_value_lengths).unwrap();
     assert!(sum > 4_000_000, "{sum}");
     assert!(!now.map().has_lost_any());
-    File::options()
-        .write(true)
-        .open(&path)
-        .unwrap()
-        .set_len(1 << 20)
-        .unwrap();
+    File::options().write(true).open(&path).unwrap().set_len(1 << 20).unwrap();
     let lost = now.map().steady(sum_value_lengths);
     assert!(lost.is_err());
     assert_eq!(now.map().cut(), Some(1 << 20));

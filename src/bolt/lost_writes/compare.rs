@@ -23,10 +23,7 @@ pub(super) enum Pair<'a> {
     /// A subtree that both versions share.
     Shared,
     /// The elements with one key; at least one of them is `Some`.
-    Elements {
-        old: Option<Element<'a>>,
-        new: Option<Element<'a>>,
-    },
+    Elements { old: Option<Element<'a>>, new: Option<Element<'a>> },
 }
 
 /// One state of a comparison. Each of its pages is read at most once, so that a comparison ends.
@@ -94,10 +91,7 @@ impl<'a> Comparison<'a> {
     /// Compares the tree below the page `old_root` with the state `new`.
     pub fn new(old_root: u64, new: &'a Snapshot) -> Comparison<'a> {
         let pages = Pages::of(new);
-        let side = || Side {
-            items: Items::default(),
-            opened: PageSet::new(),
-        };
+        let side = || Side { items: Items::default(), opened: PageSet::new() };
         let root = BucketPair {
             parent: ROOT_BUCKET,
             name: &[],
@@ -144,16 +138,8 @@ impl<'a> Comparison<'a> {
             let old_descends = order.is_le() && self.old.descend(&self.pages);
             let new_descends = order.is_ge() && self.new.descend(&self.pages);
             if !old_descends && !new_descends {
-                let old = if order.is_le() {
-                    self.old.pop_element()
-                } else {
-                    None
-                };
-                let new = if order.is_ge() {
-                    self.new.pop_element()
-                } else {
-                    None
-                };
+                let old = if order.is_le() { self.old.pop_element() } else { None };
+                let new = if order.is_ge() { self.new.pop_element() } else { None };
                 return Some(Pair::Elements { old, new });
             }
         }
@@ -181,9 +167,7 @@ impl<'a> Comparison<'a> {
         let indexes = std::iter::successors(self.started_count.checked_sub(1), |&index| {
             self.buckets.get(index).map(|bucket| bucket.parent)
         });
-        let indexes = indexes
-            .take_while(|&index| index != ROOT_BUCKET)
-            .take(MAX_DEPTH);
+        let indexes = indexes.take_while(|&index| index != ROOT_BUCKET).take(MAX_DEPTH);
         let mut path: Path = indexes.map(|at| self.buckets[at].name.to_vec()).collect();
         path.reverse();
         path

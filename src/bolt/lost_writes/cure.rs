@@ -82,11 +82,7 @@ impl Rollback {
         let lost_keys = counts.keys.saturating_sub(examination.report.counts.keys);
         Rollback {
             txid: stored_meta.map(|stored| stored.txid),
-            evidence: if is_accounted {
-                Evidence::Freelist
-            } else {
-                Evidence::Structure
-            },
+            evidence: if is_accounted { Evidence::Freelist } else { Evidence::Structure },
             keys_now: counts.keys,
             is_excessive: errors > 0 && lost_keys > unreadable_keys && lost_keys > tolerated_keys,
             cost,

@@ -166,29 +166,16 @@ impl Examination {
                     format!("page {pgid} lists the top-level buckets: it may be a stale root page"),
                 ),
             };
-            self.add_hint(Hint {
-                kind,
-                place,
-                pgid: Some(pgid),
-                text,
-            });
+            self.add_hint(Hint { kind, place, pgid: Some(pgid), text });
         }
     }
 }
 
 /// Examines `state`, whose check gave `report`.
 pub fn examine(state: &Snapshot, report: Report) -> Examination {
-    let mut examination = Examination {
-        report,
-        hints: Vec::new(),
-        has_unexplained_leak: false,
-    };
+    let mut examination = Examination { report, hints: Vec::new(), has_unexplained_leak: false };
     let other = other_state(state);
-    let previous = if state.newer().is_none() {
-        other.clone()
-    } else {
-        None
-    };
+    let previous = if state.newer().is_none() { other.clone() } else { None };
     if let Some(older) = state.metas().get(other_slot(state.slot()))
         && let Some(gap) = hints::find_txid_gap(state.meta(), &older)
     {
@@ -230,19 +217,14 @@ pub fn examine(state: &Snapshot, report: Report) -> Examination {
         && examination.has_hint(HintKind::RepeatsRoot)
         && other.is_none_or(|other| hints::keys_if_intact(&other).is_some())
     {
-        examination
-            .hints
-            .retain(|hint| hint.kind != HintKind::RepeatsRoot);
+        examination.hints.retain(|hint| hint.kind != HintKind::RepeatsRoot);
     }
     examination
 }
 
 /// Returns the state of the other meta page.
 fn other_state(state: &Snapshot) -> Option<Snapshot> {
-    let options = OpenOptions {
-        meta: Some(other_slot(state.slot())),
-        allow_truncated: true,
-    };
+    let options = OpenOptions { meta: Some(other_slot(state.slot())), allow_truncated: true };
     Snapshot::open(state.map().clone(), options).ok()
 }
 
@@ -260,9 +242,8 @@ fn is_plausible_root(state: &Snapshot, other: Option<&Snapshot>, is_accounted: b
         return is_accounted || other.is_some_and(is_appended);
     };
     let elements = state.root().iter().map_while(Result::ok).take(MAX_COMPARED);
-    let common: Vec<_> = elements
-        .filter(|element| matches!(other.root().get(element.key), Ok(Some(_))))
-        .collect();
+    let common: Vec<_> =
+        elements.filter(|element| matches!(other.root().get(element.key), Ok(Some(_)))).collect();
     // Both root pages may be stale leaves of one bucket. A freelist would show the pages that they
     // cut off; without one, an earlier root page does.
     let is_only_root = || all_roots(state, &|| ()).is_empty();

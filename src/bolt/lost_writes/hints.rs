@@ -221,11 +221,7 @@ pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<IdGap> {
         if path.len() == MAX_DEPTH {
             continue;
         }
-        for element in bucket
-            .iter()
-            .flatten()
-            .filter(|element| element.is_bucket())
-        {
+        for element in bucket.iter().flatten().filter(|element| element.is_bucket()) {
             let is_skipped = path.is_empty() && element.key == skipped;
             if !is_skipped && let Ok(below) = bucket.sub_bucket(&element) {
                 pending.push(([&path[..], &[element.key.to_vec()]].concat(), below));
@@ -241,11 +237,7 @@ fn find_gap(bucket: &Bucket<'_>, path: &Path) -> Option<IdGap> {
     let mut found = None;
     let mut previous: Option<u64> = None;
     let mut ids = 0;
-    for element in bucket
-        .iter()
-        .flatten()
-        .filter(|element| !element.is_bucket())
-    {
+    for element in bucket.iter().flatten().filter(|element| !element.is_bucket()) {
         let id = u64::from_be_bytes(element.key.try_into().ok()?);
         let expected = previous.map_or(id, |previous| previous.saturating_add(1));
         if id > expected {

@@ -54,9 +54,7 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
     }
     let previous_leak = leaked_pages(previous, &previous_report);
     let is_new = |pgid: &u64| {
-        let was_free = previous_leak
-            .as_ref()
-            .is_some_and(|old| !old.contains(*pgid));
+        let was_free = previous_leak.as_ref().is_some_and(|old| !old.contains(*pgid));
         *pgid >= previous.meta().hwm || (was_free && !previous_report.reachable.contains(*pgid))
     };
     match leaked.iter().filter(is_new).count() as u64 {
@@ -88,9 +86,7 @@ fn are_whole_runs(previous: &Snapshot, report: &Report, leaked: &PageSet) -> boo
 /// Returns the leaked pages of `state`; `None` if it has no readable freelist.
 fn leaked_pages(state: &Snapshot, report: &Report) -> Option<PageSet> {
     let pages = state.file_len() / state.page_size() as u64;
-    let mut leaked = report
-        .reachable
-        .absent_in(FIRST_DATA_PAGE, state.meta().hwm.min(pages));
+    let mut leaked = report.reachable.absent_in(FIRST_DATA_PAGE, state.meta().hwm.min(pages));
     let Ok(Some(listed)) = state.freelist() else {
         return None;
     };

@@ -84,9 +84,7 @@ fn find_zeroed_text(state: &Snapshot, element: &Element<'_>) -> Option<u64> {
     {
         return None;
     }
-    let mut ends = (on_first_page..value.len())
-        .step_by(size)
-        .chain([value.len()]);
+    let mut ends = (on_first_page..value.len()).step_by(size).chain([value.len()]);
     let end = ends.find(|&end| value[..end].ends_with(&[0; MIN_ZEROS]))?;
     Some(state.pgid_at(element.value_offset + end as u64 - 1))
 }

@@ -28,10 +28,7 @@ fn read_words(map: &Map, start: usize, words: usize) -> Option<Vec<u8>> {
 }
 
 fn has_expected_words(start: usize, bytes: &[u8]) -> bool {
-    bytes
-        .chunks(8)
-        .enumerate()
-        .all(|(n, chunk)| chunk == word(start + 8 * n))
+    bytes.chunks(8).enumerate().all(|(n, chunk)| chunk == word(start + 8 * n))
 }
 
 #[test]
@@ -43,15 +40,9 @@ fn a_map_detects_truncation_after_its_file_is_closed() {
     assert!(!map.close_file(), "there is a copy");
     drop(copy);
     assert!(map.close_file());
-    assert!(has_expected_words(
-        0,
-        &read_words(&map, 0, LEN / 8).unwrap()
-    ));
+    assert!(has_expected_words(0, &read_words(&map, 0, LEN / 8).unwrap()));
     file.set_len(20_480).unwrap();
-    assert!(has_expected_words(
-        0,
-        &read_words(&map, 0, 20_480 / 8).unwrap()
-    ));
+    assert!(has_expected_words(0, &read_words(&map, 0, 20_480 / 8).unwrap()));
     assert_eq!(read_words(&map, 20_480, 1), None);
     assert!(map.has_lost(20_480..LEN) && !map.has_lost(0..20_480));
 }
@@ -89,11 +80,7 @@ fn truncated_bytes_are_lost_and_the_rest_stays_readable() {
         for round in 0..2 {
             for start in (0..len).step_by(8) {
                 let found = read_words(&map, start, 1);
-                assert_eq!(
-                    found.is_some(),
-                    start + 8 <= cut,
-                    "{start} of {cut}, {round}"
-                );
+                assert_eq!(found.is_some(), start + 8 <= cut, "{start} of {cut}, {round}");
                 assert!(found.is_none_or(|bytes| has_expected_words(start, &bytes)));
             }
             // Lost bytes stay lost, even if the file grows again.
@@ -183,15 +170,7 @@ fn faults_that_are_not_ours_are_not_hidden() {
     for mode in ["fault", "signal"] {
         let test = "bolt::map::tests::faults_that_are_not_ours_are_not_hidden";
         let mut command = Command::new(std::env::current_exe().unwrap());
-        let output = command
-            .args([test, "--exact"])
-            .env(MODE, mode)
-            .output()
-            .unwrap();
-        assert_eq!(
-            output.status.signal(),
-            Some(libc::SIGBUS),
-            "{mode}: {output:?}"
-        );
+        let output = command.args([test, "--exact"]).env(MODE, mode).output().unwrap();
+        assert_eq!(output.status.signal(), Some(libc::SIGBUS), "{mode}: {output:?}");
     }
 }

@@ -30,10 +30,7 @@ impl Fingerprint {
     /// Returns the fingerprint of the pages from `first` to before `end`. The sum telescopes, so
     /// that this takes constant time.
     pub fn of_run(first: u64, end: u64) -> Fingerprint {
-        Fingerprint {
-            sum: scatter(end).wrapping_sub(scatter(first)),
-            end,
-        }
+        Fingerprint { sum: scatter(end).wrapping_sub(scatter(first)), end }
     }
 
     pub fn add(&mut self, other: Fingerprint) {
@@ -43,9 +40,7 @@ impl Fingerprint {
 
     /// Returns the sum of the data pages below `end` that are not in this set.
     pub fn complement(&self) -> u64 {
-        Fingerprint::of_run(FIRST_DATA_PAGE, self.end)
-            .sum
-            .wrapping_sub(self.sum)
+        Fingerprint::of_run(FIRST_DATA_PAGE, self.end).sum.wrapping_sub(self.sum)
     }
 }
 
@@ -91,11 +86,7 @@ struct Frame<'a> {
 impl<'a> Catalog<'a> {
     /// Reads all pages. `tick` is called for each.
     pub fn of(pages: Pages<'a>, tick: &dyn Fn()) -> Catalog<'a> {
-        let mut catalog = Catalog {
-            pages,
-            subtrees: Vec::new(),
-            children: PageSet::new(),
-        };
+        let mut catalog = Catalog { pages, subtrees: Vec::new(), children: PageSet::new() };
         let mut entered = PageSet::new();
         let mut stack = Vec::new();
         for pgid in FIRST_DATA_PAGE..pages.end {
@@ -142,11 +133,7 @@ impl<'a> Catalog<'a> {
             first_key: page.key(0).unwrap_or_default(),
             last_key: page.key(page.count() - 1).unwrap_or_default(),
         };
-        stack.push(Frame {
-            page,
-            next: 0,
-            subtree,
-        });
+        stack.push(Frame { page, next: 0, subtree });
         true
     }
 
@@ -169,9 +156,7 @@ impl<'a> Catalog<'a> {
             return;
         }
         let added = if page.is_leaf() {
-            page.leaf(index)
-                .ok()
-                .and_then(|element| self.add_element(&mut frame.subtree, &element))
+            page.leaf(index).ok().and_then(|element| self.add_element(&mut frame.subtree, &element))
         } else {
             Link::of(page, index).and_then(|link| self.add_child(&mut frame.subtree, &link))
         };

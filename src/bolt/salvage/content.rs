@@ -29,11 +29,7 @@ impl<'a> Follow<'a> for Planned<'_, 'a> {
         let stored_target = [link.pgid];
         let replacement = plan.replacements.get(&link.at);
         let targets = replacement.map_or(&stored_target[..], |replacement| &replacement.pages);
-        pages.extend(
-            targets
-                .iter()
-                .filter_map(|&pgid| plan.pages.page(pgid).ok()),
-        );
+        pages.extend(targets.iter().filter_map(|&pgid| plan.pages.page(pgid).ok()));
     }
 }
 
@@ -93,19 +89,14 @@ impl<'a> Salvage<'a> {
         let is_inline = root == Some(0);
         let Some(replacement) = self.replacements.get(&element.offset) else {
             if !is_inline {
-                return Some(Elements::below(
-                    Link::to_root(element.offset, root?),
-                    Planned(self),
-                ));
+                return Some(Elements::below(Link::to_root(element.offset, root?), Planned(self)));
             }
             let pgid = element.offset / self.pages.page_size as u64;
             let page = inline_page(pgid, element.value, element.value_offset).ok()?;
             return Some(Elements::on(vec![page], Planned(self)));
         };
-        let has_adopted = self
-            .adopted
-            .get(&element.offset)
-            .is_some_and(|adopted| !adopted.is_empty());
+        let has_adopted =
+            self.adopted.get(&element.offset).is_some_and(|adopted| !adopted.is_empty());
         let is_bucket = len == BUCKET_HEADER || (is_inline && len > BUCKET_HEADER);
         // `Planned` finds the replacement by the link's offset, and ignores its target.
         (is_bucket || !replacement.pages.is_empty() || has_adopted)
@@ -127,11 +118,8 @@ impl<'a> Salvage<'a> {
     fn lost_and_found(&self) -> Edit<'_> {
         let strays = self.strays.iter().map(|stray: &Stray| {
             let elements = Box::new(self.tree(stray.page));
-            let selection = if stray.kind.omits_duplicates() {
-                Selection::Unique
-            } else {
-                Selection::All
-            };
+            let selection =
+                if stray.kind.omits_duplicates() { Selection::Unique } else { Selection::All };
             let entries = self.entries(elements, selection);
             let edits = Box::new(entries.map(Ok));
             Ok((Cow::Borrowed(&stray.name[..]), new_bucket(0, edits)))
@@ -166,9 +154,5 @@ impl<'a> Salvage<'a> {
 }
 
 fn new_bucket(sequence: u64, edits: Edits<'_>) -> Edit<'_> {
-    Edit::Bucket(BucketEdit {
-        source: Source::New,
-        sequence: Some(sequence),
-        edits,
-    })
+    Edit::Bucket(BucketEdit { source: Source::New, sequence: Some(sequence), edits })
 }

@@ -115,17 +115,12 @@ impl<'s, 'a> Search<'s, 'a> {
             filled_holes: HashSet::new(),
             fillings: Vec::new(),
         };
-        let lost: Vec<_> = (0..survey.holes.len())
-            .filter(|&hole| survey.holes[hole].is_page_lost)
-            .collect();
-        search.lost_of_unknown_height = lost
-            .iter()
-            .filter(|&&hole| search.levels[hole].is_none())
-            .count();
-        search.lost_with_buckets = lost
-            .iter()
-            .filter(|&&hole| search.may_hold_buckets(hole))
-            .count();
+        let lost: Vec<_> =
+            (0..survey.holes.len()).filter(|&hole| survey.holes[hole].is_page_lost).collect();
+        search.lost_of_unknown_height =
+            lost.iter().filter(|&&hole| search.levels[hole].is_none()).count();
+        search.lost_with_buckets =
+            lost.iter().filter(|&&hole| search.may_hold_buckets(hole)).count();
         search
     }
 
@@ -142,12 +137,7 @@ impl<'s, 'a> Search<'s, 'a> {
             *claims.entry(page).or_default() += 1;
         }
         // A subtree that matches two holes is not certain for either.
-        candidates.retain(|filling| {
-            filling
-                .pages
-                .iter()
-                .all(|page| claims.get(page) == Some(&1))
-        });
+        candidates.retain(|filling| filling.pages.iter().all(|page| claims.get(page) == Some(&1)));
         for filling in candidates {
             for page in &filling.pages {
                 self.roots.remove(page);
@@ -156,8 +146,7 @@ impl<'s, 'a> Search<'s, 'a> {
             self.fillings.push(filling);
         }
         let roots = &self.roots;
-        self.orphans
-            .retain(|orphan| roots.contains(&orphan.page.pgid()));
+        self.orphans.retain(|orphan| roots.contains(&orphan.page.pgid()));
     }
 
     /// Applies rule 1.
@@ -178,10 +167,9 @@ impl<'s, 'a> Search<'s, 'a> {
     /// Applies rule 2.
     fn by_other_link(&self, hole: usize) -> Option<(Rule, Vec<u64>)> {
         match self.survey.holes.get(hole)?.why {
-            Error::Page {
-                damage: Damage::Shared,
-                pgid,
-            } if self.roots.contains(&pgid) => Some((Rule::Other, vec![pgid])),
+            Error::Page { damage: Damage::Shared, pgid } if self.roots.contains(&pgid) => {
+                Some((Rule::Other, vec![pgid]))
+            }
             _ => None,
         }
     }
@@ -271,9 +259,7 @@ fn missing_levels(survey: &Survey<'_>) -> Vec<Option<usize>> {
                 height(&survey.pages, page)
             })
         };
-        *level_by_parent
-            .entry(parent.pgid())
-            .or_insert_with(find_level)
+        *level_by_parent.entry(parent.pgid()).or_insert_with(find_level)
     });
     levels.collect()
 }
@@ -295,17 +281,13 @@ fn have_distinct_prefixes(trees: &[Orphan<'_>]) -> bool {
         return false;
     };
     let shared_prefix = common_len(first.first, last.last);
-    trees
-        .iter()
-        .all(|tree| common_len(tree.first, tree.last) > shared_prefix)
+    trees.iter().all(|tree| common_len(tree.first, tree.last) > shared_prefix)
 }
 
 /// Returns true if an unused branch page refers to one of the subtrees by its first key.
 fn had_a_branch(survey: &Survey<'_>, trees: &[Orphan<'_>]) -> bool {
     let is_tree = |child: Child<'_>| {
-        trees
-            .iter()
-            .any(|tree| (tree.page.pgid(), tree.first) == (child.pgid, child.key))
+        trees.iter().any(|tree| (tree.page.pgid(), tree.first) == (child.pgid, child.key))
     };
     let free = (FIRST_DATA_PAGE..survey.pages.end).filter(|&pgid| !survey.reached.contains(pgid));
     free.filter_map(|pgid| survey.pages.intact_page(pgid))
@@ -317,9 +299,7 @@ fn had_a_branch(survey: &Survey<'_>, trees: &[Orphan<'_>]) -> bool {
 fn holds_buckets(survey: &Survey<'_>, tree: &Orphan<'_>) -> bool {
     let mut page = tree.page;
     while !page.is_leaf() {
-        let child = page
-            .child(0)
-            .and_then(|child| survey.pages.page(child.pgid));
+        let child = page.child(0).and_then(|child| survey.pages.page(child.pgid));
         match child {
             Ok(child) if child.pgid() != page.pgid() => page = child,
             _ => return false,

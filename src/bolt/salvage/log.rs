@@ -35,11 +35,8 @@ impl<'a> Ranges<'a> {
             .iter()
             .filter(|hole| is_log(hole.bucket))
             .map(|hole| (hole.link.low, hole.link.high));
-        let gaps = survey
-            .gaps
-            .iter()
-            .filter(|gap| is_log(gap.bucket))
-            .map(|gap| (gap.after, gap.before));
+        let gaps =
+            survey.gaps.iter().filter(|gap| is_log(gap.bucket)).map(|gap| (gap.after, gap.before));
         let ranges = holes.chain(gaps).map(|(low, high)| Range { low, high });
         let mut ranges: Vec<_> = ranges.collect();
         ranges.sort_by_key(|range| range.low);
@@ -74,9 +71,7 @@ impl<'a> Salvage<'a> {
         }
 
         let intact = intact_pages(&self.pages, &survey.reached, &|_| true, survey.tick);
-        let pages = intact
-            .iter()
-            .filter_map(|pgid| self.pages.intact_page(pgid));
+        let pages = intact.iter().filter_map(|pgid| self.pages.intact_page(pgid));
         let mut likely = Likely::default();
         for page in pages.filter(|page| page.is_leaf()) {
             let is_in_use = is_in_use(page.pgid());
@@ -107,8 +102,7 @@ impl<'a> Salvage<'a> {
                 let elements = start
                     .previous_elements(&log.bucket, range.low.unwrap_or_default())
                     .take_while(|element| range.contains(element.key));
-                self.records
-                    .extend(elements.filter(|element| log.is_record(element)));
+                self.records.extend(elements.filter(|element| log.is_record(element)));
             }
         }
 

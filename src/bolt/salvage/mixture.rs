@@ -28,9 +28,7 @@ impl<'a> Salvage<'a> {
         // filled last, from the pages that remain unused.
         let is_empty = |index: &usize| {
             let hole = &survey.holes[*index];
-            let has_content = guesses
-                .get(index)
-                .is_none_or(|guess: &Guess| guess.elements > 0);
+            let has_content = guesses.get(index).is_none_or(|guess: &Guess| guess.elements > 0);
             hole.link.parent.is_none() && hole.bucket != ROOT_BUCKET && !has_content
         };
         let empty_holes: Vec<_> = (0..survey.holes.len()).filter(is_empty).collect();
@@ -54,13 +52,7 @@ impl<'a> Salvage<'a> {
                 let count_before = survey.elements;
                 survey.fill(bucket, &[top]);
                 let elements = (survey.elements - count_before) as usize;
-                guesses.insert(
-                    index,
-                    Guess {
-                        page: Some(top),
-                        elements,
-                    },
-                );
+                guesses.insert(index, Guess { page: Some(top), elements });
             }
         }
         self.fill_from(first_new_hole, survey, versions, is_filled, &mut guesses);

@@ -54,9 +54,7 @@ pub(super) fn trees<'a>(pages: Pages<'a>, intact: &PageSet) -> impl Iterator<Ite
         };
         for link in links(page) {
             if intact.contains(link.pgid)
-                && pages
-                    .intact_page(link.pgid)
-                    .is_some_and(|below| link.fits(&below))
+                && pages.intact_page(link.pgid).is_some_and(|below| link.fits(&below))
             {
                 has_parent.insert(link.pgid);
             }
@@ -99,9 +97,7 @@ pub(super) fn height<'a>(pages: &Pages<'a>, mut page: Page<'a>) -> Option<usize>
             return Some(height);
         }
         let children = (0..page.count()).filter_map(|index| page.child(index).ok());
-        page = children
-            .filter_map(|child| pages.page(child.pgid).ok())
-            .next()?;
+        page = children.filter_map(|child| pages.page(child.pgid).ok()).next()?;
     }
     None
 }

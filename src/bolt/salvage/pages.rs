@@ -29,11 +29,7 @@ impl<'a> Pages<'a> {
     pub fn of(state: &'a Snapshot) -> Pages<'a> {
         let map = state.map();
         let page_size = state.page_size();
-        Pages {
-            map,
-            page_size,
-            end: (map.len() / page_size) as u64,
-        }
+        Pages { map, page_size, end: (map.len() / page_size) as u64 }
     }
 
     /// Returns the bytes from page `pgid` up to `end`.
@@ -97,16 +93,10 @@ impl<'a> Pages<'a> {
         if claimed_pages > self.end - pgid {
             return Err(too_long());
         }
-        let run = rest
-            .get(..claimed_pages as usize * self.page_size)
-            .ok_or_else(too_long)?;
+        let run = rest.get(..claimed_pages as usize * self.page_size).ok_or_else(too_long)?;
         let page = Page::new(pgid, header, pgid * self.page_size as u64, run)?;
         // Overflow pages beyond the content may belong to another run.
-        let needed_pages = page
-            .used()
-            .unwrap_or(run.len())
-            .div_ceil(self.page_size)
-            .max(1);
+        let needed_pages = page.used().unwrap_or(run.len()).div_ceil(self.page_size).max(1);
         let run = run.get(..needed_pages * self.page_size).unwrap_or(run);
         let overflow = (needed_pages - 1) as u32;
         let header = Header { overflow, ..header };
@@ -116,8 +106,7 @@ impl<'a> Pages<'a> {
     /// Reconstructs the page's type, count and extent from its elements. The data must start
     /// directly after the element headers, have no gaps, and have ascending keys.
     fn with_inferred_header(&self, pgid: u64, rest: &'a [u8]) -> Option<Page<'a>> {
-        self.inferred_as(LEAF, pgid, rest)
-            .or_else(|| self.inferred_as(BRANCH, pgid, rest))
+        self.inferred_as(LEAF, pgid, rest).or_else(|| self.inferred_as(BRANCH, pgid, rest))
     }
 
     /// Like [`with_inferred_header`](Self::with_inferred_header), for the page type `flags`.
@@ -134,12 +123,7 @@ impl<'a> Pages<'a> {
         let max_overflow = u32::try_from(self.end - pgid - 1).unwrap_or(u32::MAX);
         let mut overflow = 0;
         let page = loop {
-            let header = Header {
-                id: pgid,
-                flags,
-                count,
-                overflow,
-            };
+            let header = Header { id: pgid, flags, count, overflow };
             if let Some(page) = self.parse(pgid, header, rest).ok().filter(is_packed) {
                 break page;
             }
@@ -192,9 +176,7 @@ impl<'a> Pages<'a> {
         let rest = self.bytes_from(pgid).ok()?;
         let header = Header::read(rest).filter(|header| is_header_of(header, pgid))?;
         let run = rest.get(..(header.overflow as usize + 1) * self.page_size)?;
-        self.first_overwritten(pgid, run)
-            .is_none()
-            .then_some((header, run))
+        self.first_overwritten(pgid, run).is_none().then_some((header, run))
     }
 
     /// Returns the first overflow page of `page` that visibly has the content of another run: it
@@ -264,10 +246,7 @@ fn extent(page: &Page<'_>, index: usize) -> Option<Extent> {
     if page.is_leaf() {
         let element = page.leaf(index).ok()?;
         let value = (element.value_offset - page.offset()) as usize;
-        return Some(Extent {
-            start: value - element.key.len(),
-            end: value + element.value.len(),
-        });
+        return Some(Extent { start: value - element.key.len(), end: value + element.value.len() });
     }
     let at = element_offset(index);
     let start = at + u32_at(page.bytes(), at)? as usize;
@@ -294,10 +273,8 @@ impl IntactElements {
         let are_all_intact = is_tiled(&extents);
         let is_intact =
             |index: usize| are_all_intact || is_confirmed_by_neighbours(page, &extents, index);
-        let mut intact: Vec<u16> = (0..page.count())
-            .filter(|&index| is_intact(index))
-            .map(|index| index as u16)
-            .collect();
+        let mut intact: Vec<u16> =
+            (0..page.count()).filter(|&index| is_intact(index)).map(|index| index as u16).collect();
         let key = |index: u16| page.key(usize::from(index)).unwrap_or_default();
         intact.sort_by_key(|&index| key(index));
         intact.dedup_by(|a, b| key(*a) == key(*b));

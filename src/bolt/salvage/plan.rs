@@ -100,11 +100,7 @@ impl<'a> Salvage<'a> {
         let pages = survey.pages;
         let mut salvage = Salvage {
             pages,
-            shape: Shape {
-                page_size: start.page_size,
-                txid: start.txid,
-                fill: 100,
-            },
+            shape: Shape { page_size: start.page_size, txid: start.txid, fill: 100 },
             root: start.root,
             replacements: HashMap::new(),
             unread_pages: 0,
@@ -142,39 +138,24 @@ impl<'a> Salvage<'a> {
         let mut reattached = HashMap::new();
         if let Some((hole, root)) = log.and_then(|log| self.previous_root(survey, start, log)) {
             survey.fill(survey.holes[hole].bucket, &[root]);
-            reattached.insert(
-                hole,
-                Found {
-                    pages: vec![root],
-                    rule: Rule::Grown,
-                },
-            );
+            reattached.insert(hole, Found { pages: vec![root], rule: Rule::Grown });
         }
         let intact = intact_pages(&self.pages, &survey.reached, &is_in_use, survey.tick);
         let mut orphans: Vec<_> = trees(self.pages, &intact).collect();
-        let previous_root = |bucket| {
-            start
-                .previous_bucket(&survey.path(bucket))
-                .map(|old| old.root)
-        };
+        let previous_root =
+            |bucket| start.previous_bucket(&survey.path(bucket)).map(|old| old.root);
         for filling in find_fillings(survey, &orphans, &previous_root) {
             // These two rules trust the previous state, which may have the same stale page.
             let bucket = survey.holes[filling.hole].bucket;
             if matches!(filling.rule, Rule::Before | Rule::Other)
                 && survey.holes[filling.hole].link.parent.is_none()
-                && filling
-                    .pages
-                    .iter()
-                    .any(|&top| survey.rejects_top_page(bucket, top))
+                && filling.pages.iter().any(|&top| survey.rejects_top_page(bucket, top))
             {
                 continue;
             }
             if let Entry::Vacant(hole) = reattached.entry(filling.hole) {
                 survey.fill(bucket, &filling.pages);
-                hole.insert(Found {
-                    pages: filling.pages,
-                    rule: filling.rule,
-                });
+                hole.insert(Found { pages: filling.pages, rule: filling.rule });
             }
         }
 
@@ -208,19 +189,14 @@ impl<'a> Salvage<'a> {
         roots.extend(&free);
         self.unique = self.unique_elements(&roots);
 
-        let is_wanted = |root: u64| {
-            self.tree(root)
-                .any(|element| self.unique.contains(&element))
-        };
+        let is_wanted = |root: u64| self.tree(root).any(|element| self.unique.contains(&element));
         misplaced.retain(|orphan| is_wanted(orphan.page.pgid()));
         let free = free
             .into_iter()
             .filter(|&root| is_wanted(root))
             .filter_map(|root| tree(&self.pages, root));
-        let mut strays: Vec<_> = misplaced
-            .iter()
-            .map(|orphan| self.new_stray(orphan, Kind::Misplaced))
-            .collect();
+        let mut strays: Vec<_> =
+            misplaced.iter().map(|orphan| self.new_stray(orphan, Kind::Misplaced)).collect();
         strays.extend(free.map(|orphan| self.new_stray(&orphan, Kind::Free)));
         self.strays.extend(strays);
     }
@@ -255,11 +231,7 @@ impl<'a> Salvage<'a> {
             let pgid = hole.link.pgid;
             let has_own_id = self.pages.page(pgid).is_ok();
             let page = self.pages.page_ignoring_id(pgid).ok()?;
-            let page_kind = if has_own_id {
-                Kind::Doubtful
-            } else {
-                Kind::Misplaced
-            };
+            let page_kind = if has_own_id { Kind::Doubtful } else { Kind::Misplaced };
             (page_kind == kind && page.is_leaf()).then_some(page)
         });
         let to_orphan = |page: Page<'a>| {
@@ -286,11 +258,7 @@ impl<'a> Salvage<'a> {
 
     fn new_stray(&self, orphan: &Orphan<'a>, kind: Kind) -> Stray {
         let digits = self.pages.end.to_string().len();
-        let prefix = if kind == Kind::Free {
-            "free-page"
-        } else {
-            "page"
-        };
+        let prefix = if kind == Kind::Free { "free-page" } else { "page" };
         let page = orphan.page.pgid();
         Stray {
             name: format!("{prefix}-{page:0digits$}").into_bytes(),
@@ -322,14 +290,9 @@ impl<'a> Salvage<'a> {
         for (index, hole) in survey.holes.iter().enumerate() {
             let found = reattached.remove(&index);
             // Only a bucket whose own value is damaged may have lost its sequence.
-            let previous = matches!(
-                hole.why,
-                Error::Page {
-                    damage: Damage::BucketValue { .. },
-                    ..
-                }
-            )
-            .then(|| start.previous_bucket(&survey.path(hole.bucket)));
+            let previous =
+                matches!(hole.why, Error::Page { damage: Damage::BucketValue { .. }, .. })
+                    .then(|| start.previous_bucket(&survey.path(hole.bucket)));
             let guess = guesses.get(&index);
             let replacement = Replacement {
                 pages: match &found {

@@ -84,9 +84,7 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
     // Pages carry no transaction ID. But the high-water mark never falls, and most databases grow.
     roots.sort_by_key(|root| {
         let accounted_end = root.freelist.map(|_| root.end);
-        let metas_with_list = metas
-            .iter()
-            .filter(|meta| Some(meta.freelist) == root.freelist);
+        let metas_with_list = metas.iter().filter(|meta| Some(meta.freelist) == root.freelist);
         let list_txid = metas_with_list.map(|meta| meta.txid).max();
         Reverse((accounted_end, root.txid, list_txid, root.elements))
     });
@@ -132,9 +130,7 @@ fn names<'a>(catalog: &Catalog<'a>, pgid: u64) -> Names<'a> {
     let Ok(page) = catalog.pages.page(pgid) else {
         return Names::new();
     };
-    (0..page.count())
-        .filter_map(|index| page.key(index).ok())
-        .collect()
+    (0..page.count()).filter_map(|index| page.key(index).ok()).collect()
 }
 
 /// Returns the names of the pages of buckets that are nested below page `top`.
@@ -142,10 +138,7 @@ fn names_below<'a>(catalog: &Catalog<'a>, top: u64) -> BTreeSet<Names<'a>> {
     let mut pages = vec![top];
     let mut found = BTreeSet::new();
     for index in 0..MAX_BELOW {
-        let Some(page) = pages
-            .get(index)
-            .and_then(|&pgid| catalog.pages.page(pgid).ok())
-        else {
+        let Some(page) = pages.get(index).and_then(|&pgid| catalog.pages.page(pgid).ok()) else {
             continue;
         };
         let links = (0..page.count()).filter_map(|index| link_target(&page, index));
@@ -161,10 +154,7 @@ fn names_below<'a>(catalog: &Catalog<'a>, top: u64) -> BTreeSet<Names<'a>> {
 
 /// Returns the names of the group of `candidates` with the most evidence of being the root.
 fn top_level_names<'a>(catalog: &Catalog<'a>, candidates: &[Root]) -> Names<'a> {
-    let groups: Vec<_> = candidates
-        .iter()
-        .map(|root| names(catalog, root.page))
-        .collect();
+    let groups: Vec<_> = candidates.iter().map(|root| names(catalog, root.page)).collect();
     let mut votes: BTreeMap<&Names<'a>, i64> = groups.iter().map(|names| (names, 0)).collect();
     let max_elements = candidates.iter().map(|root| root.elements).max();
     let mut standing_above = BTreeSet::new();
@@ -193,12 +183,7 @@ fn top_level_names<'a>(catalog: &Catalog<'a>, candidates: &[Root]) -> Names<'a> 
         *votes.entry(own_names).or_default() += gained_votes;
     }
     // `max_by_key` takes the last of equal ones, and the candidates are sorted best first.
-    groups
-        .iter()
-        .rev()
-        .max_by_key(|names| votes.get(names))
-        .cloned()
-        .unwrap_or_default()
+    groups.iter().rev().max_by_key(|names| votes.get(names)).cloned().unwrap_or_default()
 }
 
 /// A freelist page of any transaction.
@@ -230,10 +215,7 @@ impl Freelists {
             for id in ids {
                 listed.add(Fingerprint::of_run(id, id.saturating_add(1)));
             }
-            let list = Freelist {
-                page,
-                end: listed.end,
-            };
+            let list = Freelist { page, end: listed.end };
             lists.by_complement.insert(listed.complement(), list);
             lists.by_sum.insert(listed.sum, list);
         }

@@ -51,9 +51,7 @@ impl<'a> Search<'a> {
 
     /// Returns true if a freelist page accounts for the faultless tree below `root`.
     pub fn accounts_for(&self, root: u64) -> bool {
-        self.roots
-            .iter()
-            .any(|found| found.page == root && found.freelist.is_some())
+        self.roots.iter().any(|found| found.page == root && found.freelist.is_some())
     }
 
     /// Moves `start` to the best root page if its own does not hold the top-level buckets. If the
@@ -85,11 +83,8 @@ impl<'a> Search<'a> {
         // The meta pages name the newest roots.
         let mut roots = self.roots.clone();
         roots.sort_by_key(|root| std::cmp::Reverse(root.txid));
-        let others: Vec<_> = roots
-            .iter()
-            .map(|root| root.page)
-            .filter(|&page| page != start.root)
-            .collect();
+        let others: Vec<_> =
+            roots.iter().map(|root| root.page).filter(|&page| page != start.root).collect();
         let versions = Versions::from_roots(&self.catalog, &others, is_accounted);
         let map = self.catalog.pages.map;
         then(map.steady(|| Salvage::plan_mixture(map, start, &versions, tick)))

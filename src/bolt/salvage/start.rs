@@ -146,10 +146,7 @@ impl Start {
     /// There is no such state. The [`OpenError`] describes the file.
     pub fn find(map: &Map, options: Options) -> Result<Start> {
         let open = |slot| {
-            let options = OpenOptions {
-                meta: Some(slot),
-                allow_truncated: true,
-            };
+            let options = OpenOptions { meta: Some(slot), allow_truncated: true };
             Snapshot::open(map.clone(), options)
         };
         let current = Metas::find(map).ok().and_then(|metas| metas.current());
@@ -256,11 +253,7 @@ impl Start {
     }
 
     pub(super) fn pages<'a>(&self, map: &'a Map) -> Pages<'a> {
-        Pages {
-            map,
-            page_size: self.page_size as usize,
-            end: self.end,
-        }
+        Pages { map, page_size: self.page_size as usize, end: self.end }
     }
 
     /// Returns the elements from `low` on of a top-level bucket in the other state.
@@ -329,16 +322,12 @@ fn free_pages(state: &Snapshot) -> Option<PageSet> {
 fn freelist_run(state: &Snapshot) -> Range<u64> {
     let first = state.meta().freelist;
     let run = state.run(first);
-    run.map_or(0..0, |(header, _)| {
-        first..first + 1 + u64::from(header.overflow)
-    })
+    run.map_or(0..0, |(header, _)| first..first + 1 + u64::from(header.overflow))
 }
 
 /// Returns the page size at which the most pages carry their own ID.
 pub(in crate::bolt) fn page_size(map: &Map) -> Option<u32> {
-    let sizes = (0..)
-        .map(|i| MIN_PAGE_SIZE << i)
-        .take_while(|&size| size <= MAX_PAGE_SIZE);
+    let sizes = (0..).map(|i| MIN_PAGE_SIZE << i).take_while(|&size| size <= MAX_PAGE_SIZE);
     let counted = sizes.map(|size| (count_pages_with_own_id(map, size), size));
     let (count, size) = counted.max()?;
     (count > 0).then_some(size)
@@ -364,11 +353,7 @@ fn find_candidates(pages: &Pages<'_>) -> Vec<Candidate> {
     let roots = roots::find(&Catalog::of(*pages, &no_progress), &no_metas);
     let candidates = roots.iter().take(MAX_CANDIDATES).map(|root| {
         let survey = Survey::of(*pages, root.page, None, &no_progress);
-        Candidate {
-            page: root.page,
-            elements: survey.elements,
-            holes: survey.holes.len(),
-        }
+        Candidate { page: root.page, elements: survey.elements, holes: survey.holes.len() }
     });
     let mut candidates: Vec<_> = candidates.collect();
     // A small, long outdated state may have no holes either. The sort is stable.

@@ -135,12 +135,7 @@ impl<'a> Survey<'a> {
 
     fn walk_root(&mut self, root: u64) {
         let versions = self.versions.map(|versions| versions.roots.clone());
-        self.add_bucket(
-            ROOT_BUCKET,
-            &[],
-            Link::IN_META,
-            versions.unwrap_or_default(),
-        );
+        self.add_bucket(ROOT_BUCKET, &[], Link::IN_META, versions.unwrap_or_default());
         self.tasks.push(Task {
             bucket: ROOT_BUCKET,
             source: Source::Link(Link::to_root(Link::IN_META, root)),
@@ -156,10 +151,7 @@ impl<'a> Survey<'a> {
 
     /// Walks the pages that replace a lost page of `bucket`.
     pub fn fill(&mut self, bucket: usize, pages: &[u64]) {
-        let found: Vec<_> = pages
-            .iter()
-            .filter_map(|&pgid| self.pages.page(pgid).ok())
-            .collect();
+        let found: Vec<_> = pages.iter().filter_map(|&pgid| self.pages.page(pgid).ok()).collect();
         self.buckets[bucket].top = self.buckets[bucket].top.or(found.first().copied());
         self.walk_pages(bucket, found);
     }
@@ -181,10 +173,7 @@ impl<'a> Survey<'a> {
         for page in &pages {
             self.claim(page);
         }
-        self.tasks.push(Task {
-            bucket,
-            source: Source::Pages(pages),
-        });
+        self.tasks.push(Task { bucket, source: Source::Pages(pages) });
         self.run();
     }
 
@@ -227,18 +216,10 @@ impl<'a> Survey<'a> {
             names.extend(self.names(bucket));
             versions.of_bucket(parents, &names)
         });
-        self.add_bucket(
-            bucket,
-            element.key,
-            element.offset,
-            versions.unwrap_or_default(),
-        );
+        self.add_bucket(bucket, element.key, element.offset, versions.unwrap_or_default());
         let below = self.buckets.len() - 1;
         match self.source_of(element) {
-            Ok(source) => self.tasks.push(Task {
-                bucket: below,
-                source,
-            }),
+            Ok(source) => self.tasks.push(Task { bucket: below, source }),
             Err(why) => self.holes.push(Hole {
                 link: Link::without_target(element.offset),
                 bucket: below,
@@ -264,8 +245,7 @@ impl<'a> Survey<'a> {
     /// Marks the run as reached. Returns false if any of its pages was reached before.
     fn claim(&mut self, page: &Page<'a>) -> bool {
         (self.tick)();
-        self.reached
-            .insert_run(page.pgid(), u64::from(page.overflow()) + 1)
+        self.reached.insert_run(page.pgid(), u64::from(page.overflow()) + 1)
     }
 
     /// Follows `link`, and claims its target if that is accepted.
@@ -276,13 +256,8 @@ impl<'a> Survey<'a> {
             return Err(reject_as_shared());
         }
         let page = self.pages.page(pgid).map_err(|why| {
-            let is_out_of_range = matches!(
-                why,
-                Error::Page {
-                    damage: Damage::OutOfRange { .. },
-                    ..
-                }
-            );
+            let is_out_of_range =
+                matches!(why, Error::Page { damage: Damage::OutOfRange { .. }, .. });
             if is_out_of_range || self.is_freelist(pgid) {
                 Rejection::WrongLink(why)
             } else {
@@ -382,12 +357,7 @@ impl<'a> Follow<'a> for Survey<'a> {
             Err(rejection) => {
                 let is_page_lost = matches!(rejection, Rejection::LostPage(_));
                 let (Rejection::LostPage(why) | Rejection::WrongLink(why)) = rejection;
-                self.holes.push(Hole {
-                    link,
-                    bucket: self.bucket,
-                    why,
-                    is_page_lost,
-                });
+                self.holes.push(Hole { link, bucket: self.bucket, why, is_page_lost });
             }
         }
     }

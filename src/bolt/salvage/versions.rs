@@ -46,12 +46,7 @@ impl<'a> Versions<'a> {
             }
         }
         let roots = roots.iter().filter_map(|&root| pages.page(root).ok());
-        Versions {
-            catalog,
-            roots: roots.collect(),
-            starting_with,
-            is_accounted,
-        }
+        Versions { catalog, roots: roots.collect(), starting_with, is_accounted }
     }
 
     /// Returns the top pages that a bucket has in the versions `parents` of its parent. `names` are
@@ -81,9 +76,7 @@ impl<'a> Versions<'a> {
         }
         let rivals = others.iter().filter(|top| top.offset() != own_top.offset());
         let candidates: Vec<_> = std::iter::once(&own_top).chain(rivals).copied().collect();
-        let is_best = self
-            .best(&candidates)
-            .is_some_and(|best| best.offset() == own_top.offset());
+        let is_best = self.best(&candidates).is_some_and(|best| best.offset() == own_top.offset());
         !is_best || self.is_child(&own_top) || self.is_ancestor(&own_top, names)
     }
 
@@ -106,9 +99,7 @@ impl<'a> Versions<'a> {
             _ => return false,
         };
         let matches_child = |link: &Link<'a>| {
-            pages
-                .page(link.pgid)
-                .is_ok_and(|child| link.matches_first_key(&child))
+            pages.page(link.pgid).is_ok_and(|child| link.matches_first_key(&child))
         };
         (0..branch.count())
             .filter_map(|index| Link::of(branch, index))
@@ -136,9 +127,7 @@ impl<'a> Versions<'a> {
         if self.is_inline(top) {
             return top.count() as u64;
         }
-        self.catalog
-            .get(top.pgid())
-            .map_or(top.count() as u64, |subtree| subtree.elements)
+        self.catalog.get(top.pgid()).map_or(top.count() as u64, |subtree| subtree.elements)
     }
 
     /// Returns true if some branch page has `top` as its child.
@@ -187,10 +176,7 @@ impl<'a> Versions<'a> {
             return older;
         }
 
-        let Some(candidates) = hole
-            .branch_key()
-            .and_then(|key| self.starting_with.get(key))
-        else {
+        let Some(candidates) = hole.branch_key().and_then(|key| self.starting_with.get(key)) else {
             return older;
         };
         let mut pages: Vec<_> = candidates

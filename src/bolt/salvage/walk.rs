@@ -25,13 +25,7 @@ impl<'a> Link<'a> {
 
     /// Creates a link to the root page of a bucket, with an unbounded key range.
     pub fn to_root(at: u64, pgid: u64) -> Link<'a> {
-        Link {
-            at,
-            pgid,
-            low: None,
-            high: None,
-            parent: None,
-        }
+        Link { at, pgid, low: None, high: None, parent: None }
     }
 
     /// Creates the link of the bucket element at offset `at`, without a target page.
@@ -155,11 +149,7 @@ impl<'a, F: Follow<'a>> Elements<'a, F> {
     /// Iterates over the subtrees of these pages, which are in key order: an inline page, or the
     /// replacements for a lost page.
     pub fn on(pages: Vec<Page<'a>>, follow: F) -> Elements<'a, F> {
-        let mut elements = Elements {
-            follow,
-            stack: Vec::new(),
-            pages,
-        };
+        let mut elements = Elements { follow, stack: Vec::new(), pages };
         elements.enter(None, None);
         elements
     }
@@ -167,21 +157,12 @@ impl<'a, F: Follow<'a>> Elements<'a, F> {
     /// Pushes the buffered pages on the stack, with the first one on top.
     fn enter(&mut self, low: Option<&'a [u8]>, high: Option<&'a [u8]>) {
         while let Some(page) = self.pages.pop() {
-            let intact = if page.is_leaf() {
-                IntactElements::of(&page)
-            } else {
-                IntactElements::All
-            };
+            let intact =
+                if page.is_leaf() { IntactElements::of(&page) } else { IntactElements::All };
             if page.is_leaf() {
                 self.follow.enter_leaf(&page, &intact);
             }
-            self.stack.push(Frame {
-                page,
-                intact,
-                next: 0,
-                low,
-                high,
-            });
+            self.stack.push(Frame { page, intact, next: 0, low, high });
         }
     }
 }

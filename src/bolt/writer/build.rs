@@ -64,13 +64,7 @@ impl<'a> Builder<'a> {
     }
 
     fn from_leaves(leaves: Level<LeafItem<'a>>) -> Builder<'a> {
-        Builder {
-            leaves,
-            branches: Vec::new(),
-            last_key: Vec::new(),
-            has_bucket: false,
-            depth: 0,
-        }
+        Builder { leaves, branches: Vec::new(), last_key: Vec::new(), has_bucket: false, depth: 0 }
     }
 
     /// Feeds an element. `source_page` is the page it comes from, for messages.
@@ -138,11 +132,7 @@ impl<'a> Builder<'a> {
                 return self.expand(tx, level, &page);
             }
         }
-        let entry = BranchItem {
-            key: Cow::Borrowed(child.key),
-            pgid: child.pgid,
-            old: true,
-        };
+        let entry = BranchItem { key: Cow::Borrowed(child.key), pgid: child.pgid, old: true };
         self.link(tx, level, entry, Some(child))
     }
 
@@ -316,20 +306,13 @@ impl<'a> Builder<'a> {
     fn is_underfull(&self, level: usize) -> bool {
         match level {
             0 => self.leaves.is_underfull(),
-            current => self
-                .branches
-                .get(current - 1)
-                .is_some_and(Level::is_underfull),
+            current => self.branches.get(current - 1).is_some_and(Level::is_underfull),
         }
     }
 
     /// Returns true if `level` is a branch level with a single entry.
     fn is_lone(&self, level: usize) -> bool {
-        level > 0
-            && self
-                .branches
-                .get(level - 1)
-                .is_some_and(|current| current.len() == 1)
+        level > 0 && self.branches.get(level - 1).is_some_and(|current| current.len() == 1)
     }
 
     /// Adds an entry to a branch level.
@@ -420,11 +403,7 @@ impl<'a> Builder<'a> {
                 // The only page normally becomes the root. If it is unreadable, the bucket could
                 // then not be opened at all, so a branch above it keeps its key and number.
                 let is_damaged = entry.old && tx.base().page(entry.pgid).is_err();
-                let root = if is_damaged {
-                    tx.write_branch(vec![entry])?.pgid
-                } else {
-                    entry.pgid
-                };
+                let root = if is_damaged { tx.write_branch(vec![entry])?.pgid } else { entry.pgid };
                 return Ok(Built::Paged(root));
             }
             self.flush(tx, level)?;
@@ -439,12 +418,7 @@ impl<'a> Builder<'a> {
             return None;
         }
         let items = self.leaves.take();
-        let header = Header {
-            id: 0,
-            flags: LEAF,
-            count: items.len() as u16,
-            overflow: 0,
-        };
+        let header = Header { id: 0, flags: LEAF, count: items.len() as u16, overflow: 0 };
         let mut image = header.to_bytes().to_vec();
         image.extend(element_headers(&items).flatten());
         for item in &items {

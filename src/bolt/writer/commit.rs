@@ -48,12 +48,7 @@ pub fn commit<'a>(
     changes: Changes<'a>,
     options: &CommitOptions<'_>,
 ) -> Result<Committed, CommitError> {
-    let commit = Commit {
-        disk,
-        base,
-        prior,
-        options,
-    };
+    let commit = Commit { disk, base, prior, options };
     if let Some(free) = options.free
         && !free.applies_to(base.meta())
     {
@@ -104,17 +99,12 @@ pub fn commit<'a>(
     // 5. Writing the meta page is the commit point.
     match commit.write_meta(&prepared, slot) {
         Ok(()) => Ok(commit.to_committed(prepared, slot)),
-        Err(why) => Err(CommitError::Unknown {
-            why,
-            shows: commit.txid_on_disk(),
-            txid,
-        }),
+        Err(why) => Err(CommitError::Unknown { why, shows: commit.txid_on_disk(), txid }),
     }
 }
 
 fn sync(disk: &dyn Disk, what: &str) -> Result<()> {
-    disk.sync()
-        .map_err(|e| Error::io(format!("make {what} durable (sync)"), e))
+    disk.sync().map_err(|e| Error::io(format!("make {what} durable (sync)"), e))
 }
 
 /// Returns the ID of the current transaction according to these meta pages.
@@ -173,9 +163,7 @@ impl<'a> Commit<'a, '_> {
     }
 
     fn size(&self) -> Result<u64> {
-        self.disk
-            .size()
-            .map_err(|e| Error::io("read the length of the file", e))
+        self.disk.size().map_err(|e| Error::io("read the length of the file", e))
     }
 
     /// Verifies that the file was not modified or truncated. Returns its length in bytes.
@@ -252,11 +240,7 @@ impl<'a> Commit<'a, '_> {
     /// requires a step of two.
     fn next_transaction(&self) -> Result<(u64, u8)> {
         let last_txid = current_txid(&self.expected_metas()).unwrap_or(self.base.meta().txid);
-        let step = |n: u64| {
-            last_txid
-                .checked_add(n)
-                .ok_or(Error::Limit(Limit::Transactions))
-        };
+        let step = |n: u64| last_txid.checked_add(n).ok_or(Error::Limit(Limit::Transactions));
         let slot_of = |txid: u64| (txid % 2) as u8;
         let mut txid = step(1)?;
         if slot_of(txid) == self.live_slot() {
@@ -312,11 +296,7 @@ impl<'a> Commit<'a, '_> {
                 }
             }
         }
-        Allocator::new(
-            available,
-            hwm,
-            self.options.avoid.cloned().unwrap_or_default(),
-        )
+        Allocator::new(available, hwm, self.options.avoid.cloned().unwrap_or_default())
     }
 
     /// Builds and writes all pages except the meta, and makes them durable.
@@ -359,33 +339,15 @@ impl<'a> Commit<'a, '_> {
         };
         let mut stats = tx.stats;
         stats.pages_freed = tx.freed().len();
-        let Written {
-            pages: written,
-            hwm,
-            probes,
-        } = tx.sink.finish()?;
+        let Written { pages: written, hwm, probes } = tx.sink.finish()?;
         stats.pages_written = written.len();
         let pages_with_meta = written.len() + 1;
         stats.bytes_written = pages_with_meta * page_size as u64;
-        let meta = Meta {
-            root,
-            freelist,
-            hwm,
-            txid,
-            ..*self.base.meta()
-        };
+        let meta = Meta { root, freelist, hwm, txid, ..*self.base.meta() };
 
         // 4. Sync the pages and the file length.
         let len = self.grow_and_sync(&meta, old_len)?;
-        Ok(Prepared {
-            meta,
-            stats,
-            written,
-            probes,
-            pages_unlisted,
-            free: listed,
-            len,
-        })
+        Ok(Prepared { meta, stats, written, probes, pages_unlisted, free: listed, len })
     }
 
     /// Extends the file to hold the state `meta`, and syncs it. Returns the length that the file
@@ -419,14 +381,7 @@ impl<'a> Commit<'a, '_> {
     }
 
     fn to_committed(&self, prepared: Prepared, slot: u8) -> Committed {
-        let Prepared {
-            meta,
-            stats,
-            written,
-            pages_unlisted,
-            free,
-            ..
-        } = prepared;
+        let Prepared { meta, stats, written, pages_unlisted, free, .. } = prepared;
         let mut metas = self.expected_metas();
         if let Some(place) = metas.get_mut(usize::from(slot)) {
             *place = Some(meta);

@@ -60,18 +60,12 @@ impl<T: Piece> Level<T> {
     /// Like [`new`](Self::new), but minimises the number of pages. One 5,000-byte value takes two
     /// pages of 4,096 bytes; three such values together take four.
     pub fn dense(page_size: usize, fill_bytes: usize) -> Level<T> {
-        Level {
-            is_dense: true,
-            ..Level::new(page_size, fill_bytes)
-        }
+        Level { is_dense: true, ..Level::new(page_size, fill_bytes) }
     }
 
     /// Creates an empty level with the same page size and fill.
     pub fn empty_like<U: Piece>(&self) -> Level<U> {
-        Level {
-            is_dense: self.is_dense,
-            ..Level::new(self.page_size, self.fill_bytes)
-        }
+        Level { is_dense: self.is_dense, ..Level::new(self.page_size, self.fill_bytes) }
     }
 
     /// Returns true if more than an eighth of a multi-page leaf would stay empty.
@@ -304,11 +298,7 @@ pub(super) struct OldChild<'a> {
 impl<'a> OldChild<'a> {
     /// Returns the child as its parent describes it, so that its page is left untouched.
     pub fn as_claimed(self) -> OldChild<'a> {
-        OldChild {
-            key: self.claimed,
-            page: None,
-            ..self
-        }
+        OldChild { key: self.claimed, page: None, ..self }
     }
 }
 
@@ -397,11 +387,7 @@ mod tests {
                     assert_eq!(page.len(), 1, "large, and not alone: {page:?}");
                 }
             }
-            let branches: Vec<_> = sizes
-                .iter()
-                .enumerate()
-                .map(|(n, &s)| branch(n, s))
-                .collect();
+            let branches: Vec<_> = sizes.iter().enumerate().map(|(n, &s)| branch(n, s)).collect();
             let found = pages(page_size, &branches);
             assert_eq!(found.concat(), branches);
             for page in &found {

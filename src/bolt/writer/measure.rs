@@ -112,10 +112,7 @@ impl Measure {
         let size = self.leaves.size();
         if may_be_inline && is_one_page && !self.has_bucket && size <= self.page_size / 4 {
             let value_len = BUCKET_HEADER + size;
-            return Measured {
-                pages: 0,
-                value_len,
-            };
+            return Measured { pages: 0, value_len };
         }
         for items in self.leaves.flush() {
             self.count_leaf(&items);
@@ -135,9 +132,6 @@ impl Measure {
             }
             level += 1;
         }
-        Measured {
-            pages: self.pages,
-            value_len: BUCKET_HEADER,
-        }
+        Measured { pages: self.pages, value_len: BUCKET_HEADER }
     }
 }

@@ -120,14 +120,7 @@ pub(super) fn merge<'a>(tx: &mut Transaction<'a>, edits: Edits<'a>) -> Result<u6
             above.push(std::mem::replace(&mut frame, inner));
             continue;
         }
-        let Frame {
-            element,
-            sequence,
-            old_root,
-            builder,
-            current_page,
-            ..
-        } = *frame;
+        let Frame { element, sequence, old_root, builder, current_page, .. } = *frame;
         let built = builder.finish(tx, element.is_some())?;
         if let Built::Paged(new) = built {
             tx.replaced.insert(new, old_root);
@@ -168,12 +161,7 @@ impl<'a> Frame<'a> {
         let page = bucket.root_page()?;
         if bucket.at().is_inline() {
             page.verify_count()?;
-            self.path.push(Step::Leaf {
-                page,
-                next: 0,
-                previous: &[],
-                bound: None,
-            });
+            self.path.push(Step::Leaf { page, next: 0, previous: &[], bound: None });
             return Ok(());
         }
         self.old_root = bucket.at().root;
@@ -204,19 +192,9 @@ impl<'a> Frame<'a> {
             if page.count() > 0 && low > Some(page.key(0)?) {
                 return Err(Error::page(page.pgid(), Damage::Unsorted { index: 0 }));
             }
-            Step::Leaf {
-                page,
-                next: 0,
-                previous: &[],
-                bound,
-            }
+            Step::Leaf { page, next: 0, previous: &[], bound }
         } else {
-            Step::Branch {
-                children: tx.children(&page, low)?,
-                next: 0,
-                level,
-                bound,
-            }
+            Step::Branch { children: tx.children(&page, low)?, next: 0, level, bound }
         };
         self.path.push(step);
         Ok(())
@@ -247,13 +225,7 @@ impl<'a> Frame<'a> {
 
     /// Feeds the next element of the current leaf page, or stops where a change belongs.
     fn pass_element(&mut self, tx: &mut Transaction<'a>) -> Result<Passed<'a>> {
-        let Some(Step::Leaf {
-            page,
-            next,
-            previous,
-            bound,
-        }) = self.path.last_mut()
-        else {
+        let Some(Step::Leaf { page, next, previous, bound }) = self.path.last_mut() else {
             return Ok(Passed::Unchanged);
         };
         if *next == page.count() {
@@ -288,13 +260,7 @@ impl<'a> Frame<'a> {
     /// Enters the next child of the current branch page if a change falls into it, or feeds it
     /// whole.
     fn pass_child(&mut self, tx: &mut Transaction<'a>) -> Result<()> {
-        let Some(Step::Branch {
-            children,
-            next,
-            level,
-            bound,
-        }) = self.path.last_mut()
-        else {
+        let Some(Step::Branch { children, next, level, bound }) = self.path.last_mut() else {
             return Ok(());
         };
         let Some(&child) = children.get(*next) else {
@@ -312,11 +278,8 @@ impl<'a> Frame<'a> {
             None => (tx.base().page(child.pgid)?, Some(child.claimed)),
         };
         // In a tree of uneven depth, the position of a page does not give its height.
-        let level = if page.is_leaf() == (child_level == 0) {
-            child_level
-        } else {
-            tx.level_of(page)?
-        };
+        let level =
+            if page.is_leaf() == (child_level == 0) { child_level } else { tx.level_of(page)? };
         self.enter(tx, page, level, low, bound)
     }
 
@@ -346,15 +309,7 @@ impl<'a> Frame<'a> {
                 } else {
                     tx.stats.keys_added += 1;
                 }
-                self.builder.push_item(
-                    tx,
-                    LeafItem {
-                        flags: 0,
-                        key,
-                        value,
-                    },
-                    self.current_page,
-                )?;
+                self.builder.push_item(tx, LeafItem { flags: 0, key, value }, self.current_page)?;
             }
             Edit::Bucket(edit) => {
                 let empty_bucket_len = BUCKET_HEADER + HEADER;
@@ -414,8 +369,7 @@ impl<'a> Frame<'a> {
                 value.to_mut()[SEQUENCE_OFFSET..BUCKET_HEADER]
                     .copy_from_slice(&sequence.to_le_bytes());
             }
-            self.builder
-                .push_item(tx, LeafItem { flags, key, value }, self.current_page)?;
+            self.builder.push_item(tx, LeafItem { flags, key, value }, self.current_page)?;
             return Ok(None);
         }
         let mut frame = Frame::new(tx, Some((key, flags)), sequence, edits);

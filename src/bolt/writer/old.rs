@@ -31,12 +31,7 @@ impl<'a> Transaction<'a> {
             }
             let below = self.base().page(pgid).ok();
             let first = below.and_then(|page| self.first_key(page));
-            let mut child = OldChild {
-                pgid,
-                key: first.unwrap_or(claimed),
-                claimed,
-                page: below,
-            };
+            let mut child = OldChild { pgid, key: first.unwrap_or(claimed), claimed, page: below };
             let fits = match child.key.cmp(claimed) {
                 Ordering::Equal => true,
                 Ordering::Greater => {
@@ -101,10 +96,7 @@ impl<'a> Transaction<'a> {
             let found = if page.is_leaf() {
                 page.key(index).map_or(EdgeKey::Unknown, EdgeKey::Key)
             } else {
-                match page
-                    .child(index)
-                    .and_then(|child| self.base().page(child.pgid))
-                {
+                match page.child(index).and_then(|child| self.base().page(child.pgid)) {
                     Ok(child) => self.find_edge_key(child, edge, budget, depth + 1),
                     Err(_) => EdgeKey::Unknown,
                 }
@@ -123,10 +115,7 @@ impl<'a> Transaction<'a> {
                 return Ok(level);
             }
             let children = (0..page.count()).filter_map(|i| page.child(i).ok());
-            match children
-                .filter_map(|c| self.base().page(c.pgid).ok())
-                .next()
-            {
+            match children.filter_map(|c| self.base().page(c.pgid).ok()).next() {
                 Some(child) => page = child,
                 // Nothing below can be read, so nothing below will be changed either.
                 None => return Ok(level + 1),

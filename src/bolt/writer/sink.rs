@@ -65,11 +65,7 @@ impl<'d> Sink<'d> {
     /// Flushes the buffer.
     pub fn finish(mut self) -> Result<Written> {
         self.flush()?;
-        Ok(Written {
-            pages: self.written,
-            hwm: self.allocator.hwm(),
-            probes: self.probes,
-        })
+        Ok(Written { pages: self.written, hwm: self.allocator.hwm(), probes: self.probes })
     }
 
     /// Allocates a run for `size` bytes and seeks to it. Writing a run twice, or writing a page
@@ -84,9 +80,8 @@ impl<'d> Sink<'d> {
             let text = format!("page {pgid} would be written twice");
             return Err(Error::Contradiction(text));
         }
-        let offset = pgid
-            .checked_mul(self.page_size as u64)
-            .ok_or(Error::Limit(Limit::FileSize))?;
+        let offset =
+            pgid.checked_mul(self.page_size as u64).ok_or(Error::Limit(Limit::FileSize))?;
         if offset != self.buffer_offset + self.buffer.len() as u64 {
             self.flush()?;
             self.buffer_offset = offset;
@@ -120,8 +115,7 @@ impl<'d> Sink<'d> {
     /// Reads back a written run and releases it, because nothing refers to it any more.
     pub fn take_back(&mut self, pgid: u64) -> Result<(Header, Vec<u8>)> {
         let (header, bytes) = self.read_back(pgid)?;
-        self.written
-            .remove_run(pgid, u64::from(header.overflow) + 1);
+        self.written.remove_run(pgid, u64::from(header.overflow) + 1);
         Ok((header, bytes))
     }
 
@@ -158,12 +152,10 @@ impl<'d> Sink<'d> {
         if bytes.is_empty() {
             return Ok(());
         }
-        self.disk
-            .write_all_at(bytes, self.buffer_offset)
-            .map_err(|e| {
-                let first = self.buffer_offset / self.page_size as u64;
-                Error::io(format!("write the pages from {first} on"), e)
-            })?;
+        self.disk.write_all_at(bytes, self.buffer_offset).map_err(|e| {
+            let first = self.buffer_offset / self.page_size as u64;
+            Error::io(format!("write the pages from {first} on"), e)
+        })?;
         if let Some(probe) = TruncationProbe::last_of(bytes, self.buffer_offset) {
             self.probes.push(probe);
         }
@@ -178,12 +170,7 @@ impl<'d> Sink<'d> {
         }
         let count = u16::try_from(count).map_err(|_| too_long)?;
         let (id, overflow) = self.begin_run(size)?;
-        let header = Header {
-            id,
-            flags,
-            count,
-            overflow,
-        };
+        let header = Header { id, flags, count, overflow };
         self.append(&header.to_bytes())?;
         Ok(id)
     }
@@ -234,11 +221,7 @@ impl<'d> Sink<'d> {
         let header = Header {
             id,
             flags: FREELIST,
-            count: if is_long {
-                freelist::LONG
-            } else {
-                count as u16
-            },
+            count: if is_long { freelist::LONG } else { count as u16 },
             overflow,
         };
         self.append(&header.to_bytes())?;
@@ -279,17 +262,11 @@ impl TruncationProbe {
         // Scan by cache line: usually either many lines are all zeros, or none.
         const LINE: usize = 64;
         let is_zero = |line: &[u8]| line.iter().fold(0, |any, &byte| any | byte) == 0;
-        let zeros: usize = bytes
-            .rchunks(LINE)
-            .take_while(|line| is_zero(line))
-            .map(<[u8]>::len)
-            .sum();
+        let zeros: usize =
+            bytes.rchunks(LINE).take_while(|line| is_zero(line)).map(<[u8]>::len).sum();
         let rest = bytes.get(..bytes.len() - zeros)?;
         let at = rest.iter().rposition(|&byte| byte != 0)?;
-        Some(TruncationProbe {
-            offset: offset + at as u64,
-            byte: *rest.get(at)?,
-        })
+        Some(TruncationProbe { offset: offset + at as u64, byte: *rest.get(at)? })
     }
 
     /// Returns the last non-zero byte of `base` on a page that is not written to. Returns `None` if

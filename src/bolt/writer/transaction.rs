@@ -101,22 +101,14 @@ impl<'a> Transaction<'a> {
     pub fn write_leaf(&mut self, items: Vec<LeafItem<'a>>) -> Result<BranchItem<'a>> {
         let pgid = self.sink.write_leaf(&items)?;
         let first = items.into_iter().next();
-        Ok(BranchItem {
-            key: first.map(|item| item.key).unwrap_or_default(),
-            pgid,
-            old: false,
-        })
+        Ok(BranchItem { key: first.map(|item| item.key).unwrap_or_default(), pgid, old: false })
     }
 
     /// Writes a branch page. Returns its entry for the page above.
     pub fn write_branch(&mut self, entries: Vec<BranchItem<'a>>) -> Result<BranchItem<'a>> {
         let pgid = self.sink.write_branch(&entries)?;
         let first = entries.into_iter().next();
-        Ok(BranchItem {
-            key: first.map(|entry| entry.key).unwrap_or_default(),
-            pgid,
-            old: false,
-        })
+        Ok(BranchItem { key: first.map(|entry| entry.key).unwrap_or_default(), pgid, old: false })
     }
 
     /// Frees a page that the new tree no longer uses.
@@ -137,8 +129,7 @@ impl<'a> Transaction<'a> {
             Extents::Unchecked => freeable_pages(page.bytes(), used, used + 1, self.page_size()),
         };
         self.has_shared_page |= !self.freed.insert_run(page.pgid(), pages);
-        self.leaked
-            .insert_run(page.pgid() + pages, claimed.saturating_sub(pages));
+        self.leaked.insert_run(page.pgid() + pages, claimed.saturating_sub(pages));
     }
 
     /// Records that the new tree keeps this page of the base.
@@ -267,9 +258,7 @@ fn prefetch(base: &Snapshot, pages: &[u64]) {
     const CACHE_LINES: [u64; 3] = [0, 64, 128];
     let map = base.map();
     let size = base.page_size() as u64;
-    let heads = pages
-        .iter()
-        .flat_map(|pgid| CACHE_LINES.map(|at| pgid.saturating_mul(size) | at));
+    let heads = pages.iter().flat_map(|pgid| CACHE_LINES.map(|at| pgid.saturating_mul(size) | at));
     let bytes = heads.filter_map(|at| map.get(usize::try_from(at).ok()?));
     std::hint::black_box(bytes.fold(0, |sum, byte| sum ^ byte));
 }

@@ -50,23 +50,14 @@ pub(super) fn verify(tx: &mut Transaction<'_>, root: u64) -> Result<()> {
             return Err(Error::page(pgid, Damage::Shared));
         }
         let is_page = is_new || pgid < tx.base().meta().hwm;
-        let seen = if visit.rewritten {
-            &mut seen_rewritten
-        } else {
-            &mut seen_untouched
-        };
+        let seen = if visit.rewritten { &mut seen_rewritten } else { &mut seen_untouched };
         if !is_page || !seen.insert(pgid) {
             continue;
         }
         if is_new {
             let (header, bytes) = tx.sink.read_back(pgid)?;
             let offset = pgid * tx.page_size() as u64;
-            queue_children(
-                tx,
-                &visit,
-                &Page::new(pgid, header, offset, &bytes)?,
-                &mut pending,
-            );
+            queue_children(tx, &visit, &Page::new(pgid, header, offset, &bytes)?, &mut pending);
         } else if let Ok(page) = tx.base().page(pgid) {
             queue_children(tx, &visit, &page, &mut pending);
         }
@@ -75,23 +66,14 @@ pub(super) fn verify(tx: &mut Transaction<'_>, root: u64) -> Result<()> {
 }
 
 fn root_visit(tx: &Transaction<'_>, root: u64, depth: usize) -> Visit {
-    Visit {
-        pgid: root,
-        depth,
-        is_root: true,
-        rewritten: tx.replaced.contains_key(&root),
-    }
+    Visit { pgid: root, depth, is_root: true, rewritten: tx.replaced.contains_key(&root) }
 }
 
 /// Queues the children of this page.
 fn queue_children(tx: &Transaction<'_>, visit: &Visit, page: &Page<'_>, pending: &mut Vec<Visit>) {
     if !page.is_leaf() {
         let children = (0..page.count()).filter_map(|i| page.child(i).ok());
-        pending.extend(children.map(|child| Visit {
-            pgid: child.pgid,
-            is_root: false,
-            ..*visit
-        }));
+        pending.extend(children.map(|child| Visit { pgid: child.pgid, is_root: false, ..*visit }));
         return;
     }
     let elements = (0..page.count()).filter_map(|i| page.leaf(i).ok());

@@ -77,13 +77,8 @@ pub(in crate::bolt) fn write_from(
     free.insert_run(FIRST_DATA_PAGE, first.saturating_sub(FIRST_DATA_PAGE));
     let freelist = tx.sink.write_freelist(&mut free)?;
     let written = tx.sink.finish()?;
-    let meta = Meta {
-        root,
-        freelist,
-        hwm: written.hwm,
-        txid: shape.txid.max(1),
-        ..*empty_base.meta()
-    };
+    let meta =
+        Meta { root, freelist, hwm: written.hwm, txid: shape.txid.max(1), ..*empty_base.meta() };
     Ok((meta, written.probes))
 }
 
@@ -99,8 +94,7 @@ fn write_metas(disk: &dyn Disk, meta: &Meta) -> Result<()> {
         let offset = u64::from(slot) * u64::from(meta.page_size);
         disk.write_all_at(&page, offset).map_err(write_error)?;
     }
-    disk.sync()
-        .map_err(|e| Error::io("make the new database durable (sync)", e))
+    disk.sync().map_err(|e| Error::io("make the new database durable (sync)", e))
 }
 
 /// A partly written bucket.
@@ -141,15 +135,7 @@ fn build<'s: 't, 't>(
             }
             Some((key, Edit::Put(value))) => {
                 each();
-                current.builder.push_item(
-                    tx,
-                    LeafItem {
-                        flags: 0,
-                        key,
-                        value,
-                    },
-                    NO_PAGE,
-                )?;
+                current.builder.push_item(tx, LeafItem { flags: 0, key, value }, NO_PAGE)?;
             }
             Some((_, Edit::Delete)) => {}
             None => {

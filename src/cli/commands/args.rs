@@ -101,11 +101,7 @@ fn parse_name_style(option: &str) -> Result<NameStyle, &'static str> {
 #[derive(Debug, Args)]
 pub struct KeyFileArgs {
     /// Keys for encrypted objects: kube-apiserver's EncryptionConfiguration file
-    #[arg(
-        long = "encryption-config",
-        value_name = "FILE",
-        hide_short_help = true
-    )]
+    #[arg(long = "encryption-config", value_name = "FILE", hide_short_help = true)]
     pub key_files: Vec<PathBuf>,
 }
 
@@ -143,11 +139,7 @@ impl WalArgs {
 
     /// Returns the options to open the current state of a database, with the timeout of `lock`.
     pub fn open_options(&self, lock: &LockArgs) -> open::Options {
-        open::Options {
-            wait: lock.wait,
-            wal: self.options(),
-            ..open::Options::default()
-        }
+        open::Options { wait: lock.wait, wal: self.options(), ..open::Options::default() }
     }
 }
 
@@ -176,10 +168,7 @@ pub struct StrictArgs {
 impl StrictArgs {
     /// Returns the policy of this option and of `--force`.
     pub fn policy(&self, force: bool) -> CommitPolicy {
-        CommitPolicy {
-            force,
-            strict: self.strict,
-        }
+        CommitPolicy { force, strict: self.strict }
     }
 }
 
@@ -280,10 +269,7 @@ pub struct SnapshotArgs {
 impl SnapshotArgs {
     /// Returns the database of `args`, to be read as this option says.
     pub fn source(&self, args: &SourceArgs) -> DatabaseSource {
-        DatabaseSource {
-            snapshot: self.snapshot,
-            ..args.source()
-        }
+        DatabaseSource { snapshot: self.snapshot, ..args.source() }
     }
 
     /// Opens the database at `path`, or a copy of it.

@@ -69,11 +69,7 @@ impl ReadArgs {
             .source(&self.source)
             .open_to_read()
             .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
-        let root = if self.decoded {
-            decoded_root(&store)?
-        } else {
-            root(&store)?
-        };
+        let root = if self.decoded { decoded_root(&store)? } else { root(&store)? };
         Ok((store, root))
     }
 }
@@ -213,9 +209,9 @@ impl Cat<'_> {
         }
         let path = entry.path.maybe_quote();
         let vfs = self.vfs;
-        if let Ok(Some(why)) = vfs.read(entry.attr.ino, 0, PIECE_LEN, |piece| {
-            undecryptable(vfs, piece)
-        }) {
+        if let Ok(Some(why)) =
+            vfs.read(entry.attr.ino, 0, PIECE_LEN, |piece| undecryptable(vfs, piece))
+        {
             let next = why.advice.clone().unwrap_or_default();
             let failure = Failure::new(format!("{path} is {why}"), next);
             if self.is_terminal {

@@ -94,14 +94,9 @@ impl CheckArgs {
 
         let path = &*self.database;
         let keys = read_keys_for(path, &self.keys.key_files)?;
-        options.state = OpenOptions {
-            meta: self.meta,
-            allow_truncated: true,
-        };
-        let is_one_database = matches!(
-            kinds[..],
-            [PathKind::DataDir | PathKind::Denied | PathKind::NoDirectory]
-        );
+        options.state = OpenOptions { meta: self.meta, allow_truncated: true };
+        let is_one_database =
+            matches!(kinds[..], [PathKind::DataDir | PathKind::Denied | PathKind::NoDirectory]);
         if !is_one_database {
             if path.is_dir() {
                 deleted::refuse(path)?;
@@ -115,9 +110,8 @@ impl CheckArgs {
             }
             // A single directory that holds only etcd data directories falls through, and is
             // refused below with a message that names them.
-            let has_only_data_directories = databases
-                .iter()
-                .all(|database| matches!(database, Discovered::DataDirectory(_)));
+            let has_only_data_directories =
+                databases.iter().all(|database| matches!(database, Discovered::DataDirectory(_)));
             if paths.len() > 1 || !has_only_data_directories {
                 return several::run(&databases, &options, &keys, self.json);
             }
@@ -162,10 +156,6 @@ impl CheckArgs {
         } else {
             print(&check.text(path))?;
         }
-        Ok(if check.error_count() == 0 {
-            NO_ERRORS
-        } else {
-            ERRORS
-        })
+        Ok(if check.error_count() == 0 { NO_ERRORS } else { ERRORS })
     }
 }

@@ -79,36 +79,24 @@ impl CompactArgs {
             None => Destination::Database { backup: None },
         };
         let (access, wal, scope) = if in_place {
-            (
-                Access::Rewrite,
-                WalMode::Leave,
-                Scope::DataDir(&options.wal),
-            )
+            (Access::Rewrite, WalMode::Leave, Scope::DataDir(&options.wal))
         } else {
             (Access::Copy, WalMode::Replay, Scope::Database)
         };
         let opened = open::open(&path, access, wal, &options)?;
-        let job = Job::start(
-            &path,
-            opened.locked(program_of(&opened.snapshot)),
-            destination,
-        )?;
+        let job = Job::start(&path, opened.locked(program_of(&opened.snapshot)), destination)?;
         compact::prepare(&job, options.force)?;
 
         // These notes read the old file, which a compaction in place overwrites or replaces.
         let remaining_notes = remaining_values::notes(&path, job.base(), scope);
-        let Written {
-            size, mut notes, ..
-        } = compact::write(&job, self.fill)?;
+        let Written { size, mut notes, .. } = compact::write(&job, self.fill)?;
         notes.extend(opened.note_on_copy());
         notes.extend(remaining_notes);
         let text = summary(&job, size);
         // The progress line must be gone before the report.
         drop(job);
         say(&Message { text, notes });
-        Ok(finish_copy(
-            !in_place && opened.exactness().may_lack_writes(),
-        ))
+        Ok(finish_copy(!in_place && opened.exactness().may_lack_writes()))
     }
 }
 
@@ -131,9 +119,5 @@ fn summary(job: &Job, after: u64) -> String {
         0 => "nothing saved".to_owned(),
         bytes => format!("{} % saved", u128::from(bytes) * 100 / u128::from(before)),
     };
-    format!(
-        "{action}: {} before, {} now ({saved})",
-        size(before),
-        size(after)
-    )
+    format!("{action}: {} before, {} now ({saved})", size(before), size(after))
 }

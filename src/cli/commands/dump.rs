@@ -55,9 +55,7 @@ impl DumpArgs {
         let mut options = self.wal.open_options(&self.lock);
         options.state.allow_truncated = true;
         let path = open::find(&self.database, &options.wal)?;
-        let opened = self
-            .snapshot
-            .open(&path, Access::Copy, WalMode::Replay, &options)?;
+        let opened = self.snapshot.open(&path, Access::Copy, WalMode::Replay, &options)?;
         warn_of_edits(&path);
         let program = program_of(&opened.snapshot);
         examine(&self.database, &opened.locked(program))?;

@@ -51,11 +51,7 @@ impl ExportArgs {
         let exported = export_to(&source, &self.directory, &self.buckets)
             .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
         let shown = self.directory.maybe_quote();
-        let extent = if self.buckets.is_empty() {
-            "all"
-        } else {
-            "a part"
-        };
+        let extent = if self.buckets.is_empty() { "all" } else { "a part" };
         say(&format!(
             "{shown} has {extent} of {}: {}, {}. Edit it with any tool, and commit with: \
              boltfs apply {shown}",

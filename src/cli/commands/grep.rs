@@ -165,11 +165,7 @@ impl Search<'_> {
             let mut searched = Ok(());
             let found = find_each(store, root.clone(), path, &mut |entry| {
                 searched = self.search_tree(store, &entry);
-                if searched.is_ok() {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                }
+                if searched.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             });
             searched?;
             if let Err(failure) = found {
@@ -205,10 +201,7 @@ impl Search<'_> {
         // As in GNU grep, a zero byte makes the value binary, and ends a line.
         let is_binary = value.contains(&0);
         let value: Cow<'_, [u8]> = if is_binary {
-            value
-                .iter()
-                .map(|&byte| if byte == 0 { b'\n' } else { byte })
-                .collect()
+            value.iter().map(|&byte| if byte == 0 { b'\n' } else { byte }).collect()
         } else {
             value.into()
         };
@@ -255,11 +248,7 @@ impl Search<'_> {
         let mut end = 0;
         if self.has_colours {
             // A match that is not empty starts and ends between two characters.
-            for found in self
-                .regex
-                .find_iter(line.as_bytes())
-                .filter(|found| !found.is_empty())
-            {
+            for found in self.regex.find_iter(line.as_bytes()).filter(|found| !found.is_empty()) {
                 self.print(&line[end..found.start()], None)?;
                 self.print(&line[found.range()], Some(MATCH_COLOUR))?;
                 end = found.end();
@@ -296,11 +285,7 @@ fn is_one_key(store: &Store, root: &PathEntry, path: &OsStr) -> bool {
     let mut matches = Vec::new();
     let found = find_each(store, root.clone(), path, &mut |entry| {
         matches.push(entry);
-        if matches.len() < 2 {
-            ControlFlow::Continue(())
-        } else {
-            ControlFlow::Break(())
-        }
+        if matches.len() < 2 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
     found.is_ok() && matches!(&matches[..], [entry] if !entry.is_bucket())
 }
@@ -332,10 +317,8 @@ pub fn compile_patterns(pattern: &str, syntax: Syntax, ignore_case: bool) -> Res
         let what = format!("invalid pattern '{}': {why}", line(pattern));
         Failure::new(what, "To search for exactly this text, add -F.")
     };
-    let alternatives: std::result::Result<Vec<_>, _> = pattern
-        .split('\n')
-        .map(|alternative| translate(alternative, syntax))
-        .collect();
+    let alternatives: std::result::Result<Vec<_>, _> =
+        pattern.split('\n').map(|alternative| translate(alternative, syntax)).collect();
     RegexBuilder::new(&alternatives.map_err(failure)?.join("|"))
         .case_insensitive(ignore_case)
         .multi_line(true)
@@ -358,11 +341,7 @@ fn translate(pattern: &str, syntax: Syntax) -> std::result::Result<String, Inval
     let mut at_start = true;
     while let Some(first) = take(&mut rest) {
         let is_escaped = first == '\\';
-        let c = if is_escaped {
-            take(&mut rest).ok_or("it ends in a backslash")?
-        } else {
-            first
-        };
+        let c = if is_escaped { take(&mut rest).ok_or("it ends in a backslash")? } else { first };
         let is_operator = match c {
             '(' | ')' | '{' | '|' | '+' | '?' => is_escaped == is_basic,
             '.' | '*' | '[' | '^' | '$' => !is_escaped,

@@ -55,12 +55,10 @@ impl JournalArgs {
     /// The file cannot be read, or is not a journal.
     pub fn run(self) -> Result<u8> {
         let path = &*self.journal;
-        let map = File::open(path)
-            .and_then(|file| Map::of(&file))
-            .map_err(|e| {
-                let what = format!("cannot read {}: {e}", path.maybe_quote());
-                Failure::new(what, "Check the path, and that you may read it.")
-            })?;
+        let map = File::open(path).and_then(|file| Map::of(&file)).map_err(|e| {
+            let what = format!("cannot read {}: {e}", path.maybe_quote());
+            Failure::new(what, "Check the path, and that you may read it.")
+        })?;
         let mut printer = Printer {
             out: io::stdout().lock(),
             operations: OperationPrinter::new(NameStyle::default()),
@@ -80,10 +78,7 @@ impl JournalArgs {
             ));
         }
         status.ok_or_else(|| {
-            Failure::new(
-                format!("{shown} is not a journal of boltfs"),
-                journal_advice(path),
-            )
+            Failure::new(format!("{shown} is not a journal of boltfs"), journal_advice(path))
         })
     }
 
@@ -97,11 +92,7 @@ impl JournalArgs {
             };
         };
         let is_encrypted = reader.origin().objects & ENCRYPTS != 0;
-        let keys = if is_encrypted {
-            Some(read_keys(&self.keys.key_files)?)
-        } else {
-            None
-        };
+        let keys = if is_encrypted { Some(read_keys(&self.keys.key_files)?) } else { None };
         if keys.as_ref().is_some_and(|keys| !keys.can_encrypt()) {
             return Err(Failure::new(
                 format!("the edits in {} are encrypted", self.journal.maybe_quote()),
@@ -111,11 +102,7 @@ impl JournalArgs {
         let keyring = keys.as_deref().map(|keys| keys as &dyn Keyring);
         let SavedCounts { whole, partial } = content::save(reader.again(), keyring, directory)?;
         let count_files = |files| plural::count(files, "file");
-        say(&format!(
-            "saved {} in {}",
-            count_files(whole),
-            directory.maybe_quote()
-        ));
+        say(&format!("saved {} in {}", count_files(whole), directory.maybe_quote()));
         if reader.origin().values_json {
             say(&"binary values are saved as JSON: store them with boltfs put --values json");
         }
@@ -145,10 +132,7 @@ fn journal_advice(path: &Path) -> String {
     }
     if is_database(path) {
         let journal = journal::path_of(path);
-        format!(
-            "Its journal would be {}, and there is none.",
-            journal.maybe_quote()
-        )
+        format!("Its journal would be {}, and there is none.", journal.maybe_quote())
     } else {
         format!("The journal of a database DB is DB{}.", journal::SUFFIX)
     }
@@ -190,11 +174,7 @@ impl Printer<'_> {
             0 => String::new(),
             by => format!(", with --bump-revision {by} --mark-compacted"),
         };
-        writeln!(
-            self.out,
-            "edits of transaction {}{value_form}{bump}:",
-            origin.txid
-        )?;
+        writeln!(self.out, "edits of transaction {}{value_form}{bump}:", origin.txid)?;
         for op in reader.by_ref() {
             self.print_op("", &op)?;
         }

@@ -81,9 +81,8 @@ impl LsArgs {
         let mut source = self.snapshot.source(&self.source);
         // JSON output always has the stored bytes.
         source.view.raw |= self.json;
-        let store = source
-            .open_to_read()
-            .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
+        let store =
+            source.open_to_read().map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
         let vfs = store.vfs();
         let mut list = List {
             args: &self,
@@ -110,11 +109,7 @@ impl LsArgs {
         for entry in selected {
             list.print_tree(&store, entry, &mut report);
         }
-        let List {
-            write_result,
-            mut out,
-            ..
-        } = list;
+        let List { write_result, mut out, .. } = list;
         printed(write_result.and_then(|()| out.flush()))?;
         Ok(status)
     }

@@ -23,10 +23,6 @@ pub use status::run_status;
 /// # Errors
 /// The unmount was refused or failed, or the mount daemon exited without a report.
 pub fn umount(point: &Path, discard: bool, policy: CommitPolicy) -> Result<CommitReport> {
-    let how = Unmount {
-        discard,
-        policy,
-        ..Unmount::default()
-    };
+    let how = Unmount { discard, policy, ..Unmount::default() };
     umount::umount(point, how)
 }

@@ -36,7 +36,6 @@ impl MvArgs {
     /// # Errors
     /// The database cannot be opened, or the move is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
-        self.edit
-            .run(&self.source, |store| rename(store, &self.from, &self.to))
+        self.edit.run(&self.source, |store| rename(store, &self.from, &self.to))
     }
 }

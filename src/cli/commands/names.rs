@@ -105,17 +105,12 @@ fn read_inputs(words: &[OsString]) -> Result<Vec<Vec<u8>>> {
         Failure::new(what, "Pass the input as arguments.")
     })?;
     let input = input.strip_suffix(b"\n").unwrap_or(&input);
-    Ok(input
-        .split(|&byte| byte == b'\n')
-        .map(<[u8]>::to_vec)
-        .collect())
+    Ok(input.split(|&byte| byte == b'\n').map(<[u8]>::to_vec).collect())
 }
 
 /// Returns the last component of `path`. A file name never contains a slash.
 fn file_name(path: &[u8]) -> &[u8] {
-    path.rsplit(|&byte| byte == b'/')
-        .find(|name| !name.is_empty())
-        .unwrap_or(path)
+    path.rsplit(|&byte| byte == b'/').find(|name| !name.is_empty()).unwrap_or(path)
 }
 
 fn print_lines(lines: &[Vec<u8>]) -> Result<()> {

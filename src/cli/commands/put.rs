@@ -51,13 +51,9 @@ impl PutArgs {
     pub fn run(self) -> Result<u8> {
         // Read before locking: the value may come from a command that holds the database's lock.
         let value = read_value(self.file.as_deref())?;
-        let missing = if self.parents {
-            MissingBucket::Create
-        } else {
-            MissingBucket::SuggestParents
-        };
-        self.edit
-            .run(&self.source, |store| put(store, &self.path, value, missing))
+        let missing =
+            if self.parents { MissingBucket::Create } else { MissingBucket::SuggestParents };
+        self.edit.run(&self.source, |store| put(store, &self.path, value, missing))
     }
 }
 
@@ -75,9 +71,7 @@ fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
             }
             // One extra byte reveals a value that is too long.
             let mut value = Vec::new();
-            let read = input
-                .take(MAX_VALUE.saturating_add(1))
-                .read_to_end(&mut value);
+            let read = input.take(MAX_VALUE.saturating_add(1)).read_to_end(&mut value);
             prompt::reattach_stdin();
             read.map(|_| value)
         }

@@ -83,9 +83,7 @@ impl RedactArgs {
         let outcome = request.run()?;
         for (why, count) in &outcome.undecoded.values {
             let values = plural::subject(*count, "value");
-            say(&format!(
-                "{values} {why}: nothing but the name is left there"
-            ));
+            say(&format!("{values} {why}: nothing but the name is left there"));
         }
         outcome.undecoded.advice.iter().for_each(say);
         say(&format!(

@@ -131,9 +131,7 @@ fn to_json(repair: &Repair, result: &Result<Repaired>) -> Value {
         Ok(RepairVerdict::WithLosses | RepairVerdict::RolledBack) => "repaired_with_losses",
         Err(_) => "refused",
     };
-    let failure = verdict
-        .err()
-        .map(|e| json!({"kind": e.kind().name(), "message": e.to_string()}));
+    let failure = verdict.err().map(|e| json!({"kind": e.kind().name(), "message": e.to_string()}));
     let (plan, report) = match result {
         Ok(Repaired::Done { plan, report }) => (Some(plan.json()), report),
         Ok(Repaired::Stopped { plan, .. }) => (Some(plan.json()), &RepairReport::default()),
@@ -180,23 +178,16 @@ pub fn describe_file_repair(repaired: &RepairedFile) -> Message {
         let doubt = describe_doubt(commit, repaired.trust);
         notes.push(format!("{doubt}. {COPY_DATA_DIRECTORY}"));
     }
-    Message {
-        text: format!("{action}: {result}"),
-        notes,
-    }
+    Message { text: format!("{action}: {result}"), notes }
 }
 
 fn describe_unchanged(repaired: &RepairedFile) -> String {
     let path = repaired.database.maybe_quote();
     let mut text = format!("nothing to repair in {path}");
     if repaired.trust != Trust::Verified {
-        text.push_str(&format!(
-            ", but its content is not verified: see `boltfs check {path}`"
-        ));
+        text.push_str(&format!(", but its content is not verified: see `boltfs check {path}`"));
     } else if repaired.has_warnings {
-        text.push_str(&format!(
-            ": the warnings of `boltfs check {path}` do not affect bbolt"
-        ));
+        text.push_str(&format!(": the warnings of `boltfs check {path}` do not affect bbolt"));
     }
     if repaired.may_need_freelist {
         text.push_str(&format!(

@@ -40,11 +40,7 @@ impl RmArgs {
     /// # Errors
     /// The database cannot be opened, or a deletion is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
-        let options = RemoveOptions {
-            recursive: self.recursive,
-            ignore_missing: self.missing,
-        };
-        self.edit
-            .run(&self.source, |store| remove(store, &self.paths, options))
+        let options = RemoveOptions { recursive: self.recursive, ignore_missing: self.missing };
+        self.edit.run(&self.source, |store| remove(store, &self.paths, options))
     }
 }

@@ -80,18 +80,11 @@ impl SalvageArgs {
             database: self.database,
             output: self.output,
             report: self.report,
-            state: Options {
-                meta: self.meta,
-                root: self.root,
-                likely: self.likely,
-            },
+            state: Options { meta: self.meta, root: self.root, likely: self.likely },
         };
         let options = self.wal.open_options(&self.lock);
         let (text, is_complete) = if let Some(directory) = salvage_directory(&request, &options)? {
-            (
-                describe_directory(&directory),
-                directory.plan.exactness() == Exactness::Exact,
-            )
+            (describe_directory(&directory), directory.plan.exactness() == Exactness::Exact)
         } else {
             let path = find_file(&request.database)?;
             let file = request.run(&path, |place, progress| {
@@ -127,9 +120,7 @@ fn describe_file(salvaged: &SalvagedFile) -> String {
     add_capped(&mut lines, &losses.missing, ToString::to_string);
     add_capped(&mut lines, &losses.older, String::clone);
     let folder = show_path(std::slice::from_ref(&losses.lost_and_found));
-    add_capped(&mut lines, &losses.strays, |stray| {
-        format!("{folder}/{stray}")
-    });
+    add_capped(&mut lines, &losses.strays, |stray| format!("{folder}/{stray}"));
     lines.extend(describe_candidates(&salvaged.start));
     lines.push(format!(
         "{}: {} of {}, transaction {}: {}",
@@ -172,11 +163,7 @@ fn describe_candidates(start: &Start) -> Vec<String> {
                 0 => "nothing missing".to_owned(),
                 n => format!("{} missing", count(n as u64, "place")),
             };
-            let taken = if candidate.page == start.root {
-                "; this was taken"
-            } else {
-                ""
-            };
+            let taken = if candidate.page == start.root { "; this was taken" } else { "" };
             format!(
                 "{cause}: --root {} gives {} keys and buckets, {holes}{taken}",
                 candidate.page, candidate.elements

@@ -54,10 +54,7 @@ impl SnapshotArgs {
     /// No consistent copy was obtained in time, or the new file cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let options = open::Options {
-            wal: self.wal.options(),
-            ..open::Options::default()
-        };
+        let options = open::Options { wal: self.wal.options(), ..open::Options::default() };
         let path = open::find(&self.database, &options.wal)?;
         let output = Output::claim(&self.output, &path)?;
         let target = &output.path;

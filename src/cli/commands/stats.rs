@@ -75,9 +75,7 @@ impl StatsArgs {
         let path = find_file(&self.database)?;
         let mut options = self.wal.open_options(&self.lock);
         options.state.allow_truncated = true;
-        let opened = self
-            .snapshot
-            .open(&path, Access::Read, WalMode::Leave, &options)?;
+        let opened = self.snapshot.open(&path, Access::Read, WalMode::Leave, &options)?;
         warn_of_edits(&path);
         let bucket_keys = match &self.bucket {
             Some(bucket) => find_bucket(&opened, bucket)?,
@@ -101,17 +99,8 @@ impl StatsArgs {
             let what = format!("{} was truncated by another program", path.maybe_quote());
             return Err(Failure::new(what, "Stop that program, and try again."));
         }
-        let report = StatsReport {
-            path: &path,
-            snapshot: &snapshot,
-            bucket_keys,
-            stats: &stats,
-        };
-        let text = if self.json {
-            format!("{:#}\n", report.json())
-        } else {
-            report.text()
-        };
+        let report = StatsReport { path: &path, snapshot: &snapshot, bucket_keys, stats: &stats };
+        let text = if self.json { format!("{:#}\n", report.json()) } else { report.text() };
         print(&text)?;
         Ok(match stats.damaged {
             0 => COMPLETE,
@@ -163,11 +152,7 @@ impl StatsReport<'_> {
 
     /// Returns the keys from the root to `relative_path`, which starts at the selected bucket.
     fn full_keys<'k>(&'k self, relative_path: &[&'k [u8]]) -> Vec<&'k [u8]> {
-        self.bucket_keys
-            .iter()
-            .map(|name| &name[..])
-            .chain(relative_path.iter().copied())
-            .collect()
+        self.bucket_keys.iter().map(|name| &name[..]).chain(relative_path.iter().copied()).collect()
     }
 
     /// Converts `relative_path` to a path in a mount.
@@ -205,11 +190,8 @@ impl StatsReport<'_> {
     /// Returns the length that the file would have after compaction, in bytes.
     fn compacted_len(&self) -> Option<u64> {
         let len = self.stats.compacted(self.snapshot.page_size())?;
-        let trailer = if snapshot_hash::is_snapshot(self.snapshot) {
-            snapshot_hash::LEN as u64
-        } else {
-            0
-        };
+        let trailer =
+            if snapshot_hash::is_snapshot(self.snapshot) { snapshot_hash::LEN as u64 } else { 0 };
         self.is_whole_file().then_some(len + trailer)
     }
 
@@ -228,11 +210,8 @@ impl StatsReport<'_> {
         let mut table = vec![(head.map(str::to_owned), "bucket".to_owned())];
         for row in shown_rows {
             let name = self.mount_path(&[row.name]);
-            let pages = if row.is_inline {
-                "inline".to_owned()
-            } else {
-                row.totals.pages().to_string()
-            };
+            let pages =
+                if row.is_inline { "inline".to_owned() } else { row.totals.pages().to_string() };
             table.push((self.cells(&row.totals, pages), name));
         }
         let Stats { own, total, .. } = self.stats;

@@ -19,21 +19,11 @@ use crate::value::binary_number::ByteOrder;
 #[command(group(ArgGroup::new("number").required(true)))]
 pub struct ValueArgs {
     /// An integer; a negative one is stored in two's complement
-    #[arg(
-        long,
-        value_name = "N",
-        group = "number",
-        allow_negative_numbers = true
-    )]
+    #[arg(long, value_name = "N", group = "number", allow_negative_numbers = true)]
     int: Option<i128>,
 
     /// A float64
-    #[arg(
-        long,
-        value_name = "X",
-        group = "number",
-        allow_negative_numbers = true
-    )]
+    #[arg(long, value_name = "X", group = "number", allow_negative_numbers = true)]
     float: Option<f64>,
 
     /// Length of the integer, 1 to 8
@@ -56,11 +46,7 @@ impl ValueArgs {
             Some(number) => self.bits_of(number)?,
             None => self.float.unwrap_or_default().to_bits(),
         };
-        let order = if self.little_endian {
-            ByteOrder::LittleEndian
-        } else {
-            ByteOrder::BigEndian
-        };
+        let order = if self.little_endian { ByteOrder::LittleEndian } else { ByteOrder::BigEndian };
         let mut out = io::stdout().lock();
         if out.is_terminal() {
             return Err(Failure::new(

@@ -65,17 +65,9 @@ impl WipeArgs {
         };
         let wal = self.wal.options();
         let (path, opened, destination) = open::transaction(&request, wal.clone(), false)?;
-        let job = Job::start(
-            &path,
-            opened.locked(program_of(&opened.snapshot)),
-            destination,
-        )?;
+        let job = Job::start(&path, opened.locked(program_of(&opened.snapshot)), destination)?;
         let mut wiped = wipe(&job, request.force)?;
-        wiped.notes.extend(remaining_values::notes(
-            job.target(),
-            job.base(),
-            Scope::DataDir(&wal),
-        ));
+        wiped.notes.extend(remaining_values::notes(job.target(), job.base(), Scope::DataDir(&wal)));
         // The progress line must be gone before the report.
         drop(job);
         print_report(&wiped);
@@ -92,11 +84,7 @@ fn print_report(wiped: &Wiped) {
             "dry run, nothing was written; {} of {path} hold deleted or replaced data",
             size(bytes)
         )),
-        WipeEffect::Overwritten {
-            bytes,
-            old_txid,
-            new_txid,
-        } => {
+        WipeEffect::Overwritten { bytes, old_txid, new_txid } => {
             let text = format!(
                 "wiped {path}: {} of unused space overwritten with zeros; transaction {new_txid} \
                  has all content of transaction {old_txid}",

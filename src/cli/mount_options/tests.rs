@@ -100,14 +100,10 @@ fn the_last_word_wins_but_not_over_a_flag() {
     assert_eq!(outcome("-r -o rw"), outcome("-r"));
     assert_eq!(outcome("-o meta=0,meta=1"), outcome("--meta=1"));
     assert_eq!(outcome("--meta=0 -o meta=1"), Err(ErrorKind::InvalidValue));
-    for (list, last) in [
-        ("allow_other,allow_root", "allow_root"),
-        ("allow_root,allow_other", "allow_other"),
-    ] {
-        assert_eq!(
-            outcome(&format!("-o {list}")),
-            outcome(&format!("-o {last}"))
-        );
+    for (list, last) in
+        [("allow_other,allow_root", "allow_root"), ("allow_root,allow_other", "allow_other")]
+    {
+        assert_eq!(outcome(&format!("-o {list}")), outcome(&format!("-o {last}")));
     }
     let cli = parse_line("-o encryption-config=a,encryption-config=b --encryption-config c");
     let files = ["a", "b", "c"].map(PathBuf::from);
@@ -124,9 +120,7 @@ fn generic_mount_options_are_accepted() {
 
 #[test]
 fn owner_and_permissions() {
-    let given = parse_line("-o uid=12,gid=root,umask=027")
-        .unwrap()
-        .mount_only;
+    let given = parse_line("-o uid=12,gid=root,umask=027").unwrap().mount_only;
     assert_eq!(given.uid, Some(12));
     assert_eq!(given.gid, Some(0));
     assert_eq!(given.umask, Some(0o27));
@@ -140,10 +134,7 @@ fn invalid_values_are_refused() {
     for word in invalid.split(' ') {
         let message = parse_line(&format!("-o {word}")).unwrap_err().to_string();
         let name = word.split('=').next().unwrap();
-        assert!(
-            message.contains(&format!("mount option '{name}=")),
-            "{message}"
-        );
+        assert!(message.contains(&format!("mount option '{name}=")), "{message}");
     }
 }
 

@@ -59,10 +59,7 @@ fn an_unambiguous_alias_is_expanded() {
         ("mount", "status"),
         ("sh Cargo.toml", "Cargo.toml --shell"),
         ("backup Cargo.toml copy", "snapshot Cargo.toml copy"),
-        (
-            "edit --backup b Cargo.toml /k",
-            "--backup b Cargo.toml --edit=/k",
-        ),
+        ("edit --backup b Cargo.toml /k", "--backup b Cargo.toml --edit=/k"),
         ("--generate man", "generate man"),
         ("--generate=fish", "generate completions fish"),
     ] {
@@ -98,11 +95,7 @@ fn a_key_path_joined_to_the_database_gets_a_suggestion() {
         "Cargo.toml is a file; put a space before the path inside it. Try: boltfs cat --raw \
          Cargo.toml members/7"
     );
-    for line in [
-        "cat Cargo.toml members/7",
-        "check Cargo.toml/x",
-        "ls none/x",
-    ] {
+    for line in ["cat Cargo.toml members/7", "check Cargo.toml/x", "ls none/x"] {
         assert_eq!(meaning_of(line), Meaning::Run(words(line)), "{line}");
     }
 }
@@ -110,10 +103,7 @@ fn a_key_path_joined_to_the_database_gets_a_suggestion() {
 #[test]
 fn help_and_version_are_commands() {
     assert_eq!(meaning_of("help"), Meaning::Run(words("--help")));
-    assert_eq!(
-        meaning_of("help umount"),
-        Meaning::Run(words("umount --help"))
-    );
+    assert_eq!(meaning_of("help umount"), Meaning::Run(words("umount --help")));
     assert_eq!(meaning_of("version"), Meaning::Run(words("--version")));
     assert_eq!(meaning_of("db help"), Meaning::Run(words("db help")));
 }

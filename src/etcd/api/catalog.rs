@@ -83,10 +83,7 @@ pub fn read(objects: &Objects) -> Vec<ServedResource> {
     }
     let mut resources = Resource::built_in().to_vec();
     if let Some(events) = Resource::of_kind("v1", "Event") {
-        resources.push(Resource {
-            group: EVENTS_GROUP.to_owned(),
-            ..events.clone()
-        });
+        resources.push(Resource { group: EVENTS_GROUP.to_owned(), ..events.clone() });
     }
     let mut entries: Vec<ServedResource> = resources
         .into_iter()
@@ -160,8 +157,7 @@ impl ServedResource {
     fn choose_versions(&self, mut served_versions: Vec<String>, samples: &[Node]) -> Vec<String> {
         let group = &self.resource.group;
         let can_convert = |sample: &Node, version: &str| {
-            self.convert(sample.clone(), &join_api_version(group, version))
-                .is_ok()
+            self.convert(sample.clone(), &join_api_version(group, version)).is_ok()
         };
         served_versions.sort_by_key(|version| Reverse(version_priority(version)));
         let is_usable =
@@ -170,29 +166,20 @@ impl ServedResource {
         let first_usable = if samples.is_empty() {
             0
         } else {
-            served_versions
-                .iter()
-                .position(is_usable)
-                .unwrap_or(served_versions.len())
+            served_versions.iter().position(is_usable).unwrap_or(served_versions.len())
         };
         let mut offered_versions = served_versions.split_off(first_usable);
         // An object that does not fit the best version is offered in its stored one.
         for sample in samples {
             let (stored_group, stored_version) = split_api_version(sample.text_at(&["apiVersion"]));
             if stored_group == group
-                && !offered_versions
-                    .first()
-                    .is_some_and(|best| can_convert(sample, best))
+                && !offered_versions.first().is_some_and(|best| can_convert(sample, best))
             {
                 offered_versions.push(stored_version.to_owned());
             }
         }
         // Objects of another group, such as `extensions`, are still listed as they are stored.
-        if offered_versions.is_empty() {
-            served_versions
-        } else {
-            offered_versions
-        }
+        if offered_versions.is_empty() { served_versions } else { offered_versions }
     }
 }
 
@@ -203,9 +190,7 @@ fn sample_objects(objects: &Objects, prefix: &str) -> Vec<Node> {
     let mut samples = Vec::new();
     for position in objects.range(prefix) {
         let value = objects.stored(position).map_or(&[][..], |kv| kv.value);
-        let version = object::open(value)
-            .map(|envelope| envelope.api_version)
-            .ok();
+        let version = object::open(value).map(|envelope| envelope.api_version).ok();
         if seen_versions.insert(version)
             && let Ok(object) = objects.read(position)
         {
@@ -219,26 +204,17 @@ fn built_in_entry(objects: &Objects, resource: Resource, discovery: &Discovery) 
     let prefix = objects.prefix(&resource.directory);
     let is_namespaced = resource.is_namespaced();
     let mut entry = ServedResource::new(resource, prefix, is_namespaced);
-    let Resource {
-        name, group, kind, ..
-    } = &entry.resource;
+    let Resource { name, group, kind, .. } = &entry.resource;
     if CATEGORY_ALL.contains(&&**name) {
         entry.categories.push("all".to_owned());
     }
     // The schema has only the kinds that are stored as protobuf.
     let is_json = entry.resource.directory.starts_with(&format!("{group}/"));
     let has_kind = |version: &&str| {
-        is_json
-            || Schema::get()
-                .kind(&join_api_version(group, version), kind)
-                .is_some()
+        is_json || Schema::get().kind(&join_api_version(group, version), kind).is_some()
     };
     let served_versions = discovery.served(group, kind).unwrap_or_else(|| vec!["v1"]);
-    let served_versions = served_versions
-        .into_iter()
-        .filter(has_kind)
-        .map(str::to_owned)
-        .collect();
+    let served_versions = served_versions.into_iter().filter(has_kind).map(str::to_owned).collect();
     let mut offered_versions =
         entry.choose_versions(served_versions, &sample_objects(objects, &entry.prefix));
     // Objects that cannot be read must give an error, not an unknown resource.
@@ -248,9 +224,7 @@ fn built_in_entry(objects: &Objects, resource: Resource, discovery: &Discovery) 
     {
         offered_versions.push("v1".to_owned());
     }
-    let versions = offered_versions
-        .into_iter()
-        .map(|version| (version, Columns::built_in(kind)));
+    let versions = offered_versions.into_iter().map(|version| (version, Columns::built_in(kind)));
     entry.versions = versions.collect();
     entry
 }
@@ -292,22 +266,13 @@ fn custom_entry(objects: &Objects, definition: &Node) -> Option<ServedResource> 
     };
     let versions = spec.items_at(&["versions"]);
     let version_name = |version: &Node| version.text_at(&["name"]).to_owned();
-    let is_served = |version: &&Node| {
-        version
-            .get("served")
-            .is_some_and(|flag| flag.value == Value::Bool(true))
-    };
-    let served_versions = versions
-        .iter()
-        .filter(is_served)
-        .map(version_name)
-        .collect();
+    let is_served =
+        |version: &&Node| version.get("served").is_some_and(|flag| flag.value == Value::Bool(true));
+    let served_versions = versions.iter().filter(is_served).map(version_name).collect();
     for offered_version in
         entry.choose_versions(served_versions, &sample_objects(objects, &entry.prefix))
     {
-        let version = versions
-            .iter()
-            .find(|version| version_name(version) == offered_version);
+        let version = versions.iter().find(|version| version_name(version) == offered_version);
         let columns = version.map(|version| version.items_at(&["additionalPrinterColumns"]));
         let columns = Columns::custom(columns.unwrap_or_default());
         entry.versions.insert(offered_version, columns);
@@ -323,10 +288,7 @@ fn undeclared_entries(objects: &Objects, declared: &[ServedResource]) -> Vec<Ser
     for root in &objects.roots {
         let mut positions = objects.range(root);
         while let Some(position) = positions.next() {
-            let below = objects
-                .stored(position)
-                .ok()
-                .and_then(|kv| kv.key.get(root.len()..));
+            let below = objects.stored(position).ok().and_then(|kv| kv.key.get(root.len()..));
             // `ObjectKey` expects a root of one segment.
             let key = [b"/-/", below.unwrap_or_default()].concat();
             let Some(key) = ObjectKey::of(&key) else {
@@ -368,8 +330,6 @@ fn entry_from_object(object: &Node, key: &ObjectKey<'_>, prefix: String) -> Opti
         directory: key.directory.to_owned(),
     };
     let mut entry = ServedResource::new(resource, prefix, key.namespace.is_some());
-    entry
-        .versions
-        .insert(version.to_owned(), Columns::custom(&[]));
+    entry.versions.insert(version.to_owned(), Columns::custom(&[]));
     Some(entry)
 }

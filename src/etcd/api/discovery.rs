@@ -22,10 +22,8 @@ pub fn document(entries: &[Arc<ServedResource>], path: &[&str]) -> Option<Value>
             // The core group, whose name is empty, is listed under `/api` instead.
             let mut seen = HashSet::from([""]);
             names.retain(|name| seen.insert(name));
-            let groups: Value = names
-                .iter()
-                .filter_map(|name| group_document(entries, name))
-                .collect();
+            let groups: Value =
+                names.iter().filter_map(|name| group_document(entries, name)).collect();
             Some(json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}))
         }
         ["apis", name] => group_document(entries, name),

@@ -83,19 +83,11 @@ impl From<Status> for Reply {
 impl Api {
     /// Creates the API for these objects.
     pub fn new(objects: Objects) -> Api {
-        Api {
-            objects: Arc::new(objects),
-            catalog: OnceLock::new(),
-        }
+        Api { objects: Arc::new(objects), catalog: OnceLock::new() }
     }
 
     fn catalog(&self) -> &[Arc<ServedResource>] {
-        let read = || {
-            catalog::read(&self.objects)
-                .into_iter()
-                .map(Arc::new)
-                .collect()
-        };
+        let read = || catalog::read(&self.objects).into_iter().map(Arc::new).collect();
         self.catalog.get_or_init(read)
     }
 
@@ -139,10 +131,7 @@ impl Api {
         };
         let entry = self.find_entry(&target).ok_or_else(Status::unknown_path)?;
         let query = Query::parse(request.uri.query().unwrap_or_default());
-        let accept = request
-            .headers
-            .get(ACCEPT)
-            .and_then(|value| value.to_str().ok());
+        let accept = request.headers.get(ACCEPT).and_then(|value| value.to_str().ok());
         let table = table_version(accept.unwrap_or_default())?;
 
         let mut key = entry.prefix.clone();
@@ -168,10 +157,9 @@ impl Api {
     /// Answers a path that names no resource.
     fn answer_document(&self, path: &[&str]) -> Result<Reply, Status> {
         match path {
-            ["healthz" | "livez" | "readyz"] => Ok(Reply {
-                content_type: "text/plain",
-                ..Reply::new(StatusCode::OK, "ok")
-            }),
+            ["healthz" | "livez" | "readyz"] => {
+                Ok(Reply { content_type: "text/plain", ..Reply::new(StatusCode::OK, "ok") })
+            }
             // kubectl needs the OpenAPI schema before it sends a manifest. With an empty one it
             // goes on, and prints the refusal of the write.
             ["openapi", "v3"] => Ok(Reply::new(StatusCode::OK, json!({"paths": {}}))),
@@ -181,10 +169,7 @@ impl Api {
             }),
             _ => {
                 let document = discovery::document(self.catalog(), path);
-                Ok(Reply::new(
-                    StatusCode::OK,
-                    document.ok_or_else(Status::unknown_path)?,
-                ))
+                Ok(Reply::new(StatusCode::OK, document.ok_or_else(Status::unknown_path)?))
             }
         }
     }
@@ -212,13 +197,10 @@ impl Api {
     ) -> Result<Reply, Status> {
         let objects = &self.objects;
         let name = target.name.unwrap_or_default();
-        let position = objects
-            .index
-            .find(&objects.snapshot, key.as_bytes())
-            .map_err(|_| {
-                let message = format!("{} {name:?} not found", entry.full_name());
-                Status::new(StatusCode::NOT_FOUND, message)
-            })?;
+        let position = objects.index.find(&objects.snapshot, key.as_bytes()).map_err(|_| {
+            let message = format!("{} {name:?} not found", entry.full_name());
+            Status::new(StatusCode::NOT_FOUND, message)
+        })?;
         let stored = objects.read(position)?;
         if table_version.is_some() {
             let positions = position..position + 1;
@@ -238,14 +220,9 @@ impl Api {
         let object = entry.convert(stored, &requested_version).map_err(|stored| {
             let api_version = stored.text_at(&["apiVersion"]);
             let (group, version) = split_api_version(api_version);
-            let scope = target
-                .namespace
-                .map_or(String::new(), |name| format!(" -n {name}"));
+            let scope = target.namespace.map_or(String::new(), |name| format!(" -n {name}"));
             let command = if group == target.group && entry.versions.contains_key(version) {
-                format!(
-                    "kubectl get {}.{version}.{group} {name}{scope}",
-                    target.plural
-                )
+                format!("kubectl get {}.{version}.{group} {name}{scope}", target.plural)
             } else {
                 format!("boltfs etcd get DB {}", visible::key(key.as_bytes()))
             };
@@ -283,22 +260,12 @@ impl Api {
             let message = "sendInitialEvents is not supported";
             return Err(Status::new(StatusCode::UNPROCESSABLE_ENTITY, message));
         }
-        let shape = if query.flag("watch") {
-            ResponseShape::Events
-        } else {
-            ResponseShape::List
-        };
+        let shape = if query.flag("watch") { ResponseShape::Events } else { ResponseShape::List };
         // Without a revision to continue from, a watch starts with the existing objects.
         let continues_watch =
             shape == ResponseShape::Events && !matches!(requested_revision, None | Some(0));
-        let positions = if continues_watch {
-            0..0
-        } else {
-            self.objects.range(prefix)
-        };
-        let timeout = query
-            .number("timeoutSeconds")?
-            .filter(|&seconds| seconds > 0);
+        let positions = if continues_watch { 0..0 } else { self.objects.range(prefix) };
+        let timeout = query.number("timeoutSeconds")?.filter(|&seconds| seconds > 0);
         let listing = ListResponse::new(
             &self.objects,
             entry,
@@ -394,9 +361,7 @@ impl ListResponse {
         // The index never changes, so a position serves as the token of the next page.
         if let Some(next) = query.number("continue")? {
             if !positions.contains(&next) {
-                return Err(Status::bad_request(
-                    "the continue token is not of this list",
-                ));
+                return Err(Status::bad_request("the continue token is not of this list"));
             }
             positions.start = next;
         }
@@ -479,11 +444,7 @@ impl ListResponse {
     fn write_if_selected(&mut self, out: &mut String, position: usize) -> Result<(), Status> {
         let key = self.objects.stored(position)?.key;
         let path = String::from_utf8_lossy(key.get(self.entry.prefix.len()..).unwrap_or_default());
-        let namespaced = if self.entry.is_namespaced {
-            path.split_once('/')
-        } else {
-            None
-        };
+        let namespaced = if self.entry.is_namespaced { path.split_once('/') } else { None };
         let (namespace, name) = namespaced.unwrap_or(("", &path));
         if !self.fields.admits(namespace, name) {
             return Ok(());
@@ -496,17 +457,11 @@ impl ListResponse {
             return Ok(());
         }
         // The built-in columns read the core form of an Event, which is the stored one.
-        let cells = self
-            .table
-            .as_ref()
-            .map(|table| table.columns.cells(&stored, table.now));
-        let object = self
-            .entry
-            .convert(stored, &self.api_version)
-            .unwrap_or_else(|stored| {
-                self.unconverted = Some(stored.text_at(&["apiVersion"]).to_owned());
-                stored
-            });
+        let cells = self.table.as_ref().map(|table| table.columns.cells(&stored, table.now));
+        let object = self.entry.convert(stored, &self.api_version).unwrap_or_else(|stored| {
+            self.unconverted = Some(stored.text_at(&["apiVersion"]).to_owned());
+            stored
+        });
         if !self.fields.matches(&object) {
             return Ok(());
         }
@@ -522,9 +477,7 @@ impl ListResponse {
                 self.write_head(out);
                 table.write_row(out, &cells, &object);
                 let version = object.text_at(&["metadata", "resourceVersion"]);
-                out.push_str(&format!(
-                    r#"],"metadata":{{"resourceVersion":"{version}"}}}}"#
-                ));
+                out.push_str(&format!(r#"],"metadata":{{"resourceVersion":"{version}"}}}}"#));
             }
         }
         if self.shape == ResponseShape::Events {

@@ -46,9 +46,7 @@ impl HttpServer {
     /// # Errors
     /// There is no loopback interface, or no free port.
     pub fn bind() -> io::Result<HttpServer> {
-        let runtime = runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
+        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))?;
         Ok(HttpServer { listener, runtime })
     }
@@ -63,10 +61,7 @@ impl HttpServer {
 
     /// Serves `api` on this thread until `end` completes, and then closes every connection.
     pub fn serve_until<T>(self, api: Api, secret: Password, end: impl Future<Output = T>) -> T {
-        self.runtime.spawn(accept_connections(
-            self.listener,
-            Arc::new(Shared { api, secret }),
-        ));
+        self.runtime.spawn(accept_connections(self.listener, Arc::new(Shared { api, secret })));
         self.runtime.block_on(end)
     }
 }
@@ -109,9 +104,7 @@ async fn respond(api: &Api, secret: &Password, request: Request<Incoming>) -> Re
         return response;
     }
     let body = read_body(body, Api::needs_body(&request)).await;
-    let reply = body
-        .and_then(|body| api.answer(&request, &body))
-        .unwrap_or_else(Reply::from);
+    let reply = body.and_then(|body| api.answer(&request, &body)).unwrap_or_else(Reply::from);
     log::debug!("{} {}: {}", request.method, request.uri, reply.code);
     build_response(reply)
 }
@@ -121,11 +114,7 @@ async fn respond(api: &Api, secret: &Password, request: Request<Incoming>) -> Re
 async fn read_body(mut body: Incoming, is_needed: bool) -> Result<Vec<u8>, Status> {
     /// kube-apiserver's limit for a request body.
     const MAX_DISCARDED: usize = 3 << 20;
-    let limit = if is_needed {
-        MAX_REQUEST
-    } else {
-        MAX_DISCARDED
-    };
+    let limit = if is_needed { MAX_REQUEST } else { MAX_DISCARDED };
     let too_large_error = || {
         let message = format!("the request body is larger than {limit} bytes");
         Status::new(StatusCode::PAYLOAD_TOO_LARGE, message)
@@ -136,10 +125,7 @@ async fn read_body(mut body: Incoming, is_needed: bool) -> Result<Vec<u8>, Statu
     let mut content = Vec::new();
     let mut len = 0;
     while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
-        let data = frame
-            .map_err(Status::bad_request)?
-            .into_data()
-            .unwrap_or_default();
+        let data = frame.map_err(Status::bad_request)?.into_data().unwrap_or_default();
         len += data.len();
         if len > limit {
             return Err(too_large_error());
@@ -189,15 +175,10 @@ impl Body for Chunks {
         if !self.first_chunk.is_empty() {
             return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut self.first_chunk)))));
         }
-        if let Some(listing) = self
-            .later_chunks
-            .as_mut()
-            .filter(|listing| !listing.is_finished())
-        {
+        if let Some(listing) = self.later_chunks.as_mut().filter(|listing| !listing.is_finished()) {
             // The status is sent already, so an error can only break the connection.
-            let chunk = listing
-                .next_chunk()
-                .inspect_err(|e| log::error!("a list was cut off: {e}"));
+            let chunk =
+                listing.next_chunk().inspect_err(|e| log::error!("a list was cut off: {e}"));
             return Poll::Ready(Some(chunk.map(|chunk| Frame::data(chunk.into()))));
         }
         if let Some(idle_timer) = &mut self.idle_timer {

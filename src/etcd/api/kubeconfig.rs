@@ -85,11 +85,7 @@ impl PrivateDirectory {
     pub fn write(&self, name: &str, content: &str) -> io::Result<PathBuf> {
         let path = self.0.join(name);
         let mut options = OpenOptions::new();
-        let mut file = options
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path)?;
+        let mut file = options.write(true).create_new(true).mode(0o600).open(&path)?;
         file.write_all(content.as_bytes())?;
         Ok(path)
     }

@@ -13,11 +13,8 @@ use super::kubeconfig::PrivateDirectory;
 
 /// The variables that name a file in the private directory. kubectl names its cache after the
 /// server's URL, which has the secret.
-const FILES: [(&str, &str); 3] = [
-    ("KUBECONFIG", "kubeconfig"),
-    ("BOLTFS_KUBECONFIG", "kubeconfig"),
-    ("KUBECACHEDIR", "cache"),
-];
+const FILES: [(&str, &str); 3] =
+    [("KUBECONFIG", "kubeconfig"), ("BOLTFS_KUBECONFIG", "kubeconfig"), ("KUBECACHEDIR", "cache")];
 
 /// kubectl's switches. A kuberc can give any flag a default. The WebSocket library rejects a URL
 /// with a password; without it, `exec` and `port-forward` print the refusal of the server.
@@ -91,9 +88,7 @@ impl Launch {
             variables: [files, switches].concat(),
         };
         let is_login = has_flag(arguments, 'l') || arguments.iter().any(|arg| arg == "--login");
-        let has_rc_file = arguments
-            .iter()
-            .any(|arg| arg == "--rcfile" || arg == "--init-file");
+        let has_rc_file = arguments.iter().any(|arg| arg == "--rcfile" || arg == "--init-file");
         let name = Path::new(program).file_name().and_then(OsStr::to_str);
         match name.unwrap_or_default() {
             "zsh" => {
@@ -121,9 +116,7 @@ impl Launch {
         }
         if launch.guard == Guard::StartupFiles {
             write_scripts(directory)?;
-            launch
-                .variables
-                .push(("BOLTFS_SHELL_DIR", directory.path().into()));
+            launch.variables.push(("BOLTFS_SHELL_DIR", directory.path().into()));
         }
         Ok(launch)
     }
@@ -146,8 +139,7 @@ impl Launch {
     /// files find its former value in `BOLTFS_SHELL_RC`.
     fn redirect_startup_files(&mut self, name: &'static str, path: &Path) {
         let former = env::var_os(name).unwrap_or_default();
-        self.variables
-            .extend([("BOLTFS_SHELL_RC", former), (name, path.into())]);
+        self.variables.extend([("BOLTFS_SHELL_RC", former), (name, path.into())]);
     }
 }
 

@@ -102,9 +102,7 @@ impl Objects {
 
     /// Returns the stored key and value at a position of the index.
     pub(super) fn stored(&self, position: usize) -> Result<KeyValue<'_>, Status> {
-        self.index
-            .get(&self.snapshot, position)
-            .ok_or_else(file_lost_error)
+        self.index.get(&self.snapshot, position).ok_or_else(file_lost_error)
     }
 
     /// Returns the object at a position, in its stored version and with its `resourceVersion`.

@@ -50,11 +50,7 @@ pub struct Query(HashMap<String, String>);
 impl Query {
     /// Parses the part of a URL after the question mark.
     pub fn parse(query: &str) -> Query {
-        Query(
-            form_urlencoded::parse(query.as_bytes())
-                .into_owned()
-                .collect(),
-        )
+        Query(form_urlencoded::parse(query.as_bytes()).into_owned().collect())
     }
 
     /// Returns a parameter, or an empty string if it is absent.
@@ -89,10 +85,7 @@ pub fn table_version(accept: &str) -> Result<Option<&'static str>, Status> {
     for media_range in accept.split(',') {
         let mut parts = media_range.split(';').map(str::trim);
         let media_type = parts.next().unwrap_or_default();
-        if !matches!(
-            media_type,
-            "" | "*/*" | "application/*" | "application/json"
-        ) {
+        if !matches!(media_type, "" | "*/*" | "application/*" | "application/json") {
             continue;
         }
         let parameter = |name| parts.clone().find_map(|part| part.strip_prefix(name));
@@ -123,11 +116,7 @@ pub struct Status {
 impl Status {
     /// Creates an error with an HTTP status and a message for the user.
     pub fn new(code: StatusCode, message: impl Into<String>) -> Status {
-        Status {
-            code,
-            message: message.into(),
-            is_encrypted: false,
-        }
+        Status { code, message: message.into(), is_encrypted: false }
     }
 
     /// Creates the error for an invalid parameter.
@@ -148,10 +137,7 @@ impl Status {
 
     /// Creates the error for an object that cannot be decrypted.
     pub fn encrypted(message: impl Into<String>) -> Status {
-        Status {
-            is_encrypted: true,
-            ..Status::unreadable(message)
-        }
+        Status { is_encrypted: true, ..Status::unreadable(message) }
     }
 
     /// Appends a sentence to the message.

@@ -81,10 +81,7 @@ impl Concern {
                 | Concern::Unmet(_)
                 | Concern::SharedUid(_)
                 | Concern::OutOfRange { .. }
-                | Concern::Allocated {
-                    is_restored: false,
-                    ..
-                }
+                | Concern::Allocated { is_restored: false, .. }
         )
     }
 }

@@ -92,10 +92,9 @@ impl Discovery {
                     definition.versions.push(DefinedVersion { name, is_served });
                 }
             }
-            _ => definition.versions.push(DefinedVersion {
-                name: text(spec, "version")?,
-                is_served: true,
-            }),
+            _ => definition
+                .versions
+                .push(DefinedVersion { name: text(spec, "version")?, is_served: true }),
         }
         let kind = (text(spec, "group")?, text(names, "kind")?);
         self.custom.insert(kind, definition);
@@ -130,13 +129,7 @@ impl Discovery {
             None if self.served.is_empty() => return None,
             // This group has no APIService of its own.
             None if group == "apiregistration.k8s.io" => vec!["v1"],
-            None => self
-                .served
-                .get(group)
-                .into_iter()
-                .flatten()
-                .map(String::as_str)
-                .collect(),
+            None => self.served.get(group).into_iter().flatten().map(String::as_str).collect(),
         };
         versions.sort_by_key(|version| std::cmp::Reverse(version_priority(version)));
         Some(versions)
@@ -151,13 +144,7 @@ mod tests {
     fn the_most_stable_version_comes_first() {
         let mut api = Discovery::default();
         assert_eq!(api.served("apps", "Deployment"), None);
-        for name in [
-            "v1beta1.apps",
-            "v2alpha1.apps",
-            "v1.apps",
-            "v1beta2.apps",
-            "v1.",
-        ] {
+        for name in ["v1beta1.apps", "v2alpha1.apps", "v1.apps", "v1beta2.apps", "v1."] {
             let key = format!("/registry/{SERVICES}{name}");
             api.add(key.as_bytes(), b"");
         }
@@ -177,9 +164,6 @@ mod tests {
         let key = format!("/registry/{DEFINITIONS}gadgets.ex.example");
         api.add(key.as_bytes(), definition);
         assert_eq!(api.served("ex.example", "Gadget").unwrap(), ["v1"]);
-        assert_eq!(
-            api.definition("ex.example", "Gadget").unwrap().plural,
-            "gadgets"
-        );
+        assert_eq!(api.definition("ex.example", "Gadget").unwrap().plural, "gadgets");
     }
 }

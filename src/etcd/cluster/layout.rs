@@ -40,13 +40,7 @@ impl<'a> KeyLayout<'a> {
         index: &'a Index,
         written: Vec<(&'a [u8], &'a [u8])>,
     ) -> KeyLayout<'a> {
-        KeyLayout {
-            snapshot,
-            index,
-            written,
-            roots: None,
-            apis: HashMap::new(),
-        }
+        KeyLayout { snapshot, index, written, roots: None, apis: HashMap::new() }
     }
 
     /// Returns true if `key` is stored or being written.
@@ -77,10 +71,9 @@ impl<'a> KeyLayout<'a> {
     /// Returns true if `root` is the key prefix of a cluster.
     pub fn is_cluster(&self, root: &str) -> bool {
         match &self.roots {
-            Some(roots) if may_be_root(root) => roots
-                .all()
-                .binary_search_by(|known| known[..].cmp(root))
-                .is_ok(),
+            Some(roots) if may_be_root(root) => {
+                roots.all().binary_search_by(|known| known[..].cmp(root)).is_ok()
+            }
             _ => self.has_key(&format!("{root}{MARKER}")),
         }
     }
@@ -168,10 +161,7 @@ pub fn all_roots(snapshot: &Snapshot, index: &Index) -> Roots {
 pub fn default_roots(snapshot: &Snapshot, index: &Index) -> Roots {
     let markers = ROOTS.map(|root| format!("{root}{MARKER}"));
     let standard_roots = Roots::find(
-        markers
-            .iter()
-            .map(String::as_bytes)
-            .filter(|key| index.find(snapshot, key).is_ok()),
+        markers.iter().map(String::as_bytes).filter(|key| index.find(snapshot, key).is_ok()),
     );
     match standard_roots.all() {
         [] => all_roots(snapshot, index),
@@ -189,13 +179,8 @@ pub fn with_identity<T>(value: &[u8], visit: impl FnOnce(&Identity<'_>) -> T) ->
     };
     let (_, metadata) = object::metadata(value)?;
     let text = |number| {
-        let field = Fields::new(metadata)
-            .flatten()
-            .filter(|field| field.number == number)
-            .last();
-        field
-            .and_then(|field| std::str::from_utf8(field.bytes().ok()?).ok())
-            .unwrap_or_default()
+        let field = Fields::new(metadata).flatten().filter(|field| field.number == number).last();
+        field.and_then(|field| std::str::from_utf8(field.bytes().ok()?).ok()).unwrap_or_default()
     };
     Some(visit(&Identity {
         api_version: envelope.api_version,

@@ -143,10 +143,7 @@ impl Manifests {
             }
         }
 
-        let mut manifests = Manifests {
-            api,
-            ..Manifests::default()
-        };
+        let mut manifests = Manifests { api, ..Manifests::default() };
         let mut ranked = Vec::new();
         for position in in_scope {
             let Some(kv) = index.read(snapshot, position) else {
@@ -191,9 +188,7 @@ impl Manifests {
             return Err(OmissionReason::Recreated);
         }
         let rank = self.rank(&object);
-        let manifest = self
-            .to_manifest(object)
-            .map_err(OmissionReason::Inapplicable)?;
+        let manifest = self.to_manifest(object).map_err(OmissionReason::Inapplicable)?;
         if has_finished {
             self.running_again.push(kv.key.to_vec());
         }
@@ -216,9 +211,7 @@ impl Manifests {
     }
 
     fn to_manifest(&self, object: Node) -> Result<Node, NotApplicable> {
-        let served = self
-            .api
-            .served(group_of(&object), object.text_at(&["kind"]));
+        let served = self.api.served(group_of(&object), object.text_at(&["kind"]));
         apply_form::to_manifest(object, served.as_deref())
     }
 
@@ -301,10 +294,7 @@ impl Relations {
         };
         let selector = object.get("spec").and_then(|spec| spec.get("selector"));
         if kind == "Service" && selector.is_some() {
-            let name = (
-                text(&["metadata", "namespace"]),
-                text(&["metadata", "name"]),
-            );
+            let name = (text(&["metadata", "namespace"]), text(&["metadata", "name"]));
             self.services_with_selector.insert(name);
         }
         self.kinds.insert(text(&["metadata", "uid"]), kind);
@@ -316,9 +306,7 @@ impl Relations {
         let kind = built_in_kind(object);
         let namespace = text(&["metadata", "namespace"]);
         let name = text(&["metadata", "name"]);
-        let labels = object
-            .get("metadata")
-            .and_then(|metadata| metadata.get("labels"));
+        let labels = object.get("metadata").and_then(|metadata| metadata.get("labels"));
         let has_label = |name| labels.is_some_and(|labels| labels.get(name).is_some());
         // The service that points to the API server of the source cluster.
         let is_server = namespace == "default"
@@ -347,14 +335,11 @@ impl Relations {
 
     /// Returns true if the controller of the owner reference `owner` recreates objects of `kind`.
     fn recreates(&self, owner: &Node, kind: &str) -> bool {
-        let is_recreated = self
-            .kinds
-            .get(owner.text_at(&["uid"]))
-            .is_some_and(|owner_kind| {
-                CONTROLLERS
-                    .iter()
-                    .any(|(controller, kinds)| controller == owner_kind && kinds.contains(&kind))
-            });
+        let is_recreated = self.kinds.get(owner.text_at(&["uid"])).is_some_and(|owner_kind| {
+            CONTROLLERS
+                .iter()
+                .any(|(controller, kinds)| controller == owner_kind && kinds.contains(&kind))
+        });
         // Nodes are cluster-scoped, so an export of one namespace does not see them.
         is_recreated || built_in_kind(owner) == "Node"
     }

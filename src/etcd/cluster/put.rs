@@ -62,12 +62,7 @@ impl Manifest {
 
     /// Returns the namespace of a namespaced object: its own, or else `default`.
     fn namespace<'a>(&'a self, default: Option<&'a str>) -> Result<&'a str> {
-        let Identity {
-            kind,
-            name,
-            namespace,
-            ..
-        } = Identity::of(&self.object);
+        let Identity { kind, name, namespace, .. } = Identity::of(&self.object);
         match (namespace, default) {
             ("", None | Some("")) => {
                 let why = format!("{kind} {name} has no metadata.namespace");
@@ -150,10 +145,7 @@ fn cluster_prefix(layout: &mut KeyLayout<'_>, prefix: Option<&str>) -> Result<St
         [] => Ok(default_root.to_owned()),
         [root] => Ok(root.clone()),
         roots => Err(Failure::new(
-            format!(
-                "the database holds several clusters: {}",
-                line(&roots.join(", "))
-            ),
+            format!("the database holds several clusters: {}", line(&roots.join(", "))),
             "Nothing was changed. Choose one with --etcd-prefix.",
         )),
     }
@@ -185,12 +177,7 @@ fn assign_key(
     default_namespace: Option<&str>,
 ) -> Result<String> {
     let mut identity = Identity::of(&manifest.object);
-    let Identity {
-        api_version,
-        kind,
-        name,
-        ..
-    } = identity;
+    let Identity { api_version, kind, name, .. } = identity;
     let Some((root, location)) = layout.locate(root, &identity) else {
         let why = format!("the cluster has no resource for the kind {kind} of {api_version}");
         let next = "Add its CustomResourceDefinition to the files, give --encryption-config FILE \
@@ -201,11 +188,8 @@ fn assign_key(
         let why = format!("the {kind} has no metadata.name");
         return Err(manifest.refusal(&why, "Add a name; boltfs does not generate one."));
     }
-    identity.namespace = if location.is_namespaced {
-        manifest.namespace(default_namespace)?
-    } else {
-        ""
-    };
+    identity.namespace =
+        if location.is_namespaced { manifest.namespace(default_namespace)? } else { "" };
     let key = location.key(root, identity.namespace, name);
     placement::check(&key, root, &identity, Some(&location))
         .map_err(|e| manifest.refusal(&e.to_string(), "Correct the file."))?;

@@ -52,11 +52,8 @@ impl<'a> ResourceSelector<'a> {
             return None;
         }
         let roots = default_roots(snapshot, index);
-        let other_roots = roots
-            .all()
-            .iter()
-            .map(String::as_str)
-            .filter(|root| !ROOTS.contains(root));
+        let other_roots =
+            roots.all().iter().map(String::as_str).filter(|root| !ROOTS.contains(root));
         let prefixes: Vec<&str> = ROOTS.into_iter().chain(other_roots).collect();
         let mut crd_resources = None;
         let mut directories = Vec::new();
@@ -80,18 +77,11 @@ impl<'a> ResourceSelector<'a> {
                 return None;
             }
             let directories_in = |root| {
-                resources
-                    .iter()
-                    .map(move |resource| format!("{root}{}/", resource.directory))
+                resources.iter().map(move |resource| format!("{root}{}/", resource.directory))
             };
             directories.extend(prefixes.iter().flat_map(directories_in));
         }
-        Some(ResourceSelector {
-            directories,
-            roots,
-            name,
-            namespace,
-        })
+        Some(ResourceSelector { directories, roots, name, namespace })
     }
 
     /// Returns the positions of the matching objects in `index`, in key order.

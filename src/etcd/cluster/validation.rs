@@ -48,11 +48,7 @@ pub fn review(
         _ => None,
     });
     let mut validator = Validator {
-        siblings: Siblings {
-            snapshot,
-            index,
-            summaries: HashMap::new(),
-        },
+        siblings: Siblings { snapshot, index, summaries: HashMap::new() },
         changes,
         layout: KeyLayout::new(snapshot, index, written.collect()),
         allocations: HashMap::new(),
@@ -66,9 +62,8 @@ pub fn review(
             continue;
         };
         let position = index.find(snapshot, key).ok();
-        let before = position
-            .and_then(|position| index.read(snapshot, position))
-            .map(|kv| kv.value);
+        let before =
+            position.and_then(|position| index.read(snapshot, position)).map(|kv| kv.value);
         if before == Some(value) {
             continue;
         }
@@ -78,16 +73,12 @@ pub fn review(
             Ok(encryption) => validator.check(key, value, before, encryption),
             Err(concern) => vec![concern],
         };
-        if concerns
-            .iter()
-            .any(|concern| is_about_origin(concern, value))
-        {
+        if concerns.iter().any(|concern| is_about_origin(concern, value)) {
             disputed.insert(&key[..], value);
         }
-        warnings.extend(concerns.into_iter().map(|concern| ObjectWarning {
-            key: key.clone(),
-            concern,
-        }));
+        warnings.extend(
+            concerns.into_iter().map(|concern| ObjectWarning { key: key.clone(), concern }),
+        );
     }
     let restored = restored_values(snapshot, history, disputed);
     warnings.retain(|warning| {
@@ -191,10 +182,7 @@ impl Validator<'_> {
         if let Some(expected_kind) = expected_kind
             && expected_kind != kind
         {
-            return vec![Concern::OtherKind {
-                found: kind,
-                others: expected_kind,
-            }];
+            return vec![Concern::OtherKind { found: kind, others: expected_kind }];
         }
 
         let mut concerns = Vec::new();
@@ -248,9 +236,7 @@ impl Validator<'_> {
         if object::built_in_kind(node) != "Service" {
             return None;
         }
-        let Siblings {
-            snapshot, index, ..
-        } = self.siblings;
+        let Siblings { snapshot, index, .. } = self.siblings;
         let read = || Allocations::read(snapshot, index, self.changes, root);
         let allocations = self.allocations.entry(root.to_owned()).or_insert_with(read);
         if let Some(address) = allocations.find_out_of_range(node, before) {
@@ -293,9 +279,7 @@ impl Validator<'_> {
         {
             return None;
         }
-        let Siblings {
-            snapshot, index, ..
-        } = self.siblings;
+        let Siblings { snapshot, index, .. } = self.siblings;
         let positions = object_key.map_or(0..0, |key| index.range(snapshot, key.resource));
         let is_first_of_resource = positions.is_empty();
         let is_stored = positions
@@ -318,10 +302,7 @@ impl Validator<'_> {
         };
         (!served.contains(&version)).then(|| Concern::OtherVersion {
             found: api_version.to_owned(),
-            served: served
-                .iter()
-                .map(|version| join_api_version(group, version))
-                .collect(),
+            served: served.iter().map(|version| join_api_version(group, version)).collect(),
         })
     }
 }
@@ -351,12 +332,10 @@ fn decoding_error(value: &[u8], before: Option<&[u8]>, must_be_object: bool) -> 
     match display::save(value, before) {
         Err(error) => Some(error.to_string()),
         Ok(_) if !must_be_object => None,
-        Ok(_) => Some(
-            match text_encoding::decode(value).and_then(|text| display::read(&text)) {
-                Err(error) => error.to_string(),
-                Ok(_) => "expected an object with apiVersion, kind and metadata".to_owned(),
-            },
-        ),
+        Ok(_) => Some(match text_encoding::decode(value).and_then(|text| display::read(&text)) {
+            Err(error) => error.to_string(),
+            Ok(_) => "expected an object with apiVersion, kind and metadata".to_owned(),
+        }),
     }
 }
 
@@ -404,9 +383,7 @@ impl Siblings<'_> {
             None => &SiblingValues::Mixed,
             Some((prefix, range)) => {
                 let summary = || summarize(self.snapshot, self.index, range);
-                self.summaries
-                    .entry(prefix.to_vec())
-                    .or_insert_with(summary)
+                self.summaries.entry(prefix.to_vec()).or_insert_with(summary)
             }
         }
     }
@@ -510,12 +487,10 @@ impl Allocations {
                 .range(snapshot, &prefix)
                 .filter_map(|position| index.read(snapshot, position))
                 .filter(|kv| !changes.contains_key(kv.key));
-            let written = changes
-                .iter()
-                .filter_map(move |(key, change)| match change {
-                    KeyChange::Put(value) if key.starts_with(&prefix) => Some((&key[..], *value)),
-                    _ => None,
-                });
+            let written = changes.iter().filter_map(move |(key, change)| match change {
+                KeyChange::Put(value) if key.starts_with(&prefix) => Some((&key[..], *value)),
+                _ => None,
+            });
             stored
                 .map(|kv| (kv.key, kv.value))
                 .chain(written)
@@ -550,11 +525,7 @@ impl Allocations {
             return None;
         }
         let old_addresses: Vec<_> = before.into_iter().flat_map(service::addresses).collect();
-        let is_inside = |ip| {
-            self.ranges
-                .iter()
-                .any(|range| service::is_in_range(ip, range))
-        };
+        let is_inside = |ip| self.ranges.iter().any(|range| service::is_in_range(ip, range));
         service::addresses(written)
             .filter(|address| !old_addresses.contains(address))
             .find(|address| address.parse().is_ok_and(|ip| !is_inside(ip)))
@@ -647,9 +618,7 @@ fn wanted_uid<'w>(value: &[u8], wanted: &'w KeysByUid) -> Option<&'w [u8]> {
     const UID_FIELD: u32 = 5;
     let find = |uid: &[u8]| wanted.get_key_value(uid).map(|(uid, _)| &uid[..]);
     if let Some((_, metadata)) = object::metadata(value) {
-        let uid = Fields::new(metadata)
-            .flatten()
-            .find(|field| field.number == UID_FIELD)?;
+        let uid = Fields::new(metadata).flatten().find(|field| field.number == UID_FIELD)?;
         return find(uid.bytes().ok()?);
     }
     if value.starts_with(b"{") && !uid_members(value).any(|uid| find(uid).is_some()) {
@@ -662,7 +631,5 @@ fn wanted_uid<'w>(value: &[u8], wanted: &'w KeysByUid) -> Option<&'w [u8]> {
 fn uid_members(json: &[u8]) -> impl Iterator<Item = &[u8]> {
     let parts = || json.split(|&byte| byte == b'"');
     // The part between a name and its value is the colon.
-    parts()
-        .zip(parts().skip(2))
-        .filter_map(|(name, value)| (name == b"uid").then_some(value))
+    parts().zip(parts().skip(2)).filter_map(|(name, value)| (name == b"uid").then_some(value))
 }

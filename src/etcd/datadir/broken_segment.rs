@@ -79,9 +79,7 @@ impl DataDir {
         let last_kept_index = kept_part.last_entry().map_or(0, |entry| entry.index);
 
         let commit_index = broken_copy.hard_state.commit;
-        let last_committed_entry = broken_copy
-            .entry(commit_index)
-            .or(broken_copy.last_entry())?;
+        let last_committed_entry = broken_copy.entry(commit_index).or(broken_copy.last_entry())?;
         // The leader sends a follower the same entries again, or a snapshot.
         let is_resent = match wal.entry(last_committed_entry.index) {
             Some(entry) => entry == last_committed_entry,
@@ -91,12 +89,8 @@ impl DataDir {
             return None;
         }
         // etcd does not apply new entries until the WAL has reached the `consistent_index`.
-        let reaches_database = wal
-            .last_entry()
-            .is_some_and(|entry| entry.index >= applied_index);
-        let mut later_entries = wal
-            .all_entries()
-            .filter(|entry| entry.index > last_kept_index);
+        let reaches_database = wal.last_entry().is_some_and(|entry| entry.index >= applied_index);
+        let mut later_entries = wal.all_entries().filter(|entry| entry.index > last_kept_index);
         Some(Discarded {
             is_overwritten: reaches_database && later_entries.any(is_client_write),
             commit_index,

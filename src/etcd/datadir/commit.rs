@@ -68,11 +68,8 @@ impl CommitTarget for DataDirTarget {
         let prior = written.prior.as_ref();
         let committed = store.write_verified(&database, prior, |disk, options| {
             committing.commit(disk, |disk, base, changes| {
-                let MergedMembers {
-                    edits,
-                    cluster,
-                    uncounted,
-                } = self.new_cluster.merge(base, changes.edits)?;
+                let MergedMembers { edits, cluster, uncounted } =
+                    self.new_cluster.merge(base, changes.edits)?;
                 let moved = changes.moved;
                 let changes = Changes { edits, moved };
                 let mut committed = writer::commit(disk, base, prior, changes, &options)
@@ -91,15 +88,11 @@ impl CommitTarget for DataDirTarget {
         if let Some(replacement) = replacement {
             self.record_replacement(replacement);
         }
-        let alarm = state_of(&database)
-            .ok()
-            .and_then(|state| notices::alarms(&state));
+        let alarm = state_of(&database).ok().and_then(|state| notices::alarms(&state));
         *self.alarm.lock() = alarm;
 
-        let file = database
-            .file()
-            .try_clone()
-            .map_err(|e| Error::io("open the new database", e))?;
+        let file =
+            database.file().try_clone().map_err(|e| Error::io("open the new database", e))?;
         let path = self.facts.directory.database();
         Ok((committed, DbFile::from_file(file, &path)))
     }
@@ -225,15 +218,8 @@ impl DataDirTarget {
         let _ = vfs.pending_at(staged, Selection::All, &mut |change| {
             let pending = &change.pending;
             is_edited = true;
-            if !self
-                .new_cluster
-                .keeps_edit(&pending.path, pending.kind == ChangeKind::Deleted)
-            {
-                dropped_edits.push(format!(
-                    "{} ({})",
-                    pending.shown_path(),
-                    pending.kind.name()
-                ));
+            if !self.new_cluster.keeps_edit(&pending.path, pending.kind == ChangeKind::Deleted) {
+                dropped_edits.push(format!("{} ({})", pending.shown_path(), pending.kind.name()));
             }
         });
         if is_edited && self.facts.v2_keys > 0 {
@@ -281,11 +267,7 @@ impl DataDirTarget {
         if let Some(note) = self.alarm.lock().clone() {
             notes.push(note);
         }
-        notes.extend(notices::after_replacement(
-            &self.layout,
-            &kept,
-            self.old_member_count,
-        ));
+        notes.extend(notices::after_replacement(&self.layout, &kept, self.old_member_count));
         notes
     }
 }

@@ -72,10 +72,7 @@ impl DirectoryFiles {
 
     /// Opens the database, even if it is truncated. Returns `None` if it is unreadable.
     pub fn peek(&self) -> Option<Snapshot> {
-        let options = OpenOptions {
-            meta: None,
-            allow_truncated: true,
-        };
+        let options = OpenOptions { meta: None, allow_truncated: true };
         Snapshot::open(self.map.clone(), options).ok()
     }
 
@@ -87,9 +84,8 @@ impl DirectoryFiles {
     /// Returns true if a diagnosis would take a noticeable time, and the tests that read only a few
     /// pages find nothing.
     pub fn is_large_and_plausible(&self, wal: &Wal<'_>) -> bool {
-        let Ok(OpenDatabase {
-            snapshot: state, ..
-        }) = self.starting_database(self.starting_snapshot(wal), wal)
+        let Ok(OpenDatabase { snapshot: state, .. }) =
+            self.starting_database(self.starting_snapshot(wal), wal)
         else {
             return false;
         };
@@ -139,10 +135,7 @@ impl DirectoryFiles {
             {
                 Err(Fault::empty_database(snapshot, wal))
             }
-            (Some(file), Ok(state)) => Ok(OpenDatabase {
-                file: file.clone(),
-                snapshot: state,
-            }),
+            (Some(file), Ok(state)) => Ok(OpenDatabase { file: file.clone(), snapshot: state }),
             (Some(_), Err(e)) if !self.map.is_empty() => Err(Fault::unopenable(&e)),
             (Some(_), Err(_)) => Err(Fault::empty_database(snapshot, wal)),
             (None, _) => Err(Fault::missing_database(snapshot, wal)),
@@ -156,20 +149,14 @@ impl DirectoryFiles {
         let applied_index = database.as_ref().map_or(0, |db| applied_of(&db.snapshot));
         let wal = &wal.continuing(applied_index);
         let mut diagnosis = Diagnosis {
-            faults: wal_faults(
-                wal,
-                snapshot,
-                self.directory.last_own_snapshot(),
-                applied_index,
-            ),
+            faults: wal_faults(wal, snapshot, self.directory.last_own_snapshot(), applied_index),
             discarded: self.directory.discarded_entries(wal, applied_index),
             ..Diagnosis::default()
         };
         if let Some(discarded) = &diagnosis.discarded {
-            diagnosis.faults.push(Fault {
-                symptom: Symptom::WrongKeys,
-                cause: discarded.describe() + ".",
-            });
+            diagnosis
+                .faults
+                .push(Fault { symptom: Symptom::WrongKeys, cause: discarded.describe() + "." });
         }
         diagnosis.has_damaged_data = self.wal.is_some() && !diagnosis.faults.is_empty();
 
@@ -216,10 +203,7 @@ impl Diagnosis {
         let is_well_formed = matches!(defect, None | Some(Defect::Write(_)));
         if is_well_formed && let Some(proof) = prove_foreign(state, applied_of(state), wal) {
             self.is_foreign = true;
-            return Some(Fault {
-                symptom: Symptom::WrongKeys,
-                cause: proof.to_string(),
-            });
+            return Some(Fault { symptom: Symptom::WrongKeys, cause: proof.to_string() });
         }
         if defect.is_none() {
             self.database = Some(database);

@@ -43,8 +43,7 @@ impl DataDir {
 
     /// Returns the [`served_revision`](Self::served_revision) if it is higher than `revision`.
     pub(in crate::etcd) fn served_revision_after(&self, revision: i64) -> Option<ServedRevision> {
-        self.served_revision()
-            .filter(|served| served.revision > revision)
+        self.served_revision().filter(|served| served.revision > revision)
     }
 
     /// Returns false if the WAL shows that etcd has never run here: a new WAL is in term 1 until

@@ -76,15 +76,14 @@ impl HistoryRange {
             .unknown_keys(revision)
             .filter(|key| is_requested(key))
             .map(|key| visible::key(key).to_string());
-        let ranges = self
-            .uncertainty
-            .incomplete_ranges(revision)
-            .filter(|(key, _)| is_requested(key))
-            .map(|(key, end)| {
-                let key = visible::key(key);
-                let end = visible::key(end);
-                format!("any older key from {key} to {end}")
-            });
+        let ranges =
+            self.uncertainty.incomplete_ranges(revision).filter(|(key, _)| is_requested(key)).map(
+                |(key, end)| {
+                    let key = visible::key(key);
+                    let end = visible::key(end);
+                    format!("any older key from {key} to {end}")
+                },
+            );
         let mut unknown = ranges.chain(keys);
         let listed: Vec<_> = unknown.by_ref().take(MAX_LISTED).collect();
         let rest = match unknown.count() {
@@ -193,9 +192,7 @@ impl Unapplied {
             // The rest of the selected run is only waiting for its raft commit.
             return Ok(requested_writes(wal.behind_gap()));
         }
-        Ok(requested_writes(
-            wal.after(self.applied_index).chain(wal.behind_gap()),
-        ))
+        Ok(requested_writes(wal.after(self.applied_index).chain(wal.behind_gap())))
     }
 }
 
@@ -215,11 +212,7 @@ pub struct WalHistory {
 impl WalHistory {
     /// Prepares to rebuild the history of `replayed` from the WAL in `files`.
     pub fn new(files: WalFiles, replayed: OpenDatabase) -> WalHistory {
-        WalHistory {
-            files,
-            replayed,
-            cached: Mutex::new(None),
-        }
+        WalHistory { files, replayed, cached: Mutex::new(None) }
     }
 
     /// Rebuilds the history, once. Returns `None` if the WAL begins after the last compaction.
@@ -237,10 +230,7 @@ impl WalHistory {
     }
 
     fn rebuild(&self) -> Result<Option<RebuiltHistory>> {
-        let OpenDatabase {
-            file,
-            snapshot: replayed,
-        } = &self.replayed;
+        let OpenDatabase { file, snapshot: replayed } = &self.replayed;
         let path = file.path();
         let cluster = Cluster::read(replayed);
         let Some(compacted) = cluster.compaction.compact_revision() else {
@@ -256,19 +246,14 @@ impl WalHistory {
         let Some(first) = rebuilt.first() else {
             return Ok(None);
         };
-        let layered = commit_to_layer(file, replayed, &rebuilt, |rebuilt, base| {
-            rebuilt.edits(base)
-        })
-        .map_err(|e| copy::failed(path, &e))?;
+        let layered =
+            commit_to_layer(file, replayed, &rebuilt, |rebuilt, base| rebuilt.edits(base))
+                .map_err(|e| copy::failed(path, &e))?;
         self.files.verify()?;
         if replayed.map().has_lost_since(losses) {
             return Err(copy::failed(path, &Error::lost().into()));
         }
-        let range = HistoryRange {
-            first,
-            compacted,
-            uncertainty: rebuilt.uncertainty,
-        };
+        let range = HistoryRange { first, compacted, uncertainty: rebuilt.uncertainty };
         Ok(Some((layered.snapshot, Arc::new(range))))
     }
 }
@@ -279,10 +264,8 @@ impl program::HistorySource for WalHistory {
         if compact_revision.is_none_or(|compact_revision| revision >= compact_revision) {
             return Ok(None);
         }
-        let to_open_error = |failure: Failure| OpenError::Refused {
-            why: failure.to_string(),
-            damage: None,
-        };
+        let to_open_error =
+            |failure: Failure| OpenError::Refused { why: failure.to_string(), damage: None };
         let Some((state, range)) = self.read().map_err(to_open_error)? else {
             return Ok(None);
         };
@@ -295,10 +278,8 @@ impl program::HistorySource for WalHistory {
         if let Some(failure) = range.refusal(revision) {
             return Err(to_open_error(failure));
         }
-        let warnings = [
-            range.unknown_keys_warning(revision, |_| true),
-            range.unnamed_keys_warning(revision),
-        ];
+        let warnings =
+            [range.unknown_keys_warning(revision, |_| true), range.unnamed_keys_warning(revision)];
         for warning in warnings.into_iter().flatten() {
             log::warn!("{warning}");
         }
@@ -309,11 +290,7 @@ impl program::HistorySource for WalHistory {
         match self.read() {
             Ok(cached) => cached.map(|(_, range)| range.oldest()),
             Err(failure) => {
-                log::warn!(
-                    "{}: {}",
-                    self.replayed.file.path().maybe_quote(),
-                    failure.what()
-                );
+                log::warn!("{}: {}", self.replayed.file.path().maybe_quote(), failure.what());
                 None
             }
         }

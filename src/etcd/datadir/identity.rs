@@ -20,14 +20,9 @@ impl DirectoryFiles {
         if identifies(&cluster.members, wal.metadata.member) {
             return cluster.members;
         }
-        let received = self
-            .received
-            .iter()
-            .map(|received| &received.database.snapshot);
-        let databases: Vec<_> = received
-            .chain(inputs.iter().map(|input| &input.state))
-            .map(Cluster::read)
-            .collect();
+        let received = self.received.iter().map(|received| &received.database.snapshot);
+        let databases: Vec<_> =
+            received.chain(inputs.iter().map(|input| &input.state)).map(Cluster::read).collect();
         let traces = Traces {
             snap_files: &self.directory.snap_files(),
             databases: &databases,

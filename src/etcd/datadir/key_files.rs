@@ -40,10 +40,7 @@ pub fn read_keys(files: &[PathBuf]) -> Result<Arc<EncryptionKeys>> {
     for file in &key_paths {
         let file_keys = read_key_file(file)?;
         if file_keys.is_empty() && file.to_string_lossy().ends_with(".tar.gz") {
-            return Err(no_keys_failure(
-                file,
-                &"the archive has no encryption-config",
-            ));
+            return Err(no_keys_failure(file, &"the archive has no encryption-config"));
         }
         keys.add(file_keys);
     }
@@ -92,9 +89,7 @@ fn read_key_file(path: &Path) -> Result<EncryptionKeys> {
         return Ok(keys);
     }
     let mut bytes = Vec::new();
-    file.take(MAX_LEN)
-        .read_to_end(&mut bytes)
-        .map_err(read_failure)?;
+    file.take(MAX_LEN).read_to_end(&mut bytes).map_err(read_failure)?;
     parse(&bytes)
 }
 

@@ -39,10 +39,7 @@ pub fn commit_to<'a>(
     base: &'a Snapshot,
     edits: Edits<'a>,
 ) -> Result<Meta, CommitError> {
-    let changes = Changes {
-        edits,
-        moved: Default::default(),
-    };
+    let changes = Changes { edits, moved: Default::default() };
     let done = commit(disk, base, None, changes, &CommitOptions::default());
     Ok(done.map_err(copy::abandoned)?.meta)
 }
@@ -52,9 +49,7 @@ pub fn commit_to<'a>(
 /// # Errors
 /// The file cannot be mapped or read.
 pub fn state_of(file: &DbFile) -> Result<Snapshot, CommitError> {
-    let map = file
-        .map()
-        .map_err(|e| Error::io("map the new database", e))?;
+    let map = file.map().map_err(|e| Error::io("map the new database", e))?;
     Ok(Snapshot::open(map, OpenOptions::default())?)
 }
 

@@ -88,12 +88,7 @@ impl NewMember {
         let snap = member.path.join("snap");
         make_directory(&snap).map_err(|e| cannot_make(&layout.member, e))?;
         let database = copy::resume(early, source, &snap.join("db"), min_len, progress)?;
-        Ok(NewMember {
-            member,
-            wal,
-            wal_link: layout.wal_link.clone(),
-            database,
-        })
+        Ok(NewMember { member, wal, wal_link: layout.wal_link.clone(), database })
     }
 
     /// Returns the new database, for edits.
@@ -114,9 +109,8 @@ impl NewMember {
         old: Option<&DbFile>,
     ) -> Result<Kept, CommitError> {
         let place = self.member.place.clone();
-        let (mut member, mut wal) = self
-            .write_files(cluster)
-            .map_err(|e| cannot_make(&place, e))?;
+        let (mut member, mut wal) =
+            self.write_files(cluster).map_err(|e| cannot_make(&place, e))?;
         let database = place.join("snap/db");
         if old.is_none() && database.exists() {
             let e = io::Error::other("etcd has started there in the meantime; stop it");
@@ -163,16 +157,11 @@ impl NewMember {
         };
         sync_parent(&place).map_err(unknown_outcome)?;
         let kept_wal = match wal {
-            Some(wal) => wal
-                .put_wal(kept_member.as_deref())
-                .map_err(unknown_outcome)?,
+            Some(wal) => wal.put_wal(kept_member.as_deref()).map_err(unknown_outcome)?,
             None => None,
         };
         invalidated.map_err(|e| e.after_commit(meta.txid))?;
-        Ok(Kept {
-            member: kept_member,
-            wal: kept_wal,
-        })
+        Ok(Kept { member: kept_member, wal: kept_wal })
     }
 
     /// Writes all files durably, with the owners and modes of those that they replace.
@@ -185,10 +174,7 @@ impl NewMember {
         let old = &member.place;
         let old_snap = old.join("snap");
         let parent = fs::metadata(old).or_else(|_| fs::metadata(parent_of(old)))?;
-        let owner = &Owner {
-            etcd: EtcdUser::of(old),
-            directory: parent,
-        };
+        let owner = &Owner { etcd: EtcdUser::of(old), directory: parent };
 
         let snap = member.path.join("snap");
         let (old_wal, new_wal) = match wal {
@@ -213,30 +199,15 @@ impl NewMember {
         let mut file = create_file(&new_wal.join(FIRST_SEGMENT), 0o600)?;
         preallocate(&file, SEGMENT)?;
         file.write_all(&content)?;
-        inherit_owner_and_mode(
-            &file,
-            find_file_with_extension(&old_wal, "wal").as_deref(),
-            owner,
-        )?;
+        inherit_owner_and_mode(&file, find_file_with_extension(&old_wal, "wal").as_deref(), owner)?;
 
-        inherit_owner_and_mode(
-            self.database.unnamed.file(),
-            Some(&old_snap.join("db")),
-            owner,
-        )?;
-        self.database
-            .unnamed
-            .put(Replace::Nothing)
-            .map_err(|e| match e {
-                PutError::NotNamed(e) | PutError::NotDurable(e) => e,
-            })?;
+        inherit_owner_and_mode(self.database.unnamed.file(), Some(&old_snap.join("db")), owner)?;
+        self.database.unnamed.put(Replace::Nothing).map_err(|e| match e {
+            PutError::NotNamed(e) | PutError::NotDurable(e) => e,
+        })?;
         link_journals(&old_snap, &snap)?;
 
-        for (new, old) in [
-            (&snap, &old_snap),
-            (&new_wal, &old_wal),
-            (&member.path, old),
-        ] {
+        for (new, old) in [(&snap, &old_snap), (&new_wal, &old_wal), (&member.path, old)] {
             inherit_owner_and_mode(&File::open(new)?, Some(old), owner)?;
         }
         Ok((self.member, self.wal))
@@ -408,11 +379,7 @@ fn inherit_owner_and_mode(file: &File, model: Option<&Path>, owner: &Owner) -> i
 }
 
 fn create_file(path: &Path, mode: u32) -> io::Result<File> {
-    OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(mode)
-        .open(path)
+    OpenOptions::new().write(true).create_new(true).mode(mode).open(path)
 }
 
 /// Extends `file` to `len` bytes, and reserves the disk space if the file system can.
@@ -516,11 +483,7 @@ impl Layout {
                 wal_link = Some(if points_to_wal { content } else { wal });
             }
         }
-        Ok(Layout {
-            wal_link,
-            member,
-            separate_wal,
-        })
+        Ok(Layout { wal_link, member, separate_wal })
     }
 }
 
@@ -536,10 +499,7 @@ impl DataDir {
             return Ok(());
         }
         Err(Failure::new(
-            format!(
-                "{} is not an etcd data directory, but contains one",
-                root.maybe_quote()
-            ),
+            format!("{} is not an etcd data directory, but contains one", root.maybe_quote()),
             format!(
                 "To create a second one there, add --force. Otherwise give: {}",
                 inner.maybe_quote()

@@ -119,12 +119,8 @@ pub fn kept_state(layout: &Layout, kept: &Kept) -> Vec<String> {
     let Some(command) = way_back(layout, kept) else {
         return Vec::new();
     };
-    let paths: Vec<_> = kept
-        .member
-        .iter()
-        .chain(&kept.wal)
-        .map(|path| path.maybe_quote().to_string())
-        .collect();
+    let paths: Vec<_> =
+        kept.member.iter().chain(&kept.wal).map(|path| path.maybe_quote().to_string()).collect();
     vec![
         format!(
             "the previous state is kept in {}. It has the older revisions (boltfs etcd log). \
@@ -152,11 +148,7 @@ pub fn way_back(layout: &Layout, kept: &Kept) -> Option<String> {
     if let (Some(wal), Some(_)) = (&layout.separate_wal, &kept.member) {
         // The backup links to the old WAL under its backup name.
         let link = layout.member.join("wal");
-        steps.push(format!(
-            "ln -sfn {} {}",
-            wal.maybe_quote(),
-            link.maybe_quote()
-        ));
+        steps.push(format!("ln -sfn {} {}", wal.maybe_quote(), link.maybe_quote()));
     }
     (!steps.is_empty()).then(|| steps.join(" && "))
 }
@@ -169,10 +161,8 @@ pub fn deleted_values_remain(directory: &DataDir) -> String {
     let mut other_paths = backups_of(directory.member());
     other_paths.extend(backups_of(&wal));
     other_paths.extend(received_databases.into_iter().map(|(_, path)| path));
-    let others: String = other_paths
-        .iter()
-        .map(|path| format!(", and in {}", path.maybe_quote()))
-        .collect();
+    let others: String =
+        other_paths.iter().map(|path| format!(", and in {}", path.maybe_quote())).collect();
     let root = directory.root().maybe_quote();
     let option = if directory.wal().starts_with(directory.member()) {
         String::new()

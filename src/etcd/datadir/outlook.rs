@@ -131,15 +131,8 @@ impl Outlook {
     pub fn newest_release(&self) -> Option<Version> {
         let own = self.oldest_release?;
         let next = own.next();
-        let is_blocked = self
-            .blockers
-            .iter()
-            .any(|blocker| blocker.release() <= next);
-        Some(if is_blocked || next > Version::NEWEST_TESTED {
-            own
-        } else {
-            next
-        })
+        let is_blocked = self.blockers.iter().any(|blocker| blocker.release() <= next);
+        Some(if is_blocked || next > Version::NEWEST_TESTED { own } else { next })
     }
 }
 
@@ -200,13 +193,9 @@ impl EtcdUser {
             (uid != 0).then_some(EtcdUser { uid, gid })
         };
         let root = member.parent();
-        let debian_parent = root
-            .filter(|root| root.ends_with(DEBIAN_NAME))
-            .and_then(Path::parent);
-        let mut parent_owners = [root, debian_parent]
-            .into_iter()
-            .flatten()
-            .filter_map(non_root_owner);
+        let debian_parent = root.filter(|root| root.ends_with(DEBIAN_NAME)).and_then(Path::parent);
+        let mut parent_owners =
+            [root, debian_parent].into_iter().flatten().filter_map(non_root_owner);
         non_root_owner(member)
             .or_else(|| parent_owners.find(|user| !LOGIN_UIDS.contains(&user.uid)))
     }
@@ -356,11 +345,7 @@ fn paths_opened_by_etcd(directory: &DataDir) -> Vec<PathBuf> {
     let member = directory.member();
     let mut paths = Vec::new();
     // `member` may have been copied into a directory that has other purposes.
-    if root != member
-        && sorted_entries(root)
-            .iter()
-            .all(|path| belongs_in_data_dir(path))
-    {
+    if root != member && sorted_entries(root).iter().all(|path| belongs_in_data_dir(path)) {
         paths.push(root.to_owned());
     }
     paths.push(member.to_owned());

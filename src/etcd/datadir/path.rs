@@ -26,10 +26,7 @@ pub fn find_file(user_path: &Path) -> Result<PathBuf> {
 /// # Errors
 /// As [`find_file`]. The error for a missing file suggests `--create`.
 pub fn find_file_to_edit(user_path: &Path) -> Result<PathBuf> {
-    find_with_advice(
-        user_path,
-        "Check the path; --create creates an empty database.",
-    )
+    find_with_advice(user_path, "Check the path; --create creates an empty database.")
 }
 
 fn find_with_advice(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
@@ -87,10 +84,7 @@ pub fn directory_refusal(directory: &Path, default_advice: &str) -> Failure {
 /// Returns the failure for a data directory that has lost its database.
 pub fn without_database(directory: &Path, wal: &WalOptions) -> Failure {
     Failure::new(
-        format!(
-            "{} is an etcd data directory whose database is missing",
-            directory.maybe_quote()
-        ),
+        format!("{} is an etcd data directory whose database is missing", directory.maybe_quote()),
         format!("See what can be saved: {}", wal.command("check", directory)),
     )
 }

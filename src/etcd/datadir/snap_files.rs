@@ -72,15 +72,11 @@ impl DataDir {
 
     /// Iterates over the intact raft snapshots, newest first.
     fn raft_snapshots(&self) -> impl Iterator<Item = SnapshotId> {
-        self.indexed_files(".snap")
-            .into_iter()
-            .filter_map(|(_, path)| {
-                let file = fs::read(path).ok()?;
-                RaftSnapshot::read(&file).map(|snapshot| SnapshotId {
-                    index: snapshot.index,
-                    term: snapshot.term,
-                })
-            })
+        self.indexed_files(".snap").into_iter().filter_map(|(_, path)| {
+            let file = fs::read(path).ok()?;
+            RaftSnapshot::read(&file)
+                .map(|snapshot| SnapshotId { index: snapshot.index, term: snapshot.term })
+        })
     }
 
     /// Returns the raft snapshot that etcd starts from. `database` is `None` if it is unreadable.
@@ -92,10 +88,7 @@ impl DataDir {
         let version = Version::of_directory(database, wal);
         let recorded_index = wal.committed_snapshot();
         if version.is_some_and(|version| version >= Version::V3_7) {
-            return StartingSnapshot {
-                index: recorded_index,
-                source: SnapshotSource::WalRecord,
-            };
+            return StartingSnapshot { index: recorded_index, source: SnapshotSource::WalRecord };
         }
 
         let file = self
@@ -103,15 +96,9 @@ impl DataDir {
             .find(|id| wal.has_snapshot(id.index, id.term) && id.index <= wal.hard_state.commit);
         let is_database_lost = database.and_then(applied_index).unwrap_or(0) == 0;
         if version.is_none() && is_database_lost && file.is_none() {
-            return StartingSnapshot {
-                index: recorded_index,
-                source: SnapshotSource::Unknown,
-            };
+            return StartingSnapshot { index: recorded_index, source: SnapshotSource::Unknown };
         }
-        StartingSnapshot {
-            index: file.map_or(0, |id| id.index),
-            source: SnapshotSource::SnapFile,
-        }
+        StartingSnapshot { index: file.map_or(0, |id| id.index), source: SnapshotSource::SnapFile }
     }
 
     /// Returns the index of the newest intact raft snapshot that the member has taken itself, or 0.

@@ -91,10 +91,7 @@ fn interrupted_replacement(wal: &Path, new: &Path, base: &Snapshot) -> Failure {
              && mv {new} {shown} && rm {new}.replaced/{GUARD}"
         )
     } else {
-        format!(
-            "Database and WAL are unchanged. Remove the guard:\n    rm {}",
-            guard.maybe_quote()
-        )
+        format!("Database and WAL are unchanged. Remove the guard:\n    rm {}", guard.maybe_quote())
     };
     Failure::new(
         format!("boltfs was interrupted while it replaced the WAL in {shown}; etcd does not start"),
@@ -177,22 +174,13 @@ pub fn bump_record(base: &Snapshot, by: i64) -> std::result::Result<Appended, Ap
     // No key changes, so none needs to be looked up.
     let index = Index::latest_of(base, &mut |_| false).map_err(|_| AppendError::NotEtcd)?;
     let options = append::AppendOptions { bump: Some(by) };
-    append(
-        base,
-        &index,
-        &BTreeMap::new(),
-        options,
-        &Appended::default(),
-    )
+    append(base, &index, &BTreeMap::new(), options, &Appended::default())
 }
 
 /// Warns of the damage in `wal`, and of its effect on a database with the `consistent_index`
 /// `applied`. Damage at the very end is ignored while etcd runs: it may be writing that record.
 pub fn warn_of_damage(files: &WalFiles, wal: &Wal<'_>, applied: u64) {
-    let mut damage = wal
-        .damage
-        .iter()
-        .filter(|damage| !(damage.is_last && files.is_in_use));
+    let mut damage = wal.damage.iter().filter(|damage| !(damage.is_last && files.is_in_use));
     let Some(first) = damage.next() else {
         return;
     };
@@ -231,14 +219,8 @@ pub fn refuse_gap(directory: &DataDir, wal: &Wal<'_>) -> Result<()> {
         return Ok(());
     };
     Err(Failure::new(
-        format!(
-            "the WAL in {} is damaged: {gap}",
-            directory.wal().maybe_quote()
-        ),
-        format!(
-            "See what can be saved: boltfs check {}",
-            directory.arguments()
-        ),
+        format!("the WAL in {} is damaged: {gap}", directory.wal().maybe_quote()),
+        format!("See what can be saved: boltfs check {}", directory.arguments()),
     ))
 }
 
@@ -286,10 +268,7 @@ pub fn committed_limit(base: &Snapshot, wal: &Wal<'_>, options: ReplayOptions) -
         None if options.include_uncommitted || is_only_voter() => None,
         None => Some(commit_index),
     };
-    ReplayLimit {
-        entry: last_entry,
-        revision: options.revision,
-    }
+    ReplayLimit { entry: last_entry, revision: options.revision }
 }
 
 /// Returns the highest index that is known to be committed. etcd does not flush the WAL for a new

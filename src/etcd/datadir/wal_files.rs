@@ -116,10 +116,7 @@ impl WalFiles {
     /// # Errors
     /// As [`verify`](Self::verify).
     pub fn read(&self) -> Result<Wal<'_>> {
-        let segments = self.files.iter().map(|file| Segment {
-            name: &file.name,
-            bytes: &file.map,
-        });
+        let segments = self.files.iter().map(|file| Segment { name: &file.name, bytes: &file.map });
         // The cache cannot borrow from `self`, so the segments are attached anew at each call.
         let parsed = self.parsed.get_or_init(|| {
             let written_lens: Vec<_> = self.files.iter().map(|file| file.written_len).collect();

@@ -84,10 +84,7 @@ impl Tail {
             return tail;
         }
         let committed_index = quorum.committed_index(&member.log);
-        for entry in member
-            .entries_after(member.committed())
-            .filter(carries_request)
-        {
+        for entry in member.entries_after(member.committed()).filter(carries_request) {
             if entry.index <= committed_index {
                 tail.committed += 1;
             } else {
@@ -108,12 +105,8 @@ impl MemberComparison {
     pub fn of(members: &[MemberState<'_>]) -> MemberComparison {
         let positions: Vec<_> = members.iter().map(|m| position(m, members)).collect();
         let ranking = rank(members, &positions);
-        let mut comparison = MemberComparison {
-            positions,
-            wals: Vec::new(),
-            records: Vec::new(),
-            choice: None,
-        };
+        let mut comparison =
+            MemberComparison { positions, wals: Vec::new(), records: Vec::new(), choice: None };
         for (place, &ahead) in ranking.iter().enumerate() {
             for &behind in &ranking[place + 1..] {
                 let pair = [ahead, behind];
@@ -154,9 +147,8 @@ impl MemberComparison {
     /// themselves.
     pub fn is_outvoted(&self, member: usize) -> bool {
         let differ = |a, b| self.diverged_pairs().any(|p| p == [a, b] || p == [b, a]);
-        let others: Vec<usize> = (0..self.positions.len())
-            .filter(|&other| differ(member, other))
-            .collect();
+        let others: Vec<usize> =
+            (0..self.positions.len()).filter(|&other| differ(member, other)).collect();
         let agrees = |&one: &usize| others.iter().all(|&other| !differ(one, other));
         others.len() > self.positions.len() / 2 && others.iter().all(agrees)
     }
@@ -166,9 +158,7 @@ impl MemberComparison {
         let (lossy_members, exact_members): (Vec<_>, Vec<_>) =
             candidates.partition(|&n| members[n].health == Health::Lossy);
         // Unlike `max_by_key`, this gives a tie to the member that ranks first.
-        let best_lossy = lossy_members
-            .into_iter()
-            .min_by_key(|&n| Reverse(members[n].recoverable));
+        let best_lossy = lossy_members.into_iter().min_by_key(|&n| Reverse(members[n].recoverable));
         let member = match (best_lossy, exact_members.first().copied()) {
             (Some(lossy), Some(exact)) if self.recovers_more(members, lossy, exact) => lossy,
             (_, Some(exact)) => exact,
@@ -202,11 +192,8 @@ impl MemberComparison {
         // The uncommitted entries of `exact` are ignored only if `lossy` is in a later term.
         // An unknown term (`None`) compares below every known one.
         let is_deposed = exact_position.term.is_some() && lossy_position.term > exact_position.term;
-        let exact_index = if is_deposed {
-            members[exact].committed()
-        } else {
-            exact_position.index
-        };
+        let exact_index =
+            if is_deposed { members[exact].committed() } else { exact_position.index };
         members[lossy].recoverable > exact_index
     }
 }
@@ -224,10 +211,7 @@ fn position(member: &MemberState<'_>, members: &[MemberState<'_>]) -> Option<Raf
         let has_committed = |other: &&MemberState<'_>| {
             quorum_of(other, members).committed_index(&other.log) >= index
         };
-        members
-            .iter()
-            .filter(has_committed)
-            .find_map(|other| other.log.term_at(index))
+        members.iter().filter(has_committed).find_map(|other| other.log.term_at(index))
     };
     let term = term.or_else(from_others);
     Some(RaftPosition { term, index })
@@ -240,11 +224,7 @@ fn rank(members: &[MemberState<'_>], positions: &[Option<RaftPosition>]) -> Vec<
     let ranked = positions.iter().enumerate().filter_map(|(n, position)| {
         let RaftPosition { term, index } = (*position)?;
         // Without a term, only the committed index shows whether a member is ahead.
-        let term = term.unwrap_or(if Some(index) == max_committed_index {
-            u64::MAX
-        } else {
-            0
-        });
+        let term = term.unwrap_or(if Some(index) == max_committed_index { u64::MAX } else { 0 });
         let member = &members[n];
         let is_own = |own: &Member| Some(own.id) == member.id() && !own.is_learner;
         let is_voter = member.members().iter().any(is_own);
@@ -362,10 +342,7 @@ impl<'a> MemberState<'a> {
             let term = self.cluster.term.filter(|&term| term > 0);
             return Some(RaftPosition { term, index });
         }
-        wal_end.map(|Position { term, index }| RaftPosition {
-            term: Some(term),
-            index,
-        })
+        wal_end.map(|Position { term, index }| RaftPosition { term: Some(term), index })
     }
 
     fn is_superseded(&self, index: u64) -> bool {
@@ -427,10 +404,7 @@ impl Coverage<'_> {
     /// Returns true if this database must have `record`, which the database `holder` has.
     fn requires(&self, record: &Record<'_>, holder: &Coverage<'_>) -> bool {
         let main = record.key.revision.main;
-        let applied_indexes = self
-            .cluster
-            .consistent_index
-            .zip(holder.cluster.consistent_index);
+        let applied_indexes = self.cluster.consistent_index.zip(holder.cluster.consistent_index);
         let is_reached =
             main <= self.revision || applied_indexes.is_some_and(|(own, other)| own >= other);
         let compact_revision = self.cluster.compaction.compact_revision().unwrap_or(0);
@@ -452,17 +426,11 @@ fn read_records<'a>(
         member.health == Health::Intact
             || Index::latest_of(database, &mut |_| false).is_ok_and(|index| index.damaged() == 0)
     })?;
-    let coverage = Coverage {
-        cluster: &member.cluster,
-        revision: last_revision(database).ok()?,
-    };
+    let coverage = Coverage { cluster: &member.cluster, revision: last_revision(database).ok()? };
     let Ok(Some(key_bucket)) = bucket(database, KEY_BUCKET) else {
         return None;
     };
-    let records = key_bucket
-        .iter()
-        .flatten()
-        .filter_map(|element| Record::read(&element).ok());
+    let records = key_bucket.iter().flatten().filter_map(|element| Record::read(&element).ok());
     Some((records, coverage))
 }
 
@@ -483,10 +451,7 @@ pub(super) fn compare_records(
             (Some(_), None) => Ordering::Less,
             (None, _) => Ordering::Greater,
         };
-        let records = [
-            left.next_if(|_| order.is_le()),
-            right.next_if(|_| order.is_ge()),
-        ];
+        let records = [left.next_if(|_| order.is_le()), right.next_if(|_| order.is_ge())];
         let (record, differs) = match &records {
             [Some(one), Some(other)] => (one, one != other),
             [Some(one), None] => (one, right_covers.requires(one, &left_covers)),

@@ -47,10 +47,7 @@ impl ForceNewCluster {
         let members = Cluster::read(base).members;
         let is_known = |member: &Member| !member.name.is_empty() && !member.peer_urls.is_empty();
         let local_member = members.into_iter().find(|member| member.id == id)?;
-        is_known(&local_member).then_some(ForceNewCluster {
-            local_member,
-            token,
-        })
+        is_known(&local_member).then_some(ForceNewCluster { local_member, token })
     }
 
     /// Returns the name of the member.
@@ -86,11 +83,7 @@ impl ForceNewCluster {
         let mut read = |name: &'static [u8]| -> Result<_, Error> {
             let before = read_content(base, name)?;
             let edited = apply_edit(&before, root_edits.remove(name))?;
-            Ok(Rewritten {
-                name,
-                before,
-                edited,
-            })
+            Ok(Rewritten { name, before, edited })
         };
         let members = read(MEMBERS_BUCKET)?;
         let removed = read(REMOVED_BUCKET)?;
@@ -100,16 +93,10 @@ impl ForceNewCluster {
         let mut new_meta = meta.edited.clone();
         new_meta.extend(cluster.meta());
         let mut uncounted = StatsCorrection::default();
-        for (rewritten, content) in [
-            (members, new_members),
-            (removed, Content::new()),
-            (meta, new_meta),
-        ] {
-            uncounted.add_bucket(
-                &rewritten.before,
-                &self.with_stored_edits(&rewritten),
-                &content,
-            );
+        for (rewritten, content) in
+            [(members, new_members), (removed, Content::new()), (meta, new_meta)]
+        {
+            uncounted.add_bucket(&rewritten.before, &self.with_stored_edits(&rewritten), &content);
             let Rewritten { name, before, .. } = rewritten;
             let source = match bucket(base, name)? {
                 Some(_) => Source::Existing,
@@ -117,20 +104,12 @@ impl ForceNewCluster {
             };
             root_edits.insert(Cow::Borrowed(name), edit_between(source, before, content));
         }
-        Ok(MergedMembers {
-            edits: Box::new(root_edits.into_iter().map(Ok)),
-            cluster,
-            uncounted,
-        })
+        Ok(MergedMembers { edits: Box::new(root_edits.into_iter().map(Ok)), cluster, uncounted })
     }
 
     /// Returns the content of a bucket after those edits that the new cluster does not override.
     fn with_stored_edits(&self, bucket: &Rewritten) -> Content {
-        let Rewritten {
-            name,
-            before,
-            edited,
-        } = bucket;
+        let Rewritten { name, before, edited } = bucket;
         let mut content = before.clone();
         for key in before.keys().chain(edited.keys()) {
             let value = edited.get(key);
@@ -153,11 +132,8 @@ impl ForceNewCluster {
             .get(&member_key(id))
             .and_then(|json| Member::from_json(id, json))
             .unwrap_or_default();
-        let name = if edited.name.is_empty() {
-            self.local_member.name.clone()
-        } else {
-            edited.name
-        };
+        let name =
+            if edited.name.is_empty() { self.local_member.name.clone() } else { edited.name };
         let peer_urls = if edited.peer_urls.is_empty() {
             self.local_member.peer_urls.clone()
         } else {
@@ -260,12 +236,6 @@ fn edit_between<'a>(source: Source<'a>, before: Content, after: Content) -> Edit
     for key in before.into_keys().filter(|key| !after.contains_key(key)) {
         edits.insert(key, Edit::Delete);
     }
-    let edits = edits
-        .into_iter()
-        .map(|(key, edit)| Ok((Cow::Owned(key), edit)));
-    Edit::Bucket(BucketEdit {
-        source,
-        sequence: None,
-        edits: Box::new(edits),
-    })
+    let edits = edits.into_iter().map(|(key, edit)| Ok((Cow::Owned(key), edit)));
+    Edit::Bucket(BucketEdit { source, sequence: None, edits: Box::new(edits) })
 }

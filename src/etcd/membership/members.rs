@@ -137,9 +137,7 @@ impl Membership {
                 membership.set_attributes(id, published.name, published.client_urls);
             }
         }
-        membership.removed = children("removed_members")
-            .filter_map(|(id, _)| id)
-            .collect();
+        membership.removed = children("removed_members").filter_map(|(id, _)| id).collect();
         Some(membership)
     }
 
@@ -171,12 +169,7 @@ impl Membership {
         data: &[u8],
         minor: Option<u32>,
     ) -> ConfChangeResult {
-        let ConfChange {
-            kind,
-            member: id,
-            context,
-            ..
-        } = ConfChange::from_bytes_lossy(data);
+        let ConfChange { kind, member: id, context, .. } = ConfChange::from_bytes_lossy(data);
         if kind > ADD_LEARNER || id == 0 {
             return ConfChangeResult::Unreadable;
         }
@@ -198,9 +191,8 @@ impl Membership {
         let is_promotion =
             serde_json::from_slice(context).is_ok_and(|c: Value| c["isPromote"] == true);
         let is_taken = |url| requested.peer_urls.contains(url);
-        let has_conflict = self
-            .iter()
-            .any(|other| other.id != id && other.peer_urls.iter().any(is_taken));
+        let has_conflict =
+            self.iter().any(|other| other.id != id && other.peer_urls.iter().any(is_taken));
         let learners: Vec<_> = self.iter().filter(|m| m.is_learner).map(|m| m.id).collect();
         match (kind, self.members.get_mut(&id)) {
             (UPDATE, Some(member)) if !has_conflict => {
@@ -339,13 +331,7 @@ pub fn former_members(database: &Cluster, wal: &Wal<'_>, index: u64) -> Vec<Memb
 fn members_in_bucket(database: &Cluster, wal: &Wal<'_>, index: u64) -> Membership {
     let mut members = Membership::of_database(database);
     let applied = database.consistent_index.unwrap_or(0);
-    apply_changes(
-        &mut members,
-        wal,
-        applied,
-        index,
-        minor_version_of(database),
-    );
+    apply_changes(&mut members, wal, applied, index, minor_version_of(database));
     members
 }
 
@@ -431,10 +417,7 @@ fn apply_changes(
     last_index: u64,
     minor: Option<u32>,
 ) {
-    for entry in wal
-        .after(applied_index)
-        .take_while(|entry| entry.index <= last_index)
-    {
+    for entry in wal.after(applied_index).take_while(|entry| entry.index <= last_index) {
         if let EntryData::ConfChange(data) = entry.content {
             members.apply_conf_change(data, minor);
         }
@@ -490,11 +473,8 @@ impl Traces<'_> {
         }
 
         // The lists in the order of preference. The first that yields the WAL's member is used.
-        let mut lists: Vec<_> = self
-            .snap_files
-            .iter()
-            .filter_map(|file| MemberList::from_snap_file(file))
-            .collect();
+        let mut lists: Vec<_> =
+            self.snap_files.iter().filter_map(|file| MemberList::from_snap_file(file)).collect();
         lists.extend(self.databases.iter().map(MemberList::of_database));
         lists.sort_by_key(|list| std::cmp::Reverse(list.index));
         if let Some(list) = MemberList::from_pages(self.pages, own_id) {
@@ -506,15 +486,9 @@ impl Traces<'_> {
         lists.insert(place, MemberList::of_database(state));
         lists.push(MemberList::default());
 
-        let has_own = |members: &Membership| {
-            members
-                .iter()
-                .any(|m| own_id == ANY_MEMBER || m.id == own_id)
-        };
-        let mut members = lists
-            .iter()
-            .map(|list| list.apply_later_changes(wal))
-            .find(has_own)?;
+        let has_own =
+            |members: &Membership| members.iter().any(|m| own_id == ANY_MEMBER || m.id == own_id);
+        let mut members = lists.iter().map(|list| list.apply_later_changes(wal)).find(has_own)?;
         // The newest name of each member is set last.
         for list in lists.iter().rev() {
             members.copy_attributes(&list.members);
@@ -544,17 +518,12 @@ impl MemberList {
     /// unknown, so the longest list is taken: a repair then asks before it splits a cluster.
     fn from_pages(database: &[u8], own_id: u64) -> Option<MemberList> {
         let on_pages = database.chunks(PAGE).map(|page| {
-            page.split(|&byte| byte == b'{')
-                .filter_map(parse_member_record)
-                .collect::<Vec<_>>()
+            page.split(|&byte| byte == b'{').filter_map(parse_member_record).collect::<Vec<_>>()
         });
         let members = on_pages
             .filter(|members| members.iter().any(|member| member.id == own_id))
             .max_by_key(|members| (identifies(members, own_id), members.len()))?;
-        Some(MemberList::of_database(&Cluster {
-            members,
-            ..Cluster::default()
-        }))
+        Some(MemberList::of_database(&Cluster { members, ..Cluster::default() }))
     }
 
     /// Returns the members after all later ConfChange entries, also those behind a gap.

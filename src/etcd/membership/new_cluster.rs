@@ -66,12 +66,7 @@ impl NewCluster {
     ) -> Result<NewCluster, ClusterError> {
         let members = members.into_iter().map(|(name, mut peer_urls)| {
             peer_urls.sort_unstable();
-            Member {
-                id: member_id(&peer_urls, token),
-                name,
-                peer_urls,
-                ..Member::default()
-            }
+            Member { id: member_id(&peer_urls, token), name, peer_urls, ..Member::default() }
         });
         let mut members: Vec<_> = members.collect();
         members.sort_by_key(|member| member.id);
@@ -80,16 +75,10 @@ impl NewCluster {
         }
         let mut pairs = members.iter().zip(members.iter().skip(1));
         if let Some((one, other)) = pairs.find(|(one, other)| one.id == other.id) {
-            return Err(ClusterError::SameAddresses(
-                one.name.clone(),
-                other.name.clone(),
-            ));
+            return Err(ClusterError::SameAddresses(one.name.clone(), other.name.clone()));
         }
         match members.iter().find(|member| member.name == own_name) {
-            Some(&Member { id, .. }) => Ok(NewCluster {
-                members,
-                own_id: id,
-            }),
+            Some(&Member { id, .. }) => Ok(NewCluster { members, own_id: id }),
             None => Err(ClusterError::NotAmong(own_name.to_owned())),
         }
     }
@@ -102,12 +91,7 @@ impl NewCluster {
     ) -> NewCluster {
         peer_urls.sort_unstable();
         let own_id = member_id(&peer_urls, token);
-        let member = Member {
-            id: own_id,
-            name,
-            peer_urls,
-            ..Member::default()
-        };
+        let member = Member { id: own_id, name, peer_urls, ..Member::default() };
         let members = vec![member];
         NewCluster { members, own_id }
     }
@@ -136,21 +120,14 @@ impl NewCluster {
     /// [`SEGMENT`] bytes.
     pub fn wal(&self) -> Vec<u8> {
         let mut writer = WalWriter::after(0);
-        let metadata = Metadata {
-            member: self.own_id,
-            cluster: self.id(),
-        };
+        let metadata = Metadata { member: self.own_id, cluster: self.id() };
         writer.record(RecordType::Metadata, &metadata.to_bytes());
         // Every WAL begins with a snapshot record of index 0 and term 0.
         writer.record(RecordType::Snapshot, &WalSnapshot::default().to_bytes());
         for (index, member) in (1..).zip(&self.members) {
             let json = member_json(member);
-            let change = ConfChange {
-                id: 0,
-                kind: ADD_VOTER,
-                member: member.id,
-                context: json.as_bytes(),
-            };
+            let change =
+                ConfChange { id: 0, kind: ADD_VOTER, member: member.id, context: json.as_bytes() };
             let entry = Entry {
                 kind: ENTRY_CONF_CHANGE,
                 term: FIRST_TERM,
@@ -160,11 +137,7 @@ impl NewCluster {
             writer.record(RecordType::Entry, &entry.to_bytes());
         }
         let vote = self.members.first().map_or(0, |member| member.id);
-        let state = HardState {
-            term: FIRST_TERM,
-            vote,
-            commit: self.last_entry(),
-        };
+        let state = HardState { term: FIRST_TERM, vote, commit: self.last_entry() };
         writer.record(RecordType::HardState, &state.to_bytes());
         let conf_state = self.encode_conf_state();
         let snapshot = WalSnapshot {
@@ -184,10 +157,8 @@ impl NewCluster {
             term: FIRST_TERM,
         };
         let v2_store = v2_store_json(&self.members);
-        let snapshot = proto::Snapshot {
-            data: v2_store.as_bytes(),
-            metadata: &metadata.to_bytes(),
-        };
+        let snapshot =
+            proto::Snapshot { data: v2_store.as_bytes(), metadata: &metadata.to_bytes() };
         let data = &snapshot.to_bytes();
         let crc = crc32c::crc32c(data).into();
         let name = format!("{FIRST_TERM:016x}-{:016x}.snap", self.last_entry());
@@ -197,11 +168,7 @@ impl NewCluster {
     /// Encodes the `raftpb.ConfState`.
     fn encode_conf_state(&self) -> Vec<u8> {
         let voters = self.members.iter().map(|member| member.id).collect();
-        ConfState {
-            voters,
-            ..ConfState::default()
-        }
-        .to_bytes()
+        ConfState { voters, ..ConfState::default() }.to_bytes()
     }
 
     /// Returns the keys and values of bucket `members`.
@@ -209,9 +176,7 @@ impl NewCluster {
         &self,
     ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> + '_ {
         let json = |member: &Member| member_json(member).into_bytes();
-        self.members
-            .iter()
-            .map(move |member| (member_key(member.id), json(member)))
+        self.members.iter().map(move |member| (member_key(member.id), json(member)))
     }
 
     /// Returns the raft state for bucket `meta`: consistent index, term and ConfState.
@@ -298,12 +263,7 @@ pub(in crate::etcd) fn v2_store_json(members: &[Member]) -> String {
     }
     // Go sorts the keys of a map.
     nodes.sort_by(|(one, _), (other, _)| one.cmp(other));
-    let members = node(
-        "/0/members",
-        1,
-        "",
-        Value::Object(nodes.into_iter().collect()),
-    );
+    let members = node("/0/members", 1, "", Value::Object(nodes.into_iter().collect()));
     let root = json!({
         "0": node("/0", 0, "", json!({"members": members})),
         "1": node("/1", 0, "", json!({})),

@@ -84,11 +84,7 @@ impl RaftLog {
             Some(span) if span.term == term && span.last.checked_add(1) == Some(index) => {
                 span.last = index;
             }
-            _ => self.spans.push(Span {
-                term,
-                first: index,
-                last: index,
-            }),
+            _ => self.spans.push(Span { term, first: index, last: index }),
         }
     }
 
@@ -98,10 +94,7 @@ impl RaftLog {
     }
 
     fn span_ends(&self) -> impl Iterator<Item = Position> {
-        self.spans.iter().map(|span| Position {
-            term: span.term,
-            index: span.last,
-        })
+        self.spans.iter().map(|span| Position { term: span.term, index: span.last })
     }
 
     /// Returns the term of the entry `index`, if the log has that entry.
@@ -130,9 +123,7 @@ impl RaftLog {
         let last_term = self.last().unwrap_or_default().term;
         let is_stale = source.term_at(index).is_some_and(|term| last_term < term);
         let is_applied = request.index <= index
-            && source
-                .term_at(request.index)
-                .is_none_or(|term| request.term <= term);
+            && source.term_at(request.index).is_none_or(|term| request.term <= term);
         is_applied || is_stale
     }
 }
@@ -199,10 +190,8 @@ impl<'a> Quorum<'a> {
     /// Returns the index up to which the entries of `log` are provably committed: a committed index
     /// covers them, or a quorum stores an entry of the newest term after them.
     pub fn committed_index(&self, log: &RaftLog) -> u64 {
-        let recorded = self
-            .logs
-            .iter()
-            .map(|other| log.last_shared(other).index.min(other.commit_index));
+        let recorded =
+            self.logs.iter().map(|other| log.last_shared(other).index.min(other.commit_index));
         let newest = self.logs.iter().filter_map(|log| log.last()).max();
         let newest_term = newest.unwrap_or_default().term;
         // A voter whose WAL is unknown could have entries of a later term, and overwrite an entry

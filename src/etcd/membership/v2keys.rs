@@ -106,11 +106,7 @@ impl Store {
         let has_index = request.previous_index != 0;
         let must_exist = request.previous_exists == Some(true) || has_index || request.refresh;
         let must_not_exist = request.previous_exists == Some(false);
-        let meets_precondition = if old.is_some() {
-            !must_not_exist
-        } else {
-            !must_exist
-        };
+        let meets_precondition = if old.is_some() { !must_not_exist } else { !must_exist };
         let key = Key {
             value: match old {
                 Some(old) if request.refresh => old.value.clone(),

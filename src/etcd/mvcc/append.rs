@@ -100,10 +100,7 @@ pub fn append(
     if changes.contains_key(&[][..]) {
         return Err(AppendError::EmptyKey);
     }
-    let last_appended = earlier
-        .records
-        .last()
-        .map_or(0, |record| record.record.revision.main);
+    let last_appended = earlier.records.last().map_or(0, |record| record.record.revision.main);
     let mut revision = last_revision(snapshot)?.max(last_appended);
     let mut appended = earlier.clone();
     // If an earlier commit has scheduled the compaction, it has bumped the revision already.
@@ -128,18 +125,13 @@ pub fn append(
             continue;
         }
         revision = revision.checked_add(1).ok_or(AppendError::Exhausted)?;
-        appended
-            .records
-            .push(build_record(key, change, before, revision)?);
+        appended.records.push(build_record(key, change, before, revision)?);
     }
 
     if bumped && appended.records.len() == earlier.records.len() {
         // etcd takes its revision from the last record. etcdutl also writes an empty one.
         appended.records.push(NewRecord {
-            record: RecordKey {
-                revision: Revision::first_of(revision),
-                is_tombstone: false,
-            },
+            record: RecordKey { revision: Revision::first_of(revision), is_tombstone: false },
             key: Vec::new(),
             bytes: Vec::new(),
         });
@@ -152,18 +144,14 @@ pub fn append(
 
 /// Returns the state of each key that earlier commits changed; `None` if it was deleted.
 fn earlier_states(earlier: &Appended) -> BTreeMap<&[u8], Option<KeyValue<'_>>> {
-    let states = earlier
-        .records
-        .iter()
-        .filter(|record| !record.key.is_empty())
-        .map(|record| {
-            let live = if record.record.is_tombstone {
-                None
-            } else {
-                KeyValue::from_bytes(&record.bytes).ok()
-            };
-            (&record.key[..], live)
-        });
+    let states = earlier.records.iter().filter(|record| !record.key.is_empty()).map(|record| {
+        let live = if record.record.is_tombstone {
+            None
+        } else {
+            KeyValue::from_bytes(&record.bytes).ok()
+        };
+        (&record.key[..], live)
+    });
     states.collect()
 }
 
@@ -291,11 +279,7 @@ pub(in crate::etcd) fn root_edits<'a>(key: Edits<'a>, meta: Edits<'a>) -> Edits<
 /// Wraps the edits of existing buckets, sorted by bucket name, as edits of the root bucket.
 fn edit_existing_buckets<'a>(buckets: Vec<(&'static [u8], Edits<'a>)>) -> Edits<'a> {
     Box::new(buckets.into_iter().map(|(name, edits)| {
-        let edit = BucketEdit {
-            source: Source::Existing,
-            sequence: None,
-            edits,
-        };
+        let edit = BucketEdit { source: Source::Existing, sequence: None, edits };
         Ok((Cow::Borrowed(name), Edit::Bucket(edit)))
     }))
 }

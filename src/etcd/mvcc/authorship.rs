@@ -84,10 +84,7 @@ impl Authorship {
 
     /// Returns the authorship of a change of which only a lower bound of the time is known.
     pub(super) fn after(time: Option<Timestamp>) -> Authorship {
-        Authorship {
-            time,
-            ..Authorship::default()
-        }
+        Authorship { time, ..Authorship::default() }
     }
 }
 
@@ -113,29 +110,21 @@ fn stamps(value: &[u8]) -> Vec<Stamp> {
     let time = |node: &Node, name| node.text_at(&[name]).parse::<Timestamp>().ok();
     // deletionTimestamp is the end of the grace period.
     let grace_seconds = match metadata.get("deletionGracePeriodSeconds") {
-        Some(Node {
-            value: Value::Number(seconds),
-            ..
-        }) => seconds.parse().unwrap_or(0),
+        Some(Node { value: Value::Number(seconds), .. }) => seconds.parse().unwrap_or(0),
         _ => 0,
     };
-    let deletion_time = time(metadata, "deletionTimestamp").and_then(|end| {
-        end.checked_sub(SignedDuration::from_secs(grace_seconds))
-            .ok()
-    });
+    let deletion_time = time(metadata, "deletionTimestamp")
+        .and_then(|end| end.checked_sub(SignedDuration::from_secs(grace_seconds)).ok());
     let lifecycle = [time(metadata, "creationTimestamp"), deletion_time]
         .into_iter()
         .flatten()
         .map(|time| Stamp { time, entry: None });
-    let entries = metadata
-        .items_at(&["managedFields"])
-        .iter()
-        .filter_map(|entry| {
-            let names = ["manager", "operation", "subresource"];
-            Some(Stamp {
-                time: time(entry, "time")?,
-                entry: Some(names.map(|name| entry.text_at(&[name]).to_owned())),
-            })
-        });
+    let entries = metadata.items_at(&["managedFields"]).iter().filter_map(|entry| {
+        let names = ["manager", "operation", "subresource"];
+        Some(Stamp {
+            time: time(entry, "time")?,
+            entry: Some(names.map(|name| entry.text_at(&[name]).to_owned())),
+        })
+    });
     lifecycle.chain(entries).collect()
 }

@@ -158,11 +158,8 @@ impl CompactionPlan {
                 }
                 _ => content(bucket),
             };
-            let rewritten = BucketEdit {
-                source: Source::New,
-                sequence: Some(bucket.sequence()),
-                edits,
-            };
+            let rewritten =
+                BucketEdit { source: Source::New, sequence: Some(bucket.sequence()), edits };
             Ok((name, Edit::Bucket(rewritten)))
         }))
     }
@@ -173,9 +170,7 @@ fn content_without<'a>(
     bucket: Bucket<'a>,
     is_dropped: impl Fn(&Element<'_>) -> bool + 'a,
 ) -> Edits<'a> {
-    let kept = bucket
-        .iter()
-        .filter(move |element| !element.as_ref().is_ok_and(&is_dropped));
+    let kept = bucket.iter().filter(move |element| !element.as_ref().is_ok_and(&is_dropped));
     let at = Descent::new(bucket);
     Box::new(kept.map(move |element| {
         let element = element?;

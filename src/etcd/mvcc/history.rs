@@ -39,11 +39,8 @@ pub fn deleted(
     is_known: impl Fn(&[u8], i64) -> bool,
 ) -> Option<Deleted> {
     let keys = versions(snapshot, matches_key);
-    let mut changes: Vec<_> = keys
-        .values()
-        .flatten()
-        .filter(|one| one.revision.main <= revision)
-        .collect();
+    let mut changes: Vec<_> =
+        keys.values().flatten().filter(|one| one.revision.main <= revision).collect();
     changes.sort_unstable_by_key(|change| change.revision);
     // kube-apiserver first marks some objects, and deletes them once their finalizers have run.
     let is_deletion = |change: &&KeyVersion<'_>| change.is_tombstone || is_marked(change.kv.value);
@@ -52,9 +49,7 @@ pub fn deleted(
     let first = deletions.first()?;
     let last = deletions.last()?;
 
-    let oldest_revision = CompactionState::read(snapshot)
-        .compact_revision()
-        .unwrap_or(0);
+    let oldest_revision = CompactionState::read(snapshot).compact_revision().unwrap_or(0);
     let shows_value = |&revision: &i64| {
         keys.iter().any(|(key, versions)| {
             let end = versions.partition_point(|version| version.revision.main <= revision);
@@ -77,9 +72,7 @@ pub fn deleted(
         .map(|revision| revision.max(oldest_revision));
     Some(Deleted {
         revision: last.revision.main,
-        before: candidates
-            .filter(|&before| before < last.revision.main)
-            .find(shows_value),
+        before: candidates.filter(|&before| before < last.revision.main).find(shows_value),
         has_value: changes.iter().any(|change| !change.is_tombstone),
         is_guess: last.is_guess(),
     })
@@ -176,9 +169,7 @@ impl<'a> ChangeList<'a> {
 
     /// Returns the changes with their positions, newest first.
     pub fn newest_first(&self) -> impl Iterator<Item = (usize, Record<'a>)> + '_ {
-        (0..self.links.len())
-            .rev()
-            .filter_map(|position| Some((position, self.record(position)?)))
+        (0..self.links.len()).rev().filter_map(|position| Some((position, self.record(position)?)))
     }
 
     /// Returns the value that the change at `position` replaced, which is empty if the key did not
@@ -229,15 +220,11 @@ impl<'a> ChangeList<'a> {
     }
 
     fn plaintext<'v>(&self, key: &[u8], value: &'v [u8]) -> Cow<'v, [u8]> {
-        self.keys
-            .decrypt(key, value)
-            .unwrap_or(Cow::Borrowed(value))
+        self.keys.decrypt(key, value).unwrap_or(Cow::Borrowed(value))
     }
 
     fn before(&self, position: usize) -> Before<'a> {
-        let version = self
-            .record(position)
-            .map_or(NO_VERSION, |record| record.kv.version);
+        let version = self.record(position).map_or(NO_VERSION, |record| record.kv.version);
         let Some((previous_position, previous)) = self.previous(position) else {
             return match version {
                 FIRST_VERSION => Before::Absent(None),
@@ -247,11 +234,8 @@ impl<'a> ChangeList<'a> {
         let is_certain = !is_guess(previous.key.revision);
         let follows_deletion = previous.key.is_tombstone && is_certain;
         if version == FIRST_VERSION || version == NO_VERSION && follows_deletion {
-            let deleted = if previous.key.is_tombstone {
-                self.previous(previous_position)
-            } else {
-                None
-            };
+            let deleted =
+                if previous.key.is_tombstone { self.previous(previous_position) } else { None };
             return Before::Absent(deleted.map(|(_, deleted)| deleted.kv.value));
         }
         // A damaged page can hide the changes in between.

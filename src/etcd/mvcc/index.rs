@@ -132,10 +132,7 @@ impl Index {
             && has_read_all
             && asked > highest_revision
         {
-            return Err(IndexError::Future {
-                asked,
-                latest: highest_revision,
-            });
+            return Err(IndexError::Future { asked, latest: highest_revision });
         }
         Ok(Index {
             revision: asked.unwrap_or(highest_revision),
@@ -148,10 +145,8 @@ impl Index {
 
     /// Sets the keyring with which [`read`](Self::read) decrypts values.
     pub fn with_keys(mut self, snapshot: &Snapshot, keys: &Arc<EncryptionKeys>) -> Index {
-        let records = self
-            .entries
-            .iter()
-            .filter_map(|&offset| Some((offset, read_at(snapshot, offset)?)));
+        let records =
+            self.entries.iter().filter_map(|&offset| Some((offset, read_at(snapshot, offset)?)));
         self.plaintexts = PlaintextCache::new(Arc::clone(keys), records);
         self
     }
@@ -212,9 +207,7 @@ impl Index {
 
     /// Iterates over the live keys in order.
     pub fn iter<'a>(&'a self, snapshot: &'a Snapshot) -> impl Iterator<Item = KeyValue<'a>> + 'a {
-        self.entries
-            .iter()
-            .filter_map(|&offset| read_at(snapshot, offset))
+        self.entries.iter().filter_map(|&offset| read_at(snapshot, offset))
     }
 
     /// Returns the file offsets of the live keys' records, in key order.
@@ -227,15 +220,12 @@ impl Index {
     /// # Errors
     /// The key is not live. The error holds the position at which it would be inserted.
     pub fn find(&self, snapshot: &Snapshot, key: &[u8]) -> Result<usize, usize> {
-        self.entries
-            .binary_search_by(|&offset| key_at(snapshot, offset).cmp(key))
+        self.entries.binary_search_by(|&offset| key_at(snapshot, offset).cmp(key))
     }
 
     /// Returns the positions of the keys that start with `prefix`.
     pub fn range(&self, snapshot: &Snapshot, prefix: &[u8]) -> Range<usize> {
-        let start = self
-            .entries
-            .partition_point(|&offset| key_at(snapshot, offset) < prefix);
+        let start = self.entries.partition_point(|&offset| key_at(snapshot, offset) < prefix);
         start..self.end_of(snapshot, start, prefix)
     }
 
@@ -282,10 +272,7 @@ struct LastRecord {
 
 impl LastRecords {
     fn new() -> LastRecords {
-        LastRecords {
-            table: HashTable::new(),
-            hashers: [RandomState::new(), RandomState::new()],
-        }
+        LastRecords { table: HashTable::new(), hashers: [RandomState::new(), RandomState::new()] }
     }
 
     fn put(&mut self, element: &Element<'_>, record: &Record<'_>) {
@@ -295,14 +282,9 @@ impl LastRecords {
             return;
         }
         let hash = self.hashers.each_ref().map(|hasher| hasher.hash_one(key));
-        let last = LastRecord {
-            hash,
-            offset: element.offset,
-            is_tombstone: record.key.is_tombstone,
-        };
-        self.table
-            .entry(hash[0], |last| last.hash == hash, |last| last.hash[0])
-            .insert(last);
+        let last =
+            LastRecord { hash, offset: element.offset, is_tombstone: record.key.is_tombstone };
+        self.table.entry(hash[0], |last| last.hash == hash, |last| last.hash[0]).insert(last);
     }
 
     /// Returns the offsets of the live keys, in key order.
@@ -338,14 +320,8 @@ struct SortEntry<'a> {
 /// The keys are scattered over a file, so each direct comparison would be a cache miss. Instead the
 /// next eight bytes of each key are copied, and the copies are sorted.
 pub(in crate::etcd) fn sort_keys(keys: &mut [(&[u8], u64)]) {
-    let mut entries: Vec<_> = keys
-        .iter()
-        .map(|&(key, number)| SortEntry {
-            piece: 0,
-            key,
-            number,
-        })
-        .collect();
+    let mut entries: Vec<_> =
+        keys.iter().map(|&(key, number)| SortEntry { piece: 0, key, number }).collect();
     sort_from(&mut entries, 0);
     for (sorted, entry) in keys.iter_mut().zip(&entries) {
         *sorted = (entry.key, entry.number);
@@ -392,17 +368,10 @@ mod tests {
     fn keys_are_in_the_order_of_their_bytes() {
         let mut state = 1u64;
         let mut random = |below: u64| {
-            state = state
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             (state >> 33) % below
         };
-        let starts = [
-            "",
-            "/registry/pods/",
-            &"x".repeat(MAX_PREFIX_LEN - 3),
-            &"y".repeat(1000),
-        ];
+        let starts = ["", "/registry/pods/", &"x".repeat(MAX_PREFIX_LEN - 3), &"y".repeat(1000)];
         let keys: Vec<Vec<u8>> = (0..5000)
             .map(|_| {
                 let start = starts[random(4) as usize].as_bytes().to_vec();

@@ -30,10 +30,7 @@ impl PlaintextCache {
         let by_offset = records
             .filter(|(_, kv)| kv.value.starts_with(ENCRYPTED))
             .map(|(offset, _)| (offset, OnceLock::new()));
-        PlaintextCache {
-            by_offset: Arc::new(by_offset.collect()),
-            keys,
-        }
+        PlaintextCache { by_offset: Arc::new(by_offset.collect()), keys }
     }
 
     /// Replaces the value of `kv`, the record at `offset`, by its plaintext if it can be decrypted.
@@ -41,12 +38,7 @@ impl PlaintextCache {
         let Some(slot) = self.by_offset.get(&offset) else {
             return kv;
         };
-        let decrypt = || {
-            self.keys
-                .decrypt(kv.key, kv.value)
-                .ok()
-                .map(|text| text.into())
-        };
+        let decrypt = || self.keys.decrypt(kv.key, kv.value).ok().map(|text| text.into());
         match slot.get_or_init(decrypt) {
             Some(text) => KeyValue { value: text, ..kv },
             None => kv,

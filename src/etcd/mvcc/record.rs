@@ -50,12 +50,8 @@ impl Revision {
     /// # Errors
     /// The length or the separator is wrong, or a number is negative.
     pub fn from_bytes(bytes: &[u8]) -> Result<Revision, KeyError> {
-        let (main, rest) = bytes
-            .split_first_chunk()
-            .ok_or(KeyError::Length(bytes.len()))?;
-        let (&[separator], rest) = rest
-            .split_first_chunk()
-            .ok_or(KeyError::Length(bytes.len()))?;
+        let (main, rest) = bytes.split_first_chunk().ok_or(KeyError::Length(bytes.len()))?;
+        let (&[separator], rest) = rest.split_first_chunk().ok_or(KeyError::Length(bytes.len()))?;
         let sub = rest.try_into().map_err(|_| KeyError::Length(bytes.len()))?;
         if separator != SEPARATOR {
             return Err(KeyError::Separator(separator));
@@ -109,10 +105,7 @@ impl RecordKey {
             Some((_, &[mark])) => return Err(KeyError::Mark(mark)),
             Some(_) => return Err(KeyError::Length(bytes.len())),
         };
-        Ok(RecordKey {
-            revision: Revision::from_bytes(revision)?,
-            is_tombstone,
-        })
+        Ok(RecordKey { revision: Revision::from_bytes(revision)?, is_tombstone })
     }
 }
 
@@ -136,10 +129,7 @@ pub enum KeyError {
 impl<'a> KeyValue<'a> {
     /// Returns the value of a tombstone, which has only the key.
     pub fn tombstone(key: &'a [u8]) -> KeyValue<'a> {
-        KeyValue {
-            key,
-            ..KeyValue::default()
-        }
+        KeyValue { key, ..KeyValue::default() }
     }
 }
 

@@ -115,9 +115,7 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], limit: usize) -> Result<Usage> 
         if key.is_empty() || !key.starts_with(prefix) {
             continue;
         }
-        keys.entry(hasher.hash_one(key))
-            .or_insert_with(Records::none)
-            .add(&element, &record);
+        keys.entry(hasher.hash_one(key)).or_insert_with(Records::none).add(&element, &record);
     }
 
     let roots = Roots::find(markers);
@@ -133,23 +131,13 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], limit: usize) -> Result<Usage> 
         group.add(&amount);
     }
     for ((directory, namespace), amount) in groups {
-        usage.groups.push(Group {
-            directory,
-            namespace,
-            amount,
-        });
+        usage.groups.push(Group { directory, namespace, amount });
     }
-    usage
-        .groups
-        .sort_by_key(|group| std::cmp::Reverse(group.amount.bytes()));
+    usage.groups.sort_by_key(|group| std::cmp::Reverse(group.amount.bytes()));
 
     let key_usage = |records: &Records| {
         let kv = read_at(snapshot, records.last_offset)?;
-        Some(KeyUsage {
-            key: kv.key.to_vec(),
-            amount: records.amount(),
-            version: kv.version,
-        })
+        Some(KeyUsage { key: kv.key.to_vec(), amount: records.amount(), version: kv.version })
     };
     let live = keys.values().filter(|records| !records.is_tombstone);
     let largest = top_keys(live, limit, |records| records.last_bytes);
@@ -203,13 +191,7 @@ fn group_of(key: &[u8], roots: &Roots) -> (String, Option<String>) {
 
 impl Records {
     fn none() -> Records {
-        Records {
-            last_offset: 0,
-            last_bytes: 0,
-            is_tombstone: true,
-            count: 0,
-            bytes: 0,
-        }
+        Records { last_offset: 0, last_bytes: 0, is_tombstone: true, count: 0, bytes: 0 }
     }
 
     fn add(&mut self, element: &Element<'_>, record: &Record<'_>) {
@@ -221,16 +203,7 @@ impl Records {
     }
 
     fn amount(&self) -> Amount {
-        let (live, live_bytes) = if self.is_tombstone {
-            (0, 0)
-        } else {
-            (1, self.last_bytes)
-        };
-        Amount {
-            live,
-            live_bytes,
-            old: self.count - live,
-            old_bytes: self.bytes - live_bytes,
-        }
+        let (live, live_bytes) = if self.is_tombstone { (0, 0) } else { (1, self.last_bytes) };
+        Amount { live, live_bytes, old: self.count - live, old_bytes: self.bytes - live_bytes }
     }
 }

@@ -28,20 +28,14 @@ use crate::host::terminal::progress::Progress;
 /// # Errors
 /// No consistent copy can be made.
 pub fn in_use(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
-    let without_waiting = Options {
-        wait: Duration::ZERO,
-        ..options.clone()
-    };
+    let without_waiting = Options { wait: Duration::ZERO, ..options.clone() };
     let plan = match diagnose_if_idle(path, &without_waiting)? {
         Idle::Recovered(opened) => return Ok(*opened),
         Idle::Replayable(plan) => Some(*plan),
         Idle::NoDamage => None,
     };
     let stand_in = in_use::open_copy(path, options.wait.max(in_use::WAIT_LIMIT))?;
-    let opened = Opened {
-        plan,
-        ..Opened::from_stand_in(stand_in)
-    };
+    let opened = Opened { plan, ..Opened::from_stand_in(stand_in) };
     opened.with_data_dir(access, wal, options)
 }
 
@@ -50,20 +44,13 @@ pub fn in_use(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
 /// # Errors
 /// Nothing can be salvaged.
 pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, SalvageLosses)> {
-    let state = SalvageOptions {
-        meta: options.state.meta,
-        ..SalvageOptions::default()
-    };
+    let state = SalvageOptions { meta: options.state.meta, ..SalvageOptions::default() };
     let place = copy::temporary();
     let salvaged = rebuilt_file::salvage(path, &place, state, options, &Progress::default())?;
     let (stand_in, lost) = salvaged::open_copy(path, &place, salvaged)?;
     let opened = Opened::from_stand_in(stand_in);
     // Replay over incomplete data would take the wrong branch of a transaction.
-    let wal = if lost.is_whole {
-        WalMode::Replay
-    } else {
-        WalMode::Leave
-    };
+    let wal = if lost.is_whole { WalMode::Replay } else { WalMode::Leave };
     Ok((opened.with_data_dir(Access::Read, wal, options)?, lost))
 }
 
@@ -81,17 +68,9 @@ pub fn snapshot(
 ) -> Result<(VerifiedCopy, Option<String>)> {
     let received = pending_snap_db(path, wal);
     let source = received.as_deref().unwrap_or(path);
-    let writers = if freeze {
-        Writers::Freeze
-    } else {
-        Writers::LeaveRunning
-    };
+    let writers = if freeze { Writers::Freeze } else { Writers::LeaveRunning };
     let verified = in_use::take(source, place, patience, writers)?;
-    let mode = if wal.ignore {
-        WalMode::Leave
-    } else {
-        WalMode::Replay
-    };
+    let mode = if wal.ignore { WalMode::Leave } else { WalMode::Replay };
     let note = match add_wal(path, &verified.copied.new.file, mode, wal)? {
         FromWal::Nothing => None,
         FromWal::Included(_, note) => note,
@@ -113,19 +92,11 @@ pub fn salvage(
     progress: &Progress,
 ) -> Result<Salvaged> {
     let is_latest = state.meta.is_none() && state.root.is_none();
-    let received = if is_latest {
-        pending_snap_db(path, &options.wal)
-    } else {
-        None
-    };
+    let received = if is_latest { pending_snap_db(path, &options.wal) } else { None };
     let source = received.as_deref().unwrap_or(path);
     let mut salvaged = rebuilt_file::salvage(source, place, state, options, progress)?;
     let can_replay = salvaged.lost.is_whole && is_latest && !options.wal.ignore;
-    let mode = if can_replay {
-        WalMode::Replay
-    } else {
-        WalMode::Leave
-    };
+    let mode = if can_replay { WalMode::Replay } else { WalMode::Leave };
     let missing = match add_wal(path, &salvaged.new.file, mode, &options.wal) {
         Ok(FromWal::Nothing) => return Ok(salvaged),
         Ok(FromWal::Included(meta, note)) => {

@@ -120,11 +120,7 @@ pub fn files_beside_wal(directory: &DataDir, base: &Snapshot) -> Result<Director
         received: Vec::new(),
         wal: Some(wal),
     };
-    if is_in_use
-        || files
-            .peek()
-            .is_some_and(|db| !state::is_member(&db, member))
-    {
+    if is_in_use || files.peek().is_some_and(|db| !state::is_member(&db, member)) {
         files.database = None;
         files.map = Map::from(Vec::new());
     }
@@ -144,11 +140,8 @@ fn open_without_wal(
         let locked = database::lock(&path, mode, options.wait);
         Some(locked.map_err(|failure| running::with_wal_dir(failure, &path, &options.wal))?)
     };
-    let has_content = |file: &DbFile| {
-        file.file()
-            .metadata()
-            .is_ok_and(|metadata| metadata.len() > 0)
-    };
+    let has_content =
+        |file: &DbFile| file.file().metadata().is_ok_and(|metadata| metadata.len() > 0);
     let map = match &file {
         Some(file) if has_content(file) => database::map(file)?,
         _ => Map::from(Vec::new()),
@@ -235,10 +228,7 @@ impl Diagnosed {
 
         // A database of another application can lie in a directory of the same shape.
         let is_not_etcd = database.is_some_and(|db| matches!(bucket(&db, KEY_BUCKET), Ok(None)));
-        let mut diagnosed = Diagnosed {
-            files,
-            damage: None,
-        };
+        let mut diagnosed = Diagnosed { files, damage: None };
         let files = &diagnosed.files;
         if is_not_etcd && files.wal.as_ref().is_none_or(WalFiles::is_empty) {
             return Ok(diagnosed);

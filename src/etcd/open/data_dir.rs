@@ -30,10 +30,7 @@ use crate::host::text::plural;
 pub fn peek(path: &Path) -> Option<Snapshot> {
     let file = database::open_file(path, OpenMode::Read).ok()?;
     let map = file.map().ok()?;
-    let options = OpenOptions {
-        meta: None,
-        allow_truncated: true,
-    };
+    let options = OpenOptions { meta: None, allow_truncated: true };
     Snapshot::open(map, options).ok()
 }
 
@@ -143,10 +140,7 @@ pub(super) fn wal_files(
 }
 
 fn replay_options(options: &WalOptions) -> ReplayOptions {
-    ReplayOptions {
-        include_uncommitted: options.include_uncommitted,
-        ..ReplayOptions::default()
-    }
+    ReplayOptions { include_uncommitted: options.include_uncommitted, ..ReplayOptions::default() }
 }
 
 /// Returns true if the member ID `id` does not belong to the cluster of `base`.
@@ -199,14 +193,7 @@ impl<'a> WalRead<'a> {
             if !access.only_shows() {
                 state::refuse_gap(self.directory, &self.wal)?;
             }
-            stored = state::replay(
-                file,
-                base,
-                &self.wal,
-                replay_options(options),
-                summary,
-                store,
-            )?;
+            stored = state::replay(file, base, &self.wal, replay_options(options), summary, store)?;
         }
         let applied_index = self.summary.map_or(0, |summary| summary.applied);
         state::warn_of_damage(self.files, &self.wal, applied_index);

@@ -67,11 +67,7 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
             .map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?,
     };
     let snapshot = database::read(&file, options.state)?;
-    let doubts = if access.writes() {
-        Doubts::without_advice(path)
-    } else {
-        Doubts::about(path)
-    };
+    let doubts = if access.writes() { Doubts::without_advice(path) } else { Doubts::about(path) };
     doubts.add_from_metas(&snapshot);
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
     if access == Access::Rewrite && !options.overwrite_lost_commit {

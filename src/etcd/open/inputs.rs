@@ -21,11 +21,8 @@ use crate::host::terminal::progress::Progress;
 /// A path is neither, or cannot be read or locked.
 pub fn inputs(paths: &[PathBuf], options: &Options) -> Result<Vec<Input>> {
     // --wal-dir belongs to the directory that is repaired.
-    let mut input_options = Options {
-        wait: options.wait,
-        depth: Depth::Skip,
-        ..Options::default()
-    };
+    let mut input_options =
+        Options { wait: options.wait, depth: Depth::Skip, ..Options::default() };
     input_options.wal.include_uncommitted = options.wal.include_uncommitted;
     let open_input = |path: &PathBuf| match DataDir::find(path) {
         Some(directory) => open_member(path, directory, &input_options),

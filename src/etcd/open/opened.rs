@@ -100,16 +100,8 @@ impl Opened {
 
     /// Wraps a temporary copy of a database, without its data directory.
     pub(super) fn from_stand_in(stand_in: StandIn) -> Opened {
-        let StandIn {
-            original,
-            copy,
-            doubts,
-        } = stand_in;
-        Opened {
-            original: Some(original),
-            doubts,
-            ..Opened::alone(copy.file, copy.snapshot)
-        }
+        let StandIn { original, copy, doubts } = stand_in;
+        Opened { original: Some(original), doubts, ..Opened::alone(copy.file, copy.snapshot) }
     }
 
     /// Checks the whole state, and reports the doubts that the check raises.
@@ -205,11 +197,7 @@ impl Opened {
         wal: WalMode,
         options: &Options,
     ) -> Result<()> {
-        let mode = if access == Access::Rewrite {
-            OpenMode::Write
-        } else {
-            OpenMode::Read
-        };
+        let mode = if access == Access::Rewrite { OpenMode::Write } else { OpenMode::Read };
         let mut received = database::open(path, mode, options.state, options.wait)?;
         Doubts::about(path).add_from_metas(&received.snapshot);
         if wal != WalMode::Leave {
@@ -291,10 +279,7 @@ impl Opened {
                 plural::count(wal.writes, "write")
             );
         }
-        let replayed = OpenDatabase {
-            file: self.file.clone(),
-            snapshot: self.snapshot.clone(),
-        };
+        let replayed = OpenDatabase { file: self.file.clone(), snapshot: self.snapshot.clone() };
         self.history = Some(Arc::new(WalHistory::new(files, replayed)));
     }
 

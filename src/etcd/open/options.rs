@@ -31,11 +31,7 @@ impl Access {
 
     /// Returns the mode in which the database file is opened and locked.
     pub(super) fn open_mode(self) -> OpenMode {
-        if self.writes() {
-            OpenMode::Write
-        } else {
-            OpenMode::Read
-        }
+        if self.writes() { OpenMode::Write } else { OpenMode::Read }
     }
 
     /// Returns true if the command only shows the database.

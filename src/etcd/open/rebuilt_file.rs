@@ -96,12 +96,8 @@ fn rebuild_records(
     let write = || -> std::result::Result<_, CommitError> {
         let new = copy::start_empty(place)?;
         let shape = Shape {
-            page_size: start
-                .as_ref()
-                .map_or(DEFAULT_PAGE_SIZE, |start| start.page_size),
-            txid: start
-                .as_ref()
-                .map_or(MIN_TXID, |start| start.txid.max(MIN_TXID)),
+            page_size: start.as_ref().map_or(DEFAULT_PAGE_SIZE, |start| start.page_size),
+            txid: start.as_ref().map_or(MIN_TXID, |start| start.txid.max(MIN_TXID)),
             fill: 90,
         };
         let tick = progress.each(Phase::Salvaging, records.content.records.len() as u64);
@@ -115,13 +111,7 @@ fn rebuild_records(
         Ok((new, meta, start, collect_losses(&records, &written, likely)))
     };
     let (new, meta, start, lost) = write().map_err(|e| copy::failed(place, &e))?;
-    Ok(Some(Salvaged {
-        source,
-        new,
-        meta,
-        start,
-        lost,
-    }))
+    Ok(Some(Salvaged { source, new, meta, start, lost }))
 }
 
 fn collect_losses(
@@ -200,11 +190,7 @@ fn describe_effect_on_keys(
         lines.push("members, leases, users and the authentication setting are lost".to_owned());
     }
     lines.extend(records.report.unproved.iter().map(ToString::to_string));
-    if records
-        .gaps
-        .iter()
-        .any(|gap| gap.revisions.last == OPEN_END)
-    {
+    if records.gaps.iter().any(|gap| gap.revisions.last == OPEN_END) {
         lines.push(
             "the latest revisions may be missing: keys that were changed there have their previous \
              value, and deleted keys are back"

@@ -55,11 +55,7 @@ impl Opened {
     /// # Errors
     /// As [`Opened::into_store`].
     pub fn store_for_paths(&self, program: Option<&'static dyn Program>) -> Result<Store> {
-        let view = ViewOptions {
-            program,
-            read_only: true,
-            ..ViewOptions::default()
-        };
+        let view = ViewOptions { program, read_only: true, ..ViewOptions::default() };
         let alone = Opened::alone(self.file.clone(), self.snapshot.clone());
         alone.into_store(view, Destination::DryRun, Path::new(""))
     }
@@ -104,10 +100,7 @@ impl Opened {
             view,
             destination,
             point,
-            OpenDatabase {
-                file: self.file,
-                snapshot: self.snapshot,
-            },
+            OpenDatabase { file: self.file, snapshot: self.snapshot },
             self.doubts,
             commit_target,
         )?;
@@ -142,10 +135,7 @@ pub fn transaction(
         destination = Destination::DryRun;
     }
     let options = Options {
-        state: OpenOptions {
-            meta: request.meta,
-            allow_truncated: true,
-        },
+        state: OpenOptions { meta: request.meta, allow_truncated: true },
         wait: request.wait,
         wal,
         overwrite_lost_commit: request.force || request.backup.is_some(),
@@ -153,11 +143,7 @@ pub fn transaction(
         covers_wal,
         ..Options::default()
     };
-    let access = if destination.writes_database() {
-        Access::Rewrite
-    } else {
-        Access::Read
-    };
+    let access = if destination.writes_database() { Access::Rewrite } else { Access::Read };
     let opened = open(&path, access, WalMode::Leave, &options)?;
     if request.dry_run && request.output.is_none() {
         archive::warn_of_dry_run(&opened.file);
@@ -220,10 +206,7 @@ fn refuse_copy_without_wal(
     opened: &Opened,
     options: &Options,
 ) -> Result<()> {
-    let lacks_writes = opened
-        .member
-        .as_ref()
-        .is_some_and(|facts| facts.lacks_writes);
+    let lacks_writes = opened.member.as_ref().is_some_and(|facts| facts.lacks_writes);
     if !lacks_writes || request.force || whole_directory(&request.database, options).is_none() {
         return Ok(());
     }
@@ -267,19 +250,13 @@ impl LockedSource {
             Purpose::Read | Purpose::Copy => (true, Destination::DryRun),
             Purpose::Edit(destination) => (false, destination.resolve(&path, None)?),
         };
-        let view = ViewOptions {
-            read_only,
-            ..source.view.clone()
-        };
+        let view = ViewOptions { read_only, ..source.view.clone() };
         let meta = match state {
             State::Meta(slot) => Some(slot),
             State::Current | State::Transaction(_) => None,
         };
         let options = open::Options {
-            state: OpenOptions {
-                meta,
-                allow_truncated: read_only,
-            },
+            state: OpenOptions { meta, allow_truncated: read_only },
             wait: source.wait,
             wal: view.wal.clone(),
             force: source.force,
@@ -298,11 +275,7 @@ impl LockedSource {
         if matches!(purpose, Purpose::Copy) {
             opened.check(&Progress::shown(opened.file.path()));
         }
-        Ok(LockedSource {
-            opened,
-            view,
-            destination,
-        })
+        Ok(LockedSource { opened, view, destination })
     }
 
     /// Makes the file system over the database, which belongs to `program`.
@@ -310,12 +283,8 @@ impl LockedSource {
     /// # Errors
     /// As [`Opened::into_store`].
     pub fn into_store(self, program: Option<&'static dyn Program>) -> Result<Store> {
-        let view = ViewOptions {
-            program,
-            ..self.view
-        };
-        self.opened
-            .into_store(view, self.destination, Path::new(""))
+        let view = ViewOptions { program, ..self.view };
+        self.opened.into_store(view, self.destination, Path::new(""))
     }
 }
 
@@ -337,9 +306,6 @@ fn select_transaction(snapshot: Snapshot, txid: Option<u64>) -> Snapshot {
     if txid.is_none() || txid == Some(snapshot.meta().txid) || !other_matches {
         return snapshot;
     }
-    let options = OpenOptions {
-        meta: Some(other_slot),
-        allow_truncated: false,
-    };
+    let options = OpenOptions { meta: Some(other_slot), allow_truncated: false };
     Snapshot::open(snapshot.map().clone(), options).unwrap_or(snapshot)
 }

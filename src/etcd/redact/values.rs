@@ -119,11 +119,7 @@ fn may_be_secret(key: &[u8], value: &[u8]) -> bool {
 /// directory, and the parts of the rest.
 fn locate(key: &[u8]) -> Option<(&[u8], ObjectKey<'_>)> {
     // An object's key has at most five parts, counted from the last part of the prefix.
-    let starts: Vec<usize> = (0..key.len())
-        .rev()
-        .filter(|&at| key[at] == b'/')
-        .take(5)
-        .collect();
+    let starts: Vec<usize> = (0..key.len()).rev().filter(|&at| key[at] == b'/').take(5).collect();
     starts.into_iter().rev().find_map(|start| {
         let object_key = ObjectKey::of(&key[start..])?;
         let is_resource = object_key.known.is_some() || object_key.directory.contains('/');
@@ -189,10 +185,7 @@ impl Remaining {
             None => {
                 let key = text(key);
                 let directory = key.rsplit_once('/').map(|(directory, _)| directory);
-                directory
-                    .filter(|directory| !directory.is_empty())
-                    .unwrap_or(&key)
-                    .to_owned()
+                directory.filter(|directory| !directory.is_empty()).unwrap_or(&key).to_owned()
             }
         };
         self.0.entry(content).or_default().insert(prefix);
@@ -294,13 +287,8 @@ fn filler_digits(text: &str) -> String {
 /// Returns true if `value` is the record of the etcd user `name`, with a bcrypt password hash.
 pub fn is_user(name: &[u8], value: &[u8]) -> bool {
     let mut fields = Fields::new(value).map_while(Result::ok);
-    let mut next_field = |number| {
-        fields
-            .next()
-            .filter(|field| field.number == number)?
-            .bytes()
-            .ok()
-    };
+    let mut next_field =
+        |number| fields.next().filter(|field| field.number == number)?.bytes().ok();
     next_field(USER_NAME) == Some(name)
         && next_field(USER_PASSWORD).is_some_and(|hash| hash.starts_with(b"$2"))
 }

@@ -208,24 +208,13 @@ impl<'a> Other<'a> {
     /// Returns this state without the keys that were written after `revision`.
     fn up_to(&self, revision: i64) -> Other<'a> {
         if self.live.revision <= revision {
-            return Other {
-                state: self.state,
-                live: self.live.clone(),
-            };
+            return Other { state: self.state, live: self.live.clone() };
         }
         // A later state has the same record of each key that was not written since. It lacks the
         // other keys of that time, so it is no longer a true state.
-        let keys = self
-            .live
-            .keys
-            .values()
-            .copied()
-            .filter(|kv| kv.mod_revision <= revision);
+        let keys = self.live.keys.values().copied().filter(|kv| kv.mod_revision <= revision);
         Other {
-            state: OtherState {
-                is_true: false,
-                ..self.state
-            },
+            state: OtherState { is_true: false, ..self.state },
             live: LiveKeys::new(keys, revision),
         }
     }
@@ -299,10 +288,7 @@ impl<'a> AuditEvidence<'a> {
 
     /// Returns the highest revision that a page or another state has.
     pub fn revision(&self) -> i64 {
-        self.revisions()
-            .map(|(_, revision)| revision)
-            .max()
-            .unwrap_or(0)
+        self.revisions().map(|(_, revision)| revision).max().unwrap_or(0)
     }
 
     fn revisions(&self) -> impl Iterator<Item = (Witness, i64)> {
@@ -317,9 +303,7 @@ impl<'a> AuditEvidence<'a> {
     pub fn audit(&self, live: &LiveKeys<'_>, database: &Snapshot) -> Audit {
         let cluster = Cluster::read(database);
         let applied = cluster.consistent_index.unwrap_or(0);
-        let later_revisions = self
-            .revisions()
-            .filter(|&(_, revision)| revision > live.revision);
+        let later_revisions = self.revisions().filter(|&(_, revision)| revision > live.revision);
         let mut comparison = Comparison {
             evidence: self,
             live,
@@ -372,10 +356,7 @@ struct Comparison<'c, 'a> {
 impl Comparison<'_, '_> {
     /// Records a loss. The first witness of a key is kept.
     fn record_loss(&mut self, key: &[u8], lack: Lack, witness: Witness) {
-        self.audit
-            .losses
-            .entry(key.to_vec())
-            .or_insert(Loss { lack, witness });
+        self.audit.losses.entry(key.to_vec()).or_insert(Loss { lack, witness });
     }
 
     /// Compares the newest record of each key on any page with the state.
@@ -436,10 +417,7 @@ impl Comparison<'_, '_> {
 
     /// Compares the last puts that cannot have failed with the state.
     fn compare_wal(&mut self, puts: HashMap<&[u8], &[u8]>) {
-        let wal_revision = self
-            .evidence
-            .horizon
-            .map_or(i64::MAX, |horizon| horizon.wal_revision);
+        let wal_revision = self.evidence.horizon.map_or(i64::MAX, |horizon| horizon.wal_revision);
         for (key, value) in puts {
             let on_page = self.evidence.pages.newest.get(key);
             // A write after the end of the WAL has replaced the put.

@@ -81,9 +81,7 @@ pub(crate) fn explain(
         let spare = spare_segment_note(directory.wal()).unwrap_or_default();
         lines.push(format!("Do not delete *.wal files.{spare}"));
     }
-    lines.push(format!(
-        "Make room, or use another disk: {command} --output /OTHER/DISK/etcd"
-    ));
+    lines.push(format!("Make room, or use another disk: {command} --output /OTHER/DISK/etcd"));
     Some(not_repaired(&lines))
 }
 
@@ -96,10 +94,7 @@ fn spare_segment_note(wal: &Path) -> Option<String> {
         };
         let size_mib = metadata.blocks().saturating_mul(STAT_BLOCK) / MIB;
         if size_mib > 0 {
-            return Some(format!(
-                " {} ({size_mib} MiB) is safe to delete.",
-                path.maybe_quote()
-            ));
+            return Some(format!(" {} ({size_mib} MiB) is safe to delete.", path.maybe_quote()));
         }
     }
     None

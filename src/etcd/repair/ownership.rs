@@ -113,10 +113,9 @@ pub fn relation(backup: &Snapshot, pages: &[&Map], wal: &Wal<'_>) -> Relation {
     let is_start = comparison.records.is_empty() && wal.begins_with_cluster();
     let (ownership, position) = match continuity {
         // The WAL has checksums, so it outweighs the pages.
-        Ok(continuity) if continuity == Continuity::SharesWrites || is_start => (
-            Ownership::Own,
-            Position::Continued(Continuity::SharesWrites),
-        ),
+        Ok(continuity) if continuity == Continuity::SharesWrites || is_start => {
+            (Ownership::Own, Position::Continued(Continuity::SharesWrites))
+        }
         Ok(continuity) => (by_records, Position::Continued(continuity)),
         Err(mismatch) => comparison.place(by_records, mismatch, &wal),
     };
@@ -256,11 +255,7 @@ impl<'a> Comparison<'a> {
         if let Some(old) = self.live.get(key)
             && self.successors.len() < limit
         {
-            self.successors.push(Successor {
-                old_value: old.value,
-                new_value,
-                has_revision,
-            });
+            self.successors.push(Successor { old_value: old.value, new_value, has_revision });
         }
     }
 
@@ -296,9 +291,7 @@ impl<'a> Comparison<'a> {
     /// UID. The name of a key alone is too little, and counts only with a common member ID.
     fn has_successor(&self) -> bool {
         let uid = |value| {
-            let uid = object::read(value)?
-                .text_at(&["metadata", "uid"])
-                .to_owned();
+            let uid = object::read(value)?.text_at(&["metadata", "uid"]).to_owned();
             (!uid.is_empty()).then_some(uid)
         };
         let mut has_other_uid = false;
@@ -322,11 +315,7 @@ impl<'a> Comparison<'a> {
             return Ownership::Foreign;
         }
         if contradictions > 1 || self.last_conflict > last_agreed {
-            return if self.agreed.is_empty() {
-                Ownership::Foreign
-            } else {
-                Ownership::Diverged
-            };
+            return if self.agreed.is_empty() { Ownership::Foreign } else { Ownership::Diverged };
         }
         // One value may be corrupted, and a client may be mistaken, so these prove nothing.
         let is_doubted = contradictions == 1
@@ -350,10 +339,7 @@ impl<'a> Comparison<'a> {
         let has_other_ids = matches!(mismatch, Mismatch::Members(_)) && wal.last_entry().is_some();
         let is_passed = self.cluster_revision >= self.revision;
         let may_be_earlier = is_passed || has_other_ids || wal.is_restored();
-        let may_be_later = matches!(
-            mismatch,
-            Mismatch::EndsEarlier { .. } | Mismatch::Members(_)
-        );
+        let may_be_later = matches!(mismatch, Mismatch::EndsEarlier { .. } | Mismatch::Members(_));
         let has_puts = puts.missed_at_end < MAX_FAILED_PUTS
             && (self.compacted > 0 || puts.found >= puts.missed);
         if may_be_later && has_puts && (puts.found > 0 || !may_be_earlier || wal.range().is_none())

@@ -197,11 +197,7 @@ impl Plan {
     pub fn lacks_old_data(&self) -> bool {
         self.exactness() == Exactness::Mixture
             || self.report.has_lost_auth
-            || self
-                .report
-                .doubtful
-                .iter()
-                .any(|(_, doubt)| *doubt != KeyDoubt::Outcome)
+            || self.report.doubtful.iter().any(|(_, doubt)| *doubt != KeyDoubt::Outcome)
     }
 
     /// Returns the number of keys that were found, and are neither kept nor known to be deleted.
@@ -355,10 +351,7 @@ impl Plan {
 }
 
 fn later_writes(cut: &Cut) -> Value {
-    let holes = cut
-        .holes
-        .iter()
-        .map(|range| json!({"first": range.first, "last": range.last}));
+    let holes = cut.holes.iter().map(|range| json!({"first": range.first, "last": range.last}));
     let fragments = cut
         .fragments
         .iter()

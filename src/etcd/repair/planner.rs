@@ -49,20 +49,11 @@ pub fn recover(
 ) -> Result<Recovered> {
     // The state of a member that is too damaged for a true one is a guess. A guess cannot refute a
     // true state that has reached the member's raft index and every revision on its pages.
-    let (true_inputs, guesses): (Vec<_>, Vec<_>) = options
-        .inputs
-        .iter()
-        .cloned()
-        .partition(Input::is_true_state);
+    let (true_inputs, guesses): (Vec<_>, Vec<_>) =
+        options.inputs.iter().cloned().partition(Input::is_true_state);
     if !guesses.is_empty() {
-        let recovered = recover_from(
-            files,
-            diagnosis,
-            options,
-            &true_inputs,
-            Goal::Best,
-            progress,
-        )?;
+        let recovered =
+            recover_from(files, diagnosis, options, &true_inputs, Goal::Best, progress)?;
         let plan = &recovered.plan;
         let mut members = guesses.iter().flat_map(|guess| &guess.member);
         let is_reached = |other: &OtherMember| {
@@ -73,14 +64,7 @@ pub fn recover(
             return Ok(recovered);
         }
     }
-    recover_from(
-        files,
-        diagnosis,
-        options,
-        options.inputs,
-        Goal::Best,
-        progress,
-    )
+    recover_from(files, diagnosis, options, options.inputs, Goal::Best, progress)
 }
 
 /// Replays the WAL of the directory over the only input of `options`, to its end or to `revision`.
@@ -111,10 +95,7 @@ fn recover_from(
 ) -> Result<Recovered> {
     let wal = files.read_wal()?;
     let rebuilder = survey(files, &wal, progress);
-    let received = files
-        .received
-        .iter()
-        .map(|file| file.database.snapshot.map());
+    let received = files.received.iter().map(|file| file.database.snapshot.map());
     let received: Vec<_> = received.collect();
     // The records of a foreign or recreated database say nothing about the history of the WAL.
     let own_database = (!diagnosis.is_foreign && !rebuilder.is_recreated).then_some(&files.map);
@@ -123,9 +104,7 @@ fn recover_from(
     let inputs: Vec<_> = usable.collect();
     let evidence = AuditEvidence::read(&files.map, &received, &wal, &related.witnesses(&wal));
     let peers = peer_logs(options.inputs, &wal);
-    let mut sources = Sources::new(
-        files, rebuilder, &evidence, &related, options, &wal, progress,
-    );
+    let mut sources = Sources::new(files, rebuilder, &evidence, &related, options, &wal, progress);
     // The replay of a state writes raft's membership to its database.
     if let Some(input) = options.inputs.iter().find(|input| input.member.is_some()) {
         let log = files.raft_log(&wal, &[]);
@@ -135,9 +114,8 @@ fn recover_from(
     }
     let mut best = sources.candidate_for(goal, diagnosis)?;
     let own_log = files.raft_log(&wal, &best.report.unproved);
-    let chosen_input = (goal == Goal::Best)
-        .then(|| prefer_inputs(&mut best, &sources, &related))
-        .flatten();
+    let chosen_input =
+        (goal == Goal::Best).then(|| prefer_inputs(&mut best, &sources, &related)).flatten();
     let chosen_member = chosen_input.and_then(|input| input.member.as_ref());
     let source_log = chosen_member.map_or(&own_log, |member| &member.log);
     if let Some(wal_files) = &files.wal {
@@ -180,12 +158,7 @@ fn recover_from(
         refusals: Vec::new(),
     };
     plan.refusals = collect_refusals(&plan, files, diagnosis, &related);
-    Ok(Recovered {
-        plan,
-        file: best.file,
-        snapshot: best.snapshot,
-        checksum: best.checksum,
-    })
+    Ok(Recovered { plan, file: best.file, snapshot: best.snapshot, checksum: best.checksum })
 }
 
 /// Replaces `best` by each better state of the `inputs`. Returns the last such input.

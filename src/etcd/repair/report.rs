@@ -51,15 +51,9 @@ impl Reporter<'_> {
         let database = DataDir::at(self.invocation.directory).database();
         tail.extend(self.plan.offer_of_whole_state(&database, self.invocation));
         if self.plan.would_backup_help() {
-            tail.push(format!(
-                "{}: add --from SNAPSHOT.",
-                self.plan.backup_advice()
-            ));
+            tail.push(format!("{}: add --from SNAPSHOT.", self.plan.backup_advice()));
         }
-        tail.push(format!(
-            "Run: {}",
-            self.plan.command(self.invocation, |_| true)
-        ));
+        tail.push(format!("Run: {}", self.plan.command(self.invocation, |_| true)));
         RepairReport {
             summary: self.summary(head, tail, "--json"),
             notes: self.notes(),
@@ -82,10 +76,9 @@ impl Reporter<'_> {
             (Ok(()), Some(_)) => format!("The details, and how to go back: {shown}"),
             (Ok(()), None) => format!("The details: {shown}"),
             (Err(e), None) => format!("{shown} cannot be written ({}).", e.kind()),
-            (Err(e), Some(command)) => format!(
-                "{shown} cannot be written ({}). To go back: {command}",
-                e.kind()
-            ),
+            (Err(e), Some(command)) => {
+                format!("{shown} cannot be written ({}). To go back: {command}", e.kind())
+            }
         });
         tail.extend(steps);
         RepairReport {
@@ -126,15 +119,10 @@ impl Reporter<'_> {
         let mut steps = Vec::new();
         if self.plan.would_backup_help() {
             let command = self.repeat_command("--from SNAPSHOT");
-            steps.push(format!(
-                "{}, before etcd starts: {command}",
-                self.plan.backup_advice()
-            ));
+            steps.push(format!("{}, before etcd starts: {command}", self.plan.backup_advice()));
         }
         steps.extend(self.offer_of_whole_state());
-        steps.push(format!(
-            "Next: start etcd {flags}, then restart kube-apiserver."
-        ));
+        steps.push(format!("Next: start etcd {flags}, then restart kube-apiserver."));
         if let Some(step) = rejoin_step(&self.installed.left_out) {
             steps.push(step);
         }
@@ -146,10 +134,7 @@ impl Reporter<'_> {
         let no_options = WalOptions::default();
         let (source, invocation) = match self.output {
             Some(new) => (self.invocation.directory, Invocation::new(new, &no_options)),
-            None => (
-                self.installed.kept.member.as_deref()?,
-                self.invocation.clone(),
-            ),
+            None => (self.installed.kept.member.as_deref()?, self.invocation.clone()),
         };
         let database = DataDir::at(source).database();
         self.plan.offer_of_whole_state(&database, &invocation)
@@ -174,12 +159,7 @@ impl Reporter<'_> {
     /// `member.old-*`, with which scripts find the old directory.
     fn report_path(&self) -> PathBuf {
         let member = &self.installed.layout.member;
-        let old_member = self
-            .installed
-            .kept
-            .member
-            .clone()
-            .unwrap_or_else(|| backup_name(member));
+        let old_member = self.installed.kept.member.clone().unwrap_or_else(|| backup_name(member));
         let name = old_member.file_name().unwrap_or_default().to_string_lossy();
         let date = name.rsplit(".old-").next().unwrap_or_default();
         let names = (1..).map(|number| match number {

@@ -32,10 +32,7 @@ pub struct Recovered {
 pub fn read_back(written: &Snapshot, checksum: u64, progress: &Progress) -> Result<(), Error> {
     let has_keys = |written: &Snapshot, _: &_| match LiveKeys::read(written) {
         Ok(live) if live.checksum() == checksum => Ok(()),
-        Ok(live) => Err(format!(
-            "their {} keys are not the planned ones",
-            live.count()
-        )),
+        Ok(live) => Err(format!("their {} keys are not the planned ones", live.count())),
         Err(e) => Err(e.to_string()),
     };
     prove(written, &has_keys, progress).map(drop)

@@ -51,9 +51,8 @@ impl MemberOptions {
         wal_member_id: Option<u64>,
     ) -> Result<NewCluster> {
         let source_members = &restored.source.members;
-        let wal_member = source_members
-            .iter()
-            .find(|m| Some(m.id) == wal_member_id && !m.name.is_empty());
+        let wal_member =
+            source_members.iter().find(|m| Some(m.id) == wal_member_id && !m.name.is_empty());
         let (name, members) = if self.initial_cluster.is_empty() {
             let (name, urls) = self.only_member(path, source_members, wal_member)?;
             (name.clone(), vec![(name, urls)])
@@ -62,10 +61,7 @@ impl MemberOptions {
             let name = match (&self.name, &members[..]) {
                 (Some(name), _) | (None, [(name, _)]) => name.clone(),
                 (None, all) => {
-                    return Err(missing_name_failure(
-                        path,
-                        all.iter().map(|(name, _)| &name[..]),
-                    ));
+                    return Err(missing_name_failure(path, all.iter().map(|(name, _)| &name[..])));
                 }
             };
             (name, members)
@@ -102,10 +98,8 @@ impl MemberOptions {
         wal_member: Option<&Member>,
     ) -> Result<(String, Vec<String>)> {
         // A member that has never started has no name.
-        let started_members: Vec<_> = source_members
-            .iter()
-            .filter(|m| !m.name.is_empty())
-            .collect();
+        let started_members: Vec<_> =
+            source_members.iter().filter(|m| !m.name.is_empty()).collect();
         let chosen_member = match (&self.name, &started_members[..]) {
             (None, [one]) => Some(*one),
             (None, _) => wal_member,

@@ -58,12 +58,7 @@ impl ReplacedDirectory {
         let revision = directory.revision_on_disk();
         let mut member_ids = Vec::new();
         if let Some(database) = &database {
-            member_ids.extend(
-                Cluster::read(database)
-                    .members
-                    .iter()
-                    .map(|member| member.id),
-            );
+            member_ids.extend(Cluster::read(database).members.iter().map(|member| member.id));
         }
         if let Some(wal) = &wal {
             member_ids.push(wal.metadata.member);
@@ -103,9 +98,7 @@ impl ReplacedDirectory {
 /// Returns the highest revision that the other generations of `member` have served. If etcd has run
 /// on `directory` and `database_revision` is unknown, the result also allows for earlier bumps.
 fn estimate_served_revision(directory: &DataDir, database_revision: Option<i64>) -> i64 {
-    let generations_revision = directory
-        .served_revision()
-        .map_or(0, |served| served.revision);
+    let generations_revision = directory.served_revision().map_or(0, |served| served.revision);
     if database_revision.is_some() || !directory.has_run() {
         return generations_revision;
     }
@@ -144,9 +137,7 @@ pub fn served_by_source(directory: &DataDir, plan: &Plan) -> i64 {
 /// `directory` is not a directory.
 pub fn locate(directory: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
     let shown = directory.maybe_quote();
-    let path = directory
-        .canonicalize()
-        .or_else(|_| std::path::absolute(directory));
+    let path = directory.canonicalize().or_else(|_| std::path::absolute(directory));
     let path = path.map_err(|e| Failure::new(format!("{shown}: {e}"), for_path_error(&e)))?;
     if path.exists() && !path.is_dir() {
         let next = "Give the data directory of etcd, or a new one.";
@@ -158,11 +149,7 @@ pub fn locate(directory: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
 /// Describes the data directory at `path`, or the one whose `member` that is.
 pub fn data_dir_at(path: &Path) -> DataDir {
     let is_member = !path.join("member").exists() && path.join("snap").is_dir();
-    if is_member {
-        DataDir::of_member(path)
-    } else {
-        DataDir::of_member(&path.join("member"))
-    }
+    if is_member { DataDir::of_member(path) } else { DataDir::of_member(&path.join("member")) }
 }
 
 /// Creates `directory` with the owner of `model`, if it does not exist. A failure is reported by
@@ -194,11 +181,7 @@ impl CreatedDirectory {
         };
         let owner = source.metadata().map_err(to_failure)?;
         let mut builder = DirBuilder::new();
-        builder
-            .recursive(true)
-            .mode(0o700)
-            .create(directory)
-            .map_err(to_failure)?;
+        builder.recursive(true).mode(0o700).create(directory).map_err(to_failure)?;
         if let Err(e) = chown(directory, Some(owner.uid()), Some(owner.gid())) {
             log::debug!("{shown} keeps its owner: {e}");
         }
@@ -289,44 +272,32 @@ fn try_replay(directory: &DataDir, base: &Snapshot) -> Option<Replay> {
     state::refuse_gap(directory, &wal).ok()?;
     let index = Index::latest(base).ok()?;
     continuity::check(base, &index, &wal).ok()?;
-    let options = ReplayOptions {
-        include_uncommitted: true,
-        ..ReplayOptions::default()
-    };
+    let options = ReplayOptions { include_uncommitted: true, ..ReplayOptions::default() };
     let limit = committed_limit(base, &wal, options);
     let replayed = replay::replay(base, &index, &wal, limit).ok()?;
-    Some(Replay {
-        writes: replayed.writes() as u64,
-        revision: replayed.revision,
-    })
+    Some(Replay { writes: replayed.writes() as u64, revision: replayed.revision })
 }
 
 fn count_records_after(database: &Snapshot, revision: i64) -> u64 {
     let Ok(Some(keys)) = bucket(database, KEY_BUCKET) else {
         return 0;
     };
-    let records = keys
-        .iter()
-        .flatten()
-        .filter_map(|element| Record::read(&element).ok());
+    let records = keys.iter().flatten().filter_map(|element| Record::read(&element).ok());
     // The record that raises the revision has no key.
-    records
-        .filter(|r| r.key.revision.main > revision && !r.kv.key.is_empty())
-        .count() as u64
+    records.filter(|r| r.key.revision.main > revision && !r.kv.key.is_empty()).count() as u64
 }
 
 fn count_requests_after(wal: &Wal<'_>, restored: &Snapshot) -> u64 {
     let applied_index = Cluster::read(restored).consistent_index.unwrap_or(0);
-    let writes = wal
-        .all_entries()
-        .filter(|entry| entry.index > applied_index)
-        .filter(|entry| match entry.content {
+    let writes = wal.all_entries().filter(|entry| entry.index > applied_index).filter(|entry| {
+        match entry.content {
             EntryData::Request(data) => matches!(
                 Request::read(data),
                 Ok(Request::Put(_) | Request::Delete(_) | Request::Transaction(_))
             ),
             EntryData::ConfChange(_) => false,
-        });
+        }
+    });
     writes.count() as u64
 }
 
@@ -454,11 +425,7 @@ mod tests {
     #[test]
     fn the_bump_passes_the_replaced_revision_in_whole_steps() {
         let bump = |revision, has_run| {
-            let replaced = ReplacedDirectory {
-                revision,
-                has_run,
-                ..ReplacedDirectory::default()
-            };
+            let replaced = ReplacedDirectory { revision, has_run, ..ReplacedDirectory::default() };
             replaced.bump_after(100, 0)
         };
         assert_eq!(bump(None, true), BUMP);
@@ -473,10 +440,7 @@ mod tests {
     fn the_bump_passes_each_served_revision_by_the_margin() {
         let restored_revision = 100;
         let bump = |served_revision, source_served_revision| {
-            let replaced = ReplacedDirectory {
-                served_revision,
-                ..ReplacedDirectory::default()
-            };
+            let replaced = ReplacedDirectory { served_revision, ..ReplacedDirectory::default() };
             replaced.bump_after(restored_revision, source_served_revision)
         };
         let limit_of_one_bump = restored_revision + BUMP - REVISION_MARGIN;

@@ -78,29 +78,20 @@ impl Restore {
             None => None,
         };
         let source_dir = DataDir::of_database(path);
-        let wal_dir = source_dir
-            .as_ref()
-            .and_then(|dir| self.wal_dir_of_source(dir, target));
+        let wal_dir = source_dir.as_ref().and_then(|dir| self.wal_dir_of_source(dir, target));
         let source_dir = source_dir.map(|dir| dir.with_wal_dir(wal_dir.as_deref()));
 
         let mode = wal_mode(source_dir.as_ref(), old_wal.as_ref());
         let options = open::Options {
             wait: self.wait,
-            wal: WalOptions {
-                dir: wal_dir,
-                ..self.wal.clone()
-            },
+            wal: WalOptions { dir: wal_dir, ..self.wal.clone() },
             // The old `member` is kept.
             overwrite_lost_commit: true,
             depth: Depth::Skip,
             force: self.force,
             ..open::Options::default()
         };
-        let access = if is_in_place {
-            Access::Rewrite
-        } else {
-            Access::Copy
-        };
+        let access = if is_in_place { Access::Rewrite } else { Access::Copy };
         let opened = open::open(path, access, mode, &options)?;
         verify_etcd(path, &opened.snapshot)?;
         warn_of_edits(path);
@@ -109,9 +100,7 @@ impl Restore {
         if let Some(member) = &opened.member {
             self.refuse_v2_keys(&member.directory, member.v2_keys)?;
         }
-        let skipped_note = opened
-            .wal
-            .and_then(|wal| notices::skipped_entries(wal.left_out));
+        let skipped_note = opened.wal.and_then(|wal| notices::skipped_entries(wal.left_out));
         let mut source = RestoreSource {
             len_without_hash: len_without_hash(base),
             checksum: None,
@@ -121,11 +110,7 @@ impl Restore {
             is_alone: false,
             is_inexact: false,
             member_id: opened.member.as_ref().map(|member| member.id),
-            notes: opened
-                .note_on_copy()
-                .into_iter()
-                .chain(skipped_note)
-                .collect(),
+            notes: opened.note_on_copy().into_iter().chain(skipped_note).collect(),
             opened,
         };
         if let Some(old_wal) = &old_wal {
@@ -204,10 +189,9 @@ impl Restore {
         {
             source.len_without_hash = Some(old_len.max(new_len));
         }
-        source.opened.continue_with(OpenDatabase {
-            file: recovered.file,
-            snapshot: recovered.snapshot,
-        });
+        source
+            .opened
+            .continue_with(OpenDatabase { file: recovered.file, snapshot: recovered.snapshot });
         Ok(())
     }
 
@@ -313,8 +297,7 @@ pub(super) fn locate_wal(wal_path: &Path, target: &DataDir) -> Result<DataDir> {
 
 /// Returns true if both paths exist, and lead to the same place.
 pub(super) fn is_same_path(one: &Path, other: &Path) -> bool {
-    one.canonicalize()
-        .is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
+    one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
 }
 
 /// Returns the size of a snapshot without the hash at its end; `None` for any other database.

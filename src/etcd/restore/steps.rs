@@ -35,29 +35,14 @@ impl Restore {
         let path = find_file(&self.source)?;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         let is_in_place = target.database() == path;
-        let target_db = if is_in_place {
-            None
-        } else {
-            self.lock_replaced(&target)?
-        };
+        let target_db = if is_in_place { None } else { self.lock_replaced(&target)? };
         let progress = Progress::shown(&path);
         let source = self.read_source(&path, &target, &progress)?;
-        let source_db = source
-            .opened
-            .original
-            .as_ref()
-            .unwrap_or(&source.opened.file);
-        let replaced_db = if is_in_place {
-            Some(source_db.clone())
-        } else {
-            target_db
-        };
+        let source_db = source.opened.original.as_ref().unwrap_or(&source.opened.file);
+        let replaced_db = if is_in_place { Some(source_db.clone()) } else { target_db };
         let is_inexact = source.is_inexact;
         let installed = self.install(&path, source, &target, replaced_db.as_ref(), &progress)?;
-        Ok(RestoreOutcome {
-            message: installed.message,
-            is_inexact,
-        })
+        Ok(RestoreOutcome { message: installed.message, is_inexact })
     }
 
     /// Locks the database of `target`, if there is one.
@@ -92,9 +77,7 @@ impl Restore {
             revision,
             bump: self.bump(&replaced, revision, source.served_revision),
         };
-        let cluster = self
-            .members
-            .new_cluster(path, &restored, source.member_id)?;
+        let cluster = self.members.new_cluster(path, &restored, source.member_id)?;
         if !self.force {
             open::refuse_untested(path, state)?;
             refuse_earlier_ids(&cluster, &old_cluster.members, &replaced.member_ids)?;
@@ -226,9 +209,9 @@ fn notes_on_revision(
         _ => {}
     }
     if cluster.members().len() > 1 {
-        let option = restored.bump.map_or("--keep-revisions".to_owned(), |by| {
-            format!("--bump-revision {by}")
-        });
+        let option = restored
+            .bump
+            .map_or("--keep-revisions".to_owned(), |by| format!("--bump-revision {by}"));
         notes.push(format!(
             "restore the other members from the same source, with {option}: each must print the \
              same cluster ID. If they print different options, restore all with the greatest"
@@ -264,11 +247,7 @@ impl Restore {
     pub fn run(&self) -> Result<RestoreOutcome> {
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         let mut is_inexact = false;
-        if let Some(Diagnosed {
-            files,
-            damage: Some(recovered),
-        }) = self.diagnose_source(&target)?
-        {
+        if let Some(Diagnosed { files, damage: Some(recovered) }) = self.diagnose_source(&target)? {
             let plan = &recovered.plan;
             let directory = &files.directory;
             let is_own_wal = |old_wal: &Path| {
@@ -301,19 +280,12 @@ impl Restore {
             return Ok(None);
         };
         let is_in_place = source_dir.member() == target.member();
-        let mut options = open::Options {
-            wait: self.wait,
-            wal: self.wal.clone(),
-            ..open::Options::default()
-        };
+        let mut options =
+            open::Options { wait: self.wait, wal: self.wal.clone(), ..open::Options::default() };
         options.wal.dir = self.wal_dir_of_source(&source_dir, target);
         let source_dir = source_dir.with_wal_dir(options.wal.dir.as_deref());
         let temporary_file = copy::temporary();
-        let mode = if is_in_place && !self.dry_run {
-            OpenMode::Write
-        } else {
-            OpenMode::Read
-        };
+        let mode = if is_in_place && !self.dry_run { OpenMode::Write } else { OpenMode::Read };
         Diagnosed::of(source_dir, mode, Some(&temporary_file), &options).map(Some)
     }
 
@@ -331,16 +303,8 @@ impl Restore {
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         self.refuse_v2_keys(&files.directory, plan.v2_keys)?;
         let is_in_place = target.member() == files.directory.member();
-        let target_db = if is_in_place {
-            None
-        } else {
-            self.lock_replaced(&target)?
-        };
-        let replaced_db = if is_in_place {
-            files.database.as_ref()
-        } else {
-            target_db.as_ref()
-        };
+        let target_db = if is_in_place { None } else { self.lock_replaced(&target)? };
+        let replaced_db = if is_in_place { files.database.as_ref() } else { target_db.as_ref() };
         if !is_in_place && !self.dry_run {
             replaced::create_like(target.root(), files.directory.member());
         }
@@ -375,15 +339,10 @@ impl Restore {
                 format!("See what can be saved: {check}"),
             ));
         }
-        let mut message = self
-            .run_recovered(files, &recovered, Purpose::Restore)?
-            .message;
+        let mut message = self.run_recovered(files, &recovered, Purpose::Restore)?.message;
         let source = plan.describe_source();
         let note = format!("{shown} is damaged; the state comes from {source}");
         message.notes.insert(0, note);
-        Ok(RestoreOutcome {
-            message,
-            is_inexact: false,
-        })
+        Ok(RestoreOutcome { message, is_inexact: false })
     }
 }

@@ -65,8 +65,7 @@ fn write_database(
     let new_member = NewMember::start(layout, state.file, None, 0, progress)?;
     let disk = new_member.database();
     if let Some(len) = state.len_without_hash {
-        disk.set_len(len)
-            .map_err(|e| Error::io("cut the hash off the copy", e))?;
+        disk.set_len(len).map_err(|e| Error::io("cut the hash off the copy", e))?;
     }
     if let Some(bump) = state.bump {
         let base = state_of(disk)?;
@@ -96,10 +95,7 @@ pub fn explain(e: CommitError) -> Failure {
                 Error::Io { source, .. } => space_advice(source),
                 _ => None,
             };
-            let next = format!(
-                "The data directory is unchanged. {}",
-                advice.unwrap_or_default()
-            );
+            let next = format!("The data directory is unchanged. {}", advice.unwrap_or_default());
             Failure::new(why.to_string(), next.trim_end()).with_kind(kind_of(why))
         }
         e => Failure::new(e.to_string(), "The data directory is unchanged."),
@@ -143,14 +139,9 @@ impl Installed {
     ) -> Installed {
         let own_name = cluster.own().map_or("", |member| &member.name);
         // A member that has never started has no name.
-        let others = split_members
-            .iter()
-            .filter(|m| !m.name.is_empty() && m.name != own_name);
+        let others = split_members.iter().filter(|m| !m.name.is_empty() && m.name != own_name);
         Installed {
-            message: Message {
-                text: String::new(),
-                notes,
-            },
+            message: Message { text: String::new(), notes },
             warnings: Vec::new(),
             layout,
             kept: Kept::default(),

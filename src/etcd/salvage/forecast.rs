@@ -48,18 +48,9 @@ impl<'a> Forecast<'a> {
 
     /// Returns the command, with `OUT` for the new file.
     pub fn command(&self) -> String {
-        let likely = if self.probable_records > 0 {
-            "--likely "
-        } else {
-            ""
-        };
-        let meta = self
-            .meta
-            .map_or(String::new(), |slot| format!(" --meta {slot}"));
-        format!(
-            "boltfs salvage {likely}{} OUT{meta}",
-            self.path.maybe_quote()
-        )
+        let likely = if self.probable_records > 0 { "--likely " } else { "" };
+        let meta = self.meta.map_or(String::new(), |slot| format!(" --meta {slot}"));
+        format!("boltfs salvage {likely}{} OUT{meta}", self.path.maybe_quote())
     }
 
     /// Returns the number of keys that the result has outside of `lost+found`; for a rebuilt etcd

@@ -41,11 +41,8 @@ impl AppendedRecords {
         keys: &EncryptionKeys,
         has_scheduled_compaction: bool,
     ) -> AppendedRecords {
-        let last_positions = records
-            .records
-            .iter()
-            .enumerate()
-            .map(|(index, record)| (record.key.clone(), index));
+        let last_positions =
+            records.records.iter().enumerate().map(|(index, record)| (record.key.clone(), index));
         let mut appended = AppendedRecords {
             last_positions: last_positions.collect(),
             records,

@@ -117,10 +117,7 @@ fn entry_inside(
     style: NameStyle,
 ) -> Option<TreeEntry> {
     let position = key_inside(index, snapshot, prefix, style)?;
-    Some(TreeEntry {
-        name: names::INSIDE.to_vec(),
-        kind: TreeNode::File(position),
-    })
+    Some(TreeEntry { name: names::INSIDE.to_vec(), kind: TreeNode::File(position) })
 }
 
 /// Returns the position of the key that equals `prefix` without its slash, if that key's file is
@@ -164,17 +161,12 @@ impl Children<'_> {
         let is_first_segment = matches!(self.prefix, b"" | b"/");
         if let Some(slash) = rest.iter().position(|&byte| byte == b'/') {
             let prefix = self.prefix.len() + slash + 1;
-            let below = Directory::Inner {
-                first: position,
-                prefix,
-            };
+            let below = Directory::Inner { first: position, prefix };
             let entry = TreeEntry {
                 name: names::segment(rest.get(..slash)?, is_first_segment, self.style),
                 kind: TreeNode::Directory(below),
             };
-            let end = self
-                .index
-                .end_of(self.snapshot, position, key.get(..prefix)?);
+            let end = self.index.end_of(self.snapshot, position, key.get(..prefix)?);
             return Some((entry, end));
         }
         let mut name = names::segment(rest, is_first_segment, self.style);
@@ -242,12 +234,7 @@ pub fn find(
 ) -> Option<TreeNode> {
     let parent_prefix = prefix(index, snapshot, directory)?;
     let is_first_segment = matches!(directory, Directory::Root | Directory::NoSlash);
-    let find = Find {
-        index,
-        snapshot,
-        style,
-        parent_prefix,
-    };
+    let find = Find { index, snapshot, style, parent_prefix };
     match names::decode(name, is_first_segment, style).ok()? {
         Name::NoSlash if directory == Directory::Root => {
             let with_slash = index.range(snapshot, b"/").len();

@@ -36,11 +36,7 @@ pub struct EtcdTree {
 impl EtcdTree {
     /// Creates the tree of the keys in `index`.
     pub fn new(index: Index, snapshot: &Snapshot, style: NameStyle) -> EtcdTree {
-        EtcdTree {
-            siblings: sibling_steps(&index, snapshot, style),
-            index,
-            style,
-        }
+        EtcdTree { siblings: sibling_steps(&index, snapshot, style), index, style }
     }
 
     /// Returns the file offset of a file's record, or of the first record below a directory.
@@ -88,11 +84,7 @@ impl Tree for EtcdTree {
         let offsets = Offsets::below(directory);
         let step = kv.key.get(offsets.step..).unwrap_or_default();
         let has_slash = kv.key.first() == Some(&b'/');
-        let slash = kv
-            .key
-            .iter()
-            .skip(offsets.segment)
-            .position(|&byte| byte == b'/');
+        let slash = kv.key.iter().skip(offsets.segment).position(|&byte| byte == b'/');
         let (key, is_directory) = match (directory, slash) {
             (Directory::Root, _) if !has_slash => (TO_NO_SLASH, true),
             (_, Some(slash)) => {
@@ -108,11 +100,7 @@ impl Tree for EtcdTree {
         Ok(Element {
             flags: if is_directory { BUCKET_FLAG } else { 0 },
             key,
-            value: if is_directory {
-                &[]
-            } else {
-                self.index.decrypted(offset, kv).value
-            },
+            value: if is_directory { &[] } else { self.index.decrypted(offset, kv).value },
             offset,
             value_offset: record.value_offset,
         })
@@ -136,12 +124,7 @@ impl Tree for EtcdTree {
             }
             None => directories::children(index, snapshot, directory, self.style),
         };
-        Box::new(Walk {
-            tree: self,
-            snapshot,
-            directory,
-            children,
-        })
+        Box::new(Walk { tree: self, snapshot, directory, children })
     }
 
     fn find<'a>(
@@ -252,10 +235,7 @@ impl Tree for EtcdTree {
         key: &[u8],
     ) -> Option<i64> {
         let appended = AppendedRecords::downcast(earlier).and_then(|earlier| earlier.latest(key));
-        let read_base = || {
-            self.index
-                .get(snapshot, self.index.find(snapshot, key).ok()?)
-        };
+        let read_base = || self.index.get(snapshot, self.index.find(snapshot, key).ok()?);
         appended.unwrap_or_else(read_base).map(|kv| kv.lease)
     }
 
@@ -265,20 +245,12 @@ impl Tree for EtcdTree {
 
     fn undecryptable(&self, snapshot: &Snapshot) -> Option<String> {
         let first_secret = ROOTS.into_iter().find_map(|root| {
-            let secrets = self
-                .index
-                .range(snapshot, format!("{root}secrets/").as_bytes());
+            let secrets = self.index.range(snapshot, format!("{root}secrets/").as_bytes());
             self.index.get(snapshot, secrets.into_iter().next()?)
         })?;
-        let error = self
-            .index
-            .keys()
-            .decrypt(first_secret.key, first_secret.value)
-            .err()?;
+        let error = self.index.keys().decrypt(first_secret.key, first_secret.value).err()?;
         let advice = error.advice().unwrap_or_default();
-        Some(format!(
-            "Secrets are shown as they are stored: they are {error}. {advice}"
-        ))
+        Some(format!("Secrets are shown as they are stored: they are {error}. {advice}"))
     }
 
     fn review(
@@ -323,10 +295,7 @@ impl Tree for EtcdTree {
     ) -> Option<LeasedValue<'a>> {
         let earlier = AppendedRecords::downcast(earlier).map_or(&[][..], AppendedRecords::records);
         let kv = originals::read(original, snapshot, earlier)?;
-        Some(LeasedValue {
-            value: kv.value,
-            lease: kv.lease,
-        })
+        Some(LeasedValue { value: kv.value, lease: kv.lease })
     }
 
     fn finish(
@@ -340,11 +309,7 @@ impl Tree for EtcdTree {
             let mut positions = self.index.range(snapshot, ObjectKey::of(key)?.resource);
             Some(self.index.read(snapshot, positions.next()?)?.value)
         };
-        let neighbor = if before.is_none() {
-            find_neighbor()
-        } else {
-            None
-        };
+        let neighbor = if before.is_none() { find_neighbor() } else { None };
         finish(key, value, before, neighbor)
     }
 
@@ -380,10 +345,7 @@ impl Offsets {
             Directory::Inner { prefix, .. } => prefix,
         };
         // A step begins with the slash before its segment, if there is one.
-        Offsets {
-            step: segment.saturating_sub(1),
-            segment,
-        }
+        Offsets { step: segment.saturating_sub(1), segment }
     }
 }
 

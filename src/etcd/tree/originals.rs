@@ -63,11 +63,7 @@ pub fn originals(
             search.compare(&kv, RecordLocation::Appended(index));
         }
     }
-    search
-        .best
-        .into_iter()
-        .map(|(key, (_, original))| (key, original))
-        .collect()
+    search.best.into_iter().map(|(key, (_, original))| (key, original)).collect()
 }
 
 struct Search<'a> {
@@ -104,10 +100,7 @@ impl<'a> Search<'a> {
             } else {
                 NO_MATCH
             };
-            let original = Original {
-                place,
-                is_own: true,
-            };
+            let original = Original { place, is_own: true };
             self.keep_if_best(key, original, similarity);
         }
         // Only these values can render with a trailing newline.
@@ -116,10 +109,7 @@ impl<'a> Search<'a> {
             let shown = text::shown(kv.value);
             for key in self.by_text.get(&*shown).cloned().unwrap_or_default() {
                 if key != kv.key {
-                    let original = Original {
-                        place,
-                        is_own: false,
-                    };
+                    let original = Original { place, is_own: false };
                     self.keep_if_best(key, original, similarity(key, kv.key));
                 }
             }
@@ -128,10 +118,7 @@ impl<'a> Search<'a> {
 
     /// Keeps `original` for `key`, unless a more similar one is known.
     fn keep_if_best(&mut self, key: &[u8], original: Original, similarity: usize) {
-        let best_similarity = self
-            .best
-            .get(key)
-            .map_or(NO_MATCH, |(similarity, _)| *similarity);
+        let best_similarity = self.best.get(key).map_or(NO_MATCH, |(similarity, _)| *similarity);
         // Records are compared in revision order, so the latest wins a tie.
         if similarity != NO_MATCH && similarity >= best_similarity {
             self.best.insert(key.to_vec(), (similarity, original));
@@ -154,11 +141,6 @@ fn is_same_object(one: &[u8], other: &[u8]) -> bool {
 /// above [`NO_MATCH`].
 fn similarity(one: &[u8], other: &[u8]) -> usize {
     let prefix = one.iter().zip(other).take_while(|(a, b)| a == b).count();
-    let suffix = one
-        .iter()
-        .rev()
-        .zip(other.iter().rev())
-        .take_while(|(a, b)| a == b)
-        .count();
+    let suffix = one.iter().rev().zip(other.iter().rev()).take_while(|(a, b)| a == b).count();
     prefix + suffix + 1
 }

@@ -24,20 +24,11 @@ pub const BOOKKEEPING: [&str; 7] = [
 ];
 
 /// The resources whose objects a controller replaces or prunes while their owner lives.
-const REPLACED: [&str; 6] = [
-    "controllerrevisions",
-    "endpointslices",
-    "jobs",
-    "pods",
-    "replicasets",
-    "resourceclaims",
-];
+const REPLACED: [&str; 6] =
+    ["controllerrevisions", "endpointslices", "jobs", "pods", "replicasets", "resourceclaims"];
 
 /// A point after all changes.
-const NEVER: Revision = Revision {
-    main: i64::MAX,
-    sub: 0,
-};
+const NEVER: Revision = Revision { main: i64::MAX, sub: 0 };
 
 /// One deletion of one key, from its first write on. The object may still be terminating.
 pub struct Deletion<'a> {
@@ -241,10 +232,7 @@ impl<'a> Deletion<'a> {
         if self.is_before_history && self.is_container() {
             at = Revision::first_of(history.oldest).min(self.end);
         }
-        DeletionStart {
-            at,
-            is_before_history: self.is_before_history,
-        }
+        DeletionStart { at, is_before_history: self.is_before_history }
     }
 
     /// Returns true for a namespace or a CRD.
@@ -259,11 +247,7 @@ impl<'a> Deletion<'a> {
         let status = &facts.release_status[..];
         let is_vanished = self.first.is_inferred && status == "deployed";
         let is_uninstall = status.starts_with("uninstall") || is_vanished;
-        if is_uninstall {
-            facts.release.as_ref()
-        } else {
-            None
-        }
+        if is_uninstall { facts.release.as_ref() } else { None }
     }
 
     /// Returns true for a kind that usually has dependents.
@@ -293,11 +277,7 @@ impl Facts {
         let references = object.items_at(&["metadata", "ownerReferences"]);
         let is_erased = place.directory == "persistentvolumes"
             && object.text_at(&["spec", "persistentVolumeReclaimPolicy"]) == "Delete";
-        let claim = if is_erased {
-            object.at(&["spec", "claimRef"])
-        } else {
-            None
-        };
+        let claim = if is_erased { object.at(&["spec", "claimRef"]) } else { None };
         let owners = references.iter().chain(claim).map(|owner| OwnerReference {
             uid: owner.text_at(&["uid"]).to_owned(),
             name: owner.text_at(&["name"]).to_owned(),
@@ -341,11 +321,8 @@ struct Candidates<'d, 'a> {
 /// deletion at the top of its chain of causes.
 pub fn link_causes<'a>(history: &History<'a>, deletions: &mut Deletions<'a>) -> Vec<usize> {
     let candidates = Candidates::new(history, deletions);
-    let causes: Vec<_> = deletions
-        .all
-        .iter()
-        .map(|deletion| candidates.cause_of(deletion))
-        .collect();
+    let causes: Vec<_> =
+        deletions.all.iter().map(|deletion| candidates.cause_of(deletion)).collect();
     // A union-find forest, so that owner references that form a cycle still leave one top.
     let mut parents: Vec<usize> = (0..causes.len()).collect();
     for (position, cause) in causes.into_iter().enumerate() {
@@ -365,9 +342,7 @@ pub fn link_causes<'a>(history: &History<'a>, deletions: &mut Deletions<'a>) -> 
             cause.begin = cause.begin.min(begin);
         }
     }
-    (0..parents.len())
-        .map(|at| find_root(&mut parents, at))
-        .collect()
+    (0..parents.len()).map(|at| find_root(&mut parents, at)).collect()
 }
 
 /// Returns the root of `position` in the union-find forest `parents`, and shortens the path to it.
@@ -396,11 +371,7 @@ impl<'d, 'a> Candidates<'d, 'a> {
                 add(Reference::ReleaseIn(&release.namespace));
             }
         }
-        Candidates {
-            history,
-            deletions,
-            by_reference,
-        }
+        Candidates { history, deletions, by_reference }
     }
 
     fn cause_of(&self, deletion: &'d Deletion<'a>) -> Option<usize> {
@@ -415,14 +386,10 @@ impl<'d, 'a> Candidates<'d, 'a> {
 
     /// Returns the deletion of the last owner. The garbage collector waits for all of them.
     fn owner_deletion(&self, deletion: &'d Deletion<'a>) -> Option<usize> {
-        let references = deletion
-            .facts
-            .iter()
-            .flat_map(|facts| &facts.owners)
-            .flat_map(|owner| {
-                let by_name = Reference::Name(deletion.namespace(), &owner.name);
-                [Reference::Uid(&owner.uid), by_name]
-            });
+        let references = deletion.facts.iter().flat_map(|facts| &facts.owners).flat_map(|owner| {
+            let by_name = Reference::Name(deletion.namespace(), &owner.name);
+            [Reference::Uid(&owner.uid), by_name]
+        });
         let causes = references.filter_map(|reference| {
             let cause = self.last_before(self.by_reference.get(&reference)?, deletion)?;
             let undone_at = self.deletions.all[cause].undone_at;
@@ -441,9 +408,7 @@ impl<'d, 'a> Candidates<'d, 'a> {
         let namespace = place.namespace?;
         let key = format!("{}services/specs/{namespace}/{}", place.root, place.name);
         let cause = self.last_before(self.deletions.of(key.as_bytes()), deletion)?;
-        let state = self
-            .history
-            .state(key.as_bytes(), &DeletionStart::after(deletion.begin.main));
+        let state = self.history.state(key.as_bytes(), &DeletionStart::after(deletion.begin.main));
         let is_gone = matches!(state, State::Deleted);
         is_gone.then_some(cause)
     }

@@ -19,11 +19,7 @@ pub fn is_record(key: &[u8]) -> bool {
 /// Returns the status in a release record, such as `deployed`; an empty string for other objects.
 pub fn status(object: &Node) -> &str {
     let label = |name| object.text_at(&["metadata", "labels", name]);
-    if label("owner") == "helm" {
-        label("status")
-    } else {
-        ""
-    }
+    if label("owner") == "helm" { label("status") } else { "" }
 }
 
 /// Returns true for a release record that `helm uninstall` has written.
@@ -41,8 +37,6 @@ pub fn release(object: &Node) -> Option<HelmRelease> {
         let namespace = object.text_at(&["metadata", "namespace"]);
         (namespace, object.text_at(&["metadata", "labels", "name"]))
     };
-    (!name.is_empty()).then(|| HelmRelease {
-        namespace: namespace.to_owned(),
-        name: name.to_owned(),
-    })
+    (!name.is_empty())
+        .then(|| HelmRelease { namespace: namespace.to_owned(), name: name.to_owned() })
 }

@@ -105,11 +105,7 @@ impl<'a> History<'a> {
             let changes = backup.read(history.sources.len(), &mut history.is_damaged);
             history.add_source(backup, changes);
         }
-        let puts = history
-            .keys
-            .values()
-            .flatten()
-            .filter(|change| !change.is_tombstone);
+        let puts = history.keys.values().flatten().filter(|change| !change.is_tombstone);
         history.puts = puts.map(|put| (put.revision, put.kv.key)).collect();
         history.puts.sort_unstable_by_key(|&(revision, _)| revision);
         history
@@ -169,18 +165,13 @@ impl<'a> History<'a> {
             let is_content = |key: &&[u8]| *key != target.key && target.contains(key);
             return keys.filter(is_content).collect();
         }
-        target
-            .prefix()
-            .map(|prefix| self.keys_below(prefix))
-            .unwrap_or_default()
+        target.prefix().map(|prefix| self.keys_below(prefix)).unwrap_or_default()
     }
 
     /// Returns the revision and key of the puts from `first` up to, but not including, `end`.
     pub(super) fn puts(&self, first: Revision, end: Revision) -> &[(Revision, &'a [u8])] {
         let position = |at| self.puts.partition_point(|&(revision, _)| revision < at);
-        self.puts
-            .get(position(first)..position(end))
-            .unwrap_or_default()
+        self.puts.get(position(first)..position(end)).unwrap_or_default()
     }
 
     /// Returns true if a run of deletions that begins `at` may have begun before the compaction:
@@ -246,9 +237,7 @@ impl<'a> History<'a> {
     /// Returns true for the record of a Helm release that `helm uninstall` has rewritten.
     pub(super) fn is_uninstalled(&self, key: &[u8], value: &[u8]) -> bool {
         helm::is_record(key)
-            && self
-                .object(key, value)
-                .is_some_and(|object| helm::is_uninstalled(&object))
+            && self.object(key, value).is_some_and(|object| helm::is_uninstalled(&object))
     }
 
     /// Returns true for an updated object that cannot be decrypted.
@@ -283,10 +272,7 @@ impl<'a> History<'a> {
     pub(super) fn locate(&self, change: &PastChange<'_>) -> ValueLocation {
         let key = change.kv.key;
         let source = self.sources.get(change.source);
-        let revision = change
-            .revision
-            .main
-            .max(source.map_or(0, DatabaseHistory::oldest));
+        let revision = change.revision.main.max(source.map_or(0, DatabaseHistory::oldest));
         let compacted = CompactionState::read(self.databases.live).compact_revision();
         let is_compacted = compacted.is_some_and(|compacted| revision < compacted);
         let is_backup = self.backup_end.is_some() && change.source + 1 == self.sources.len();
@@ -302,18 +288,13 @@ impl<'a> History<'a> {
             && uncertainty.is_none_or(|uncertainty| {
                 uncertainty.around(revision).is_none() && !uncertainty.is_unknown(key, revision)
             });
-        ValueLocation {
-            origin,
-            revision: is_shown.then_some(revision),
-        }
+        ValueLocation { origin, revision: is_shown.then_some(revision) }
     }
 
     /// Returns true if one of the sources has `revision`, and is certain about it.
     pub(super) fn can_show(&self, revision: i64) -> bool {
         self.sources.iter().any(|source| {
-            let doubt = source
-                .uncertainty
-                .and_then(|doubts| doubts.around(revision));
+            let doubt = source.uncertainty.and_then(|doubts| doubts.around(revision));
             (source.oldest().max(1)..=source.latest()).contains(&revision) && doubt.is_none()
         })
     }
@@ -455,9 +436,7 @@ impl PastChange<'_> {
 impl<'a> DatabaseHistory<'a> {
     /// Returns the oldest revision at which all keys are known; 0 if nothing was compacted.
     pub fn oldest(&self) -> i64 {
-        CompactionState::read(self.snapshot)
-            .compact_revision()
-            .unwrap_or(0)
+        CompactionState::read(self.snapshot).compact_revision().unwrap_or(0)
     }
 
     /// Returns the last revision.
@@ -468,9 +447,7 @@ impl<'a> DatabaseHistory<'a> {
     /// Returns true if no revision is missing between `older` and this source.
     pub fn continues(&self, older: &DatabaseHistory<'_>) -> bool {
         let oldest = self.oldest();
-        let uncertain_run = self
-            .uncertainty
-            .and_then(|uncertainty| uncertainty.around(oldest));
+        let uncertain_run = self.uncertainty.and_then(|uncertainty| uncertainty.around(oldest));
         // The first requests of a WAL may have created any revision of their uncertain run.
         let first_revision =
             uncertain_run.map_or(oldest, |run| oldest.max(run.end().saturating_sub(1)));
@@ -516,9 +493,8 @@ pub(super) fn is_same_history(newer: &Changes<'_>, older: &Changes<'_>, end: i64
 /// Returns the revision of the value that a key with these changes has at `revision`; `None` if it
 /// has no value then. Ignores guessed changes.
 fn mod_revision_at(changes: &[PastChange<'_>], revision: i64) -> Option<i64> {
-    let change = changes
-        .iter()
-        .rfind(|change| !change.is_guess() && change.revision.main <= revision)?;
+    let change =
+        changes.iter().rfind(|change| !change.is_guess() && change.revision.main <= revision)?;
     (!change.is_tombstone).then_some(change.revision.main)
 }
 

@@ -58,12 +58,7 @@ impl<'a> Incidents<'a> {
         roots.sort_by_key(|&root| (deletions.all[root].is_routine(), deletions.all[root].begin));
         let batches = batch_revisions(&deletions);
         let is_same = |&last: &usize, &next: &usize| {
-            is_same_command(
-                history,
-                &batches,
-                &deletions.all[last],
-                &deletions.all[next],
-            )
+            is_same_command(history, &batches, &deletions.all[last], &deletions.all[next])
         };
         let mut all = Vec::new();
         let mut ranges = Vec::new();
@@ -82,13 +77,7 @@ impl<'a> Incidents<'a> {
                 incident_of_top[root] = incident;
             }
         }
-        Incidents {
-            deletions,
-            all,
-            tops,
-            incident_of_top,
-            bursts: ranges,
-        }
+        Incidents { deletions, all, tops, incident_of_top, bursts: ranges }
     }
 
     /// Returns the root cause of the deletion at `position`, which may be that deletion itself.
@@ -129,10 +118,7 @@ impl<'a> Incidents<'a> {
 
     /// Returns the positions of all deletions of an incident.
     pub fn members(&self, incident: usize) -> Vec<usize> {
-        self.all[incident]
-            .iter()
-            .flat_map(|&root| self.deletions.with_dependents(root))
-            .collect()
+        self.all[incident].iter().flat_map(|&root| self.deletions.with_dependents(root)).collect()
     }
 }
 
@@ -174,10 +160,7 @@ fn batch_revisions(deletions: &Deletions<'_>) -> HashSet<i64> {
         .map(|deletion| deletion.first)
         .filter(|first| !first.is_guess() && !first.is_inferred);
     let mut seen = HashSet::new();
-    certain
-        .map(|first| first.revision.main)
-        .filter(|&main| !seen.insert(main))
-        .collect()
+    certain.map(|first| first.revision.main).filter(|&main| !seen.insert(main)).collect()
 }
 
 /// Returns true if nothing suggests that two commands have made `last` and `next`, which are
@@ -250,10 +233,7 @@ fn is_new_work(history: &History<'_>, key: &[u8], revision: Revision) -> bool {
         return false;
     };
     let is_creation = first.revision == revision && first.kv.version == 1;
-    let is_lease = || {
-        key.split(|&byte| byte == b'/')
-            .any(|part| part == b"leases")
-    };
+    let is_lease = || key.split(|&byte| byte == b'/').any(|part| part == b"leases");
     if !is_creation || first.kv.lease != 0 || is_lease() {
         return false;
     }
@@ -401,9 +381,7 @@ impl IncidentSummary {
         members: &[usize],
         time: Authorship,
     ) -> IncidentSummary {
-        let before = members
-            .first()
-            .map(|&first| incidents.top(first).start(history).revision());
+        let before = members.first().map(|&first| incidents.top(first).start(history).revision());
         let mut summary = IncidentSummary {
             before: before.filter(|&before| history.can_show(before)),
             first: i64::MAX,

@@ -147,17 +147,12 @@ impl<'h, 'a> Planner<'h, 'a> {
             self.plan.note(KeyFinding::FromBackup, key);
         }
         let Databases { live, index, .. } = self.history.databases;
-        let live = index
-            .find(live, key)
-            .ok()
-            .and_then(|at| index.get(live, at));
+        let live = index.find(live, key).ok().and_then(|at| index.get(live, at));
         if live.is_some_and(|live| live.lease != 0 && change.kv.lease == 0) {
             self.plan.note(KeyFinding::KeepsLease, key);
         }
         let lease = if live.is_some() { 0 } else { change.kv.lease };
-        self.plan
-            .puts
-            .insert(key.to_vec(), PlannedPut { value, lease });
+        self.plan.puts.insert(key.to_vec(), PlannedPut { value, lease });
         Ok(true)
     }
 
@@ -216,9 +211,7 @@ impl<'h, 'a> Planner<'h, 'a> {
         };
         match value {
             Some(value) => {
-                self.plan
-                    .puts
-                    .insert(key.to_vec(), PlannedPut { value, lease: 0 });
+                self.plan.puts.insert(key.to_vec(), PlannedPut { value, lease: 0 });
                 self.plan.note(KeyFinding::Unmarked, key);
             }
             None => self.plan.note(KeyFinding::Undecodable, key),
@@ -278,11 +271,7 @@ impl<'h, 'a> Planner<'h, 'a> {
 
     /// Returns the stored value that `key` has once the plan is committed.
     pub fn planned_value(&self, key: &[u8]) -> Option<&[u8]> {
-        self.plan
-            .puts
-            .get(key)
-            .map(|put| &put.value[..])
-            .or_else(|| self.history.live_value(key))
+        self.plan.puts.get(key).map(|put| &put.value[..]).or_else(|| self.history.live_value(key))
     }
 }
 

@@ -172,11 +172,7 @@ impl<'a> Planner<'_, 'a> {
         let Databases { live, index, .. } = self.history.databases;
         let mut seen = HashSet::new();
         for key in self.plan.puts.keys() {
-            let Some(ObjectKey {
-                root,
-                namespace: Some(name),
-                ..
-            }) = self.history.place(key)
+            let Some(ObjectKey { root, namespace: Some(name), .. }) = self.history.place(key)
             else {
                 continue;
             };
@@ -231,14 +227,10 @@ impl<'a> Planner<'_, 'a> {
             }
         }
         for (key, _, addresses) in services {
-            match addresses
-                .iter()
-                .find_map(|address| service_by_address.get(address))
-            {
+            match addresses.iter().find_map(|address| service_by_address.get(address)) {
                 Some(other) => {
                     self.plan.withdraw(&key);
-                    self.plan
-                        .note(KeyFinding::AddressTaken(other.clone()), &key);
+                    self.plan.note(KeyFinding::AddressTaken(other.clone()), &key);
                 }
                 None => service_by_address
                     .extend(addresses.into_iter().map(|address| (address, key.clone()))),
@@ -334,10 +326,7 @@ fn namespaced_name(key: &ObjectKey<'_>) -> NamespacedName {
 /// Returns the namespace and the name of the Service that an IPAddress belongs to.
 fn parent_of(address: &Node) -> NamespacedName {
     let text = |field| address.text_at(&["spec", "parentRef", field]).to_owned();
-    NamespacedName {
-        namespace: text("namespace"),
-        name: text("name"),
-    }
+    NamespacedName { namespace: text("namespace"), name: text("name") }
 }
 
 /// Returns the namespace and the name of the claim that a volume is bound to.

@@ -60,10 +60,7 @@ fn verify_namespace(history: &History<'_>, key: &[u8], namespace: &str) -> Resul
         && let Some(key_namespace) = place.namespace
         && key_namespace != namespace
     {
-        return Err(PlanError::OtherNamespace(
-            key.to_vec(),
-            namespace.to_owned(),
-        ));
+        return Err(PlanError::OtherNamespace(key.to_vec(), namespace.to_owned()));
     }
     Ok(())
 }
@@ -91,11 +88,8 @@ fn choose_object<'a>(
     if let [key] = objects {
         return Ok(key);
     }
-    let deleted_keys: Vec<_> = objects
-        .iter()
-        .copied()
-        .filter(|key| !deletions.of(key).is_empty())
-        .collect();
+    let deleted_keys: Vec<_> =
+        objects.iter().copied().filter(|key| !deletions.of(key).is_empty()).collect();
     match deleted_keys[..] {
         [] => Err(PlanError::NotDeleted(name.to_vec())),
         [key] => Ok(key),

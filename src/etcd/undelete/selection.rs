@@ -47,16 +47,13 @@ impl<'a> Planner<'_, 'a> {
             let may_predate_history = deletion.is_before_history
                 || root == roots[0] && self.history.touches_compaction(deletion.begin);
             if may_predate_history && !deletion.is_container() {
-                self.plan
-                    .note(KeyFinding::BeganBeforeHistory, deletion.key());
+                self.plan.note(KeyFinding::BeganBeforeHistory, deletion.key());
             }
         }
         let start = deletions[roots[0]].start(self.history);
         // The keys of other applications are often deleted as a range.
         let uncertainty = self.history.oldest_uncertainty();
-        let last_revision = roots
-            .last()
-            .map_or(revision, |&root| deletions[root].begin.main);
+        let last_revision = roots.last().map_or(revision, |&root| deletions[root].begin.main);
         let count_incomplete_ranges =
             |at| uncertainty.map_or(0, |uncertainty| uncertainty.incomplete_ranges(at).count());
         if count_incomplete_ranges(start.revision()) > count_incomplete_ranges(last_revision) {
@@ -103,11 +100,8 @@ impl<'a> Planner<'_, 'a> {
         let incidents = self.incidents;
         let deletions = &incidents.deletions.all;
         let keys = history.content(target);
-        let positions: Vec<_> = keys
-            .iter()
-            .flat_map(|key| incidents.deletions.of(key))
-            .copied()
-            .collect();
+        let positions: Vec<_> =
+            keys.iter().flat_map(|key| incidents.deletions.of(key)).copied().collect();
         // Take the latest deletion, but rank routine and inferred ones below all others: a
         // replaced Pod must not hide the mistake before it.
         let last = positions.iter().copied().max_by_key(|&position| {
@@ -151,12 +145,7 @@ impl<'a> Planner<'_, 'a> {
             self.note_nearby(&positions, incidents.incident_of(last));
         }
         let omitted_count = keys.iter().filter(|key| self.is_left_out(key)).count() as u64;
-        self.add_outcome(
-            Subject::Key(target.key.clone()),
-            &start,
-            omitted_count,
-            None,
-        );
+        self.add_outcome(Subject::Key(target.key.clone()), &start, omitted_count, None);
         Ok(())
     }
 
@@ -187,8 +176,7 @@ impl<'a> Planner<'_, 'a> {
             let other_incident = incidents.incident_of(position);
             other_incident != incident && burst.contains(&other_incident)
         };
-        self.nearby_deletions
-            .extend(positions.iter().copied().filter(is_near));
+        self.nearby_deletions.extend(positions.iter().copied().filter(is_near));
     }
 
     /// Takes `target` back to `start`.
@@ -199,11 +187,7 @@ impl<'a> Planner<'_, 'a> {
         if is_key && matches!(history.state(&key, start), State::Absent | State::Deleted) {
             return Err(PlanError::NotAtRevision(key, start.revision()));
         }
-        let step = Step {
-            target,
-            deletion: None,
-            role: Role::AtRevision,
-        };
+        let step = Step { target, deletion: None, role: Role::AtRevision };
         let deleted_earlier = self.go_back(step, start)?;
         self.add_outcome(Subject::Key(key), start, deleted_earlier, None);
         Ok(())
@@ -253,12 +237,7 @@ impl<'a> Planner<'_, 'a> {
         };
         let mut deleted_earlier = 0;
         let mut steps = vec![first];
-        while let Some(Step {
-            target,
-            deletion,
-            role,
-        }) = steps.pop()
-        {
+        while let Some(Step { target, deletion, role }) = steps.pop() {
             if role != Role::Named && deletion.is_some_and(|at| self.undone.contains(&at)) {
                 continue;
             }
@@ -328,9 +307,7 @@ impl<'a> Planner<'_, 'a> {
             _ => history.has_expired(key),
         };
         // Among all keys, a deletion is treated as it is in its incident.
-        let cause = next
-            .filter(|_| target.is_everything())
-            .map(|next| self.incidents.top(next));
+        let cause = next.filter(|_| target.is_everything()).map(|next| self.incidents.top(next));
         match cause {
             _ if is_over => None,
             Some(cause) if cause.begin < start.at && cause.is_container() => None,
@@ -343,17 +320,14 @@ impl<'a> Planner<'_, 'a> {
     fn verify_start(&mut self, deletion: &Deletion<'a>) -> Result<(), PlanError> {
         let history = self.history;
         let has_content = Target::of_key(deletion.key(), history.databases.roots).has_content();
-        let may_hide_mark = deletion
-            .before
-            .is_some_and(|before| history.may_hide_mark(&before));
+        let may_hide_mark = deletion.before.is_some_and(|before| history.may_hide_mark(&before));
         if has_content && deletion.first.is_tombstone && may_hide_mark {
             return Err(PlanError::EncryptedMark(deletion.key().to_vec()));
         }
         // A backup from before the deletion has the keys that the history has lost.
         let is_covered = deletion.before.is_some() && history.backup_end.is_some();
         if deletion.is_before_history && (has_content || deletion.may_own()) && !is_covered {
-            self.plan
-                .note(KeyFinding::BeganBeforeHistory, deletion.key());
+            self.plan.note(KeyFinding::BeganBeforeHistory, deletion.key());
         }
         Ok(())
     }
@@ -365,19 +339,13 @@ impl<'a> Planner<'_, 'a> {
         let deletions = &incidents.deletions.all;
         let owner = &deletions[position];
         let burst = incidents.burst(incidents.incident_of(position));
-        if !owner.may_own()
-            || !self
-                .searched_bursts
-                .insert((burst.start, owner.namespace()))
-        {
+        if !owner.may_own() || !self.searched_bursts.insert((burst.start, owner.namespace())) {
             return;
         }
         let is_suspect = |other: &&Deletion<'a>| {
             other.facts.is_none()
                 && other.begin.main >= owner.begin.main
-                && owner
-                    .namespace()
-                    .is_none_or(|namespace| other.namespace() == Some(namespace))
+                && owner.namespace().is_none_or(|namespace| other.namespace() == Some(namespace))
         };
         let possible_dependents = incidents.all[burst]
             .iter()
@@ -412,22 +380,15 @@ impl<'a> Planner<'_, 'a> {
         let deletions = &incidents.deletions.all;
         let mut nearby_deletions = self.nearby_deletions.clone();
         nearby_deletions.retain(|&index| self.stays_deleted(index));
-        let starts = nearby_deletions
-            .iter()
-            .map(|&index| self.start_of(index).revision());
+        let starts = nearby_deletions.iter().map(|&index| self.start_of(index).revision());
         if let Some(revision) = starts.min() {
             for position in nearby_deletions {
-                self.plan
-                    .note(KeyFinding::Nearby(revision), deletions[position].key());
+                self.plan.note(KeyFinding::Nearby(revision), deletions[position].key());
             }
         }
         let revisions = self.plan.targets.iter().map(|target| target.revision);
         let oldest = revisions.min().unwrap_or(i64::MAX);
-        let touched: HashSet<_> = self
-            .undone
-            .iter()
-            .map(|&at| incidents.incident_of(at))
-            .collect();
+        let touched: HashSet<_> = self.undone.iter().map(|&at| incidents.incident_of(at)).collect();
         let mut undoable = incidents.undoable();
         let is_since = |incident: &usize| {
             touched.contains(incident) || incidents.first(*incident).begin.main > oldest
@@ -435,11 +396,7 @@ impl<'a> Planner<'_, 'a> {
         let Some(first) = undoable.find(is_since) else {
             return;
         };
-        let first = if touched.contains(&first) {
-            incidents.burst(first).start
-        } else {
-            first
-        };
+        let first = if touched.contains(&first) { incidents.burst(first).start } else { first };
         for incident in incidents.undoable().filter(|&incident| incident >= first) {
             let mut members = incidents.members(incident);
             members.retain(|&member| {

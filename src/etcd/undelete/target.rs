@@ -29,9 +29,7 @@ enum Content {
 impl Target {
     /// Returns the target of `key`, with the content that its kind has.
     pub fn of_key(key: &[u8], roots: &Roots) -> Target {
-        let object = roots
-            .object(key)
-            .filter(|object| object.namespace.is_none());
+        let object = roots.object(key).filter(|object| object.namespace.is_none());
         let content = object.and_then(|object| match object.directory {
             "namespaces" => Some(Content::Namespace {
                 // OpenShift stores the objects of one namespace below two roots.
@@ -49,18 +47,12 @@ impl Target {
             }
             _ => None,
         });
-        Target {
-            key: key.to_vec(),
-            content: content.unwrap_or(Content::None),
-        }
+        Target { key: key.to_vec(), content: content.unwrap_or(Content::None) }
     }
 
     /// Returns the target of the keys that start with `directory`.
     pub fn of_directory(directory: Vec<u8>) -> Target {
-        Target {
-            key: directory.clone(),
-            content: Content::Prefix(directory),
-        }
+        Target { key: directory.clone(), content: Content::Prefix(directory) }
     }
 
     /// Returns true for the directory that has all keys.

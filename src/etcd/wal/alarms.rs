@@ -15,12 +15,8 @@ pub(in crate::etcd) struct Alarms {
 
 impl Alarms {
     pub fn new(alarms: &[Alarm]) -> Alarms {
-        let active = alarms
-            .iter()
-            .map(|alarm| (alarm.member, alarm.kind.number()));
-        Alarms {
-            active: active.collect(),
-        }
+        let active = alarms.iter().map(|alarm| (alarm.member, alarm.kind.number()));
+        Alarms { active: active.collect() }
     }
 
     /// Activates or disarms an alarm.

@@ -22,11 +22,7 @@ impl Answer {
     }
 
     pub fn likely(holds: bool) -> Answer {
-        if holds {
-            Answer::Likely
-        } else {
-            Answer::Unlikely
-        }
+        if holds { Answer::Likely } else { Answer::Unlikely }
     }
 
     pub fn is_certain(self) -> bool {
@@ -49,9 +45,7 @@ impl Answer {
     /// Returns `then` if this answer holds, and else `otherwise`.
     pub fn select(self, then: Answer, otherwise: Answer) -> Answer {
         // The last term keeps the result certain if both alternatives are `Yes`.
-        self.and(then)
-            .or((!self).and(otherwise))
-            .or(then.and(otherwise))
+        self.and(then).or((!self).and(otherwise)).or(then.and(otherwise))
     }
 
     /// Returns this answer if it is certain, and else the result of `other`.

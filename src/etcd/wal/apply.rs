@@ -112,10 +112,7 @@ impl<'a> Applier<'a> {
         let is_accepted = match request {
             Request::Nothing | Request::Auth(_) => true,
             Request::ClusterVersion(version)
-            | Request::V2 {
-                path: b"/0/version",
-                value: version,
-            } => {
+            | Request::V2 { path: b"/0/version", value: version } => {
                 self.minor = minor_version(version);
                 let version = Some(version.to_vec());
                 self.buckets.set(CLUSTER_BUCKET, CLUSTER_VERSION, version);
@@ -198,10 +195,7 @@ impl<'a> Applier<'a> {
         if let Some(keys) = self.attached.get_mut(&kv.lease) {
             keys.insert(kv.key);
         }
-        let record_key = RecordKey {
-            revision: *next,
-            is_tombstone: false,
-        };
+        let record_key = RecordKey { revision: *next, is_tombstone: false };
         self.records.push((record_key, kv));
         next.sub += 1;
         self.keys.set(kv.key, Some(kv));
@@ -212,10 +206,7 @@ impl<'a> Applier<'a> {
     fn delete(&mut self, range: KeyRange<'a>, next: &mut Revision) {
         let keys: Vec<_> = self.keys.range(range).map(|kv| kv.key).collect();
         for key in keys {
-            let record_key = RecordKey {
-                revision: *next,
-                is_tombstone: true,
-            };
+            let record_key = RecordKey { revision: *next, is_tombstone: true };
             self.records.push((record_key, KeyValue::tombstone(key)));
             next.sub += 1;
             self.keys.set(key, None);
@@ -229,8 +220,7 @@ impl<'a> Applier<'a> {
         }
         self.compacted = revision;
         let scheduled = Revision::first_of(revision).to_bytes();
-        self.buckets
-            .set(META_BUCKET, SCHEDULED, Some(scheduled.to_vec()));
+        self.buckets.set(META_BUCKET, SCHEDULED, Some(scheduled.to_vec()));
         true
     }
 
@@ -353,21 +343,13 @@ impl<'a> Applier<'a> {
     }
 
     fn note_ambiguity(&mut self, entry: u64, cause: Cause) {
-        self.ambiguities.push(Ambiguity {
-            entry,
-            revision: self.revision,
-            cause,
-        });
+        self.ambiguities.push(Ambiguity { entry, revision: self.revision, cause });
     }
 
     /// Returns true if the request passes the checks that differ between releases and members.
     /// Notes an ambiguity if it passes only some of them.
     fn admits(&mut self, index: u64, data: &[u8], request: &Request<'a>) -> bool {
-        let reads = if self.assumptions.drops_reads {
-            Reads::Dropped
-        } else {
-            Reads::Checked
-        };
+        let reads = if self.assumptions.drops_reads { Reads::Dropped } else { Reads::Checked };
         let refusal_by = |patch| {
             let patch = self.assumptions.patch.unwrap_or(patch);
             self.refusal(data, request, patch, reads)
@@ -379,9 +361,7 @@ impl<'a> Applier<'a> {
             // The patch releases disagree, and it matters.
             (Some(cause), None) | (None, Some(cause)) if self.would_apply(request) => Some(cause),
             // This member writes nothing, but a member that drops the reads may.
-            _ => self
-                .is_applied_without_reads(data, request)
-                .then_some(Cause::RefusedRead),
+            _ => self.is_applied_without_reads(data, request).then_some(Cause::RefusedRead),
         };
         if let Some(cause) = cause {
             self.note_ambiguity(index, cause);
@@ -397,9 +377,7 @@ impl<'a> Applier<'a> {
         }
         let mut writes = request.clone();
         drop_reads(&mut writes)
-            && self
-                .refusal(data, &writes, Patch::Latest, Reads::Dropped)
-                .is_none()
+            && self.refusal(data, &writes, Patch::Latest, Reads::Dropped).is_none()
             && self.would_apply(&writes)
     }
 
@@ -433,10 +411,7 @@ impl<'a> Applier<'a> {
             }
             access => self.auth.permits(&caller, access),
         };
-        let scope = Scope {
-            whole_transaction: release.checks_whole_transaction(),
-            reads,
-        };
+        let scope = Scope { whole_transaction: release.checks_whole_transaction(), reads };
         let is_permitted =
             required_access(data, scope).is_ok_and(|needs| needs.into_iter().all(permits));
         (!is_permitted).then_some(Cause::Permission)
@@ -465,10 +440,7 @@ impl<'a> Applier<'a> {
 
 /// Removes the top-level reads of a transaction. Returns true if it had any.
 fn drop_reads(request: &mut Request<'_>) -> bool {
-    let Request::Transaction(Txn {
-        success, failure, ..
-    }) = request
-    else {
+    let Request::Transaction(Txn { success, failure, .. }) = request else {
         return false;
     };
     let before = success.len() + failure.len();

@@ -63,11 +63,7 @@ impl Buckets {
                 Some(_) => Source::Existing,
                 None => Source::New,
             };
-            let edit = BucketEdit {
-                source,
-                sequence: None,
-                edits,
-            };
+            let edit = BucketEdit { source, sequence: None, edits };
             Ok((Cow::Borrowed(name), Edit::Bucket(edit)))
         }))
     }

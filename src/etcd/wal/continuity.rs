@@ -77,10 +77,9 @@ impl fmt::Display for Mismatch {
                 f,
                 "the WAL ends at entry {last}, and the snapshot is at entry {applied} already"
             ),
-            Mismatch::Members(cluster) => write!(
-                f,
-                "the WAL belongs to cluster {cluster:x}, which has other member IDs"
-            ),
+            Mismatch::Members(cluster) => {
+                write!(f, "the WAL belongs to cluster {cluster:x}, which has other member IDs")
+            }
             Mismatch::Term { snapshot, wal } => write!(
                 f,
                 "the snapshot's last entry has raft term {snapshot}, but term {wal} in the WAL"
@@ -191,12 +190,10 @@ impl<'a> Walk<'a> {
         }
         let recent_keys = recent_keys.into_sorted_vec().into_iter().rev();
         // etcd 3.4 disarms an alarm without advancing `consistent_index`.
-        let is_disarmed = wal
-            .after(cluster.consistent_index.unwrap_or(0))
-            .any(|entry| {
-                matches!(entry.content, EntryData::Request(data)
+        let is_disarmed = wal.after(cluster.consistent_index.unwrap_or(0)).any(|entry| {
+            matches!(entry.content, EntryData::Request(data)
                 if matches!(Request::read(data), Ok(Request::Alarm { on: false, .. })))
-            });
+        });
         let is_before_3_5 = minor_version_of(cluster).is_none_or(|minor| minor < 5);
         Walk {
             base,
@@ -213,10 +210,7 @@ impl<'a> Walk<'a> {
     }
 
     fn run(mut self, wal: &Wal<'a>, indexes: RangeInclusive<u64>) -> Result<Continuity, Mismatch> {
-        let newest = self
-            .recent_keys
-            .last()
-            .and_then(|&(_, key)| self.live_record(key));
+        let newest = self.recent_keys.last().and_then(|&(_, key)| self.live_record(key));
         // The WAL has a put that can have created the newest live key.
         let mut has_newest_put = false;
         // The last entry that tries to update a live key.
@@ -319,9 +313,7 @@ impl<'a> Walk<'a> {
     fn has_left_a_value(&self, puts: &[Put<'a>]) -> bool {
         puts.iter().any(|put| {
             let may_have_expired = put.lease != 0 || put.ignore_lease;
-            let is_live = self
-                .live_record(put.key)
-                .is_some_and(|kv| may_have_produced(put, &kv));
+            let is_live = self.live_record(put.key).is_some_and(|kv| may_have_produced(put, &kv));
             may_have_expired || is_live || self.is_touched(put.key)
         })
     }
@@ -346,9 +338,8 @@ impl<'a> Walk<'a> {
     /// entry seen so far puts.
     fn step_back(&mut self) -> bool {
         self.revision = self.revision.saturating_sub(1);
-        while let Some((_, key)) = self
-            .recent_keys
-            .pop_if(|(modified, _)| *modified > self.revision)
+        while let Some((_, key)) =
+            self.recent_keys.pop_if(|(modified, _)| *modified > self.revision)
         {
             if !self.put_keys.contains(key) {
                 return false;
@@ -365,11 +356,7 @@ impl<'a> Lookup<'a> for Walk<'a> {
         // A revoked lease can have deleted the key since.
         let may_have_expired = live.is_none() && self.has_revocation;
         let is_known = range.end.is_empty() && !self.is_touched(range.key) && !may_have_expired;
-        std::iter::once(if is_known {
-            KeyState::of(live)
-        } else {
-            KeyState::Unknown
-        })
+        std::iter::once(if is_known { KeyState::of(live) } else { KeyState::Unknown })
     }
 }
 

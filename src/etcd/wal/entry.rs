@@ -29,20 +29,11 @@ pub enum EntryData<'a> {
 
 impl<'a> RaftEntry<'a> {
     pub(super) fn read(bytes: &'a [u8]) -> Result<RaftEntry<'a>, WireError> {
-        let Entry {
-            kind,
-            term,
-            index,
-            data,
-        } = Entry::from_bytes(bytes)?;
+        let Entry { kind, term, index, data } = Entry::from_bytes(bytes)?;
         let content = match kind {
             ENTRY_NORMAL => EntryData::Request(data),
             _ => EntryData::ConfChange(data),
         };
-        Ok(RaftEntry {
-            index,
-            term,
-            content,
-        })
+        Ok(RaftEntry { index, term, content })
     }
 }

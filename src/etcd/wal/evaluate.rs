@@ -93,20 +93,13 @@ pub fn evaluate<'a>(
     if known.has_written {
         is_accepted = is_accepted.unless_unknown(|| Answer::Yes);
     }
-    Evaluation {
-        succeeds,
-        actions,
-        is_accepted,
-    }
+    Evaluation { succeeds, actions, is_accepted }
 }
 
 impl<'a> Evaluation<'a> {
     /// Returns true if the likeliest branch puts or deletes `key`.
     pub fn probably_changes(&self, key: &[u8]) -> bool {
-        let mut likely = self
-            .actions
-            .iter()
-            .filter(|chosen| chosen.is_chosen.guess());
+        let mut likely = self.actions.iter().filter(|chosen| chosen.is_chosen.guess());
         likely.any(|chosen| match chosen.action {
             Action::Read(_) => false,
             Action::Put(put) => put.key == key,
@@ -144,10 +137,7 @@ fn choose_actions<'a>(
     let succeeds =
         compared.unless_unknown(|| known.implies_success(txn).map_or(compared, Answer::certain));
     // A nested Txn need not have written: another operation may have created the revision.
-    let known = KnownOutcome {
-        has_written: false,
-        ..known
-    };
+    let known = KnownOutcome { has_written: false, ..known };
     for (branch, is_taken) in [(&txn.success, succeeds), (&txn.failure, !succeeds)] {
         let is_chosen = is_reached.and(is_taken);
         if is_chosen == Answer::No {
@@ -217,11 +207,8 @@ fn has_keys<'a>(keys: KeyRange<'a>, lookup: &impl Lookup<'a>) -> Answer {
             break;
         }
     }
-    let compare = Compare {
-        keys,
-        operator: CompareOperator::Greater,
-        with: CompareTarget::Version(0),
-    };
+    let compare =
+        Compare { keys, operator: CompareOperator::Greater, with: CompareTarget::Version(0) };
     exists.unless_unknown(|| Answer::likely(lookup.is_likely(&compare)))
 }
 
@@ -322,10 +309,7 @@ impl<'a> KeyFields<'a> {
         let (field, operand) = match compare.with {
             CompareTarget::Value(operand) => {
                 let accepts = |value: &[u8]| compare.operator.accepts(value.cmp(operand));
-                return self
-                    .value
-                    .map(accepts)
-                    .map_or(Answer::UNKNOWN, Answer::certain);
+                return self.value.map(accepts).map_or(Answer::UNKNOWN, Answer::certain);
             }
             CompareTarget::Version(operand) => (self.version, operand),
             CompareTarget::Created(operand) => (self.create_revision, operand),
@@ -336,11 +320,7 @@ impl<'a> KeyFields<'a> {
         // the interval can compare with the operand.
         let samples = [field.min, field.max, operand.min(field.max).max(field.min)];
         let [low, high, near] = samples.map(|n| compare.operator.accepts(n.cmp(&operand)));
-        if low == high && low == near {
-            Answer::certain(low)
-        } else {
-            Answer::UNKNOWN
-        }
+        if low == high && low == near { Answer::certain(low) } else { Answer::UNKNOWN }
     }
 }
 
@@ -395,11 +375,7 @@ impl<'a> KeyState<'a> {
         match (self, other) {
             (KeyState::Absent, KeyState::Absent) => KeyState::Absent,
             (KeyState::Present(one), KeyState::Present(other)) => KeyState::Present(KeyFields {
-                value: if one.value == other.value {
-                    one.value
-                } else {
-                    None
-                },
+                value: if one.value == other.value { one.value } else { None },
                 create_revision: one.create_revision.hull(other.create_revision),
                 mod_revision: one.mod_revision.hull(other.mod_revision),
                 version: one.version.hull(other.version),
@@ -417,19 +393,11 @@ impl<'a> KeyState<'a> {
             KeyState::Unknown => (KeyFields::ANY, Interval::at_least(1), Interval::at_least(1)),
         };
         KeyFields {
-            value: if put.ignore_value {
-                kept.value
-            } else {
-                Some(put.value)
-            },
+            value: if put.ignore_value { kept.value } else { Some(put.value) },
             create_revision,
             mod_revision: revision,
             version,
-            lease: if put.ignore_lease {
-                kept.lease
-            } else {
-                Interval::exactly(put.lease)
-            },
+            lease: if put.ignore_lease { kept.lease } else { Interval::exactly(put.lease) },
         }
     }
 

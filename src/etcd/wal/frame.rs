@@ -107,11 +107,7 @@ pub(super) fn read(file: &[u8], at: usize) -> Option<Result<WalRecord<'_>, Frame
         return None;
     }
     let top_byte = (head >> LEN_BITS) as u8;
-    let padding = if top_byte & PADDED != 0 {
-        u64::from(top_byte & PADDING_MASK)
-    } else {
-        0
-    };
+    let padding = if top_byte & PADDED != 0 { u64::from(top_byte & PADDING_MASK) } else { 0 };
     let len = head & LEN_MASK;
     let padded_len = usize::try_from(len + padding).unwrap_or(usize::MAX);
     if rest.len() < padded_len {
@@ -166,9 +162,7 @@ pub(super) fn is_cut(file: &[u8], at: usize) -> bool {
             varint::take(&mut rest)?;
         }
         let len = usize::try_from(varint::take(&mut rest)?).ok()?;
-        (file.len() - rest.len())
-            .checked_add(len)?
-            .checked_next_multiple_of(UNIT)
+        (file.len() - rest.len()).checked_add(len)?.checked_next_multiple_of(UNIT)
     };
     extent(file, at).is_some_and(|next| next > file.len() && data_end() == Some(next))
 }
@@ -192,10 +186,7 @@ pub struct WalWriter {
 impl WalWriter {
     /// Starts a segment. `checksum` is the CRC of all earlier records; 0 for the first segment.
     pub fn after(checksum: u32) -> WalWriter {
-        let mut writer = WalWriter {
-            checksum,
-            bytes: Vec::new(),
-        };
+        let mut writer = WalWriter { checksum, bytes: Vec::new() };
         writer.write_frame(RecordType::Checksum, None);
         writer
     }
@@ -315,18 +306,11 @@ impl<'a> RecordSearch<'a> {
                 self.budget = self.budget.checked_sub(second.data.len())?;
                 let checksum = crc32c::crc32c_append(first.checksum, second.data);
                 if checksum == second.checksum && is_plausible(&second) {
-                    return Some(Resume {
-                        at: first.next,
-                        checksum_before: first.checksum,
-                    });
+                    return Some(Resume { at: first.next, checksum_before: first.checksum });
                 }
             }
             // A value can hold a piece of another WAL, so the damaged record is not searched.
-            at = if at == damage_at {
-                first.next
-            } else {
-                at + UNIT
-            };
+            at = if at == damage_at { first.next } else { at + UNIT };
         }
         None
     }
@@ -341,11 +325,7 @@ impl<'a> RecordSearch<'a> {
         // The low half of the length field suffices for a segment below 4 GiB.
         let claimed_len = u32::from_le_bytes(*rest.first_chunk()?) as usize;
         // The reader rejects a record that is longer than the file without parsing it.
-        Some(if claimed_len <= rest.len() {
-            claimed_len
-        } else {
-            0
-        })
+        Some(if claimed_len <= rest.len() { claimed_len } else { 0 })
     }
 
     /// Returns an upper bound for the number of raft entries in the bytes `from..to`.
@@ -379,11 +359,8 @@ impl<'a> RecordSearch<'a> {
 /// Returns the offset after the last byte of `bytes` that is not zero.
 fn end_of_data(bytes: &[u8]) -> usize {
     static ZEROS: [u8; 4096] = [0; 4096];
-    let last = bytes
-        .chunks(ZEROS.len())
-        .enumerate()
-        .rev()
-        .find(|(_, block)| !ZEROS.starts_with(block));
+    let last =
+        bytes.chunks(ZEROS.len()).enumerate().rev().find(|(_, block)| !ZEROS.starts_with(block));
     last.map_or(0, |(number, block)| {
         let within = block.iter().rposition(|&byte| byte != 0);
         number * ZEROS.len() + within.map_or(0, |last| last + 1)

@@ -98,12 +98,7 @@ impl<'a> RebuiltRevisions<'a> {
         // The database's records must not rule out any request.
         evidence.keys.clear();
         let mut timeline = Timeline::new(evidence.steps.len(), evidence.revision);
-        RebuiltRevisions::collect(
-            &evidence,
-            InitialState::Unknown,
-            &mut timeline,
-            Bounds::Unsolved,
-        )
+        RebuiltRevisions::collect(&evidence, InitialState::Unknown, &mut timeline, Bounds::Unsolved)
     }
 
     /// Rebuilds the revisions from the state `start`. Returns `None` on a contradiction.
@@ -166,10 +161,7 @@ impl<'a> RebuiltRevisions<'a> {
         }
         let first = records.keys().next().map(|key| key.revision.main);
         let uncertainty = uncertainty.finish(evidence, first.unwrap_or(evidence.compacted));
-        RebuiltRevisions {
-            records,
-            uncertainty,
-        }
+        RebuiltRevisions { records, uncertainty }
     }
 
     /// Returns the oldest rebuilt revision, or `None` if the WAL begins after the compaction.
@@ -219,15 +211,9 @@ fn solve_timeline(evidence: &HistoryFacts<'_>, start: InitialState) -> Option<Ti
 }
 
 fn build_record<'a>(main: i64, sub: i64, change: &PossibleChange<'a>) -> (RecordKey, KeyValue<'a>) {
-    let key = RecordKey {
-        revision: Revision { main, sub },
-        is_tombstone: change.is_deletion,
-    };
+    let key = RecordKey { revision: Revision { main, sub }, is_tombstone: change.is_deletion };
     let mod_revision = if change.is_deletion { 0 } else { main };
-    let kv = KeyValue {
-        mod_revision,
-        ..change.kv
-    };
+    let kv = KeyValue { mod_revision, ..change.kv };
     (key, kv)
 }
 

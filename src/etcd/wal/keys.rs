@@ -21,11 +21,7 @@ pub(super) struct LiveKeys<'a> {
 
 impl<'a> LiveKeys<'a> {
     pub fn new(base: &'a Snapshot, index: &'a Index) -> LiveKeys<'a> {
-        LiveKeys {
-            base,
-            index,
-            changed: BTreeMap::new(),
-        }
+        LiveKeys { base, index, changed: BTreeMap::new() }
     }
 
     pub fn get(&self, key: &[u8]) -> Option<KeyValue<'a>> {
@@ -54,26 +50,16 @@ impl<'a> LiveKeys<'a> {
     /// Iterates over the live keys in a range, in order.
     pub fn range(&self, range: KeyRange<'_>) -> impl Iterator<Item = KeyValue<'a>> + '_ {
         let KeyRange { key: start, end } = range;
-        let single_key = if end.is_empty() {
-            self.get(start)
-        } else {
-            None
-        };
+        let single_key = if end.is_empty() { self.get(start) } else { None };
         let is_unbounded = end == b"\0";
         // A single key or a reversed range leaves nothing to merge.
-        let end = if end.is_empty() || !is_unbounded && end < start {
-            start
-        } else {
-            end
-        };
+        let end = if end.is_empty() || !is_unbounded && end < start { start } else { end };
         let (upper_bound, end_position) = if is_unbounded {
             (Bound::Unbounded, self.index.len())
         } else {
             (Bound::Excluded(end), self.first_from(end))
         };
-        let changed = self
-            .changed
-            .range::<[u8], _>((Bound::Included(start), upper_bound));
+        let changed = self.changed.range::<[u8], _>((Bound::Included(start), upper_bound));
         let mut changed = changed.map(|(&key, &state)| (key, state)).peekable();
         let mut stored = (self.first_from(start)..end_position)
             .filter_map(|position| self.read(position))
@@ -182,14 +168,8 @@ impl<'a> TouchedKeys<'a> {
             [] => {
                 self.keys.insert(key);
             }
-            [0] => self.ranges.push(TouchedRange {
-                start: key,
-                end: None,
-            }),
-            end if key < end => self.ranges.push(TouchedRange {
-                start: key,
-                end: Some(end),
-            }),
+            [0] => self.ranges.push(TouchedRange { start: key, end: None }),
+            end if key < end => self.ranges.push(TouchedRange { start: key, end: Some(end) }),
             _ => {}
         }
     }
@@ -235,11 +215,7 @@ mod tests {
     use super::*;
 
     fn kv(key: &[u8], lease: i64) -> KeyValue<'_> {
-        KeyValue {
-            key,
-            lease,
-            ..KeyValue::default()
-        }
+        KeyValue { key, lease, ..KeyValue::default() }
     }
 
     #[test]
@@ -261,10 +237,7 @@ mod tests {
         }
         touched.join_ranges();
         let joined = touched.ranges.iter().map(|range| (range.start, range.end));
-        assert_eq!(
-            joined.collect::<Vec<_>>(),
-            [(&b"c"[..], Some(&b"h"[..])), (b"x", None)]
-        );
+        assert_eq!(joined.collect::<Vec<_>>(), [(&b"c"[..], Some(&b"h"[..])), (b"x", None)]);
         let asked = [b"a", b"c", b"e", b"g", b"x", b"z"];
         assert!(asked.iter().all(|key| touched.select(&kv(*key, 0))));
         let others = [b"aa", b"b0", b"h0", b"w0"];

@@ -123,9 +123,7 @@ pub struct WalDamage {
 
 impl fmt::Display for WalDamage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let WalDamage {
-            file, at, error, ..
-        } = self;
+        let WalDamage { file, at, error, .. } = self;
         write!(f, "{file} is damaged at byte {at}: {error}")
     }
 }
@@ -140,10 +138,7 @@ impl<'a> Wal<'a> {
     /// Like [`read`](Self::read). `written` has, for each segment, an offset from which on the file
     /// is a hole. Reading the preallocated part would take time, and on tmpfs memory.
     pub fn read_sparse(segments: Vec<Segment<'a>>, written: &[usize]) -> Wal<'a> {
-        let mut wal = Wal {
-            segments,
-            ..Wal::default()
-        };
+        let mut wal = Wal { segments, ..Wal::default() };
         let mut checksum = None;
         for number in 0..wal.segments.len() {
             let written = written.get(number).copied().unwrap_or(usize::MAX);
@@ -245,10 +240,8 @@ impl<'a> Wal<'a> {
         // The first leader is elected in term 2.
         let last = self.last_location();
         self.has_unknown_start |= last.is_none_or(|last| last.term <= 1);
-        let unread = self.unread.get_or_insert(Unread {
-            entries: 0,
-            commit_before: self.hard_state.commit,
-        });
+        let unread =
+            self.unread.get_or_insert(Unread { entries: 0, commit_before: self.hard_state.commit });
         unread.entries = unread.entries.saturating_add(entries);
     }
 
@@ -313,10 +306,7 @@ impl<'a> Wal<'a> {
         if unread.is_none() {
             runs.clear();
         }
-        runs.push(Run {
-            first: entry.index,
-            locations: vec![location],
-        });
+        runs.push(Run { first: entry.index, locations: vec![location] });
     }
 
     /// Removes the entries from `index` on.
@@ -338,19 +328,13 @@ impl<'a> Wal<'a> {
     pub fn continuing(&self, applied: u64) -> Wal<'a> {
         let next = applied.saturating_add(1);
         let candidates = self.runs.partition_point(|run| run.first <= next);
-        Wal {
-            selected: candidates.saturating_sub(1),
-            ..self.clone()
-        }
+        Wal { selected: candidates.saturating_sub(1), ..self.clone() }
     }
 
     /// Returns the WAL as one that etcd has started beside an existing database.
     #[must_use]
     pub fn without_beginning(&self) -> Wal<'a> {
-        Wal {
-            has_unknown_start: true,
-            ..self.clone()
-        }
+        Wal { has_unknown_start: true, ..self.clone() }
     }
 
     /// Returns the parsed records over `segments`, which must be the same files, or none.
@@ -385,10 +369,7 @@ impl<'a> Wal<'a> {
 
     /// Iterates over the first and last index of each run of consecutive entries.
     pub fn runs(&self) -> impl Iterator<Item = IndexRange> + '_ {
-        self.runs.iter().map(|run| IndexRange {
-            first: run.first,
-            last: run.last(),
-        })
+        self.runs.iter().map(|run| IndexRange { first: run.first, last: run.last() })
     }
 
     /// Iterates over the entries of all runs.
@@ -497,15 +478,12 @@ impl SnapshotRecord {
 impl Wal<'_> {
     /// Returns true if the WAL has a snapshot record with this index and term.
     pub fn has_snapshot(&self, index: u64, term: u64) -> bool {
-        self.snapshots
-            .iter()
-            .any(|record| (record.index, record.term()) == (index, term))
+        self.snapshots.iter().any(|record| (record.index, record.term()) == (index, term))
     }
 
     /// Returns the index of the last snapshot record that is not beyond the committed index, or 0.
     pub fn committed_snapshot(&self) -> u64 {
-        self.snapshot_up_to(self.hard_state.commit)
-            .map_or(0, |record| record.index)
+        self.snapshot_up_to(self.hard_state.commit).map_or(0, |record| record.index)
     }
 
     fn snapshot_up_to(&self, index: u64) -> Option<&SnapshotRecord> {
@@ -518,13 +496,8 @@ impl Wal<'_> {
         let record = self.snapshot_up_to(index)?;
         let snapshot = WalSnapshot::from_bytes_lossy(self.data_at(&record.location)?);
         let state = ConfState::from_bytes(snapshot.conf_state?).ok()?;
-        let ids = [
-            state.voters,
-            state.learners,
-            state.voters_outgoing,
-            state.learners_next,
-        ]
-        .concat();
+        let ids =
+            [state.voters, state.learners, state.voters_outgoing, state.learners_next].concat();
         (!ids.is_empty()).then_some((record.index, ids))
     }
 
@@ -546,11 +519,7 @@ impl Wal<'_> {
     /// Returns the index up to which the entries must be ignored, or 0. The entries before a
     /// snapshot from the leader may never have been committed.
     pub(in crate::etcd) fn last_superseded(&self) -> u64 {
-        if self.superseded_after(0).is_some() {
-            self.snapshot
-        } else {
-            0
-        }
+        if self.superseded_after(0).is_some() { self.snapshot } else { 0 }
     }
 
     /// Returns true if the valid entries start from an empty database: the WAL begins with the

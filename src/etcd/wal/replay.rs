@@ -120,19 +120,13 @@ pub fn replay_assuming<'a>(
     let mut state = Applier::new(base, index, &cluster);
     state.assumptions = assumptions;
     state.members = members::raft_membership(&cluster, wal, applied);
-    let mut last = EntryId {
-        index: applied,
-        term: cluster.term.unwrap_or(0),
-    };
+    let mut last = EntryId { index: applied, term: cluster.term.unwrap_or(0) };
     if let Some(run) = wal.range().filter(|run| run.last > applied) {
         if index.damaged() > 0 {
             return Err(ReplayError::Damaged(index.damaged()));
         }
         if run.first > applied.saturating_add(1) {
-            return Err(ReplayError::Gap {
-                ends: applied,
-                begins: run.first,
-            });
+            return Err(ReplayError::Gap { ends: applied, begins: run.first });
         }
         state.collect_attached_keys(wal, applied);
         for entry in wal.after(applied) {
@@ -142,10 +136,7 @@ pub fn replay_assuming<'a>(
                 break;
             }
             state.apply(&entry)?;
-            last = EntryId {
-                index: entry.index,
-                term: entry.term,
-            };
+            last = EntryId { index: entry.index, term: entry.term };
         }
     }
 
@@ -178,10 +169,7 @@ pub fn replay_assuming<'a>(
 
 /// Fails if a write has followed an ambiguous entry on which its revision depends.
 fn check_ambiguities(state: &Applier<'_>) -> Result<(), ReplayError> {
-    let blocking = state
-        .ambiguities
-        .iter()
-        .find(|ambiguity| ambiguity.cause.blocks_later_writes());
+    let blocking = state.ambiguities.iter().find(|ambiguity| ambiguity.cause.blocks_later_writes());
     match blocking {
         Some(&first) if state.revision > first.revision => Err(ReplayError::Ambiguous(first)),
         _ => Ok(()),
@@ -207,17 +195,11 @@ pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last_index: u64) -> 
     let cluster = Cluster::read(base);
     let applied = cluster.consistent_index.unwrap_or(0);
     let mut state = Applier::new(base, &index, &cluster);
-    let mut last_entry = EntryId {
-        index: applied,
-        term: cluster.term.unwrap_or(0),
-    };
+    let mut last_entry = EntryId { index: applied, term: cluster.term.unwrap_or(0) };
     let mut errors = Vec::new();
     let is_unapplied = |entry: &RaftEntry<'_>| entry.index > applied && entry.index <= last_index;
     for entry in wal.all_entries().filter(is_unapplied) {
-        last_entry = EntryId {
-            index: entry.index,
-            term: entry.term,
-        };
+        last_entry = EntryId { index: entry.index, term: entry.term };
         if changes_cluster_state(&entry)
             && let Err(e) = state.apply(&entry)
         {
@@ -232,9 +214,7 @@ pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last_index: u64) -> 
         }
     }
     members::correct_membership(&mut state.members, wal, last_entry.index, state.minor);
-    state
-        .members
-        .save(&Membership::of_database(&cluster), &mut state.buckets);
+    state.members.save(&Membership::of_database(&cluster), &mut state.buckets);
     set_consistent_index(&mut state, applied, last_entry);
     ClusterChanges(state.buckets)
 }

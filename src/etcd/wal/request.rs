@@ -135,18 +135,12 @@ pub struct Txn<'a> {
 impl<'a> Txn<'a> {
     /// Returns the Txn that has the effect of `put`.
     pub(in crate::etcd) fn of_put(put: Put<'a>) -> Txn<'a> {
-        Txn {
-            success: vec![Operation::Put(put)],
-            ..Txn::default()
-        }
+        Txn { success: vec![Operation::Put(put)], ..Txn::default() }
     }
 
     /// Returns the Txn that has the effect of deleting `range`.
     pub(in crate::etcd) fn of_deletion(range: KeyRange<'a>) -> Txn<'a> {
-        Txn {
-            success: vec![Operation::Delete(range)],
-            ..Txn::default()
-        }
+        Txn { success: vec![Operation::Delete(range)], ..Txn::default() }
     }
 
     /// Calls `visitor` for each read, put and delete of both branches, including nested ones.
@@ -157,9 +151,7 @@ impl<'a> Txn<'a> {
 
     /// Calls `visitor` for the keys of each compare, put and delete, including nested ones.
     pub(in crate::etcd) fn visit_keys(&self, visitor: &mut impl FnMut(KeyRange<'a>)) {
-        self.comparisons
-            .iter()
-            .for_each(|compare| visitor(compare.keys));
+        self.comparisons.iter().for_each(|compare| visitor(compare.keys));
         for operation in self.success.iter().chain(&self.failure) {
             match operation {
                 Operation::Put(put) => visitor(KeyRange::one(put.key)),
@@ -320,12 +312,7 @@ impl<'a> Request<'a> {
 /// Parses a v2 `etcdserverpb.Request`. etcd 3.4 and 3.5 write it without the `InternalRaftRequest`
 /// around it.
 fn parse_v2(data: &[u8]) -> Option<Request<'_>> {
-    let V2Request {
-        method,
-        path,
-        value,
-        ..
-    } = V2Request::from_bytes(data).ok()?;
+    let V2Request { method, path, value, .. } = V2Request::from_bytes(data).ok()?;
     match method {
         b"PUT" => Some(Request::V2 { path, value }),
         b"POST" | b"DELETE" | b"QGET" | b"SYNC" | b"GET" | b"HEAD" => Some(Request::Nothing),
@@ -349,11 +336,7 @@ fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
             Request::Revoke(RevokeRequest::from_bytes(field.bytes()?)?.id)
         }
         raft_request::ALARM => {
-            let AlarmRequest {
-                action,
-                member,
-                kind,
-            } = AlarmRequest::from_bytes(field.bytes()?)?;
+            let AlarmRequest { action, member, kind } = AlarmRequest::from_bytes(field.bytes()?)?;
             let on = match action {
                 ALARM_ACTIVATE if kind != 0 => true,
                 ALARM_DEACTIVATE => false,
@@ -378,10 +361,7 @@ fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
         | raft_request::ROLE_ADD..=raft_request::ROLE_REVOKE_PERMISSION => {
             let message = field.bytes()?;
             Fields::new(message).try_for_each(|field| field.map(drop))?;
-            Request::Auth(AuthChange {
-                field: field.number,
-                message,
-            })
+            Request::Auth(AuthChange { field: field.number, message })
         }
         raft_request::CLUSTER_VERSION_SET => {
             Request::ClusterVersion(VersionRequest::from_bytes(field.bytes()?)?.version)
@@ -395,27 +375,13 @@ fn parse_request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
 fn parse_checkpoints(data: &[u8]) -> Result<Vec<(i64, i64)>, WireError> {
     let checkpoints = CheckpointRequest::from_bytes(data)?.checkpoints.into_iter();
     let checkpoints = checkpoints.map(Checkpoint::from_bytes_lossy);
-    Ok(checkpoints
-        .map(|checkpoint| (checkpoint.id, checkpoint.remaining_ttl))
-        .collect())
+    Ok(checkpoints.map(|checkpoint| (checkpoint.id, checkpoint.remaining_ttl)).collect())
 }
 
 fn parse_put(data: &[u8]) -> Result<Put<'_>, WireError> {
-    let PutRequest {
-        key,
-        value,
-        lease,
-        ignore_value,
-        ignore_lease,
-        ..
-    } = PutRequest::from_bytes(data)?;
-    Ok(Put {
-        key,
-        value,
-        lease,
-        ignore_value,
-        ignore_lease,
-    })
+    let PutRequest { key, value, lease, ignore_value, ignore_lease, .. } =
+        PutRequest::from_bytes(data)?;
+    Ok(Put { key, value, lease, ignore_value, ignore_lease })
 }
 
 fn parse_delete_range(data: &[u8]) -> Result<KeyRange<'_>, WireError> {
@@ -505,9 +471,5 @@ pub(in crate::etcd) fn parse_compare(data: &[u8]) -> Result<Compare<'_>, WireErr
         3 => CompareOperator::NotEqual,
         _ => CompareOperator::Undefined,
     };
-    Ok(Compare {
-        keys,
-        operator,
-        with,
-    })
+    Ok(Compare { keys, operator, with })
 }

@@ -23,10 +23,6 @@ impl<'a> RaftSnapshot<'a> {
         }
         let snapshot = Snapshot::from_bytes(file.data).ok()?;
         let metadata = SnapshotMetadata::from_bytes(snapshot.metadata).ok()?;
-        Some(RaftSnapshot {
-            index: metadata.index?,
-            term: metadata.term,
-            v2_store: snapshot.data,
-        })
+        Some(RaftSnapshot { index: metadata.index?, term: metadata.term, v2_store: snapshot.data })
     }
 }

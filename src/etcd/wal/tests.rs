@@ -75,9 +75,7 @@ fn entries(wal: &Wal<'_>) -> Vec<(u64, u64)> {
         EntryData::Request(data) => u64::from_le_bytes(data.try_into().unwrap()),
         EntryData::ConfChange(_) => panic!("no members were written"),
     };
-    wal.after(0)
-        .map(|entry| (entry.index, number(entry)))
-        .collect()
+    wal.after(0).map(|entry| (entry.index, number(entry))).collect()
 }
 
 #[test]
@@ -86,10 +84,7 @@ fn an_entry_replaces_those_from_its_index_on() {
     let wal = read(&files);
     assert_eq!(entries(&wal), [(5, 1), (6, 2), (7, 4), (8, 7)]);
     assert_eq!((wal.range(), wal.damage.len()), (Some(run(5, 8)), 0));
-    assert_eq!(
-        (wal.metadata.member, wal.metadata.cluster),
-        (MEMBER_ID, CLUSTER_ID)
-    );
+    assert_eq!((wal.metadata.member, wal.metadata.cluster), (MEMBER_ID, CLUSTER_ID));
     assert_eq!(wal.after(6).count(), 2);
     // After a snapshot from the leader, the WAL continues at another index.
     let files = segments(&[&[1, 2], &[9, 10], &[3]]);
@@ -126,10 +121,7 @@ fn damage_never_yields_a_wrong_entry_or_costs_a_later_segment() {
             let wal = read(&damaged);
             let found = entries(&wal);
             let all = entries(&read(&files));
-            assert!(
-                found.iter().all(|entry| all.contains(entry)),
-                "{at}: {found:?}"
-            );
+            assert!(found.iter().all(|entry| all.contains(entry)), "{at}: {found:?}");
             assert!(found.ends_with(&all[4..]), "{at}: {found:?}");
         }
         let mut cut = files.clone();
@@ -141,10 +133,7 @@ fn damage_never_yields_a_wrong_entry_or_costs_a_later_segment() {
     let last = damaged[0].len() - PREALLOCATED - 1;
     damaged[0][last] ^= 1;
     let wal = read(&damaged);
-    assert_eq!(
-        (wal.damage[0].error, wal.damage[0].is_last),
-        (FrameError::Checksum, false)
-    );
+    assert_eq!((wal.damage[0].error, wal.damage[0].is_last), (FrameError::Checksum, false));
     // The CRC reveals a missing segment.
     let files = segments(&[&[1], &[2], &[3]]);
     let rest = [files[0].clone(), files[2].clone()];
@@ -158,25 +147,16 @@ fn reading_continues_after_a_damaged_record() {
     let files = segments(&[&[1, 2, 3, 4, 5, 6, 7]]);
     let mut third_data = Vec::new();
     put_bytes(&mut third_data, ENTRY_DATA, &3u64.to_le_bytes());
-    let third = files[0]
-        .windows(third_data.len())
-        .position(|window| window == third_data)
-        .unwrap();
+    let third = files[0].windows(third_data.len()).position(|window| window == third_data).unwrap();
     let mut changed = files.clone();
     changed[0][third + 4] = 1;
     let mut wal = read(&changed);
     assert_eq!(wal.runs().collect::<Vec<_>>(), [run(1, 2), run(4, 7)]);
     assert!(wal.has_lost_after(2) && !wal.has_lost_after(3));
     wal = wal.continuing(1);
-    assert_eq!(
-        (wal.range(), wal.behind_gap().count()),
-        (Some(run(1, 2)), 4)
-    );
+    assert_eq!((wal.range(), wal.behind_gap().count()), (Some(run(1, 2)), 4));
     wal = wal.continuing(3);
-    assert_eq!(
-        (wal.range(), wal.behind_gap().count()),
-        (Some(run(4, 7)), 0)
-    );
+    assert_eq!((wal.range(), wal.behind_gap().count()), (Some(run(4, 7)), 0));
 
     // Zeros destroy the stored CRC too, so the next record only serves to verify the one after it.
     let mut zeroed = files.clone();
@@ -203,26 +183,16 @@ fn a_new_cluster_has_a_readable_wal() {
     let cluster = NewCluster::new(members.to_vec(), "b", "token").unwrap();
     let files = [cluster.wal()];
     let wal = read(&files);
-    assert_eq!(
-        (wal.range(), wal.hard_state.commit, wal.snapshot),
-        (Some(run(1, 3)), 3, 3)
-    );
+    assert_eq!((wal.range(), wal.hard_state.commit, wal.snapshot), (Some(run(1, 3)), 3, 3));
     assert_eq!(wal.metadata.member, cluster.own().unwrap().id);
     assert!(wal.damage.is_empty());
-    assert!(
-        wal.after(0)
-            .all(|entry| matches!(entry.content, EntryData::ConfChange(_)))
-    );
+    assert!(wal.after(0).all(|entry| matches!(entry.content, EntryData::ConfChange(_))));
     let (name, _) = cluster.snapshot();
     assert_eq!(name, "0000000000000001-0000000000000003.snap");
 
     let error_for = |members: &[(&str, &str)], own| {
-        let members = members
-            .iter()
-            .map(|(name, url)| (name.to_string(), vec![url.to_string()]));
-        NewCluster::new(members.collect(), own, "")
-            .unwrap_err()
-            .to_string()
+        let members = members.iter().map(|(name, url)| (name.to_string(), vec![url.to_string()]));
+        NewCluster::new(members.collect(), own, "").unwrap_err().to_string()
     };
     assert_eq!(error_for(&[("a", "u")], "b"), "b is not among the members");
     let same = error_for(&[("a", "u"), ("b", "u")], "b");
@@ -232,8 +202,5 @@ fn a_new_cluster_has_a_readable_wal() {
 #[test]
 fn json_is_written_as_go_does() {
     let value = serde_json::json!({"a": "<b>&\u{2028}ü"});
-    assert_eq!(
-        go_json(&value),
-        "{\"a\":\"\\u003cb\\u003e\\u0026\\u2028ü\"}"
-    );
+    assert_eq!(go_json(&value), "{\"a\":\"\\u003cb\\u003e\\u0026\\u2028ü\"}");
 }

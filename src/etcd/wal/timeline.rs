@@ -19,10 +19,7 @@ pub struct Interval {
 
 impl Interval {
     pub fn exactly(number: i64) -> Interval {
-        Interval {
-            min: number,
-            max: number,
-        }
+        Interval { min: number, max: number }
     }
 
     pub const fn at_least(min: i64) -> Interval {
@@ -40,18 +37,12 @@ impl Interval {
 
     /// Returns the interval of the number plus 1.
     pub fn next(self) -> Interval {
-        Interval {
-            min: self.min.saturating_add(1),
-            max: self.max.saturating_add(1),
-        }
+        Interval { min: self.min.saturating_add(1), max: self.max.saturating_add(1) }
     }
 
     /// Returns the smallest interval that includes both.
     pub fn hull(self, other: Interval) -> Interval {
-        Interval {
-            min: self.min.min(other.min),
-            max: self.max.max(other.max),
-        }
+        Interval { min: self.min.min(other.min), max: self.max.max(other.max) }
     }
 }
 
@@ -87,10 +78,7 @@ impl Timeline {
             0 => Answer::No,
             _ => Answer::UNKNOWN,
         });
-        let any_revision = Interval {
-            min: EMPTY_REVISION,
-            max,
-        };
+        let any_revision = Interval { min: EMPTY_REVISION, max };
         Timeline {
             revisions: vec![any_revision; limits.len() + 1],
             wrote: wrote.collect(),
@@ -112,10 +100,7 @@ impl Timeline {
 
     /// Returns the revision that `step` created if it wrote.
     pub fn created_by(&self, step: usize) -> Interval {
-        Interval {
-            min: self.at(step).min.saturating_add(1),
-            max: self.at(step + 1).max,
-        }
+        Interval { min: self.at(step).min.saturating_add(1), max: self.at(step + 1).max }
     }
 
     /// Answers whether `step` created a revision.
@@ -185,11 +170,7 @@ impl Timeline {
         }
         // The step adds between `least` and `most` to the revision.
         let least = i64::from(self.wrote(step) == Answer::Yes);
-        let most = if self.wrote(step) == Answer::No {
-            0
-        } else {
-            i64::from(self.limits[step])
-        };
+        let most = if self.wrote(step) == Answer::No { 0 } else { i64::from(self.limits[step]) };
         self.raise_min(step + 1, before.min.saturating_add(least));
         self.lower_max(step + 1, before.max.saturating_add(most));
         self.raise_min(step, after.min - most);

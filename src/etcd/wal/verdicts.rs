@@ -185,9 +185,8 @@ impl<'a> Judge<'a> {
         self.writable.clear();
 
         let is_before_end = |state: &&AccessState| state.applied < last.index || change.is_none();
-        let earlier = states
-            .iter()
-            .rfind(|state| state.applied <= last.index && is_before_end(state));
+        let earlier =
+            states.iter().rfind(|state| state.applied <= last.index && is_before_end(state));
         if let Some(state) = earlier.filter(|state| state.applied >= before.max(self.applied)) {
             self.adopt(state);
             self.is_current = true;
@@ -196,9 +195,7 @@ impl<'a> Judge<'a> {
             // Enabling does not raise the revision, so the revision identifies only an enabled store.
             let is_same = |auth: &Auth| auth.revision() == revision;
             self.is_current = is_same(&self.auth) && (self.is_current || self.auth.is_enabled);
-            let same = states
-                .iter()
-                .find(|state| is_same(&state.auth) && state.auth.is_enabled);
+            let same = states.iter().find(|state| is_same(&state.auth) && state.auth.is_enabled);
             if let Some(state) = same.filter(|_| !self.is_current) {
                 self.adopt(state);
                 self.is_current = true;
@@ -222,10 +219,7 @@ impl<'a> Judge<'a> {
             caller.auth_revision = u64::MAX;
         }
         let needs = |whole_transaction, reads| {
-            let scope = Scope {
-                whole_transaction,
-                reads,
-            };
+            let scope = Scope { whole_transaction, reads };
             required_access(sent.data, scope).unwrap_or_default()
         };
         // User root cannot lose its role while authentication is enabled.

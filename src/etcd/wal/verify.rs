@@ -148,18 +148,12 @@ fn request_of(entry: RaftEntry<'_>) -> Option<WalRequest<'_>> {
         return None;
     };
     let request = Request::read_or_unknown(data);
-    Some(WalRequest {
-        index: entry.index,
-        data,
-        request,
-    })
+    Some(WalRequest { index: entry.index, data, request })
 }
 
 /// Iterates over the requests of all runs after the entry `applied`.
 fn requests_after<'a>(wal: &Wal<'a>, applied: u64) -> impl Iterator<Item = WalRequest<'a>> {
-    wal.all_entries()
-        .filter(move |entry| entry.index > applied)
-        .filter_map(request_of)
+    wal.all_entries().filter(move |entry| entry.index > applied).filter_map(request_of)
 }
 
 /// Returns the raft index of the first of `requests` that compacts at `revision`.
@@ -167,9 +161,7 @@ fn find_compaction<'a>(
     mut requests: impl Iterator<Item = WalRequest<'a>>,
     revision: i64,
 ) -> Option<u64> {
-    requests
-        .find(|entry| entry.request == Request::Compact(revision))
-        .map(|entry| entry.index)
+    requests.find(|entry| entry.request == Request::Compact(revision)).map(|entry| entry.index)
 }
 
 /// Returns the lowest revision from which the walk can step back over the entry `index`. The entry
@@ -281,34 +273,22 @@ impl<'a> Records<'a> {
             .flatten()
             .copied()
             .take_while(|_| self.try_visit())
-            .filter(move |key| {
-                self.state(key, revision)
-                    .is_some_and(|kv| kv.lease == lease)
-            })
+            .filter(move |key| self.state(key, revision).is_some_and(|kv| kv.lease == lease))
     }
 
     /// Returns the state of `key` at `revision`.
     pub fn state(&self, key: &[u8], revision: i64) -> Option<KeyValue<'a>> {
         let positions = self.by_key.get(key)?;
         let is_past = |&at: &usize| {
-            self.records
-                .get(at)
-                .is_some_and(|record| record.key.revision.main <= revision)
+            self.records.get(at).is_some_and(|record| record.key.revision.main <= revision)
         };
         let last = positions.get(positions.partition_point(is_past).checked_sub(1)?)?;
-        self.records
-            .get(*last)
-            .filter(|record| !record.key.is_tombstone)
-            .map(|record| record.kv)
+        self.records.get(*last).filter(|record| !record.key.is_tombstone).map(|record| record.kv)
     }
 
     /// Evaluates `txn` on the keys at `revision`.
     pub fn evaluate(&self, txn: &Txn<'a>, revision: i64) -> Evaluation<'a> {
-        let state = StateAt {
-            records: self,
-            revision,
-            leases: None,
-        };
+        let state = StateAt { records: self, revision, leases: None };
         evaluate(txn, &state, KnownOutcome::default())
     }
 
@@ -323,11 +303,7 @@ impl<'a> Records<'a> {
         match request {
             WriteRequest::Revoke(lease) => self.attached_keys(*lease, revision).next().is_none(),
             WriteRequest::Txn(txn) => {
-                let state = StateAt {
-                    records: self,
-                    revision,
-                    leases: Some(leases),
-                };
+                let state = StateAt { records: self, revision, leases: Some(leases) };
                 evaluate(txn, &state, KnownOutcome::default()).writes(&state) != Answer::Yes
             }
         }
@@ -335,9 +311,7 @@ impl<'a> Records<'a> {
 
     /// Returns true if the request can have created the records of `revision`.
     pub fn can_have_created(&self, request: &WriteRequest<'a>, revision: i64) -> bool {
-        let first = self
-            .records
-            .partition_point(|record| record.key.revision.main < revision);
+        let first = self.records.partition_point(|record| record.key.revision.main < revision);
         let mut records = self
             .records
             .iter()
@@ -354,10 +328,7 @@ impl<'a> Records<'a> {
         let evaluation = self.evaluate(txn, revision - 1);
         evaluation.is_accepted != Answer::No
             && records.all(|record| {
-                evaluation
-                    .actions
-                    .iter()
-                    .any(|chosen| can_create(chosen.action, record))
+                evaluation.actions.iter().any(|chosen| can_create(chosen.action, record))
             })
     }
 }
@@ -449,9 +420,7 @@ impl<'a> LaterChanges<'a> {
             Request::Revoke(id) => (id, false),
             _ => return None,
         };
-        self.leases
-            .insert(id)
-            .then_some(FinalLease { id, must_exist })
+        self.leases.insert(id).then_some(FinalLease { id, must_exist })
     }
 
     fn may_have_changed(&self, key: &[u8]) -> bool {
@@ -464,9 +433,9 @@ impl<'a> LaterChanges<'a> {
     pub fn is_contradicted(&self, records: &Records<'a>, request: &WriteRequest<'a>) -> bool {
         match request {
             WriteRequest::Txn(txn) => self.is_txn_contradicted(records, txn),
-            WriteRequest::Revoke(lease) => records
-                .attached_keys(*lease, FINAL)
-                .any(|key| !self.may_have_changed(key)),
+            WriteRequest::Revoke(lease) => {
+                records.attached_keys(*lease, FINAL).any(|key| !self.may_have_changed(key))
+            }
         }
     }
 
@@ -476,14 +445,10 @@ impl<'a> LaterChanges<'a> {
             [Operation::Delete(range)] => range.key,
             _ => return false,
         };
-        let compares_only_key = txn
-            .comparisons
-            .iter()
-            .all(|compare| compare.keys == KeyRange::one(key));
-        let failure_only_reads = txn
-            .failure
-            .iter()
-            .all(|operation| matches!(operation, Operation::Read(_)));
+        let compares_only_key =
+            txn.comparisons.iter().all(|compare| compare.keys == KeyRange::one(key));
+        let failure_only_reads =
+            txn.failure.iter().all(|operation| matches!(operation, Operation::Read(_)));
         if !compares_only_key || !failure_only_reads {
             return false;
         }
@@ -507,9 +472,9 @@ impl<'a> LaterChanges<'a> {
             }
             // A range deletion also removes the compared key, so after comparisons the final state
             // does not tell which branch ran.
-            Action::Delete(range) if !has_comparisons || range.end.is_empty() => records
-                .live_keys(range, FINAL)
-                .any(|key| !self.may_have_changed(key)),
+            Action::Delete(range) if !has_comparisons || range.end.is_empty() => {
+                records.live_keys(range, FINAL).any(|key| !self.may_have_changed(key))
+            }
             _ => false,
         }
     }
@@ -626,14 +591,10 @@ pub fn find_changed<'a>(
             || applied.is_some_and(|state| attempts.has_succeeded(matched, state, &witnesses))
                 && attempts.is_value_missing(matched, records)
     };
-    let changed = matches
-        .iter()
-        .filter(|matched| !matched.is_equal())
-        .filter(is_written_by_wal)
-        .map(|matched| ChangedValue {
-            record: matched.record.key,
-            entry: matched.attempt.index,
-        });
+    let changed =
+        matches.iter().filter(|matched| !matched.is_equal()).filter(is_written_by_wal).map(
+            |matched| ChangedValue { record: matched.record.key, entry: matched.attempt.index },
+        );
     changed.collect()
 }
 
@@ -681,15 +642,12 @@ impl<'a> Attempts<'a> {
                 self.ignoring_value.entry(put.key).or_default().push(index);
             }
             Operation::Put(put) => {
-                self.by_length
-                    .entry((put.key, put.value.len()))
-                    .or_default()
-                    .push(Attempt {
-                        index,
-                        value: put.value,
-                        can_witness,
-                        is_unconditional: is_plain && put.lease == 0 && !put.ignore_lease,
-                    });
+                self.by_length.entry((put.key, put.value.len())).or_default().push(Attempt {
+                    index,
+                    value: put.value,
+                    can_witness,
+                    is_unconditional: is_plain && put.lease == 0 && !put.ignore_lease,
+                });
                 *self.visits_left.get_mut() += VISITS_PER_PUT;
             }
             _ => {}
@@ -704,9 +662,7 @@ impl<'a> Attempts<'a> {
     }
 
     fn with_same_length(&self, record: &Record<'a>) -> &[Attempt<'a>] {
-        self.by_length
-            .get(&(record.kv.key, record.kv.value.len()))
-            .map_or(&[], Vec::as_slice)
+        self.by_length.get(&(record.kv.key, record.kv.value.len())).map_or(&[], Vec::as_slice)
     }
 
     /// Matches `records` with puts, newest first, and stops at a record that no put can have
@@ -720,11 +676,7 @@ impl<'a> Attempts<'a> {
         // The entry and the revision of the last match. One entry creates one revision.
         let mut matched_index = u64::MAX;
         let mut matched_revision = i64::MAX;
-        for &record in records
-            .iter()
-            .rev()
-            .filter(|stored| !stored.key.is_tombstone)
-        {
+        for &record in records.iter().rev().filter(|stored| !stored.key.is_tombstone) {
             let main = record.key.revision.main;
             if last_foreign_revision.is_some_and(|foreign| main <= foreign) {
                 return (matches, false);
@@ -732,20 +684,18 @@ impl<'a> Attempts<'a> {
             let is_available = |index: u64| {
                 index < matched_index || index == matched_index && main == matched_revision
             };
-            let attempts = leading(self.with_same_length(&record), |attempt| {
-                is_available(attempt.index)
-            });
+            let attempts =
+                leading(self.with_same_length(&record), |attempt| is_available(attempt.index));
             let equal_attempt = attempts
                 .iter()
                 .rev()
                 .take_while(|_| self.try_visit())
                 .find(|attempt| attempt.value == record.kv.value);
             // The raft index of the last put with `ignore_value`, which copies the previous value.
-            let copying_index = self.ignoring_value.get(record.kv.key).and_then(|indexes| {
-                leading(indexes, |&index| is_available(index))
-                    .last()
-                    .copied()
-            });
+            let copying_index = self
+                .ignoring_value
+                .get(record.kv.key)
+                .and_then(|indexes| leading(indexes, |&index| is_available(index)).last().copied());
             let attempt = equal_attempt.or(attempts.last());
             let is_cut_short = equal_attempt.is_none() && self.visits_left.get() == 0;
             if is_cut_short || attempt.is_none() && copying_index.is_none() {
@@ -757,11 +707,7 @@ impl<'a> Attempts<'a> {
                 matched_revision = main;
             }
             if let Some(&attempt) = attempt {
-                matches.push(Match {
-                    record,
-                    attempt,
-                    may_be_copy: copying_index.is_some(),
-                });
+                matches.push(Match { record, attempt, may_be_copy: copying_index.is_some() });
             }
         }
         (matches, last_foreign_revision.is_none())

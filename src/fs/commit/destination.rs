@@ -49,9 +49,9 @@ impl Destination {
         };
         Ok(match self {
             Destination::DryRun => Destination::DryRun,
-            Destination::Database { backup } => Destination::Database {
-                backup: resolve_backup(backup)?,
-            },
+            Destination::Database { backup } => {
+                Destination::Database { backup: resolve_backup(backup)? }
+            }
             Destination::Output { file, backup } => {
                 let file = resolve_new(file, NewFileOption::Output, database, point)?;
                 let backup = resolve_backup(backup)?;

@@ -97,10 +97,9 @@ pub(in crate::fs) const FINISH_WRITE: &str = "finish the write";
 pub fn may_be_written(path: &Path, e: &CommitError) -> Failure {
     let shown = path.maybe_quote();
     let (is_panic, space) = match e {
-        CommitError::Unknown {
-            why: Error::Io { doing, source },
-            ..
-        } => (doing == FINISH_WRITE, space_advice(source)),
+        CommitError::Unknown { why: Error::Io { doing, source }, .. } => {
+            (doing == FINISH_WRITE, space_advice(source))
+        }
         _ => (false, None),
     };
     let (first, kind) = if e.is_committed() || is_panic {

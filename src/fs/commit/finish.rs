@@ -260,12 +260,8 @@ fn discard(store: &Store) -> CommitReport {
 /// Commits the staged edits, and reports.
 pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
     // `Store::commit` handles a panic itself once it has begun to write.
-    let result = catch_panic(|| store.commit(policy)).unwrap_or_else(|panic| {
-        Err(Failure::new(
-            panic,
-            "The state before the commit is intact.",
-        ))
-    });
+    let result = catch_panic(|| store.commit(policy))
+        .unwrap_or_else(|panic| Err(Failure::new(panic, "The state before the commit is intact.")));
     let mut undo = None;
     let mut report = match result {
         Ok(None) => {
@@ -273,10 +269,7 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
                 Some(_) => " more",
                 None => "",
             };
-            CommitReport::done(format!(
-                "nothing{more} to commit, {}",
-                describe_target(store)
-            ))
+            CommitReport::done(format!("nothing{more} to commit, {}", describe_target(store)))
         }
         Ok(Some(outcome)) => {
             let text = describe_outcome(&outcome, store.target(), store.path());
@@ -330,24 +323,14 @@ fn describe_key_space(keys: &KeyStats) -> String {
     } else {
         String::new()
     };
-    let changes = [
-        (keys.added, "added"),
-        (keys.changed, "changed"),
-        (keys.deleted, "deleted"),
-    ];
+    let changes = [(keys.added, "added"), (keys.changed, "changed"), (keys.deleted, "deleted")];
     let changes = list_counts(None, changes).unwrap_or_else(|| "unchanged".to_owned());
     format!("{program} keys: {changes}, {revisions}{compacts}")
 }
 
 fn describe_outcome(outcome: &CommitOutcome, target: &Path, database: &Path) -> String {
-    let CommitOutcome {
-        txid, stats, keys, ..
-    } = outcome;
-    let done = if outcome.dry {
-        "dry run: would commit"
-    } else {
-        "committed"
-    };
+    let CommitOutcome { txid, stats, keys, .. } = outcome;
+    let done = if outcome.dry { "dry run: would commit" } else { "committed" };
     let copy = if target == database {
         String::new()
     } else {
@@ -369,15 +352,8 @@ fn describe_outcome(outcome: &CommitOutcome, target: &Path, database: &Path) -> 
         list_counts(Some("bucket"), buckets),
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
-    let changes = if parts.is_empty() {
-        "no key changed".to_owned()
-    } else {
-        parts.join("; ")
-    };
-    format!(
-        "{done} transaction {txid} to {}{copy}: {changes}",
-        target.maybe_quote()
-    )
+    let changes = if parts.is_empty() { "no key changed".to_owned() } else { parts.join("; ") };
+    format!("{done} transaction {txid} to {}{copy}: {changes}", target.maybe_quote())
 }
 
 // Saves the edits that could not be committed at the end of a mount in a copy of the database.
@@ -399,11 +375,8 @@ impl Store {
         let name = side_file::name("", target.file_name()?, &suffix);
         let written = self.written.lock();
         // The temporary directories may be on another disk, if this one is full or failing.
-        let directories = [
-            target.parent()?.to_owned(),
-            std::env::temp_dir(),
-            PathBuf::from("/var/tmp"),
-        ];
+        let directories =
+            [target.parent()?.to_owned(), std::env::temp_dir(), PathBuf::from("/var/tmp")];
         for directory in directories {
             let path = directory.join(&name);
             let lost_files = FileSet::default();
@@ -437,32 +410,14 @@ mod tests {
 
     #[test]
     fn the_report_leaves_out_counts_of_zero() {
-        let stats = Stats {
-            keys_changed: 1,
-            keys_deleted: 2,
-            ..Stats::default()
-        };
-        let outcome = CommitOutcome {
-            txid: 1234,
-            stats,
-            keys: None,
-            ..CommitOutcome::default()
-        };
+        let stats = Stats { keys_changed: 1, keys_deleted: 2, ..Stats::default() };
+        let outcome = CommitOutcome { txid: 1234, stats, keys: None, ..CommitOutcome::default() };
         assert_eq!(
             describe_outcome(&outcome, Path::new("/db"), Path::new("/db")),
             "committed transaction 1234 to /db: 1 key changed, 2 deleted"
         );
-        let stats = Stats {
-            keys_added: 1,
-            buckets_added: 1,
-            ..Stats::default()
-        };
-        let outcome = CommitOutcome {
-            txid: 1,
-            stats,
-            keys: None,
-            ..CommitOutcome::default()
-        };
+        let stats = Stats { keys_added: 1, buckets_added: 1, ..Stats::default() };
+        let outcome = CommitOutcome { txid: 1, stats, keys: None, ..CommitOutcome::default() };
         assert_eq!(
             describe_outcome(&outcome, Path::new("/db"), Path::new("/db")),
             "committed transaction 1 to /db: 1 key added; 1 bucket added"

@@ -95,15 +95,8 @@ mod tests {
     use crate::bolt::Meta;
 
     fn record(txid: u64) -> [u8; META_LEN] {
-        let meta = Meta {
-            page_size: 4096,
-            flags: 0,
-            root: 3,
-            sequence: 0,
-            freelist: 2,
-            hwm: 4,
-            txid,
-        };
+        let meta =
+            Meta { page_size: 4096, flags: 0, root: 3, sequence: 0, freelist: 2, hwm: 4, txid };
         *meta.to_page(0)[HEADER..].first_chunk().unwrap()
     }
 
@@ -115,11 +108,7 @@ mod tests {
                 for (other, is_older) in [(txid - 1, true), (txid + 1, false)] {
                     let mut record = record(other);
                     record[bit / 8] ^= 1 << (bit % 8);
-                    assert_eq!(
-                        is_previous_meta(&record, txid),
-                        is_older,
-                        "{txid} {other} {bit}"
-                    );
+                    assert_eq!(is_previous_meta(&record, txid), is_older, "{txid} {other} {bit}");
                 }
             }
             assert!(!is_previous_meta(&[0; META_LEN], txid));

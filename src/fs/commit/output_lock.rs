@@ -48,9 +48,7 @@ pub fn claim(path: &Path) -> Result<Option<OutputLock>> {
     for _ in 0..ATTEMPTS {
         match socket_name(path).and_then(|name| UnixListener::bind_addr(&name)) {
             Ok(listener) => {
-                return Ok(Some(OutputLock {
-                    _listener: listener,
-                }));
+                return Ok(Some(OutputLock { _listener: listener }));
             }
             Err(e) if e.kind() == io::ErrorKind::AddrInUse => thread::sleep(RETRY_AFTER),
             Err(e) => {

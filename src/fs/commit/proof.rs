@@ -172,13 +172,7 @@ impl<'a> VerifyingDisk<'a> {
         extra_check: &'a ExtraCheck<'a>,
         progress: &'a Progress,
     ) -> VerifyingDisk<'a> {
-        VerifyingDisk {
-            disk,
-            extra_check,
-            progress,
-            mounted: None,
-            state: Mutex::default(),
-        }
+        VerifyingDisk { disk, extra_check, progress, mounted: None, state: Mutex::default() }
     }
 
     /// Wraps a file with the state `base`, whose check returned `report`.
@@ -206,10 +200,8 @@ impl<'a> VerifyingDisk<'a> {
         let mut verifying = VerifyingDisk::over(disk, base, report, &accept_all, progress);
         verifying.mounted = Some(Mounted { base, report });
         if let Some(prior) = prior {
-            let committed = ProtectedState {
-                meta: prior.meta,
-                pages: PageSet::clone(prior.pages()),
-            };
+            let committed =
+                ProtectedState { meta: prior.meta, pages: PageSet::clone(prior.pages()) };
             verifying.state.lock().protected.push(committed);
         }
         verifying
@@ -274,10 +266,9 @@ impl<'a> VerifyingDisk<'a> {
         let new_state = Snapshot::as_if(self.disk.map()?, *meta, slot);
         let verified = new_state.and_then(|new_state| match self.mounted {
             Some(mounted) => mounted.verify_changes(&new_state, state.written_bytes),
-            None => Ok(ProtectedState::new(
-                meta,
-                &prove(&new_state, self.extra_check, self.progress)?,
-            )),
+            None => {
+                Ok(ProtectedState::new(meta, &prove(&new_state, self.extra_check, self.progress)?))
+            }
         });
         match verified {
             Ok(verified) => state.next = Some(verified),
@@ -396,10 +387,7 @@ mod tests {
 
         let used = base.meta().root;
         let why = refusal_text(disk.write_all_at(&[0; 64], used * size));
-        assert!(
-            why.contains(&format!("page {used} is still in use")),
-            "{why}"
-        );
+        assert!(why.contains(&format!("page {used} is still in use")), "{why}");
 
         // The root points to a page that was never written.
         let next = Meta {

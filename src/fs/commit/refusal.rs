@@ -37,11 +37,7 @@ impl Store {
         {
             return Some(refusal);
         }
-        if policy.strict {
-            self.strict_refusal(staged)
-        } else {
-            None
-        }
+        if policy.strict { self.strict_refusal(staged) } else { None }
     }
 
     /// Returns the description of the damage that a user at a terminal must confirm. Returns `None`
@@ -110,9 +106,8 @@ impl Store {
             return None;
         }
         // After an error, the commit reports the corruption and its location.
-        let collected = self
-            .collect_matching(staged, Warning::is_refusal, NoteCollector::default())
-            .ok()?;
+        let collected =
+            self.collect_matching(staged, Warning::is_refusal, NoteCollector::default()).ok()?;
         if collected.damage_count() == 0 {
             return None;
         }
@@ -125,11 +120,7 @@ impl Store {
 
     fn strict_refusal(&self, staged: &StagedSnapshot) -> Option<Failure> {
         let database = &self.vfs.options().about.database;
-        let place = if self.policy.strict {
-            " in a mount"
-        } else {
-            ""
-        };
+        let place = if self.policy.strict { " in a mount" } else { "" };
         match self.collect_damage(staged) {
             Ok(collected) if collected.damage_count() == 0 => None,
             Ok(collected) => Some(Failure::with_lines(
@@ -138,10 +129,7 @@ impl Store {
                     plural::count(collected.damage_count(), "change"),
                     self.damage_list(&collected, self.live_mount_point())
                 ),
-                [
-                    "Fix the edits.".to_owned(),
-                    format!("Or commit them{place} without --strict."),
-                ],
+                ["Fix the edits.".to_owned(), format!("Or commit them{place} without --strict.")],
             )),
             Err(e) => Some(Failure::new(
                 format!("--strict commits nothing that cannot be inspected: {e}"),

@@ -31,18 +31,12 @@ pub struct CommitReport {
 impl CommitReport {
     /// Reports success.
     pub fn done(message: impl Into<Message>) -> CommitReport {
-        CommitReport {
-            failed: false,
-            message: message.into(),
-        }
+        CommitReport { failed: false, message: message.into() }
     }
 
     /// Reports a failed commit.
     pub fn failed(message: impl Into<Message>) -> CommitReport {
-        CommitReport {
-            failed: true,
-            message: message.into(),
-        }
+        CommitReport { failed: true, message: message.into() }
     }
 
     /// Returns the exit status for this report.
@@ -142,10 +136,10 @@ impl NoteCollector {
             Some(Class::Note) => {
                 self.notes.add(pending);
                 for short in pending.short_warnings() {
-                    let kind = self.kinds.entry(short).or_insert_with(|| NoteKind {
-                        first_path: pending.shown_path(),
-                        count: 0,
-                    });
+                    let kind = self
+                        .kinds
+                        .entry(short)
+                        .or_insert_with(|| NoteKind { first_path: pending.shown_path(), count: 0 });
                     kind.count += 1;
                 }
             }
@@ -182,28 +176,17 @@ impl NoteCollector {
     /// Returns the notes for a commit to the database that `info` describes. `mount_point` is
     /// given if the mount continues.
     pub fn finish(self, info: &MountInfo, mount_point: Option<&str>) -> CommitNotes {
-        let mut notes: Vec<_> = self
-            .warnings()
-            .into_iter()
-            .map(|line| format!("{WARNING}{line}"))
-            .collect();
+        let mut notes: Vec<_> =
+            self.warnings().into_iter().map(|line| format!("{WARNING}{line}")).collect();
         notes.extend(self.sequence_advice(|bucket, id| {
             sequence_fix_after_commit(info, mount_point, bucket, id)
         }));
         let cautions = self.cautions.lines.clone();
-        notes.extend(append_omitted_count(
-            cautions,
-            self.cautions.count,
-            "a note",
-        ));
+        notes.extend(append_omitted_count(cautions, self.cautions.count, "a note"));
         if let Some(note) = self.storage_note() {
             notes.push(note);
         }
-        CommitNotes {
-            notes,
-            has_damage: self.damage_count() > 0,
-            stats_since_last_commit: None,
-        }
+        CommitNotes { notes, has_damage: self.damage_count() > 0, stats_since_last_commit: None }
     }
 
     fn warnings(&self) -> Vec<String> {
@@ -239,10 +222,7 @@ impl NoteCollector {
             more => format!("{short} ({} and {more} more)", kind.first_path),
         });
         let kinds = kinds.collect::<Vec<_>>().join("; ");
-        Some(format!(
-            "how {} values are stored: {kinds}",
-            self.notes.count
-        ))
+        Some(format!("how {} values are stored: {kinds}", self.notes.count))
     }
 }
 
@@ -306,11 +286,7 @@ fn setfattr_command(directory: &Path, id: u64) -> String {
 /// Returns the note for a commit that succeeded although its changes could not be inspected.
 pub fn inspection_failed(why: &str) -> CommitNotes {
     let note = format!("the edits could not be checked for damage ({why})");
-    CommitNotes {
-        notes: vec![note],
-        has_damage: false,
-        stats_since_last_commit: None,
-    }
+    CommitNotes { notes: vec![note], has_damage: false, stats_since_last_commit: None }
 }
 
 /// Returns the note for edits to the key space of a cluster with several `members`. Some of them
@@ -332,9 +308,7 @@ pub fn startup_error(program: &dyn Program, before: &Snapshot, now: &Snapshot) -
     let StartupError { path, why } = program.find_startup_error(now)?;
     let place = name::path(path.iter().map(Vec::as_slice));
     let title = program.title();
-    Some(format!(
-        "{title} can no longer start from this database: {place}: {why}"
-    ))
+    Some(format!("{title} can no longer start from this database: {place}: {why}"))
 }
 
 /// Returns the note on `count` pages that damage keeps out of the freelist; `None` for 0.
@@ -409,15 +383,12 @@ impl Store {
     /// changes since the last one.
     pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
         let mut collector = NoteCollector::with_damage(&self.known_damage.lock());
-        let survey_result = self
-            .vfs
-            .survey_at(staged, &mut |change| collector.add(&change.pending));
+        let survey_result =
+            self.vfs.survey_at(staged, &mut |change| collector.add(&change.pending));
         let mut commit_notes = collector.finish(&self.vfs.options().about, self.live_mount_point());
         match survey_result {
             Ok(stats) => commit_notes.stats_since_last_commit = stats,
-            Err(e) => commit_notes
-                .notes
-                .extend(inspection_failed(&e.to_string()).notes),
+            Err(e) => commit_notes.notes.extend(inspection_failed(&e.to_string()).notes),
         }
         commit_notes
     }

@@ -69,17 +69,11 @@ pub struct CommitPolicy {
 
 impl CommitPolicy {
     /// `--force` alone.
-    pub const FORCE: CommitPolicy = CommitPolicy {
-        force: true,
-        strict: false,
-    };
+    pub const FORCE: CommitPolicy = CommitPolicy { force: true, strict: false };
 
     /// Returns the policy with the options of both.
     pub fn union(self, other: CommitPolicy) -> CommitPolicy {
-        CommitPolicy {
-            force: self.force || other.force,
-            strict: self.strict || other.strict,
-        }
+        CommitPolicy { force: self.force || other.force, strict: self.strict || other.strict }
     }
 
     /// Returns true if neither option decides about damage, so that a user at a terminal is asked.

@@ -127,11 +127,7 @@ impl Store {
         thread::scope(|scope| {
             let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
             let outcome = self.write(committing);
-            let CommitNotes {
-                notes,
-                has_damage,
-                stats_since_last_commit,
-            } = match surveyor {
+            let CommitNotes { notes, has_damage, stats_since_last_commit } = match surveyor {
                 Ok(surveyor) => surveyor
                     .join()
                     .unwrap_or_else(|panic| report::inspection_failed(panic_message::of(&*panic))),
@@ -203,14 +199,8 @@ impl Store {
             notes.push(note);
         }
 
-        let outcome = CommitOutcome {
-            txid: committed.meta.txid,
-            stats,
-            keys,
-            notes,
-            undo: None,
-            dry,
-        };
+        let outcome =
+            CommitOutcome { txid: committed.meta.txid, stats, keys, notes, undo: None, dry };
         if !dry {
             written.prior = Some(committed);
         }
@@ -279,10 +269,7 @@ impl Store {
                 }
                 options.before_meta.map_or(Ok(()), |record| record(meta))
             };
-            let options = CommitOptions {
-                before_meta: Some(&before_meta),
-                ..options
-            };
+            let options = CommitOptions { before_meta: Some(&before_meta), ..options };
             committing.commit(disk, |disk, base, changes| {
                 self.publish(Target::InPlace(&self.base), || {
                     writer::commit(disk, base, prior, changes, &options)
@@ -323,28 +310,17 @@ impl Store {
         let mounted_len = self.vfs.snapshot().file_len();
         let new = copy::start(source, path, mounted_len, &self.progress)?;
         let copy = new.file.clone();
-        let model = Model {
-            file: source.file(),
-            trailer: self.trailer(),
-            placement,
-        };
+        let model = Model { file: source.file(), trailer: self.trailer(), placement };
         let target = Target::Copy(new, model);
         let prior = written.prior.as_ref();
         let committed = self.write_verified(&copy, prior, |disk, options| match edits {
             EditsInCopy::Commit(committing) => committing.commit(disk, |disk, base, changes| {
-                self.publish(target, || {
-                    writer::commit(disk, base, prior, changes, &options)
-                })
+                self.publish(target, || writer::commit(disk, base, prior, changes, &options))
             }),
             EditsInCopy::Rescue(lost) => {
-                let options = CommitOptions {
-                    before_meta: None,
-                    ..options
-                };
+                let options = CommitOptions { before_meta: None, ..options };
                 self.vfs.copy(disk, Some(lost), |disk, base, changes| {
-                    self.publish(target, || {
-                        writer::commit(disk, base, prior, changes, &options)
-                    })
+                    self.publish(target, || writer::commit(disk, base, prior, changes, &options))
                 })
             }
         })?;

@@ -123,10 +123,7 @@ impl<'a> DryRunDisk<'a> {
     pub fn new(file: &'a DbFile) -> io::Result<DryRunDisk<'a>> {
         let len = file.size()?;
         let blocks = BTreeMap::new();
-        Ok(DryRunDisk {
-            file,
-            state: Mutex::new(State { len, blocks }),
-        })
+        Ok(DryRunDisk { file, state: Mutex::new(State { len, blocks }) })
     }
 
     /// Reads a block of the file. Bytes past its end read as zeros.
@@ -159,10 +156,7 @@ fn split_into_blocks(offset: u64, len: usize) -> impl Iterator<Item = Piece> {
         let count = left.min(BLOCK - start);
         at += count as u64;
         left -= count;
-        (count > 0).then_some(Piece {
-            block,
-            bytes: start..start + count,
-        })
+        (count > 0).then_some(Piece { block, bytes: start..start + count })
     })
 }
 
@@ -248,15 +242,8 @@ impl<'a, F: FnMut(u64, u64) -> io::Result<()>> ProgressDisk<'a, F> {
     /// Wraps `disk`. After each write, `on_write` receives the bytes written so far and
     /// `total_bytes`.
     pub fn new(disk: &'a dyn Disk, total_bytes: u64, on_write: F) -> ProgressDisk<'a, F> {
-        let counter = Mutex::new(Counter {
-            written_bytes: 0,
-            on_write,
-        });
-        ProgressDisk {
-            disk,
-            total_bytes,
-            counter,
-        }
+        let counter = Mutex::new(Counter { written_bytes: 0, on_write });
+        ProgressDisk { disk, total_bytes, counter }
     }
 }
 
@@ -271,10 +258,7 @@ impl<F: FnMut(u64, u64) -> io::Result<()> + Send> Disk for ProgressDisk<'_, F> {
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.disk.write_all_at(buf, offset)?;
-        let Counter {
-            written_bytes,
-            on_write,
-        } = &mut *self.counter.lock();
+        let Counter { written_bytes, on_write } = &mut *self.counter.lock();
         *written_bytes = written_bytes.saturating_add(buf.len() as u64);
         on_write(*written_bytes, self.total_bytes)
     }
@@ -317,10 +301,7 @@ mod tests {
 
     fn commit_and_panic(file: &DbFile) -> Result<(Meta, ()), CommitError> {
         let base = Snapshot::open(file.map().unwrap(), OpenOptions::default()).unwrap();
-        let changes = Changes {
-            edits: Box::new(std::iter::empty()),
-            moved: Default::default(),
-        };
+        let changes = Changes { edits: Box::new(std::iter::empty()), moved: Default::default() };
         commit(file, &base, None, changes, &CommitOptions::default()).unwrap();
         panic!("after the meta page")
     }

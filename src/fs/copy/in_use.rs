@@ -86,9 +86,7 @@ pub fn take(
 
     let map = database::map(&file)?;
     let cannot_use = |e| unusable(path, &map, None, &e);
-    let page_size = Metas::find(&map)
-        .map_err(|e| cannot_use(e.into()))?
-        .page_size;
+    let page_size = Metas::find(&map).map_err(|e| cannot_use(e.into()))?.page_size;
     let progress = Progress::shown(path);
     let doubts = Doubts::about(path);
     let trailer = if is_idle {
@@ -117,21 +115,13 @@ pub fn take(
         let what = format!("{} was replaced while it was copied", path.maybe_quote());
         return Err(Failure::new(what, "There is no copy. Try again."));
     }
-    copied
-        .verify(&doubts)
-        .map_err(|e| damaged_failure(path, &e))?;
+    copied.verify(&doubts).map_err(|e| damaged_failure(path, &e))?;
     let how = if is_idle {
         "nobody was writing to it".to_owned()
     } else {
         describe_consistency(&copied, pause)
     };
-    Ok(VerifiedCopy {
-        source: file,
-        copied,
-        how,
-        trailer,
-        doubts,
-    })
+    Ok(VerifiedCopy { source: file, copied, how, trailer, doubts })
 }
 
 /// Says why the copy of a database in use is consistent. `pause` has the names of the processes
@@ -145,10 +135,7 @@ fn describe_consistency(copied: &LiveCopy, pause: Option<(String, Duration)>) ->
     } else if copied.tries == 1 {
         "no commit ended while it was copied".to_owned()
     } else {
-        format!(
-            "no commit ended while it was copied, at try {}",
-            copied.tries
-        )
+        format!("no commit ended while it was copied, at try {}", copied.tries)
     }
 }
 
@@ -162,9 +149,7 @@ fn try_lock(file: &DbFile, writers: Writers, patience: Duration) -> Result<Lock>
             return Ok(Lock::Taken);
         }
         if writers == Writers::LeaveRunning {
-            return Ok(Lock::Busy {
-                to_freeze: Vec::new(),
-            });
+            return Ok(Lock::Busy { to_freeze: Vec::new() });
         }
         let mut holders = lock::holders_of(file);
         if !holders.is_empty() {
@@ -199,9 +184,7 @@ fn freeze_holders(holders: &[u32]) -> Result<Option<(String, Frozen)>> {
     if holders.is_empty() {
         return Ok(None);
     }
-    let labels = holders
-        .iter()
-        .map(|&pid| format!("{} (pid {pid})", procfs::name(pid)));
+    let labels = holders.iter().map(|&pid| format!("{} (pid {pid})", procfs::name(pid)));
     let names = labels.collect::<Vec<_>>().join(", ");
     match Frozen::new(&holders) {
         Ok(frozen) => Ok(Some((names, frozen))),
@@ -226,19 +209,11 @@ pub fn open_copy(path: &Path, patience: Duration) -> Result<StandIn> {
         .stand_in_for(&verified.source)
         .map_err(|e| copy::failed(&place, &e.into()))?;
     let map = copy.map().map_err(|e| Error::io("map the copy", e));
-    let snapshot = map
-        .and_then(|map| open_snapshot(&map))
-        .map_err(|e| copy::failed(&place, &e.into()))?;
+    let snapshot =
+        map.and_then(|map| open_snapshot(&map)).map_err(|e| copy::failed(&place, &e.into()))?;
     // Reopened without the lock, so that applications can use the database.
     let original = database::open_file(path, OpenMode::Read)?;
-    Ok(StandIn {
-        original,
-        copy: OpenDatabase {
-            file: copy,
-            snapshot,
-        },
-        doubts: verified.doubts,
-    })
+    Ok(StandIn { original, copy: OpenDatabase { file: copy, snapshot }, doubts: verified.doubts })
 }
 
 fn open_snapshot(map: &Map) -> std::result::Result<Snapshot, Error> {
@@ -355,24 +330,14 @@ pub fn copy_live(
 ) -> Result<LiveCopy, CopyError> {
     let new = copy::start_empty(place)?;
     if let Some(meta) = try_reflink(file, page_size, &new.file)? {
-        return Ok(LiveCopy {
-            new,
-            meta,
-            tries: 1,
-            is_clone: true,
-        });
+        return Ok(LiveCopy { new, meta, tries: 1, is_clone: true });
     }
     let started = Instant::now();
     let mut tries = 0;
     loop {
         tries += 1;
         if let Some(meta) = try_copy(file, page_size, &new.file, progress)? {
-            return Ok(LiveCopy {
-                new,
-                meta,
-                tries,
-                is_clone: false,
-            });
+            return Ok(LiveCopy { new, meta, tries, is_clone: false });
         }
         if started.elapsed() >= patience {
             return Err(CopyError::TooFast(tries));
@@ -389,9 +354,7 @@ fn try_reflink(file: &DbFile, page_size: u32, copy: &DbFile) -> Result<Option<Me
     }
     let metas = read_metas(copy, page_size).map_err(|e| Error::io("read the copy", e))?;
     let (slot, meta) = current_meta(&metas, page_size).ok_or(OpenError::Checksum)?;
-    let len = meta
-        .bytes_in_use()
-        .ok_or(OpenError::HighWaterMark(meta.hwm))?;
+    let len = meta.bytes_in_use().ok_or(OpenError::HighWaterMark(meta.hwm))?;
     if copy.size().map_err(write_error)? > len {
         copy.set_len(len).map_err(write_error)?;
     }
@@ -406,20 +369,14 @@ fn current_meta(records: &RawMetas, page_size: u32) -> Option<(u8, Meta)> {
         meta if meta.page_size == page_size => Ok(meta),
         _ => Err(MetaError::Magic),
     };
-    let metas = Metas {
-        page_size,
-        slots: [read(&records[0]), read(&records[1])],
-    };
+    let metas = Metas { page_size, slots: [read(&records[0]), read(&records[1])] };
     let slot = metas.current()?;
     Some((slot, metas.get(slot)?))
 }
 
 /// Points both meta pages at the state of `meta`: the previous state may be partly overwritten.
 fn point_metas_at(copy: &DbFile, slot: u8, meta: Meta) -> io::Result<()> {
-    let older = Meta {
-        txid: meta.txid.saturating_sub(1),
-        ..meta
-    };
+    let older = Meta { txid: meta.txid.saturating_sub(1), ..meta };
     for (slot, meta) in [(slot, meta), (1 - slot.min(1), older)] {
         let offset = u64::from(slot) * u64::from(meta.page_size);
         copy.write_all_at(&meta.to_page(slot), offset)?;
@@ -445,9 +402,7 @@ fn try_copy(
             Ok(None)
         };
     };
-    let len = meta
-        .bytes_in_use()
-        .ok_or(OpenError::HighWaterMark(meta.hwm))?;
+    let len = meta.bytes_in_use().ok_or(OpenError::HighWaterMark(meta.hwm))?;
 
     copy.set_len(0).map_err(write_error)?;
     let readable_len = file.size().map_err(read_error)?.min(len);
@@ -459,21 +414,15 @@ fn try_copy(
         blocks::next_data(file.file(), offset, readable_len).map_err(read_error)?
     {
         let start = data.start;
-        let chunk_len = usize::try_from(data.end - start)
-            .unwrap_or(CHUNK_LEN)
-            .min(CHUNK_LEN);
-        let read_len = file
-            .file()
-            .read_at(&mut chunk[..chunk_len], start)
-            .map_err(read_error)?;
+        let chunk_len = usize::try_from(data.end - start).unwrap_or(CHUNK_LEN).min(CHUNK_LEN);
+        let read_len = file.file().read_at(&mut chunk[..chunk_len], start).map_err(read_error)?;
         if read_metas(file, page_size).map_err(read_error)? != metas_before {
             return Ok(None);
         }
         if read_len == 0 {
             break; // The file is truncated, which `verify` reports.
         }
-        copy.write_all_at(&chunk[..read_len], start)
-            .map_err(write_error)?;
+        copy.write_all_at(&chunk[..read_len], start).map_err(write_error)?;
         offset = start + read_len as u64;
         show_progress(offset, len);
     }
@@ -508,8 +457,7 @@ impl LiveCopy {
         // A truncated copy must fail to open before the padding below can hide the truncation.
         drop(open()?);
         let len = copy.size().map_err(|e| Error::io("read the copy", e))?;
-        copy.set_len(len.max(MIN_FILE))
-            .map_err(|e| Error::io("write the copy", e))?;
+        copy.set_len(len.max(MIN_FILE)).map_err(|e| Error::io("write the copy", e))?;
         require_sound(&doubts.check(&open()?, &Progress::default()))
     }
 }

@@ -68,11 +68,7 @@ impl SalvageLosses {
             1 => Some(format!("1 {one}")),
             n => Some(format!("{n} {many}")),
         };
-        let refilled_parts = self
-            .missing
-            .iter()
-            .filter(|part| part.found.is_some())
-            .count();
+        let refilled_parts = self.missing.iter().filter(|part| part.found.is_some()).count();
         let unfilled = self.missing.iter().filter(|part| part.found.is_none());
         let outdated_parts = unfilled.filter(|part| part.records > 0).count();
         let strays = self.strays.iter().filter(|stray| stray.kind != Kind::Free);
@@ -82,11 +78,7 @@ impl SalvageLosses {
                 "part is missing",
                 "parts are missing",
             ),
-            count(
-                outdated_parts,
-                "part has older content",
-                "parts have older content",
-            ),
+            count(outdated_parts, "part has older content", "parts have older content"),
             count(refilled_parts, "gap was refilled", "gaps were refilled"),
             count(
                 strays.count(),
@@ -133,9 +125,7 @@ pub fn salvage(
     let tick = progress.each(Phase::Searching, pages.saturating_mul(4));
     // Only a state that a meta page names can be examined for lost writes.
     let meta_state = start.slot.and_then(|slot| open_slot(&map, slot));
-    let owner = meta_state
-        .as_ref()
-        .and_then(|state| program.owns(state).then_some(program));
+    let owner = meta_state.as_ref().and_then(|state| program.owns(state).then_some(program));
     let examination = meta_state.as_ref().map(|state| {
         let doubts = Doubts::without_advice(path);
         doubts.add_from_metas(state);
@@ -150,21 +140,16 @@ pub fn salvage(
     };
 
     // The search below may fill gaps with older values. That guess is never made for etcd.
-    let has_sound_tree = examination
-        .as_ref()
-        .is_some_and(|examination| !examination.is_tree_damaged());
+    let has_sound_tree =
+        examination.as_ref().is_some_and(|examination| !examination.is_tree_damaged());
     let written = if owner.is_some() || has_sound_tree {
         // Read errors here are not lost: the next pass meets them again.
-        job.write(
-            map.steady(|| Salvage::plan(&map, &start, None, &tick)),
-            &start,
-        )
+        job.write(map.steady(|| Salvage::plan(&map, &start, None, &tick)), &start)
     } else {
         let search = map.steady(|| Search::new(&map, &start, &tick));
         // Plain keys in the root bucket remain a warning only if they are the application's own.
-        let has_root_keys = examination
-            .as_ref()
-            .is_some_and(|examination| examination.has(check::Kind::RootKey));
+        let has_root_keys =
+            examination.as_ref().is_some_and(|examination| examination.has(check::Kind::RootKey));
         if state.meta.is_none() && state.root.is_none() && !has_root_keys {
             search.replace_stale_root(&mut start);
         }
@@ -173,19 +158,11 @@ pub fn salvage(
             None => search.accounts_for(start.root),
         };
         job.is_verified = examination.is_none() && state.root.is_some() && is_accounted;
-        search.mix(&start, is_accounted, &tick, |salvage| {
-            job.write(salvage, &start)
-        })
+        search.mix(&start, is_accounted, &tick, |salvage| job.write(salvage, &start))
     };
 
     let Written { new, meta, lost } = written.map_err(|e| copy::failed(place, &e))?;
-    Ok(Salvaged {
-        source,
-        new,
-        meta,
-        start,
-        lost,
-    })
+    Ok(Salvaged { source, new, meta, start, lost })
 }
 
 /// The parts of a salvage that do not depend on its plan.
@@ -212,28 +189,19 @@ impl Job<'_> {
         let disk = VerifyingDisk::empty(&disk, &accept_all, self.progress);
         let meta = salvage.write(&disk, &mut || tick());
         let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
-        let map = new
-            .file
-            .map()
-            .map_err(|e| Error::io("map the new file", e))?;
+        let map = new.file.map().map_err(|e| Error::io("map the new file", e))?;
         let result = Snapshot::open(map, OpenOptions::default())?;
 
         let mut older = Vec::new();
         if let Some(doubt) = start.doubt {
             older.push(doubt.to_string());
         }
-        if self
-            .examination
-            .is_some_and(|it| it.has(check::Kind::SnapshotHash))
-        {
+        if self.examination.is_some_and(|it| it.has(check::Kind::SnapshotHash)) {
             older.push("the SHA-256 shows that a byte has changed, and the new file has no hash to show it".to_owned());
         }
         let damaged_buckets = self.damaged_buckets(&salvage);
         if !self.is_verified {
-            older.extend(lost_writes::describe_id_gaps(
-                &result,
-                &salvage.lost_and_found,
-            ));
+            older.extend(lost_writes::describe_id_gaps(&result, &salvage.lost_and_found));
         }
         let lost = SalvageLosses {
             is_whole: salvage.is_whole() && start.doubt.is_none_or(|doubt| doubt == Doubt::NoMeta),
@@ -252,11 +220,8 @@ impl Job<'_> {
         let holes = salvage.missing.iter().map(|missing| &missing.bucket);
         let mut buckets: BTreeSet<_> = holes.collect();
         if let Some(examination) = self.examination {
-            let errors = examination
-                .report
-                .findings
-                .iter()
-                .filter(|finding| finding.kind.hides_pages());
+            let errors =
+                examination.report.findings.iter().filter(|finding| finding.kind.hides_pages());
             let hints = examination.hints.iter().map(|hint| &hint.place);
             for place in errors.map(|error| &error.place).chain(hints) {
                 if let Place::Bucket(path) = place {
@@ -269,10 +234,7 @@ impl Job<'_> {
 }
 
 fn open_slot(map: &Map, slot: u8) -> Option<Snapshot> {
-    let options = OpenOptions {
-        meta: Some(slot),
-        allow_truncated: true,
-    };
+    let options = OpenOptions { meta: Some(slot), allow_truncated: true };
     Snapshot::open(map.clone(), options).ok()
 }
 
@@ -297,14 +259,7 @@ pub fn open_copy(
     let original = database::open_file(path, OpenMode::Read)?;
     // The salvage has reported its doubts.
     let doubts = Doubts::about(path);
-    Ok((
-        StandIn {
-            original,
-            copy,
-            doubts,
-        },
-        salvaged.lost,
-    ))
+    Ok((StandIn { original, copy, doubts }, salvaged.lost))
 }
 
 /// Returns the error for a file without a state to salvage.

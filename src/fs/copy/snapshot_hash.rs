@@ -149,10 +149,7 @@ pub fn check(snapshot: &Snapshot, progress: &Progress) -> Report {
 
 /// Returns the options of a check that also verifies the hash of an etcd snapshot.
 pub fn check_options() -> Options {
-    Options {
-        trailing: Some(describe_trailer),
-        ..Options::default()
-    }
+    Options { trailing: Some(describe_trailer), ..Options::default() }
 }
 
 /// Returns the finding of a check about the hash of an etcd snapshot; `None` if it is not a
@@ -165,10 +162,9 @@ fn describe_trailer(snapshot: &Snapshot) -> Option<(Kind, String)> {
             "has a SHA-256 that is right for the pages before it: an etcd snapshot, which \
              etcdutl refuses until the bytes after the hash are removed",
         ),
-        SnapshotHash::Right => (
-            Kind::Trailing,
-            "ends in a SHA-256 that matches all bytes before it: an etcd snapshot",
-        ),
+        SnapshotHash::Right => {
+            (Kind::Trailing, "ends in a SHA-256 that matches all bytes before it: an etcd snapshot")
+        }
         SnapshotHash::Wrong => (
             Kind::SnapshotHash,
             "ends in 32 bytes as an etcd snapshot does, and they are not the SHA-256 of \

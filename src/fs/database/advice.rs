@@ -64,16 +64,10 @@ fn advice_for_open_error(path: &Path, map: &Map, meta: Option<u8>, e: OpenError)
     // complete.
     let allow_truncated = !matches!(e, OpenError::Truncated { .. });
     let can_open = |&slot: &u8| {
-        let options = OpenOptions {
-            meta: Some(slot),
-            allow_truncated,
-        };
+        let options = OpenOptions { meta: Some(slot), allow_truncated };
         Snapshot::open(map.clone(), options).is_ok()
     };
-    let usable_slot = [0, 1]
-        .into_iter()
-        .filter(|&slot| meta != Some(slot))
-        .find(can_open);
+    let usable_slot = [0, 1].into_iter().filter(|&slot| meta != Some(slot)).find(can_open);
     match e {
         OpenError::Empty | OpenError::NeverInitialised => format!(
             "There is nothing in it. {ANOTHER} To start with a new one, remove the file and use \
@@ -232,10 +226,7 @@ fn unused_name() -> String {
 /// Returns the offset of the first meta page, if only text precedes it.
 fn database_start(file: &[u8]) -> Option<usize> {
     // The page starts with its ID, 0, and text has no NUL.
-    let start = file
-        .iter()
-        .take(MAX_TEXT_BEFORE)
-        .position(|&byte| byte == 0)?;
+    let start = file.iter().take(MAX_TEXT_BEFORE).position(|&byte| byte == 0)?;
     let (text, database) = file.split_at(start);
     Meta::read(database).ok()?;
     (text.is_empty() || is_text(text)).then_some(start)

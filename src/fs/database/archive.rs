@@ -73,9 +73,7 @@ impl ArchiveFormat {
 pub fn has_archive_name(name: &Path) -> bool {
     const EXTENSIONS: [&str; 9] = ["gz", "tgz", "zst", "zip", "tar", "xz", "bz2", "lz4", "7z"];
     let extension = name.extension().unwrap_or_default();
-    EXTENSIONS
-        .iter()
-        .any(|known| extension.eq_ignore_ascii_case(known))
+    EXTENSIONS.iter().any(|known| extension.eq_ignore_ascii_case(known))
 }
 
 /// The reason why an archive yields no database.
@@ -123,9 +121,9 @@ impl Problem {
         let (what, next) = match self {
             Problem::Damaged(e) => unreadable(format!("is truncated or corrupted: {e}")),
             Problem::Unsupported(reason) => unreadable(reason.clone()),
-            Problem::TooLarge => unreadable(format!(
-                "holds more than {LIMIT_GIB} GiB, the most that boltfs unpacks"
-            )),
+            Problem::TooLarge => {
+                unreadable(format!("holds more than {LIMIT_GIB} GiB, the most that boltfs unpacks"))
+            }
             Problem::NoSpace { needed, free } => (
                 format!(
                     "the database in {shown} needs {} MiB, and {temporary} has {} MiB free",
@@ -134,10 +132,9 @@ impl Problem {
                 ),
                 elsewhere,
             ),
-            Problem::Unwritable(e) => (
-                format!("{shown} cannot be unpacked in {temporary}: {e}"),
-                elsewhere,
-            ),
+            Problem::Unwritable(e) => {
+                (format!("{shown} cannot be unpacked in {temporary}: {e}"), elsewhere)
+            }
             Problem::NoDatabase => (
                 format!("{shown} holds no bbolt database"),
                 format!("To see what it holds: {command}"),
@@ -176,10 +173,7 @@ pub fn write_refusal(path: &Path) -> Failure {
 /// Warns that a dry run on `file` would be refused without `--dry-run`, if `file` is from a backup.
 pub fn warn_of_dry_run(file: &DbFile) {
     if file.is_contained() {
-        log::warn!(
-            "without --dry-run this is refused: {}",
-            write_refusal(file.path())
-        );
+        log::warn!("without --dry-run this is refused: {}", write_refusal(file.path()));
     }
 }
 
@@ -194,9 +188,7 @@ pub struct Gzip<R> {
 
 impl<R: BufRead> Gzip<R> {
     pub fn new(source: R) -> Gzip<R> {
-        Gzip {
-            member: Some(GzDecoder::new(source)),
-        }
+        Gzip { member: Some(GzDecoder::new(source)) }
     }
 }
 
@@ -240,11 +232,7 @@ pub struct Zstd<R> {
 
 impl<R: BufRead> Zstd<R> {
     pub fn new(source: R) -> Zstd<R> {
-        Zstd {
-            source,
-            frame: FrameDecoder::new(),
-            decoded_len: None,
-        }
+        Zstd { source, frame: FrameDecoder::new(), decoded_len: None }
     }
 
     /// Reads the header of the next frame. Returns the size of its content, which is 0 if the
@@ -363,12 +351,7 @@ pub struct Archive<'f> {
 
 impl<'f> Archive<'f> {
     pub fn new(file: &'f File, format: ArchiveFormat) -> Archive<'f> {
-        Archive {
-            file,
-            format,
-            is_tar: false,
-            declared_bytes: 0,
-        }
+        Archive { file, format, is_tar: false, declared_bytes: 0 }
     }
 
     /// Calls `visit` for each regular file. Only a return without an error vouches for the content
@@ -395,10 +378,7 @@ impl<'f> Archive<'f> {
     /// Counts a member of `len` bytes against the limit, before it is read.
     fn count_toward_limit(&mut self, len: u64) -> Result<(), Problem> {
         // The header is added so that empty members count too.
-        self.declared_bytes = self
-            .declared_bytes
-            .saturating_add(len)
-            .saturating_add(TAR_HEADER);
+        self.declared_bytes = self.declared_bytes.saturating_add(len).saturating_add(TAR_HEADER);
         if self.declared_bytes > LIMIT {
             return Err(Problem::TooLarge);
         }
@@ -419,11 +399,7 @@ impl<'f> Archive<'f> {
             return self.walk_tar(content, visit);
         }
         self.count_toward_limit(min_len)?;
-        visit(ArchiveFile {
-            name: String::new(),
-            min_len,
-            content: &mut content,
-        })
+        visit(ArchiveFile { name: String::new(), min_len, content: &mut content })
     }
 
     fn walk_tar(&mut self, stream: impl Read, visit: &mut Visitor<'_>) -> Result<(), Problem> {
@@ -441,11 +417,7 @@ impl<'f> Archive<'f> {
             let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
             let mut content = entry.by_ref().take(len);
             if kind.is_file() || kind.is_gnu_sparse() {
-                visit(ArchiveFile {
-                    name,
-                    min_len: len,
-                    content: &mut content,
-                })?;
+                visit(ArchiveFile { name, min_len: len, content: &mut content })?;
             }
             read_to_sink(&mut content)?;
             if content.limit() > 0 {
@@ -471,9 +443,7 @@ impl<'f> Archive<'f> {
             if record.is_dir() {
                 continue;
             }
-            let entry = archive
-                .get_entry(record.wayfinder())
-                .map_err(io::Error::other)?;
+            let entry = archive.get_entry(record.wayfinder()).map_err(io::Error::other)?;
             let unsupported = |how: &str| {
                 Problem::Unsupported(format!("has {}, which is {how}", visible::line(&name)))
             };
@@ -487,11 +457,7 @@ impl<'f> Archive<'f> {
             };
             // This reader fails as soon as the content exceeds its declared size.
             let mut content = entry.verifying_reader(decoded);
-            visit(ArchiveFile {
-                name,
-                min_len,
-                content: &mut content,
-            })?;
+            visit(ArchiveFile { name, min_len, content: &mut content })?;
             read_to_sink(&mut content)?;
         }
         if count < archive.entries_hint() {
@@ -541,17 +507,13 @@ struct Budgeted<'a, R> {
 impl<R: Read> Read for Budgeted<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let len = self.stream.read(buffer)?;
-        let bytes_left = self
-            .bytes_left
-            .get()
-            .checked_sub(len as u64)
-            .ok_or_else(|| {
-                let reason = format!(
-                    "has more than {} MiB outside of its files, the most that boltfs skips",
-                    MAX_TAR_HEADERS >> 20
-                );
-                io::Error::new(io::ErrorKind::Unsupported, reason)
-            })?;
+        let bytes_left = self.bytes_left.get().checked_sub(len as u64).ok_or_else(|| {
+            let reason = format!(
+                "has more than {} MiB outside of its files, the most that boltfs skips",
+                MAX_TAR_HEADERS >> 20
+            );
+            io::Error::new(io::ErrorKind::Unsupported, reason)
+        })?;
         self.bytes_left.set(bytes_left);
         Ok(len)
     }
@@ -574,10 +536,8 @@ static LAST_UNPACKED: Mutex<Option<(LastWrite, File)>> = Mutex::new(None);
 /// exceeds the size limit or the space of the temporary directory.
 pub fn unpack(archive: &File, format: ArchiveFormat, path: &Path) -> Result<File> {
     let stamp = LastWrite::of(archive);
-    let cached = LAST_UNPACKED
-        .lock()
-        .take()
-        .filter(|(cached_stamp, _)| Some(*cached_stamp) == stamp);
+    let cached =
+        LAST_UNPACKED.lock().take().filter(|(cached_stamp, _)| Some(*cached_stamp) == stamp);
     let mut walker = Archive::new(archive, format);
     let database = match cached {
         Some((_, file)) => file,
@@ -663,8 +623,7 @@ fn extract_member(
     let mut len = 0;
     while !chunk.is_empty() {
         if chunk != zeros {
-            file.write_all_at(&chunk, len)
-                .map_err(Problem::Unwritable)?;
+            file.write_all_at(&chunk, len).map_err(Problem::Unwritable)?;
         }
         len += chunk.len() as u64;
         if len > LIMIT {
@@ -747,9 +706,7 @@ fn zip_database_command(archive: &Archive<'_>, path: &Path) -> Option<String> {
     };
     let shown = path.maybe_quote();
     let first_byte = start + 1;
-    Some(format!(
-        "tail -c +{first_byte} {shown}{filter} >unpacked/db"
-    ))
+    Some(format!("tail -c +{first_byte} {shown}{filter} >unpacked/db"))
 }
 
 /// A member of a zip archive, as its own header describes it. Offsets are in the archive.
@@ -767,9 +724,7 @@ impl ZipMember {
     fn next(archive: &[u8], from: usize) -> Option<ZipMember> {
         let mut windows = archive.get(from..)?.windows(LOCAL_HEADER.len());
         let header = from + windows.position(|bytes| bytes == LOCAL_HEADER)?;
-        let (fields, rest) = archive
-            .get(header..)?
-            .split_first_chunk::<LOCAL_HEADER_LEN>()?;
+        let (fields, rest) = archive.get(header..)?.split_first_chunk::<LOCAL_HEADER_LEN>()?;
         let field = |at: usize| usize::from(u16::from_le_bytes([fields[at], fields[at + 1]]));
         let (method, name_len, extra_len) = (field(8), field(26), field(28));
         let len = field(18) | field(20) << 16;

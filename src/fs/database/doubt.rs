@@ -77,20 +77,13 @@ pub struct Doubts {
 impl Doubts {
     /// Starts without a doubt about the database at `path`.
     pub fn about(path: &Path) -> Doubts {
-        Doubts {
-            path: path.to_owned(),
-            gives_advice: true,
-            found: Arc::default(),
-        }
+        Doubts { path: path.to_owned(), gives_advice: true, found: Arc::default() }
     }
 
     /// Like [`about`](Self::about), for a command that salvages or writes the database. Such a
     /// command names the next step itself.
     pub fn without_advice(path: &Path) -> Doubts {
-        Doubts {
-            gives_advice: false,
-            ..Doubts::about(path)
-        }
+        Doubts { gives_advice: false, ..Doubts::about(path) }
     }
 
     /// Returns the doubt that was found first.

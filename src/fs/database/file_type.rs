@@ -52,53 +52,27 @@ const IN_DATA_DIR: &str = "etcd cannot start on it. Move it out of the data dire
 
 /// The formats with a magic number. The first ones may contain a bbolt database.
 const MAGIC_NUMBERS: &[(Position, &[u8], FileType)] = &[
-    (
-        Position::Start(0),
-        b"\x1f\x8b",
-        FileType {
-            name: "a gzip file",
-            advice: IN_DATA_DIR,
-        },
-    ),
-    (
-        Position::Start(0),
-        b"PK\x03\x04",
-        FileType {
-            name: "a zip file",
-            advice: IN_DATA_DIR,
-        },
-    ),
+    (Position::Start(0), b"\x1f\x8b", FileType { name: "a gzip file", advice: IN_DATA_DIR }),
+    (Position::Start(0), b"PK\x03\x04", FileType { name: "a zip file", advice: IN_DATA_DIR }),
     (
         Position::Start(0),
         b"\x28\xb5\x2f\xfd",
-        FileType {
-            name: "a Zstandard file",
-            advice: IN_DATA_DIR,
-        },
+        FileType { name: "a Zstandard file", advice: IN_DATA_DIR },
     ),
     (
         Position::Start(0),
         b"\xfd7zXZ\0",
-        FileType {
-            name: "an xz file",
-            advice: "Unpack it first: xz -dc {} > copy.db",
-        },
+        FileType { name: "an xz file", advice: "Unpack it first: xz -dc {} > copy.db" },
     ),
     (
         Position::Start(0),
         b"BZh",
-        FileType {
-            name: "a bzip2 file",
-            advice: "Unpack it first: bzip2 -dc {} > copy.db",
-        },
+        FileType { name: "a bzip2 file", advice: "Unpack it first: bzip2 -dc {} > copy.db" },
     ),
     (
         Position::Start(257),
         b"ustar",
-        FileType {
-            name: "a tar archive",
-            advice: "Unpack it first: tar -xf {}",
-        },
+        FileType { name: "a tar archive", advice: "Unpack it first: tar -xf {}" },
     ),
     (
         Position::Start(0),
@@ -112,16 +86,8 @@ const MAGIC_NUMBERS: &[(Position, &[u8], FileType)] = &[
     (Position::Start(16), b"\xde\xc0\xef\xbe", LMDB),
     (Position::Start(0), b"Bdgr", BADGER),
     // The magic number at the end of a table.
-    (
-        Position::End(8),
-        b"\x57\xfb\x80\x8b\x24\x75\x47\xdb",
-        LEVELDB,
-    ),
-    (
-        Position::End(8),
-        b"\xf7\xcf\xf4\x85\xb7\x41\xe2\x88",
-        LEVELDB,
-    ),
+    (Position::End(8), b"\x57\xfb\x80\x8b\x24\x75\x47\xdb", LEVELDB),
+    (Position::End(8), b"\xf7\xcf\xf4\x85\xb7\x41\xe2\x88", LEVELDB),
 ];
 
 /// Returns the type of the file at `path`; `None` if it is not recognised.
@@ -136,10 +102,7 @@ pub fn of_file(path: &Path) -> Option<FileType> {
         let mut bytes = vec![0; magic.len()];
         at.is_some_and(|at| file.read_exact_at(&mut bytes, at).is_ok()) && bytes == magic
     };
-    MAGIC_NUMBERS
-        .iter()
-        .find(|(at, magic, _)| has_magic(at, magic))
-        .map(|&(.., kind)| kind)
+    MAGIC_NUMBERS.iter().find(|(at, magic, _)| has_magic(at, magic)).map(|&(.., kind)| kind)
 }
 
 /// Returns a description and advice if the directory `path` is a database of another engine.
@@ -159,10 +122,7 @@ pub fn of_directory(path: &Path) -> Option<(&'static str, String)> {
         ));
     }
     if has_entry(&|name| name == "CURRENT") && has_entry(&|name| name.starts_with("MANIFEST-")) {
-        return Some((
-            "a database of LevelDB or RocksDB",
-            DIRECTORY_ADVICE.to_owned(),
-        ));
+        return Some(("a database of LevelDB or RocksDB", DIRECTORY_ADVICE.to_owned()));
     }
     let is_badger =
         has_entry(&|name| name == "MANIFEST") && has_entry(&|name| name.ends_with(".vlog"));

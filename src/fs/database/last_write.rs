@@ -62,12 +62,7 @@ impl LastWrite {
 
 impl fmt::Display for LastWrite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let LastWrite {
-            inode,
-            len,
-            ctime_seconds,
-            ctime_nanos,
-        } = self;
+        let LastWrite { inode, len, ctime_seconds, ctime_nanos } = self;
         write!(f, "{inode} {len} {ctime_seconds} {ctime_nanos}")
     }
 }

@@ -27,12 +27,7 @@ pub fn examine(
     program: Option<&dyn Program>,
     progress: &Progress,
 ) -> Examination {
-    examine_checked(
-        state,
-        program,
-        snapshot_hash::check(state, progress),
-        progress,
-    )
+    examine_checked(state, program, snapshot_hash::check(state, progress), progress)
 }
 
 /// Like [`examine`], for a state whose check gave `report`.
@@ -142,11 +137,7 @@ pub fn describe_cost(rollback: &Rollback) -> String {
 /// Names the first of `total` buckets, and counts the others.
 pub fn list_buckets(paths: &[salvage::Path], total: u64) -> String {
     let name = |path: &salvage::Path| {
-        if path.is_empty() {
-            "the root bucket".to_owned()
-        } else {
-            show_path(path)
-        }
+        if path.is_empty() { "the root bucket".to_owned() } else { show_path(path) }
     };
     let names: Vec<_> = paths.iter().take(MAX_NAMED).map(name).collect();
     match total.saturating_sub(names.len() as u64) {

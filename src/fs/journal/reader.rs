@@ -39,11 +39,7 @@ impl<'a> Reader<'a> {
 
     /// Returns a new reader at the first operation of the same journal.
     pub fn again(&self) -> Reader<'a> {
-        Reader {
-            at: HEADER,
-            unread: PayloadReader::default(),
-            ..*self
-        }
+        Reader { at: HEADER, unread: PayloadReader::default(), ..*self }
     }
 
     /// Reads the operations of the next record, which form one user action.
@@ -146,9 +142,7 @@ pub struct JournalSearch<'a> {
 impl<'a> JournalSearch<'a> {
     /// Starts a search at `at`, where a record should begin.
     pub(super) fn new(bytes: &'a [u8], at: usize) -> JournalSearch<'a> {
-        let budget = (bytes.len() as u64)
-            .saturating_mul(BUDGET_FACTOR)
-            .saturating_add(BASE_BUDGET);
+        let budget = (bytes.len() as u64).saturating_mul(BUDGET_FACTOR).saturating_add(BASE_BUDGET);
         JournalSearch {
             bytes,
             start: at,
@@ -376,9 +370,7 @@ impl ContentReader {
     pub fn has_lost(&self, pieces: &[Piece]) -> bool {
         let source = self.0.lock();
         !source.lost_offsets.is_empty()
-            && pieces
-                .iter()
-                .any(|piece| source.lost_offsets.contains(&piece.at))
+            && pieces.iter().any(|piece| source.lost_offsets.contains(&piece.at))
     }
 
     fn try_read(&self, piece: Piece, start: u32, out: &mut Vec<u8>) -> Result<(), ReadError> {

@@ -362,22 +362,13 @@ impl<'a> PayloadReader<'a> {
         let (&code, rest) = self.0.split_first()?;
         self.0 = rest;
         let op = match code {
-            code::DIRECTORY => Op::Directory {
-                at: self.read_place()?,
-                number: self.read_number()?,
-            },
-            code::CREATE => Op::Create {
-                at: self.read_place()?,
-            },
-            code::MKDIR => Op::Mkdir {
-                at: self.read_place()?,
-            },
-            code::UNLINK => Op::Unlink {
-                at: self.read_place()?,
-            },
-            code::RMDIR => Op::Rmdir {
-                at: self.read_place()?,
-            },
+            code::DIRECTORY => {
+                Op::Directory { at: self.read_place()?, number: self.read_number()? }
+            }
+            code::CREATE => Op::Create { at: self.read_place()? },
+            code::MKDIR => Op::Mkdir { at: self.read_place()? },
+            code::UNLINK => Op::Unlink { at: self.read_place()? },
+            code::RMDIR => Op::Rmdir { at: self.read_place()? },
             code::RENAME => {
                 let from = self.read_place()?;
                 let to = self.read_place()?;
@@ -394,26 +385,13 @@ impl<'a> PayloadReader<'a> {
                 let data = Cow::Borrowed(std::mem::take(&mut self.0));
                 Op::Write { at, offset, data }
             }
-            code::RESIZE => Op::Resize {
-                at: self.read_place()?,
-                size: self.read_number()?,
-            },
-            code::SEQUENCE => Op::Sequence {
-                at: self.read_place()?,
-                sequence: self.read_number()?,
-            },
-            code::COMMIT => Op::Commit {
-                txid: self.read_number()?,
-                checksum: self.read_number()?,
-            },
-            code::BYTES => Op::Bytes {
-                offset: self.read_number()?,
-                mark: self.read_number()?,
-            },
-            code::STORED => Op::Stored {
-                at: self.read_place()?,
-                mark: self.read_number()?,
-            },
+            code::RESIZE => Op::Resize { at: self.read_place()?, size: self.read_number()? },
+            code::SEQUENCE => {
+                Op::Sequence { at: self.read_place()?, sequence: self.read_number()? }
+            }
+            code::COMMIT => Op::Commit { txid: self.read_number()?, checksum: self.read_number()? },
+            code::BYTES => Op::Bytes { offset: self.read_number()?, mark: self.read_number()? },
+            code::STORED => Op::Stored { at: self.read_place()?, mark: self.read_number()? },
             _ => return None,
         };
         self.0.is_empty().then_some(op)
@@ -431,9 +409,6 @@ impl<'a> PayloadReader<'a> {
         }
         let (key, rest) = self.0.split_at_checked(len)?;
         self.0 = rest;
-        Some(DirKey {
-            dir,
-            key: Cow::Borrowed(key),
-        })
+        Some(DirKey { dir, key: Cow::Borrowed(key) })
     }
 }

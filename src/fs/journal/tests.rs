@@ -20,10 +20,7 @@ struct Memory {
 
 impl Memory {
     fn with_limit(limit: usize) -> Memory {
-        Memory {
-            bytes: Arc::default(),
-            limit,
-        }
+        Memory { bytes: Arc::default(), limit }
     }
 }
 
@@ -44,11 +41,7 @@ impl Disk for Memory {
         let len = bytes.len().max(end);
         bytes.resize(len, 0);
         bytes[offset..end].copy_from_slice(&buf[..end - offset]);
-        if end == self.limit {
-            Err(io::ErrorKind::StorageFull.into())
-        } else {
-            Ok(())
-        }
+        if end == self.limit { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.bytes.lock().resize(len as usize, 0);
@@ -63,54 +56,24 @@ impl Disk for Memory {
 }
 
 fn ops() -> Vec<Op<'static>> {
-    let at = || DirKey {
-        dir: 300,
-        key: Cow::Borrowed(b"8e9e05c52164694d"),
-    };
-    let write = |len| Op::Write {
-        at: at(),
-        offset: 1 << 40,
-        data: vec![7; len].into(),
-    };
+    let at = || DirKey { dir: 300, key: Cow::Borrowed(b"8e9e05c52164694d") };
+    let write = |len| Op::Write { at: at(), offset: 1 << 40, data: vec![7; len].into() };
     vec![
-        Op::Directory {
-            at: at(),
-            number: 301,
-        },
+        Op::Directory { at: at(), number: 301 },
         Op::Create { at: at() },
         Op::Mkdir { at: at() },
         Op::Unlink { at: at() },
         Op::Rmdir { at: at() },
-        Op::Rename {
-            from: at(),
-            to: at(),
-            exchange: false,
-        },
-        Op::Rename {
-            from: at(),
-            to: at(),
-            exchange: true,
-        },
+        Op::Rename { from: at(), to: at(), exchange: false },
+        Op::Rename { from: at(), to: at(), exchange: true },
         write(0),
         write(5),
         write(MAX_INLINE + 1),
         Op::Resize { at: at(), size: 0 },
-        Op::Sequence {
-            at: at(),
-            sequence: u64::MAX,
-        },
-        Op::Stored {
-            at: at(),
-            mark: mark(&vec![7; 2 << 20]),
-        },
-        Op::Commit {
-            txid: 3,
-            checksum: u64::MAX,
-        },
-        Op::Bytes {
-            offset: u64::MAX,
-            mark: mark(b"page"),
-        },
+        Op::Sequence { at: at(), sequence: u64::MAX },
+        Op::Stored { at: at(), mark: mark(&vec![7; 2 << 20]) },
+        Op::Commit { txid: 3, checksum: u64::MAX },
+        Op::Bytes { offset: u64::MAX, mark: mark(b"page") },
     ]
 }
 
@@ -130,10 +93,7 @@ fn operations_of_one_record_are_not_torn_apart() {
     for cut in (HEADER..bytes.len()).step_by(701).chain([bytes.len()]) {
         let (_, count) = ends.iter().rfind(|(end, _)| *end <= cut).unwrap();
         let reader = read_to_end(&bytes[..cut]);
-        assert!(
-            reader.again().eq(appended[..*count].iter().cloned()),
-            "at {cut}"
-        );
+        assert!(reader.again().eq(appended[..*count].iter().cloned()), "at {cut}");
         assert!(!reader.is_damaged(), "at {cut}");
     }
     let mut damaged = bytes.clone();
@@ -293,10 +253,7 @@ fn an_unknown_operation_is_damage() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn random_content_does_not_hide_later_records() {
-    let place = || DirKey {
-        dir: 0,
-        key: Cow::Borrowed(b"k"),
-    };
+    let place = || DirKey { dir: 0, key: Cow::Borrowed(b"k") };
     let mut state = 1u64;
     let mut random = |len: usize| -> Vec<u8> {
         let mut next = || {
@@ -305,16 +262,9 @@ fn random_content_does_not_hide_later_records() {
         };
         (0..len).map(|_| next()).collect()
     };
-    let mut write = |len| Op::Write {
-        at: place(),
-        offset: 0,
-        data: random(len).into(),
-    };
+    let mut write = |len| Op::Write { at: place(), offset: 0, data: random(len).into() };
     let first = write(1 << 20);
-    for later in [
-        (0..40).map(|_| write(1 << 20)).collect(),
-        vec![write(USUAL_PAYLOAD + 1)],
-    ] {
+    for later in [(0..40).map(|_| write(1 << 20)).collect(), vec![write(USUAL_PAYLOAD + 1)]] {
         let memory = Memory::with_limit(usize::MAX);
         let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();
         journal.append(std::slice::from_ref(&first)).unwrap();
@@ -333,12 +283,7 @@ fn random_content_does_not_hide_later_records() {
 #[test]
 fn the_search_for_later_records_is_bounded() {
     let mut bytes = journal_bytes();
-    let start = [
-        &0x0040_0000u32.to_le_bytes()[..],
-        &[0; 4],
-        &[6, 0, 1, b'a', 0],
-    ]
-    .concat();
+    let start = [&0x0040_0000u32.to_le_bytes()[..], &[0; 4], &[6, 0, 1, b'a', 0]].concat();
     bytes.extend_from_slice(&[0; 8]);
     bytes.extend(start.repeat((6 << 20) / start.len()));
     let reader = read_to_end(&bytes);
@@ -354,21 +299,12 @@ fn a_full_disk_leaves_whole_records() {
     for limit in HEADER + 1..1024.min(len) {
         let memory = Memory::with_limit(limit);
         let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();
-        let done = ops()
-            .iter()
-            .take_while(|op| journal.append(std::slice::from_ref(op)).is_ok())
-            .count();
+        let done =
+            ops().iter().take_while(|op| journal.append(std::slice::from_ref(op)).is_ok()).count();
         assert!(done < ops().len());
         let bytes = memory.bytes.lock().clone();
-        assert_eq!(
-            bytes.len() as u64,
-            journal.end(),
-            "a part of a record was left"
-        );
-        assert_eq!(
-            Reader::new(&bytes).unwrap().collect::<Vec<_>>(),
-            ops()[..done]
-        );
+        assert_eq!(bytes.len() as u64, journal.end(), "a part of a record was left");
+        assert_eq!(Reader::new(&bytes).unwrap().collect::<Vec<_>>(), ops()[..done]);
     }
 }
 
@@ -400,10 +336,7 @@ fn a_journal_moves_to_another_disk() {
     append_each(&mut journal, &before);
     let data = vec![7; 5000];
     let write = Op::Write {
-        at: DirKey {
-            dir: ROOT,
-            key: Cow::Borrowed(b"k"),
-        },
+        at: DirKey { dir: ROOT, key: Cow::Borrowed(b"k") },
         offset: 0,
         data: Cow::Borrowed(&data),
     };
@@ -412,12 +345,7 @@ fn a_journal_moves_to_another_disk() {
     let piece = Piece::split(&data, start, 0).next().unwrap();
 
     let file = tempfile::tempfile().unwrap();
-    let disk = || {
-        Box::new(DbFile::from_file(
-            file.try_clone().unwrap(),
-            Path::new("journal"),
-        ))
-    };
+    let disk = || Box::new(DbFile::from_file(file.try_clone().unwrap(), Path::new("journal")));
     let mover = journal.mover();
     mover.copy_to(&*disk()).unwrap();
     mover.switch(disk(), NewName::Durable);

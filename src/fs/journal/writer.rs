@@ -152,9 +152,8 @@ impl Journal {
         let mut record = std::mem::take(&mut self.buffer);
         let data = encode_record(ops, &mut record);
         let end = self.len + (record.len() + data.len()) as u64;
-        let result = self
-            .reserve_space(end, spare_bytes)
-            .and_then(|()| self.write(&mut record, data));
+        let result =
+            self.reserve_space(end, spare_bytes).and_then(|()| self.write(&mut record, data));
         record.shrink_to(MAX_INLINE * 2);
         self.buffer = record;
         result
@@ -217,10 +216,7 @@ impl Journal {
 
     /// Returns a handle for verifying the records appended so far, which needs no lock.
     pub fn expected(&self) -> ExpectedJournal {
-        ExpectedJournal {
-            disk: Arc::clone(&self.disk) as Arc<dyn Disk>,
-            len: self.len,
-        }
+        ExpectedJournal { disk: Arc::clone(&self.disk) as Arc<dyn Disk>, len: self.len }
     }
 
     /// Returns the offset of the next record.
@@ -431,11 +427,7 @@ pub(super) fn copy_journal(from: &dyn Disk, to: &dyn Disk, len: u64) -> io::Resu
         to.write_all_at(bytes, at)?;
         at += chunk_len as u64;
     }
-    if is_whole(&to.map()?, len) {
-        to.sync()
-    } else {
-        Err(io::ErrorKind::InvalidData.into())
-    }
+    if is_whole(&to.map()?, len) { to.sync() } else { Err(io::ErrorKind::InvalidData.into()) }
 }
 
 /// The state of the directory entry of the file that a journal moves to.
@@ -471,9 +463,7 @@ impl Mover {
     pub fn switch(self, new: Box<dyn Disk>, name: NewName) {
         let mut disk = self.disk.disk.write();
         *disk = Arc::from(new);
-        self.disk
-            .has_sync_failed
-            .store(name == NewName::NotDurable, Ordering::Release);
+        self.disk.has_sync_failed.store(name == NewName::NotDurable, Ordering::Release);
         self.disk.reserved_end.store(0, Ordering::Release);
     }
 }

@@ -73,9 +73,7 @@ impl BaseDir<'_> {
         };
         ino.ok_or_else(|| {
             let snapshot = self.bucket.snapshot();
-            let damage = Damage::OutOfRange {
-                hwm: snapshot.meta().hwm,
-            };
+            let damage = Damage::OutOfRange { hwm: snapshot.meta().hwm };
             Error::page(snapshot.pgid_at(element.offset), damage)
         })
     }
@@ -149,11 +147,7 @@ impl Base {
             return Ok(None);
         };
         let slot = self.dirs.write().add(ino, parent_slot, bucket_ref)?;
-        Ok(Some(BaseDir {
-            slot,
-            bucket: self.snapshot.bucket(bucket_ref),
-            keys: None,
-        }))
+        Ok(Some(BaseDir { slot, bucket: self.snapshot.bucket(bucket_ref), keys: None }))
     }
 
     /// Returns the parent directory and key of `ino` in the base; `None` for a root and for a
@@ -192,9 +186,7 @@ impl Base {
             return Ok(Some(root));
         }
         let mut visited = Vec::new();
-        let found = dir
-            .bucket
-            .get_knowing(key, self.sorted_page_filter(&mut visited))?;
+        let found = dir.bucket.get_knowing(key, self.sorted_page_filter(&mut visited))?;
         if found.is_none() {
             self.mark_sorted(dir, &visited);
             self.verify_absent(dir, key)?;
@@ -211,8 +203,7 @@ impl Base {
         let mut visited = Vec::new();
         // An edit of a key tree is appended to the records.
         let key = if dir.keys.is_some() { LAST_RECORD } else { key };
-        dir.bucket
-            .verify_path(key, self.sorted_page_filter(&mut visited))?;
+        dir.bucket.verify_path(key, self.sorted_page_filter(&mut visited))?;
         self.mark_sorted(dir, &visited);
         Ok(())
     }
@@ -249,11 +240,7 @@ impl Base {
     /// # Errors
     /// Damage in the bucket, if the key could be in the damaged part.
     pub fn find_long(&self, dir: &BaseDir<'_>, name: &[u8], hash: u64) -> Result<Option<Vec<u8>>> {
-        let cached = self
-            .dirs
-            .read()
-            .get(dir.slot)
-            .and_then(|d| d.long_names.clone());
+        let cached = self.dirs.read().get(dir.slot).and_then(|d| d.long_names.clone());
         let index = match cached {
             Some(index) => index,
             None => {
@@ -268,10 +255,7 @@ impl Base {
             }
         };
         let first = index.keys.partition_point(|key| key.hash < hash);
-        for candidate in index.keys[first..]
-            .iter()
-            .take_while(|key| key.hash == hash)
-        {
+        for candidate in index.keys[first..].iter().take_while(|key| key.hash == hash) {
             let key = self.snapshot.element_at(candidate.offset)?.key;
             if self.view.names.encode(key, Parent::Other) == name {
                 return Ok(Some(key.to_owned()));
@@ -299,9 +283,7 @@ impl Base {
     /// There is no element at `offset`.
     pub fn elements_after<'a>(&'a self, dir: &BaseDir<'a>, offset: u64) -> Result<Elements<'a>> {
         if let Some(keys) = &dir.keys {
-            let after = keys
-                .tree
-                .entries(keys.snapshot, keys.directory, Some(offset));
+            let after = keys.tree.entries(keys.snapshot, keys.directory, Some(offset));
             return Ok(Elements::Keys(after));
         }
         let element = self.snapshot.element_at(offset)?;
@@ -482,10 +464,7 @@ impl DirCache {
         DirCache {
             slots: vec![
                 Dir::new(Ino::ROOT, root),
-                Dir {
-                    pristine: true,
-                    ..Dir::new(Ino::BASE_ROOT, root)
-                },
+                Dir { pristine: true, ..Dir::new(Ino::BASE_ROOT, root) },
             ],
             by_ino: [(Ino::ROOT, ROOT_SLOT), (Ino::BASE_ROOT, BASE_ROOT_SLOT)].into(),
             visits: Visits::starting_in(root),
@@ -508,11 +487,7 @@ impl DirCache {
         let ancestors = std::iter::successors(slots.get(parent as usize), above);
         self.visits.enter(bucket, ancestors.map(|dir| dir.bucket))?;
         let disordered = self.disordered_buckets.contains(&bucket.value_offset);
-        self.slots.push(Dir {
-            disordered,
-            pristine,
-            ..Dir::new(ino, bucket)
-        });
+        self.slots.push(Dir { disordered, pristine, ..Dir::new(ino, bucket) });
         self.by_ino.insert(ino, slot);
         Ok(slot)
     }
@@ -559,10 +534,7 @@ impl LongNames {
         for element in bucket.iter() {
             match element {
                 Ok(element) if names.is_cut(element.key) => {
-                    keys.push(LongName {
-                        hash: fnv1a(element.key),
-                        offset: element.offset,
-                    });
+                    keys.push(LongName { hash: fnv1a(element.key), offset: element.offset });
                 }
                 Ok(_) => {}
                 Err(_) => complete = false,
@@ -602,19 +574,12 @@ impl Order {
         }
         let mut index_by_offset: Vec<_> = offsets.iter().copied().zip(0..).collect();
         index_by_offset.sort_unstable();
-        Order {
-            offsets,
-            index_by_offset,
-            complete,
-        }
+        Order { offsets, index_by_offset, complete }
     }
 
     /// Returns the index in the walk of the element at `offset`.
     fn index_of(&self, offset: u64) -> Option<usize> {
-        let place = self
-            .index_by_offset
-            .binary_search_by_key(&offset, |&(at, _)| at)
-            .ok()?;
+        let place = self.index_by_offset.binary_search_by_key(&offset, |&(at, _)| at).ok()?;
         self.index_by_offset.get(place).map(|&(_, index)| index)
     }
 
@@ -644,14 +609,8 @@ pub enum Elements<'a> {
 impl<'a> Elements<'a> {
     /// Returns the elements after the one at `offset`; none if the bucket has no element there.
     pub fn after(snapshot: &'a Snapshot, order: Arc<Order>, offset: u64) -> Elements<'a> {
-        let next = order
-            .index_of(offset)
-            .map_or(order.offsets.len(), |index| index + 1);
-        Elements::Known {
-            snapshot,
-            order,
-            next,
-        }
+        let next = order.index_of(offset).map_or(order.offsets.len(), |index| index + 1);
+        Elements::Known { snapshot, order, next }
     }
 
     /// Returns true if keys were out of order, so that a seek cannot resume the listing.
@@ -671,11 +630,7 @@ impl<'a> Iterator for Elements<'a> {
         match self {
             Elements::Walk(cursor) => cursor.next(),
             Elements::Keys(entries) => entries.next(),
-            Elements::Known {
-                snapshot,
-                order,
-                next,
-            } => {
+            Elements::Known { snapshot, order, next } => {
                 let offset = order.offsets.get(*next)?;
                 *next += 1;
                 Some(snapshot.element_at(*offset))
@@ -711,9 +666,7 @@ impl MisplacedKeys {
     /// Returns the element of `key`, if the key is misplaced.
     pub fn find<'a>(&self, snapshot: &'a Snapshot, key: &[u8]) -> Option<Element<'a>> {
         let element = |offset| snapshot.element_at(offset).ok();
-        let at = self
-            .offsets
-            .partition_point(|&at| element(at).is_some_and(|e| e.key < key));
+        let at = self.offsets.partition_point(|&at| element(at).is_some_and(|e| e.key < key));
         element(*self.offsets.get(at)?).filter(|e| e.key == key)
     }
 }

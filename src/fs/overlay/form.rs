@@ -107,10 +107,7 @@ impl Form {
         let saved = match self {
             Form::Raw
             | Form::Decoded
-            | Form::Objects(Objects {
-                format: ObjectFormat::Raw,
-                ..
-            }) => {
+            | Form::Objects(Objects { format: ObjectFormat::Raw, .. }) => {
                 return text::stored_raw(content, previous);
             }
             Form::Text | Form::Json(None) => Some(Saved::AsWritten),
@@ -134,17 +131,15 @@ impl Form {
     /// Renders `value` as file content.
     pub fn shown(self, value: &[u8]) -> Cow<'_, [u8]> {
         let rendered = match self {
-            Form::Raw
-            | Form::Objects(Objects {
-                format: ObjectFormat::Raw,
-                ..
-            }) => return Cow::Borrowed(value),
+            Form::Raw | Form::Objects(Objects { format: ObjectFormat::Raw, .. }) => {
+                return Cow::Borrowed(value);
+            }
             Form::Decoded => return decoded(value),
             Form::Text => None,
             Form::Objects(objects) => objects.render(value),
-            Form::Json(objects) => objects
-                .and_then(|objects| objects.render(value))
-                .or_else(|| editable::shown(value)),
+            Form::Json(objects) => {
+                objects.and_then(|objects| objects.render(value)).or_else(|| editable::shown(value))
+            }
         };
         rendered.map_or_else(|| text::shown(value), Cow::Owned)
     }
@@ -180,16 +175,8 @@ fn stored_of_json<'a>(
             (content, Binary::Refused(why))
         }
     };
-    let note = if previous.as_ref() == Some(&bytes) {
-        Note::Unchanged
-    } else {
-        Note::AsWritten
-    };
-    Stored {
-        bytes,
-        note,
-        binary: Some(binary),
-    }
+    let note = if previous.as_ref() == Some(&bytes) { Note::Unchanged } else { Note::AsWritten };
+    Stored { bytes, note, binary: Some(binary) }
 }
 
 #[cfg(test)]

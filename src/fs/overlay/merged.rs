@@ -93,11 +93,7 @@ impl<'a> Merged<'a> {
     }
 
     fn found_in_base(&self, dir: &BaseDir<'a>, element: Element<'a>) -> Result<FoundNode<'a>> {
-        Ok(FoundNode {
-            ino: dir.ino(&element)?,
-            kind: kind_of(&element),
-            element: Some(element),
-        })
+        Ok(FoundNode { ino: dir.ino(&element)?, kind: kind_of(&element), element: Some(element) })
     }
 
     /// Returns the base element at `key` of `dir`, even if a staged entry hides it.
@@ -130,9 +126,7 @@ impl<'a> Merged<'a> {
         if let Some((dir, key)) = self.staged.node(ino).and_then(|node| node.place.as_ref()) {
             return Some((*dir, Cow::Borrowed(&key[..])));
         }
-        self.base
-            .origin(ino)
-            .map(|(dir, key)| (dir, Cow::Borrowed(key)))
+        self.base.origin(ino).map(|(dir, key)| (dir, Cow::Borrowed(key)))
     }
 
     /// Returns true if `ino` is reachable from the root: neither it nor an ancestor was unlinked.
@@ -191,10 +185,8 @@ impl<'a> Merged<'a> {
     pub fn read_content(&self, ino: Ino, content: &'a Content) -> Result<Cow<'a, [u8]>> {
         content.bytes().map_err(|e| {
             let path = self.path(ino).unwrap_or_default();
-            let what = format!(
-                "what was written to {}",
-                naming::path(&path, self.base.view().names)
-            );
+            let what =
+                format!("what was written to {}", naming::path(&path, self.base.view().names));
             match e {
                 ReadError::Lost(source) => Error::LostEdit { what, source },
                 ReadError::NoMemory => {
@@ -227,11 +219,7 @@ impl<'a> Merged<'a> {
     /// The directory's bucket is damaged, or the position is no longer readable. The iterator
     /// returns any damage that it finds later.
     pub fn list(&self, dir: Ino, position: Position) -> Result<Listing<'a>> {
-        let base_dir = if self.staged.is_removed(dir) {
-            None
-        } else {
-            self.base.dir(dir)?
-        };
+        let base_dir = if self.staged.is_removed(dir) { None } else { self.base.dir(dir)? };
         let before = match position {
             Position::Start => Bound::Unbounded,
             Position::Staged(number) => Bound::Excluded(number),
@@ -276,11 +264,7 @@ impl<'a> Merged<'a> {
 }
 
 fn kind_of(element: &Element<'_>) -> NodeKind {
-    if element.is_bucket() {
-        NodeKind::Directory
-    } else {
-        NodeKind::File
-    }
+    if element.is_bucket() { NodeKind::Directory } else { NodeKind::File }
 }
 
 /// One entry of a listing.
@@ -329,13 +313,8 @@ impl<'a> Listing<'a> {
             Some(Entry::Node { ino, .. }) => self.merged.node(ino)?,
             // A lookup may find another element with this key.
             None if self.disordered => {
-                let found = self
-                    .merged
-                    .base
-                    .find(dir, element.key)
-                    .ok()
-                    .flatten()
-                    .unwrap_or(element);
+                let found =
+                    self.merged.base.find(dir, element.key).ok().flatten().unwrap_or(element);
                 Some(self.merged.found_in_base(dir, found)?)
             }
             None => Some(self.merged.found_in_base(dir, element)?),
@@ -356,11 +335,7 @@ impl<'a> Iterator for Listing<'a> {
             let position = Position::Staged(number);
             match self.merged.node(ino) {
                 Ok(Some(found)) => {
-                    return Some(Ok(ListEntry {
-                        key,
-                        found,
-                        position,
-                    }));
+                    return Some(Ok(ListEntry { key, found, position }));
                 }
                 Ok(None) => {}
                 Err(e) => return Some(Err(e)),

@@ -60,15 +60,11 @@ impl Naming {
 pub fn full_path(keys: &[Vec<u8>], style: NameStyle) -> Vec<u8> {
     let names: Vec<Vec<u8>> = match keys {
         [root, steps @ ..] if program::is_tree(root) => {
-            vec![
-                root.clone(),
-                step::path(steps.iter().map(Vec::as_slice), style),
-            ]
+            vec![root.clone(), step::path(steps.iter().map(Vec::as_slice), style)]
         }
-        _ => (0..)
-            .zip(keys)
-            .map(|(depth, key)| style.encode(key, Parent::at_depth(depth)))
-            .collect(),
+        _ => {
+            (0..).zip(keys).map(|(depth, key)| style.encode(key, Parent::at_depth(depth))).collect()
+        }
     };
     names.join(&b'/')
 }

@@ -62,10 +62,7 @@ impl ViewOptions {
 
     /// Returns the objects of the application, in the chosen format.
     pub fn objects_of_program(&self) -> Option<Objects> {
-        Some(Objects {
-            program: self.program?,
-            format: self.objects,
-        })
+        Some(Objects { program: self.program?, format: self.objects })
     }
 
     /// Returns the form of the values that are not in a key tree.
@@ -86,11 +83,7 @@ impl ViewOptions {
 
     /// Returns the keyring for decrypting objects; `None` if values are shown as stored.
     pub fn decryption_keyring(&self) -> Option<Arc<dyn Keyring>> {
-        if self.are_objects_raw() {
-            None
-        } else {
-            self.keyring.clone()
-        }
+        if self.are_objects_raw() { None } else { self.keyring.clone() }
     }
 
     /// Returns true if the objects of a key tree are shown and stored without translation.
@@ -120,9 +113,7 @@ impl Values {
 
     /// Parses the name in `--values NAME`.
     pub fn of_name(name: &str) -> Option<Values> {
-        [Values::Binary, Values::Json]
-            .into_iter()
-            .find(|values| values.name() == name)
+        [Values::Binary, Values::Json].into_iter().find(|values| values.name() == name)
     }
 }
 

@@ -67,13 +67,7 @@ pub struct StagedNode {
 impl StagedNode {
     /// Creates a node without staged state.
     pub fn new(kind: NodeKind) -> StagedNode {
-        StagedNode {
-            kind,
-            content: None,
-            attrs: None,
-            place: None,
-            sequence: None,
-        }
+        StagedNode { kind, content: None, attrs: None, place: None, sequence: None }
     }
 }
 
@@ -216,9 +210,7 @@ impl Staged {
     /// Returns the staged state of `ino` for modification, creating it if necessary.
     pub fn node_mut(&mut self, ino: Ino, kind: NodeKind) -> &mut StagedNode {
         self.version += 1;
-        self.nodes
-            .entry(ino)
-            .or_insert_with(|| StagedNode::new(kind))
+        self.nodes.entry(ino).or_insert_with(|| StagedNode::new(kind))
     }
 
     /// Returns the staged content of the file `ino`, to prepare it for a change. Readers must see
@@ -356,11 +348,7 @@ impl Staged {
         let change = self.dirs.entry(dir).or_default();
         let old = change.nodes.remove(key);
         change.drop_position(old);
-        if in_base {
-            change.whiteouts.insert(key)
-        } else {
-            change.whiteouts.remove(key)
-        }
+        if in_base { change.whiteouts.insert(key) } else { change.whiteouts.remove(key) }
     }
 }
 
@@ -426,19 +414,10 @@ mod tests {
         let [first, second] = [1, 2].map(|serial| Ino::of_staged(serial, file));
         assert_eq!(numbers.node(file), Some(file));
         numbers.renumber(file, first);
-        assert_eq!(
-            (numbers.node(file), numbers.node(first)),
-            (None, Some(file))
-        );
+        assert_eq!((numbers.node(file), numbers.node(first)), (None, Some(file)));
         numbers.renumber(file, second);
-        assert_eq!(
-            (numbers.node(first), numbers.node(second)),
-            (None, Some(file))
-        );
+        assert_eq!((numbers.node(first), numbers.node(second)), (None, Some(file)));
         assert_eq!(numbers.of(file), second);
-        assert_eq!(
-            (numbers.of(other), numbers.node(other)),
-            (other, Some(other))
-        );
+        assert_eq!((numbers.of(other), numbers.node(other)), (other, Some(other)));
     }
 }

@@ -32,11 +32,7 @@ pub enum KeyKind {
 impl KeyKind {
     /// Returns [`Prefix`](Self::Prefix) if `is_directory`, and otherwise [`Leaf`](Self::Leaf).
     pub fn prefix_if(is_directory: bool) -> KeyKind {
-        if is_directory {
-            KeyKind::Prefix
-        } else {
-            KeyKind::Leaf
-        }
+        if is_directory { KeyKind::Prefix } else { KeyKind::Leaf }
     }
 }
 

@@ -34,11 +34,7 @@ pub enum Level {
 impl Level {
     /// Returns the level of the directory that `step` leads to.
     pub fn after(self, step: &[u8]) -> Level {
-        if self == Level::Root && step == TO_NO_SLASH {
-            Level::NoSlash
-        } else {
-            Level::Inner
-        }
+        if self == Level::Root && step == TO_NO_SLASH { Level::NoSlash } else { Level::Inner }
     }
 
     fn is_first(self) -> bool {
@@ -146,10 +142,7 @@ pub fn of_name(name: &[u8], level: Level, style: NameStyle) -> Result<Vec<Vec<u8
             Vec::new()
         }
     };
-    Ok(steps
-        .into_iter()
-        .filter(|step| Step::read(step, level).is_some())
-        .collect())
+    Ok(steps.into_iter().filter(|step| Step::read(step, level).is_some()).collect())
 }
 
 /// Escapes the `%` in the name of a temporary file that a tool creates next to `name%` or
@@ -206,10 +199,7 @@ pub struct StepTarget {
 /// Returns the target of `step` from the directory at `level` with this `prefix`.
 pub fn target(prefix: &[u8], step: &[u8], level: Level) -> Option<StepTarget> {
     let parsed = Step::read(step, level)?;
-    Some(StepTarget {
-        key: key_below(prefix, parsed, step),
-        is_directory: parsed.is_directory(),
-    })
+    Some(StepTarget { key: key_below(prefix, parsed, step), is_directory: parsed.is_directory() })
 }
 
 /// Returns the other step to the same key: `/name//` for `/name`, and the reverse. Returns `None`
@@ -289,18 +279,11 @@ mod tests {
         ];
         for (steps, expected_key, expected_path) in cases {
             assert_eq!(key(steps.iter().copied()), expected_key);
-            assert_eq!(
-                path(steps.iter().copied(), NameStyle::Mostly),
-                expected_path
-            );
+            assert_eq!(path(steps.iter().copied(), NameStyle::Mostly), expected_path);
             let is_directory = steps.last().is_some_and(|step| step.ends_with(b"//"));
             if !steps.contains(&TO_INSIDE) {
                 assert_eq!(
-                    to_key(
-                        expected_key,
-                        KeyKind::prefix_if(is_directory),
-                        NameStyle::Mostly
-                    ),
+                    to_key(expected_key, KeyKind::prefix_if(is_directory), NameStyle::Mostly),
                     steps
                 );
             }
@@ -329,10 +312,6 @@ mod tests {
             let found = of_name(&name, level, NameStyle::Mostly).unwrap();
             assert!(found.contains(&step.to_vec()), "{step:?} {level:?}");
         }
-        assert!(
-            of_name(b"%", Level::NoSlash, NameStyle::Mostly)
-                .unwrap()
-                .is_empty()
-        );
+        assert!(of_name(b"%", Level::NoSlash, NameStyle::Mostly).unwrap().is_empty());
     }
 }

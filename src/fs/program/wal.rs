@@ -20,11 +20,7 @@ pub struct WalOptions {
 impl WalOptions {
     /// Returns the command line that runs `subcommand` on `path` with these options.
     pub fn command(&self, subcommand: &str, path: &Path) -> String {
-        let line = format!(
-            "boltfs {subcommand} {} {}",
-            path.maybe_quote(),
-            self.typed()
-        );
+        let line = format!("boltfs {subcommand} {} {}", path.maybe_quote(), self.typed());
         line.trim_end().to_owned()
     }
 

@@ -62,15 +62,8 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
     for ((dir, key), edits) in files {
         let key = key.into();
         let keys = printer.keys(&DirKey { dir, key });
-        let top = if edits.is_whole {
-            to.to_owned()
-        } else {
-            to.join(PARTIAL)
-        };
-        let path = top.join(OsString::from_vec(naming::full_path(
-            &keys,
-            NameStyle::default(),
-        )));
+        let top = if edits.is_whole { to.to_owned() } else { to.join(PARTIAL) };
+        let path = top.join(OsString::from_vec(naming::full_path(&keys, NameStyle::default())));
         let keyring = if is_in_key_tree(&keys) { keyring } else { None };
         write_file(&path, &edits, keyring).map_err(|e| {
             let what = format!("cannot save {}: {e}", path.maybe_quote());
@@ -97,10 +90,7 @@ fn apply_op<'a>(files: &mut Files<'a>, op: Op<'a>, printer: &OperationPrinter) {
             {
                 files.remove(&(at.dir, alias));
             }
-            let emptied = Edits {
-                is_whole: true,
-                ops: Vec::new(),
-            };
+            let emptied = Edits { is_whole: true, ops: Vec::new() };
             files.insert(slot(at), emptied);
         }
         Op::Write { at, .. } | Op::Resize { at, .. } => {
@@ -129,16 +119,9 @@ fn is_in_key_tree(keys: &[Vec<u8>]) -> bool {
 
 fn write_file(path: &Path, edits: &Edits<'_>, keyring: Option<&dyn Keyring>) -> io::Result<()> {
     if let Some(parent) = path.parent() {
-        DirBuilder::new()
-            .mode(0o700)
-            .recursive(true)
-            .create(parent)?;
+        DirBuilder::new().mode(0o700).recursive(true).create(parent)?;
     }
-    let file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     for op in &edits.ops {
         match (op, keyring) {
             (Op::Write { offset, data, .. }, None) => file.write_all_at(data, *offset)?,

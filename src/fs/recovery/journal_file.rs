@@ -32,18 +32,12 @@ pub struct JournalFile {
 impl JournalFile {
     /// Returns the journal at `path`, which is not recorded in an xattr.
     pub fn new(path: PathBuf) -> JournalFile {
-        JournalFile {
-            path,
-            database: None,
-        }
+        JournalFile { path, database: None }
     }
 
     /// Returns the journal of `database` at `path`.
     pub fn of(database: DbFile, path: PathBuf) -> JournalFile {
-        JournalFile {
-            path,
-            database: Some(database),
-        }
+        JournalFile { path, database: Some(database) }
     }
 
     fn record_in_xattr(&self) {
@@ -195,8 +189,7 @@ pub fn keep_copy(path: &Path, journal: &File, suffix: &str) -> io::Result<PathBu
         }
         let copy = || {
             let new = NewFile::start(&name).map_err(PutError::NotNamed)?;
-            new.fill(journal, &mut |_, _| ())
-                .map_err(PutError::NotNamed)?;
+            new.fill(journal, &mut |_, _| ()).map_err(PutError::NotNamed)?;
             new.put_as_copy(journal)
         };
         match copy() {
@@ -330,9 +323,7 @@ pub fn discard(database: &Path, journal: &Path) -> Result<bool> {
     };
     if !journal_state::fits(journal, database) {
         let database = database.maybe_quote();
-        return Err(failure(format!(
-            "{shown} does not start from the state of {database}"
-        )));
+        return Err(failure(format!("{shown} does not start from the state of {database}")));
     }
     JournalFile::new(journal.to_owned())
         .remove()
@@ -369,10 +360,7 @@ mod tests {
         let elsewhere = dir.join("elsewhere/db");
         fs::hard_link(&db, &elsewhere).unwrap();
         let is_supported = journal_xattr::read(&db) != RecordedJournal::Unsupported;
-        assert_eq!(
-            find_other_journals(&elsewhere).has_links_elsewhere,
-            !is_supported
-        );
+        assert_eq!(find_other_journals(&elsewhere).has_links_elsewhere, !is_supported);
         if is_supported {
             let database = File::open(&db).unwrap();
             journal_xattr::write(&database, &path_of(&link)).unwrap();

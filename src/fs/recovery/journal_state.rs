@@ -72,11 +72,7 @@ pub fn relation_of<'a>(
     };
 
     let origin = reader.origin();
-    let mut scan = Scan {
-        mounted,
-        origin_txid: origin.txid,
-        committed_txid: None,
-    };
+    let mut scan = Scan { mounted, origin_txid: origin.txid, committed_txid: None };
     let edits = scan.read_ops(reader.by_ref());
     let damage = if reader.is_damaged() {
         let edits_after_damage = scan.read_ops(reader.search_rest());
@@ -176,11 +172,7 @@ pub fn open_to_read(path: &Path) -> io::Result<File> {
         // Opening a FIFO without a writer would block forever.
         .custom_flags(OFlags::NONBLOCK.bits().cast_signed())
         .open(path)?;
-    if file.metadata()?.is_file() {
-        Ok(file)
-    } else {
-        Err(io::ErrorKind::InvalidInput.into())
-    }
+    if file.metadata()?.is_file() { Ok(file) } else { Err(io::ErrorKind::InvalidInput.into()) }
 }
 
 /// Returns true if the edits in the file `journal` start from a state that the file `database` has.
@@ -190,10 +182,7 @@ pub fn fits(journal: &Path, database: &Path) -> bool {
         .and_then(|file| Map::of(&file))
         .ok()
         .and_then(|bytes| Reader::new(&bytes).map(|reader| reader.origin()));
-    let options = OpenOptions {
-        meta: None,
-        allow_truncated: true,
-    };
+    let options = OpenOptions { meta: None, allow_truncated: true };
     let snapshot = OpenMode::Read
         .open(database)
         .and_then(|file| file.map())

@@ -31,11 +31,7 @@ pub enum RecordedJournal {
 /// # Errors
 /// The file system keeps no extended attributes, or has no free space.
 pub fn write(database: &File, journal: &Path) -> io::Result<()> {
-    Ok(xattr::write(
-        database,
-        NAME,
-        journal.as_os_str().as_bytes(),
-    )?)
+    Ok(xattr::write(database, NAME, journal.as_os_str().as_bytes())?)
 }
 
 /// Removes the xattr.

@@ -12,25 +12,15 @@ use crate::value::name::NameStyle;
 pub fn summary(journal: &[u8], names: NameStyle) -> String {
     const SHOWN: usize = 5;
     let mut printer = OperationPrinter::new(names);
-    let lines: Vec<String> = Reader::new(journal)
-        .into_iter()
-        .flatten()
-        .filter_map(|op| printer.describe(&op))
-        .collect();
+    let lines: Vec<String> =
+        Reader::new(journal).into_iter().flatten().filter_map(|op| printer.describe(&op)).collect();
     if lines.is_empty() {
         return "no edit".to_owned();
     }
     let count = plural::count(lines.len() as u64, "edit");
     let last_lines = &lines[lines.len().saturating_sub(SHOWN)..];
-    let ellipsis = if last_lines.len() < lines.len() {
-        "…; "
-    } else {
-        ""
-    };
-    format!(
-        "{count} of an earlier mount ({ellipsis}{})",
-        last_lines.join("; ")
-    )
+    let ellipsis = if last_lines.len() < lines.len() { "…; " } else { "" };
+    format!("{count} of an earlier mount ({ellipsis}{})", last_lines.join("; "))
 }
 
 /// Returns the path of the stored value that operation `number` (from 1) of a journal refers to.
@@ -56,10 +46,7 @@ pub struct OperationPrinter {
 impl OperationPrinter {
     /// Creates a printer that shows keys in the style `names`.
     pub fn new(names: NameStyle) -> OperationPrinter {
-        OperationPrinter {
-            names,
-            dirs: HashMap::new(),
-        }
+        OperationPrinter { names, dirs: HashMap::new() }
     }
 
     /// Returns the keys from the root down to `place`.

@@ -22,10 +22,7 @@ const PARTIAL: &str = "To recover the edits that still fit, mount with --recover
 /// Reports that the file is not a journal, or belongs to another user.
 pub fn foreign(path: &Path) -> Failure {
     Failure::new(
-        format!(
-            "{} is not a boltfs journal, or belongs to another user",
-            path.maybe_quote()
-        ),
+        format!("{} is not a boltfs journal, or belongs to another user", path.maybe_quote()),
         "Look at it, and move it away.",
     )
 }
@@ -152,11 +149,7 @@ pub fn not_replayed(path: &Path, number: u64, e: &vfs::Error) -> Failure {
 /// stored differently. `was_given` is true if the earlier mount had the option.
 pub fn option_differs(path: &Path, option: &str, was_given: bool) -> Failure {
     let journal = path.maybe_quote();
-    let (with, change) = if was_given {
-        ("with", "Add")
-    } else {
-        ("without", "Omit")
-    };
+    let (with, change) = if was_given { ("with", "Add") } else { ("without", "Omit") };
     Failure::new(
         format!(
             "the edits in {journal} were made {with} {option}, and would be misread in this mount"

@@ -96,11 +96,8 @@ pub fn recover_partial(
     }
 
     let merged = vfs.merge_journal(&old_reader, base);
-    let kept_path = if leftover.is_read_only {
-        path.clone()
-    } else {
-        keep_journal_copy(path, &file, KEPT)?
-    };
+    let kept_path =
+        if leftover.is_read_only { path.clone() } else { keep_journal_copy(path, &file, KEPT)? };
     let kept = kept_path.maybe_quote();
     let write_failure = |e: io::Error| {
         let what = format!("cannot write {}: {e}", own_path.maybe_quote());
@@ -125,10 +122,7 @@ pub fn recover_partial(
     let mut reader = Reader::new(&new_bytes).ok_or_else(|| refusals::unreadable(own_path))?;
     let replayed = replay(store, own_path, &mut reader)?;
     let changes = count_pending(store, path)?;
-    log::warn!(
-        "recovered {} of an earlier mount",
-        plural::count(changes, "change")
-    );
+    log::warn!("recovered {} of an earlier mount", plural::count(changes, "change"));
     report_skipped(store, &merged, &kept_path, damage);
     resume_journal(own_path, disk, reader.valid_len(), replayed)
 }
@@ -170,11 +164,7 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
         return Err(refusals::option_differs(path, "--raw", origin.raw));
     }
     if origin.values_json != vfs.options().view.shows_json() {
-        return Err(refusals::option_differs(
-            path,
-            "--values json",
-            origin.values_json,
-        ));
+        return Err(refusals::option_differs(path, "--values json", origin.values_json));
     }
     // `origin.objects` holds the number of the format, and the flag `ENCRYPTS`.
     let encryption_flag = origin.objects & ENCRYPTS;
@@ -301,10 +291,7 @@ pub fn keep_journal_copy(path: &Path, file: &DbFile, suffix: &str) -> Result<Pat
             _ => "can be recovered only in part",
         };
         Failure::new(
-            format!(
-                "{} {why}, and no copy of it can be kept next to it: {e}",
-                path.maybe_quote()
-            ),
+            format!("{} {why}, and no copy of it can be kept next to it: {e}", path.maybe_quote()),
             "Nothing was changed. Make room for a copy of it there.",
         )
     })
@@ -318,16 +305,9 @@ const SHOWN: usize = 50;
 /// Lists the `skipped` changes. A long list goes to a file named after the `kept` journal, with the
 /// same owner and permissions.
 fn list_skipped(skipped: &[Skipped], view: &ViewOptions, kept: &Path) {
-    let lines: Vec<_> = skipped
-        .iter()
-        .map(|change| describe(change, view))
-        .collect();
+    let lines: Vec<_> = skipped.iter().map(|change| describe(change, view)).collect();
     // Without the file, the terminal gets the whole list.
-    let file = if lines.len() > SHOWN {
-        save_list(&lines, kept).ok()
-    } else {
-        None
-    };
+    let file = if lines.len() > SHOWN { save_list(&lines, kept).ok() } else { None };
     let shown_count = if file.is_some() { SHOWN } else { lines.len() };
     for text in lines.iter().take(shown_count) {
         log::warn!("not recovered: {text}");
@@ -345,10 +325,7 @@ pub fn warn_of_moves(paths: &[Vec<Vec<u8>>], view: &ViewOptions) {
     let names: Vec<_> = paths.iter().map(bucket_name).collect();
     if !names.is_empty() {
         let shown = plural::names(&names);
-        log::warn!(
-            "a moved bucket takes along what was changed in it meanwhile: {}",
-            line(&shown)
-        );
+        log::warn!("a moved bucket takes along what was changed in it meanwhile: {}", line(&shown));
     }
 }
 

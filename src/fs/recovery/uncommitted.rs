@@ -38,10 +38,7 @@ pub enum Relation {
 pub fn find(database: &Path) -> Option<Uncommitted> {
     let beside = path_of(database);
     if beside.symlink_metadata().is_ok() {
-        return Some(Uncommitted {
-            journal: beside,
-            relation: Relation::Own,
-        });
+        return Some(Uncommitted { journal: beside, relation: Relation::Own });
     }
     let others = find_other_journals(database);
     if others.has_links_elsewhere {
@@ -52,20 +49,14 @@ pub fn find(database: &Path) -> Option<Uncommitted> {
         );
     }
     if let Some(journal) = others.of_link {
-        return Some(Uncommitted {
-            journal,
-            relation: Relation::Own,
-        });
+        return Some(Uncommitted { journal, relation: Relation::Own });
     }
     let orphan = others.orphan?;
     let relation = match journal_xattr::read(database) {
         RecordedJournal::Nothing => Relation::Unsure,
         RecordedJournal::At(_) | RecordedJournal::Unsupported => Relation::Renamed,
     };
-    Some(Uncommitted {
-        journal: orphan,
-        relation,
-    })
+    Some(Uncommitted { journal: orphan, relation })
 }
 
 /// Warns that `database` lacks the edits of a journal, if there is one.
@@ -76,22 +67,12 @@ pub fn warn_of_edits(database: &Path) {
     if uncommitted.relation != Relation::Own {
         return warn_of_orphan(database, &uncommitted.journal);
     }
-    warn_of_hidden(
-        database,
-        &uncommitted.journal,
-        current_state(database).as_ref(),
-    );
+    warn_of_hidden(database, &uncommitted.journal, current_state(database).as_ref());
 }
 
 fn current_state(database: &Path) -> Option<Snapshot> {
-    let options = OpenOptions {
-        meta: None,
-        allow_truncated: true,
-    };
-    let map = OpenMode::Read
-        .open(database)
-        .and_then(|file| Map::of(file.file()))
-        .ok()?;
+    let options = OpenOptions { meta: None, allow_truncated: true };
+    let map = OpenMode::Read.open(database).and_then(|file| Map::of(file.file())).ok()?;
     Snapshot::open(map, options).ok()
 }
 

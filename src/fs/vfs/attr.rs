@@ -80,10 +80,7 @@ impl Vfs {
         let attr = self.steady(|| self.read_attr(self.root_shown(ino)))?;
         // A root keeps the number that the kernel asked for, even if it shows the key tree.
         let is_root = ino.is_root();
-        Ok(Attr {
-            ino: if is_root { ino } else { attr.ino },
-            ..attr
-        })
+        Ok(Attr { ino: if is_root { ino } else { attr.ino }, ..attr })
     }
 
     /// Verifies that the file `ino` has an execute bit: without one not even root may execute it.
@@ -129,11 +126,7 @@ impl Vfs {
     /// Returns the attributes of a node that was found in a directory.
     pub(super) fn attr(&self, staged: &Staged, found: &FoundNode<'_>) -> Attr {
         let FoundNode { ino, kind, element } = *found;
-        let node = if staged.is_empty() {
-            None
-        } else {
-            staged.node(ino)
-        };
+        let node = if staged.is_empty() { None } else { staged.node(ino) };
         let attrs = node
             .and_then(|node| node.attrs.as_deref().copied())
             .unwrap_or_else(|| self.initial_attrs(kind));
@@ -144,14 +137,7 @@ impl Vfs {
             (_, None, Some(element)) => self.text_cache.len(&element, self.form(ino)),
             (_, None, None) => 0,
         };
-        Attr {
-            ino: staged.numbers().of(ino),
-            kind,
-            size,
-            attrs,
-            nlink: 1,
-            volatile: false,
-        }
+        Attr { ino: staged.numbers().of(ino), kind, size, attrs, nlink: 1, volatile: false }
     }
 
     /// Changes attributes, and truncates or extends a file.
@@ -208,10 +194,7 @@ impl Vfs {
         kind: NodeKind,
     ) -> &'a mut Attrs {
         let initial = self.initial_attrs(kind);
-        staged
-            .node_mut(ino, kind)
-            .attrs
-            .get_or_insert_with(|| Box::new(initial))
+        staged.node_mut(ino, kind).attrs.get_or_insert_with(|| Box::new(initial))
     }
 
     /// Updates the ctime of `ino`, after an attribute or its name changed.

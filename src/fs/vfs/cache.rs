@@ -43,11 +43,7 @@ struct TextId {
 
 impl TextId {
     fn of(element: &Element<'_>, form: Form) -> TextId {
-        TextId {
-            form,
-            offset: element.value_offset,
-            len: element.value.len(),
-        }
+        TextId { form, offset: element.value_offset, len: element.value.len() }
     }
 }
 
@@ -109,10 +105,7 @@ impl TextCache {
     /// Returns the text that [`put_edited`](Self::put_edited) cached for `id`.
     pub fn edited(&self, id: EditId) -> Option<Arc<[u8]>> {
         let cached = self.edited.lock();
-        cached
-            .as_ref()
-            .filter(|(cached_id, _)| *cached_id == id)
-            .map(|(_, text)| Arc::clone(text))
+        cached.as_ref().filter(|(cached_id, _)| *cached_id == id).map(|(_, text)| Arc::clone(text))
     }
 
     /// Caches the decoded text of one edited value, since it is read in chunks.
@@ -123,11 +116,7 @@ impl TextCache {
     fn get(&self, element: &Element<'_>, form: Form) -> Option<Arc<[u8]>> {
         let key = TextId::of(element, form);
         let texts = self.texts.lock();
-        texts
-            .iter()
-            .rev()
-            .find(|(k, _)| *k == key)
-            .map(|(_, text)| text.clone())
+        texts.iter().rev().find(|(k, _)| *k == key).map(|(_, text)| text.clone())
     }
 
     fn put(&self, element: &Element<'_>, form: Form, text: Arc<[u8]>) {
@@ -147,9 +136,7 @@ impl TextCache {
 
 /// Returns the part of `bytes` that a read of `size` bytes at `offset` covers.
 pub fn slice_for_read(bytes: &[u8], offset: u64, size: usize) -> &[u8] {
-    let start = usize::try_from(offset)
-        .unwrap_or(usize::MAX)
-        .min(bytes.len());
+    let start = usize::try_from(offset).unwrap_or(usize::MAX).min(bytes.len());
     let end = start.saturating_add(size).min(bytes.len());
     &bytes[start..end]
 }
@@ -237,13 +224,7 @@ mod tests {
     use super::*;
 
     fn element(value: &[u8]) -> Element<'_> {
-        Element {
-            flags: 0,
-            key: b"key",
-            value,
-            offset: 0,
-            value_offset: 0,
-        }
+        Element { flags: 0, key: b"key", value, offset: 0, value_offset: 0 }
     }
 
     #[test]
@@ -287,14 +268,9 @@ mod tests {
         for (value, kept) in [(&long, true), (&short, false)] {
             let len = Form::Text.shown_len(value);
             assert_eq!(len > MAX_UNCACHED_TEXT as u64, kept);
+            assert_eq!(cache.read(&element(value), Form::Text, 0, 10, <[u8]>::len), 10);
             assert_eq!(
-                cache.read(&element(value), Form::Text, 0, 10, <[u8]>::len),
-                10
-            );
-            assert_eq!(
-                cache
-                    .get(&element(value), Form::Text)
-                    .map(|text| text.len() as u64),
+                cache.get(&element(value), Form::Text).map(|text| text.len() as u64),
                 kept.then_some(len)
             );
             assert_eq!(cache.len(&element(value), Form::Text), len);

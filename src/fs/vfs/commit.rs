@@ -50,21 +50,13 @@ impl Committing<'_> {
         commit: impl for<'a> FnOnce(&'a D, &'a Snapshot, Changes<'a>) -> Result<Committed, E>,
     ) -> Result<Committed, E> {
         let vfs = self.vfs;
-        let StagedSnapshot {
-            staged,
-            last_commit,
-            ..
-        } = &self.snapshot;
+        let StagedSnapshot { staged, last_commit, .. } = &self.snapshot;
         let appended = overlay::appended(vfs.merged(staged), vfs.rules(last_commit))?;
-        let changes = overlay::changes(
-            vfs.merged(staged),
-            vfs.rules(last_commit),
-            appended.as_deref(),
-        )?;
+        let changes =
+            overlay::changes(vfs.merged(staged), vfs.rules(last_commit), appended.as_deref())?;
         let committed = commit(disk, vfs.snapshot(), vfs.with_bulk_content(changes))?;
-        *vfs.key_stats.lock() = appended
-            .as_ref()
-            .and_then(|appended| appended.since(last_commit.appended()));
+        *vfs.key_stats.lock() =
+            appended.as_ref().and_then(|appended| appended.since(last_commit.appended()));
         let staged = &vfs.align_with_commit(staged, appended.as_deref());
         vfs.end_journal(Some(&committed.meta), staged);
         let new_commit = LastCommit::new(Arc::clone(staged), appended, &committed, disk)
@@ -92,11 +84,7 @@ impl Vfs {
     /// Begins a commit of the staged edits. Later edits wait for it and go to a new journal.
     pub fn begin_commit(&self) -> Committing<'_> {
         let guard = self.edit_lock.take_long();
-        Committing {
-            vfs: self,
-            _edit_guard: guard,
-            snapshot: self.staged_snapshot(),
-        }
+        Committing { vfs: self, _edit_guard: guard, snapshot: self.staged_snapshot() }
     }
 
     /// Passes the change set to `commit` while edits wait. If `commit` succeeds, the staged edits
@@ -127,21 +115,13 @@ impl Vfs {
         left_out: Option<&FileSet>,
         write: impl for<'a> FnOnce(&'a D, &'a Snapshot, Changes<'a>) -> Result<Committed, E>,
     ) -> Result<Committed, E> {
-        let StagedSnapshot {
-            staged,
-            last_commit,
-            ..
-        } = self.staged_snapshot();
-        let rules = StoreRules {
-            left_out,
-            ..self.rules(&last_commit)
-        };
+        let StagedSnapshot { staged, last_commit, .. } = self.staged_snapshot();
+        let rules = StoreRules { left_out, ..self.rules(&last_commit) };
         let appended = overlay::appended(self.merged(&staged), rules)?;
         let changes = overlay::changes(self.merged(&staged), rules, appended.as_deref())?;
         let committed = write(disk, self.snapshot(), self.with_bulk_content(changes))?;
-        *self.key_stats.lock() = appended
-            .as_ref()
-            .and_then(|appended| appended.since(last_commit.appended()));
+        *self.key_stats.lock() =
+            appended.as_ref().and_then(|appended| appended.since(last_commit.appended()));
         Ok(committed)
     }
 
@@ -178,22 +158,14 @@ impl Vfs {
         let old = self.merged(last_commit.staged());
         let new = self.merged(staged);
         overlay::compare(old, new, self.rules(last_commit), selection, each)?;
-        if self.snapshot().map().has_lost_since(losses) {
-            Err(bolt::Error::lost())
-        } else {
-            Ok(())
-        }
+        if self.snapshot().map().has_lost_since(losses) { Err(bolt::Error::lost()) } else { Ok(()) }
     }
 
     /// Takes a snapshot of the staged tree and the last commit.
     pub fn staged_snapshot(&self) -> StagedSnapshot {
         let is_first_commit = self.committed_txid().is_none();
         let (staged, last_commit) = self.staged.keep_with(|| Arc::clone(&self.committed.read()));
-        StagedSnapshot {
-            staged,
-            last_commit,
-            is_first_commit,
-        }
+        StagedSnapshot { staged, last_commit, is_first_commit }
     }
 
     /// Like [`pending`](Self::pending), for `snapshot`. Neither waits for nor blocks edits and
@@ -275,11 +247,7 @@ impl Vfs {
     /// Sums the lengths of the staged contents that `include` accepts, except those that are
     /// unchanged since the last commit.
     fn sum_changed_lengths(&self, include: impl Fn(&Content) -> bool) -> usize {
-        let StagedSnapshot {
-            staged,
-            last_commit,
-            ..
-        } = self.staged_snapshot();
+        let StagedSnapshot { staged, last_commit, .. } = self.staged_snapshot();
         let mut sum = 0;
         for (ino, node) in staged.nodes() {
             if let Some(content) = &node.content
@@ -302,10 +270,7 @@ impl Vfs {
 
     /// Returns the revision bump of this mount's first commit.
     pub(super) fn bump(&self) -> Option<i64> {
-        self.options
-            .view
-            .bump
-            .or(self.recovered_bump.get().copied())
+        self.options.view.bump.or(self.recovered_bump.get().copied())
     }
 
     /// Adopts the revision bump `by` from a recovered journal, unless this mount has its own.
@@ -330,11 +295,7 @@ impl Vfs {
     pub fn settle(&self) -> Result<bool, bolt::Error> {
         // No edit may come between the comparison and the removal.
         let _edit_guard = self.edit_lock.take_long();
-        let StagedSnapshot {
-            staged,
-            last_commit,
-            ..
-        } = self.staged_snapshot();
+        let StagedSnapshot { staged, last_commit, .. } = self.staged_snapshot();
         let mut is_unchanged = true;
         self.for_each_difference(&last_commit, &staged, Selection::All, &mut |_| {
             is_unchanged = false;

@@ -25,11 +25,7 @@ use crate::value::decoded::{is_passed_through, key_line};
 impl Vfs {
     /// Implements [`Vfs::getattr`] for `.boltfs` and its files.
     pub(super) fn fixed_attr(&self, ino: Ino) -> Result<Attr> {
-        let kind = if ino == DIR {
-            NodeKind::Directory
-        } else {
-            NodeKind::File
-        };
+        let kind = if ino == DIR { NodeKind::Directory } else { NodeKind::File };
         let (size, time) = match ino {
             DIR => (0, self.options.time),
             _ => {
@@ -43,20 +39,8 @@ impl Vfs {
             _ => self.options.file_mode & 0o444,
         };
         // The kernel caches such a file until its size or time changes.
-        let attrs = Attrs {
-            mode,
-            mtime: time,
-            ctime: time,
-            ..self.initial_attrs(kind)
-        };
-        Ok(Attr {
-            ino,
-            kind,
-            size,
-            attrs,
-            nlink: 1,
-            volatile: kind == NodeKind::File,
-        })
+        let attrs = Attrs { mode, mtime: time, ctime: time, ..self.initial_attrs(kind) };
+        Ok(Attr { ino, kind, size, attrs, nlink: 1, volatile: kind == NodeKind::File })
     }
 
     /// Implements [`Vfs::setattr`] for `.boltfs` and its files.
@@ -88,11 +72,7 @@ impl Vfs {
         }
         let cookies = COOKIE_DOT_DOT + 1..;
         for (entry_cookie, (name, attr)) in cookies.zip(entries) {
-            let entry = DirEntry {
-                name,
-                cookie: entry_cookie,
-                attr,
-            };
+            let entry = DirEntry { name, cookie: entry_cookie, attr };
             if entry_cookie > cookie && each(entry).is_break() {
                 break;
             }
@@ -193,20 +173,13 @@ impl Vfs {
                 directory: self.tree_name(),
                 count: tree.map(|tree| tree.count()),
                 bump: self.pending_revision_bump(),
-                oldest: self
-                    .base
-                    .history_source()
-                    .and_then(HistorySource::known_oldest),
+                oldest: self.base.history_source().and_then(HistorySource::known_oldest),
             };
             self.base.program()?.describe_cluster(snapshot, &keys)
         });
         let committed_txid = self.committed_txid();
         // After a commit of this mount the other meta is no longer newer.
-        let newer_meta = if committed_txid.is_none() {
-            snapshot.newer()
-        } else {
-            None
-        };
+        let newer_meta = if committed_txid.is_none() { snapshot.newer() } else { None };
         let mount = &self.options.about;
         Ok(json!({
             "database": mount.database,
@@ -265,13 +238,7 @@ impl Vfs {
         // The kernel trusts its cached pages while mtime is unchanged. A user can reset mtime, but
         // not ctime.
         attrs.mtime = attrs.ctime;
-        Ok(Attr {
-            ino: attr.ino.decoded(),
-            size,
-            attrs,
-            volatile: true,
-            ..attr
-        })
+        Ok(Attr { ino: attr.ino.decoded(), size, attrs, volatile: true, ..attr })
     }
 
     /// Returns the line that decodes the binary key of `ino`; empty if there is none.
@@ -343,17 +310,13 @@ impl Vfs {
         each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
     ) -> Result<()> {
         let mut attr_error = None;
-        self.readdir(
-            dir,
-            cookie,
-            &mut |entry| match self.decoded_attr(entry.attr) {
-                Ok(attr) => each(DirEntry { attr, ..entry }),
-                Err(e) => {
-                    attr_error = Some(e);
-                    ControlFlow::Break(())
-                }
-            },
-        )?;
+        self.readdir(dir, cookie, &mut |entry| match self.decoded_attr(entry.attr) {
+            Ok(attr) => each(DirEntry { attr, ..entry }),
+            Err(e) => {
+                attr_error = Some(e);
+                ControlFlow::Break(())
+            }
+        })?;
         attr_error.map_or(Ok(()), Err)
     }
 
@@ -371,9 +334,7 @@ impl Vfs {
         let key_line = self.key_line(ino)?;
         let piece = self.with_base_element(ino, |element| {
             let form = Form::Decoded;
-            let mut piece = self
-                .text_cache
-                .read(element, form, offset, size, <[u8]>::to_vec);
+            let mut piece = self.text_cache.read(element, form, offset, size, <[u8]>::to_vec);
             let line = trailer(element.value, &key_line);
             if !line.is_empty() && piece.len() < size {
                 let start = offset.saturating_sub(self.text_cache.len(element, form));
@@ -388,9 +349,5 @@ impl Vfs {
 /// Returns the text that follows the decoded `value`. Nothing follows text and JSON, so that
 /// programs such as `jq` can parse them.
 fn trailer<'a>(value: &[u8], key_line: &'a [u8]) -> &'a [u8] {
-    if key_line.is_empty() || is_passed_through(value) {
-        &[]
-    } else {
-        key_line
-    }
+    if key_line.is_empty() || is_passed_through(value) { &[] } else { key_line }
 }

@@ -43,11 +43,7 @@ pub(super) struct Text {
 
 impl Text {
     pub fn new(state: ControlState, bytes: Vec<u8>) -> Text {
-        Text {
-            state,
-            generated_at: SystemTime::now(),
-            bytes: bytes.into(),
-        }
+        Text { state, generated_at: SystemTime::now(), bytes: bytes.into() }
     }
 }
 
@@ -76,10 +72,7 @@ pub fn is_control(ino: Ino) -> bool {
 pub(super) fn lookup(dir: Ino, name: &[u8]) -> Option<Ino> {
     match dir {
         Ino::ROOT => (name == NAME).then_some(DIR),
-        DIR => ENTRIES
-            .iter()
-            .find(|(n, _)| *n == name)
-            .map(|&(_, ino)| ino),
+        DIR => ENTRIES.iter().find(|(n, _)| *n == name).map(|&(_, ino)| ino),
         _ => None,
     }
 }

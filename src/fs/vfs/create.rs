@@ -26,12 +26,7 @@ impl Vfs {
     /// [`Error::NameTooLong`], [`Error::Invalid`] for a name that is not canonical.
     pub fn create(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
         let dir = self.dir_to_edit(dir, name);
-        self.create_node(
-            dir,
-            EntryRef::Name(name),
-            NodeKind::File,
-            Access { mode, uid, gid },
-        )
+        self.create_node(dir, EntryRef::Name(name), NodeKind::File, Access { mode, uid, gid })
     }
 
     /// Creates an empty directory: a bucket.
@@ -40,22 +35,13 @@ impl Vfs {
     /// As [`create`](Self::create), but buckets are allowed in the root.
     pub fn mkdir(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
         let dir = self.dir_to_edit(dir, name);
-        self.create_node(
-            dir,
-            EntryRef::Name(name),
-            NodeKind::Directory,
-            Access { mode, uid, gid },
-        )
+        self.create_node(dir, EntryRef::Name(name), NodeKind::Directory, Access { mode, uid, gid })
     }
 
     /// Creates the empty file or directory `key` in `dir`, with the mount's default mode and owner.
     pub(super) fn make_key(&self, dir: Ino, key: &[u8], kind: NodeKind) -> Result<Ino> {
         let Attrs { mode, uid, gid, .. } = self.initial_attrs(kind);
-        let access = Access {
-            mode: mode.into(),
-            uid,
-            gid,
-        };
+        let access = Access { mode: mode.into(), uid, gid };
         Ok(self.create_node(dir, EntryRef::Key(key), kind, access)?.ino)
     }
 
@@ -89,9 +75,8 @@ impl Vfs {
             };
             (key, in_base, self.copy_ups_for_dir(&staged, dir)?, alias)
         };
-        let inherited_lease = alias
-            .as_ref()
-            .map(|alias| self.merged(&plan.tree()).lease(alias.ino));
+        let inherited_lease =
+            alias.as_ref().map(|alias| self.merged(&plan.tree()).lease(alias.ino));
 
         let mut edit = plan.record(|names| {
             if let Some(alias) = &alias {
@@ -114,21 +99,12 @@ impl Vfs {
             attrs: Some(Box::new(attrs)),
             place: Some((dir, key.clone())),
             // A file in a key tree keeps its lease ID in `sequence`. The ID 0 means no lease.
-            sequence: inherited_lease
-                .map(i64::cast_unsigned)
-                .filter(|&id| id != 0),
+            sequence: inherited_lease.map(i64::cast_unsigned).filter(|&id| id != 0),
         };
         let ino = edit.add(dir, node);
         edit.set(dir, key, ino, in_base);
         self.touch(&mut edit, dir, NodeKind::Directory);
-        Ok(Attr {
-            ino,
-            kind,
-            size: 0,
-            attrs,
-            nlink: 1,
-            volatile: false,
-        })
+        Ok(Attr { ino, kind, size: 0, attrs, nlink: 1, volatile: false })
     }
 
     /// Returns the key for a new entry `entry_ref` of the given kind.
@@ -172,14 +148,8 @@ impl Vfs {
 fn new_attrs(staged: &Staged, dir: Ino, kind: NodeKind, access: Access) -> Attrs {
     let Access { mode, uid, gid } = access;
     let now = SystemTime::now();
-    let mut attrs = Attrs {
-        mode: (mode & 0o7777) as u16,
-        uid,
-        gid,
-        atime: now,
-        mtime: now,
-        ctime: now,
-    };
+    let mut attrs =
+        Attrs { mode: (mode & 0o7777) as u16, uid, gid, atime: now, mtime: now, ctime: now };
     // A node that is created in a set-group-id directory inherits the directory's group.
     let parent = staged.node(dir).and_then(|node| node.attrs.as_deref());
     if let Some(parent) = parent.filter(|parent| parent.mode & SET_GROUP_ID != 0) {
@@ -210,10 +180,7 @@ impl Vfs {
     /// # Errors
     /// As [`create`](Self::create) and [`fill`](Self::fill).
     pub fn put_key(&self, dir: Ino, key: &[u8], content: Arc<Content>) -> Result<()> {
-        let empty = SetAttr {
-            size: Some(0),
-            ..SetAttr::default()
-        };
+        let empty = SetAttr { size: Some(0), ..SetAttr::default() };
         let ino = match self.find_key(dir, key)? {
             Some(ino) => self.setattr(ino, empty)?.ino,
             None => self.make_key(dir, key, NodeKind::File)?,

@@ -25,27 +25,18 @@ const DIRECTORY_LIMIT: u64 = u64::MAX - 3;
 
 /// Returns the files whose content the journal is known to have lost.
 fn lost_files(staged: &Staged) -> impl Iterator<Item = Ino> {
-    staged
-        .nodes()
-        .filter(|(_, node)| has_lost_content(node))
-        .map(|(ino, _)| ino)
+    staged.nodes().filter(|(_, node)| has_lost_content(node)).map(|(ino, _)| ino)
 }
 
 fn has_lost_content(node: &StagedNode) -> bool {
-    node.content
-        .as_ref()
-        .is_some_and(|content| content.is_known_lost())
+    node.content.as_ref().is_some_and(|content| content.is_known_lost())
 }
 
 impl Vfs {
     /// Returns the damage found so far, one line for each location, in order of discovery.
     pub fn damage(&self) -> Vec<String> {
         let findings = self.findings.lock();
-        findings
-            .lines
-            .iter()
-            .map(|(_, line)| line.clone())
-            .collect()
+        findings.lines.iter().map(|(_, line)| line.clone()).collect()
     }
 
     /// Returns the content of `.boltfs/damage`, which is empty if a check found no damage.
@@ -58,10 +49,7 @@ impl Vfs {
             visible::line(&self.options.about.database)
         );
         if findings.unlisted_count > 0 {
-            text.push_str(&format!(
-                "{} more places: {check_command}\n",
-                findings.unlisted_count
-            ));
+            text.push_str(&format!("{} more places: {check_command}\n", findings.unlisted_count));
         }
         if !findings.has_full_check {
             text.push_str(&format!(
@@ -87,9 +75,7 @@ impl Vfs {
         let new_lines: Vec<_> = new_lines.collect();
         let pages: BTreeSet<u64> = new_lines.iter().filter_map(|(page, _)| *page).collect();
         // A check describes a page in more detail than the request that ran into it.
-        findings
-            .lines
-            .retain(|(page, _)| page.is_none_or(|page| !pages.contains(&page)));
+        findings.lines.retain(|(page, _)| page.is_none_or(|page| !pages.contains(&page)));
         findings.lines.extend(new_lines);
         findings.reported_pages.extend(pages);
         findings.unlisted_count = unlisted_count;

@@ -101,9 +101,8 @@ impl Vfs {
             let staged = self.read_staged();
             let found = match self.find(&staged, dir, name) {
                 Err(Error::Damaged(e)) if is_displaced(&e) => {
-                    let key = self
-                        .key(&staged, dir, EntryRef::Name(name))?
-                        .ok_or(Error::NotFound)?;
+                    let key =
+                        self.key(&staged, dir, EntryRef::Name(name))?.ok_or(Error::NotFound)?;
                     self.merged(&staged).displaced(dir, &key)?
                 }
                 result => result?,
@@ -205,11 +204,7 @@ impl Vfs {
             if attr.kind != NodeKind::Directory {
                 return Err(Error::NotDirectory);
             }
-            let dot = DirEntry {
-                name: b".",
-                cookie: COOKIE_DOT,
-                attr,
-            };
+            let dot = DirEntry { name: b".", cookie: COOKIE_DOT, attr };
             if each(dot).is_break() {
                 return Ok(());
             }
@@ -217,11 +212,7 @@ impl Vfs {
         if cookie_from < COOKIE_DOT_DOT {
             // The kernel knows the parent and looks at the name alone.
             let attr = self.getattr(dir)?;
-            let dot_dot = DirEntry {
-                name: b"..",
-                cookie: COOKIE_DOT_DOT,
-                attr,
-            };
+            let dot_dot = DirEntry { name: b"..", cookie: COOKIE_DOT_DOT, attr };
             if each(dot_dot).is_break() {
                 return Ok(());
             }
@@ -240,11 +231,7 @@ impl Vfs {
             }
             each(entry)
         });
-        if map.has_lost_since(losses) {
-            Err(Error::Lost)
-        } else {
-            result
-        }
+        if map.has_lost_since(losses) { Err(Error::Lost) } else { result }
     }
 
     fn list(
@@ -351,10 +338,7 @@ impl Vfs {
         let (key, ino, in_base, copy_ups) = {
             let staged = plan.tree();
             let key = self.key(&staged, dir, entry_ref)?.ok_or(Error::NotFound)?;
-            let found = self
-                .merged(&staged)
-                .find(dir, &key)?
-                .ok_or(Error::NotFound)?;
+            let found = self.merged(&staged).find(dir, &key)?.ok_or(Error::NotFound)?;
             let ino = found.ino;
             match (kind, found.kind) {
                 (NodeKind::File, NodeKind::Directory) => return Err(Error::IsDirectory),
@@ -406,11 +390,7 @@ impl Vfs {
         let blocks_removal =
             |key: &[u8]| !ignores_unremovable || self.verify_edit(staged, dir, key).is_ok();
         let mut entries = listing.filter_map(Result::ok);
-        if entries.any(|entry| blocks_removal(entry.key)) {
-            Err(Error::NotEmpty)
-        } else {
-            Ok(())
-        }
+        if entries.any(|entry| blocks_removal(entry.key)) { Err(Error::NotEmpty) } else { Ok(()) }
     }
 }
 
@@ -543,8 +523,7 @@ impl Vfs {
             }
             let element = self.base.element(ino).ok()?.filter(|e| !e.is_bucket())?;
             let keep = |bytes: &[u8]| out.extend_from_slice(bytes);
-            self.text_cache
-                .read(&element, self.form(ino), 0, usize::MAX, keep);
+            self.text_cache.read(&element, self.form(ino), 0, usize::MAX, keep);
             Some(out.len())
         };
         self.steady(|| {

@@ -33,11 +33,7 @@ impl Vfs {
             return Err(Error::ReadOnly);
         }
         let _edit_guard = self.edit_lock.take_long_unless_stopped()?;
-        let StagedSnapshot {
-            staged,
-            last_commit,
-            ..
-        } = self.staged_snapshot();
+        let StagedSnapshot { staged, last_commit, .. } = self.staged_snapshot();
         let invalidations = self.invalidations(&staged, last_commit.staged());
         let reverted = Arc::new(staged.reverted(last_commit.staged()));
         self.staged.replace(Arc::clone(&reverted));
@@ -47,11 +43,7 @@ impl Vfs {
 
     /// Returns the invalidations that a discard would require now.
     pub fn invalidations_for_discard(&self) -> Invalidations {
-        let StagedSnapshot {
-            staged,
-            last_commit,
-            ..
-        } = self.staged_snapshot();
+        let StagedSnapshot { staged, last_commit, .. } = self.staged_snapshot();
         self.invalidations(&staged, last_commit.staged())
     }
 
@@ -76,8 +68,7 @@ impl Vfs {
         let staged = self.read_staged();
         let node = self.node_of(&staged, ino).ok()?;
         let discards = staged.reverts();
-        self.is_unlinked(&staged, node)
-            .then_some(Leftover { ino, discards })
+        self.is_unlinked(&staged, node).then_some(Leftover { ino, discards })
     }
 
     /// Drops the staged state of an unlinked node. The caller must verify, after calling
@@ -137,9 +128,7 @@ impl Vfs {
                 invalidations.nodes.insert(number);
             }
             let numbers = staged.numbers();
-            let nodes = tree
-                .nodes()
-                .map(|(ino, _)| self.kernel_number_of_dir(numbers.of(ino)));
+            let nodes = tree.nodes().map(|(ino, _)| self.kernel_number_of_dir(numbers.of(ino)));
             invalidations.nodes.extend(nodes);
         }
         invalidations

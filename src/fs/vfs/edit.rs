@@ -52,22 +52,14 @@ impl Vfs {
         if self.staged.is_kept() {
             drop(self.staged.make_mut());
         }
-        Ok(EditPlan {
-            vfs: self,
-            losses: self.snapshot().map().losses(),
-            guard,
-            need: Need::Takes,
-        })
+        Ok(EditPlan { vfs: self, losses: self.snapshot().map().losses(), guard, need: Need::Takes })
     }
 }
 
 impl<'a> EditPlan<'a> {
     /// Marks the edit as a removal, which is accepted even on a full disk.
     pub fn for_removal(self) -> EditPlan<'a> {
-        EditPlan {
-            need: Need::Frees,
-            ..self
-        }
+        EditPlan { need: Need::Frees, ..self }
     }
 
     /// Returns the current tree. Release it before the edit is recorded.
@@ -157,11 +149,7 @@ impl<'a> EditPlan<'a> {
     }
 
     fn apply(self, record_end: Option<RecordEnd>) -> Applied<'a> {
-        Applied {
-            staged: self.vfs.staged.make_mut(),
-            record_end,
-            _guard: self.guard,
-        }
+        Applied { staged: self.vfs.staged.make_mut(), record_end, _guard: self.guard }
     }
 
     /// Calls `prepare` with the content that is staged for the file `ino`. `prepare` may allocate
@@ -190,13 +178,7 @@ impl DerefMut for Applied<'_> {
 impl Applied<'_> {
     /// Copies up base nodes: stages their directory entries, from the top down.
     pub fn copy_up(&mut self, copy_ups: Vec<CopyUp>) {
-        for CopyUp {
-            dir,
-            key,
-            ino,
-            in_base,
-        } in copy_ups
-        {
+        for CopyUp { dir, key, ino, in_base } in copy_ups {
             // A rename copies up two paths, which can share ancestors.
             if self.entry(dir, &key).is_none() {
                 self.set(dir, key, ino, in_base);
@@ -289,12 +271,7 @@ impl Vfs {
                 break;
             }
             let in_base = self.verify_edit_of(staged, parent, &key, at)?;
-            copy_ups.push(CopyUp {
-                dir: parent,
-                key: Key::from(&key[..]),
-                ino: at,
-                in_base,
-            });
+            copy_ups.push(CopyUp { dir: parent, key: Key::from(&key[..]), ino: at, in_base });
             at = parent;
         }
         copy_ups.reverse();
@@ -317,12 +294,7 @@ impl Vfs {
         let key = Key::from(&key[..]);
         let in_base = self.verify_edit_of(staged, dir, &key, ino)?;
         let mut copy_ups = self.copy_ups_for_dir(staged, dir)?;
-        copy_ups.push(CopyUp {
-            dir,
-            key,
-            ino,
-            in_base,
-        });
+        copy_ups.push(CopyUp { dir, key, ino, in_base });
         Ok(copy_ups)
     }
 }

@@ -138,11 +138,7 @@ impl Vfs {
         let plan = self.record_content(plan, ino)?;
         let mut edit = plan.record(|names| {
             let at = names.node(ino)?;
-            Some(Op::Write {
-                at,
-                offset,
-                data: self.encrypt_for_journal(ino, data),
-            })
+            Some(Op::Write { at, offset, data: self.encrypt_for_journal(ino, data) })
         })?;
 
         edit.copy_up(copy_ups);
@@ -150,10 +146,7 @@ impl Vfs {
             edit.set_content(ino, new_content);
         }
         let record_end = edit.record_end.take();
-        let content = edit
-            .node_mut(ino, NodeKind::File)
-            .content
-            .get_or_insert_default();
+        let content = edit.node_mut(ino, NodeKind::File).content.get_or_insert_default();
         let content = Arc::make_mut(content);
         if stays_in_journal && let Some(record_end) = record_end {
             let data_offset = record_end.offset - data.len() as u64;
@@ -208,10 +201,8 @@ impl Vfs {
     /// # Errors
     /// [`Error::NotSupported`] for any other mode, [`Error::TooBig`].
     pub fn fallocate(&self, ino: Ino, offset: u64, length: u64, mode: i32) -> Result<()> {
-        let end = offset
-            .checked_add(length)
-            .filter(|&end| end <= MAX_VALUE)
-            .ok_or(Error::TooBig)?;
+        let end =
+            offset.checked_add(length).filter(|&end| end <= MAX_VALUE).ok_or(Error::TooBig)?;
         match mode {
             FALLOC_DEFAULT => {
                 self.require_editable(ino)?;
@@ -219,11 +210,7 @@ impl Vfs {
                 let ino = self.node_of(&plan.tree(), ino)?;
                 // The edit lock keeps the file from growing between this check and the resize.
                 let len = self.content_len(&plan.tree(), ino)?;
-                if end > len {
-                    self.resize(plan, ino, end).map(drop)
-                } else {
-                    Ok(())
-                }
+                if end > len { self.resize(plan, ino, end).map(drop) } else { Ok(()) }
             }
             FALLOC_FL_KEEP_SIZE => Ok(()),
             _ => Err(Error::NotSupported),
@@ -256,10 +243,7 @@ impl Vfs {
             if size == 0 {
                 names.mark_content_complete(ino);
             }
-            Some(Op::Resize {
-                at: names.node(ino)?,
-                size,
-            })
+            Some(Op::Resize { at: names.node(ino)?, size })
         })?;
         edit.copy_up(copy_ups);
         let size = size as usize;
@@ -269,10 +253,7 @@ impl Vfs {
             if let Some(new_content) = new_content {
                 edit.set_content(ino, new_content);
             }
-            let content = edit
-                .node_mut(ino, NodeKind::File)
-                .content
-                .get_or_insert_default();
+            let content = edit.node_mut(ino, NodeKind::File).content.get_or_insert_default();
             if let Some(content) = Arc::make_mut(content).in_memory_mut() {
                 content.resize(size, 0);
                 shrink_if_oversized(content, size);
@@ -336,25 +317,15 @@ impl Vfs {
             return Ok(plan);
         };
         let read = || content.bytes().map_err(load_error);
-        let (plan, bytes) = if is_slow_to_read(&content) {
-            plan.run_slow_step(read)?
-        } else {
-            (plan, read()?)
-        };
+        let (plan, bytes) =
+            if is_slow_to_read(&content) { plan.run_slow_step(read)? } else { (plan, read()?) };
         plan.record_existing_content(|names| {
             names.mark_content_complete(ino);
             let Some(at) = names.node(ino) else {
                 return Vec::new();
             };
-            let truncate = Op::Resize {
-                at: at.clone(),
-                size: 0,
-            };
-            let write = Op::Write {
-                at,
-                offset: 0,
-                data: self.encrypt_for_journal(ino, &bytes),
-            };
+            let truncate = Op::Resize { at: at.clone(), size: 0 };
+            let write = Op::Write { at, offset: 0, data: self.encrypt_for_journal(ino, &bytes) };
             vec![truncate, write]
         })
     }
@@ -485,11 +456,10 @@ impl Vfs {
             return;
         }
         let form = self.form(ino);
-        self.text_cache
-            .read(&element, form, 0, max_len + 1, |content| {
-                if content.len() <= max_len {
-                    out.extend_from_slice(content);
-                }
-            });
+        self.text_cache.read(&element, form, 0, max_len + 1, |content| {
+            if content.len() <= max_len {
+                out.extend_from_slice(content);
+            }
+        });
     }
 }

@@ -73,9 +73,7 @@ impl Vfs {
         if let Some(file) = name.strip_suffix(APPLY_SUFFIX)
             && self.is_for_apply(dir)
             && let Some(step) = tree.step(dir, file)?
-            && tree
-                .find(dir, &step)?
-                .is_some_and(|found| found.kind == NodeKind::File)
+            && tree.find(dir, &step)?.is_some_and(|found| found.kind == NodeKind::File)
         {
             return Ok(Some(step));
         }
@@ -111,9 +109,7 @@ impl Vfs {
         let has_started = |member: &ListEntry<'_>| {
             let FoundNode { ino, element, .. } = member.found;
             match staged.node(ino).and_then(|node| node.content.as_ref()) {
-                Some(content) => content
-                    .bytes()
-                    .is_ok_and(|value| program.has_started(&value)),
+                Some(content) => content.bytes().is_ok_and(|value| program.has_started(&value)),
                 None => element.is_some_and(|element| program.has_started(element.value)),
             }
         };
@@ -222,9 +218,7 @@ impl Vfs {
             Err(e) => {
                 log::warn!("{}: {e}", String::from_utf8_lossy(name));
                 Err(match e {
-                    OpenError::Refused {
-                        damage: Some(e), ..
-                    } => Error::Damaged(e),
+                    OpenError::Refused { damage: Some(e), .. } => Error::Damaged(e),
                     OpenError::Refused { damage: None, .. } => Error::NoRevision,
                     OpenError::None => Error::NotFound,
                     OpenError::TooMany => Error::NoMemory,

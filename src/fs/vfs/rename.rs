@@ -29,10 +29,7 @@ pub(super) struct EntryPath<'a> {
 impl<'a> EntryPath<'a> {
     /// Returns the entry with this key in `dir`.
     pub fn of_key(dir: Ino, key: &'a [u8]) -> EntryPath<'a> {
-        EntryPath {
-            dir,
-            entry: EntryRef::Key(key),
-        }
+        EntryPath { dir, entry: EntryRef::Key(key) }
     }
 }
 
@@ -72,14 +69,9 @@ impl Vfs {
         new_name: &[u8],
         mode: RenameMode,
     ) -> Result<()> {
-        let from = EntryPath {
-            dir: self.dir_to_edit(dir, name),
-            entry: EntryRef::Name(name),
-        };
-        let to = EntryPath {
-            dir: self.dir_to_edit(new_dir, new_name),
-            entry: EntryRef::Name(new_name),
-        };
+        let from = EntryPath { dir: self.dir_to_edit(dir, name), entry: EntryRef::Name(name) };
+        let to =
+            EntryPath { dir: self.dir_to_edit(new_dir, new_name), entry: EntryRef::Name(new_name) };
         self.move_entry(from, to, mode)
     }
 
@@ -100,11 +92,8 @@ impl Vfs {
         }
 
         let plan = self.plan()?;
-        let Some(Move {
-            source,
-            target,
-            copy_ups,
-        }) = self.plan_move(&plan.tree(), from, to, mode)?
+        let Some(Move { source, target, copy_ups }) =
+            self.plan_move(&plan.tree(), from, to, mode)?
         else {
             return Ok(()); // both names are the same node
         };
@@ -172,9 +161,7 @@ impl Vfs {
         mode: RenameMode,
     ) -> Result<Option<Move>> {
         self.require_directory(staged, to.dir)?;
-        let key = self
-            .key(staged, from.dir, from.entry)?
-            .ok_or(Error::NotFound)?;
+        let key = self.key(staged, from.dir, from.entry)?.ok_or(Error::NotFound)?;
         let tree = self.merged(staged);
         let found = tree.find(from.dir, &key)?.ok_or(Error::NotFound)?;
         let source = found.ino;
@@ -212,12 +199,7 @@ impl Vfs {
         let verify_side = |dir, key: Key, node, alias| {
             let in_base = self.verify_edit(staged, dir, &key)?;
             let location = Location { dir, key };
-            Ok::<_, Error>(Side {
-                location,
-                node,
-                in_base,
-                alias,
-            })
+            Ok::<_, Error>(Side { location, node, in_base, alias })
         };
         Ok(Some(Move {
             source: verify_side(from.dir, key.into(), Some((source, source_kind)), None)?,

@@ -130,10 +130,7 @@ impl Vfs {
     }
 
     pub(super) fn merged<'a>(&'a self, staged: &'a Staged) -> Merged<'a> {
-        Merged {
-            base: &self.base,
-            staged,
-        }
+        Merged { base: &self.base, staged }
     }
 
     /// Returns the current staged tree. The reader holds no lock and may read pages.
@@ -167,27 +164,9 @@ impl Vfs {
 
     /// Returns the initial attributes of a node.
     pub(super) fn initial_attrs(&self, kind: NodeKind) -> Attrs {
-        let VfsOptions {
-            uid,
-            gid,
-            file_mode,
-            dir_mode,
-            time,
-            ..
-        } = self.options;
-        let mode = if kind == NodeKind::Directory {
-            dir_mode
-        } else {
-            file_mode
-        };
-        Attrs {
-            mode,
-            uid,
-            gid,
-            atime: time,
-            mtime: time,
-            ctime: time,
-        }
+        let VfsOptions { uid, gid, file_mode, dir_mode, time, .. } = self.options;
+        let mode = if kind == NodeKind::Directory { dir_mode } else { file_mode };
+        Attrs { mode, uid, gid, atime: time, mtime: time, ctime: time }
     }
 }
 
@@ -256,20 +235,14 @@ impl SharedTree {
                 tree.is_some_and(|tree| Arc::get_mut(&mut tree.0).is_some())
             };
             if sync::wait_briefly(MAX_READER_WAIT, is_unshared) {
-                return TreeWriteGuard {
-                    tree,
-                    _replaced: None,
-                };
+                return TreeWriteGuard { tree, _replaced: None };
             }
         }
         let old_tree = self.read();
         let copy = Arc::new(Tree(Arc::new(Staged::clone(&old_tree))));
         let mut tree = self.0.write();
         *tree = copy;
-        TreeWriteGuard {
-            tree,
-            _replaced: Some(old_tree),
-        }
+        TreeWriteGuard { tree, _replaced: Some(old_tree) }
     }
 }
 
@@ -388,10 +361,7 @@ impl EditLock {
             }
             state = self.long_operation_ended.wait(state);
         }
-        Ok(EditGuard {
-            edit_lock: self,
-            state,
-        })
+        Ok(EditGuard { edit_lock: self, state })
     }
 
     /// Acquires the lock for a long operation, even if edits are stopped.
@@ -410,11 +380,7 @@ impl EditLock {
     /// [`Error::EditsStopped`].
     pub fn take_long_unless_stopped(&self) -> Result<LongEditGuard<'_>> {
         let guard = self.take_long();
-        if self.are_edits_stopped() {
-            Err(Error::EditsStopped)
-        } else {
-            Ok(guard)
-        }
+        if self.are_edits_stopped() { Err(Error::EditsStopped) } else { Ok(guard) }
     }
 
     /// Refuses all edits from now on. A long operation may still hold the lock.
@@ -447,10 +413,7 @@ impl<'a> EditGuard<'a> {
         if NON_BLOCKING.get() {
             return Err(Error::Busy);
         }
-        let EditGuard {
-            edit_lock,
-            mut state,
-        } = self;
+        let EditGuard { edit_lock, mut state } = self;
         state.in_long_operation = true;
         drop(state);
         let long_guard = LongEditGuard { edit_lock };

@@ -105,9 +105,7 @@ impl Vfs {
         let ino = self.node_of(&self.read_staged(), ino)?;
         if ino.is_in_key_tree() {
             let attributes = self.steady(|| self.tree_attributes(ino))?;
-            let names = attributes
-                .iter()
-                .flat_map(|(name, _)| [name.as_bytes(), &[0]]);
+            let names = attributes.iter().flat_map(|(name, _)| [name.as_bytes(), &[0]]);
             return Ok(names.flatten().copied().collect());
         }
         let kind = self.steady(|| self.merged(&self.read_staged()).kind(ino))?;
@@ -126,11 +124,7 @@ impl Vfs {
     /// [`Error::NotSupported`] for any other attribute, as from a file system without that
     /// namespace; [`Error::Invalid`] for a value that is not a number.
     pub fn setxattr(&self, ino: Ino, name: &[u8], value: &[u8], how: SetXattr) -> Result<()> {
-        let names = if ino.is_in_key_tree() {
-            self.base.names()
-        } else {
-            None
-        };
+        let names = if ino.is_in_key_tree() { self.base.names() } else { None };
         let is_key_metadata =
             names.is_some_and(|names| name.starts_with(names.attributes.as_bytes()));
         let describes_key = name == KEY || is_key_metadata;
@@ -197,18 +191,10 @@ impl Vfs {
         let plan = self.plan()?;
         let ino = self.node_of(&plan.tree(), ino)?;
         let copy_ups = self.copy_ups_for_node(&plan.tree(), ino)?;
-        let mut edit = plan.record(|names| {
-            Some(Op::Sequence {
-                at: names.node(ino)?,
-                sequence,
-            })
-        })?;
+        let mut edit =
+            plan.record(|names| Some(Op::Sequence { at: names.node(ino)?, sequence }))?;
         edit.copy_up(copy_ups);
-        let kind = if ino.is_in_key_tree() {
-            NodeKind::File
-        } else {
-            NodeKind::Directory
-        };
+        let kind = if ino.is_in_key_tree() { NodeKind::File } else { NodeKind::Directory };
         edit.node_mut(ino, kind).sequence = Some(sequence);
         Ok(())
     }

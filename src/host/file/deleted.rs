@@ -40,11 +40,8 @@ pub fn refuse(path: &Path) -> Result<()> {
     let Some(place) = Place::resolve(path) else {
         return Ok(());
     };
-    let search = move || {
-        procfs::exclusive_lockers()
-            .into_iter()
-            .find_map(|pid| Rescue::find(pid, &place))
-    };
+    let search =
+        move || procfs::exclusive_lockers().into_iter().find_map(|pid| Rescue::find(pid, &place));
     match timeout::within(SEARCH_TIMEOUT, search).flatten() {
         Some(rescue) => Err(rescue.failure()),
         None => Ok(()),
@@ -138,9 +135,7 @@ impl Rescue {
             return None;
         }
         let their_files = open_files(pid);
-        let mut databases = their_files
-            .iter()
-            .filter(|file| file.path.ends_with(DATABASE));
+        let mut databases = their_files.iter().filter(|file| file.path.ends_with(DATABASE));
         let (database, their_directory) = databases.find_map(|file| {
             let their_directory = place.path_in_namespace(pid, &file.path)?;
             Some((&file.path, their_directory))
@@ -161,20 +156,12 @@ impl Rescue {
         if files.is_empty() {
             return None;
         }
-        Some(Rescue {
-            pid,
-            database: to_our_path(database),
-            files,
-        })
+        Some(Rescue { pid, database: to_our_path(database), files })
     }
 
     fn failure(&self) -> Failure {
         let has_database = self.files.contains_key(&self.database);
-        let segments = self
-            .files
-            .keys()
-            .filter(|path| **path != self.database)
-            .count();
+        let segments = self.files.keys().filter(|path| **path != self.database).count();
         let mut deleted = Vec::new();
         if has_database {
             deleted.push("the database".to_owned());
@@ -211,10 +198,8 @@ impl Rescue {
         if let Some(owner) = owner
             && !missing_directories.is_empty()
         {
-            let quoted: Vec<_> = missing_directories
-                .iter()
-                .map(|path| path.maybe_quote().to_string())
-                .collect();
+            let quoted: Vec<_> =
+                missing_directories.iter().map(|path| path.maybe_quote().to_string()).collect();
             steps.push(format!(
                 "install -d -m 700 -o {} -g {} {}",
                 owner.uid(),

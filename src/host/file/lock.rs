@@ -81,16 +81,14 @@ fn try_last_time(file: &dyn Lockable, timeout: Duration) -> Result<()> {
 }
 
 /// The boltfs commands that usually hold a lock only briefly.
-const SHORT_COMMANDS: [&str; 10] = [
-    "ls", "cat", "dump", "load", "put", "mv", "rm", "apply", "status", "diff",
-];
+const SHORT_COMMANDS: [&str; 10] =
+    ["ls", "cat", "dump", "load", "put", "mv", "rm", "apply", "status", "diff"];
 
 /// Returns how long to wait for the lock on `file` without `--wait`; `None` if its holder may keep
 /// it indefinitely.
 fn grace_period(file: &dyn Lockable) -> Option<Duration> {
-    let (exiting_pids, mut running_pids): (Vec<_>, Vec<_>) = locking_pids(file.file())
-        .into_iter()
-        .partition(|&pid| procfs::is_ending(pid));
+    let (exiting_pids, mut running_pids): (Vec<_>, Vec<_>) =
+        locking_pids(file.file()).into_iter().partition(|&pid| procfs::is_ending(pid));
     // Checked last: a holder may have exited in the meantime.
     running_pids.retain(|&pid| procfs::is_alive(pid));
     let is_short_command = |&pid: &u32| {
@@ -128,11 +126,8 @@ fn is_unmounted(file: &dyn Lockable) -> bool {
 /// Returns true if a process is known to hold a lock on the file at `path`, which need not be
 /// readable. Takes no lock itself, not even for a moment.
 pub fn is_held(path: &Path) -> bool {
-    let file = rustix::fs::open(
-        path,
-        IDENTIFY_ONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
-        Mode::empty(),
-    );
+    let file =
+        rustix::fs::open(path, IDENTIFY_ONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty());
     file.is_ok_and(|file| !locking_pids(&File::from(file)).is_empty())
 }
 
@@ -215,20 +210,14 @@ fn has_wal_segment(directory: &Path) -> bool {
     let Ok(entries) = fs::read_dir(directory) else {
         return false;
     };
-    entries
-        .flatten()
-        .any(|entry| entry.path().extension() == Some("wal".as_ref()))
+    entries.flatten().any(|entry| entry.path().extension() == Some("wal".as_ref()))
 }
 
 fn describe_processes(processes: &[Process]) -> String {
     if processes.is_empty() {
         return "a process that cannot be seen from here".to_owned();
     }
-    processes
-        .iter()
-        .map(|p| format!("{} (pid {})", p.name, p.pid))
-        .collect::<Vec<_>>()
-        .join(", ")
+    processes.iter().map(|p| format!("{} (pid {})", p.name, p.pid)).collect::<Vec<_>>().join(", ")
 }
 
 /// Time limit of the search for the holder of a lock.
@@ -414,11 +403,7 @@ mod tests {
     fn a_lock_that_is_released_while_its_holder_is_examined_is_taken() {
         let holder = NamedTempFile::new().unwrap();
         holder.as_file().lock().unwrap();
-        let file = ReleasedLate {
-            file: holder.reopen().unwrap(),
-            holder,
-            attempts: Cell::new(0),
-        };
+        let file = ReleasedLate { file: holder.reopen().unwrap(), holder, attempts: Cell::new(0) };
         assert!(take(&file, Duration::ZERO).is_ok());
     }
 

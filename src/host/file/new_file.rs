@@ -62,11 +62,7 @@ impl NewFile {
                 (create_locked(&hidden)?, Some(hidden))
             }
         };
-        Ok(NewFile {
-            file,
-            destination: destination.to_owned(),
-            hidden,
-        })
+        Ok(NewFile { file, destination: destination.to_owned(), hidden })
     }
 
     /// Creates an unnamed file in `directory`, for a destination that [`for_path`](Self::for_path)
@@ -184,8 +180,7 @@ impl NewFile {
     /// # Errors
     /// [`PutError`]; of kind `AlreadyExists` where there is a file.
     pub fn put_as_copy(self, source: &File) -> Result<(), PutError> {
-        self.copy_permissions_from(source)
-            .map_err(PutError::NotNamed)?;
+        self.copy_permissions_from(source).map_err(PutError::NotNamed)?;
         source
             .metadata()
             .and_then(|metadata| metadata.modified())
@@ -200,8 +195,7 @@ impl NewFile {
     /// [`PutError`]; of kind `AlreadyExists` where there is a file that it may not replace.
     pub fn put(mut self, replace_rule: Replace<'_>) -> Result<(), PutError> {
         self.file.sync_all().map_err(PutError::NotNamed)?;
-        self.move_into_place(replace_rule)
-            .map_err(PutError::NotNamed)?;
+        self.move_into_place(replace_rule).map_err(PutError::NotNamed)?;
         // The replaced file has the hidden name now, and is removed; `drop` tries again on failure.
         if let Some(hidden) = self.hidden.take()
             && matches!(replace_rule, Replace::This(_))
@@ -245,13 +239,7 @@ impl NewFile {
     /// Links the unnamed file to `name`, which must not exist.
     fn link_as(&self, name: &Path) -> io::Result<()> {
         let proc_path = path_of_descriptor(&self.file);
-        Ok(rustix::fs::linkat(
-            CWD,
-            proc_path,
-            CWD,
-            name,
-            AtFlags::SYMLINK_FOLLOW,
-        )?)
+        Ok(rustix::fs::linkat(CWD, proc_path, CWD, name, AtFlags::SYMLINK_FOLLOW)?)
     }
 }
 

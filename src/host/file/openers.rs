@@ -23,10 +23,7 @@ pub fn names(path: &Path) -> String {
 }
 
 fn pids_from_proc(path: &Path) -> Vec<u32> {
-    procfs::other_pids()
-        .into_iter()
-        .filter(|&pid| procfs::has_open(pid, path))
-        .collect()
+    procfs::other_pids().into_iter().filter(|&pid| procfs::has_open(pid, path)).collect()
 }
 
 /// Takes a write lease and releases it. The kernel grants one only to a file's sole opener, so

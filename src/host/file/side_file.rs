@@ -54,9 +54,7 @@ pub fn path(file: &Path, suffix: &str) -> PathBuf {
 /// with a number if that name is taken.
 pub fn backup_name(place: &Path) -> PathBuf {
     let name = place.file_name().unwrap_or_default().to_string_lossy();
-    let now = ZonedDateTime::now()
-        .strftime("%Y-%m-%dT%H-%M-%S")
-        .to_string();
+    let now = ZonedDateTime::now().strftime("%Y-%m-%dT%H-%M-%S").to_string();
     // The undo command moves the new directory to `NAME.undone`, so that name must be free as well.
     let is_free = |name: &str| place.with_file_name(name).symlink_metadata().is_err();
     let mut backup = format!("{name}.old-{now}");

@@ -73,9 +73,7 @@ pub fn copy_others(from: &File, to: &File) -> Vec<(String, Errno)> {
     let mut names = vec![0; MAX_VALUE_LEN];
     let length = rustix::fs::flistxattr(from, &mut names[..]).unwrap_or(0);
     names.truncate(length);
-    let names = names
-        .split(|&byte| byte == 0)
-        .filter_map(|name| std::str::from_utf8(name).ok());
+    let names = names.split(|&byte| byte == 0).filter_map(|name| std::str::from_utf8(name).ok());
     // Signatures (IMA, EVM) of the old content would be wrong.
     let is_wanted = |name: &&str| {
         !name.is_empty() && ![POSIX_ACL, "security.ima", "security.evm"].contains(name)

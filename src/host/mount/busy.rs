@@ -35,22 +35,15 @@ pub fn users(mount: &Mount) -> Vec<User> {
         .into_iter()
         // The helper that reads a mount's secret exits in a moment.
         .filter(|&pid| argument(pid, 1).is_none_or(|word| word != LEARN))
-        .filter_map(|pid| {
-            Some(User {
-                pid,
-                name: name(pid),
-                usage: describe_usage(pid, mount)?,
-            })
-        })
+        .filter_map(|pid| Some(User { pid, name: name(pid), usage: describe_usage(pid, mount)? }))
         .collect()
 }
 
 /// Returns how the process uses `mount`, if it does.
 fn describe_usage(pid: u32, mount: &Mount) -> Option<String> {
-    for (link, usage) in [
-        ("cwd", "has its working directory in it"),
-        ("root", "has its root directory in it"),
-    ] {
+    for (link, usage) in
+        [("cwd", "has its working directory in it"), ("root", "has its root directory in it")]
+    {
         let link = format!("/proc/{pid}/{link}");
         // Compare the path first: opening it could block on another file system.
         let is_below_mount =
@@ -81,10 +74,7 @@ fn is_inspection(pid: u32, descriptor: DescriptorInfo) -> bool {
 
 /// Returns the inode numbers of the mount's files that visible processes have mapped.
 pub fn mapped(device: Device) -> BTreeSet<u64> {
-    other_pids()
-        .into_iter()
-        .flat_map(|pid| mapped_by(pid, device))
-        .collect()
+    other_pids().into_iter().flat_map(|pid| mapped_by(pid, device)).collect()
 }
 
 /// Lists the inodes on `device` that a process has mapped. A line of `/proc/PID/maps` reads

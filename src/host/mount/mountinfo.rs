@@ -73,9 +73,7 @@ impl Mount {
     }
 
     fn numeric_option(&self, prefix: &str) -> Option<u32> {
-        self.super_options
-            .split(',')
-            .find_map(|option| option.strip_prefix(prefix)?.parse().ok())
+        self.super_options.split(',').find_map(|option| option.strip_prefix(prefix)?.parse().ok())
     }
 }
 
@@ -124,10 +122,7 @@ pub fn is_there(mount: &Mount) -> bool {
 }
 
 fn parse(table: &[u8]) -> Vec<Mount> {
-    table
-        .split(|&byte| byte == b'\n')
-        .filter_map(parse_line)
-        .collect()
+    table.split(|&byte| byte == b'\n').filter_map(parse_line).collect()
 }
 
 /// Parses `ID PARENT MAJ:MIN ROOT POINT OPTIONS [TAG...] - TYPE SOURCE SUPER_OPTIONS`.
@@ -137,24 +132,14 @@ fn parse_line(line: &[u8]) -> Option<Mount> {
     let _parent = fields.next()?;
     let device = decode_text(fields.next()?);
     let (major, minor) = device.split_once(':')?;
-    let device = Device {
-        major: major.parse().ok()?,
-        minor: minor.parse().ok()?,
-    };
+    let device = Device { major: major.parse().ok()?, minor: minor.parse().ok()? };
     let _root = fields.next()?;
     let point = decode_path(fields.next()?);
     let mut fields = fields.skip_while(|&field| field != b"-").skip(1);
     let fstype = decode_text(fields.next()?);
     let source = decode_path(fields.next()?);
     let super_options = decode_text(fields.next().unwrap_or_default());
-    Some(Mount {
-        id,
-        device,
-        point,
-        fstype,
-        source,
-        super_options,
-    })
+    Some(Mount { id, device, point, fstype, source, super_options })
 }
 
 fn decode_text(field: &[u8]) -> String {
@@ -225,11 +210,7 @@ pub enum PathLocation {
 /// # Errors
 /// The path cannot be resolved.
 pub fn locate(path: &Path, table: &[Mount]) -> io::Result<PathLocation> {
-    let start = if path.is_absolute() {
-        PathBuf::from("/")
-    } else {
-        std::env::current_dir()?
-    };
+    let start = if path.is_absolute() { PathBuf::from("/") } else { std::env::current_dir()? };
     let to_os_string = |part: Component<'_>| part.as_os_str().to_owned();
     // A stack of the components that remain to be resolved: the next one is last.
     let mut remaining_parts: Vec<OsString> = path.components().rev().map(to_os_string).collect();
@@ -288,13 +269,7 @@ mod tests {
               /tmp/my\\134db rw,user_id=1000,group_id=0";
         let mount = parse_line(line).unwrap();
         assert_eq!(mount.id, 36);
-        assert_eq!(
-            mount.device,
-            Device {
-                major: 0,
-                minor: 51
-            }
-        );
+        assert_eq!(mount.device, Device { major: 0, minor: 51 });
         assert_eq!(mount.point, Path::new("/mnt/a b"));
         assert_eq!(mount.source, Path::new(r"/tmp/my\db"));
         assert_eq!(mount.user_id(), Some(1000));
@@ -330,22 +305,16 @@ mod tests {
     #[test]
     fn a_path_into_a_mount_of_ours_leads_to_it_and_is_not_followed_there() {
         // Nothing is below these, and nothing is asked about it.
-        let table = [
-            mount("/", "ext4"),
-            mount("/proc/sys", FSTYPE),
-            mount("/proc/sys/kernel", "tmpfs"),
-        ];
+        let table =
+            [mount("/", "ext4"), mount("/proc/sys", FSTYPE), mount("/proc/sys/kernel", "tmpfs")];
         let ours = |path: &str| match locate(Path::new(path), &table) {
             Ok(PathLocation::Ours(mount)) => Some(mount.point.clone()),
             Ok(PathLocation::Elsewhere(_)) | Err(_) => None,
         };
         let found = Some(PathBuf::from("/proc/sys"));
-        for path in [
-            "/proc/sys",
-            "/proc/sys/",
-            "/proc/sys/no/such",
-            "/proc/self/../sys/./b/../..//sys/k",
-        ] {
+        for path in
+            ["/proc/sys", "/proc/sys/", "/proc/sys/no/such", "/proc/self/../sys/./b/../..//sys/k"]
+        {
             assert_eq!(ours(path), found, "{path}");
         }
         for path in ["/proc", "/proc/sys/..", "/proc/sys/kernel", "/no/such"] {
@@ -358,18 +327,9 @@ mod tests {
 
     #[test]
     fn resolving_follows_links_and_keeps_the_last_name() {
-        assert_eq!(
-            resolve(Path::new("/proc/self/../../proc/")).unwrap(),
-            Path::new("/proc")
-        );
-        assert_eq!(
-            resolve(Path::new("/proc/self/root")).unwrap(),
-            Path::new("/")
-        );
-        assert_eq!(
-            resolve(Path::new("/no-such-name")).unwrap(),
-            Path::new("/no-such-name")
-        );
+        assert_eq!(resolve(Path::new("/proc/self/../../proc/")).unwrap(), Path::new("/proc"));
+        assert_eq!(resolve(Path::new("/proc/self/root")).unwrap(), Path::new("/"));
+        assert_eq!(resolve(Path::new("/no-such-name")).unwrap(), Path::new("/no-such-name"));
         assert!(resolve(Path::new("/no-such-dir/name")).is_err());
     }
 }

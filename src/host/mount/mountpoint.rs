@@ -37,10 +37,7 @@ pub fn check(requested: &Path, database: &Path) -> Result<MountPoint> {
     }
     if database.starts_with(&point) {
         return Err(Failure::new(
-            format!(
-                "{shown} holds the database itself ({})",
-                database.maybe_quote()
-            ),
+            format!("{shown} holds the database itself ({})", database.maybe_quote()),
             "The mount would hide it: mount on another directory, such as an empty one next to it.",
         ));
     }
@@ -57,10 +54,7 @@ fn verify_free(requested: &Path, point: &Path) -> Result<()> {
     let source = mount.source.maybe_quote();
     if !mount.is_ours() {
         return Err(Failure::new(
-            format!(
-                "{shown} is a mount point already (type {}, {source})",
-                mount.fstype
-            ),
+            format!("{shown} is a mount point already (type {}, {source})", mount.fstype),
             "Mount on another directory.",
         ));
     }
@@ -163,18 +157,12 @@ impl TempMountPoint {
     pub fn new() -> Result<TempMountPoint> {
         let template = std::env::temp_dir().join("boltfs-XXXXXX");
         // mkdtemp(3) is a function of the C library, so rustix does not have it.
-        nix::unistd::mkdtemp(&template)
-            .map(TempMountPoint)
-            .map_err(|e| {
-                Failure::new(
-                    format!(
-                        "cannot make a mount point {}: {}",
-                        template.maybe_quote(),
-                        e.desc()
-                    ),
-                    "Give a directory to mount on: boltfs DB MOUNTPOINT -- COMMAND",
-                )
-            })
+        nix::unistd::mkdtemp(&template).map(TempMountPoint).map_err(|e| {
+            Failure::new(
+                format!("cannot make a mount point {}: {}", template.maybe_quote(), e.desc()),
+                "Give a directory to mount on: boltfs DB MOUNTPOINT -- COMMAND",
+            )
+        })
     }
 
     /// Returns its path.
@@ -236,11 +224,7 @@ pub fn no_table(e: &io::Error) -> Failure {
 
 /// Returns the command with which this user unmounts `point` without its daemon.
 pub fn unmount_command(point: &Path) -> String {
-    let program = if rustix::process::geteuid().is_root() {
-        "umount"
-    } else {
-        "fusermount3 -u"
-    };
+    let program = if rustix::process::geteuid().is_root() { "umount" } else { "fusermount3 -u" };
     format!("{program} {}", point.maybe_quote())
 }
 
@@ -256,9 +240,7 @@ mod tests {
     use super::*;
 
     fn refusal_for(requested: &str) -> String {
-        check(Path::new(requested), Path::new("/proc/self/db"))
-            .unwrap_err()
-            .to_string()
+        check(Path::new(requested), Path::new("/proc/self/db")).unwrap_err().to_string()
     }
 
     #[test]

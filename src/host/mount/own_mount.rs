@@ -41,10 +41,7 @@ pub enum Hidden {
 impl OwnMount {
     /// Describes `mount`, which is served over `connection`.
     pub fn new(connection: Arc<OwnedFd>, mount: &Mount) -> OwnMount {
-        OwnMount {
-            connection: Mutex::new(Some(connection)),
-            device: mount.device,
-        }
+        OwnMount { connection: Mutex::new(Some(connection)), device: mount.device }
     }
 
     /// Returns true if the kernel still has the file system, attached or detached.
@@ -83,10 +80,7 @@ impl OwnMount {
         let flags = AtFlags::EMPTY_PATH | AtFlags::STATX_DONT_SYNC;
         let stat = rustix::fs::statx(&root, "", flags, StatxFlags::TYPE).map_err(to_hidden)?;
         let mount_id = procfs::mount_of(&root);
-        let device = Device {
-            major: stat.stx_dev_major,
-            minor: stat.stx_dev_minor,
-        };
+        let device = Device { major: stat.stx_dev_major, minor: stat.stx_dev_minor };
         if !self.is_alive() {
             return Err(Hidden::Ended);
         }
@@ -134,9 +128,7 @@ impl OwnMount {
     pub fn flush(&self) {
         let places = self.places().unwrap_or_default();
         // A covered mount point cannot be reached.
-        let root = places
-            .iter()
-            .find_map(|place| self.open_verified(place).ok());
+        let root = places.iter().find_map(|place| self.open_verified(place).ok());
         if let Some(root) = root
             && let Ok(root) = File::open(procfs::path_of_descriptor(&root))
         {

@@ -84,10 +84,7 @@ fn find_new_mount(plan: &MountPlan, old_table: &[Mount]) -> Result<Mount> {
     let is_new = |mount: &&Mount| {
         mount.is_ours() && mount.source == plan.source && !old_table.contains(mount)
     };
-    let is_unmoved = plan
-        .point
-        .path_now()
-        .is_ok_and(|now| now == plan.point.path());
+    let is_unmoved = plan.point.path_now().is_ok_and(|now| now == plan.point.path());
     let is_on_point = |mount: &&Mount| is_unmoved && mount.point == plan.point.path();
     if let Some(mount) = table.iter().filter(is_new).rfind(is_on_point) {
         return Ok(mount.clone());
@@ -103,10 +100,7 @@ fn find_new_mount(plan: &MountPlan, old_table: &[Mount]) -> Result<Mount> {
     let next = if remaining_points.is_empty() {
         "Nothing is left mounted. Mount on a directory that nobody else can change.".to_owned()
     } else {
-        format!(
-            "Unmount what was mounted: umount {}",
-            remaining_points.join(" ")
-        )
+        format!("Unmount what was mounted: umount {}", remaining_points.join(" "))
     };
     Err(Failure::new(
         format!("something else was put in the place of {shown} while it was being mounted on"),
@@ -183,11 +177,7 @@ fn fuse_unavailable(what: String, next: &str) -> Failure {
 }
 
 fn mount_failure(plan: &MountPlan, e: Errno) -> Failure {
-    let what = format!(
-        "cannot mount on {}: {}",
-        plan.point.path().maybe_quote(),
-        describe(e)
-    );
+    let what = format!("cannot mount on {}: {}", plan.point.path().maybe_quote(), describe(e));
     match e {
         Errno::NOENT | Errno::NODEV | Errno::NXIO => fuse_unavailable(
             what,
@@ -277,10 +267,7 @@ fn run_fusermount(configure: impl Fn(&mut Command)) -> Result<Output> {
                 format!("{FUSERMOUNT} is not installed, and only root can mount without it"),
                 "Install it (Debian, Ubuntu, Fedora: package fuse3), or run boltfs as root.",
             ),
-            _ => Failure::new(
-                format!("cannot run {FUSERMOUNT}: {e}"),
-                "Run boltfs as root.",
-            ),
+            _ => Failure::new(format!("cannot run {FUSERMOUNT}: {e}"), "Run boltfs as root."),
         })
 }
 
@@ -293,10 +280,7 @@ fn fusermount_failure(plan: &MountPlan, output: &Output) -> Failure {
             "Run boltfs as root, or add the user.",
         );
     }
-    let what = format!(
-        "cannot mount on {}: {message}",
-        plan.point.path().maybe_quote()
-    );
+    let what = format!("cannot mount on {}: {message}", plan.point.path().maybe_quote());
     if message.contains("user_allow_other") {
         let next = "Ask root to put a line `user_allow_other` into /etc/fuse.conf, or mount \
                     without -o allow_other and -o allow_root.";

@@ -41,12 +41,7 @@ pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
     let (mut reader, writer) = io::pipe().map_err(to_failure)?;
     // Through /proc it is the running binary even if the file was replaced meanwhile.
     let mut command = Command::new("/proc/self/exe");
-    command
-        .arg0("boltfs")
-        .arg(SERVING)
-        .args(args)
-        .stdin(Stdio::null())
-        .stdout(writer);
+    command.arg0("boltfs").arg(SERVING).args(args).stdin(Stdio::null()).stdout(writer);
     let mut child = command.spawn().map_err(to_failure)?;
     // Closes our write end of the pipe, so that the read ends when the daemon exits.
     drop(command);
@@ -105,11 +100,7 @@ fn report_failed_start(status: ExitStatus, cleanup: Result<(), String>) -> Resul
         });
     }
     let signal = status.signal().unwrap_or_default();
-    let state = if cleanup.is_ok() {
-        "Nothing is mounted. "
-    } else {
-        ""
-    };
+    let state = if cleanup.is_ok() { "Nothing is mounted. " } else { "" };
     Err(Failure::new(
         format!("the process that was to serve the mount was killed by signal {signal}"),
         format!(
@@ -148,10 +139,7 @@ pub fn detach_and_report() -> io::Result<()> {
     // Fails only for a process group leader, which is detached from the terminal already.
     let _ = rustix::process::setsid();
     std::env::set_current_dir("/")?;
-    let null = std::fs::OpenOptions::new()
-        .read(true)
-        .write(true)
-        .open("/dev/null")?;
+    let null = std::fs::OpenOptions::new().read(true).write(true).open("/dev/null")?;
     io::stdout().write_all(LIVE)?;
     io::stdout().flush()?;
     rustix::stdio::dup2_stdin(&null)?;

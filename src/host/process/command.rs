@@ -39,11 +39,7 @@ pub fn execute(open_files: &OsStr, command: &[OsString]) -> (u8, io::Error) {
         Ok(()) => Command::new(program).args(args).exec(),
         Err(e) => e.into(),
     };
-    let status = if e.kind() == io::ErrorKind::NotFound {
-        NOT_FOUND
-    } else {
-        NOT_RUN
-    };
+    let status = if e.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { NOT_RUN };
     (status, e)
 }
 
@@ -100,9 +96,7 @@ impl Running {
         // A raw wait status has the exit code in its second byte.
         let not_found = ExitStatus::from_raw(i32::from(NOT_FOUND) << 8);
         let wait = move || on_exit(child.wait().unwrap_or(not_found));
-        let waiter = thread::Builder::new()
-            .name("command".to_owned())
-            .spawn(wait);
+        let waiter = thread::Builder::new().name("command".to_owned()).spawn(wait);
         if let Err(e) = waiter {
             // The mount or the server is about to end, so the command must not continue.
             let _ = kill_process(pid, rustix::process::Signal::KILL);
@@ -146,12 +140,7 @@ impl Exit {
             Some(signal) => Some(i32::from(SIGNAL_BASE) + signal),
             None => exit.code(),
         };
-        let status = code
-            .and_then(|code| u8::try_from(code).ok())
-            .unwrap_or(u8::MAX);
-        Exit {
-            status,
-            hung_up: status == HUNG_UP,
-        }
+        let status = code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX);
+        Exit { status, hung_up: status == HUNG_UP }
     }
 }

@@ -70,9 +70,8 @@ impl Frozen {
         let mut known_threads = Vec::new();
         loop {
             // A thread that still runs can start another one.
-            let new_threads: Vec<_> = threads(pid)
-                .filter(|thread| !known_threads.contains(thread))
-                .collect();
+            let new_threads: Vec<_> =
+                threads(pid).filter(|thread| !known_threads.contains(thread)).collect();
             if new_threads.is_empty() {
                 return Ok(());
             }
@@ -168,10 +167,7 @@ mod tests {
         let pid = Pid::from_raw(child.id().try_into().unwrap());
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         nix::sys::wait::waitid(nix::sys::wait::Id::Pid(pid), flags).unwrap();
-        assert_eq!(
-            ptrace::seize(pid, ptrace::Options::empty()),
-            Err(Errno::EPERM)
-        );
+        assert_eq!(ptrace::seize(pid, ptrace::Options::empty()), Err(Errno::EPERM));
         let frozen = Frozen::new(&[child.id()]).map(|frozen| frozen.threads.len());
         assert_eq!(frozen.unwrap(), 0);
         child.wait().unwrap();

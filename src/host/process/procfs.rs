@@ -60,10 +60,7 @@ pub fn is_ending(pid: u32) -> bool {
     // The signals that are pending for the thread and for the process, as bit masks.
     status
         .lines()
-        .filter_map(|line| {
-            line.strip_prefix("SigPnd:")
-                .or(line.strip_prefix("ShdPnd:"))
-        })
+        .filter_map(|line| line.strip_prefix("SigPnd:").or(line.strip_prefix("ShdPnd:")))
         .filter_map(|signals| u64::from_str_radix(signals.trim(), 16).ok())
         .any(|signals| signals & SIGKILL_BIT != 0)
 }
@@ -98,10 +95,7 @@ pub fn serving(mount: &Mount) -> Option<Serving> {
     other_pids()
         .into_iter()
         .filter(serves)
-        .map(|pid| Serving {
-            pid,
-            stopped: is_stopped(pid),
-        })
+        .map(|pid| Serving { pid, stopped: is_stopped(pid) })
         .max_by_key(|serving| serving.stopped)
 }
 
@@ -278,11 +272,7 @@ mod tests {
         let lock = fdinfo.lines().find(|line| line.contains("FLOCK")).unwrap();
         let lock_id = lock.split_whitespace().nth(6).unwrap();
         // The child inherits the lock that this process took.
-        let mut child = Command::new("sleep")
-            .arg("60")
-            .stdin(Stdio::from(file))
-            .spawn()
-            .unwrap();
+        let mut child = Command::new("sleep").arg("60").stdin(Stdio::from(file)).spawn().unwrap();
         // A process that another test is starting has all our files open for a moment.
         let mut holders = holders(other_pids(), lock_id);
         holders.retain(|holder| holder.pid == child.id());

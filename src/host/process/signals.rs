@@ -11,12 +11,8 @@ use parking_lot::Mutex;
 use super::limits;
 
 /// The signals that unmount and commit.
-const TERMINATING_SIGNALS: [Signal; 4] = [
-    Signal::SIGINT,
-    Signal::SIGQUIT,
-    Signal::SIGTERM,
-    Signal::SIGHUP,
-];
+const TERMINATING_SIGNALS: [Signal; 4] =
+    [Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM, Signal::SIGHUP];
 
 /// Proof that the terminating signals are blocked.
 #[derive(Debug, Clone, Copy)]
@@ -45,13 +41,11 @@ impl Blocked {
     /// # Errors
     /// No thread can be started.
     pub fn wait_each(self, on_signal: impl Fn(Signal) + Send + 'static) -> io::Result<()> {
-        std::thread::Builder::new()
-            .name("signals".to_owned())
-            .spawn(move || {
-                while let Ok(signal) = self.0.wait() {
-                    on_signal(signal);
-                }
-            })?;
+        std::thread::Builder::new().name("signals".to_owned()).spawn(move || {
+            while let Ok(signal) = self.0.wait() {
+                on_signal(signal);
+            }
+        })?;
         Ok(())
     }
 }

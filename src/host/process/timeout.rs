@@ -56,9 +56,7 @@ impl SlowNotice {
         // If the thread cannot be started, only the notices are missing.
         SlowNotice {
             events: Some(events),
-            printer: thread::Builder::new()
-                .spawn(move || print_notices(&receiver))
-                .ok(),
+            printer: thread::Builder::new().spawn(move || print_notices(&receiver)).ok(),
         }
     }
 
@@ -73,11 +71,7 @@ impl SlowNotice {
     /// dropped before `self`.
     pub fn listener(&self, path: &Path) -> Listener {
         let path: Arc<Path> = path.into();
-        let events = if io::stderr().is_terminal() {
-            self.events.clone()
-        } else {
-            None
-        };
+        let events = if io::stderr().is_terminal() { self.events.clone() } else { None };
         Arc::new(move |phase, percent| {
             if let Some(events) = &events {
                 let _ = events.send(Event::Progress(Arc::clone(&path), phase, percent));
@@ -91,16 +85,12 @@ fn print_notices(receiver: &Receiver<Event>) {
     let mut pending_notice: Option<Message> = None;
     let mut line: Option<ProgressLine> = None;
     loop {
-        let timeout = if pending_notice.is_some() {
-            NOTICE_DELAY
-        } else {
-            Duration::MAX
-        };
+        let timeout = if pending_notice.is_some() { NOTICE_DELAY } else { Duration::MAX };
         match receiver.recv_timeout(timeout) {
             Ok(Event::Waiting(message)) => pending_notice = Some(message),
-            Ok(Event::Progress(path, phase, percent)) => line
-                .get_or_insert_with(|| ProgressLine::new(&path))
-                .show(phase, percent),
+            Ok(Event::Progress(path, phase, percent)) => {
+                line.get_or_insert_with(|| ProgressLine::new(&path)).show(phase, percent)
+            }
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {
                 if let Some(message) = pending_notice.take().and_then(|build| build()) {

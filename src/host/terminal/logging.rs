@@ -57,15 +57,9 @@ pub fn start(verbose: u8) {
         1 => LevelFilter::Info,
         _ => LevelFilter::Debug,
     };
-    builder
-        .filter_level(LevelFilter::Warn)
-        .filter_module("boltfs", level);
+    builder.filter_level(LevelFilter::Warn).filter_module("boltfs", level);
     // fuser warns of each request type that gets its default reply.
-    let fuser_level = if verbose > 1 {
-        level
-    } else {
-        LevelFilter::Error
-    };
+    let fuser_level = if verbose > 1 { level } else { LevelFilter::Error };
     builder.filter_module("fuser", fuser_level);
     if verbose == 0 {
         // A reply that nobody waits for any more, as after a signal, is no error.
@@ -104,11 +98,7 @@ pub fn say(message: &impl Display) {
 
 /// Logs the outcome of a mount to syslog: one line, and one more for each note.
 pub fn record_end(failed: bool, message: &Message) {
-    let severity = if failed {
-        Severity::Error
-    } else {
-        Severity::Notice
-    };
+    let severity = if failed { Severity::Error } else { Severity::Notice };
     send(severity, &message.text);
     for note in message.labeled_notes() {
         send(severity, &note);
@@ -131,12 +121,9 @@ fn format_record(record: &Record<'_>) -> String {
     match record.level() {
         Level::Error | Level::Info => record.args().to_string(),
         Level::Warn => format!("warning: {}", record.args()),
-        level @ (Level::Debug | Level::Trace) => format!(
-            "{}: {}: {}",
-            level.as_str().to_lowercase(),
-            record.target(),
-            record.args()
-        ),
+        level @ (Level::Debug | Level::Trace) => {
+            format!("{}: {}: {}", level.as_str().to_lowercase(), record.target(), record.args())
+        }
     }
 }
 
@@ -191,9 +178,8 @@ impl Syslog {
 fn datagram(pid: u32, severity: Severity, message: &str) -> String {
     let message = plain(message);
     let line = line(&message);
-    let end = (0..=line.len().min(MAX_LINE_LEN))
-        .rfind(|&end| line.is_char_boundary(end))
-        .unwrap_or(0);
+    let end =
+        (0..=line.len().min(MAX_LINE_LEN)).rfind(|&end| line.is_char_boundary(end)).unwrap_or(0);
     let line = line.get(..end).unwrap_or_default();
     // The PRI field of RFC 3164, section 4.1.1.
     let priority = FACILITY * 8 + severity as u8;

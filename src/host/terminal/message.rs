@@ -18,11 +18,7 @@ impl Message {
     /// Returns the notes, each with its label.
     pub fn labeled_notes(&self) -> impl Iterator<Item = String> {
         self.notes.iter().map(|note| {
-            let label = if note.starts_with(WARNING) {
-                ""
-            } else {
-                "note: "
-            };
+            let label = if note.starts_with(WARNING) { "" } else { "note: " };
             format!("{label}{note}")
         })
     }
@@ -30,18 +26,14 @@ impl Message {
 
 impl From<String> for Message {
     fn from(text: String) -> Message {
-        Message {
-            text,
-            notes: Vec::new(),
-        }
+        Message { text, notes: Vec::new() }
     }
 }
 
 impl fmt::Display for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)?;
-        self.labeled_notes()
-            .try_for_each(|note| write!(f, "\nboltfs: {note}"))
+        self.labeled_notes().try_for_each(|note| write!(f, "\nboltfs: {note}"))
     }
 }
 
@@ -51,10 +43,8 @@ mod tests {
 
     #[test]
     fn each_note_has_a_line() {
-        let message = Message {
-            text: "committed".to_owned(),
-            notes: vec!["look at 4913".to_owned()],
-        };
+        let message =
+            Message { text: "committed".to_owned(), notes: vec!["look at 4913".to_owned()] };
         let text = "committed\nboltfs: note: look at 4913";
         assert_eq!(message.to_string(), text);
     }

@@ -56,11 +56,7 @@ pub fn choose<T: Copy + Send + 'static>(
     choices: Vec<(&'static str, T)>,
     is_interrupted: impl Fn() -> bool,
 ) -> Option<T> {
-    let terminal = OpenOptions::new()
-        .read(true)
-        .write(true)
-        .open(TERMINAL)
-        .ok()?;
+    let terminal = OpenOptions::new().read(true).write(true).open(TERMINAL).ok()?;
     take_terminal(&terminal);
     let question = format!("boltfs: {}\n{question} ", visible(situation));
     let (sender, answers) = mpsc::channel();

@@ -68,10 +68,7 @@ mod tests {
     #[test]
     fn control_characters_are_escaped() {
         assert!(matches!(visible("a\tb\nü 🙂"), Cow::Borrowed(_)));
-        assert_eq!(
-            visible("\x1b[2J\r\0\x7f\u{9b}2J\x07"),
-            "^[[2J^M^@^?<U+009B>2J^G"
-        );
+        assert_eq!(visible("\x1b[2J\r\0\x7f\u{9b}2J\x07"), "^[[2J^M^@^?<U+009B>2J^G");
         assert_eq!(visible("a\u{202e}cod.exe"), "a<U+202E>cod.exe");
         assert_eq!(line("a\nb\tc\u{2066}"), "a b c<U+2066>");
         for c in (0..=0x10_ffff).filter_map(char::from_u32) {

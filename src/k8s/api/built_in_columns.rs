@@ -27,12 +27,9 @@ const CURRENT_REPLICAS: Column = ("Current", |row| row.text_or("status.replicas"
 const READY_REPLICAS: Column = ("Ready", |row| row.text_or("status.readyReplicas", "0"));
 const VOLUME_STATUS: Column = ("Status", volume_status);
 const STORAGE_CLASS: Column = ("StorageClass", storage_class);
-const ATTRIBUTES_CLASS: Column = ("VolumeAttributesClass", |row| {
-    row.text_or("spec.volumeAttributesClassName", "<unset>")
-});
-const VOLUME_MODE: Column = ("VolumeMode+", |row| {
-    row.text_or("spec.volumeMode", "<unset>")
-});
+const ATTRIBUTES_CLASS: Column =
+    ("VolumeAttributesClass", |row| row.text_or("spec.volumeAttributesClassName", "<unset>"));
+const VOLUME_MODE: Column = ("VolumeMode+", |row| row.text_or("spec.volumeMode", "<unset>"));
 
 /// The columns after the name, for one or more kinds.
 #[rustfmt::skip]
@@ -214,9 +211,7 @@ pub struct Row<'a> {
 
 impl<'a> Row<'a> {
     fn at(&self, path: &str) -> Option<&'a Node> {
-        path.split('.')
-            .try_fold(self.object, Node::get)
-            .filter(|node| node.value != Value::Null)
+        path.split('.').try_fold(self.object, Node::get).filter(|node| node.value != Value::Null)
     }
 
     /// Returns the items of a list.
@@ -228,10 +223,7 @@ impl<'a> Row<'a> {
 
     /// Returns the items of a list of strings.
     fn texts(&self, path: &str) -> Vec<String> {
-        self.items(path)
-            .filter_map(|item| item.object.as_text())
-            .map(str::to_owned)
-            .collect()
+        self.items(path).filter_map(|item| item.object.as_text()).map(str::to_owned).collect()
     }
 
     /// Returns the first item of a list that has this `type`.
@@ -343,19 +335,13 @@ fn abbreviate(texts: &[String], count: usize) -> String {
 
 /// Replaces an empty text with `<none>`.
 pub fn or_none(text: String) -> String {
-    if text.is_empty() {
-        "<none>".to_owned()
-    } else {
-        text
-    }
+    if text.is_empty() { "<none>".to_owned() } else { text }
 }
 
 /// Lists one field of each container in the pod template of a workload.
 pub fn containers(row: &Row<'_>, field: &str) -> String {
     let in_job_template = row.items("spec.jobTemplate.spec.template.spec.containers");
-    let containers = row
-        .items("spec.template.spec.containers")
-        .chain(in_job_template);
+    let containers = row.items("spec.template.spec.containers").chain(in_job_template);
     join(containers.map(|container| container.text(field)), ",")
 }
 
@@ -378,10 +364,7 @@ pub fn readiness_gates(row: &Row<'_>) -> String {
 
 pub fn job_status(row: &Row<'_>) -> String {
     let first_true = |conditions: &[&'static str]| {
-        conditions
-            .iter()
-            .copied()
-            .find(|condition| row.has_condition(condition))
+        conditions.iter().copied().find(|condition| row.has_condition(condition))
     };
     if let Some(outcome) = first_true(&["Complete", "Failed"]) {
         return outcome.to_owned();
@@ -396,10 +379,7 @@ pub fn job_status(row: &Row<'_>) -> String {
 
 pub fn job_completions(row: &Row<'_>) -> String {
     let succeeded = row.text_or("status.succeeded", "0");
-    match (
-        &*row.text("spec.completions"),
-        &*row.text("spec.parallelism"),
-    ) {
+    match (&*row.text("spec.completions"), &*row.text("spec.parallelism")) {
         ("", "" | "0" | "1") => format!("{succeeded}/1"),
         ("", parallelism) => format!("{succeeded}/1 of {parallelism}"),
         (completions, _) => format!("{succeeded}/{completions}"),
@@ -409,9 +389,7 @@ pub fn job_completions(row: &Row<'_>) -> String {
 pub fn job_duration(row: &Row<'_>) -> String {
     let end = row.text("status.completionTime").parse().unwrap_or(row.now);
     let start = row.at("status.startTime").and_then(Node::as_text);
-    start
-        .map(|start| columns::age(start, end))
-        .unwrap_or_default()
+    start.map(|start| columns::age(start, end)).unwrap_or_default()
 }
 
 /// Returns the addresses of the load balancers of a Service or an Ingress, sorted.
@@ -431,11 +409,7 @@ pub fn external_ips(row: &Row<'_>) -> String {
         "ExternalName" => row.text("spec.externalName"),
         "LoadBalancer" => {
             let addresses = [load_balancers(row), external].concat();
-            if addresses.is_empty() {
-                "<pending>".to_owned()
-            } else {
-                addresses.join(",")
-            }
+            if addresses.is_empty() { "<pending>".to_owned() } else { addresses.join(",") }
         }
         _ => or_none(external.join(",")),
     }
@@ -460,17 +434,11 @@ pub fn endpoints(row: &Row<'_>) -> String {
     let mut listed = Vec::new();
     let mut count = 0_usize;
     for subset in row.items("subsets") {
-        let mut ports: Vec<_> = subset
-            .items("ports")
-            .map(|port| port.text("port"))
-            .collect();
+        let mut ports: Vec<_> = subset.items("ports").map(|port| port.text("port")).collect();
         if ports.is_empty() {
             ports.push(String::new());
         }
-        let ips: Vec<_> = subset
-            .items("addresses")
-            .map(|address| address.text("ip"))
-            .collect();
+        let ips: Vec<_> = subset.items("addresses").map(|address| address.text("ip")).collect();
         count = count.saturating_add(ports.len().saturating_mul(ips.len()));
         let pairs = ports
             .iter()
@@ -505,13 +473,10 @@ pub fn ingress_hosts(row: &Row<'_>) -> String {
 
 pub fn node_roles(row: &Row<'_>) -> String {
     let labels = row.at("metadata.labels").and_then(Node::members);
-    let roles = labels
-        .unwrap_or_default()
-        .iter()
-        .filter_map(|label| match &*label.name {
-            "kubernetes.io/role" => label.node.as_text(),
-            name => name.strip_prefix("node-role.kubernetes.io/"),
-        });
+    let roles = labels.unwrap_or_default().iter().filter_map(|label| match &*label.name {
+        "kubernetes.io/role" => label.node.as_text(),
+        name => name.strip_prefix("node-role.kubernetes.io/"),
+    });
     let mut roles: Vec<_> = roles.filter(|role| !role.is_empty()).collect();
     roles.sort_unstable();
     roles.dedup();
@@ -520,19 +485,11 @@ pub fn node_roles(row: &Row<'_>) -> String {
 
 pub fn node_address(row: &Row<'_>, address_type: &str) -> String {
     let address = row.find_by_type("status.addresses", address_type);
-    or_none(
-        address
-            .map(|address| address.text("address"))
-            .unwrap_or_default(),
-    )
+    or_none(address.map(|address| address.text("address")).unwrap_or_default())
 }
 
 pub fn volume_status(row: &Row<'_>) -> String {
-    if row.is_terminating() {
-        "Terminating".to_owned()
-    } else {
-        row.text("status.phase")
-    }
+    if row.is_terminating() { "Terminating".to_owned() } else { row.text("status.phase") }
 }
 
 pub fn claim_capacity(row: &Row<'_>) -> String {
@@ -550,9 +507,7 @@ pub fn access_modes(row: &Row<'_>, path: &str) -> String {
         ("ReadWriteOncePod", "RWOP"),
     ];
     let modes = row.texts(path);
-    let short = SHORT
-        .iter()
-        .filter(|(long, _)| modes.iter().any(|mode| mode == long));
+    let short = SHORT.iter().filter(|(long, _)| modes.iter().any(|mode| mode == long));
     join(short.map(|(_, short)| (*short).to_owned()), ",")
 }
 
@@ -587,12 +542,14 @@ pub fn event_source(row: &Row<'_>) -> String {
 
 /// Lists the subjects of a role binding that have this kind.
 pub fn subjects(row: &Row<'_>, kind: &str) -> String {
-    let names = row
-        .items("subjects")
-        .filter(|subject| subject.text("kind") == kind)
-        .map(|subject| match kind {
-            "ServiceAccount" => format!("{}/{}", subject.text("namespace"), subject.text("name")),
-            _ => subject.text("name"),
+    let names =
+        row.items("subjects").filter(|subject| subject.text("kind") == kind).map(|subject| {
+            match kind {
+                "ServiceAccount" => {
+                    format!("{}/{}", subject.text("namespace"), subject.text("name"))
+                }
+                _ => subject.text("name"),
+            }
         });
     join(names, ", ")
 }
@@ -610,9 +567,5 @@ pub fn api_service_availability(row: &Row<'_>) -> String {
     };
     let status = condition.text("status");
     let reason = condition.text("reason");
-    if status == "True" || reason.is_empty() {
-        status
-    } else {
-        format!("{status} ({reason})")
-    }
+    if status == "True" || reason.is_empty() { status } else { format!("{status} ({reason})") }
 }

@@ -63,10 +63,7 @@ impl JsonPath {
     pub fn first<'n>(&self, object: &'n Node) -> Option<&'n Node> {
         let mut nodes = vec![object];
         for step in &self.0 {
-            nodes = nodes
-                .into_iter()
-                .flat_map(|node| step.apply(node))
-                .collect();
+            nodes = nodes.into_iter().flat_map(|node| step.apply(node)).collect();
         }
         nodes.first().copied()
     }
@@ -100,11 +97,7 @@ impl Step {
         let Some((from, to)) = text.split_once(':') else {
             return text.parse().ok().map(Step::Item);
         };
-        let from = if from.is_empty() {
-            0
-        } else {
-            from.parse().ok()?
-        };
+        let from = if from.is_empty() { 0 } else { from.parse().ok()? };
         if to.is_empty() {
             return Some(Step::Slice(from, None));
         }
@@ -129,35 +122,25 @@ impl Step {
         let items = node.items_at(&[]);
         let position = |index: i64| {
             let distance = usize::try_from(index.unsigned_abs()).ok()?;
-            if index < 0 {
-                items.len().checked_sub(distance)
-            } else {
-                Some(distance)
-            }
+            if index < 0 { items.len().checked_sub(distance) } else { Some(distance) }
         };
         match self {
             Step::Member(name) => node.get(name).into_iter().collect(),
             Step::All => {
                 let members = node.members().unwrap_or_default();
-                items
-                    .iter()
-                    .chain(members.iter().map(|m| &m.node))
-                    .collect()
+                items.iter().chain(members.iter().map(|m| &m.node)).collect()
             }
-            Step::Item(index) => position(*index)
-                .and_then(|at| items.get(at))
-                .into_iter()
-                .collect(),
+            Step::Item(index) => {
+                position(*index).and_then(|at| items.get(at)).into_iter().collect()
+            }
             Step::Slice(from, to) => {
                 let range = position(*from).zip(to.map_or(Some(items.len()), position));
                 let slice = range.and_then(|(from, to)| items.get(from..to));
                 slice.unwrap_or_default().iter().collect()
             }
             Step::Filter(path, condition) => {
-                let is_selected = |item: &&Node| {
-                    path.first(item)
-                        .is_some_and(|found| condition.is_met_by(found))
-                };
+                let is_selected =
+                    |item: &&Node| path.first(item).is_some_and(|found| condition.is_met_by(found));
                 items.iter().filter(is_selected).collect()
             }
         }
@@ -165,9 +148,7 @@ impl Step {
 }
 
 fn unquote(text: &str) -> Option<&str> {
-    ['\'', '"']
-        .into_iter()
-        .find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote))
+    ['\'', '"'].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote))
 }
 
 fn equals(node: &Node, text: &str) -> bool {

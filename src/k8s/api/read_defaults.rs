@@ -9,14 +9,10 @@ pub fn apply(object: &mut Node) -> Option<()> {
         ("v1", "PersistentVolume" | "PersistentVolumeClaim")
             if object.text_at(&["status", "phase"]).is_empty() =>
         {
-            object
-                .get_mut("status")?
-                .set("phase", Node::text("Pending"));
+            object.get_mut("status")?.set("phase", Node::text("Pending"));
         }
         ("batch/v1", "Job") if object.at(&["metadata", "labels"]).is_none() => {
-            let labels = object
-                .at(&["spec", "template", "metadata", "labels"])?
-                .clone();
+            let labels = object.at(&["spec", "template", "metadata", "labels"])?.clone();
             object.get_mut("metadata")?.set("labels", labels);
         }
         ("apps/v1", "StatefulSet") => {

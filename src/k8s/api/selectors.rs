@@ -95,9 +95,8 @@ impl Term {
         let schema = Schema::get();
         let mut zero = "";
         if let Some(message) = schema.kind(api_version, kind) {
-            let alias = ALIASES
-                .iter()
-                .find(|&&(of_kind, label, _)| of_kind == kind && label == path);
+            let alias =
+                ALIASES.iter().find(|&&(of_kind, label, _)| of_kind == kind && label == path);
             if let Some(&(.., target)) = alias {
                 path = target;
             }
@@ -168,14 +167,10 @@ fn zero_value(schema: &Schema, mut message: MessageId, path: &str) -> Option<&'s
 
 /// Finds a field by its JSON name, also among the fields of inline messages.
 fn find_field<'s>(schema: &'s Schema, message: MessageId, name: &str) -> Option<&'s Field> {
-    schema
-        .message(message)?
-        .fields
-        .iter()
-        .find_map(|candidate| match candidate.kind {
-            FieldType::Message(inner) if candidate.is_inline => find_field(schema, inner, name),
-            _ => (candidate.name == name).then_some(candidate),
-        })
+    schema.message(message)?.fields.iter().find_map(|candidate| match candidate.kind {
+        FieldType::Message(inner) if candidate.is_inline => find_field(schema, inner, name),
+        _ => (candidate.name == name).then_some(candidate),
+    })
 }
 
 // Label selectors, as in `kubectl get -l 'app=web,tier in (a,b),!canary'`.
@@ -226,9 +221,7 @@ impl LabelSelector {
     /// Returns true if the labels of `object` meet all requirements.
     pub fn matches(&self, object: &Node) -> bool {
         self.0.iter().all(|(key, requirement)| {
-            let label = object
-                .at(&["metadata", "labels", key])
-                .and_then(Node::as_text);
+            let label = object.at(&["metadata", "labels", key]).and_then(Node::as_text);
             let is_in = |values: &[String]| values.iter().any(|value| Some(&**value) == label);
             let number = || label?.parse::<i64>().ok();
             match requirement {
@@ -296,21 +289,14 @@ impl Parser<'_> {
 
     fn parse_number(&mut self) -> Result<i64, LabelSelectorError> {
         let before = Parser { rest: self.rest };
-        self.parse_word()?
-            .parse()
-            .map_err(|_| before.expected("an integer"))
+        self.parse_word()?.parse().map_err(|_| before.expected("an integer"))
     }
 
     /// Parses a key or a value, which may be empty.
     fn parse_word(&mut self) -> Result<String, LabelSelectorError> {
-        let end = self
-            .rest
-            .find(|c: char| c.is_whitespace() || SYMBOLS.contains(&c));
+        let end = self.rest.find(|c: char| c.is_whitespace() || SYMBOLS.contains(&c));
         let (word, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
-        if !word
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c))
-        {
+        if !word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c)) {
             return Err(self.expected("letters, digits, '-', '_', '.' or '/'"));
         }
         self.rest = rest.trim_start();

@@ -34,10 +34,7 @@ impl Columns {
             columns.push(TableColumn::BuiltIn(built_in_columns::AGE));
         }
         columns.extend(printer_columns.iter().map(|column| {
-            TableColumn::Printer(
-                column.clone(),
-                JsonPath::parse(column.text_at(&["jsonPath"])),
-            )
+            TableColumn::Printer(column.clone(), JsonPath::parse(column.text_at(&["jsonPath"])))
         }));
         Columns(columns)
     }

@@ -183,10 +183,7 @@ where
 {
     let nonce = nonce.get(..GCM_NONCE_LEN)?;
     let cipher = AesGcm::<C, U12>::new_from_slice(secret).ok()?;
-    let payload = Payload {
-        msg: plaintext,
-        aad: etcd_key,
-    };
+    let payload = Payload { msg: plaintext, aad: etcd_key };
     let ciphertext = cipher.encrypt(Nonce::from_slice(nonce), payload).ok()?;
     Some([nonce, &ciphertext].concat())
 }

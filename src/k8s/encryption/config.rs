@@ -54,10 +54,7 @@ pub enum KeyFileError {
 type Result<T> = std::result::Result<T, KeyFileError>;
 
 fn invalid<T>(node: &Node, what: impl Into<String>) -> Result<T> {
-    Err(KeyFileError::Invalid {
-        line: node.line,
-        what: what.into(),
-    })
+    Err(KeyFileError::Invalid { line: node.line, what: what.into() })
 }
 
 impl EncryptionKeys {
@@ -144,10 +141,7 @@ fn split_documents(text: &str) -> Vec<(usize, &str)> {
             .strip_prefix("---")
             .is_some_and(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace));
         if is_separator {
-            documents.push((
-                lines_before,
-                text.get(start..line_start).unwrap_or_default(),
-            ));
+            documents.push((lines_before, text.get(start..line_start).unwrap_or_default()));
             (start, lines_before) = (line_start, number);
         }
         line_start += line.len();
@@ -183,10 +177,7 @@ fn read_entries(document: &Node) -> Result<Option<Vec<ResourceConfig>>> {
     if providers.is_empty() {
         return Ok(None);
     }
-    Ok(Some(vec![ResourceConfig {
-        resources: vec!["secrets".to_owned()],
-        providers,
-    }]))
+    Ok(Some(vec![ResourceConfig { resources: vec!["secrets".to_owned()], providers }]))
 }
 
 /// Returns the providers that Talos configures for its secrets, with its key names and order.
@@ -202,11 +193,7 @@ fn talos_providers(secrets: &Node) -> Result<Vec<ProviderConfig>> {
             }
             let name = name.to_owned();
             let secret = read_secret(provider, &member.node)?;
-            providers.push(ProviderConfig::Key(EncryptionKey {
-                provider,
-                name,
-                secret,
-            }));
+            providers.push(ProviderConfig::Key(EncryptionKey { provider, name, secret }));
         }
     }
     if !providers.is_empty() {
@@ -240,10 +227,7 @@ fn read_configuration(node: &Node) -> Result<Vec<ResourceConfig>> {
                 add_provider(&member.name, &member.node, &mut providers)?;
             }
         }
-        entries.push(ResourceConfig {
-            resources,
-            providers,
-        });
+        entries.push(ResourceConfig { resources, providers });
     }
     if entries.is_empty() {
         return invalid(node, "it lists no resources");
@@ -270,21 +254,13 @@ fn add_provider(name: &str, node: &Node, providers: &mut Vec<ProviderConfig>) ->
         let Some(name) = name.as_text().map(str::to_owned) else {
             return invalid(name, "the name of a key must be text");
         };
-        providers.push(ProviderConfig::Key(EncryptionKey {
-            provider,
-            name,
-            secret,
-        }));
+        providers.push(ProviderConfig::Key(EncryptionKey { provider, name, secret }));
     }
     Ok(())
 }
 
 fn read_secret(provider: Provider, node: &Node) -> Result<Vec<u8>> {
-    let text: String = node
-        .as_text()
-        .unwrap_or_default()
-        .split_whitespace()
-        .collect();
+    let text: String = node.as_text().unwrap_or_default().split_whitespace().collect();
     let Ok(secret) = BASE64.decode(&text) else {
         return invalid(node, "the secret is not base64");
     };

@@ -58,9 +58,7 @@ impl DecryptError {
             DecryptError::NoKey { provider, name, .. }
             | DecryptError::WrongSecret { provider, name } => {
                 let location = key_file_location(*provider, name);
-                Some(format!(
-                    "Give the cluster's key file: --encryption-config FILE. {location}."
-                ))
+                Some(format!("Give the cluster's key file: --encryption-config FILE. {location}."))
             }
             DecryptError::Plugin(_) => Some(
                 "Read it with kube-apiserver, or replace it with an unencrypted object, which is \
@@ -76,11 +74,7 @@ impl fmt::Display for DecryptError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             DecryptError::Cut => f.write_str("encrypted, but truncated before its ciphertext"),
-            DecryptError::NoKey {
-                provider,
-                name,
-                given,
-            } => {
+            DecryptError::NoKey { provider, name, given } => {
                 let provider = provider.name();
                 write!(f, "encrypted with the {provider} key {name:?}")?;
                 if !given.is_empty() {
@@ -99,10 +93,9 @@ impl fmt::Display for DecryptError {
             DecryptError::Elsewhere(key) => {
                 write!(f, "encrypted for the key {key}, from which it was copied")
             }
-            DecryptError::Plugin(name) => write!(
-                f,
-                "encrypted by the KMS plugin {name:?}, and only that plugin has the key"
-            ),
+            DecryptError::Plugin(name) => {
+                write!(f, "encrypted by the KMS plugin {name:?}, and only that plugin has the key")
+            }
             DecryptError::Provider(name) => {
                 write!(f, "encrypted with the unknown provider {name:?}")
             }

@@ -88,8 +88,7 @@ impl EncryptionKeys {
         if !stored.starts_with(ENCRYPTED) {
             return Ok(Cow::Borrowed(stored));
         }
-        self.decrypt_with_key(etcd_key, stored)
-            .map(|(plaintext, _)| Cow::Owned(plaintext))
+        self.decrypt_with_key(etcd_key, stored).map(|(plaintext, _)| Cow::Owned(plaintext))
     }
 
     /// Decrypts a value whose etcd key is unknown. That key is derived from the object's metadata.
@@ -222,25 +221,18 @@ impl<'a> EncryptedValue<'a> {
         if name == b"kms" {
             // ":v1:PLUGIN:" or ":v2:PLUGIN:"
             let plugin = after_name.split(|&byte| byte == b':').nth(2);
-            return Err(DecryptError::Plugin(format_name(
-                plugin.unwrap_or_default(),
-            )));
+            return Err(DecryptError::Plugin(format_name(plugin.unwrap_or_default())));
         }
-        let provider = Provider::ALL
-            .into_iter()
-            .find(|provider| provider.name().as_bytes() == name);
+        let provider =
+            Provider::ALL.into_iter().find(|provider| provider.name().as_bytes() == name);
         match (provider, after_name.strip_prefix(VERSION)) {
             (Some(provider), Some(rest)) => Ok(EncryptedValue { provider, rest }),
             (Some(_), None) if VERSION.starts_with(after_name) => Err(DecryptError::Cut),
             (Some(_), None) => {
                 // Report the unknown version with the name, as in `aescbc:v2`.
                 let end = after_name.iter().skip(1).position(|&byte| byte == b':');
-                let version = end
-                    .and_then(|end| after_name.get(..end + 1))
-                    .unwrap_or(after_name);
-                Err(DecryptError::Provider(format_name(
-                    &[name, version].concat(),
-                )))
+                let version = end.and_then(|end| after_name.get(..end + 1)).unwrap_or(after_name);
+                Err(DecryptError::Provider(format_name(&[name, version].concat())))
             }
             (None, _) => Err(DecryptError::Provider(format_name(name))),
         }
@@ -348,11 +340,7 @@ pub(super) fn find_entry<'a>(
         }
     };
     // The most specific match wins, regardless of the order in the file.
-    let patterns = [
-        full_name(name, &group),
-        format!("*.{group}"),
-        "*.*".to_owned(),
-    ];
+    let patterns = [full_name(name, &group), format!("*.{group}"), "*.*".to_owned()];
     patterns.iter().find_map(|pattern| {
         let lists_pattern = |entry: &&ResourceConfig| entry.resources.contains(pattern);
         entries.iter().find(lists_pattern)
@@ -390,10 +378,7 @@ pub(super) fn original_key(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) ->
     let object_key = ObjectKey::split(etcd_key)?;
     let api_version = text_member(&object, "apiVersion").unwrap_or_default();
     let kind = text_member(&object, "kind").unwrap_or_default();
-    let directories = [
-        object_key.directory.to_owned(),
-        directory_of(&api_version, &kind),
-    ];
+    let directories = [object_key.directory.to_owned(), directory_of(&api_version, &kind)];
     let key_in = |directory: String| format!("{}{directory}/{name}", object_key.root);
     let can_decrypt = |other: &String| {
         cipher::decrypt(key.provider, &key.secret, other.as_bytes(), data).is_some()
@@ -429,10 +414,7 @@ impl Keyring for EncryptionKeys {
 
     fn undecryptable(&self, stored: &[u8]) -> Option<Undecryptable> {
         let error = self.decrypt_anywhere(stored).err()?;
-        Some(Undecryptable {
-            why: error.to_string(),
-            advice: error.advice(),
-        })
+        Some(Undecryptable { why: error.to_string(), advice: error.advice() })
     }
 
     fn encrypt_edit(&self, content: &[u8]) -> Option<Vec<u8>> {

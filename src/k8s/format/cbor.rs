@@ -28,10 +28,7 @@ pub enum CborError {
 /// The value is not CBOR as kube-apiserver writes it.
 pub fn read(stored: &[u8]) -> Result<Node, CborError> {
     let rest = stored.strip_prefix(MAGIC).ok_or(CborError::Broken)?;
-    let mut reader = Reader {
-        rest,
-        is_representable: true,
-    };
+    let mut reader = Reader { rest, is_representable: true };
     match reader.read_value(0) {
         Some(value) if reader.rest.is_empty() && reader.is_representable => Ok(Node::new(value)),
         Some(_) if reader.rest.is_empty() => Err(CborError::Foreign),
@@ -144,18 +141,10 @@ impl<'a> Reader<'a> {
 fn format_float(number: f64) -> String {
     if number != 0.0 && !(1e-6..1e21).contains(&number.abs()) {
         let text = format!("{number:e}");
-        return if text.contains("e-") {
-            text
-        } else {
-            text.replace('e', "e+")
-        };
+        return if text.contains("e-") { text } else { text.replace('e', "e+") };
     }
     let text = number.to_string();
-    if text.contains('.') {
-        text
-    } else {
-        text + ".0"
-    }
+    if text.contains('.') { text } else { text + ".0" }
 }
 
 /// Encodes an object for storage.

@@ -58,10 +58,8 @@ impl Decoder<'_> {
         if depth > MAX_DEPTH {
             return Err(DecodeError::Uncertain("it is nested too deeply"));
         }
-        let message = self
-            .schema
-            .message(id)
-            .ok_or(DecodeError::Uncertain("the schema is incomplete"))?;
+        let message =
+            self.schema.message(id).ok_or(DecodeError::Uncertain("the schema is incomplete"))?;
         let (values, unknown_bytes) = self.group_by_field(message, bytes)?;
         if message.is_list {
             if !unknown_bytes.is_empty() {
@@ -77,10 +75,7 @@ impl Decoder<'_> {
             self.decode_field(field, values, depth, &mut members)?;
         }
         if !unknown_bytes.is_empty() {
-            members.push(MapMember::new(
-                UNKNOWN,
-                Node::text(BASE64.encode(&unknown_bytes)),
-            ));
+            members.push(MapMember::new(UNKNOWN, Node::text(BASE64.encode(&unknown_bytes))));
         }
         Ok(Node::new(Value::Map(members)))
     }
@@ -134,9 +129,9 @@ impl Decoder<'_> {
         };
         if field.is_inline {
             return match node.value {
-                Value::Map(inner) if inner.iter().any(|member| member.name == UNKNOWN) => Err(
-                    DecodeError::Uncertain("an inline message has unknown fields"),
-                ),
+                Value::Map(inner) if inner.iter().any(|member| member.name == UNKNOWN) => {
+                    Err(DecodeError::Uncertain("an inline message has unknown fields"))
+                }
                 Value::Map(inner) => {
                     members.extend(inner);
                     Ok(())
@@ -158,9 +153,7 @@ impl Decoder<'_> {
         if field.shape == Cardinality::Map {
             return self.decode_map(field, values, depth);
         }
-        let items = values
-            .iter()
-            .map(|&value| self.decode_value(field.kind, value, depth));
+        let items = values.iter().map(|&value| self.decode_value(field.kind, value, depth));
         Ok(Node::new(Value::List(items.collect::<Result<_>>()?)))
     }
 
@@ -219,9 +212,7 @@ impl Decoder<'_> {
                 0 => Value::Bool(false),
                 1 => Value::Bool(true),
                 _ => {
-                    return Err(DecodeError::Uncertain(
-                        "a boolean is neither true nor false",
-                    ));
+                    return Err(DecodeError::Uncertain("a boolean is neither true nor false"));
                 }
             },
             FieldType::Int(int_type) => {
@@ -291,9 +282,7 @@ fn decode_text(payload: Payload<'_>) -> Result<String> {
 fn format_int(number: u64, int_type: IntType) -> Result<String> {
     let too_large = DecodeError::Uncertain("a number is too large for its field");
     Ok(match int_type {
-        IntType::I32 => i32::try_from(number.cast_signed())
-            .map_err(|_| too_large)?
-            .to_string(),
+        IntType::I32 => i32::try_from(number.cast_signed()).map_err(|_| too_large)?.to_string(),
         IntType::U32 => u32::try_from(number).map_err(|_| too_large)?.to_string(),
         IntType::I64 => number.cast_signed().to_string(),
         IntType::U64 => number.to_string(),
@@ -310,11 +299,7 @@ fn format_double(payload: Payload<'_>) -> Result<String> {
     }
     // As Go writes it: with an exponent where it would have many zeros.
     let is_plain = value == 0.0 || (1e-6..1e21).contains(&value.abs());
-    Ok(if is_plain {
-        format!("{value}")
-    } else {
-        format!("{value:e}")
-    })
+    Ok(if is_plain { format!("{value}") } else { format!("{value:e}") })
 }
 
 /// The fields of a well-known type. A missing number is 0.
@@ -343,9 +328,7 @@ impl<'a> WellKnownFields<'a> {
                 // `decode_well_known` rejects these unless they are zero.
                 (..=MAX_WELL_KNOWN, Payload::Varint(_) | Payload::Bytes(_)) => {}
                 _ => {
-                    return Err(DecodeError::Uncertain(
-                        "a well-known type has unknown fields",
-                    ));
+                    return Err(DecodeError::Uncertain("a well-known type has unknown fields"));
                 }
             }
         }
@@ -393,9 +376,7 @@ fn decode_well_known(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
     // The value must show every stored field, or that field would be lost when it is encoded again.
     // Zero fields may be omitted, and the order is free.
     if fields.count_shown(special) < count_nonzero_fields(bytes) {
-        return Err(DecodeError::Uncertain(
-            "a well-known type has unexpected fields",
-        ));
+        return Err(DecodeError::Uncertain("a well-known type has unexpected fields"));
     }
     Ok(value)
 }

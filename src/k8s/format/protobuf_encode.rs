@@ -30,18 +30,12 @@ pub struct Encoder<'t> {
 impl<'t> Encoder<'t> {
     /// Returns an encoder that rejects unknown fields.
     pub fn strict(schema: &'t Schema) -> Encoder<'t> {
-        Encoder {
-            schema,
-            skips_unknown_fields: false,
-        }
+        Encoder { schema, skips_unknown_fields: false }
     }
 
     /// Returns an encoder that skips unknown fields, at any depth.
     pub fn pruning(schema: &'t Schema) -> Encoder<'t> {
-        Encoder {
-            schema,
-            skips_unknown_fields: true,
-        }
+        Encoder { schema, skips_unknown_fields: true }
     }
 
     /// Encodes a message. `ignored` names members that do not belong to the message.
@@ -83,11 +77,7 @@ impl<'t> Encoder<'t> {
             let bytes = decode_base64(unknown, &child_path)?;
 
             if !Fields::new(&bytes).all(|field| field.is_ok()) {
-                return Err(type_error(
-                    "the unchanged original value",
-                    unknown,
-                    &child_path,
-                ));
+                return Err(type_error("the unchanged original value", unknown, &child_path));
             }
             out.extend_from_slice(&bytes);
         }
@@ -112,19 +102,15 @@ impl<'t> Encoder<'t> {
         members: &[MapMember],
         path: &FieldPath<'_>,
     ) -> Result<()> {
-        let in_storage_order = message
-            .by_number
-            .iter()
-            .filter_map(|&index| message.fields.get(index));
+        let in_storage_order =
+            message.by_number.iter().filter_map(|&index| message.fields.get(index));
         for field in in_storage_order {
             if field.is_inline {
                 self.put_inline(out, field, members, path)?;
                 continue;
             }
             let member = members.iter().find(|member| member.name == field.name);
-            let node = member
-                .map(|member| &member.node)
-                .filter(|node| !scalar::is_null(node));
+            let node = member.map(|member| &member.node).filter(|node| !scalar::is_null(node));
             let child_path = FieldPath::Field(path, &field.name);
             match node {
                 Some(node) if field.shape == Cardinality::One => {
@@ -157,9 +143,7 @@ impl<'t> Encoder<'t> {
         let Some(message) = self.schema.message(id) else {
             return Ok(());
         };
-        let is_present = members
-            .iter()
-            .any(|member| self.has_member(message, &member.name));
+        let is_present = members.iter().any(|member| self.has_member(message, &member.name));
         if is_present || !field.is_pointer {
             let mut bytes = Vec::new();
             self.put_fields(&mut bytes, message, members, path)?;
@@ -188,10 +172,7 @@ impl<'t> Encoder<'t> {
             }
             FieldType::Special(_) => put_bytes(out, field.number, b""),
             FieldType::Message(id) => {
-                let is_list = self
-                    .schema
-                    .message(id)
-                    .is_some_and(|message| message.is_list);
+                let is_list = self.schema.message(id).is_some_and(|message| message.is_list);
                 if !is_list {
                     let bytes = self.encode_message(id, &empty_object, path, &[])?;
                     put_bytes(out, field.number, &bytes);
@@ -288,9 +269,7 @@ fn decode_base64(node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
     };
     // Like Go, ignore line breaks.
     let text: String = text.chars().filter(|c| !matches!(c, '\n' | '\r')).collect();
-    BASE64
-        .decode(text)
-        .map_err(|_| type_error(EXPECTED, node, path))
+    BASE64.decode(text).map_err(|_| type_error(EXPECTED, node, path))
 }
 
 fn encode_well_known(special: WellKnownType, node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
@@ -323,11 +302,7 @@ fn encode_well_known(special: WellKnownType, node: &Node, path: &FieldPath<'_>) 
         },
         WellKnownType::IntOrString => {
             let (kind, number, text) = if scalar::is_number(node) {
-                (
-                    int_or_string::TYPE_INT,
-                    scalar::int(node, path, IntType::I32)?,
-                    "",
-                )
+                (int_or_string::TYPE_INT, scalar::int(node, path, IntType::I32)?, "")
             } else {
                 (int_or_string::TYPE_STRING, 0, scalar::text(node, path)?)
             };

@@ -23,10 +23,7 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
         match reader.next_event(&FieldPath::Object)? {
             Event::StreamStart { .. } | Event::DocumentStart { .. } => {}
             Event::StreamEnd { .. } => {
-                let reason = Reason::Wanted {
-                    wanted: "an object",
-                    found: "nothing".to_owned(),
-                };
+                let reason = Reason::Wanted { wanted: "an object", found: "nothing".to_owned() };
                 return Err(FieldPath::Object.refuse(0, reason));
             }
             event => {
@@ -51,10 +48,7 @@ pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
             }
             Event::StreamEnd { .. } => return Ok(documents),
             event => match reader.read_node(event, &FieldPath::Object)? {
-                Node {
-                    value: Value::Plain(text),
-                    ..
-                } if Plain::of(&text) == Plain::Null => {}
+                Node { value: Value::Plain(text), .. } if Plain::of(&text) == Plain::Null => {}
                 document => documents.push(document),
             },
         }
@@ -71,10 +65,7 @@ impl<'a> Reader<'a> {
     fn new(text: &'a str) -> Reader<'a> {
         let mut options = Options::default();
         options.emit_comments = false;
-        Reader {
-            parser: Parser::new_from_str_with_options(text, options),
-            line: 1,
-        }
+        Reader { parser: Parser::new_from_str_with_options(text, options), line: 1 }
     }
 
     fn next_event(&mut self, path: &FieldPath<'_>) -> Result<Event<'a>, ValidationError> {
@@ -134,9 +125,7 @@ impl<'a> Reader<'a> {
             Event::Alias { .. } | Event::UnresolvedAlias { .. } | Event::Anchor { .. } => {
                 return unsupported(ANCHOR);
             }
-            Event::Scalar {
-                value, style, tag, ..
-            } => match (tag, style) {
+            Event::Scalar { value, style, tag, .. } => match (tag, style) {
                 (None, ScalarStyle::Plain { .. }) if is_in_curly_quotes(&value) => {
                     let reason = Reason::CurlyQuotes(value.into_owned());
                     return Err(path.refuse(line, reason));
@@ -180,10 +169,7 @@ impl<'a> Reader<'a> {
                 Event::MappingEnd { .. } => {
                     // The map's own keys win, and then the first map that is merged.
                     for member in merged {
-                        if lines_by_name
-                            .insert(member.name.clone(), member.line)
-                            .is_none()
-                        {
+                        if lines_by_name.insert(member.name.clone(), member.line).is_none() {
                             members.push(member);
                         }
                     }
@@ -200,13 +186,9 @@ impl<'a> Reader<'a> {
                     merged.extend(new);
                     continue;
                 }
-                Event::Scalar {
-                    value,
-                    style,
-                    anchor_id: 0,
-                    tag: None,
-                    ..
-                } => read_key(&value, style).map_err(|reason| path.refuse(line, reason))?,
+                Event::Scalar { value, style, anchor_id: 0, tag: None, .. } => {
+                    read_key(&value, style).map_err(|reason| path.refuse(line, reason))?
+                }
                 _ => {
                     let what = "a key must be a string, without a tag or an anchor";
                     return Err(path.refuse(line, Reason::Form(what)));
@@ -237,10 +219,7 @@ impl<'a> Reader<'a> {
         }
         let event = self.next_event(&child_path)?;
         let maps = match self.read_node(event, &child_path)? {
-            Node {
-                value: Value::List(maps),
-                ..
-            } => maps,
+            Node { value: Value::List(maps), .. } => maps,
             map => vec![map],
         };
         let mut merged = Vec::new();
@@ -339,18 +318,13 @@ fn is_number(text: &str) -> bool {
     if let Some(digits) = lower.strip_prefix("0x") {
         return consists_of(digits, |byte| byte.is_ascii_hexdigit());
     }
-    if let Some(digits) = lower
-        .strip_prefix("0o")
-        .or_else(|| lower.strip_prefix("0b"))
-    {
+    if let Some(digits) = lower.strip_prefix("0o").or_else(|| lower.strip_prefix("0b")) {
         return consists_of(digits, |byte| byte.is_ascii_digit());
     }
     let (mantissa, exponent) = lower.split_once('e').unwrap_or((&lower, "0"));
     let exponent = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
     mantissa.bytes().any(|byte| byte.is_ascii_digit())
-        && consists_of(mantissa, |byte| {
-            byte.is_ascii_digit() || b".:".contains(&byte)
-        })
+        && consists_of(mantissa, |byte| byte.is_ascii_digit() || b".:".contains(&byte))
         && mantissa.bytes().filter(|&byte| byte == b'.').count() <= 1
         && consists_of(exponent, |byte| byte.is_ascii_digit())
 }
@@ -365,11 +339,8 @@ pub fn parse_integer(text: &str) -> Option<i128> {
         None => (1, text.strip_prefix('+').unwrap_or(text)),
     };
     let digits = unsigned.replace('_', "");
-    let after_prefix = |prefixes: [&str; 2]| {
-        prefixes
-            .iter()
-            .find_map(|prefix| digits.strip_prefix(prefix))
-    };
+    let after_prefix =
+        |prefixes: [&str; 2]| prefixes.iter().find_map(|prefix| digits.strip_prefix(prefix));
     let magnitude = if let Some(hex) = after_prefix(["0x", "0X"]) {
         i128::from_str_radix(hex, 16)
     } else if let Some(octal) = after_prefix(["0o", "0O"]) {

@@ -190,11 +190,7 @@ fn write_quoted(out: &mut String, text: &str) {
 /// Returns true if `c` needs no escape: it is not a control character, a Unicode line break, a byte
 /// order mark or a noncharacter.
 fn is_printable(c: char) -> bool {
-    !c.is_control()
-        && !matches!(
-            c,
-            '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
-        )
+    !c.is_control() && !matches!(c, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
 /// Returns true if every YAML reader reads the unquoted `text` as this string.

@@ -66,10 +66,7 @@ pub struct Client {
 }
 
 /// How long to wait for the daemon to exit after its report.
-const EXIT_TIMEOUT: Timespec = Timespec {
-    tv_sec: 10,
-    tv_nsec: 0,
-};
+const EXIT_TIMEOUT: Timespec = Timespec { tv_sec: 10, tv_nsec: 0 };
 
 impl Client {
     /// Connects to the daemon of `mount`. Each step may take `timeout`, if given.
@@ -175,11 +172,7 @@ impl Client {
         loop {
             match self.read_answer()? {
                 Reply::Phase(phase) => each(phase),
-                Reply::Report {
-                    failed,
-                    message,
-                    discarded,
-                } => {
+                Reply::Report { failed, message, discarded } => {
                     let message = visible(&message);
                     if self.discard && discarded == Some(false) {
                         return Ok(CommitReport::failed(format!(
@@ -197,12 +190,7 @@ impl Client {
     /// Waits until the daemon has exited after its report. Only then are its files closed, so that
     /// the database's disk can be unmounted.
     pub fn wait_for_end(self) {
-        let Client {
-            requests,
-            answers,
-            pidfd,
-            ..
-        } = self;
+        let Client { requests, answers, pidfd, .. } = self;
         drop((requests, answers));
         if let Some(pidfd) = pidfd {
             let mut poll_fds = [PollFd::new(&pidfd, PollFlags::IN)];
@@ -232,9 +220,7 @@ impl Client {
         request: ControlRequest,
         each: &mut dyn FnMut(MountPhase),
     ) -> io::Result<CommitReport> {
-        self.send(&Request::Line {
-            request: request.to_string(),
-        })?;
+        self.send(&Request::Line { request: request.to_string() })?;
         self.report(each)
     }
 
@@ -300,10 +286,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Returns the mount point of the mount that has this output, if that mount answers this user.
 pub fn mount_with(output: &Path) -> Option<PathBuf> {
     let table = mountinfo::table().ok()?;
-    let mount = table
-        .iter()
-        .filter(|mount| mount.is_ours())
-        .find(|mount| has_output(mount, output))?;
+    let mount =
+        table.iter().filter(|mount| mount.is_ours()).find(|mount| has_output(mount, output))?;
     Some(mount.point.clone())
 }
 
@@ -315,7 +299,5 @@ fn has_output(mount: &Mount, output: &Path) -> bool {
     if client.give_up_after(timeout).is_err() {
         return false;
     }
-    client
-        .status(0)
-        .is_ok_and(|status| status["info"]["output"] == output.display().to_string())
+    client.status(0).is_ok_and(|status| status["info"]["output"] == output.display().to_string())
 }

@@ -126,8 +126,7 @@ impl Secret {
     }
 
     fn mac(&self, parts: &[&[u8]]) -> Vec<u8> {
-        self.keyed_mac(parts)
-            .map_or(Vec::new(), |mac| mac.finalize().into_bytes().to_vec())
+        self.keyed_mac(parts).map_or(Vec::new(), |mac| mac.finalize().into_bytes().to_vec())
     }
 }
 
@@ -189,10 +188,7 @@ pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreach
         };
         let _ = sender.send(answer);
     };
-    thread::Builder::new()
-        .name("learn".to_owned())
-        .spawn(read_answer)
-        .map_err(Unreachable::Io)?;
+    thread::Builder::new().name("learn".to_owned()).spawn(read_answer).map_err(Unreachable::Io)?;
 
     let answer = match timeout {
         Some(timeout) => receiver.recv_timeout(timeout),
@@ -234,9 +230,7 @@ fn parse_answer(answer: &str) -> Result<Secret, Unreachable> {
         Some("covered") => {
             let table = mountinfo::table().unwrap_or_default();
             let covering_mount = table.into_iter().find(|m| Ok(m.id) == value.parse());
-            Err(Unreachable::Covered(
-                covering_mount.map(|mount| mount.point),
-            ))
+            Err(Unreachable::Covered(covering_mount.map(|mount| mount.point)))
         }
         Some("error") => {
             let e = io::Error::from_raw_os_error(value.parse().unwrap_or(Errno::IO.raw_os_error()));
@@ -277,10 +271,7 @@ fn read_secret(arguments: &[OsString]) -> Result<String, Errno> {
     let path = CString::new(path.as_os_str().as_bytes()).map_err(|_| Errno::INVAL)?;
     let mut value = [0; SECRET_LEN + 1];
     let length = rustix::fs::getxattr(path, SECRET_XATTR, &mut value[..])?;
-    Ok(format!(
-        "secret {}",
-        hex::encode(value.get(..length).unwrap_or_default())
-    ))
+    Ok(format!("secret {}", hex::encode(value.get(..length).unwrap_or_default())))
 }
 
 /// As root, switches to the user who created the mount: FUSE denies access to all others.
@@ -330,10 +321,7 @@ mod tests {
         let parsed = parse_answer(&format!("secret {}", hex::encode(secret.bytes())));
         assert!(parsed.is_ok_and(|parsed| parsed == secret));
         assert!(matches!(parse_answer("error 107"), Err(Unreachable::Dead)));
-        assert!(matches!(
-            parse_answer("covered 0"),
-            Err(Unreachable::Covered(None))
-        ));
+        assert!(matches!(parse_answer("covered 0"), Err(Unreachable::Covered(None))));
         for nonsense in ["", "secret", "secret 00", "error x", "what"] {
             assert!(matches!(parse_answer(nonsense), Err(Unreachable::Io(_))));
         }

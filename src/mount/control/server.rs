@@ -153,11 +153,7 @@ impl Server {
                 .name("control".to_owned())
                 .spawn(move || accept_each(&listener, &shared))?
         };
-        Ok(Server {
-            listener,
-            acceptor,
-            shared,
-        })
+        Ok(Server { listener, acceptor, shared })
     }
 
     /// Stops accepting clients, and decides between commit and discard.
@@ -167,10 +163,7 @@ impl Server {
         let _ = self.acceptor.join();
         self.shared.reserve.release();
         let intent = self.shared.shutdown_state.conclude();
-        Waiters {
-            shared: self.shared,
-            intent,
-        }
+        Waiters { shared: self.shared, intent }
     }
 }
 
@@ -211,20 +204,13 @@ fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
                 let shared = Arc::clone(shared);
                 let serve = move || {
                     let _reserve_loan = shared.reserve.lend();
-                    let connection = Connection {
-                        stream: &stream,
-                        number,
-                        shared: &shared,
-                    };
+                    let connection = Connection { stream: &stream, number, shared: &shared };
                     if let Err(e) = connection.serve() {
                         log::debug!("control connection {number}: {e}");
                     }
                     shared.shutdown_state.remove_waiter(number);
                 };
-                if let Err(e) = thread::Builder::new()
-                    .name("control".to_owned())
-                    .spawn(serve)
-                {
+                if let Err(e) = thread::Builder::new().name("control".to_owned()).spawn(serve) {
                     log::warn!("cannot answer a command: {e}");
                 }
                 reserve_loan = None;
@@ -276,9 +262,7 @@ impl Connection<'_> {
             Request::Unmount(fields) => self.unmount(&fields, false),
             Request::StrictUnmount(fields) => self.unmount(&fields, true),
             Request::Unmounted { itself } => {
-                self.shared
-                    .shutdown_state
-                    .note_unmounted(self.number, itself);
+                self.shared.shutdown_state.note_unmounted(self.number, itself);
                 if itself {
                     respond.unmounted();
                 }
@@ -287,11 +271,9 @@ impl Connection<'_> {
             // The other requests need a live mount.
             _ if !respond.is_alive() => self.reply(&Reply::Error("it was unmounted".to_owned())),
             Request::Damage => self.reply(&Reply::Damage(respond.damage_to_confirm())),
-            Request::Status { most } => self.reply(
-                &respond
-                    .status(most)
-                    .map_or_else(Reply::Error, Reply::Status),
-            ),
+            Request::Status { most } => {
+                self.reply(&respond.status(most).map_or_else(Reply::Error, Reply::Status))
+            }
             Request::Changes => {
                 // The user may be reading in a pager; no other thread waits for this write.
                 self.stream.set_write_timeout(None)?;
@@ -326,12 +308,7 @@ impl Connection<'_> {
         self.reply(&json!({ "nonce": hex::encode(&server_nonce), "proof": server_proof }))?;
         let answer = read_message()?;
         let client_proof = answer["proof"].as_str().unwrap_or_default();
-        if secret.verify_proof(
-            client_proof,
-            identity::Side::Client,
-            &client_nonce,
-            &server_nonce,
-        ) {
+        if secret.verify_proof(client_proof, identity::Side::Client, &client_nonce, &server_nonce) {
             Ok(())
         } else {
             Err(io::Error::other("refused: it does not know the secret"))
@@ -350,10 +327,7 @@ impl Connection<'_> {
         }
         let intent = UnmountRequest {
             discard: request.discard,
-            policy: CommitPolicy {
-                force: request.force,
-                strict,
-            },
+            policy: CommitPolicy { force: request.force, strict },
             keep: false,
         };
         let lazy = request.lazy && !intent.discard;
@@ -369,21 +343,12 @@ impl Connection<'_> {
             return self.reply(&UnmountAnswer::Refused(refusal));
         }
 
-        let unmounted_answer = UnmountAnswer::Unmounted {
-            namespace: namespace(),
-        };
+        let unmounted_answer = UnmountAnswer::Unmounted { namespace: namespace() };
         match respond.unmount(&request.point, lazy) {
             UnmountAttempt::Unmounted => {
                 // The unmount can take long, and the client may have given up meanwhile.
-                let intent = if is_connected(self.stream) {
-                    intent
-                } else {
-                    UnmountRequest::KEEP
-                };
-                decision.get_or_insert(UnmountDecision {
-                    connection_number: self.number,
-                    intent,
-                });
+                let intent = if is_connected(self.stream) { intent } else { UnmountRequest::KEEP };
+                decision.get_or_insert(UnmountDecision { connection_number: self.number, intent });
                 // Added before the mount can conclude, so that this client gets the report.
                 let sent = self.subscribe_to_report(UnmountRequest::default(), unmounted_answer);
                 drop(decision);
@@ -398,10 +363,7 @@ impl Connection<'_> {
             }
             UnmountAttempt::NotHere => self.subscribe_to_report(intent, UnmountAnswer::Yours(true)),
             UnmountAttempt::Detached(users) => {
-                decision.get_or_insert(UnmountDecision {
-                    connection_number: self.number,
-                    intent,
-                });
+                decision.get_or_insert(UnmountDecision { connection_number: self.number, intent });
                 self.reply(&UnmountAnswer::Detached(users))
             }
             UnmountAttempt::Refused(refusal) => self.reply(&UnmountAnswer::Refused(refusal)),
@@ -417,9 +379,7 @@ impl Connection<'_> {
             intent,
             has_unmounted: false,
         };
-        self.shared
-            .shutdown_state
-            .add_waiter(waiter, &Reply::Unmount(answer))
+        self.shared.shutdown_state.add_waiter(waiter, &Reply::Unmount(answer))
     }
 
     /// Returns a listener that sends the progress of a commit to the client.
@@ -482,10 +442,7 @@ impl UnmountRequest {
     /// The request of a client that has given up.
     pub(crate) const KEEP: UnmountRequest = UnmountRequest {
         discard: false,
-        policy: CommitPolicy {
-            force: false,
-            strict: false,
-        },
+        policy: CommitPolicy { force: false, strict: false },
         keep: true,
     };
 }
@@ -562,9 +519,7 @@ impl ShutdownState {
     /// Removes a closed connection. Its request counts only if it has unmounted.
     pub fn remove_waiter(&self, number: u64) {
         let mut state = self.state.lock();
-        state
-            .waiters
-            .retain(|w| w.number != number || w.has_unmounted);
+        state.waiters.retain(|w| w.number != number || w.has_unmounted);
     }
 
     /// Sends `phase` to all waiting clients, without blocking.
@@ -578,11 +533,7 @@ impl ShutdownState {
     pub fn conclude(&self) -> UnmountRequest {
         let decision = self.decision.lock();
         let state = self.state.lock();
-        if let Some(UnmountDecision {
-            connection_number,
-            intent,
-        }) = *decision
-        {
+        if let Some(UnmountDecision { connection_number, intent }) = *decision {
             // Keep the edits if the client that asked to discard them has disconnected.
             let is_client = |w: &Waiter| w.number == connection_number && is_connected(&w.stream);
             if intent.discard && !state.waiters.iter().any(is_client) {

@@ -71,13 +71,9 @@ impl Respond for Arc<FakeMount> {
     }
     fn changes(&self, each: &mut EachChange<'_>) -> Result<(), ChangesError> {
         let long = vec![7; 5 << 20];
-        for (number, values) in [
-            [None, Some(&b"a\nb"[..])],
-            [Some(&long[..]), None],
-            [None, None],
-        ]
-        .into_iter()
-        .enumerate()
+        for (number, values) in [[None, Some(&b"a\nb"[..])], [Some(&long[..]), None], [None, None]]
+            .into_iter()
+            .enumerate()
         {
             each(json!(number), values).map_err(ChangesError::Io)?;
         }
@@ -100,11 +96,7 @@ fn start() -> Mounted {
     let mount = Arc::new(FakeMount::default());
     let socket = Socket::bind(secret.clone()).unwrap();
     let server = Server::start(socket, Box::new(Arc::clone(&mount))).unwrap();
-    Mounted {
-        secret,
-        server,
-        mount,
-    }
+    Mounted { secret, server, mount }
 }
 
 impl Mounted {
@@ -120,10 +112,7 @@ fn unmount(client: &mut Client) -> UnmountAnswer {
 
 /// Requests an unmount that drops the edits.
 fn unmount_discarding(client: &mut Client) -> UnmountAnswer {
-    let options = Unmount {
-        discard: true,
-        ..Unmount::default()
-    };
+    let options = Unmount { discard: true, ..Unmount::default() };
     client.unmount("/mnt", options).unwrap()
 }
 
@@ -169,10 +158,7 @@ fn the_first_unmount_decides_and_all_clients_get_the_report() {
         } else {
             (unmount(&mut first), unmount_discarding(&mut second))
         };
-        assert!(matches!(
-            first_answer,
-            UnmountAnswer::Unmounted { namespace: Some(_) }
-        ));
+        assert!(matches!(first_answer, UnmountAnswer::Unmounted { namespace: Some(_) }));
         assert!(matches!(second_answer, UnmountAnswer::Unmounted { .. }));
         let waiters = mounted.server.end();
         assert_eq!(waiters.intent().discard, first_discards);
@@ -206,25 +192,16 @@ fn a_refused_unmount_decides_nothing() {
                 "/mnt",
                 Unmount {
                     discard,
-                    policy: CommitPolicy {
-                        force,
-                        strict: false,
-                    },
+                    policy: CommitPolicy { force, strict: false },
                     ..Unmount::default()
                 },
             )
             .unwrap();
-        assert_eq!(
-            answer,
-            UnmountAnswer::Refused(UnmountRefusal::Busy(vec!["sh".to_owned()]))
-        );
+        assert_eq!(answer, UnmountAnswer::Refused(UnmountRefusal::Busy(vec!["sh".to_owned()])));
     }
     mounted.mount.in_use.store(false, Ordering::SeqCst);
     let mut plain = mounted.connect();
-    assert!(matches!(
-        unmount(&mut plain),
-        UnmountAnswer::Unmounted { .. }
-    ));
+    assert!(matches!(unmount(&mut plain), UnmountAnswer::Unmounted { .. }));
     let waiters = mounted.server.end();
     assert_eq!(waiters.intent(), UnmountRequest::default());
     waiters.send_report(&report("committed"));
@@ -245,18 +222,11 @@ fn a_cancelled_unmount_keeps_the_edits() {
         drop(client);
         drop(slow);
         wait_until_set(&mounted.mount.unmounted);
-        assert_eq!(
-            mounted.server.end().intent(),
-            UnmountRequest::KEEP,
-            "{discard}"
-        );
+        assert_eq!(mounted.server.end().intent(), UnmountRequest::KEEP, "{discard}");
     }
     let mounted = start();
     let mut client = mounted.connect();
-    assert!(matches!(
-        unmount_discarding(&mut client),
-        UnmountAnswer::Unmounted { .. }
-    ));
+    assert!(matches!(unmount_discarding(&mut client), UnmountAnswer::Unmounted { .. }));
     drop(client);
     assert_eq!(mounted.server.end().intent(), UnmountRequest::KEEP);
 }
@@ -285,11 +255,7 @@ fn a_command_that_has_to_unmount_by_itself_decides_if_it_does() {
         if !stays {
             drop(client);
         }
-        assert_eq!(
-            mounted.server.end().intent().discard,
-            decides,
-            "{unmounted_itself:?} {stays}"
-        );
+        assert_eq!(mounted.server.end().intent().discard, decides, "{unmounted_itself:?} {stays}");
     }
 }
 
@@ -305,29 +271,15 @@ fn an_ended_mount_replies_only_with_its_report() {
     assert_eq!(done.unwrap(), report("discard"));
     assert_eq!(phases, [MountPhase::Progress { doing, percent }]);
     let mut first = mounted.connect();
-    assert!(matches!(
-        unmount(&mut first),
-        UnmountAnswer::Unmounted { .. }
-    ));
-    for request in [
-        ControlRequest::Commit(CommitPolicy::default()),
-        ControlRequest::Discard,
-    ] {
+    assert!(matches!(unmount(&mut first), UnmountAnswer::Unmounted { .. }));
+    for request in [ControlRequest::Commit(CommitPolicy::default()), ControlRequest::Discard] {
         let refused = asking.execute(request, &mut |_| ()).unwrap_err();
         assert_eq!(refused.to_string(), "it was unmounted");
     }
     assert!(asking.status(1).is_err());
     assert!(mounted.server.end().send_report(&report("done")));
-    assert!(matches!(
-        unmount_discarding(&mut late),
-        UnmountAnswer::Unmounted { .. }
-    ));
-    assert!(
-        read_report(&mut late)
-            .message
-            .text
-            .starts_with("NOT DISCARDED, because ")
-    );
+    assert!(matches!(unmount_discarding(&mut late), UnmountAnswer::Unmounted { .. }));
+    assert!(read_report(&mut late).message.text.starts_with("NOT DISCARDED, because "));
 }
 
 /// Neither side trusts a peer that knows only the socket's name.
@@ -379,10 +331,7 @@ fn an_unknown_request_and_a_missing_report_are_errors() {
     let mounted = start();
     let mut client = mounted.connect();
     client.send(&json!({ "request": "dance" })).unwrap();
-    assert_eq!(
-        client.read_answer::<Value>().unwrap(),
-        json!({ "error": "no such request" })
-    );
+    assert_eq!(client.read_answer::<Value>().unwrap(), json!({ "error": "no such request" }));
     unmount(&mut client);
     let waiters = mounted.server.end();
     client.shut_down();
@@ -403,11 +352,8 @@ fn changes_come_with_their_values() {
         Ok(())
     });
     assert_eq!(end.unwrap_err().to_string(), "page 7^[[2J");
-    let expected = [
-        (json!(0), [None, Some(3)]),
-        (json!(1), [Some(5 << 20), None]),
-        (json!(2), [None, None]),
-    ];
+    let expected =
+        [(json!(0), [None, Some(3)]), (json!(1), [Some(5 << 20), None]), (json!(2), [None, None])];
     assert_eq!(received, expected);
     // The connection stays usable.
     assert_eq!(client.status(0).unwrap(), json!({ "most": 0 }));
@@ -418,17 +364,10 @@ fn changes_come_with_their_values() {
 #[test]
 fn sending_progress_never_blocks() {
     let (ours, theirs) = UnixStream::pair().unwrap();
-    ours.set_write_timeout(Some(Duration::from_secs(600)))
-        .unwrap();
+    ours.set_write_timeout(Some(Duration::from_secs(600))).unwrap();
     let message = json!({ "phase": "copying", "percent": 7 });
     for _ in 0..10_000 {
-        try_send(
-            &ours,
-            MountPhase::Progress {
-                doing: Phase::Copying,
-                percent: 7,
-            },
-        );
+        try_send(&ours, MountPhase::Progress { doing: Phase::Copying, percent: 7 });
     }
     drop(ours);
     let messages: Vec<Value> = BufReader::new(theirs)

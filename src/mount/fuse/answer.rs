@@ -146,11 +146,7 @@ pub(super) fn file_attr(attr: &Attr) -> FileAttr {
 
 /// Returns how long the kernel may cache `attr`.
 pub(super) fn ttl(vfs: &Vfs, attr: &Attr) -> Duration {
-    if attr.volatile || vfs.options().view.uncached_attributes {
-        Duration::ZERO
-    } else {
-        FOREVER
-    }
+    if attr.volatile || vfs.options().view.uncached_attributes { Duration::ZERO } else { FOREVER }
 }
 
 pub(super) fn set_time(time: TimeOrNow) -> SetTime {

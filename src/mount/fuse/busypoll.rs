@@ -103,10 +103,7 @@ impl BusyPoll {
         };
         *parked_threads += 1;
         // An unmount waits for all threads, so check periodically whether the connection has ended.
-        while self
-            .unpark
-            .wait_for(&mut parked_threads, PARK_TIME)
-            .timed_out()
+        while self.unpark.wait_for(&mut parked_threads, PARK_TIME).timed_out()
             && self.start.elapsed().saturating_sub(since) < park_time
             && !has_ended(device)
         {}

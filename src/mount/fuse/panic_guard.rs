@@ -27,11 +27,7 @@ impl Guarded {
     /// Wraps `fuse`. The event loops wait for requests with `poll`, and each reports to
     /// `barrier`.
     pub fn new(fuse: Fuse, poll: BusyPoll, barrier: Arc<ReadyBarrier>) -> Guarded {
-        Guarded {
-            fuse,
-            poll,
-            barrier,
-        }
+        Guarded { fuse, poll, barrier }
     }
 
     /// As [`Fuse::prefetch`].

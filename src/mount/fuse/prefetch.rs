@@ -247,9 +247,7 @@ impl Prefetch {
         let this = Arc::clone(self);
         self.state.lock().is_running = true;
         let name = "prefetch".to_owned();
-        let started = thread::Builder::new()
-            .name(name)
-            .spawn(move || this.run(&device));
+        let started = thread::Builder::new().name(name).spawn(move || this.run(&device));
         started.map(drop).inspect_err(|_| self.stop())
     }
 
@@ -303,8 +301,7 @@ impl Prefetch {
         let is_pending =
             |state: &mut State| state.is_running && !state.is_stalled && state.last_begun < ticket;
         let mut state = self.state.lock();
-        self.job_begun
-            .wait_while_for(&mut state, is_pending, MAX_WAIT);
+        self.job_begun.wait_while_for(&mut state, is_pending, MAX_WAIT);
         state.is_stalled |= is_pending(&mut state);
     }
 
@@ -574,12 +571,7 @@ impl Listed {
     /// have `count` files.
     pub fn nearest(&self, from: Position, count: usize) -> Nearest {
         let is_beside = |(at, _): &(&Position, &Run)| at.directory == from.directory;
-        let mut before = self
-            .runs
-            .range(..from)
-            .rev()
-            .take_while(is_beside)
-            .peekable();
+        let mut before = self.runs.range(..from).rev().take_while(is_beside).peekable();
         let replies = self.latest_replies.iter().map(|&(_, first)| first);
         let unknown = replies.filter(|&first| first > from).min();
         let end = unknown.map_or(Bound::Unbounded, Bound::Excluded);
@@ -678,11 +670,7 @@ mod tests {
             ("7.3.4+deb13-amd64", 46),
         ];
         for (release, minor) in known {
-            assert_eq!(
-                unverified_reason_for(release, Version::new(7, minor)),
-                None,
-                "{release}"
-            );
+            assert_eq!(unverified_reason_for(release, Version::new(7, minor)), None, "{release}");
         }
         let unknown = [
             // Newer releases with a known protocol.

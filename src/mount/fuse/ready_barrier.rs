@@ -27,15 +27,8 @@ struct State {
 impl ReadyBarrier {
     /// Creates a barrier for this many threads.
     pub fn new(expected: usize) -> Arc<ReadyBarrier> {
-        let state = State {
-            expected,
-            arrived: HashSet::new(),
-            is_open: false,
-        };
-        Arc::new(ReadyBarrier {
-            state: Mutex::new(state),
-            changed: Condvar::new(),
-        })
+        let state = State { expected, arrived: HashSet::new(), is_open: false };
+        Arc::new(ReadyBarrier { state: Mutex::new(state), changed: Condvar::new() })
     }
 
     /// Blocks until the barrier is open. Must be called before a `statfs` is answered.

@@ -49,14 +49,9 @@ const OPTIONAL_CAPABILITIES: InitFlags = InitFlags::FUSE_ASYNC_READ
 /// # Errors
 /// The kernel lacks a required one.
 pub(super) fn negotiate_capabilities(config: &mut KernelConfig) -> io::Result<()> {
-    config
-        .add_capabilities(REQUIRED_CAPABILITIES)
-        .map_err(|_| {
-            io::Error::new(
-                io::ErrorKind::Unsupported,
-                "this kernel's FUSE is too old (Linux 5.1)",
-            )
-        })?;
+    config.add_capabilities(REQUIRED_CAPABILITIES).map_err(|_| {
+        io::Error::new(io::ErrorKind::Unsupported, "this kernel's FUSE is too old (Linux 5.1)")
+    })?;
     // One at a time: a single unsupported flag fails the whole call.
     for wanted in OPTIONAL_CAPABILITIES.iter() {
         if config.add_capabilities(wanted).is_err() {
@@ -167,9 +162,7 @@ impl Fuse {
         edit: impl Fn(&Vfs) -> Result<()> + Send + 'static,
         reply: ReplyEmpty,
     ) {
-        self.edit(edit, move |vfs, result| {
-            answer::empty(vfs, at, result, reply)
-        });
+        self.edit(edit, move |vfs, result| answer::empty(vfs, at, result, reply));
     }
 
     /// Runs a command that was written to `.boltfs/control`. It gets a thread of its own, since an
@@ -640,11 +633,7 @@ impl Filesystem for Fuse {
         };
         let name = name.as_bytes().to_vec();
         let value = value.to_vec();
-        self.edit_empty(
-            node,
-            move |vfs| vfs.setxattr(ino(node), &name, &value, how),
-            reply,
-        );
+        self.edit_empty(node, move |vfs| vfs.setxattr(ino(node), &name, &value, how), reply);
     }
 
     fn removexattr(&self, _req: &Request, node: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -663,10 +652,6 @@ impl Filesystem for Fuse {
         reply: ReplyEmpty,
     ) {
         self.prefetch.before_write(ino(node));
-        self.edit_empty(
-            node,
-            move |vfs| vfs.fallocate(ino(node), offset, length, mode),
-            reply,
-        );
+        self.edit_empty(node, move |vfs| vfs.fallocate(ino(node), offset, length, mode), reply);
     }
 }

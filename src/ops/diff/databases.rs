@@ -94,11 +94,7 @@ fn children_by_name(vfs: &Vfs, parent: &PathEntry) -> vfs::Result<BTreeMap<Vec<u
 /// Returns the view in which values are compared. JSON does not show every byte, so only the
 /// printer renders the values that differ.
 pub fn stored_view(view: &ViewOptions) -> ViewOptions {
-    ViewOptions {
-        raw: true,
-        values: Values::Binary,
-        ..view.clone()
-    }
+    ViewOptions { raw: true, values: Values::Binary, ..view.clone() }
 }
 
 /// Returns a function that adds up the compared bytes of `vfs`, and reports them to `progress`. The
@@ -172,13 +168,8 @@ fn print_difference(
     printer: &mut Printer,
 ) -> vfs::Result<ControlFlow<()>> {
     let change = describe_change(trees, [a, b])?;
-    let values = [
-        read_entry_value(trees[0], a)?,
-        read_entry_value(trees[1], b)?,
-    ];
-    let sides = values
-        .each_ref()
-        .map(|value| value.as_deref().map(ChangeValue::of));
+    let values = [read_entry_value(trees[0], a)?, read_entry_value(trees[1], b)?];
+    let sides = values.each_ref().map(|value| value.as_deref().map(ChangeValue::of));
     let _no_progress_line = progress::erase();
     Ok(printer.print_change(&change, sides))
 }

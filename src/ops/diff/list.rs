@@ -15,11 +15,8 @@ pub const MAX_LISTED: usize = 20;
 /// Lists the first of `total` pending changes, and refers to `full_list` for the rest.
 pub fn format_pending(changes: &[ShownChange], total: u64, full_list: &str) -> String {
     let listed_changes = changes.get(..MAX_LISTED).unwrap_or(changes);
-    let mut text = format!(
-        "{} pending:\n{}",
-        subject(total, "change"),
-        format_rows(listed_changes)
-    );
+    let mut text =
+        format!("{} pending:\n{}", subject(total, "change"), format_rows(listed_changes));
     let unlisted_count = total.saturating_sub(listed_changes.len() as u64);
     if unlisted_count > 0 {
         text.push_str(&format!("  … and {unlisted_count} more: see {full_list}\n"));
@@ -92,8 +89,7 @@ impl Stat {
         let description = if change.bucket {
             describe_bucket(change)
         } else {
-            self.count_lines(sides, form)
-                .unwrap_or_else(|| describe_lengths(sides))
+            self.count_lines(sides, form).unwrap_or_else(|| describe_lengths(sides))
         };
         self.rows.push((change.path.clone(), description));
     }
@@ -130,9 +126,7 @@ fn describe_bucket(change: &ShownChange) -> String {
 
 /// Describes a change of a binary value by its lengths.
 fn describe_lengths(sides: &[Option<ChangeValue<'_>>; 2]) -> String {
-    let [old, new] = sides
-        .each_ref()
-        .map(|side| side.as_ref().map(ChangeValue::length));
+    let [old, new] = sides.each_ref().map(|side| side.as_ref().map(ChangeValue::length));
     match (old, new) {
         (Some(old), Some(new)) => format!("{old} → {}", count(new, "byte")),
         (Some(old), None) => format!("{} deleted", count(old, "byte")),
@@ -181,21 +175,13 @@ mod tests {
         let mut stat = Stat::default();
         assert_eq!(stat.to_string(), "");
         let side = |bytes: &'static [u8]| Some(ChangeValue::of(bytes));
-        stat.add(
-            &change("changed", "b/k"),
-            &[side(b"a\nb\n"), side(b"a\nc\nd\n")],
-            Form::Text,
-        );
+        stat.add(&change("changed", "b/k"), &[side(b"a\nb\n"), side(b"a\nc\nd\n")], Form::Text);
         stat.add(
             &change("changed", "b/json"),
             &[side(b"{\"a\":1}"), side(b"{\"a\":2}")],
             Form::Text,
         );
-        stat.add(
-            &change("deleted", "b/binary"),
-            &[side(b"\0"), None],
-            Form::Text,
-        );
+        stat.add(&change("deleted", "b/binary"), &[side(b"\0"), None], Form::Text);
         stat.add(&change("added", "new/"), &[None, None], Form::Text);
         let expected = " b/k      | +2 -1\n b/json   | +1 -1\n b/binary | 1 byte deleted\n \
                         new/     | bucket added\n \

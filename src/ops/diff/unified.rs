@@ -73,10 +73,7 @@ impl<W: Write> Diff<W> {
         sides: [Option<ChangeValue<'_>>; 2],
     ) -> io::Result<()> {
         for warning in &change.warnings {
-            self.write_line(
-                Part::Header,
-                &format!("Note on b/{}: {warning}", change.path),
-            )?;
+            self.write_line(Part::Header, &format!("Note on b/{}: {warning}", change.path))?;
         }
         if change.bucket {
             return self.write_bucket(change);
@@ -132,10 +129,7 @@ impl<W: Write> Diff<W> {
         new: &Option<ChangeValue<'_>>,
     ) -> io::Result<()> {
         let path = &change.path;
-        let text = match (
-            old.as_ref().map(summarize_value),
-            new.as_ref().map(summarize_value),
-        ) {
+        let text = match (old.as_ref().map(summarize_value), new.as_ref().map(summarize_value)) {
             (Some(old), Some(new)) => {
                 format!("Values a/{path} and b/{path} {relation}: {old}; {new}")
             }
@@ -264,11 +258,9 @@ fn summarize_value(side: &ChangeValue<'_>) -> String {
 /// Returns the lines that `xxd` prints for these bytes.
 fn hex_lines(bytes: &[u8]) -> impl Iterator<Item = String> {
     bytes.chunks(16).enumerate().map(|(index, line)| {
-        let pairs = line.chunks(2).map(|pair| {
-            pair.iter()
-                .map(|byte| format!("{byte:02x}"))
-                .collect::<String>()
-        });
+        let pairs = line
+            .chunks(2)
+            .map(|pair| pair.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
         let pairs = pairs.collect::<Vec<_>>().join(" ");
         let text: String = line
             .iter()
@@ -312,10 +304,7 @@ pub fn diff_fields(values: [Option<&[u8]>; 2]) -> Option<Vec<Changed>> {
 
 /// Returns the lines of `.boltfs/decoded`, for the formats that cannot be shown as JSON.
 fn decoded_lines(value: &[u8]) -> Option<Vec<FieldLine>> {
-    let line = |text: &str| FieldLine {
-        text: text.to_owned(),
-        identity: text.to_owned(),
-    };
+    let line = |text: &str| FieldLine { text: text.to_owned(), identity: text.to_owned() };
     Some(render_structure(value)?.lines().map(line).collect())
 }
 
@@ -339,9 +328,7 @@ pub const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Compares two texts by their lines.
 pub fn compare_lines<'t>(old: &[&'t str], new: &[&'t str]) -> TextDiff<'t, 't, str> {
-    TextDiff::configure()
-        .timeout(COMPARE_TIMEOUT)
-        .diff_slices(old, new)
+    TextDiff::configure().timeout(COMPARE_TIMEOUT).diff_slices(old, new)
 }
 
 /// Returns the lines of a text, each with its line end.
@@ -368,25 +355,15 @@ mod tests {
 
     /// Returns a writer of text values, without colours.
     fn plain() -> Diff<Vec<u8>> {
-        Diff {
-            out: Vec::new(),
-            form: Form::Text,
-            colours: false,
-        }
+        Diff { out: Vec::new(), form: Form::Text, colours: false }
     }
 
     fn raw() -> Diff<Vec<u8>> {
-        Diff {
-            form: Form::Raw,
-            ..plain()
-        }
+        Diff { form: Form::Raw, ..plain() }
     }
 
     fn in_colour() -> Diff<Vec<u8>> {
-        Diff {
-            colours: true,
-            ..plain()
-        }
+        Diff { colours: true, ..plain() }
     }
 
     fn render_with(
@@ -394,8 +371,7 @@ mod tests {
         values: [Option<&[u8]>; 2],
         mut diff: Diff<Vec<u8>>,
     ) -> String {
-        diff.write_change(change, values.map(|value| value.map(ChangeValue::of)))
-            .unwrap();
+        diff.write_change(change, values.map(|value| value.map(ChangeValue::of))).unwrap();
         String::from_utf8(diff.out).unwrap()
     }
 
@@ -423,10 +399,7 @@ mod tests {
             "--- a/b/a b\t\n+++ /dev/null\n@@ -1 +0,0 @@\n-x\n"
         );
         assert_eq!(render("b/k", None, Some("")), "Key b/b/k is new: empty\n");
-        assert_eq!(
-            render("b/k", Some(""), None),
-            "Key a/b/k is deleted: empty\n"
-        );
+        assert_eq!(render("b/k", Some(""), None), "Key a/b/k is deleted: empty\n");
     }
 
     #[test]
@@ -480,10 +453,7 @@ mod tests {
              -00000000: fc                                       .\n"
         );
         let coloured = render_with(&change("", "k"), [Some(b"\x1b\xff"), None], in_colour());
-        assert!(
-            coloured.contains("\x1b[31m-00000000: 1bff "),
-            "{coloured:?}"
-        );
+        assert!(coloured.contains("\x1b[31m-00000000: 1bff "), "{coloured:?}");
     }
 
     #[test]
@@ -492,14 +462,8 @@ mod tests {
         let found = render_with(&change("", "k"), [Some(&long), Some(b"\0")], plain());
         let (first, rest) = found.split_once('\n').unwrap();
         let expected = "Values a/k and b/k differ: 257 bytes, sha256 ";
-        assert!(
-            first.starts_with(expected) && first.ends_with("; 1 byte"),
-            "{first}"
-        );
-        assert_eq!(
-            rest,
-            "+00000000: 00                                       .\n"
-        );
+        assert!(first.starts_with(expected) && first.ends_with("; 1 byte"), "{first}");
+        assert_eq!(rest, "+00000000: 00                                       .\n");
     }
 
     #[test]
@@ -510,10 +474,7 @@ mod tests {
         let coloured = render_with(&change("", "k"), values, in_colour());
         let plain = coloured.replace("\x1b[1m", "").replace("\x1b[36m", "");
         let plain = plain.replace("\x1b[32m", "").replace("\x1b[m", "");
-        assert!(
-            !plain.contains('\x1b') && coloured.len() > plain.len(),
-            "{coloured:?}"
-        );
+        assert!(!plain.contains('\x1b') && coloured.len() > plain.len(), "{coloured:?}");
     }
 
     #[test]
@@ -546,10 +507,6 @@ mod tests {
         let started = std::time::Instant::now();
         let diff = render("k", Some(&text(7919)), Some(&text(104_729)));
         assert!(diff.starts_with("--- a/k\n"));
-        assert!(
-            started.elapsed() < COMPARE_TIMEOUT * 10,
-            "{:?}",
-            started.elapsed()
-        );
+        assert!(started.elapsed() < COMPARE_TIMEOUT * 10, "{:?}", started.elapsed());
     }
 }

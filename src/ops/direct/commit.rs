@@ -24,10 +24,7 @@ pub fn edit_and_commit(
     policy: CommitPolicy,
     stage: impl FnOnce(&Store) -> Result<()>,
 ) -> Result<CommitReport> {
-    let source = DatabaseSource {
-        force: policy.force,
-        ..source.clone()
-    };
+    let source = DatabaseSource { force: policy.force, ..source.clone() };
     let store = source.open_to_edit(destination)?;
     damage::check_before_mount(&store);
     let slow_notice = SlowNotice::new();
@@ -53,9 +50,9 @@ pub fn refused(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
     let refusal = store.refusal(&store.vfs().staged_snapshot(), policy);
     match refusal {
         // Without changes there is no commit to refuse.
-        Some(refusal) if store.staged_count() != Some(0) => Some(CommitReport::failed(format!(
-            "NOT COMMITTED: {refusal} Nothing was changed."
-        ))),
+        Some(refusal) if store.staged_count() != Some(0) => {
+            Some(CommitReport::failed(format!("NOT COMMITTED: {refusal} Nothing was changed.")))
+        }
         _ => declined(store, policy),
     }
 }
@@ -64,9 +61,7 @@ pub fn refused(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
 fn declined(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
     let is_declined = policy.needs_confirmation()
         && prompt::is_possible()
-        && store
-            .damage_to_confirm()
-            .is_some_and(|damage| !prompt::confirm_damage(&damage));
+        && store.damage_to_confirm().is_some_and(|damage| !prompt::confirm_damage(&damage));
     is_declined.then(|| CommitReport::failed("NOT COMMITTED. Nothing was changed.".to_owned()))
 }
 
@@ -88,9 +83,7 @@ pub fn finish_with_progress(store: &Store, action: FinalAction) -> CommitReport 
     let reads_all = damage::first_commit_reads_all(store);
     slow_notice.wait_for(move || Some(timeout::slow_commit_notice(&target, reads_all)));
     let listener = slow_notice.listener(store.target());
-    store
-        .progress
-        .during(listener, || finish::finish(store, action))
+    store.progress.during(listener, || finish::finish(store, action))
 }
 
 /// Prints what a dry run would change.

@@ -103,10 +103,7 @@ fn list_candidates(
         return Ok([to_entries(a, in_a), to_entries(b, in_b)]);
     }
     let [a, b] = pair.each_ref().map(Option::as_ref);
-    Ok([
-        list_bucket(old, a, &mut |_| {})?,
-        list_bucket(new, b, on_compared)?,
-    ])
+    Ok([list_bucket(old, a, &mut |_| {})?, list_bucket(new, b, on_compared)?])
 }
 
 /// Lists a bucket. Calls `on_listed` with the size in bytes of each entry.

@@ -44,11 +44,7 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucke
     let shown = path.to_string_lossy();
     let to_failure = |e: Error| creation_failure(store, &shown, &e);
     let names = path_components(&path);
-    let if_missing = if is_in_key_tree(store, &names) {
-        MissingBucket::Create
-    } else {
-        if_missing
-    };
+    let if_missing = if is_in_key_tree(store, &names) { MissingBucket::Create } else { if_missing };
     let Some((name, parents)) = names.split_last() else {
         return Err(to_failure(Error::IsDirectory));
     };

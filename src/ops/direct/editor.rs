@@ -52,11 +52,7 @@ pub fn edit(store: &Store, typed: &OsStr) -> Result<EditOutcome> {
         .inspect_err(|_| drop(finish::finish(store, FinalAction::CommandFailed)))?;
     let report = finish_with_progress(store, action);
     say(&report.message);
-    Ok(if report.failed {
-        EditOutcome::NotCommitted
-    } else {
-        EditOutcome::Exited(status)
-    })
+    Ok(if report.failed { EditOutcome::NotCommitted } else { EditOutcome::Exited(status) })
 }
 
 enum Event {
@@ -92,16 +88,10 @@ impl<'a> Editor<'a> {
                 "Plaintext is not written to a disk: use boltfs cat and boltfs put.",
             )
         } else {
-            (
-                std::env::temp_dir(),
-                "Choose another location: TMPDIR=DIRECTORY boltfs edit …",
-            )
+            (std::env::temp_dir(), "Choose another location: TMPDIR=DIRECTORY boltfs edit …")
         };
         let failure = |e: io::Error| {
-            Failure::new(
-                format!("cannot create a file in {}: {e}", parent.maybe_quote()),
-                next,
-            )
+            Failure::new(format!("cannot create a file in {}: {e}", parent.maybe_quote()), next)
         };
         let directory = nix::unistd::mkdtemp(&parent.join("boltfs-edit-XXXXXX"))
             .map_err(|e| failure(e.into()))?;
@@ -121,10 +111,7 @@ impl<'a> Editor<'a> {
     /// Runs the editor until the edits are decided. Also returns its last exit status.
     fn run(mut self) -> Result<(FinalAction, u8)> {
         let failure = |e: io::Error| {
-            Failure::new(
-                format!("cannot start the editor: {e}"),
-                "Nothing was changed.",
-            )
+            Failure::new(format!("cannot start the editor: {e}"), "Nothing was changed.")
         };
         let had_terminal = io::stdin().is_terminal();
         let (sender, events) = mpsc::channel();
@@ -169,12 +156,7 @@ impl<'a> Editor<'a> {
             Err(e) => return Err(unreadable(&self.file, &e)),
         };
         if self.text.as_ref() != Some(&saved) {
-            put(
-                self.store,
-                self.path.as_ref(),
-                saved.clone(),
-                MissingBucket::Refuse,
-            )?;
+            put(self.store, self.path.as_ref(), saved.clone(), MissingBucket::Refuse)?;
             self.text = Some(saved);
         }
         Ok(())
@@ -195,9 +177,8 @@ impl<'a> Editor<'a> {
         let refusal = store.refusal(&store.vfs().staged_snapshot(), CommitPolicy::default());
         let mut reasons = Vec::new();
         if status != 0 {
-            reasons.push(format!(
-                "the editor ended with exit status {status}, after it had saved."
-            ));
+            reasons
+                .push(format!("the editor ended with exit status {status}, after it had saved."));
         }
         reasons.extend(match &refusal {
             Some(refusal) => Some(refusal.what().to_owned()),
@@ -250,8 +231,7 @@ fn read_key(store: &Store, typed: &OsStr) -> Result<(PathEntry, Option<Vec<u8>>)
     // Create the key on trial, so that a path that cannot be stored fails before the user types.
     put(store, &path, Vec::new(), MissingBucket::Refuse)?;
     let entry = find_exact(store, &path)?.ok_or_else(|| not_found_failure(store, typed))?;
-    vfs.unlink(entry.dir, &entry.name)
-        .map_err(|e| vfs_failure(store, &entry.path, &e))?;
+    vfs.unlink(entry.dir, &entry.name).map_err(|e| vfs_failure(store, &entry.path, &e))?;
     Ok((entry, None))
 }
 

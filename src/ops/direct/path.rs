@@ -38,12 +38,7 @@ pub struct PathEntry {
 
 impl PathEntry {
     fn root(vfs: &Vfs, ino: Ino) -> vfs::Result<PathEntry> {
-        Ok(PathEntry {
-            dir: ino,
-            name: Vec::new(),
-            path: String::new(),
-            attr: vfs.getattr(ino)?,
-        })
+        Ok(PathEntry { dir: ino, name: Vec::new(), path: String::new(), attr: vfs.getattr(ino)? })
     }
 
     /// Returns true for a bucket or the root.
@@ -68,12 +63,7 @@ impl PathEntry {
 
     /// Returns the entry of the child `name`.
     pub fn child(&self, name: &[u8], attr: Attr) -> PathEntry {
-        PathEntry {
-            dir: self.attr.ino,
-            name: name.to_vec(),
-            path: self.path_of(name),
-            attr,
-        }
+        PathEntry { dir: self.attr.ino, name: name.to_vec(), path: self.path_of(name), attr }
     }
 }
 
@@ -111,8 +101,7 @@ pub fn resolve_etcd_key<'a>(store: &Store, typed: &'a OsStr) -> Cow<'a, OsStr> {
     let vfs = store.vfs();
     let is_in_root = |name: &[u8]| {
         let root = PathEntry::root(&vfs, Ino::ROOT);
-        root.and_then(|root| lookup_child(&vfs, &root, name))
-            .is_ok()
+        root.and_then(|root| lookup_child(&vfs, &root, name)).is_ok()
     };
     let has_slash = typed.as_encoded_bytes().starts_with(b"/");
     match (path_components(typed).first(), tree_name(store)) {
@@ -288,10 +277,7 @@ pub fn find_one(store: &Store, typed: &OsStr) -> Result<PathEntry> {
         return Ok(entry);
     }
     let shown = typed.to_string_lossy();
-    Err(Failure::new(
-        format!("{} matches {} entries", line(&shown), matches.len()),
-        "Name one.",
-    ))
+    Err(Failure::new(format!("{} matches {} entries", line(&shown), matches.len()), "Name one."))
 }
 
 /// Calls `each` with the entries of `parent` that `name` matches, until it breaks.
@@ -311,11 +297,7 @@ fn match_component(
             };
             for_each_child(vfs, parent, &mut |entry| {
                 let is_match = pattern.matches(&entry.name, || vfs.key_of(entry.attr.ino));
-                if is_match {
-                    each(entry)
-                } else {
-                    ControlFlow::Continue(())
-                }
+                if is_match { each(entry) } else { ControlFlow::Continue(()) }
             })?;
         }
         Err(e) => return Err(e),
@@ -353,10 +335,7 @@ pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
         && let in_tree = format!("{tree}/{relative_path}")
         && find_matches(store, in_tree.as_ref()).is_ok_and(|matches| !matches.is_empty())
     {
-        return Failure::new(
-            what,
-            format!("It is one of etcd's keys: {}", in_tree.maybe_quote()),
-        );
+        return Failure::new(what, format!("It is one of etcd's keys: {}", in_tree.maybe_quote()));
     }
     let next = match encoded_name_advice(store, typed) {
         Some(next) => next,
@@ -370,10 +349,7 @@ pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
 
 /// Returns the failure for a `path` that cannot be created, with its encoded name if that helps.
 pub fn creation_failure(store: &Store, path: &str, e: &Error) -> Failure {
-    match (
-        e,
-        escape_invalid_names(path, store.vfs().options().view.names),
-    ) {
+    match (e, escape_invalid_names(path, store.vfs().options().view.names)) {
         (Error::Invalid, Some(escaped)) => Failure::new(
             format!("{} is not the encoded name of a key", path.maybe_quote()),
             format!(
@@ -395,10 +371,7 @@ pub fn encoded_name_advice(store: &Store, typed: &OsStr) -> Option<String> {
 
 /// Returns the advice for a path that does not exist.
 pub fn list_advice(store: &Store) -> String {
-    format!(
-        "List the database: boltfs ls {}",
-        store.path().maybe_quote()
-    )
+    format!("List the database: boltfs ls {}", store.path().maybe_quote())
 }
 
 // Matches a glob pattern against an entry: against the bytes of its key, or against its name.
@@ -439,11 +412,7 @@ enum Form {
 impl Form {
     fn of(typed: &str) -> Form {
         let starts_with_byte = |digits: &str| {
-            digits
-                .get(..2)
-                .map(str::to_ascii_lowercase)
-                .and_then(hex::decode)
-                .is_some()
+            digits.get(..2).map(str::to_ascii_lowercase).and_then(hex::decode).is_some()
         };
         let is_hex_or_wildcard = |c| matches!(c, '0'..='9' | 'a'..='f') || "*?[]!-".contains(c);
         match typed.strip_prefix("0x") {
@@ -471,10 +440,8 @@ impl KeyPattern {
         let unescaped = unescape(typed.as_bytes());
         let text = str::from_utf8(&unescaped).ok();
         // As bytes, `[é]` would match half of many other characters.
-        let is_bytewise = typed
-            .split('[')
-            .skip(1)
-            .all(|s| s.split(']').next().is_some_and(str::is_ascii));
+        let is_bytewise =
+            typed.split('[').skip(1).all(|s| s.split(']').next().is_some_and(str::is_ascii));
         let bytes = is_bytewise.then(|| as_characters(&unescaped));
         Some(KeyPattern {
             name: Pattern::new(typed).ok()?,
@@ -544,10 +511,7 @@ fn starts_with_text(key: &[u8]) -> bool {
 }
 
 fn has_dash_outside_class(typed: &str) -> bool {
-    typed
-        .split(']')
-        .filter_map(|part| part.split('[').next())
-        .any(|part| part.contains('-'))
+    typed.split(']').filter_map(|part| part.split('[').next()).any(|part| part.contains('-'))
 }
 
 /// Replaces each `%XX` in a pattern by its byte, which never becomes a wildcard.

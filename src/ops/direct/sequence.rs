@@ -18,14 +18,12 @@ use crate::value::ids;
 pub fn get(store: &Store, bucket: &PathEntry) -> Result<u64> {
     let path = bucket.display_path();
     let sequence = store.vfs().sequence(bucket.attr.ino);
-    sequence
-        .map_err(|e| vfs_failure(store, &path, &e))?
-        .ok_or_else(|| {
-            Failure::new(
-                format!("{} has no sequence", path.maybe_quote()),
-                "Name a bucket other than the root.",
-            )
-        })
+    sequence.map_err(|e| vfs_failure(store, &path, &e))?.ok_or_else(|| {
+        Failure::new(
+            format!("{} has no sequence", path.maybe_quote()),
+            "Name a bucket other than the root.",
+        )
+    })
 }
 
 /// Stages `number` as the sequence of `bucket`.

@@ -81,13 +81,8 @@ impl EditStep {
                 let entry = find_exact(store, path.as_os_str())?
                     .ok_or_else(|| edit_failure(store, path, &Error::NotFound))?;
                 let digits = number.to_string();
-                vfs.setxattr(
-                    entry.attr.ino,
-                    SEQUENCE.as_bytes(),
-                    digits.as_bytes(),
-                    SetXattr::Any,
-                )
-                .map_err(|e| edit_failure(store, path, &e))
+                vfs.setxattr(entry.attr.ino, SEQUENCE.as_bytes(), digits.as_bytes(), SetXattr::Any)
+                    .map_err(|e| edit_failure(store, path, &e))
             }
             EditStep::Move { from, to } => {
                 let entry = find_exact(store, from.as_os_str())?
@@ -146,10 +141,7 @@ pub fn make_bucket(vfs: &Vfs, dir: Ino, name: &[u8]) -> vfs::Result<vfs::Attr> {
 pub fn store_value(vfs: &Vfs, dir: Ino, name: &[u8], value: Arc<Content>) -> vfs::Result<()> {
     let ino = match vfs.lookup(dir, name) {
         Ok(attr) => {
-            let empty = SetAttr {
-                size: Some(0),
-                ..SetAttr::default()
-            };
+            let empty = SetAttr { size: Some(0), ..SetAttr::default() };
             vfs.setattr(attr.ino, empty)?.ino
         }
         Err(Error::NotFound) => {
@@ -231,9 +223,7 @@ pub fn open_without_symlinks(path: &Path) -> Result<File> {
     };
     #[cfg(not(target_os = "linux"))]
     let opened = rustix::fs::open(path, flags, Mode::empty());
-    opened
-        .map(File::from)
-        .map_err(|e| read_failure(path, &e.into()))
+    opened.map(File::from).map_err(|e| read_failure(path, &e.into()))
 }
 
 fn read_file(path: &Path) -> Result<Vec<u8>> {
@@ -248,15 +238,11 @@ pub fn read_all(file: File) -> io::Result<Vec<u8>> {
     let len = file.metadata()?.len().min(MAX_VALUE);
     let mut value = Vec::new();
     value.try_reserve_exact(usize::try_from(len).map_err(io::Error::other)?)?;
-    file.take(MAX_VALUE.saturating_add(1))
-        .read_to_end(&mut value)?;
+    file.take(MAX_VALUE.saturating_add(1)).read_to_end(&mut value)?;
     Ok(value)
 }
 
 /// Returns the failure for an unreadable path in an exported directory.
 pub fn read_failure(path: &Path, e: &io::Error) -> Failure {
-    Failure::new(
-        format!("cannot read {}: {e}", path.maybe_quote()),
-        "Nothing was changed.",
-    )
+    Failure::new(format!("cannot read {}: {e}", path.maybe_quote()), "Nothing was changed.")
 }

@@ -57,11 +57,7 @@ pub fn for_each_value(vfs: &Vfs, entry: &PathEntry, each: &mut EachValue<'_>) ->
         return pass_value(vfs, entry.attr.ino, &entry.path, each);
     }
     let mut path = entry.path_of(b"");
-    let mut stack = vec![Listing {
-        dir: entry.attr.ino,
-        cookie: 0,
-        path_len: path.len(),
-    }];
+    let mut stack = vec![Listing { dir: entry.attr.ino, cookie: 0, path_len: path.len() }];
     let mut batch = Batch::default();
     while let Some(mut listing) = stack.pop() {
         path.truncate(listing.path_len);
@@ -71,14 +67,7 @@ pub fn for_each_value(vfs: &Vfs, entry: &PathEntry, each: &mut EachValue<'_>) ->
             Ok(BatchEnd::Full) => stack.push(listing),
             Ok(BatchEnd::Bucket { dir, name }) => {
                 path.extend([&name, "/"]);
-                stack.extend([
-                    listing,
-                    Listing {
-                        dir,
-                        cookie: 0,
-                        path_len: path.len(),
-                    },
-                ]);
+                stack.extend([listing, Listing { dir, cookie: 0, path_len: path.len() }]);
             }
             Ok(BatchEnd::Last) => {}
             Err(e) => each(if path.is_empty() { "/" } else { &path }, Err(e))?,
@@ -138,10 +127,7 @@ impl Batch {
                     return ControlFlow::Break(());
                 }
             } else if name != "." && name != ".." {
-                end = BatchEnd::Bucket {
-                    dir: entry.attr.ino,
-                    name: name.into_owned(),
-                };
+                end = BatchEnd::Bucket { dir: entry.attr.ino, name: name.into_owned() };
                 return ControlFlow::Break(());
             }
             ControlFlow::Continue(())
@@ -157,10 +143,7 @@ impl Batch {
         each: &mut EachValue<'_>,
     ) -> io::Result<()> {
         let bucket_len = path.len();
-        let mut ends = vfs
-            .read_many(&self.inos, &mut self.values)
-            .into_iter()
-            .flatten();
+        let mut ends = vfs.read_many(&self.inos, &mut self.values).into_iter().flatten();
         let mut start = 0;
         for (&ino, name) in self.inos.iter().zip(self.names.split('/')) {
             path.push_str(name);

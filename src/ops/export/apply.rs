@@ -48,15 +48,9 @@ pub struct ApplyRequest {
 /// database was changed meanwhile. Nothing was committed.
 pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     let writes_database = request.destination.writes_database();
-    let mode = if writes_database {
-        OpenMode::Write
-    } else {
-        OpenMode::Read
-    };
+    let mode = if writes_database { OpenMode::Write } else { OpenMode::Read };
     let mut exported = ExportedDir::open_to_apply(directory, request.opener, mode, request.wait)?;
-    exported
-        .origin
-        .move_database(find_database(&exported, request)?);
+    exported.origin.move_database(find_database(&exported, request)?);
     let mut source = exported.origin.source(request.opener, request.wait);
     source.view.wal = request.wal.clone();
     source.force = request.policy.force;
@@ -103,10 +97,7 @@ fn find_database(exported: &ExportedDir, request: &ApplyRequest) -> Result<PathB
     }
     let recorded_path = exported.origin.database();
     let directory = exported.directory.maybe_quote();
-    if recorded_path
-        .symlink_metadata()
-        .is_err_and(|e| e.kind() == io::ErrorKind::NotFound)
-    {
+    if recorded_path.symlink_metadata().is_err_and(|e| e.kind() == io::ErrorKind::NotFound) {
         return Err(Failure::new(
             format!(
                 "{directory} was exported from {}, which no longer exists",
@@ -158,10 +149,7 @@ fn compare_with_database(
     if !their_changes.is_empty() && !may_merge {
         let database = store.path().maybe_quote();
         return Err(Failure::new(
-            format!(
-                "{database} was changed since the export: {}",
-                plural::names(&their_changes)
-            ),
+            format!("{database} was changed since the export: {}", plural::names(&their_changes)),
             format!(
                 "Nothing was committed. To merge your changes with these: boltfs apply --merge \
                  {directory}. Or export it again: boltfs export {database} NEW"

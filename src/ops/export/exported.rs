@@ -52,10 +52,8 @@ impl ExportedDir {
                 exported.metadata_dir.path().maybe_quote()
             ));
         } else if exported.base.vfs().snapshot().newer().is_some() {
-            say(
-                &"note: the last boltfs apply was interrupted. Its changes are shown as pending, \
-                 even if they were committed",
-            );
+            say(&"note: the last boltfs apply was interrupted. Its changes are shown as pending, \
+                 even if they were committed");
         }
         Ok(exported)
     }
@@ -101,10 +99,7 @@ impl ExportedDir {
         let origin = read_origin(&metadata_dir, directory)?;
         if !metadata_dir.is_same_file(BASE, base.file()) {
             return Err(Failure::new(
-                format!(
-                    "{} is a symbolic link, or was replaced",
-                    source.database.maybe_quote()
-                ),
+                format!("{} is a symbolic link, or was replaced", source.database.maybe_quote()),
                 "Nothing was changed. Another user may have created this directory: export again.",
             ));
         }
@@ -125,10 +120,8 @@ impl ExportedDir {
     pub fn stage(&self) -> Result<ScanResult> {
         let txid = self.base.vfs().snapshot().meta().txid;
         let stamps = StatCache::read(&self.metadata_dir, txid);
-        let directory = self
-            .directory
-            .canonicalize()
-            .map_err(|e| read_failure(&self.directory, &e))?;
+        let directory =
+            self.directory.canonicalize().map_err(|e| read_failure(&self.directory, &e))?;
         stage(&self.base, &directory, &stamps)
     }
 
@@ -148,10 +141,8 @@ impl ExportedDir {
         let vfs = Vfs::new(state, self.base.vfs().options().clone());
         if self.origin.view.keys_only {
             vfs.open_keys().map_err(|e| {
-                let what = format!(
-                    "{}: etcd's keys cannot be read: {e}",
-                    self.directory.maybe_quote()
-                );
+                let what =
+                    format!("{}: etcd's keys cannot be read: {e}", self.directory.maybe_quote());
                 Failure::new(what, "Export it again.")
             })?;
         }

@@ -76,11 +76,7 @@ impl<'a> CommitIntent<'a> {
         {
             log::warn!("{}: {e}", metadata_dir.path().maybe_quote());
         }
-        Ok(CommitIntent {
-            exported,
-            origin,
-            base_error,
-        })
+        Ok(CommitIntent { exported, origin, base_error })
     }
 
     /// Records that the commit to `store` has failed. If its outcome is unknown, the next apply
@@ -120,12 +116,8 @@ impl<'a> CommitIntent<'a> {
         // The base copy of a partial export cannot be rebuilt: the database does not record which
         // buckets were moved into the export or are new in it.
         let can_renew = !has_other_changes && origin.buckets.is_empty();
-        let is_renewal_recorded = can_renew
-            && origin
-                .marked_behind()
-                .with_state_of(store)
-                .write(metadata_dir)
-                .is_ok();
+        let is_renewal_recorded =
+            can_renew && origin.marked_behind().with_state_of(store).write(metadata_dir).is_ok();
         let next = if is_renewal_recorded {
             "Make room on its disk before the next boltfs apply"
         } else {
@@ -147,10 +139,7 @@ fn undo_base_commit(base: &Store) -> io::Result<()> {
     if base.last_commit().is_none() || valid.newer().is_some() {
         return Ok(());
     }
-    let older = Meta {
-        txid: valid.meta().txid.saturating_sub(1),
-        ..*valid.meta()
-    };
+    let older = Meta { txid: valid.meta().txid.saturating_sub(1), ..*valid.meta() };
     let slot = valid.slot() ^ 1;
     let offset = u64::from(slot) * valid.page_size() as u64;
     base.file().write_all_at(&older.to_page(slot), offset)?;
@@ -159,11 +148,7 @@ fn undo_base_commit(base: &Store) -> io::Result<()> {
 
 /// Returns the last transaction of the base copy.
 fn last_base_txid(exported: &ExportedDir) -> u64 {
-    exported
-        .base
-        .last_commit()
-        .unwrap_or(*exported.base.vfs().snapshot().meta())
-        .txid
+    exported.base.last_commit().unwrap_or(*exported.base.vfs().snapshot().meta()).txid
 }
 
 // Recovers from an interrupted `boltfs apply`.
@@ -197,23 +182,14 @@ pub fn recover_interrupted_apply(
         match determine_outcome(&exported, store)? {
             Outcome::NotCommitted => return Ok(exported),
             Outcome::Unknown(doubtful_paths) => {
-                return Ok(ExportedDir {
-                    doubtful_paths,
-                    ..exported
-                });
+                return Ok(ExportedDir { doubtful_paths, ..exported });
             }
             Outcome::Committed => origin.with_base(None).with_unknown_state(),
         }
     };
     origin.write(&exported.metadata_dir)?;
     drop(exported.base);
-    ExportedDir::open_with(
-        &exported.directory,
-        exported.metadata_dir,
-        exported.opener,
-        mode,
-        wait,
-    )
+    ExportedDir::open_with(&exported.directory, exported.metadata_dir, exported.opener, mode, wait)
 }
 
 /// Rebuilds the base copy from the whole of `store`.
@@ -221,10 +197,7 @@ fn rebuild_base(exported: &ExportedDir, store: &Store) -> Result<()> {
     let shown = exported.metadata_dir.path().maybe_quote();
     renew_base(store, &exported.metadata_dir).map_err(|failure| {
         Failure::new(
-            format!(
-                "{shown} lacks the last commit, and cannot be updated: {}",
-                failure.what()
-            ),
+            format!("{shown} lacks the last commit, and cannot be updated: {}", failure.what()),
             "Nothing was changed. Make room on its disk, and apply again.",
         )
     })

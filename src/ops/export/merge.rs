@@ -46,11 +46,7 @@ pub struct Merge<'a> {
 
 impl<'a> Merge<'a> {
     pub fn new(exported: &'a ExportedDir, store: &'a Store) -> Result<Merge<'a>> {
-        Ok(Merge {
-            exported,
-            merge_base: exported.exported_view()?,
-            store,
-        })
+        Ok(Merge { exported, merge_base: exported.exported_view()?, store })
     }
 
     /// Lists the changes to the exported buckets in the database, each as "added PATH", "changed
@@ -62,10 +58,7 @@ impl<'a> Merge<'a> {
         let theirs = self.store.vfs();
         let mut changed = Vec::new();
         let mut compare = |path: &str| -> vfs::Result<()> {
-            let pair = [
-                lookup(&self.merge_base, path.as_ref())?,
-                lookup(&theirs, path.as_ref())?,
-            ];
+            let pair = [lookup(&self.merge_base, path.as_ref())?, lookup(&theirs, path.as_ref())?];
             for_each_difference([&self.merge_base, &theirs], pair, &mut |old, new| {
                 let word = match (old, new) {
                     (None, _) => "added",
@@ -79,11 +72,7 @@ impl<'a> Merge<'a> {
         };
         let buckets = &self.exported.origin.buckets;
         let root_only = [String::new()];
-        let buckets = if buckets.is_empty() {
-            &root_only[..]
-        } else {
-            buckets
-        };
+        let buckets = if buckets.is_empty() { &root_only[..] } else { buckets };
         for path in buckets {
             compare(path).map_err(|e| vfs_failure(self.store, path, &e))?;
         }
@@ -99,9 +88,7 @@ impl<'a> Merge<'a> {
         let theirs = self.store.vfs();
         let mut are_all_applied = true;
         let changes = self.changes()?;
-        let paths = changes
-            .iter()
-            .flat_map(|change| [Some(&change.path), change.from.as_ref()]);
+        let paths = changes.iter().flat_map(|change| [Some(&change.path), change.from.as_ref()]);
         for path in paths.flatten().map(String::as_ref) {
             let is_applied = || -> vfs::Result<bool> {
                 let pair = [lookup(&ours, path)?, lookup(&theirs, path)?];
@@ -144,20 +131,15 @@ impl<'a> Merge<'a> {
             let is_made = matches!(change.kind, ChangeKind::Added | ChangeKind::Moved);
             change.is_bucket && is_made
         };
-        let new_buckets: HashSet<&str> = changes
-            .iter()
-            .filter(is_new)
-            .map(|change| change.path.trim_end_matches('/'))
-            .collect();
+        let new_buckets: HashSet<&str> =
+            changes.iter().filter(is_new).map(|change| change.path.trim_end_matches('/')).collect();
         let mut conflicts = Vec::new();
         let mut reported_paths = HashSet::new();
         for change in &changes {
             let to_failure = |e| vfs_failure(self.store, &change.path, &e);
             let deleted_ancestor = match change.kind {
                 ChangeKind::Deleted => None,
-                _ => self
-                    .find_deleted_ancestor(&change.path, &new_buckets)
-                    .map_err(to_failure)?,
+                _ => self.find_deleted_ancestor(&change.path, &new_buckets).map_err(to_failure)?,
             };
             let outcome = self.decide(&ours, change, deleted_ancestor.is_some());
             if !matches!(outcome.map_err(to_failure)?, MergeOutcome::Conflict(_)) {
@@ -184,14 +166,8 @@ impl<'a> Merge<'a> {
         let ours = self.exported.base.vfs();
         let theirs = self.store.vfs();
         let differs = |path: &str| -> vfs::Result<bool> {
-            let pair = [
-                lookup(&ours, path.as_ref())?,
-                lookup(&theirs, path.as_ref())?,
-            ];
-            Ok(!is_same_entry(
-                [&*ours, &*theirs],
-                pair.each_ref().map(Option::as_ref),
-            )?)
+            let pair = [lookup(&ours, path.as_ref())?, lookup(&theirs, path.as_ref())?];
+            Ok(!is_same_entry([&*ours, &*theirs], pair.each_ref().map(Option::as_ref))?)
         };
         let mut doubtful = Vec::new();
         for path in &self.exported.doubtful_paths {
@@ -240,10 +216,7 @@ impl<'a> Merge<'a> {
         };
         let theirs = self.store.vfs();
         let equals_theirs = |other: &Vfs, path: &str| {
-            let pair = [
-                lookup(other, path.as_ref())?,
-                lookup(&theirs, path.as_ref())?,
-            ];
+            let pair = [lookup(other, path.as_ref())?, lookup(&theirs, path.as_ref())?];
             let pair = pair.each_ref().map(Option::as_ref);
             if edit == UserEdit::SetSequence {
                 is_same_entry([other, &theirs], pair)
@@ -277,10 +250,7 @@ pub fn conflict_failure(store: &Store, directory: &Path, conflicts: &[PathConfli
     let conflict = conflicts.first();
     let moved_to = conflict.and_then(|conflict| conflict.moved_to.as_ref());
     let path = conflict.map_or("", |conflict| &conflict.path);
-    let paths: Vec<_> = conflicts
-        .iter()
-        .map(|conflict| conflict.path.clone())
-        .collect();
+    let paths: Vec<_> = conflicts.iter().map(|conflict| conflict.path.clone()).collect();
     let keys_only = store.vfs().options().view.keys_only;
     let shown = match tree_name(store) {
         Some(tree) if keys_only => format!("{tree}/{path}"),

@@ -103,9 +103,7 @@ impl ExportOrigin {
 
     /// Returns this origin for a directory that matches the last commit of `store`.
     pub fn with_state_of(&self, store: &Store) -> ExportOrigin {
-        let meta = store
-            .last_commit()
-            .unwrap_or(*store.vfs().snapshot().meta());
+        let meta = store.last_commit().unwrap_or(*store.vfs().snapshot().meta());
         // Open by path: a commit replaces an etcd snapshot by a new file.
         let file = File::open(store.path()).ok();
         ExportOrigin {
@@ -119,28 +117,17 @@ impl ExportOrigin {
 
     /// Returns this origin for a directory that matches no known state of the database.
     pub fn with_unknown_state(&self) -> ExportOrigin {
-        ExportOrigin {
-            checksum: UNKNOWN_STATE,
-            is_first_format: false,
-            ..self.clone()
-        }
+        ExportOrigin { checksum: UNKNOWN_STATE, is_first_format: false, ..self.clone() }
     }
 
     /// Returns this origin with another transaction of the base copy; `None` selects its last one.
     pub fn with_base(&self, base_txid: Option<u64>) -> ExportOrigin {
-        ExportOrigin {
-            base_txid,
-            is_behind: false,
-            ..self.clone()
-        }
+        ExportOrigin { base_txid, is_behind: false, ..self.clone() }
     }
 
     /// Returns this origin with [`ExportOrigin::is_behind`] set.
     pub fn marked_behind(&self) -> ExportOrigin {
-        ExportOrigin {
-            is_behind: true,
-            ..self.clone()
-        }
+        ExportOrigin { is_behind: true, ..self.clone() }
     }
 
     /// Returns the database with the view options of the export.
@@ -180,15 +167,13 @@ impl ExportOrigin {
     /// The file cannot be written.
     pub fn write(&self, metadata_dir: &MetadataDir) -> Result<()> {
         let text = format!("{:#}\n", self.to_json());
-        metadata_dir
-            .replace_or_overwrite(ORIGIN, text.as_bytes())
-            .map_err(|e| {
-                let file = metadata_dir.path().join(ORIGIN);
-                Failure::new(
-                    format!("cannot write {}: {e}", file.maybe_quote()),
-                    "Make room on its disk, and try again.",
-                )
-            })
+        metadata_dir.replace_or_overwrite(ORIGIN, text.as_bytes()).map_err(|e| {
+            let file = metadata_dir.path().join(ORIGIN);
+            Failure::new(
+                format!("cannot write {}: {e}", file.maybe_quote()),
+                "Make room on its disk, and try again.",
+            )
+        })
     }
 
     fn to_json(&self) -> Value {
@@ -268,11 +253,7 @@ fn absolute(files: &[PathBuf]) -> Vec<PathBuf> {
 
 /// Decodes a list of paths. A missing list, as earlier versions wrote it, is empty.
 fn paths_from_json(list: &Value) -> Vec<PathBuf> {
-    list.as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(path_from_json)
-        .collect()
+    list.as_array().into_iter().flatten().filter_map(path_from_json).collect()
 }
 
 /// Encodes a path as a string, or as an array of bytes if it is not UTF-8.

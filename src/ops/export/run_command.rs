@@ -59,12 +59,8 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
         export.directory.maybe_quote()
     ));
     let interrupt = export_to(&request.source, &export.directory, &[])?.interrupt;
-    let to_failure = |e| {
-        Failure::new(
-            format!("cannot run the command: {e}"),
-            "Nothing was changed.",
-        )
-    };
+    let to_failure =
+        |e| Failure::new(format!("cannot run the command: {e}"), "Nothing was changed.");
     if request.source.view.read_only {
         set_modes(&export.directory, 0o500).map_err(to_failure)?;
     }
@@ -77,9 +73,7 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
         Running::start(&request.command, &export.directory, on_exit).map_err(to_failure)?;
     // Ctrl-C ends the command, not boltfs.
     interrupt.set_handler(move |signal| running.signal(signal));
-    let status = receiver
-        .recv()
-        .map_err(|e| to_failure(io::Error::other(e)))?;
+    let status = receiver.recv().map_err(|e| to_failure(io::Error::other(e)))?;
     let Exit { status, hung_up } = Exit::of(status);
 
     if request.source.view.read_only {
@@ -96,9 +90,7 @@ pub fn run_command(request: &CommandRequest, path: &Path) -> Result<CommandOutco
     if hung_up || io::stdin().is_terminal() {
         // Keep the edits: a shell exits with the status of its last command, even after an hour of
         // good work.
-        say(&format!(
-            "the command ended with exit status {status}, and nothing was committed"
-        ));
+        say(&format!("the command ended with exit status {status}, and nothing was committed"));
         export.keep();
     } else {
         say(&format!(
@@ -122,11 +114,7 @@ fn apply_or_keep(export: TempExport, request: &CommandRequest) -> CommandOutcome
     if has_failed || !covers_all_files {
         export.keep();
     }
-    if has_failed {
-        CommandOutcome::NotCommitted
-    } else {
-        CommandOutcome::Exited(0)
-    }
+    if has_failed { CommandOutcome::NotCommitted } else { CommandOutcome::Exited(0) }
 }
 
 /// Prefix of the names of the temporary directories.
@@ -236,10 +224,7 @@ fn try_lock_directory(private_dir: &Path) -> Option<File> {
 fn clean_up_stale(temp_dir: &Path, opener: Opener) {
     for entry in fs::read_dir(temp_dir).into_iter().flatten().flatten() {
         let private_dir = entry.path();
-        let is_ours = entry
-            .file_name()
-            .as_encoded_bytes()
-            .starts_with(DIRECTORY_PREFIX.as_bytes());
+        let is_ours = entry.file_name().as_encoded_bytes().starts_with(DIRECTORY_PREFIX.as_bytes());
         if !is_ours {
             continue;
         }
@@ -247,9 +232,7 @@ fn clean_up_stale(temp_dir: &Path, opener: Opener) {
             continue;
         };
         let entries = fs::read_dir(&private_dir).into_iter().flatten().flatten();
-        let exported = entries
-            .map(|entry| entry.path())
-            .find(|path| is_exported(path));
+        let exported = entries.map(|entry| entry.path()).find(|path| is_exported(path));
         let has_edits = |directory: &PathBuf| {
             has_unknown_files(directory)
                 || !describe_edits(directory, opener).is_ok_and(|edits| edits.is_empty())

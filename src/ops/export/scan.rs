@@ -47,10 +47,7 @@ pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Scan
             .map(|(identity, path)| (*identity, &**path))
             .collect(),
         interim_names: HashMap::new(),
-        staged: ScanResult {
-            steps: Vec::new(),
-            buckets: Vec::new(),
-        },
+        staged: ScanResult { steps: Vec::new(), buckets: Vec::new() },
     };
     scanner.set_aside_moved(directory)?;
     scanner.scan(directory)?;
@@ -96,14 +93,9 @@ struct Listing {
 
 impl Listing {
     fn get(&mut self, name: &[u8]) -> Option<&mut DirEntry> {
-        let is_next = self
-            .entries
-            .get(self.next)
-            .is_some_and(|(next, _)| next == name);
+        let is_next = self.entries.get(self.next).is_some_and(|(next, _)| next == name);
         if !is_next {
-            let found = self
-                .entries
-                .binary_search_by(|(other, _)| other[..].cmp(name));
+            let found = self.entries.binary_search_by(|(other, _)| other[..].cmp(name));
             self.next = found.ok()?;
         }
         let (_, on_disk) = self.entries.get_mut(self.next)?;
@@ -166,10 +158,7 @@ impl<'a> Scanner<'a> {
                     break name;
                 }
             };
-            self.perform(EditStep::Move {
-                from: path.to_owned(),
-                to: name.clone().into(),
-            })?;
+            self.perform(EditStep::Move { from: path.to_owned(), to: name.clone().into() })?;
             self.interim_names.insert(identity, name);
         }
         Ok(())
@@ -180,11 +169,7 @@ impl<'a> Scanner<'a> {
     /// new parent does.
     fn find_moved(&self, directory: &Path) -> Result<Vec<(DirectoryId, &'a Path)>> {
         let mut by_path = HashMap::from([(Path::new(""), DirectoryId::default())]);
-        by_path.extend(
-            self.recorded_paths
-                .iter()
-                .map(|(identity, path)| (*path, *identity)),
-        );
+        by_path.extend(self.recorded_paths.iter().map(|(identity, path)| (*path, *identity)));
         let mut moved = Vec::new();
         let mut directories = vec![(directory.to_owned(), DirectoryId::default())];
         while let Some((parent_path, parent_id)) = directories.pop() {
@@ -269,10 +254,8 @@ impl<'a> Scanner<'a> {
 
     /// Stages the entries that only the directory has.
     fn stage_added(&mut self, pair: &Pair, listing: Listing, pairs: &mut Vec<Pair>) -> Result<()> {
-        let added_entries = listing
-            .entries
-            .into_iter()
-            .filter(|(_, on_disk)| !on_disk.is_in_database);
+        let added_entries =
+            listing.entries.into_iter().filter(|(_, on_disk)| !on_disk.is_in_database);
         for (name, on_disk) in added_entries {
             let name = OsStr::from_bytes(&name);
             let path = Path::new(&pair.bucket.path).join(name);
@@ -287,10 +270,7 @@ impl<'a> Scanner<'a> {
                 _ => None,
             };
             self.perform(match interim_name {
-                Some(from) => EditStep::Move {
-                    from: from.into(),
-                    to: path.clone(),
-                },
+                Some(from) => EditStep::Move { from: from.into(), to: path.clone() },
                 None => EditStep::MakeBucket(path.clone()),
             })?;
             if let Some(bucket) = find_exact(self.store, path.as_os_str())? {

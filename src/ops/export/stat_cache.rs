@@ -29,10 +29,7 @@ struct Stamp {
 /// Returns the stamp of a file. It uses ctime because, unlike mtime, no tool can set that.
 fn stamp(metadata: &Metadata) -> Stamp {
     let nanos = metadata.ctime().wrapping_mul(1_000_000_000);
-    Stamp {
-        inode: metadata.ino(),
-        ctime: nanos.wrapping_add(metadata.ctime_nsec()),
-    }
+    Stamp { inode: metadata.ino(), ctime: nanos.wrapping_add(metadata.ctime_nsec()) }
 }
 
 /// The identity of a directory across renames.
@@ -51,10 +48,7 @@ impl DirectoryId {
             .ok()
             .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
             .and_then(|age| u64::try_from(age.as_nanos()).ok());
-        DirectoryId {
-            inode: metadata.ino(),
-            birth_time: birth_time.unwrap_or(0),
-        }
+        DirectoryId { inode: metadata.ino(), birth_time: birth_time.unwrap_or(0) }
     }
 
     /// Returns false without a birth time: a later directory that gets the same inode number then
@@ -95,10 +89,7 @@ impl StatCache {
     /// Reads the cache for transaction `txid` of the base copy. A missing or damaged cache is
     /// empty.
     pub fn read(metadata_dir: &MetadataDir, txid: u64) -> StatCache {
-        StatCache {
-            files: read_stamps(metadata_dir),
-            buckets: read_buckets(metadata_dir, txid),
-        }
+        StatCache { files: read_stamps(metadata_dir), buckets: read_buckets(metadata_dir, txid) }
     }
 
     /// Writes the cache for transaction `txid` of the base copy. Waits until a later change of any
@@ -184,10 +175,8 @@ pub fn write_buckets(
     old_txid: u64,
     new_txid: u64,
 ) -> io::Result<()> {
-    let buckets: Vec<Value> = buckets
-        .iter()
-        .map(|(id, path)| json!([id.inode, id.birth_time, path.to_str()]))
-        .collect();
+    let buckets: Vec<Value> =
+        buckets.iter().map(|(id, path)| json!([id.inode, id.birth_time, path.to_str()])).collect();
     let mut file = json!({ "txid": new_txid, "buckets": buckets });
     if old_txid != new_txid {
         let recorded = metadata_dir.read(BUCKETS).unwrap_or_default();

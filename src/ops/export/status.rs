@@ -72,9 +72,7 @@ pub fn run_status(directory: &Path, opener: Opener, as_json: bool) -> Result<u8>
     } else {
         let more = format!("boltfs diff {shown}");
         out.push_str(&list::format_pending(&changes, changes.len() as u64, &more));
-        out.push_str(&format!(
-            "Look closer: boltfs diff {shown}; commit: boltfs apply {shown}\n"
-        ));
+        out.push_str(&format!("Look closer: boltfs diff {shown}; commit: boltfs apply {shown}\n"));
     }
     print(&out)?;
     Ok(0)

@@ -46,10 +46,7 @@ pub fn export_to(
 ) -> Result<Exported> {
     if directory.symlink_metadata().is_ok() {
         return Err(Failure::new(
-            format!(
-                "{} exists already, and is never replaced",
-                directory.maybe_quote()
-            ),
+            format!("{} exists already, and is never replaced", directory.maybe_quote()),
             "Move it away, or give another name.",
         ));
     }
@@ -59,10 +56,7 @@ pub fn export_to(
     // Up to here there is nothing to clean up, so signals keep their default action.
     let interrupt = Interrupt::listen().map_err(|e| write_failure(directory, &e))?;
     let _locked = create_locked_directory(&partial).map_err(|e| write_failure(directory, &e))?;
-    let options = ExportOptions {
-        source,
-        interrupt: &interrupt,
-    };
+    let options = ExportOptions { source, interrupt: &interrupt };
     let result = write_export(&store, &options, &wanted, &partial).and_then(|counts| {
         interrupt
             .check()
@@ -76,12 +70,7 @@ pub fn export_to(
         Ok(counts)
     });
     match result {
-        Ok(Counts { buckets, keys }) => Ok(Exported {
-            buckets,
-            keys,
-            is_inexact,
-            interrupt,
-        }),
+        Ok(Counts { buckets, keys }) => Ok(Exported { buckets, keys, is_inexact, interrupt }),
         Err(failure) => {
             let advice = match fs::remove_dir_all(&partial) {
                 Ok(()) => "Nothing is left",
@@ -143,10 +132,7 @@ fn resolve_buckets(store: &Store, buckets: &[OsString]) -> Result<Vec<WantedBuck
                     "Name buckets; without any, everything is exported.",
                 ));
             };
-            wanted.push(WantedBucket {
-                path: entry.path,
-                keys,
-            });
+            wanted.push(WantedBucket { path: entry.path, keys });
         }
     }
     Ok(wanted)
@@ -191,17 +177,12 @@ fn write_export(
     };
     export.write_tree(partial)?;
     let txid = base.vfs().snapshot().meta().txid;
-    export
-        .stamps
-        .write(&metadata_dir, txid)
-        .map_err(|e| write_failure(metadata_dir.path(), &e))?;
+    export.stamps.write(&metadata_dir, txid).map_err(|e| write_failure(metadata_dir.path(), &e))?;
     let buckets: Vec<_> = wanted.iter().map(|bucket| bucket.path.clone()).collect();
     let counts = export.counts;
     ExportOrigin::new(store, options.source, &buckets, txid).write(&metadata_dir)?;
     // `apply` would take a file that a power cut has lost or emptied for an edit.
-    metadata_dir
-        .sync_file_system()
-        .map_err(|e| write_failure(partial, &e))?;
+    metadata_dir.sync_file_system().map_err(|e| write_failure(partial, &e))?;
     Ok(counts)
 }
 
@@ -215,9 +196,7 @@ fn write_base(
     interrupt: &Interrupt,
 ) -> Result<u64> {
     let path = metadata_dir.path().join(name);
-    let file = metadata_dir
-        .create(name)
-        .map_err(|e| write_failure(&path, &e))?;
+    let file = metadata_dir.create(name).map_err(|e| write_failure(&path, &e))?;
     let file = DbFile::from_file(file, &path);
     let disk = ProgressDisk::new(&file, 0, |_, _| interrupt.check());
     let mut elements = 0;
@@ -244,18 +223,12 @@ pub fn renew_base(store: &Store, metadata_dir: &MetadataDir) -> Result<()> {
     const NEW: &str = "base.new";
     let whole_database = [Vec::new()];
     metadata_dir.remove(NEW);
-    let written = write_base(
-        store,
-        metadata_dir,
-        NEW,
-        &whole_database,
-        &Interrupt::default(),
-    )
-    .and_then(|_| {
-        metadata_dir
-            .rename(NEW, BASE)
-            .map_err(|e| write_failure(&metadata_dir.path().join(BASE), &e))
-    });
+    let written = write_base(store, metadata_dir, NEW, &whole_database, &Interrupt::default())
+        .and_then(|_| {
+            metadata_dir
+                .rename(NEW, BASE)
+                .map_err(|e| write_failure(&metadata_dir.path().join(BASE), &e))
+        });
     if written.is_err() {
         metadata_dir.remove(NEW);
     }

@@ -119,10 +119,7 @@ pub struct Spool {
 impl Spool {
     /// Returns the records of the root bucket.
     pub(super) fn root(&self) -> SpoolRecords<'_> {
-        SpoolRecords {
-            map: &self.map,
-            rest: &self.map,
-        }
+        SpoolRecords { map: &self.map, rest: &self.map }
     }
 }
 
@@ -148,10 +145,7 @@ pub(super) struct SpoolRecord<'a> {
 impl<'a> SpoolRecord<'a> {
     /// Returns the content of a bucket.
     pub fn children(&self) -> SpoolRecords<'a> {
-        SpoolRecords {
-            map: self.map,
-            rest: self.body,
-        }
+        SpoolRecords { map: self.map, rest: self.body }
     }
 
     /// Returns the edit that creates this key, or this bucket with all its content.
@@ -275,12 +269,8 @@ impl SpoolWriter {
     /// Appends an entry for which [`can_append`](Self::can_append) is true.
     pub fn push(&mut self, numbered: Numbered) -> Result<()> {
         let Numbered { line, entry } = numbered;
-        let shared_depth = entry
-            .path
-            .iter()
-            .zip(&self.last_path)
-            .take_while(|(new, last)| new == last)
-            .count();
+        let shared_depth =
+            entry.path.iter().zip(&self.last_path).take_while(|(new, last)| new == last).count();
         self.verify(line, entry.path.len(), shared_depth)?;
         self.close_below(shared_depth)?;
         let Some((key, ancestors)) = entry.path.split_last() else {
@@ -372,11 +362,7 @@ impl SpoolWriter {
     }
 
     fn write_record(&mut self, kind: SpoolKind, line: u64, key: &[u8], body: &[u8]) -> Result<()> {
-        if let Some(ids) = self
-            .open_buckets
-            .last_mut()
-            .and_then(|bucket| bucket.ids.as_mut())
-        {
+        if let Some(ids) = self.open_buckets.last_mut().and_then(|bucket| bucket.ids.as_mut()) {
             ids.add(key);
         }
         let header = kind.header(line, key.len(), body.len());
@@ -404,10 +390,7 @@ impl SpoolWriter {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> Result<()> {
-        self.file
-            .file()
-            .write_all_at(bytes, offset)
-            .map_err(|e| spool_failure(&e))
+        self.file.file().write_all_at(bytes, offset).map_err(|e| spool_failure(&e))
     }
 
     /// Ends the spool, and maps it for reading.

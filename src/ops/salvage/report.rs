@@ -24,10 +24,8 @@ pub fn write(place: &Path, report: &Value, source: &DbFile, target: &Path) -> Re
         let new = NewFile::start(place).map_err(PutError::NotNamed)?;
         let text = format!("{report:#}\n");
         let mut file = new.file();
-        file.write_all(text.as_bytes())
-            .map_err(PutError::NotNamed)?;
-        new.copy_permissions_from(source.file())
-            .map_err(PutError::NotNamed)?;
+        file.write_all(text.as_bytes()).map_err(PutError::NotNamed)?;
+        new.copy_permissions_from(source.file()).map_err(PutError::NotNamed)?;
         new.put(Replace::Nothing)
     };
     write().map_err(|e| {

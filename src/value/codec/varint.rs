@@ -49,11 +49,7 @@ mod tests {
             assert_eq!(take(&mut left), Some(number));
             assert_eq!(left, b"rest");
             for cut in 0..bytes.len() - 4 {
-                assert_eq!(
-                    take(&mut &bytes[..cut]),
-                    None,
-                    "{number} cut to {cut} bytes"
-                );
+                assert_eq!(take(&mut &bytes[..cut]), None, "{number} cut to {cut} bytes");
             }
         }
     }

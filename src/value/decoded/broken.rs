@@ -93,10 +93,7 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
         format: format.name(),
         lengths: resized_field.as_ref().map(|field| {
             let len = field.bytes.len();
-            Lengths {
-                prefix: len,
-                actual: (len + new.len()).saturating_sub(old.len()),
-            }
+            Lengths { prefix: len, actual: (len + new.len()).saturating_sub(old.len()) }
         }),
         place: match resized_field {
             Some(field) if !field.path.is_empty() => field.path,
@@ -116,18 +113,11 @@ pub fn is_structure(value: &[u8]) -> bool {
 fn differ_by_fields(old: &[u8], new: &[u8], changed: &Range<usize>) -> bool {
     /// The number of start offsets that are tried.
     const MAX_STARTS: usize = 1000;
-    let (longer, shorter) = if old.len() < new.len() {
-        (new, old)
-    } else {
-        (old, new)
-    };
+    let (longer, shorter) = if old.len() < new.len() { (new, old) } else { (old, new) };
     let inserted_len = longer.len() - shorter.len();
     let is_insertion_at =
         |start: &usize| longer.get(start + inserted_len..) == shorter.get(*start..);
-    let starts = (0..=changed.start)
-        .rev()
-        .take(MAX_STARTS)
-        .take_while(is_insertion_at);
+    let starts = (0..=changed.start).rev().take(MAX_STARTS).take_while(is_insertion_at);
     starts
         .filter_map(|start| longer.get(start..start + inserted_len))
         .any(|piece| protobuf::is_message(piece) && !is_text(piece))

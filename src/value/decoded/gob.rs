@@ -123,11 +123,7 @@ pub(in crate::value) fn write_structure(
 }
 
 fn read(value: &[u8], out: &mut Out, depth: usize, write_field: FieldWriter) -> Option<TypeInfo> {
-    let mut stream = Stream {
-        rest: value,
-        message: &[],
-        types: HashMap::new(),
-    };
+    let mut stream = Stream { rest: value, message: &[], types: HashMap::new() };
     let id = stream.read_type_id(Position::TopLevel)?;
     let name = match stream.types.get(&id).cloned().as_deref() {
         Some(Type::Struct(name, _)) => name.clone(),
@@ -138,10 +134,8 @@ fn read(value: &[u8], out: &mut Out, depth: usize, write_field: FieldWriter) -> 
     };
     stream.write_value(out, "", id, depth, write_field)?;
     let defines_types = !stream.types.is_empty();
-    (stream.message.is_empty() && stream.rest.is_empty()).then_some(TypeInfo {
-        name,
-        defines_types,
-    })
+    (stream.message.is_empty() && stream.rest.is_empty())
+        .then_some(TypeInfo { name, defines_types })
 }
 
 /// Consumes an unsigned integer.
@@ -273,10 +267,7 @@ impl<'a> Stream<'a> {
         Some(match kind {
             ARRAY_TYPE | SLICE_TYPE => Type::List(value_type),
             STRUCT_TYPE => Type::Struct(name, members),
-            MAP_TYPE => Type::Map {
-                key_type,
-                value_type,
-            },
+            MAP_TYPE => Type::Map { key_type, value_type },
             GOB_ENCODER_TYPE..=TEXT_MARSHALER_TYPE => Type::Opaque,
             _ => return None,
         })
@@ -321,10 +312,7 @@ impl<'a> Stream<'a> {
             }
             INT => match self.read_signed()? {
                 negative @ ..0 => out.value(name, format_args!("{negative}")),
-                n => out.value(
-                    name,
-                    format_args!("{}", numbers::format_with_nano_time(n as u64)),
-                ),
+                n => out.value(name, format_args!("{}", numbers::format_with_nano_time(n as u64))),
             },
             UINT => {
                 let n = self.read_unsigned()?;
@@ -347,11 +335,7 @@ impl<'a> Stream<'a> {
                 }
                 let id = self.read_type_id(Position::InInterface)?;
                 let _len = self.read_unsigned()?;
-                if !self
-                    .types
-                    .get(&id)
-                    .is_some_and(|kind| matches!(**kind, Type::Struct(..)))
-                {
+                if !self.types.get(&id).is_some_and(|kind| matches!(**kind, Type::Struct(..))) {
                     self.skip_singleton_delta()?;
                 }
                 self.write_value(out, name, id, depth + 1, write_field)?;
@@ -392,10 +376,7 @@ impl<'a> Stream<'a> {
                     })
                 })?,
             },
-            Type::Map {
-                key_type,
-                value_type,
-            } => match self.read_unsigned()? {
+            Type::Map { key_type, value_type } => match self.read_unsigned()? {
                 0 => out.value(name, format_args!("{{}}")),
                 len => out.block(name, |out| {
                     (0..len).try_for_each(|_| {

@@ -46,11 +46,7 @@ impl Item<'_> {
 fn read_unsigned(rest: &mut &[u8], len: usize) -> Option<u64> {
     let (bytes, after) = rest.split_at_checked(len)?;
     *rest = after;
-    Some(
-        bytes
-            .iter()
-            .fold(0, |number, &byte| number << 8 | u64::from(byte)),
-    )
+    Some(bytes.iter().fold(0, |number, &byte| number << 8 | u64::from(byte)))
 }
 
 fn read_signed(rest: &mut &[u8], len: usize) -> Option<i64> {
@@ -83,9 +79,7 @@ pub(in crate::value) fn read_item<'a>(rest: &mut &'a [u8]) -> Option<Item<'a>> {
         Marker::I16 => integer(read_signed(rest, 2)?.into()),
         Marker::I32 => integer(read_signed(rest, 4)?.into()),
         Marker::I64 => integer(read_signed(rest, 8)?.into()),
-        Marker::F32 => Some(Item::Float32(
-            f32::from_bits(read_unsigned(rest, 4)? as u32),
-        )),
+        Marker::F32 => Some(Item::Float32(f32::from_bits(read_unsigned(rest, 4)? as u32))),
         Marker::F64 => Some(Item::Float64(f64::from_bits(read_unsigned(rest, 8)?))),
         Marker::FixStr(len) => read_bytes(rest, len.into()),
         Marker::Str8 | Marker::Bin8 => read_unsigned(rest, 1).and_then(|len| read_bytes(rest, len)),
@@ -175,9 +169,7 @@ pub(in crate::value) fn write_reading(
     };
     match start {
         0 => out.line(format_args!("can be MessagePack:")),
-        _ => out.line(format_args!(
-            "can be MessagePack after the type byte {kind}:"
-        )),
+        _ => out.line(format_args!("can be MessagePack after the type byte {kind}:")),
     }
     let mut rest = value.get(start..).unwrap_or_default();
     let _ = out.indented(|out| write_item(out, "", &mut rest, depth, write_field));

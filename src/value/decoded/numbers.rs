@@ -44,9 +44,7 @@ pub(in crate::value) fn parse_msgpack_time(value: &[u8]) -> Option<Timestamp> {
         }
         _ => return None,
     };
-    let nanos = i32::try_from(nanos)
-        .ok()
-        .filter(|nanos| *nanos < 1_000_000_000)?;
+    let nanos = i32::try_from(nanos).ok().filter(|nanos| *nanos < 1_000_000_000)?;
     Timestamp::new(seconds, nanos).ok()
 }
 
@@ -95,9 +93,7 @@ pub(in crate::value) fn write_fixed_width(out: &mut Out, value: &[u8]) {
         // The second reading is a time only by chance.
         let first = format_with_time(first);
         out.line(format_args!("can be a uint{bits}, {first_order}: {first}"));
-        out.line(format_args!(
-            "can be a uint{bits}, {second_order}: {second}"
-        ));
+        out.line(format_args!("can be a uint{bits}, {second_order}: {second}"));
     }
     if !is_signed_likely {
         write_negative(out, value, orders);
@@ -158,10 +154,9 @@ pub(in crate::value) fn describe_key(key: &[u8]) -> Option<String> {
         order @ ByteOrder::BigEndian if layout.is_float => {
             format!("a float64: {}", order.read_float(key)?)
         }
-        order @ ByteOrder::LittleEndian if !layout.is_float => format!(
-            "a number, little-endian: {}",
-            format_with_time(order.read(key))
-        ),
+        order @ ByteOrder::LittleEndian if !layout.is_float => {
+            format!("a number, little-endian: {}", format_with_time(order.read(key)))
+        }
         _ => match small_negative(key, ByteOrder::BigEndian) {
             Some(negative) if key.len() >= MIN_SIGNED_LEN => {
                 format!("a number: {} ({negative})", format_number(key))
@@ -200,8 +195,6 @@ pub(in crate::value) fn write_varint(out: &mut Out, value: &[u8]) {
         && rest.is_empty()
     {
         let signed = (number >> 1).cast_signed() ^ -(number & 1).cast_signed();
-        out.line(format_args!(
-            "can be a varint: {number}; signed (zigzag): {signed}"
-        ));
+        out.line(format_args!("can be a varint: {number}; signed (zigzag): {signed}"));
     }
 }

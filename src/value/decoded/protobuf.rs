@@ -75,10 +75,7 @@ pub(in crate::value) fn write_fields(
         match field.payload {
             Payload::Varint(value) => match value.cast_signed() {
                 negative @ ..0 => out.line(format_args!("{number}: {value} ({negative})")),
-                _ => out.line(format_args!(
-                    "{number}: {}",
-                    numbers::format_with_nano_time(value)
-                )),
+                _ => out.line(format_args!("{number}: {}", numbers::format_with_nano_time(value))),
             },
             Payload::Fixed64(bits) => {
                 let double = f64::from_bits(bits);

@@ -6,11 +6,7 @@ use crate::value::codec::{hex, varint};
 
 #[track_caller]
 fn assert_decodes_to(value: &[u8], expected: &str) {
-    assert_eq!(
-        String::from_utf8_lossy(&decoded(value)),
-        expected,
-        "{value:?}"
-    );
+    assert_eq!(String::from_utf8_lossy(&decoded(value)), expected, "{value:?}");
 }
 
 #[test]
@@ -32,9 +28,7 @@ fn numbers_and_times() {
     let first = "can be a uint32, little-endian: 1700000000 (2023-11-14T22:13:20Z)\n";
     assert!(String::from_utf8_lossy(&decoded(&seconds)).contains(first));
     // time.Date(2024, 1, 2, 3, 4, 5, 6, time.UTC).MarshalBinary()
-    let time = [
-        1, 0, 0, 0, 0x0e, 0xdd, 0x25, 0x74, 0x25, 0, 0, 0, 6, 0xff, 0xff,
-    ];
+    let time = [1, 0, 0, 0, 0x0e, 0xdd, 0x25, 0x74, 0x25, 0, 0, 0, 6, 0xff, 0xff];
     let shown = String::from_utf8_lossy(&decoded(&time)).into_owned();
     assert!(
         shown.starts_with("can be a time, as Go stores it: 2024-01-02T03:04:05.000000006Z\n"),
@@ -61,10 +55,7 @@ fn small_negative_numbers_have_a_signed_reading() {
         (&(-1i64).to_be_bytes(), "int64: -1"),
     ] {
         let shown = shown(value);
-        assert!(
-            shown.starts_with(&format!("can be an {first}\n")),
-            "{shown}"
-        );
+        assert!(shown.starts_with(&format!("can be an {first}\n")), "{shown}");
         assert_eq!(shown.matches("an int").count(), 1, "{shown}");
     }
     assert!(shown(&(-5i16).to_be_bytes()).contains("an int16, big-endian: -5\n"));
@@ -100,10 +91,7 @@ fn keys() {
     let time = "1700000000500 (2023-11-14T22:13:20.5Z)";
     assert_eq!(decoded_key(&millis), Some(format!("a number: {time}")));
     let pair = [&millis[..], &7u32.to_be_bytes()].concat();
-    assert_eq!(
-        decoded_key(&pair),
-        Some(format!("two numbers: {time} and 7"))
-    );
+    assert_eq!(decoded_key(&pair), Some(format!("two numbers: {time} and 7")));
     assert_eq!(decoded_key(b"sixteen letters!"), None);
 }
 
@@ -150,10 +138,7 @@ fn msgpack_lists_and_times() {
         b"\x81\xaaAppendedAt\xa8\x11\x2d\xc3\x6c\x6b\x2a\xf1\xb6",
         &format!("can be MessagePack:\n  AppendedAt: {time}\n"),
     );
-    assert_decodes_to(
-        b"\x81\xa9DelayTime\xa43m0s",
-        "can be MessagePack:\n  DelayTime: \"3m0s\"\n",
-    );
+    assert_decodes_to(b"\x81\xa9DelayTime\xa43m0s", "can be MessagePack:\n  DelayTime: \"3m0s\"\n");
     assert_decodes_to(
         b"\x81\xa1a\xd7\xff\x11\x2d\xc3\x6c\x6b\x2a\xf1\xb6",
         &format!("can be MessagePack:\n  a: {time}\n"),
@@ -169,19 +154,13 @@ fn msgpack_lists_and_times() {
 fn a_short_message() {
     let shown = decoded(b"\x08\x03\x10\x3f");
     let shown = String::from_utf8_lossy(&shown);
-    assert!(
-        shown.starts_with("can be a protobuf message:\n  1: 3\n  2: 63\n"),
-        "{shown}"
-    );
+    assert!(shown.starts_with("can be a protobuf message:\n  1: 3\n  2: 63\n"), "{shown}");
 }
 
 #[test]
 fn json_after_a_numeric_prefix() {
     let value = [&7u64.to_le_bytes()[..], br#"{"a":1}"#].concat();
-    assert_decodes_to(
-        &value,
-        "can be JSON after the prefix 7:\n  {\n    \"a\": 1\n  }\n",
-    );
+    assert_decodes_to(&value, "can be JSON after the prefix 7:\n  {\n    \"a\": 1\n  }\n");
 }
 
 fn read_all(mut encoder: impl std::io::Read) -> Vec<u8> {
@@ -200,24 +179,14 @@ fn compressed_values_are_decompressed() {
     for truncated in [&gzip[..gzip.len() - 10], &zlib[..zlib.len() - 1]] {
         assert_eq!(packed::decompress(truncated), None);
     }
-    let snappy = snap::raw::Encoder::new()
-        .compress_vec(text.as_bytes())
-        .unwrap();
+    let snappy = snap::raw::Encoder::new().compress_vec(text.as_bytes()).unwrap();
     let zstd = ruzstd::encoding::compress_to_vec(
         text.as_bytes(),
         ruzstd::encoding::CompressionLevel::Fastest,
     );
     let lines = "  a line of text\n".repeat(20);
-    for (kind, value) in [
-        ("gzip", gzip),
-        ("zlib", zlib),
-        ("snappy", snappy),
-        ("zstd", zstd),
-    ] {
-        assert_decodes_to(
-            &value,
-            &format!("can be {kind}, 300 bytes uncompressed:\n{lines}"),
-        );
+    for (kind, value) in [("gzip", gzip), ("zlib", zlib), ("snappy", snappy), ("zstd", zstd)] {
+        assert_decodes_to(&value, &format!("can be {kind}, 300 bytes uncompressed:\n{lines}"));
     }
 }
 
@@ -226,24 +195,15 @@ fn compressed_values_are_decompressed() {
 fn vault_ciphertext_is_recognized() {
     let secret: Vec<u8> = (0..40u8).map(|n| n.wrapping_mul(151) | 0x80).collect();
     let value = [&[0, 0, 0, 3, 2][..], &secret].concat();
-    assert_decodes_to(
-        &value,
-        "can be encrypted by Vault, with key 3 of its keyring\n",
-    );
+    assert_decodes_to(&value, "can be encrypted by Vault, with key 3 of its keyring\n");
 }
 
 #[test]
 fn an_unknown_format_is_shown_in_hex() {
     let full = "ff ".repeat(16);
     let dots = ".".repeat(16);
-    let lines = format!(
-        "  00000000: {full} {dots}\n  00000010: {:<48} ..\n",
-        "ff ff"
-    );
-    assert_decodes_to(
-        &[0xff; 18],
-        &format!("18 bytes in an unknown format:\n{lines}"),
-    );
+    let lines = format!("  00000000: {full} {dots}\n  00000010: {:<48} ..\n", "ff ff");
+    assert_decodes_to(&[0xff; 18], &format!("18 bytes in an unknown format:\n{lines}"));
 }
 
 #[test]
@@ -257,10 +217,7 @@ fn the_output_for_hostile_values_is_bounded() {
         outer.extend(&nested);
         nested = outer;
     }
-    let bomb = read_all(ZlibEncoder::new(
-        &vec![0; 100 << 20][..],
-        Compression::fast(),
-    ));
+    let bomb = read_all(ZlibEncoder::new(&vec![0; 100 << 20][..], Compression::fast()));
     for value in [deep, wide, nested, bomb] {
         assert!(decoded(&value).len() < 2 * out::MAX_OUTPUT);
     }

@@ -108,13 +108,10 @@ const NAMES: [&str; 11] = [
 /// The line is not valid.
 pub fn parse(line: &[u8]) -> Result<Line> {
     verify_start(line)?;
-    let text = str::from_utf8(line)
-        .map_err(|e| LineError::NotUtf8(e.valid_up_to() + 1))?
-        .trim_ascii_end();
-    let mut scanner = Scanner {
-        line: text,
-        rest: text.trim_start_matches('\u{feff}').trim_ascii_start(),
-    };
+    let text =
+        str::from_utf8(line).map_err(|e| LineError::NotUtf8(e.valid_up_to() + 1))?.trim_ascii_end();
+    let mut scanner =
+        Scanner { line: text, rest: text.trim_start_matches('\u{feff}').trim_ascii_start() };
     if scanner.rest.is_empty() {
         return Ok(Line::Blank);
     }
@@ -234,9 +231,7 @@ impl<'a> Members<'a> {
         const MAX_SHOWN_CHARS: usize = 40;
         let unquoted = unquote(quoted).unwrap_or_default();
         let Some(name) = NAMES.into_iter().find(|name| *name == unquoted) else {
-            return Err(LineError::UnknownMember(
-                quoted.chars().take(MAX_SHOWN_CHARS).collect(),
-            ));
+            return Err(LineError::UnknownMember(quoted.chars().take(MAX_SHOWN_CHARS).collect()));
         };
         if self.0.iter().any(|member| member.name == name) {
             return Err(LineError::Repeated(name));
@@ -314,9 +309,7 @@ impl<'a> Members<'a> {
 
     /// Returns the bytes to store.
     fn take_value(&mut self) -> Result<Vec<u8>> {
-        let member = self
-            .take(&["json", "text", "base64", "value"])
-            .ok_or(LineError::NoValue)?;
+        let member = self.take(&["json", "text", "base64", "value"]).ok_or(LineError::NoValue)?;
         let value = match member.name {
             "base64" => STANDARD
                 .decode(member.string()?.as_bytes())
@@ -331,19 +324,13 @@ impl<'a> Members<'a> {
 
     /// Returns `json` with the white space that the line asks for: by default none.
     fn apply_style(&mut self, json: &str) -> Result<Vec<u8>> {
-        let separators = if self.take_flag("spaced")? {
-            Separators::Spaced
-        } else {
-            Separators::Compact
-        };
+        let separators =
+            if self.take_flag("spaced")? { Separators::Spaced } else { Separators::Compact };
         let newline = self.take_flag("newline")?;
         if !json.starts_with(['{', '[']) {
             return Ok([json, if newline { "\n" } else { "" }].concat().into());
         }
-        let style = JsonStyle {
-            separators,
-            newline,
-        };
+        let style = JsonStyle { separators, newline };
         json::collapse(json.as_bytes(), style).ok_or(LineError::TooDeep)
     }
 }

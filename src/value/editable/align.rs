@@ -64,19 +64,16 @@ pub fn digest(node: &Node) -> u64 {
 /// Hashes the names and kinds in `node`, regardless of scalar values and the lengths of lists.
 pub fn shape(node: &Node) -> u64 {
     match &node.value {
-        Value::List(items) => hash((
-            JsonType::List,
-            items.iter().map(shape).collect::<BTreeSet<_>>(),
-        )),
+        Value::List(items) => {
+            hash((JsonType::List, items.iter().map(shape).collect::<BTreeSet<_>>()))
+        }
         Value::Map(members) => hash_members(members, shape),
         _ => hash(JsonType::of(node)),
     }
 }
 
 fn hash_members(members: &[MapMember], hash_node: fn(&Node) -> u64) -> u64 {
-    let hashes = members
-        .iter()
-        .map(|member| hash((&member.name, hash_node(&member.node))));
+    let hashes = members.iter().map(|member| hash((&member.name, hash_node(&member.node))));
     hash((JsonType::Map, hashes.collect::<BTreeSet<_>>()))
 }
 
@@ -198,10 +195,8 @@ pub fn match_members<'p, 'a, 'n>(
         nodes.extend(old.iter().map(|old| old.part.node()));
     }
     let kept_indexes: HashSet<usize> = new.iter().filter_map(position).collect();
-    let removed_indexes: Vec<usize> = (0..old.len())
-        .filter(|index| !kept_indexes.contains(index))
-        .take(WINDOW)
-        .collect();
+    let removed_indexes: Vec<usize> =
+        (0..old.len()).filter(|index| !kept_indexes.contains(index)).take(WINDOW).collect();
     let mut aligned = Vec::new();
     for (index, member) in ordered.into_iter().enumerate() {
         let stored_entry = position(member).and_then(|position| old.get(position));

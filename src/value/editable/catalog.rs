@@ -185,11 +185,8 @@ impl<P: Clone> Catalog<P> {
 
     /// Classifies JSON by the values that have most of its names.
     fn classify_by_names<V>(&self, node: &Node) -> Lookup<V> {
-        let count_in = |known: &HashSet<u64>| {
-            names(node)
-                .filter(|name| known.contains(&hash(name)))
-                .count()
-        };
+        let count_in =
+            |known: &HashSet<u64>| names(node).filter(|name| known.contains(&hash(name))).count();
         let binary_count = count_in(&self.binary_names);
         let plain_count = count_in(&self.plain_names);
         if plain_count > binary_count {
@@ -214,10 +211,7 @@ fn parse_plain_json(value: &[u8]) -> Option<Node> {
 
 /// Returns true if `node` has the outline of a binary value that is shown as JSON.
 pub fn may_be_binary(node: &Node) -> bool {
-    matches!(
-        JsonType::of(node),
-        JsonType::Map | JsonType::List | JsonType::Time
-    )
+    matches!(JsonType::of(node), JsonType::Map | JsonType::List | JsonType::Time)
 }
 
 /// Returns true if `node` is an object whose names are numbers, as for a protobuf message.
@@ -232,10 +226,9 @@ fn hash_encodings(part: &Part<'_>) -> u64 {
         View::Scalar(_) => BTreeSet::new(),
         View::Inner(inner) => BTreeSet::from([hash_encodings(inner)]),
         View::List(items) => items.iter().map(hash_encodings).collect(),
-        View::Map(entries) => entries
-            .iter()
-            .map(|entry| hash((&entry.name, hash_encodings(&entry.part))))
-            .collect(),
+        View::Map(entries) => {
+            entries.iter().map(|entry| hash((&entry.name, hash_encodings(&entry.part)))).collect()
+        }
     };
     hash((part.encoding, part.prefix(), child_hashes))
 }

@@ -40,17 +40,9 @@ pub struct Encoded {
 /// A field has a value that its encoding cannot hold, or a new field has no obvious encoding.
 pub fn value(pattern: &Part<'_>, node: &Node) -> Result<Encoded> {
     let doubt = OnceCell::new();
-    let at = Edited {
-        node,
-        path: &FieldPath::Object,
-        usage: None,
-        doubt: &doubt,
-    };
+    let at = Edited { node, path: &FieldPath::Object, usage: None, doubt: &doubt };
     let bytes = encode_content(pattern, at)?;
-    Ok(Encoded {
-        bytes,
-        doubt: doubt.into_inner(),
-    })
+    Ok(Encoded { bytes, doubt: doubt.into_inner() })
 }
 
 /// A node of the edited JSON, and its path for messages.
@@ -75,10 +67,7 @@ impl<'a> Edited<'a> {
 
     /// Returns this node as the root of a value in another format.
     fn without_usage(self) -> Edited<'a> {
-        Edited {
-            usage: None,
-            ..self
-        }
+        Edited { usage: None, ..self }
     }
 
     fn refuse(self, reason: Reason) -> ValidationError {
@@ -106,10 +95,7 @@ impl<'a> Edited<'a> {
         wanted: &'static str,
         parse: impl Fn(&'a str) -> Option<T>,
     ) -> Result<T> {
-        self.node
-            .as_text()
-            .and_then(parse)
-            .ok_or_else(|| self.expected(wanted))
+        self.node.as_text().and_then(parse).ok_or_else(|| self.expected(wanted))
     }
 
     /// Returns a string that has no pattern. Its form must not be that of a binary field.
@@ -246,10 +232,7 @@ fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
 fn may_hold_length(prefix: &[u8], len: usize) -> bool {
     let orders = [ByteOrder::BigEndian, ByteOrder::LittleEndian];
     let is_length = |bytes| orders.iter().any(|order| order.read(bytes) == len as u64);
-    prefix
-        .chunks(4)
-        .chain(prefix.rchunks(1).take(1))
-        .any(is_length)
+    prefix.chunks(4).chain(prefix.rchunks(1).take(1)).any(is_length)
 }
 
 /// Verifies that an array stays an array, and an object an object.
@@ -300,9 +283,7 @@ fn put_message(out: &mut Vec<u8>, stored: &[MapEntry<'_>], at: Edited<'_>) -> Re
     }
     for (number, position, member) in fields {
         let pattern = position.and_then(|position| stored.get(position));
-        at.with_member(member, |at| {
-            put_fields(out, number, pattern.map(|entry| &entry.part), at)
-        })?;
+        at.with_member(member, |at| put_fields(out, number, pattern.map(|entry| &entry.part), at))?;
     }
     Ok(())
 }
@@ -326,9 +307,9 @@ fn put_fields(
     };
     let holds_array = matches!(stored, [single] if JsonType::of(&single.node()) == JsonType::List);
     match &at.node.value {
-        Value::List(items) if !holds_array => at.for_each_item(stored, items, |pattern, at| {
-            put_field(out, number, pattern, at)
-        }),
+        Value::List(items) if !holds_array => {
+            at.for_each_item(stored, items, |pattern, at| put_field(out, number, pattern, at))
+        }
         _ if stored.len() > 1 => {
             let patterns = align::match_items(stored, std::slice::from_ref(at.node));
             put_field(out, number, patterns.first().copied().flatten(), at)
@@ -477,10 +458,8 @@ fn put_msgpack_map(
 ) -> Result<()> {
     let members = at.node.members().ok_or_else(|| at.expected("an object"))?;
     let first_key = stored.first().map_or(&[][..], |entry| entry.key);
-    let has_integer_keys = matches!(
-        msgpack::read_item(&mut &first_key[..]),
-        Some(Item::Integer(_))
-    );
+    let has_integer_keys =
+        matches!(msgpack::read_item(&mut &first_key[..]), Some(Item::Integer(_)));
     put_map_header(out, members.len());
     for aligned in align::match_members(stored, members) {
         let name = &aligned.member.name;
@@ -575,9 +554,9 @@ impl Dialect {
         let is_new = |item: &Part<'_>| Dialect::of(item) == Dialect::New;
         let has_new = match &item.view {
             View::List(items) => items.iter().any(is_new),
-            View::Map(entries) => entries
-                .iter()
-                .any(|entry| is_str8(entry.key) || is_new(&entry.part)),
+            View::Map(entries) => {
+                entries.iter().any(|entry| is_str8(entry.key) || is_new(&entry.part))
+            }
             View::Scalar(_) | View::Inner(_) => item.encoding == Encoding::Bin || is_str8(item.raw),
         };
         if has_new { Dialect::New } else { Dialect::Old }
@@ -630,11 +609,7 @@ pub fn put_integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
     let marker = stored.first().copied().map(Marker::from_u8);
     let was_signed = matches!(marker, Some(FixNeg(_) | I8 | I16 | I32 | I64));
     let is_signed = number < 0 || (was_signed && i64::try_from(number).is_ok());
-    let markers = if is_signed {
-        [I8, I16, I32, I64]
-    } else {
-        [U8, U16, U32, U64]
-    };
+    let markers = if is_signed { [I8, I16, I32, I64] } else { [U8, U16, U32, U64] };
     for (marker, width) in markers.into_iter().zip([1, 2, 4, 8]) {
         let value_bits = 8 * width - usize::from(is_signed);
         // The number fits if only copies of its sign bit remain above the value bits.

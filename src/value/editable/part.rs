@@ -69,19 +69,11 @@ pub struct MapEntry<'a> {
 
 impl<'a> Part<'a> {
     pub fn scalar(raw: &'a [u8], encoding: Encoding, value: Value) -> Part<'a> {
-        Part {
-            raw,
-            encoding,
-            view: View::Scalar(value),
-        }
+        Part { raw, encoding, view: View::Scalar(value) }
     }
 
     pub fn wrapping(raw: &'a [u8], encoding: Encoding, inner: Part<'a>) -> Part<'a> {
-        Part {
-            raw,
-            encoding,
-            view: View::Inner(Box::new(inner)),
-        }
+        Part { raw, encoding, view: View::Inner(Box::new(inner)) }
     }
 
     /// Returns the bytes before the inner part of an [`Encoding::Prefixed`].
@@ -115,8 +107,7 @@ impl<'a> Part<'a> {
             }
             (View::Map(old), Value::Map(new)) if old.len() == new.len() => {
                 let new: HashMap<_, _> = new.iter().map(|new| (&new.name, &new.node)).collect();
-                old.iter()
-                    .all(|old| new.get(&old.name).is_some_and(|new| old.part.is_same(new)))
+                old.iter().all(|old| new.get(&old.name).is_some_and(|new| old.part.is_same(new)))
             }
             _ => false,
         }

@@ -44,9 +44,7 @@ pub fn message(value: &[u8]) -> Option<Part<'_>> {
 }
 
 fn parse_value(value: &[u8], format: Format) -> Option<Part<'_>> {
-    let mut reader = Reader {
-        parts_left: MAX_PARTS,
-    };
+    let mut reader = Reader { parts_left: MAX_PARTS };
     let part = reader.read_structure(value, format, 0)?;
     (reader.parts_left > 0).then_some(part)
 }
@@ -190,23 +188,13 @@ impl Reader {
                 rest.split_off(..items.iter().map(|item| item.raw.len()).sum::<usize>())?;
             let part = match <[Part<'a>; 1]>::try_from(items) {
                 Ok([only]) => only,
-                Err(items) => Part {
-                    raw: group_bytes,
-                    encoding: Encoding::Repeated,
-                    view: View::List(items),
-                },
+                Err(items) => {
+                    Part { raw: group_bytes, encoding: Encoding::Repeated, view: View::List(items) }
+                }
             };
-            entries.push(MapEntry {
-                name: first.number.to_string(),
-                key: &[],
-                part,
-            });
+            entries.push(MapEntry { name: first.number.to_string(), key: &[], part });
         }
-        Some(Part {
-            raw,
-            encoding: Encoding::Message,
-            view: map_view(entries)?,
-        })
+        Some(Part { raw, encoding: Encoding::Message, view: map_view(entries)? })
     }
 
     fn read_field<'a>(&mut self, field: &Field<'a>, depth: usize) -> Option<Part<'a>> {
@@ -216,10 +204,7 @@ impl Reader {
         let (payload_len, part) = match field.payload {
             Payload::Varint(number) => {
                 let shown = integer(number.cast_signed().into());
-                (
-                    varint_len(number),
-                    Part::scalar(raw, Encoding::Varint, shown),
-                )
+                (varint_len(number), Part::scalar(raw, Encoding::Varint, shown))
             }
             Payload::Fixed32(bits) => (4, fixed_part(Encoding::Fixed32, &bits.to_le_bytes())),
             Payload::Fixed64(bits) => (8, fixed_part(Encoding::Fixed64, &bits.to_le_bytes())),
@@ -269,11 +254,7 @@ impl Reader {
                 (Encoding::Map, map_view(entries.collect::<Option<_>>()?)?)
             }
         };
-        Some(Part {
-            raw: consumed(start, rest),
-            encoding,
-            view,
-        })
+        Some(Part { raw: consumed(start, rest), encoding, view })
     }
 
     /// Consumes a key and its value. The key must be text or an integer.
@@ -328,11 +309,7 @@ impl Reader {
                 number => Value::Number(str::from_utf8(number).ok()?.to_owned()),
             }),
         };
-        Some(Part {
-            raw: consumed(start, rest),
-            encoding: Encoding::JsonItem,
-            view,
-        })
+        Some(Part { raw: consumed(start, rest), encoding: Encoding::JsonItem, view })
     }
 }
 

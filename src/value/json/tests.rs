@@ -5,25 +5,13 @@ mod random;
 use super::*;
 use crate::value::testing::Rng;
 
-const COMPACT: JsonStyle = JsonStyle {
-    separators: Separators::Compact,
-    newline: false,
-};
-const SPACED: JsonStyle = JsonStyle {
-    separators: Separators::Spaced,
-    newline: false,
-};
+const COMPACT: JsonStyle = JsonStyle { separators: Separators::Compact, newline: false };
+const SPACED: JsonStyle = JsonStyle { separators: Separators::Spaced, newline: false };
 const STYLES: [JsonStyle; 4] = [
     COMPACT,
-    JsonStyle {
-        newline: true,
-        ..COMPACT
-    },
+    JsonStyle { newline: true, ..COMPACT },
     SPACED,
-    JsonStyle {
-        newline: true,
-        ..SPACED
-    },
+    JsonStyle { newline: true, ..SPACED },
 ];
 
 /// Renders a value, and asserts the invariants of the rendering.
@@ -71,14 +59,8 @@ fn looks_like_jq() {
             r#"[true,false,null,-1,0,1.5,"x"]"#,
             "[\n  true,\n  false,\n  null,\n  -1,\n  0,\n  1.5,\n  \"x\"\n]\n",
         ),
-        (
-            r#"{"a b":" {[,:]} ","":""}"#,
-            "{\n  \"a b\": \" {[,:]} \",\n  \"\": \"\"\n}\n",
-        ),
-        (
-            r#"["\"\\\n\t","日本 💩"]"#,
-            "[\n  \"\\\"\\\\\\n\\t\",\n  \"日本 💩\"\n]\n",
-        ),
+        (r#"{"a b":" {[,:]} ","":""}"#, "{\n  \"a b\": \" {[,:]} \",\n  \"\": \"\"\n}\n"),
+        (r#"["\"\\\n\t","日本 💩"]"#, "[\n  \"\\\"\\\\\\n\\t\",\n  \"日本 💩\"\n]\n"),
         (
             r#"{"a":[1,[2,{"b":[3,4]}],5],"c":{"d":{"e":null}}}"#,
             "{\n  \"a\": [\n    1,\n    [\n      2,\n      {\n        \
@@ -89,10 +71,7 @@ fn looks_like_jq() {
     ];
     for (value, want) in table {
         let (text, style) = show(value.as_bytes()).expect(value);
-        assert_eq!(
-            (String::from_utf8(text).as_deref(), style),
-            (Ok(*want), COMPACT)
-        );
+        assert_eq!((String::from_utf8(text).as_deref(), style), (Ok(*want), COMPACT));
         for style in STYLES {
             let stored = collapse(want.as_bytes(), style).expect("valid");
             let (text, _) = show(&stored).expect(value);
@@ -140,11 +119,7 @@ fn styles() {
         ("{\n  \"a\": 1\n}", None),
     ];
     for (value, want) in table {
-        assert_eq!(
-            show(value.as_bytes()).map(|(_, style)| style),
-            *want,
-            "{value:?}"
-        );
+        assert_eq!(show(value.as_bytes()).map(|(_, style)| style), *want, "{value:?}");
         let compact = collapse(value.as_bytes(), COMPACT).expect("all of these are JSON");
         assert!(show(&compact).is_some_and(|(_, style)| style == COMPACT));
     }
@@ -166,11 +141,7 @@ fn tokens_stay_as_they_are() {
     ] {
         let (text, _) = show(value.as_bytes()).expect(value);
         let tokens = |bytes: &[u8]| -> Vec<u8> {
-            bytes
-                .iter()
-                .copied()
-                .filter(|b| !b" \n".contains(b))
-                .collect()
+            bytes.iter().copied().filter(|b| !b" \n".contains(b)).collect()
         };
         assert_eq!(tokens(&text), value.as_bytes());
     }
@@ -205,12 +176,7 @@ fn near_misses() {
     for &value in table {
         assert_eq!(show(value), None, "{:?}", String::from_utf8_lossy(value));
         for style in STYLES {
-            assert_eq!(
-                collapse(value, style),
-                None,
-                "{:?}",
-                String::from_utf8_lossy(value)
-            );
+            assert_eq!(collapse(value, style), None, "{:?}", String::from_utf8_lossy(value));
         }
     }
 }
@@ -241,16 +207,7 @@ fn strings_of_every_length() {
             ] {
                 assert!(show(&with(piece)).is_some(), "{piece:?} at {at} of {len}");
             }
-            for piece in [
-                &b"\""[..],
-                b"\x1f",
-                b"\0",
-                b"\n",
-                b"\x80",
-                b"\xff",
-                b"\xc3",
-                b"\\q",
-            ] {
+            for piece in [&b"\""[..], b"\x1f", b"\0", b"\n", b"\x80", b"\xff", b"\xc3", b"\\q"] {
                 assert!(show(&with(piece)).is_none(), "{piece:?} at {at} of {len}");
             }
         }
@@ -261,24 +218,14 @@ fn strings_of_every_length() {
 #[test]
 fn limits() {
     let nested = |depth: usize, inner: &str| {
-        [
-            &b"[".repeat(depth)[..],
-            inner.as_bytes(),
-            &b"]".repeat(depth)[..],
-        ]
-        .concat()
+        [&b"[".repeat(depth)[..], inner.as_bytes(), &b"]".repeat(depth)[..]].concat()
     };
     for inner in ["", "1", "1,2"] {
         assert!(show(&nested(MAX_DEPTH, inner)).is_some());
         let deeper = nested(MAX_DEPTH + 1, inner);
         assert!(show(&deeper).is_none() && collapse(&deeper, COMPACT).is_none());
     }
-    let objects = [
-        &b"{\"a\":".repeat(MAX_DEPTH)[..],
-        b"1",
-        &b"}".repeat(MAX_DEPTH)[..],
-    ]
-    .concat();
+    let objects = [&b"{\"a\":".repeat(MAX_DEPTH)[..], b"1", &b"}".repeat(MAX_DEPTH)[..]].concat();
     assert!(show(&objects).is_some());
     // A closing bracket must match its opening bracket, at every depth.
     let mut mixed = nested(MAX_DEPTH, "1");
@@ -301,10 +248,7 @@ fn limits() {
     let bracket_lines_len = inspect(&lines(1)).expect("shown").len - line as u64;
     let max_lines = (MAX_SHOWN - bracket_lines_len) as usize / line;
     let len = |count| inspect(&lines(count)).map(|shown| shown.len);
-    assert_eq!(
-        len(max_lines),
-        Some(bracket_lines_len + (max_lines * line) as u64)
-    );
+    assert_eq!(len(max_lines), Some(bracket_lines_len + (max_lines * line) as u64));
     assert_eq!(len(max_lines + 1), None);
     assert!(show(&lines(max_lines + 1)).is_none());
 }

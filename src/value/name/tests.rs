@@ -89,28 +89,16 @@ fn table_of_names_of_keys_that_are_not_all_text() {
         (b"\xe2\x82", "0xe282"),
         (b"\xed\xa0\x80", "0xeda080"),
         (b"0x\xff", "0x3078ff"),
-        (
-            b"\0\0\0\0\0\0\0\x05_\0\0\0\0\0\0\0\0",
-            "0x00000000000000055f0000000000000000",
-        ),
+        (b"\0\0\0\0\0\0\0\x05_\0\0\0\0\0\0\0\0", "0x00000000000000055f0000000000000000"),
     ]);
 }
 
 #[test]
 fn the_control_directory_is_reserved_at_the_root_alone() {
     assert_eq!(encode(b".boltfs", Parent::Root), b"%2Eboltfs");
-    assert_eq!(
-        decode(b"%2Eboltfs", Parent::Root),
-        Ok(Decoded::Key(b".boltfs".to_vec()))
-    );
-    assert_eq!(
-        decode(b".boltfs", Parent::Root),
-        Err(NameError::NotCanonical)
-    );
-    assert_eq!(
-        decode(b"%2Eboltfs", Parent::Other),
-        Err(NameError::NotCanonical)
-    );
+    assert_eq!(decode(b"%2Eboltfs", Parent::Root), Ok(Decoded::Key(b".boltfs".to_vec())));
+    assert_eq!(decode(b".boltfs", Parent::Root), Err(NameError::NotCanonical));
+    assert_eq!(decode(b"%2Eboltfs", Parent::Other), Err(NameError::NotCanonical));
     assert_eq!(encode(b".boltfsx", Parent::Root), b".boltfsx");
 }
 
@@ -176,37 +164,17 @@ fn long_keys_are_cut_at_a_boundary() {
     assert_eq!(name("/".repeat(85)), "%2F".repeat(85));
     assert_shortened(vec![b'/'; 86], "%2F".repeat(79), &[b'/'; 79]);
     // A name of 256 to 258 bytes, the cut falling inside an escape.
-    assert_shortened(
-        [b"x".repeat(236), vec![b'/'; 7]].concat(),
-        "x".repeat(236),
-        &[b'x'; 236],
-    );
-    assert_shortened(
-        [b"x".repeat(235), vec![b'/'; 7]].concat(),
-        "x".repeat(235),
-        &[b'x'; 235],
-    );
+    assert_shortened([b"x".repeat(236), vec![b'/'; 7]].concat(), "x".repeat(236), &[b'x'; 236]);
+    assert_shortened([b"x".repeat(235), vec![b'/'; 7]].concat(), "x".repeat(235), &[b'x'; 235]);
     assert_shortened(
         [b"x".repeat(234), vec![b'/'; 8]].concat(),
         format!("{}%2F", "x".repeat(234)),
         &[&[b'x'; 234][..], b"/"].concat(),
     );
     assert_eq!(name("é".repeat(127)), "é".repeat(127));
-    assert_shortened(
-        "é".repeat(128).into(),
-        "é".repeat(118),
-        "é".repeat(118).as_bytes(),
-    );
-    assert_shortened(
-        "日".repeat(86).into(),
-        "日".repeat(79),
-        "日".repeat(79).as_bytes(),
-    );
-    assert_shortened(
-        "💩".repeat(64).into(),
-        "💩".repeat(59),
-        "💩".repeat(59).as_bytes(),
-    );
+    assert_shortened("é".repeat(128).into(), "é".repeat(118), "é".repeat(118).as_bytes());
+    assert_shortened("日".repeat(86).into(), "日".repeat(79), "日".repeat(79).as_bytes());
+    assert_shortened("💩".repeat(64).into(), "💩".repeat(59), "💩".repeat(59).as_bytes());
     assert_shortened(
         format!("xx{}", "💩".repeat(64)).into(),
         format!("xx{}", "💩".repeat(58)),
@@ -218,32 +186,21 @@ fn long_keys_are_cut_at_a_boundary() {
 #[test]
 fn long_keys_with_escapes_and_in_hex_are_cut_too() {
     // The escaped head counts like any other escape.
-    assert_eq!(
-        name(format!("0x{}", "k".repeat(251))),
-        format!("%30x{}", "k".repeat(251))
-    );
+    assert_eq!(name(format!("0x{}", "k".repeat(251))), format!("%30x{}", "k".repeat(251)));
     assert_shortened(
         [b"0x".to_vec(), vec![b'k'; 252]].concat(),
         format!("%30x{}", "k".repeat(233)),
         &[b"0x".to_vec(), vec![b'k'; 233]].concat(),
     );
     assert_eq!(name([0xff; 126]), format!("0x{}", "ff".repeat(126)));
-    assert_shortened(
-        vec![0xff; 127],
-        format!("0x{}", "ff".repeat(117)),
-        &[0xff; 117],
-    );
+    assert_shortened(vec![0xff; 127], format!("0x{}", "ff".repeat(117)), &[0xff; 117]);
     // Text up to the cut, binary behind it; and the other way round.
     assert_shortened(
         [vec![b'a'; 300], vec![0; 200]].concat(),
         format!("0x{}", "61".repeat(117)),
         &[b'a'; 117],
     );
-    assert_shortened(
-        [vec![0; 100], vec![b'a'; 300]].concat(),
-        "%00".repeat(79),
-        &[0; 79],
-    );
+    assert_shortened([vec![0; 100], vec![b'a'; 300]].concat(), "%00".repeat(79), &[0; 79]);
 }
 
 #[test]
@@ -258,17 +215,9 @@ fn hashed_names_of_a_wrong_form() {
     assert!(!ok(format!("{}%2", "k".repeat(235))));
     assert!(!ok(format!("{}%41", "k".repeat(234))));
     assert!(!ok(format!("{}\n", "k".repeat(236))));
-    for tail in [
-        "%~0123456789ABCDEF",
-        "%~0123456789abcde",
-        "%~0123456789abcdeg",
-    ] {
+    for tail in ["%~0123456789ABCDEF", "%~0123456789abcde", "%~0123456789abcdeg"] {
         let n = format!("{}{tail}", "k".repeat(236));
-        assert_eq!(
-            decode(n.as_bytes(), Parent::Other),
-            Err(NameError::NotCanonical),
-            "{n}"
-        );
+        assert_eq!(decode(n.as_bytes(), Parent::Other), Err(NameError::NotCanonical), "{n}");
     }
 }
 
@@ -276,9 +225,7 @@ fn hashed_names_of_a_wrong_form() {
 #[test]
 fn binary_keys_list_in_key_order() {
     let mut rng = Rng::new(3);
-    let mut keys: Vec<[u8; 8]> = (0..1000)
-        .map(|_| (rng.next() << 11).to_be_bytes())
-        .collect();
+    let mut keys: Vec<[u8; 8]> = (0..1000).map(|_| (rng.next() << 11).to_be_bytes()).collect();
     keys.sort_unstable();
     let hex = |k: &[u8; 8]| {
         let mut n = Vec::new();

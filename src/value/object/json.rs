@@ -45,11 +45,7 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn new(text: &'a str) -> Reader<'a> {
-        Reader {
-            text,
-            at: 0,
-            line: 1,
-        }
+        Reader { text, at: 0, line: 1 }
     }
 
     fn syntax_error(&self, path: &FieldPath<'_>, what: &str) -> ValidationError {

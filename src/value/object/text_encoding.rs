@@ -15,11 +15,7 @@ pub fn decode(content: &[u8]) -> Result<Cow<'_, str>, ValidationError> {
         let (pairs, rest) = bytes.as_chunks();
         let text: Result<String, _> =
             char::decode_utf16(pairs.iter().map(|&pair| read(pair))).collect();
-        if rest.is_empty() {
-            text.ok().map(Cow::Owned)
-        } else {
-            None
-        }
+        if rest.is_empty() { text.ok().map(Cow::Owned) } else { None }
     };
     let text = match content {
         [0xef, 0xbb, 0xbf, rest @ ..] => std::str::from_utf8(rest).ok().map(Cow::Borrowed),

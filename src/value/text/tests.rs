@@ -22,41 +22,16 @@ const ROWS: &[Row] = &[
     (SPACED, None, SPACED, AsWritten),
     (b"{\"a\":1}\n", None, b"{\"a\":1}\n", AsWritten),
     (b"{\n  \"a\": 1\n}", None, b"{\n  \"a\": 1\n}", AsWritten),
-    (
-        b"{\n  \"a\": 1\n}\n\n",
-        None,
-        b"{\n  \"a\": 1\n}\n\n",
-        AsWritten,
-    ),
-    (
-        b"{\n    \"a\": 1\n}\n",
-        None,
-        b"{\n    \"a\": 1\n}\n",
-        AsWritten,
-    ),
-    (
-        b"{\n\t\"a\": 1\n}\n",
-        None,
-        b"{\n\t\"a\": 1\n}\n",
-        AsWritten,
-    ),
-    (
-        b"{\r\n  \"a\": 1\r\n}\r\n",
-        None,
-        b"{\r\n  \"a\": 1\r\n}\r\n",
-        AsWritten,
-    ),
+    (b"{\n  \"a\": 1\n}\n\n", None, b"{\n  \"a\": 1\n}\n\n", AsWritten),
+    (b"{\n    \"a\": 1\n}\n", None, b"{\n    \"a\": 1\n}\n", AsWritten),
+    (b"{\n\t\"a\": 1\n}\n", None, b"{\n\t\"a\": 1\n}\n", AsWritten),
+    (b"{\r\n  \"a\": 1\r\n}\r\n", None, b"{\r\n  \"a\": 1\r\n}\r\n", AsWritten),
     (b"{}\n", None, b"{}", JsonCompacted),
     (b"[]\n", None, b"[]", JsonCompacted),
     (b"[ ]\n", None, b"[ ]\n", AsWritten),
     (b"[\n]\n", None, b"[\n]\n", AsWritten),
     (b"7\n", None, b"7\n", AsWritten),
-    (
-        b"{\n  \"a\": 1,\n}\n",
-        None,
-        b"{\n  \"a\": 1,\n}\n",
-        AsWritten,
-    ),
+    (b"{\n  \"a\": 1,\n}\n", None, b"{\n  \"a\": 1,\n}\n", AsWritten),
     // A value that is shown indented.
     (INDENTED, Some(COMPACT), COMPACT, Unchanged),
     (COMPACT, Some(COMPACT), COMPACT, Unchanged),
@@ -64,30 +39,10 @@ const ROWS: &[Row] = &[
     (INDENTED, Some(SPACED), SPACED, Unchanged),
     (COMPACT, Some(SPACED), SPACED, Unchanged),
     (b"\t[ 1\r\n,2 ]", Some(b"[1, 2]\n"), b"[1, 2]\n", Unchanged),
-    (
-        b"[\n  1,\n  3\n]\n",
-        Some(b"[1,2]"),
-        b"[1,3]",
-        JsonStyleKept,
-    ),
-    (
-        b"[\n  1,\n  3\n]\n",
-        Some(b"[1, 2]"),
-        b"[1, 3]",
-        JsonStyleKept,
-    ),
-    (
-        b"[\n  1,\n  3\n]\n",
-        Some(b"[1,2]\n"),
-        b"[1,3]\n",
-        JsonStyleKept,
-    ),
-    (
-        b"[\n  1,\n  3\n]\n",
-        Some(b"[1, 2]\n"),
-        b"[1, 3]\n",
-        JsonStyleKept,
-    ),
+    (b"[\n  1,\n  3\n]\n", Some(b"[1,2]"), b"[1,3]", JsonStyleKept),
+    (b"[\n  1,\n  3\n]\n", Some(b"[1, 2]"), b"[1, 3]", JsonStyleKept),
+    (b"[\n  1,\n  3\n]\n", Some(b"[1,2]\n"), b"[1,3]\n", JsonStyleKept),
+    (b"[\n  1,\n  3\n]\n", Some(b"[1, 2]\n"), b"[1, 3]\n", JsonStyleKept),
     (b"[1,3]", Some(b"[1, 2]\n"), b"[1, 3]\n", JsonStyleKept),
     (b"[1, 3]\n", Some(b"{}"), b"[1,3]", JsonStyleKept),
     (b"{}", Some(COMPACT), b"{}", JsonStyleKept),
@@ -118,12 +73,7 @@ const ROWS: &[Row] = &[
     (b"", Some(b"3.4.0"), b"", AsWritten),
     (b"a\nb\n", Some(b"a"), b"a\nb", NewlineLeftOff),
     (b"a\nb\n", Some(b"a\nc"), b"a\nb", NewlineLeftOff),
-    (
-        "né\n".as_bytes(),
-        Some("é\t".as_bytes()),
-        "né".as_bytes(),
-        NewlineLeftOff,
-    ),
+    ("né\n".as_bytes(), Some("é\t".as_bytes()), "né".as_bytes(), NewlineLeftOff),
     (b"42\n", Some(b"41"), b"42", NewlineLeftOff),
     (b"[\n  1\n]\n", Some(b"text"), b"[\n  1\n]", NewlineLeftOff),
     // Odd JSON is text like any other.
@@ -153,18 +103,8 @@ const ROWS: &[Row] = &[
     (b"\xff\n", Some(b"\xff"), b"\xff", Unchanged),
     (b"\r\xff\r", Some(b"\r\xff"), b"\r\xff", Unchanged),
     (b"\xff\r", Some(b"\xff"), b"\xff\r", AsWritten),
-    (
-        b"\xff\xfea\0\n\0",
-        Some(b"\xff\xfea\0"),
-        b"\xff\xfea\0",
-        Unchanged,
-    ),
-    (
-        b"\xfe\xff\0a\0\n",
-        Some(b"\xfe\xff\0a"),
-        b"\xfe\xff\0a",
-        Unchanged,
-    ),
+    (b"\xff\xfea\0\n\0", Some(b"\xff\xfea\0"), b"\xff\xfea\0", Unchanged),
+    (b"\xfe\xff\0a\0\n", Some(b"\xfe\xff\0a"), b"\xfe\xff\0a", Unchanged),
     (b"\xfea\0\n\0", Some(b"\xfea\0"), b"\xfea\0\n\0", AsWritten),
     (b"b\n", Some(b"a\0"), b"b\n", AsWritten),
     (b"b\n", Some(b"\xff"), b"b\n", AsWritten),
@@ -176,44 +116,19 @@ const ROWS: &[Row] = &[
     (b"\x01\n", Some(b"\x01"), b"\x01", Unchanged),
     // As Notepad and PowerShell save it.
     (b"\xef\xbb\xbf3.4", Some(b"3.4"), b"3.4", Unchanged),
-    (
-        b"\xff\xfe3\0.\x005\0\r\0\n\0",
-        Some(b"3.4"),
-        b"3.5",
-        EncodingKept,
-    ),
+    (b"\xff\xfe3\0.\x005\0\r\0\n\0", Some(b"3.4"), b"3.5", EncodingKept),
     (b"\xfe\xff\x003\0.\x005", Some(b"3.4"), b"3.5", EncodingKept),
-    (
-        b"\xef\xbb\xbf[\r\n 1\r\n]\r\n",
-        Some(b"[1]"),
-        b"[1]",
-        Unchanged,
-    ),
-    (
-        b"\xff\xfe[\x003\0]\0",
-        Some(b"[1]\n"),
-        b"[3]\n",
-        EncodingKept,
-    ),
+    (b"\xef\xbb\xbf[\r\n 1\r\n]\r\n", Some(b"[1]"), b"[1]", Unchanged),
+    (b"\xff\xfe[\x003\0]\0", Some(b"[1]\n"), b"[3]\n", EncodingKept),
     (b"\xff\xfe[\x003\0", Some(b"[1]\n"), b"[3", NoLongerJson),
-    (
-        b"\xef\xbb\xbfa\r\nc\r\n",
-        Some(b"a\nb\n"),
-        b"a\nc\n",
-        EncodingKept,
-    ),
+    (b"\xef\xbb\xbfa\r\nc\r\n", Some(b"a\nb\n"), b"a\nc\n", EncodingKept),
     (b"a\r\nc\r\n", Some(b"a\nb\n"), b"a\nc\n", LineEndsKept),
     (b"a\r\nc\r\n", Some(b"a\nb"), b"a\nc", LineEndsKept),
     (b"a\r\nb\r\n", Some(b"a\nb\n"), b"a\nb\n", Unchanged),
     (b"a\r\nc\n", Some(b"a\nb\n"), b"a\r\nc\n", AsWritten),
     // The previous value had that form already, or is not text.
     (b"a\nb\n", Some(b"a\r\nb\r\n"), b"a\nb\n", AsWritten),
-    (
-        b"\xef\xbb\xbfb",
-        Some(b"\xef\xbb\xbfa"),
-        b"\xef\xbb\xbfb",
-        AsWritten,
-    ),
+    (b"\xef\xbb\xbfb", Some(b"\xef\xbb\xbfa"), b"\xef\xbb\xbfb", AsWritten),
     (b"\xef\xbb\xbfb", Some(b"\0"), b"\xef\xbb\xbfb", AsWritten),
     (b"\xff\xfe\0\0", Some(b"a"), b"\xff\xfe\0\0", AsWritten),
     (b"\xef\xbb\xbfa", None, b"\xef\xbb\xbfa", AsWritten),
@@ -231,11 +146,7 @@ fn every_rule() {
         let raw = stored_raw(Cow::Borrowed(content), previous.map(Cow::Borrowed));
         let unchanged = previous == Some(content);
         assert_eq!(&*raw.bytes, content, "{row}");
-        assert_eq!(
-            raw.note,
-            if unchanged { Unchanged } else { AsWritten },
-            "{row}"
-        );
+        assert_eq!(raw.note, if unchanged { Unchanged } else { AsWritten }, "{row}");
     }
 }
 
@@ -245,16 +156,7 @@ fn only_json_in_a_known_style_is_indented() {
     assert_eq!(*shown(COMPACT), *INDENTED);
     assert_eq!(*shown(SPACED), *INDENTED);
     assert_eq!(shown_len(COMPACT), INDENTED.len() as u64);
-    for value in [
-        &b""[..],
-        b"text",
-        b"7",
-        b"null",
-        b"\"a\"",
-        b"\xff\0",
-        b"{",
-        b"[1, 2,3]",
-    ] {
+    for value in [&b""[..], b"text", b"7", b"null", b"\"a\"", b"\xff\0", b"{", b"[1, 2,3]"] {
         assert!(matches!(shown(value), Cow::Borrowed(v) if v == value));
         assert_eq!(shown_len(value), value.len() as u64);
     }
@@ -263,11 +165,7 @@ fn only_json_in_a_known_style_is_indented() {
 // Proves V2.
 #[test]
 fn json_that_is_nested_too_deeply_is_shown_as_stored() {
-    let deep = [
-        vec![b'['; json::MAX_DEPTH + 1],
-        vec![b']'; json::MAX_DEPTH + 1],
-    ]
-    .concat();
+    let deep = [vec![b'['; json::MAX_DEPTH + 1], vec![b']'; json::MAX_DEPTH + 1]].concat();
     assert!(*shown(&deep) == *deep);
     assert_eq!(stored(&deep, Some(b"[]")).note, Note::NoLongerJson);
     assert!(*stored(&deep, Some(b"[]")).bytes == *deep);
@@ -297,9 +195,7 @@ fn random_value(rng: &mut Rng) -> Vec<u8> {
         b"\xef\xbb\xbf",
         "é".as_bytes(),
     ];
-    (0..rng.below(6))
-        .flat_map(|_| rng.pick(pieces).to_vec())
-        .collect()
+    (0..rng.below(6)).flat_map(|_| rng.pick(pieces).to_vec()).collect()
 }
 
 /// For any content: a file saved as it was read leaves the value unchanged, also with the newline
@@ -344,10 +240,7 @@ fn invariants_hold_for_random_values() {
                 }
             }
             // Saving it again changes nothing.
-            assert_eq!(
-                stored(&shown(&got.bytes), Some(&got.bytes)).note,
-                Note::Unchanged
-            );
+            assert_eq!(stored(&shown(&got.bytes), Some(&got.bytes)).note, Note::Unchanged);
         }
     }
     assert_eq!(notes.len(), 8, "{notes:?}");

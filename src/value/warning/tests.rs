@@ -3,10 +3,7 @@
 use super::*;
 
 fn warnings(old: Option<&[u8]>, new: &[u8]) -> Vec<String> {
-    on_value(old, new, Note::AsWritten)
-        .iter()
-        .map(|warning| warning.short().into())
-        .collect()
+    on_value(old, new, Note::AsWritten).iter().map(|warning| warning.short().into()).collect()
 }
 
 #[test]
@@ -31,14 +28,8 @@ fn an_added_final_newline_is_reported() {
 #[test]
 fn normalized_line_endings_are_reported() {
     let old = b"\xff\r\x01\n\x02";
-    assert_eq!(
-        warnings(Some(old), b"\xff\r\x01\r\x02\r"),
-        ["only line ends differ"]
-    );
-    assert_eq!(
-        warnings(Some(b"a\r\nb\r\n"), b"a\nb\n"),
-        ["only line ends differ"]
-    );
+    assert_eq!(warnings(Some(old), b"\xff\r\x01\r\x02\r"), ["only line ends differ"]);
+    assert_eq!(warnings(Some(b"a\r\nb\r\n"), b"a\nb\n"), ["only line ends differ"]);
     // A number.
     assert_eq!(warnings(Some(b"\0\0\0\r"), b"\0\0\0\n"), [""; 0]);
     assert_eq!(warnings(Some(b"a\nb\n"), b"a\nc\n"), [""; 0]);
@@ -48,10 +39,7 @@ fn normalized_line_endings_are_reported() {
 fn each_conversion_has_its_warning() {
     let warnings_for = |note| on_value(Some(b"y"), b"x", note);
     assert_eq!(warnings_for(Note::NoLongerJson), [Warning::NoLongerJson]);
-    assert_eq!(
-        warnings_for(Note::NewlineLeftOff),
-        [Warning::NewlineLeftOff]
-    );
+    assert_eq!(warnings_for(Note::NewlineLeftOff), [Warning::NewlineLeftOff]);
     assert_eq!(warnings_for(Note::JsonCompacted), [Warning::StoredCompact]);
     assert_eq!(warnings_for(Note::JsonStyleKept), []);
     let both = on_value(Some(b"{ \"a\":1 }"), b"x", Note::NewlineLeftOff);
@@ -83,18 +71,12 @@ fn text_in_another_encoding_is_reported() {
 #[test]
 fn rewritten_escapes_and_rounded_numbers_are_reported() {
     let go = br#"{"id":7,"url":"a\u003cb\u0026c"}"#;
-    assert_eq!(
-        warnings(Some(go), br#"{"id":7,"url":"a<b&c"}"#),
-        ["only escapes differ"]
-    );
+    assert_eq!(warnings(Some(go), br#"{"id":7,"url":"a<b&c"}"#), ["only escapes differ"]);
     assert_eq!(warnings(Some(go), br#"{"id":8,"url":"a<b&c"}"#), [""; 0]);
     // Invalid JSON has no escapes.
     assert_eq!(warnings(Some(br#"["\u003c",]"#), br#"["<",]"#), [""; 0]);
     assert_eq!(
-        warnings(
-            Some(br#"["\u003c",9223940723929199765]"#),
-            br#"["<",9223940723929200000]"#
-        ),
+        warnings(Some(br#"["\u003c",9223940723929199765]"#), br#"["<",9223940723929200000]"#),
         ["number 9223940723929199765 was rounded"]
     );
 }

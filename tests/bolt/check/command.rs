@@ -31,19 +31,13 @@ fn sound_files_pass_and_are_not_modified() {
         let (_directory, path) = Fixture::named(name).copy();
         // Read permission is sufficient.
         fs::set_permissions(&path, fs::Permissions::from_mode(0o400)).unwrap();
-        let before = (
-            fs::read(&path).unwrap(),
-            fs::metadata(&path).unwrap().modified().unwrap(),
-        );
+        let before = (fs::read(&path).unwrap(), fs::metadata(&path).unwrap().modified().unwrap());
         let output = check(&path);
         assert_status(&output, 0);
         assert!(output.text().contains(": sound. Transaction "), "{output}");
         // Progress is only printed to a terminal.
         assert_eq!(output.stderr, "");
-        let after = (
-            fs::read(&path).unwrap(),
-            fs::metadata(&path).unwrap().modified().unwrap(),
-        );
+        let after = (fs::read(&path).unwrap(), fs::metadata(&path).unwrap().modified().unwrap());
         assert!(before == after, "{name} was changed");
     }
 }
@@ -56,23 +50,12 @@ fn corruption_is_reported_with_the_next_step() {
     assert_status(&output, 1);
     let text = output.text();
     let finding = text.lines().nth(1).unwrap();
+    assert!(finding.starts_with("error: bucket bad: page 9 is all zeros"), "{output}");
+    assert!(finding.contains("from \"key-010\" to before \"key-021\""), "{output}");
     assert!(
-        finding.starts_with("error: bucket bad: page 9 is all zeros"),
-        "{output}"
+        output.text().contains("/page-zeroed.db is damaged: 1 error. Transaction 4 (meta 0): ")
     );
-    assert!(
-        finding.contains("from \"key-010\" to before \"key-021\""),
-        "{output}"
-    );
-    assert!(
-        output
-            .text()
-            .contains("/page-zeroed.db is damaged: 1 error. Transaction 4 (meta 0): ")
-    );
-    assert!(
-        output.text().contains("new database: boltfs salvage "),
-        "{output}"
-    );
+    assert!(output.text().contains("new database: boltfs salvage "), "{output}");
 }
 
 // Proves D52.
@@ -110,12 +93,7 @@ fn a_wrong_freelist_is_reported_with_the_next_step() {
     let (_directory, path) = Fixture::named("freelist-live-page.db").copy();
     let output = check(&path);
     assert_status(&output, 1);
-    assert!(
-        output
-            .text()
-            .contains("no change of content: boltfs repair "),
-        "{output}"
-    );
+    assert!(output.text().contains("no change of content: boltfs repair "), "{output}");
 }
 
 // Proves D14.
@@ -124,11 +102,7 @@ fn leaked_pages_are_only_a_warning() {
     let (_directory, path) = Fixture::named("freelist-missing.db").copy();
     let output = check(&path);
     assert_status(&output, 0);
-    assert!(
-        output
-            .text()
-            .contains("\nwarning: file: 1 page is neither in use nor listed")
-    );
+    assert!(output.text().contains("\nwarning: file: 1 page is neither in use nor listed"));
 }
 
 #[test]
@@ -136,12 +110,7 @@ fn the_summary_claims_only_what_was_verified() {
     // The newer meta page is corrupted, so the last transaction is lost.
     let (_directory, path) = Fixture::named("meta-active-bad-checksum.db").copy();
     let output = check(&path);
-    assert!(
-        output
-            .text()
-            .contains("\nAll content of transaction 3 can be read.\n"),
-        "{output}"
-    );
+    assert!(output.text().contains("\nAll content of transaction 3 can be read.\n"), "{output}");
     // Shorten one value on page 6. The page size is 1024.
     let (_directory, path) = Fixture::named("freelist-missing.db").copy();
     let mut bytes = fs::read(&path).unwrap();
@@ -149,12 +118,7 @@ fn the_summary_claims_only_what_was_verified() {
     bytes[value_size] -= 1;
     fs::write(&path, bytes).unwrap();
     let output = check(&path);
-    assert!(
-        output
-            .text()
-            .contains("\nAll keys can be read; only a comparison"),
-        "{output}"
-    );
+    assert!(output.text().contains("\nAll keys can be read; only a comparison"), "{output}");
 }
 
 #[test]
@@ -192,12 +156,7 @@ fn files_that_are_not_databases_exit_with_2() {
     assert_status(&missing, 2);
     assert!(missing.stderr.contains("does not exist"), "{missing}");
     assert_status(&check(directory.path()), 2);
-    for name in [
-        "zero-length.db",
-        "random-16k.db",
-        "big-endian-s390x.db",
-        "meta-hwm-huge.db",
-    ] {
+    for name in ["zero-length.db", "random-16k.db", "big-endian-s390x.db", "meta-hwm-huge.db"] {
         let (_directory, path) = Fixture::named(name).copy();
         let output = check(&path);
         assert_status(&output, 2);
@@ -214,23 +173,13 @@ fn files_that_are_not_databases_exit_with_2() {
 fn a_truncated_file_is_checked_up_to_its_end() {
     let (_directory, path) = Fixture::named("three-levels.db").copy();
     let len = fs::metadata(&path).unwrap().len();
-    File::options()
-        .write(true)
-        .open(&path)
-        .unwrap()
-        .set_len(len / 3)
-        .unwrap();
+    File::options().write(true).open(&path).unwrap().set_len(len / 3).unwrap();
     let output = check(&path);
     assert_status(&output, 1);
-    assert!(
-        output.text().contains("error: file: ends after "),
-        "{output}"
-    );
+    assert!(output.text().contains("error: file: ends after "), "{output}");
     assert!(
         output.text().contains("Copy it again")
-            && output
-                .text()
-                .contains("save what is left in a new database: boltfs salvage "),
+            && output.text().contains("save what is left in a new database: boltfs salvage "),
         "{output}"
     );
 }
@@ -244,10 +193,7 @@ fn a_locked_database_fails_without_waiting() {
     let output = check(&path);
     assert_status(&output, 2);
     let pid = format!("(pid {})", std::process::id());
-    assert!(
-        output.stderr.contains("is in use by ") && output.stderr.contains(&pid),
-        "{output}"
-    );
+    assert!(output.stderr.contains("is in use by ") && output.stderr.contains(&pid), "{output}");
     // A shared lock does not block the check.
     holder.unlock().unwrap();
     holder.lock_shared().unwrap();

@@ -23,11 +23,8 @@ pub fn check(build: &Build) -> Report {
 /// Asserts that `report` has exactly one warning or error, of this kind and at this place.
 #[track_caller]
 fn assert_only(report: &Report, kind: Kind, path: &[&str], pgid: u64) {
-    let found: Vec<&Finding> = report
-        .findings
-        .iter()
-        .filter(|f| f.severity() > Severity::Note)
-        .collect();
+    let found: Vec<&Finding> =
+        report.findings.iter().filter(|f| f.severity() > Severity::Note).collect();
     let [finding] = found[..] else {
         panic!("{}", findings_text(report));
     };
@@ -67,13 +64,7 @@ fn sample() -> Sample {
     let branch = build.branch(&[(b"a", low), (b"f", high)]);
     let root = build.leaf(&[paged(b"b", branch)]);
     build.root = root;
-    Sample {
-        build,
-        root,
-        branch,
-        low,
-        high,
-    }
+    Sample { build, root, branch, low, high }
 }
 
 #[test]
@@ -197,9 +188,7 @@ fn a_branch_without_children() {
 #[test]
 fn a_leaf_with_too_many_elements() {
     let mut build = Build::new(PAGE_SIZE);
-    let many: Vec<Item> = (0..65535u32)
-        .map(|n| plain(&n.to_be_bytes(), b""))
-        .collect();
+    let many: Vec<Item> = (0..65535u32).map(|n| plain(&n.to_be_bytes(), b"")).collect();
     let leaf = build.leaf(&many);
     build.root = build.leaf(&[paged(b"b", leaf)]);
     assert_only(&check(&build), Kind::Oversize, &["b"], leaf);
@@ -238,16 +227,11 @@ fn overflow_counts_that_are_too_large() {
 #[test]
 fn pages_in_two_buckets() {
     let mut s = sample();
-    s.build.root = s
-        .build
-        .leaf(&[paged(b"b", s.branch), paged(b"c", s.branch)]);
+    s.build.root = s.build.leaf(&[paged(b"b", s.branch), paged(b"c", s.branch)]);
     let report = check(&s.build);
     assert_only(&report, Kind::Shared, &["c"], s.branch);
     let text = findings_text(&report);
-    assert!(
-        text.contains("used in two places; the other one is in bucket b"),
-        "{text}"
-    );
+    assert!(text.contains("used in two places; the other one is in bucket b"), "{text}");
 }
 
 #[test]
@@ -309,11 +293,7 @@ fn corrupted_inline_buckets() {
 fn bucket_values_of_the_wrong_length() {
     let check_with_value = |value: Vec<u8>| {
         let mut s = sample();
-        let item = Item {
-            flags: BUCKET_FLAG,
-            key: b"b".to_vec(),
-            value,
-        };
+        let item = Item { flags: BUCKET_FLAG, key: b"b".to_vec(), value };
         s.build.root = s.build.leaf(&[item]);
         (check(&s.build), s.build.root)
     };
@@ -358,11 +338,7 @@ fn pages_with_wrong_flags_or_ids() {
     s.build.at(s.high)[..PAGE_SIZE].fill(0);
     let report = check(&s.build);
     assert_only(&report, Kind::Unreadable, &["b"], s.high);
-    assert!(
-        findings_text(&report).contains("all zeros"),
-        "{}",
-        findings_text(&report)
-    );
+    assert!(findings_text(&report).contains("all zeros"), "{}", findings_text(&report));
 }
 
 #[test]

@@ -18,18 +18,8 @@ const BBOLT_SAMPLING: usize = 6;
 const MAX_FIXTURE_SIZE: usize = 600 << 10;
 
 /// Boundary values for the fields of a page.
-const BOUNDARY_VALUES: [u32; 10] = [
-    0,
-    1,
-    2,
-    3,
-    0x10,
-    0xFFFF,
-    0x10000,
-    0x7FFF_FFFF,
-    0x8000_0000,
-    u32::MAX,
-];
+const BOUNDARY_VALUES: [u32; 10] =
+    [0, 1, 2, 3, 0x10, 0xFFFF, 0x10000, 0x7FFF_FFFF, 0x8000_0000, u32::MAX];
 
 /// Corrupts `file`, and returns a description of the change.
 fn mutate(rng: &mut Rng, file: &mut Vec<u8>, page_size: usize) -> String {
@@ -159,10 +149,7 @@ fn the_check_finds_every_error_that_bbolt_finds() {
         let report = check_consistently(&snapshot);
         let errors = report.findings.count(Severity::Error);
         if let Some(e) = first_read_error(&snapshot) {
-            assert!(
-                errors > 0,
-                "{description}: reading fails ({e}), the check does not"
-            );
+            assert!(errors > 0, "{description}: reading fails ({e}), the check does not");
         }
         let verdict = match report.worst() {
             Some(Severity::Error) => "errors",
@@ -183,10 +170,7 @@ fn the_check_finds_every_error_that_bbolt_finds() {
     println!("{verdicts:?}, {checked_by_bbolt} also checked by bbolt");
     if runs_all_cases() {
         for verdict in ["refused", "errors", "warnings", "sound"] {
-            assert!(
-                verdicts.contains_key(verdict),
-                "no mutation was {verdict}: {verdicts:?}"
-            );
+            assert!(verdicts.contains_key(verdict), "no mutation was {verdict}: {verdicts:?}");
         }
     }
 }

@@ -31,10 +31,7 @@ fn buckets_20_000_deep() {
     }
     build.root = below;
     let report = run_within_limit(|| check(&build));
-    assert_eq!(
-        (report.counts.buckets, report.counts.depth),
-        (20_000, 20_000)
-    );
+    assert_eq!((report.counts.buckets, report.counts.depth), (20_000, 20_000));
     let finding = report
         .findings
         .iter()
@@ -60,10 +57,7 @@ fn elements_that_share_an_inline_bucket_are_not_all_followed() {
     for broken in [false, true] {
         let report = run_within_limit(|| check(&shared_inline_buckets(broken)));
         let text = findings_text(&report);
-        assert!(
-            report.findings.iter().any(|f| f.kind == Kind::Overlap),
-            "{text}"
-        );
+        assert!(report.findings.iter().any(|f| f.kind == Kind::Overlap), "{text}");
     }
 }
 
@@ -80,11 +74,7 @@ fn shared_inline_buckets(broken: bool) -> Build {
         for i in 0..count {
             let pos = 16 * (count - i) as u32;
             // The keys overlap, and grow in length so that they are sorted.
-            let vsize = if broken && i == 0 {
-                u32::MAX
-            } else {
-                16 + len as u32
-            };
+            let vsize = if broken && i == 0 { u32::MAX } else { 16 + len as u32 };
             let ksize = 1 + i as u32;
             for n in [BUCKET_FLAG, pos + 100 - ksize, ksize, vsize] {
                 outer.extend_from_slice(&n.to_le_bytes());
@@ -97,11 +87,8 @@ fn shared_inline_buckets(broken: bool) -> Build {
     }
     assert_eq!(image[8], LEAF as u8);
     let mut build = Build::new(PAGE_SIZE);
-    let item = Item {
-        flags: BUCKET_FLAG,
-        key: b"b".to_vec(),
-        value: [vec![0; 16], image].concat(),
-    };
+    let item =
+        Item { flags: BUCKET_FLAG, key: b"b".to_vec(), value: [vec![0; 16], image].concat() };
     build.root = build.leaf(&[item]);
     build
 }
@@ -110,9 +97,8 @@ fn shared_inline_buckets(broken: bool) -> Build {
 fn many_runs_that_claim_the_rest_of_the_file() {
     let mut build = Build::new(512);
     let pages = 30_000u64;
-    let leaves: Vec<u64> = (0..pages)
-        .map(|n| build.leaf(&[plain(&n.to_be_bytes(), b"")]))
-        .collect();
+    let leaves: Vec<u64> =
+        (0..pages).map(|n| build.leaf(&[plain(&n.to_be_bytes(), b"")])).collect();
     for &leaf in &leaves {
         Field::OVERFLOW.set(&mut build, leaf, pages + 1 - leaf);
     }

@@ -40,11 +40,7 @@ fn a_commit_keeps_the_pages_that_a_stale_page_cuts_off() {
     db.make_stale(db.root_of("v1/containers"), db.root_of("v1/leases"));
     let damaged = db.bytes();
     fs::write(db.directory.join("value"), "x".repeat(8 * PAGE)).unwrap();
-    assert_output(
-        &db.boltfs("put db v1/leases/new value"),
-        0,
-        "a page is stale",
-    );
+    assert_output(&db.boltfs("put db v1/leases/new value"), 0, "a page is stale");
     assert!(db.bytes()[2 * PAGE..damaged.len()] == damaged[2 * PAGE..]);
 }
 
@@ -82,13 +78,7 @@ fn a_top_level_key_that_bbolt_has_written_is_a_warning() {
         }
         add_key(&db);
         let state = db.state();
-        let roots: Vec<_> = state
-            .metas()
-            .slots
-            .iter()
-            .flatten()
-            .map(|m| m.root)
-            .collect();
+        let roots: Vec<_> = state.metas().slots.iter().flatten().map(|m| m.root).collect();
         let is_old_root = |pgid: &u64| !roots.contains(pgid) && state.page(*pgid).is_ok();
         for pgid in (2..state.meta().hwm).filter(is_old_root) {
             db.change_page(pgid, |page| page[16] = 0);
@@ -134,10 +124,7 @@ fn a_leaf_that_starts_with_another_key_than_its_parent_says_is_an_error() {
 /// Returns a database with one value of four pages, and the first of them.
 fn with_large_value() -> (Database, u64) {
     let db = Database::new();
-    db.commit(vec![
-        bucket("b"),
-        put("b", "k", &"v".repeat(3 * PAGE + 100)),
-    ]);
+    db.commit(vec![bucket("b"), put("b", "k", &"v".repeat(3 * PAGE + 100))]);
     let first = db.root_of("b");
     (db, first)
 }
@@ -187,8 +174,7 @@ fn a_rollback_leaves_a_sound_file() {
     db.fill_like_containerd();
     let older = 1 - db.state().slot();
     let old_meta = db.state().metas().get(older).unwrap();
-    db.boltfs(&format!("repair db --meta {older}"))
-        .expect_success();
+    db.boltfs(&format!("repair db --meta {older}")).expect_success();
     let [Ok(a), Ok(b)]: [Result<Meta, _>; 2] = db.state().metas().slots else {
         panic!("a meta page is invalid");
     };
@@ -206,9 +192,7 @@ fn a_rollback_leaves_a_sound_file() {
 fn an_old_leak_is_only_a_warning() {
     let db = Database::new();
     db.commit(users());
-    db.commit(vec![Edit::DeleteBucket {
-        path: split_path("users"),
-    }]);
+    db.commit(vec![Edit::DeleteBucket { path: split_path("users") }]);
     // The freelist forgets its last ten pages.
     db.change_page(db.state().meta().freelist, |page| page[10] -= 10);
     db.commit(vec![bucket("b")]);

@@ -18,11 +18,7 @@ fn a_hole_is_filled_from_the_previous_state_and_reported() {
     db.commit(vec![put("users", "100", "newer"), kept]);
     db.change_page(db.leaf_of("users", b"100"), |page| page.fill(0));
     let salvaged = db.boltfs("salvage db out --report report");
-    assert_output(
-        &salvaged,
-        1,
-        "a mixture of states: 1 part has older content",
-    );
+    assert_output(&salvaged, 1, "a mixture of states: 1 part has older content");
     assert_output(&salvaged, 1, "stale or incomplete: users.");
     assert_output(&salvaged, 1, "copy its whole data directory");
     expected.assert_same(&db.content("out"), "the mixture");
@@ -83,11 +79,7 @@ fn the_root_is_found_above_a_bucket_with_plain_keys() {
     // An old page of `snapshots` still links to a page that now holds a higher level.
     let spare = db.state().meta().hwm;
     let higher = db.root_of("v1/default");
-    fs::write(
-        db.directory.join("db"),
-        [db.bytes(), vec![0; PAGE]].concat(),
-    )
-    .unwrap();
+    fs::write(db.directory.join("db"), [db.bytes(), vec![0; PAGE]].concat()).unwrap();
     db.make_stale(spare, db.root_of("v1/default/snapshots"));
     db.change_page(spare, |page| {
         // The link follows the page header, the only element header, and the key.
@@ -114,10 +106,6 @@ fn a_hole_in_consecutive_ids_is_reported() {
     let is_lost = |id: &u64| db.leaf_of("logs", &id.to_be_bytes()) == leaf;
     let lost: Vec<_> = (1..=200).filter(is_lost).collect();
     db.change_page(leaf, |page| page.fill(0));
-    let hole = format!(
-        "1 hole, the first from {} to {}",
-        lost[0],
-        lost[lost.len() - 1]
-    );
+    let hole = format!("1 hole, the first from {} to {}", lost[0], lost[lost.len() - 1]);
     assert_output(&db.boltfs("salvage db out"), 1, &hole);
 }

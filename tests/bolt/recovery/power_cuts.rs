@@ -19,10 +19,7 @@ fn record_histories(rng: &mut Rng) -> Vec<Vec<Commit>> {
     let mut histories = Vec::new();
     for workload in [Workload::Objects, Workload::RaftLog, Workload::Documents] {
         for no_freelist_sync in [false, true] {
-            let options = Options {
-                no_freelist_sync,
-                ..Options::default()
-            };
+            let options = Options { no_freelist_sync, ..Options::default() };
             histories.push(record(workload, options, COMMITS, rng));
         }
     }
@@ -86,10 +83,7 @@ impl Tally {
         content.nodes.remove(&b"lost+found"[..]);
         let is_true_state = history.iter().any(|commit| commit.content == content);
         if let Some(advised) = advised {
-            assert!(
-                is_true_state || advised.code() == Some(1),
-                "{checked}\n{advised}"
-            );
+            assert!(is_true_state || advised.code() == Some(1), "{checked}\n{advised}");
             let probe = Oracle::shared().probe(&result, Options::default()).unwrap();
             assert_eq!((probe.write, probe.after), (Ok(()), vec![]), "{advised}");
         }
@@ -107,8 +101,7 @@ impl Tally {
                     / distance(&commit.content, &Tree::default())
             };
             let closest = history.iter().rev().take(12).map(percent_wrong).min();
-            self.mixtures
-                .push(closest.expect("the history is not empty"));
+            self.mixtures.push(closest.expect("the history is not empty"));
         }
     }
 }
@@ -124,9 +117,7 @@ fn no_advice_vouches_for_a_state_that_never_existed() {
                 let end = rng.range(COMMITS / 2, COMMITS);
                 let window = *rng.pick(&[1, 1, 2, 3, 10]);
                 let one_lost_in = *rng.pick(&[2, 5, 20]);
-                let disk = replay(&history[end - window - 1..end], |_| {
-                    !rng.one_in(one_lost_in)
-                });
+                let disk = replay(&history[end - window - 1..end], |_| !rng.one_in(one_lost_in));
                 tally.add(&history[..end], &disk);
             }
         }

@@ -31,10 +31,7 @@ fn every_scrambled_file_gives_a_database_that_bbolt_can_check() {
     let mut salvages = 0;
     seeded(0x01ce_eead_0130, 3, |seed, rng| {
         let workloads = [Workload::Objects, Workload::RaftLog, Workload::Documents];
-        let options = Options {
-            no_freelist_sync: rng.one_in(2),
-            ..Options::default()
-        };
+        let options = Options { no_freelist_sync: rng.one_in(2), ..Options::default() };
         let history = record(workloads[(seed % 3) as usize], options, 50, rng);
         for _ in 0..scaled(50) {
             let directory = TempDir::new("scrambled");

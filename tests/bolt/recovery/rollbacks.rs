@@ -48,16 +48,8 @@ fn a_state_that_no_meta_page_names_is_found() {
     for txid in [meta.txid + 1, meta.txid + 2] {
         let root = meta.hwm + 2 * (txid - meta.txid);
         let slot = txid % 2;
-        let later = Meta {
-            root,
-            freelist: root + 1,
-            hwm: root + 2,
-            txid,
-            ..meta
-        };
-        db.change_page(slot, |page| {
-            page.copy_from_slice(&later.to_page(slot as u8))
-        });
+        let later = Meta { root, freelist: root + 1, hwm: root + 2, txid, ..meta };
+        db.change_page(slot, |page| page.copy_from_slice(&later.to_page(slot as u8)));
     }
     let message = format!("rolled back to the state of root page {}", meta.root);
     assert_output(&db.boltfs("repair db"), 1, &message);
@@ -92,19 +84,10 @@ fn the_freelist_of_the_last_meta_page_identifies_the_last_tree() {
         let whole = db.bytes();
         let state = db.state();
         for (slot, meta) in (0..).zip(state.metas().slots.into_iter().flatten()) {
-            let wrong = Meta {
-                root: state.meta().freelist,
-                ..meta
-            };
-            db.change_page(slot, |page| {
-                page.copy_from_slice(&wrong.to_page(slot as u8))
-            });
+            let wrong = Meta { root: state.meta().freelist, ..meta };
+            db.change_page(slot, |page| page.copy_from_slice(&wrong.to_page(slot as u8)));
         }
-        assert_output(
-            &db.boltfs(&format!("repair db --output {version}")),
-            1,
-            "rolled back",
-        );
+        assert_output(&db.boltfs(&format!("repair db --output {version}")), 1, "rolled back");
         fs::write(db.directory.join("db"), whole).unwrap();
         db.content("db").assert_same(&db.content(version), version);
     }
@@ -180,10 +163,7 @@ fn a_rollback_that_loses_more_than_the_damage_needs_force() {
 fn content_is_kept_and_called_unverified_after_a_lost_freelist() {
     let db = Database::new();
     db.commit(users());
-    db.commit(vec![
-        put("users", "100", "changed"),
-        put("users", "500", "new"),
-    ]);
+    db.commit(vec![put("users", "100", "changed"), put("users", "500", "new")]);
     let last = db.content("db");
     db.change_page(db.state().meta().freelist, |page| page.fill(0));
     assert_output(&db.boltfs("check db"), 1, "some may be stale or missing");
@@ -206,17 +186,9 @@ fn without_disk_space_for_the_original_a_repair_needs_force_as_root() {
          {BOLTFS} repair small/db --force || cp small/db forced"
     );
     fs::write(db.directory.join("script"), lines).unwrap();
-    let sudo = if crate::common::process::is_root() {
-        ""
-    } else {
-        "sudo -n"
-    };
+    let sudo = if crate::common::process::is_root() { "" } else { "sudo -n" };
     let line = format!("{sudo} unshare --mount bash -e -c '. ./script; chmod a+rw forced'");
-    assert_output(
-        &sh(db.directory.path(), &line),
-        0,
-        "the original is not kept",
-    );
+    assert_output(&sh(db.directory.path(), &line), 0, "the original is not kept");
     let refusal = fs::read_to_string(db.directory.join("refusal")).unwrap();
     let needed = format!("needs {} KiB", damaged.len() / 1024);
     assert!(refusal.contains(&needed), "{refusal}");

@@ -111,34 +111,20 @@ fn random_script(rng: &mut Rng) -> Vec<Vec<Edit>> {
     let mut paths = Vec::new();
     let mut first = Vec::new();
     for number in 0..*rng.pick(&[1, 2, 5]) {
-        paths.push((
-            vec![format!("bucket{number}").into_bytes()],
-            *rng.pick(&[3, 40, 400]),
-        ));
+        paths.push((vec![format!("bucket{number}").into_bytes()], *rng.pick(&[3, 40, 400])));
     }
     let mut next_bucket = 0;
     while let Some((path, keys)) = paths.get(next_bucket).cloned() {
         first.push(Edit::CreateBucket { path: path.clone() });
         if rng.one_in(2) {
             let seq = rng.next();
-            first.push(Edit::SetSequence {
-                path: path.clone(),
-                seq,
-            });
+            first.push(Edit::SetSequence { path: path.clone(), seq });
         }
         for number in 0..keys {
-            let len = if rng.one_in(60) {
-                3000
-            } else {
-                *rng.pick(&[0, 5, 30, 100])
-            };
+            let len = if rng.one_in(60) { 3000 } else { *rng.pick(&[0, 5, 30, 100]) };
             let key = key(style, &path, number);
             let value = rng.bytes(len);
-            first.push(Edit::Put {
-                path: path.clone(),
-                key,
-                value,
-            });
+            first.push(Edit::Put { path: path.clone(), key, value });
         }
         if path.len() < 3 && rng.one_in(2) {
             for number in 0..rng.range(1, 3) {
@@ -168,9 +154,7 @@ fn random_script(rng: &mut Rng) -> Vec<Vec<Edit>> {
 
 /// Corrupts the page at the offset `start`, and returns a description of the change.
 fn corrupt(file: &mut [u8], start: usize, page_size: usize, rng: &mut Rng) -> &'static str {
-    let others: Vec<_> = (2..file.len() / page_size)
-        .filter(|n| n * page_size != start)
-        .collect();
+    let others: Vec<_> = (2..file.len() / page_size).filter(|n| n * page_size != start).collect();
     let other = rng.pick(&others) * page_size;
     let (bytes, how) = match rng.below(3) {
         0 => (vec![0; page_size], "zeroed"),
@@ -221,11 +205,7 @@ fn key_range(snapshot: &Snapshot, page: Page<'_>) -> RangeInclusive<Vec<u8>> {
 /// Returns the length of the prefix that all keys below the page `pgid` share.
 fn common_prefix_len(snapshot: &Snapshot, pgid: u64) -> usize {
     let keys = key_range(snapshot, snapshot.page(pgid).unwrap());
-    keys.start()
-        .iter()
-        .zip(keys.end())
-        .take_while(|(first, last)| first == last)
-        .count()
+    keys.start().iter().zip(keys.end()).take_while(|(first, last)| first == last).count()
 }
 
 /// Returns true if the keys of each child of the branch `pgid` have a prefix of their own. Without
@@ -240,14 +220,9 @@ fn looks_like_buckets(snapshot: &Snapshot, pgid: u64) -> bool {
 /// Returns true if any transaction of `script` has stored `content` at `path`.
 fn was_ever_stored(script: &[Vec<Edit>], path: &[Vec<u8>], content: &Content) -> bool {
     script.iter().flatten().any(|edit| match (edit, content) {
-        (
-            Edit::Put {
-                path: at,
-                key,
-                value,
-            },
-            Content::Value(content),
-        ) => path.split_last() == Some((key, at)) && value == content,
+        (Edit::Put { path: at, key, value }, Content::Value(content)) => {
+            path.split_last() == Some((key, at)) && value == content
+        }
         (Edit::SetSequence { path: at, seq }, Content::Bucket(number)) => {
             at == path && seq == number
         }
@@ -289,10 +264,7 @@ fn assert_salvaged(
         assert!(is_known, "invented: {}", crate::common::read::show(path));
     }
     let in_place_pairs = key_value_pairs(&in_place);
-    for (path, content) in now
-        .iter()
-        .filter(|(path, _)| !lost.contains(&layout.page_of[*path]))
-    {
+    for (path, content) in now.iter().filter(|(path, _)| !lost.contains(&layout.page_of[*path])) {
         if salvaged.get(path) == Some(content) {
             continue;
         }
@@ -325,10 +297,7 @@ fn one_lost_page_loses_only_its_own_keys() {
         let sound = std::fs::read(&path).unwrap();
         std::fs::remove_file(&path).unwrap();
         let state = |slot| {
-            let options = OpenOptions {
-                meta: slot,
-                allow_truncated: false,
-            };
+            let options = OpenOptions { meta: slot, allow_truncated: false };
             Snapshot::open(Map::from(sound.clone()), options).unwrap()
         };
         let current = state(None);

@@ -15,13 +15,7 @@ use crate::common::{Fixture, TempDir};
 // Proves R5.
 #[test]
 fn without_meta_pages_the_root_is_found_or_chosen() {
-    for name in [
-        "three-levels.db",
-        "many-buckets.db",
-        "ps-512.db",
-        "ps-16384.db",
-        "json.db",
-    ] {
+    for name in ["three-levels.db", "many-buckets.db", "ps-512.db", "ps-16384.db", "json.db"] {
         let (directory, path) = Fixture::named(name).copy();
         let current = open(&path).unwrap();
         let whole = read(&current).tree;
@@ -38,16 +32,10 @@ fn without_meta_pages_the_root_is_found_or_chosen() {
         let tree = elements(&salvaged.in_place);
         let orphans = elements(&salvaged.orphans);
         let everything = tree.iter().chain(&orphans);
-        let saved: Vec<_> = everything
-            .map(|(path, content)| (path.last(), content))
-            .collect();
+        let saved: Vec<_> = everything.map(|(path, content)| (path.last(), content)).collect();
         for (path, content) in &elements(&whole) {
             let is_key = matches!(content, Content::Value(_));
-            assert!(
-                !is_key || saved.contains(&(path.last(), content)),
-                "{name}: {}",
-                show(path)
-            );
+            assert!(!is_key || saved.contains(&(path.last(), content)), "{name}: {}", show(path));
         }
 
         let chosen = directory.join("chosen");
@@ -68,10 +56,7 @@ fn an_earlier_root_page_takes_the_place_of_a_lost_one() {
     let before = read_all(&path);
     let mut bytes = fs::read(&path).unwrap();
     for slot in [0, 1] {
-        let options = OpenOptions {
-            meta: Some(slot),
-            allow_truncated: false,
-        };
+        let options = OpenOptions { meta: Some(slot), allow_truncated: false };
         let map = Map::of(&File::open(&path).unwrap()).unwrap();
         let root = Snapshot::open(map, options).unwrap().meta().root as usize;
         bytes[4096 * root..][..4096].fill(0);
@@ -114,10 +99,7 @@ fn the_older_state_can_be_salvaged() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
     for slot in [0, 1] {
         let map = Map::of(&File::open(&path).unwrap()).unwrap();
-        let options = OpenOptions {
-            meta: Some(slot),
-            allow_truncated: false,
-        };
+        let options = OpenOptions { meta: Some(slot), allow_truncated: false };
         let content = read(&Snapshot::open(map, options).unwrap()).tree;
         let out = directory.join(&slot.to_string());
         salvage(&[&path, &out, &"--meta", &slot.to_string()]).expect_success();

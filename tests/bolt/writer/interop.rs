@@ -52,9 +52,7 @@ fn our_writer_and_bbolt_commit_in_turn() {
             } else {
                 let mut staged = Staged::new(&db.tree, vec![]);
                 staged.mutate(rng, page_size);
-                staged
-                    .nodes
-                    .retain(|_, item| matches!(item, Item::Bucket(_)));
+                staged.nodes.retain(|_, item| matches!(item, Item::Bucket(_)));
                 let target = staged.tree();
                 let script = [before.edits_to(&target)];
                 oracle
@@ -64,9 +62,7 @@ fn our_writer_and_bbolt_commit_in_turn() {
                 db.disk = MemDisk::new(fs::read(&file).unwrap());
                 assert_content(&db.disk.snapshot(), &db.tree, Leaks::Forbidden);
             }
-            let found = oracle
-                .dump(&file)
-                .unwrap_or_else(|e| panic!("{}: {e}", file.display()));
+            let found = oracle.dump(&file).unwrap_or_else(|e| panic!("{}: {e}", file.display()));
             db.tree.assert_same(&found, "bbolt's dump");
         }
         fs::remove_file(&file).unwrap();

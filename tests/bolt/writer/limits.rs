@@ -79,14 +79,8 @@ fn try_commit(
 ) -> Result<Committed, CommitError> {
     let base = disk.snapshot();
     let (report, _) = findings(&base);
-    let options = CommitOptions {
-        free: report.free.as_ref(),
-        ..CommitOptions::default()
-    };
-    let changes = Changes {
-        edits: borrow_edits(&base, &list),
-        moved,
-    };
+    let options = CommitOptions { free: report.free.as_ref(), ..CommitOptions::default() };
+    let changes = Changes { edits: borrow_edits(&base, &list), moved };
     disk.reset();
     commit(disk, &base, None, changes, &options)
 }
@@ -124,10 +118,7 @@ fn a_bucket_is_inline_up_to_a_quarter_of_a_page() {
             let disk = empty_disk(page_size);
             // One bucket is created at this size, and another one grows to it.
             let value = value_for_element_size(limit - 16, b"key");
-            commit_all(
-                &disk,
-                vec![new_bucket("b", vec![put("key", value.clone())])],
-            );
+            commit_all(&disk, vec![new_bucket("b", vec![put("key", value.clone())])]);
             commit_all(&disk, vec![new_bucket("grown", vec![put("key", "")])]);
             commit_all(&disk, vec![edit_bucket("grown", vec![put("key", value)])]);
             let now = disk.snapshot();
@@ -153,10 +144,7 @@ fn a_bucket_is_inline_only_without_sub_buckets() {
         now.bucket_ref(&element).unwrap().is_inline()
     };
     assert!(is_inline());
-    commit_all(
-        &disk,
-        vec![edit_bucket("b", vec![new_bucket("sub", vec![])])],
-    );
+    commit_all(&disk, vec![edit_bucket("b", vec![new_bucket("sub", vec![])])]);
     assert!(!is_inline());
     commit_all(&disk, vec![edit_bucket("b", vec![delete("sub")])]);
     assert!(is_inline());
@@ -169,10 +157,7 @@ fn a_page_is_filled_to_the_last_byte() {
             let disk = empty_disk(page_size);
             let first = value_for_element_size(page_size / 2 - 16, b"a");
             let second = value_for_element_size((page_size as isize / 2 + excess) as usize, b"b");
-            commit_all(
-                &disk,
-                vec![new_bucket("x", vec![put("a", first), put("b", second)])],
-            );
+            commit_all(&disk, vec![new_bucket("x", vec![put("a", first), put("b", second)])]);
             let (report, _) = findings(&disk.snapshot());
             // One leaf is the root bucket's.
             assert_eq!(
@@ -203,19 +188,8 @@ fn values_of_every_size() {
     let disk = empty_disk(page);
     for (round, size) in sizes.iter().cycle().take(2 * sizes.len()).enumerate() {
         let key = format!("{:03}", (round * 7) % sizes.len());
-        let source = if round == 0 {
-            Origin::New
-        } else {
-            Origin::Existing
-        };
-        commit_all(
-            &disk,
-            vec![bucket(
-                "b",
-                source,
-                vec![put(key, vec![round as u8; *size])],
-            )],
-        );
+        let source = if round == 0 { Origin::New } else { Origin::Existing };
+        commit_all(&disk, vec![bucket("b", source, vec![put(key, vec![round as u8; *size])])]);
     }
     assert_eq!(verified_content(&disk).count(), (sizes.len(), 1));
 }
@@ -231,10 +205,7 @@ fn a_large_value_is_not_copied_for_its_neighbours() {
     }
     commit_all(&disk, vec![new_bucket("b", list)]);
     for n in [0, 2, 3, 4, 39] {
-        let done = commit_all(
-            &disk,
-            vec![edit_bucket("b", vec![put(format!("{n:03}"), "new")])],
-        );
+        let done = commit_all(&disk, vec![edit_bucket("b", vec![put(format!("{n:03}"), "new")])]);
         assert!(done.stats.pages_written < 8, "{n}: {:?}", done.stats);
         // The large value is not copied to merge an underfull leaf either.
         let deletions = vec![delete(format!("{n:03}").into_bytes())];
@@ -243,9 +214,7 @@ fn a_large_value_is_not_copied_for_its_neighbours() {
     }
     // Two to five adjacent large values.
     for count in 2..6 {
-        let list = (0..count)
-            .map(|n| put(format!("000{n}"), vec![b'w'; 30 * page]))
-            .collect();
+        let list = (0..count).map(|n| put(format!("000{n}"), vec![b'w'; 30 * page])).collect();
         commit_all(&disk, vec![edit_bucket("b", list)]);
     }
 }
@@ -255,16 +224,9 @@ fn keys_of_every_length() {
     let disk = empty_disk(512);
     let lengths = [1, 2, 400, 511, 512, 5000, 32767, 32768];
     for n in 0..6u8 {
-        let mut list: Vec<_> = lengths
-            .iter()
-            .map(|&len| put(vec![b'a' + n; len], [n]))
-            .collect();
+        let mut list: Vec<_> = lengths.iter().map(|&len| put(vec![b'a' + n; len], [n])).collect();
         list.sort_by(|a, b| a.0.cmp(&b.0));
-        let source = if n == 0 {
-            Origin::New
-        } else {
-            Origin::Existing
-        };
+        let source = if n == 0 { Origin::New } else { Origin::Existing };
         commit_all(&disk, vec![bucket("b", source, list)]);
     }
     assert_eq!(verified_content(&disk).count(), (6 * lengths.len(), 1));
@@ -296,14 +258,8 @@ fn a_bucket_name_can_exceed_the_key_limit() {
     let name = vec![b'n'; 100_000];
     let name = || name.clone();
     commit_all(&disk, vec![new_bucket(name(), vec![put("k", "v")])]);
-    commit_all(
-        &disk,
-        vec![edit_bucket(name(), vec![put("l", vec![1; 900])])],
-    );
-    commit_all(
-        &disk,
-        vec![new_bucket("a", vec![]), edit_bucket(name(), vec![])],
-    );
+    commit_all(&disk, vec![edit_bucket(name(), vec![put("l", vec![1; 900])])]);
+    commit_all(&disk, vec![new_bucket("a", vec![]), edit_bucket(name(), vec![])]);
     assert_eq!(verified_content(&disk).count(), (2, 2));
     commit_all(&disk, vec![delete(name())]);
     assert_eq!(verified_content(&disk).count(), (0, 1));
@@ -313,9 +269,7 @@ fn a_bucket_name_can_exceed_the_key_limit() {
 #[ignore = "slow: scripts/test --all"]
 fn a_small_change_writes_few_pages() {
     let disk = empty_disk(512);
-    let list = (0..20_000)
-        .map(|n| put(format!("{n:06}"), format!("value {n}")))
-        .collect();
+    let list = (0..20_000).map(|n| put(format!("{n:06}"), format!("value {n}"))).collect();
     let small = (0..1000).map(|n| new_bucket(format!("small {n:04}"), vec![put("k", "v")]));
     let mut all = vec![new_bucket("large", list)];
     all.extend(small);
@@ -324,10 +278,7 @@ fn a_small_change_writes_few_pages() {
     let commit_stats = |list| commit_all(&disk, list).stats;
     let stats = commit_stats(vec![edit_bucket("large", vec![put("010000", "new")])]);
     assert!(stats.pages_written <= 2 * height + 2, "{stats:?}");
-    assert_eq!(
-        (stats.keys_changed, stats.keys_added, stats.keys_deleted),
-        (1, 0, 0)
-    );
+    assert_eq!((stats.keys_changed, stats.keys_added, stats.keys_deleted), (1, 0, 0));
     let stats = commit_stats(vec![edit_bucket("small 0500", vec![put("k", "w")])]);
     assert!(stats.pages_written <= height + 2, "{stats:?}");
     // The sequence is in the bucket's element, not in its tree.
@@ -339,10 +290,7 @@ fn a_small_change_writes_few_pages() {
     let stats = commit_stats(vec![delete("large")]);
     assert_eq!((stats.keys_deleted, stats.buckets_deleted), (20_000, 1));
     let freelist_pages = stats.pages_freed * 8 / 512;
-    assert!(
-        stats.pages_written <= height + freelist_pages + 3,
-        "{stats:?}"
-    );
+    assert!(stats.pages_written <= height + freelist_pages + 3, "{stats:?}");
 }
 
 /// Returns edits of `depth` nested buckets, with one key in the innermost. The edits are produced
@@ -351,11 +299,7 @@ fn nested_edits<'a>(depth: usize, origin: Origin) -> Edits<'a> {
     Box::new(std::iter::once_with(move || {
         let key = Cow::Borrowed(&b"b"[..]);
         let is_new = matches!(origin, Origin::New);
-        let source = if is_new {
-            Source::New
-        } else {
-            Source::Existing
-        };
+        let source = if is_new { Source::New } else { Source::Existing };
         let edit = match depth {
             0 => Edit::Put(Cow::Borrowed(if is_new { b"v" } else { b"w" })),
             _ => Edit::Bucket(BucketEdit {
@@ -376,10 +320,7 @@ fn twenty_thousand_nested_buckets() {
     let commit_nested = |origin| {
         let base = disk.snapshot();
         let options = CommitOptions::default();
-        let changes = Changes {
-            edits: nested_edits(DEPTH, origin),
-            moved: HashSet::new(),
-        };
+        let changes = Changes { edits: nested_edits(DEPTH, origin), moved: HashSet::new() };
         let done = commit(&disk, &base, None, changes, &options).unwrap();
         let (_, found) = findings(&disk.snapshot());
         assert!(found.is_empty(), "{:?}", &found[..found.len().min(5)]);
@@ -390,9 +331,7 @@ fn twenty_thousand_nested_buckets() {
     let now = disk.snapshot();
     let mut innermost = now.root();
     for _ in 0..DEPTH {
-        innermost = innermost
-            .sub_bucket(&innermost.get(b"b").unwrap().unwrap())
-            .unwrap();
+        innermost = innermost.sub_bucket(&innermost.get(b"b").unwrap().unwrap()).unwrap();
     }
     assert_eq!(innermost.get(b"b").unwrap().unwrap().value, b"w");
     let done = commit_all(&disk, vec![delete("b")]).stats;
@@ -415,9 +354,7 @@ fn twenty_thousand_sibling_buckets() {
     assert_eq!((stats.buckets_added, stats.keys_added), (20_000, 20_000));
     let stats = commit_all(&disk, edit_every_nth(Origin::Existing, 3)).stats;
     assert_eq!(stats.keys_changed, 20_000_u64.div_ceil(3));
-    let deletions = (0..20_000)
-        .filter(|n| n % 50 != 0)
-        .map(|n| delete(name(n).into_bytes()));
+    let deletions = (0..20_000).filter(|n| n % 50 != 0).map(|n| delete(name(n).into_bytes()));
     let stats = commit_all(&disk, deletions.collect()).stats;
     assert_eq!(stats.buckets_deleted, 20_000 - 400);
 }
@@ -425,35 +362,20 @@ fn twenty_thousand_sibling_buckets() {
 #[test]
 fn the_content_of_a_moved_bucket_is_not_copied() {
     let disk = empty_disk(1024);
-    let list = (0..3000)
-        .map(|n| put(format!("{n:05}"), vec![b'v'; 100]))
-        .collect();
+    let list = (0..3000).map(|n| put(format!("{n:05}"), vec![b'v'; 100])).collect();
     let inner = vec![new_bucket("deep", list), put("k", "v")];
     commit_all(&disk, vec![new_bucket("a", inner)]);
     let base = disk.snapshot();
     let a = base.root().get(b"a").unwrap().unwrap();
-    let deep = base
-        .root()
-        .sub_bucket(&a)
-        .unwrap()
-        .get(b"deep")
-        .unwrap()
-        .unwrap();
+    let deep = base.root().sub_bucket(&a).unwrap().get(b"deep").unwrap().unwrap();
     // Move the bucket out of its deleted parent, and change one of its keys.
-    let list = vec![
-        delete("a"),
-        bucket("b", Origin::Moved(deep.offset), vec![put("01000", "new")]),
-    ];
+    let list =
+        vec![delete("a"), bucket("b", Origin::Moved(deep.offset), vec![put("01000", "new")])];
     let done = try_commit(&disk, list, HashSet::from([deep.offset])).unwrap();
     let stats = done.stats;
     assert!(stats.pages_written < 12, "{stats:?}");
     assert_eq!(
-        (
-            stats.buckets_moved,
-            stats.buckets_deleted,
-            stats.keys_deleted,
-            stats.keys_changed
-        ),
+        (stats.buckets_moved, stats.buckets_deleted, stats.keys_deleted, stats.keys_changed),
         (1, 1, 1, 1)
     );
     let tree = verified_content(&disk);

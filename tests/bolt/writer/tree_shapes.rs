@@ -30,10 +30,7 @@ fn build_tree(build: &mut Build, rng: &mut Rng, elements: &[Element]) -> u64 {
                 take += 1;
             }
             let (children, tail) = rest.split_at(take);
-            let entries: Vec<_> = children
-                .iter()
-                .map(|(key, pgid)| (&key[..], *pgid))
-                .collect();
+            let entries: Vec<_> = children.iter().map(|(key, pgid)| (&key[..], *pgid)).collect();
             above.push((children[0].0.clone(), build.branch(&entries)));
             rest = tail;
         }
@@ -78,9 +75,7 @@ fn any_sound_tree_can_be_edited() {
         let base = MemDisk::new(file.clone()).snapshot();
         assert_content(&base, &tree, Leaks::Forbidden);
         let free = findings(&base).0.free;
-        let Node::Bucket(bucket) = &tree.nodes[&b"b"[..]] else {
-            unreachable!()
-        };
+        let Node::Bucket(bucket) = &tree.nodes[&b"b"[..]] else { unreachable!() };
         let keys: Vec<_> = bucket.nodes.keys().cloned().collect();
         for _ in 0..20 {
             let disk = MemDisk::new(file.clone());
@@ -95,9 +90,7 @@ fn any_sound_tree_can_be_edited() {
                         0 => {}
                         1 => {
                             let size = rng.below(600);
-                            bucket
-                                .nodes
-                                .insert(key.clone(), Item::Value(rng.bytes(size)));
+                            bucket.nodes.insert(key.clone(), Item::Value(rng.bytes(size)));
                         }
                         _ => {
                             bucket.nodes.remove(key);
@@ -108,9 +101,7 @@ fn any_sound_tree_can_be_edited() {
             for _ in 0..rng.below(4) {
                 let mut key = rng.pick(&keys).clone();
                 key.push(b'+');
-                bucket
-                    .nodes
-                    .insert(key, Item::Value(vec![b'v'; rng.below(30)]));
+                bucket.nodes.insert(key, Item::Value(vec![b'v'; rng.below(30)]));
             }
             let options = CommitOptions {
                 free: free.as_ref().filter(|_| !rng.one_in(4)),

@@ -96,8 +96,7 @@ fn both_json_listings_have_the_sequence_and_can_be_loaded() {
     let dump = case.sh_ok(lines).text();
     assert!(dump.contains(r#"{"path":"c/deep","bucket":true,"sequence":18446744073709551615}"#));
     assert!(dump.contains(r#"{"path":"b/json","json":{"id":9223940723929199765,"name":"x"}}"#));
-    case.content()
-        .assert_same(&read_content(&case, "new"), "ls");
+    case.content().assert_same(&read_content(&case, "new"), "ls");
 }
 
 // Proves U14.

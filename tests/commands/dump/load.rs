@@ -20,10 +20,7 @@ const FIXTURE: &str = r#"{"path": "users/bob", "text": "away\n"}
 fn line_endings_and_blank_lines_do_not_affect_a_load() {
     let users = bucket([
         ("a/b", value("plain")),
-        (
-            "alice",
-            value(r#"{"id":18446744073709551617,"tags":["a b",1.50]}"#),
-        ),
+        ("alice", value(r#"{"id":18446744073709551617,"tags":["a b",1.50]}"#)),
         ("bob", value("away\n")),
         ("n", value("7")),
     ]);
@@ -56,8 +53,7 @@ fn the_order_of_the_lines_does_not_matter() {
         }
         let name = seed.to_string();
         load(&case, &[&name], lines.join("\n")).expect_success();
-        case.content()
-            .assert_same(&read_content(&case, &name), &name);
+        case.content().assert_same(&read_content(&case, &name), &name);
     });
 }
 
@@ -124,18 +120,12 @@ fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
 // Proves U49.
 #[test]
 fn ids_above_the_sequence_are_reported_and_the_advice_fixes_them() {
-    for keys in [
-        ["0x0000000000000002", "0x0000000000000009"],
-        ["0x02000000", "0x09000000"],
-        ["2", "9"],
-    ] {
+    for keys in
+        [["0x0000000000000002", "0x0000000000000009"], ["0x02000000", "0x09000000"], ["2", "9"]]
+    {
         let records = keys.map(|key| format!("{{\"path\":\"u/{key}\",\"json\":{{}}}}\n"));
-        let with_sequence = |sequence| {
-            format!(
-                r#"{}{{"path":"u","sequence":{sequence}}}"#,
-                records.concat()
-            )
-        };
+        let with_sequence =
+            |sequence| format!(r#"{}{{"path":"u","sequence":{sequence}}}"#, records.concat());
         let case = Case::new();
         let first = format!(r#"{}{{"path":"u","sequence":2}}"#, records[0]);
         load(&case, &["--strict", "existing"], first).expect_success();

@@ -75,10 +75,7 @@ fn a_contradiction_is_found_between_distant_lines_and_with_the_database() {
     for (last, words) in [
         (r#"{"path":"x/k","text":""}"#, "x/k is on line 1 already"),
         (r#"{"path":"x/k/l/m","text":""}"#, "but a key on line 1"),
-        (
-            r#"{"path":"c/deep","text":""}"#,
-            "c/deep is a bucket in the",
-        ),
+        (r#"{"path":"c/deep","text":""}"#, "c/deep is a bucket in the"),
         (r#"{"path":"b/text/k","text":""}"#, "b/text is a key in the"),
     ] {
         let lines = [GOOD, between, last.as_bytes()].concat();

@@ -19,22 +19,10 @@ struct Save {
 fn a_file_saved_during_an_apply_is_seen_by_the_next_one() {
     for save in [
         // A shell empties the file before it writes to it.
-        Save {
-            before: "ours",
-            meanwhile: "",
-            after: "ours",
-        },
+        Save { before: "ours", meanwhile: "", after: "ours" },
         // An edit is reverted.
-        Save {
-            before: "ours",
-            meanwhile: "some text",
-            after: "some text",
-        },
-        Save {
-            before: "some text",
-            meanwhile: "ours",
-            after: "some text",
-        },
+        Save { before: "ours", meanwhile: "some text", after: "some text" },
+        Save { before: "some text", meanwhile: "ours", after: "some text" },
     ] {
         let mut opened = 0;
         while save_at_open(opened + 1, &save) {
@@ -61,10 +49,6 @@ fn save_at_open(number: u32, save: &Save) -> bool {
     fs::write(&file, save.after).unwrap();
     let second = case.boltfs(&["apply", "out"]).expect_success();
     let value = case.value("b", "text");
-    assert_eq!(
-        value.as_deref(),
-        Some(save.after),
-        "{number}: {stderr}{second}"
-    );
+    assert_eq!(value.as_deref(), Some(save.after), "{number}: {stderr}{second}");
     is_opened
 }

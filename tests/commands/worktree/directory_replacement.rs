@@ -47,12 +47,7 @@ const REPLACEMENTS: [Replacement; 4] = [
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_bucket_that_replaces_another_one_is_moved() {
-    for Replacement {
-        edits,
-        status,
-        keys,
-    } in REPLACEMENTS
-    {
+    for Replacement { edits, status, keys } in REPLACEMENTS {
         let case = Case::rich();
         let output = case.sh(&format!(
             "{BUCKETS}

@@ -17,11 +17,7 @@ fn syncs_and_renames(case: &Case, args: &str) -> Vec<String> {
             _ => ("rename", arguments.rsplit('"').nth(1)?),
         };
         let is_parent = path.ends_with(case.dir().to_str()?);
-        let name = if is_parent {
-            "."
-        } else {
-            path.rsplit('/').next()?
-        };
+        let name = if is_parent { "." } else { path.rsplit('/').next()? };
         Some(format!("{word} {name}"))
     };
     let trace = fs::read_to_string(case.join("trace")).unwrap();
@@ -40,10 +36,7 @@ fn each_step_is_on_disk_before_the_next_one() {
     case.sh_ok("printf new >out/b/text");
     let apply = syncs_and_renames(&case, "apply out").join(", ");
     let replace = |name: &str| format!("sync {name}.new, rename {name}, sync .boltfs");
-    let expected = format!(
-        "syncfs, sync base, {}, sync db, {}",
-        replace("buckets"),
-        replace("origin")
-    );
+    let expected =
+        format!("syncfs, sync base, {}, sync db, {}", replace("buckets"), replace("origin"));
     assert_eq!(apply, expected);
 }

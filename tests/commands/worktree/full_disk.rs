@@ -43,10 +43,7 @@ fn a_commit_is_reported_even_if_the_directory_is_full_as_root() {
     );
     let stderr = case.boltfs(&["apply", "full/out"]).expect_success().stderr;
     assert!(stderr.contains("committed transaction 3"), "{stderr}");
-    assert!(
-        stderr.contains("the changes are committed, but "),
-        "{stderr}"
-    );
+    assert!(stderr.contains("the changes are committed, but "), "{stderr}");
     assert!(!stderr.contains("NOT COMMITTED"), "{stderr}");
     assert!(!stderr.contains("Nothing was changed"), "{stderr}");
     assert_eq!(case.value("b", "text").as_deref(), Some("two"));

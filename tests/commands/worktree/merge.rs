@@ -26,14 +26,11 @@ fn a_new_key_in_a_deleted_bucket_is_a_conflict() {
 // Proves U37.
 #[test]
 fn a_bucket_moved_on_both_sides_is_a_conflict() {
-    for (theirs, left) in [
-        ("boltfs mv db c/deep x3", "x3/\nx3/k\n"),
-        ("boltfs rm -r db c/deep", ""),
-    ] {
+    for (theirs, left) in
+        [("boltfs mv db c/deep x3", "x3/\nx3/k\n"), ("boltfs rm -r db c/deep", "")]
+    {
         let case = Case::rich();
-        case.sh_ok(&format!(
-            "boltfs export db out; mv out/c/deep out/x2; {theirs}"
-        ));
+        case.sh_ok(&format!("boltfs export db out; mv out/c/deep out/x2; {theirs}"));
         assert_refused(&case, "apply --merge out", "back to out/c/deep/");
         let output = case.sh("mv out/x2/ out/c/deep/
              boltfs apply --merge out

@@ -10,10 +10,7 @@ fn a_partial_export_leaves_other_buckets_untouched() {
     let exported = case.sh("boltfs export db out c/deep d
          cd out
          find . -not -path './.boltfs*' | sort | xargs");
-    assert_eq!(
-        exported.expect_success().text(),
-        ". ./c ./c/deep ./c/deep/k ./d\n"
-    );
+    assert_eq!(exported.expect_success().text(), ". ./c ./c/deep ./c/deep/k ./d\n");
 
     case.sh_ok(
         "echo x > out/c/deep/k

@@ -35,9 +35,7 @@ fn a_refused_apply_changes_no_file_of_the_export() {
         ("", "echo n | not script -qec 'boltfs apply out' /dev/null"),
     ] {
         let case = export_with_broken_json(options);
-        case.sh_ok(&format!(
-            "{refused_apply}\ndiff -r before out/.boltfs\n{MERGE}"
-        ));
+        case.sh_ok(&format!("{refused_apply}\ndiff -r before out/.boltfs\n{MERGE}"));
         assert_eq!(case.value("b", "text").as_deref(), Some("ours"));
     }
 }

@@ -12,24 +12,14 @@ fn case_with_sequences() -> Case {
         let bucket = |seq: u64, inside: Option<(&str, Tree)>| {
             let key = (b"n".to_vec(), Node::Value(seq.to_string().into_bytes()));
             let inside = inside.map(|(name, tree)| (name.into(), Node::Bucket(tree)));
-            Tree {
-                seq,
-                nodes: [key].into_iter().chain(inside).collect(),
-            }
+            Tree { seq, nodes: [key].into_iter().chain(inside).collect() }
         };
         let x = bucket(2, Some(("y", bucket(3, None))));
-        let nodes = [
-            ("a", bucket(1, Some(("x", x)))),
-            ("b", bucket(4, Some(("x", bucket(5, None))))),
-        ];
+        let nodes =
+            [("a", bucket(1, Some(("x", x)))), ("b", bucket(4, Some(("x", bucket(5, None)))))];
         let nodes = nodes.map(|(name, tree)| (name.into(), Node::Bucket(tree)));
-        let tree = Tree {
-            seq: 0,
-            nodes: nodes.into(),
-        };
-        Oracle::shared()
-            .create(db, &tree, Options::default())
-            .unwrap();
+        let tree = Tree { seq: 0, nodes: nodes.into() };
+        Oracle::shared().create(db, &tree, Options::default()).unwrap();
     })
 }
 
@@ -55,35 +45,17 @@ fn sequences(case: &Case) -> String {
 #[test]
 fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
     for (edits, expected) in [
-        (
-            "mv a old; mkdir a; mv old/x a/x",
-            "a=0 a/x=2 a/x/y=3 b=4 b/x=5 old=1",
-        ),
-        (
-            "mv a t; mv b a; mv t b; mv a/x t; mv b/x a/x; mv t b/x",
-            "a=4 a/x=2 a/x/y=3 b=1 b/x=5",
-        ),
-        (
-            "mv a/x/y t; mv a/x t/x; mv t a/x",
-            "a=1 a/x=3 a/x/x=2 b=4 b/x=5",
-        ),
+        ("mv a old; mkdir a; mv old/x a/x", "a=0 a/x=2 a/x/y=3 b=4 b/x=5 old=1"),
+        ("mv a t; mv b a; mv t b; mv a/x t; mv b/x a/x; mv t b/x", "a=4 a/x=2 a/x/y=3 b=1 b/x=5"),
+        ("mv a/x/y t; mv a/x t/x; mv t a/x", "a=1 a/x=3 a/x/x=2 b=4 b/x=5"),
         ("mv b/x t; rm -r b; mv t b", "a=1 a/x=2 a/x/y=3 b=5"),
-        (
-            "cp -a a c; rm -r a; mv c/x/y c/y",
-            "b=4 b/x=5 c=1 c/x=2 c/y=3",
-        ),
+        ("cp -a a c; rm -r a; mv c/x/y c/y", "b=4 b/x=5 c=1 c/x=2 c/y=3"),
         (
             "cd ..; cp -a out copy; rm -r out; mv copy out; mv out/a/x out/x",
             "a=1 b=4 b/x=5 x=2 x/y=3",
         ),
-        (
-            "mv a/x ../x; boltfs apply .; mv ../x b/z",
-            "a=1 b=4 b/x=5 b/z=2 b/z/y=3",
-        ),
-        (
-            "rm -r a/x; setfattr -n user.bbolt.sequence -v 7 b/x; rm b/x/n",
-            "a=1 b=4 b/x=7",
-        ),
+        ("mv a/x ../x; boltfs apply .; mv ../x b/z", "a=1 b=4 b/x=5 b/z=2 b/z/y=3"),
+        ("rm -r a/x; setfattr -n user.bbolt.sequence -v 7 b/x; rm b/x/n", "a=1 b=4 b/x=7"),
     ] {
         let case = case_with_sequences();
         let output = case.sh(&format!(
@@ -104,13 +76,8 @@ fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
 fn a_sequence_changed_on_both_sides_is_a_conflict() {
     let case = case_with_sequences();
     let set_sequence = |number: u64| {
-        let edit = crate::common::Edit::SetSequence {
-            path: vec![b"b".to_vec()],
-            seq: number,
-        };
-        Oracle::shared()
-            .edit(&case.db(), &[vec![edit]], Options::default())
-            .unwrap();
+        let edit = crate::common::Edit::SetSequence { path: vec![b"b".to_vec()], seq: number };
+        Oracle::shared().edit(&case.db(), &[vec![edit]], Options::default()).unwrap();
     };
     case.sh_ok("boltfs export db out; rm out/b/n");
     set_sequence(40);

@@ -30,14 +30,8 @@ const REFUSED: [&str; 7] = [
 ];
 
 /// The `app` labels of the pods that the controllers create in each namespace.
-const WORKLOADS: [&str; 6] = [
-    "daemonset",
-    "deployment",
-    "job",
-    "replicaset",
-    "replicationcontroller",
-    "statefulset",
-];
+const WORKLOADS: [&str; 6] =
+    ["daemonset", "deployment", "job", "replicaset", "replicationcontroller", "statefulset"];
 
 /// A running kube-controller-manager; killed on drop.
 struct ControllerManager {
@@ -53,10 +47,7 @@ impl ControllerManager {
         let file = File::create(&log).unwrap();
         let child = Command::new(program.with_file_name("kube-controller-manager"))
             .current_dir(directory)
-            .args([
-                "--kubeconfig=config",
-                "--service-account-private-key-file=key",
-            ])
+            .args(["--kubeconfig=config", "--service-account-private-key-file=key"])
             .args(["--leader-elect=false", "--secure-port=0"])
             .args(["--kube-api-qps=500", "--kube-api-burst=500"])
             .args((server.minor < 20).then_some("--port=0"))
@@ -113,22 +104,13 @@ fn controlled_objects(server: &ApiServer, namespace: &str) -> BTreeMap<String, V
 /// Returns true if the controllers have acted on every object.
 fn is_reconciled(objects: &BTreeMap<String, Value>) -> bool {
     let pods = objects.values().filter(|object| object["kind"] == "Pod");
-    let mut apps: Vec<_> = pods
-        .filter_map(|pod| pod["metadata"]["labels"]["app"].as_str())
-        .collect();
+    let mut apps: Vec<_> =
+        pods.filter_map(|pod| pod["metadata"]["labels"]["app"].as_str()).collect();
     apps.sort_unstable();
-    let without_generation = [
-        "Pod",
-        "Endpoints",
-        "Service",
-        "PersistentVolumeClaim",
-        "ResourceQuota",
-        "Secret",
-    ];
+    let without_generation =
+        ["Pod", "Endpoints", "Service", "PersistentVolumeClaim", "ResourceQuota", "Secret"];
     let is_observed = |object: &Value| {
-        without_generation
-            .iter()
-            .any(|kind| object["kind"] == *kind)
+        without_generation.iter().any(|kind| object["kind"] == *kind)
             || object["metadata"]["generation"] == object["status"]["observedGeneration"]
     };
     apps == WORKLOADS
@@ -143,24 +125,17 @@ fn await_endpoints(server: &ApiServer, controllers: &mut ControllerManager, name
     let is_web = |object: &Value| {
         object["kind"] == "Pod" && object["metadata"]["labels"]["app"] == "deployment"
     };
-    let pod = controlled_objects(server, namespace)
-        .into_values()
-        .find(is_web)
-        .unwrap();
+    let pod = controlled_objects(server, namespace).into_values().find(is_web).unwrap();
     let name = pod["metadata"]["name"].as_str().unwrap();
     let binding = json!({"apiVersion": "v1", "kind": "Binding", "metadata": {"name": name},
         "target": {"name": namespace}});
     let create = ["create", "-n", namespace, "--validate=false"];
-    server
-        .kubectl_with_manifests(&create, &binding.to_string())
-        .expect_success();
+    server.kubectl_with_manifests(&create, &binding.to_string()).expect_success();
     let path = format!("/api/v1/namespaces/{namespace}/pods/{name}/status");
     let mut pod = server.object(&path);
     pod["status"] = json!({"phase": "Running", "podIP": "10.244.0.2"});
     pod["metadata"]["resourceVersion"] = Value::Null;
-    server
-        .kubectl_with_manifests(&["replace", "--raw", &path], &pod.to_string())
-        .expect_success();
+    server.kubectl_with_manifests(&["replace", "--raw", &path], &pod.to_string()).expect_success();
     controllers.wait_until("each Service has its endpoint", || {
         let objects = controlled_objects(server, namespace);
         let services = objects.iter().filter_map(|(path, service)| {
@@ -177,9 +152,7 @@ fn await_endpoints(server: &ApiServer, controllers: &mut ControllerManager, name
 fn put_manifests(file: &Path, stream: &str) -> Output {
     let manifests = file.with_extension("yaml");
     fs::write(&manifests, stream).unwrap();
-    run(Command::new(BOLTFS)
-        .args(["etcd", "put"])
-        .args([file, &manifests]))
+    run(Command::new(BOLTFS).args(["etcd", "put"]).args([file, &manifests]))
 }
 
 /// Stores the manifests of `streams` that are not in [`REFUSED`], and returns them.
@@ -202,16 +175,9 @@ fn put_or_refuse(file: &Path, streams: &[String]) -> String {
 fn new_manifests(new: &str, minor: u32, resources: &[Resource]) -> Vec<String> {
     // The kind of this custom resource is also that of a built-in one.
     let custom = "{apiVersion: new.example/v1, kind: Job, metadata: {name: a, namespace: new}}";
-    let mut all: Vec<_> = new
-        .split("\n---\n")
-        .chain([custom])
-        .map(str::to_owned)
-        .collect();
+    let mut all: Vec<_> = new.split("\n---\n").chain([custom]).map(str::to_owned).collect();
     if minor >= 34 {
-        let kinds = adapt_to_server(
-            resources,
-            &KINDS.replace("namespace: shop", "namespace: new"),
-        );
+        let kinds = adapt_to_server(resources, &KINDS.replace("namespace: shop", "namespace: new"));
         all.extend(kinds.split("\n---\n").map(str::to_owned));
         // With the alpha feature StorageVersionAPI, which these servers have, kube-apiserver cannot
         // record the fixed address of a new Service while it starts.
@@ -229,9 +195,7 @@ fn ordinary_manifests_are_refused_or_work_with_the_controllers() {
     let server = start_new(&dir, "before");
     let resources = served_resources(&server);
     let manifests_for = |namespace, address| {
-        let manifests = MANIFESTS
-            .replace("NS", namespace)
-            .replace("ADDRESS", address);
+        let manifests = MANIFESTS.replace("NS", namespace).replace("ADDRESS", address);
         adapt_to_server(&resources, &manifests)
     };
     let old = manifests_for("old", "10.0.0.2");
@@ -243,14 +207,11 @@ fn ordinary_manifests_are_refused_or_work_with_the_controllers() {
     let reserved = first.join("\n---\n").replace("old", "reserved");
     let reserved = reserved.replace("10.0.0.2", "10.0.0.3");
     let stream = [&[&*reserved][..], &first, &rest].concat().join("\n---\n");
-    server
-        .kubectl_with_manifests(&["create"], &stream)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], &stream).expect_success();
     server.ask(&["delete", "service", "fixed", "-n", "reserved"]);
     let mut controllers = ControllerManager::start(&server, &dir.join("before"));
-    controllers.wait_until("the first run is done", || {
-        is_reconciled(&controlled_objects(&server, "old"))
-    });
+    controllers
+        .wait_until("the first run is done", || is_reconciled(&controlled_objects(&server, "old")));
     drop(controllers);
     let before = controlled_objects(&server, "old");
     let mut streams = vec![old];
@@ -262,17 +223,13 @@ fn ordinary_manifests_are_refused_or_work_with_the_controllers() {
     let server = ApiServer::start(start_restored(&dir, "restored", &file), &dir.join("after"));
     let mut controllers = ControllerManager::start(&server, &dir.join("after"));
     for namespace in ["old", "new"] {
-        controllers.wait_until(namespace, || {
-            is_reconciled(&controlled_objects(&server, namespace))
-        });
+        controllers
+            .wait_until(namespace, || is_reconciled(&controlled_objects(&server, namespace)));
     }
     // No pod was replaced, and no address or volume has changed.
     let after = controlled_objects(&server, "old");
     for (path, object) in &before {
-        assert_eq!(
-            after[path]["metadata"]["uid"], object["metadata"]["uid"],
-            "{path}"
-        );
+        assert_eq!(after[path]["metadata"]["uid"], object["metadata"]["uid"], "{path}");
         assert_eq!(after[path]["spec"], object["spec"], "{path}");
         assert_eq!(after[path]["data"], object["data"], "{path}");
     }
@@ -281,9 +238,7 @@ fn ordinary_manifests_are_refused_or_work_with_the_controllers() {
     }
     // The server validates the whole object in each update.
     controllers.wait_until("the custom resource is served", || {
-        server
-            .kubectl(&["get", "jobs.new.example", "-n", "new"])
-            .is_success()
+        server.kubectl(&["get", "jobs.new.example", "-n", "new"]).is_success()
     });
     let file = dir.join("accepted.yaml");
     fs::write(&file, accepted).unwrap();

@@ -78,36 +78,21 @@ fn start_volume_controllers(minor: u32, dir: &Path) -> Running {
 }
 
 fn assert_released_volume_is_bound_again(server: &ApiServer, dir: &Path) {
-    server
-        .kubectl_with_manifests(&["create"], STORAGE)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], STORAGE).expect_success();
     let _controllers = start_volume_controllers(server.minor, dir);
     let await_phase = |object: &str, phase: &str| {
         wait_until(&format!("{object} is {phase}"), WAIT_LIMIT, || {
-            server.ask(&[
-                "get",
-                object,
-                "-n",
-                "shop",
-                "-o",
-                "jsonpath={.status.phase}",
-            ]) == phase
+            server.ask(&["get", object, "-n", "shop", "-o", "jsonpath={.status.phase}"]) == phase
         });
     };
     await_phase("pvc/data", "Bound");
-    bash(
-        server,
-        dir,
-        "etcdctl snapshot save db; kubectl delete pvc/data -n shop",
-    );
+    bash(server, dir, "etcdctl snapshot save db; kubectl delete pvc/data -n shop");
     await_phase("pv/disk", "Released");
     let apply = "boltfs etcd get db -n shop 2>advice | kubectl apply --server-side -f -";
     bash(server, dir, apply);
     // The controller has seen the new claim, and refuses to bind it.
     wait_until("the binding fails", WAIT_LIMIT, || {
-        server
-            .ask(&["get", "events", "-n", "shop"])
-            .contains("FailedBinding")
+        server.ask(&["get", "events", "-n", "shop"]).contains("FailedBinding")
     });
     let advice = fs::read_to_string(dir.join("advice")).expect("stderr was saved");
     let patch = advice.lines().find(|line| line.starts_with("  kubectl "));
@@ -135,16 +120,8 @@ fn assert_large_object_is_applied_server_side(server: &ApiServer, dir: &Path) {
         bash(server, dir, &lose);
         let applied = server.bash(dir, &format!("{get} {object} | kubectl apply -f -"));
         let is_advised = applied.stderr.contains("use kubectl apply --server-side");
-        assert_eq!(
-            (!applied.is_success(), is_advised),
-            (is_too_large, is_too_large),
-            "{applied}"
-        );
-        bash(
-            server,
-            dir,
-            &format!("{get} {object} | kubectl apply --server-side -f -"),
-        );
+        assert_eq!((!applied.is_success(), is_advised), (is_too_large, is_too_large), "{applied}");
+        bash(server, dir, &format!("{get} {object} | kubectl apply --server-side -f -"));
     }
 }
 
@@ -158,14 +135,8 @@ fn assert_printed_shell_command_runs(server: &ApiServer, dir: &Path) {
         etcdctl snapshot save 'my db'; kubectl delete -n shop cm -l tier";
     bash(server, dir, prepare);
     for (request, expected) in [
-        (
-            "cm -l 'tier in (a, c)' -o keys",
-            "configmap/tier-a\nconfigmap/tier-c\n",
-        ),
-        (
-            "cm -n shop -l 'tier,tier!=a' -o 'jsonpath={.items[*].data.tier}'",
-            "b c",
-        ),
+        ("cm -l 'tier in (a, c)' -o keys", "configmap/tier-a\nconfigmap/tier-c\n"),
+        ("cm -n shop -l 'tier,tier!=a' -o 'jsonpath={.items[*].data.tier}'", "b c"),
     ] {
         let referral = server.bash(dir, &format!("boltfs etcd get 'my db' {request}"));
         assert_eq!(referral.code(), Some(2), "{referral}");
@@ -176,14 +147,11 @@ fn assert_printed_shell_command_runs(server: &ApiServer, dir: &Path) {
 }
 
 fn assert_tables_match(server: &ApiServer, dir: &Path) {
-    server
-        .kubectl_with_manifests(&["create"], OTHERS)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], OTHERS).expect_success();
     // No kubelet runs, so the Pods are written to etcd with the statuses that one would report.
     let mut rng = Rng::new(33);
-    let pods: Vec<String> = (0..PODS)
-        .map(|n| txn_put_line(&random_pod(&mut rng, n, server.minor >= 34)))
-        .collect();
+    let pods: Vec<String> =
+        (0..PODS).map(|n| txn_put_line(&random_pod(&mut rng, n, server.minor >= 34))).collect();
     for pods in pods.chunks(100) {
         fs::write(dir.join("txn"), format!("\n{}\n\n", pods.concat())).expect("a file");
         bash(server, dir, "etcdctl txn <txn");
@@ -218,12 +186,7 @@ fn cells(table: &str, columns: &[&str]) -> BTreeMap<String, Vec<String>> {
         let rest = &row[head.find(column).expect(column)..];
         rest.split("  ").next().unwrap_or(rest).to_owned()
     };
-    let row = |row| {
-        (
-            cell(row, "NAME"),
-            columns.iter().map(|name| cell(row, name)).collect(),
-        )
-    };
+    let row = |row| (cell(row, "NAME"), columns.iter().map(|name| cell(row, name)).collect());
     rows.lines().map(row).collect()
 }
 
@@ -256,10 +219,9 @@ fn random_pod(rng: &mut Rng, number: usize, is_current: bool) -> Value {
             {"type": "PodScheduled", "reason": rng.pick(&["", "", "SchedulingGated"])},
         ]);
     }
-    for (list, statuses, least) in [
-        ("initContainers", "initContainerStatuses", 0),
-        ("containers", "containerStatuses", 1),
-    ] {
+    for (list, statuses, least) in
+        [("initContainers", "initContainerStatuses", 0), ("containers", "containerStatuses", 1)]
+    {
         let is_init = list == "initContainers";
         let mut containers = Vec::new();
         let mut reported = Vec::new();
@@ -272,12 +234,7 @@ fn random_pod(rng: &mut Rng, number: usize, is_current: bool) -> Value {
             containers.push(container);
             // Releases differ in how they combine a completed container with the others.
             let may_complete = is_current || is_init;
-            reported.push(random_container_status(
-                rng,
-                &name,
-                may_complete,
-                is_current,
-            ));
+            reported.push(random_container_status(rng, &name, may_complete, is_current));
         }
         pod["spec"][list] = json!(containers);
         if !rng.one_in(8) {

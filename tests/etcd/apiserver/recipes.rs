@@ -27,15 +27,11 @@ fn save_cluster(dir: &TempDir) -> BTreeMap<String, Value> {
     let server = start_new(dir, "lost");
     let resources = served_resources(&server);
     let objects = adapt_to_server(&resources, OBJECTS);
-    server
-        .kubectl_with_manifests(&["create"], &objects)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], &objects).expect_success();
     await_widgets(&server);
     let validate = format!("--validate={}", server.minor >= 34);
     let kinds = adapt_to_server(&resources, KINDS);
-    server
-        .kubectl_with_manifests(&["create", &validate], &kinds)
-        .expect_success();
+    server.kubectl_with_manifests(&["create", &validate], &kinds).expect_success();
     let lost = all_objects(&server);
     server.save_and_stop(&dir.join("db"));
     lost
@@ -64,9 +60,7 @@ fn the_recipes_apply_a_lost_cluster_to_a_running_one() {
     let applied = all_objects(&live);
     for (path, object) in lost.iter().filter(|(path, _)| path.contains("/shop/")) {
         // Only objects that a controller recreates are missing.
-        let found = applied
-            .get(path)
-            .unwrap_or_else(|| panic!("{path} was not applied"));
+        let found = applied.get(path).unwrap_or_else(|| panic!("{path} was not applied"));
         assert_eq!(found["data"], object["data"], "{path}");
     }
 
@@ -74,21 +68,14 @@ fn the_recipes_apply_a_lost_cluster_to_a_running_one() {
     let mount = recipe("boltfs -r -o k8s=apply db mnt");
     let apply = recipe("kubectl apply --server-side -R -f");
     let files = "mnt/.etcd/registry/configmaps/shop";
-    bash(&format!(
-        "mkdir mnt; {mount} && {apply} {files} && kubectl diff -R -f {files}"
-    ));
+    bash(&format!("mkdir mnt; {mount} && {apply} {files} && kubectl diff -R -f {files}"));
     bash("boltfs umount mnt");
 
     let decode = recipe("etcdctl get KEY | boltfs etcd decode").replace("KEY", APP);
     let encode = recipe("boltfs etcd encode f | etcdctl put KEY").replace("KEY", APP);
-    bash(&format!(
-        "{decode} && sed -i s/10.0.0.99/10.0.0.11/ f && {encode}"
-    ));
+    bash(&format!("{decode} && sed -i s/10.0.0.99/10.0.0.11/ f && {encode}"));
     let app = bash("kubectl get configmap app -n shop -o yaml");
-    assert!(
-        app.contains("10.0.0.11") && !app.contains("10.0.0.99"),
-        "{app}"
-    );
+    assert!(app.contains("10.0.0.11") && !app.contains("10.0.0.99"), "{app}");
 }
 
 #[test]

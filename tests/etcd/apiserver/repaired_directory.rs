@@ -13,9 +13,7 @@ fn every_object_of_a_repaired_directory_is_served() {
     let dir = TempDir::new("apiserver-repaired");
     let server = start_new(&dir, "before");
     let objects = adapt_to_server(&served_resources(&server), OBJECTS);
-    server
-        .kubectl_with_manifests(&["create"], &objects)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], &objects).expect_success();
     await_widgets(&server);
     let patch = |server: &ApiServer, value: &str| {
         let patch = format!("{{\"data\":{{\"a\":\"{value}\"}}}}");

@@ -46,12 +46,7 @@ impl ApiServer {
         for _ in 0..3 {
             let child = launch(&program, minor, &etcd, directory);
             if let Some(child) = wait_until_ready(child, directory) {
-                return ApiServer {
-                    child,
-                    minor,
-                    etcd,
-                    directory: directory.to_owned(),
-                };
+                return ApiServer { child, minor, etcd, directory: directory.to_owned() };
             }
         }
         let log = fs::read_to_string(directory.join("log")).unwrap_or_default();
@@ -138,10 +133,7 @@ contexts: [{{name: it, context: {{cluster: it, user: it}}}}]
         ("token-auth-file", file("tokens")),
         ("authorization-mode", "RBAC".to_owned()),
         ("service-cluster-ip-range", "10.0.0.0/24".to_owned()),
-        (
-            "service-account-issuer",
-            "https://kubernetes.default.svc".to_owned(),
-        ),
+        ("service-account-issuer", "https://kubernetes.default.svc".to_owned()),
         ("service-account-key-file", file("key")),
         ("service-account-signing-key-file", file("key")),
         ("endpoint-reconciler-type", "none".to_owned()),
@@ -206,10 +198,7 @@ fn minor_version(program: &OsStr) -> u32 {
 impl Drop for ApiServer {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!(
-                "kube-apiserver's log: {}",
-                self.directory.join("log").display()
-            );
+            eprintln!("kube-apiserver's log: {}", self.directory.join("log").display());
         }
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -52,10 +52,7 @@ const REFUSED: [(&str, &str); 9] = [
     ("apply -f dial.yaml", "is read-only"),
     ("apply --server-side -f dial.yaml", "is read-only"),
     ("scale -n shop deploy web --replicas=1", "is read-only"),
-    (
-        "cordon node-1 2>&1 | grep error >&2 && false",
-        "is read-only",
-    ),
+    ("cordon node-1 2>&1 | grep error >&2 && false", "is read-only"),
     ("logs -n shop stuck -c c", "needs a running cluster"),
     ("exec -n shop stuck -c c -- true", "needs a running cluster"),
 ];
@@ -101,10 +98,7 @@ fn objects_by_path(list: &str) -> BTreeMap<String, Value> {
     for mut object in list["items"].as_array_mut().expect("a list").drain(..) {
         remove_release_specific_fields(&mut object);
         let metadata = &object["metadata"];
-        let path = format!(
-            "{}/{}/{}",
-            object["kind"], metadata["namespace"], metadata["name"]
-        );
+        let path = format!("{}/{}/{}", object["kind"], metadata["namespace"], metadata["name"]);
         objects.insert(path, object);
     }
     objects
@@ -135,18 +129,14 @@ fn create_objects(server: &ApiServer) {
     server
         .kubectl_with_manifests(&["create"], &adapt_to_server(&resources, OBJECTS))
         .expect_success();
-    server
-        .kubectl_with_manifests(&["create", "--validate=false"], MORE)
-        .expect_success();
+    server.kubectl_with_manifests(&["create", "--validate=false"], MORE).expect_success();
     await_widgets(server);
     wait_until("the server has dials", WAIT_LIMIT, || {
         server.kubectl(&["get", "dials"]).is_success()
     });
     let validate = format!("--validate={}", server.minor >= 34);
     let kinds = adapt_to_server(&resources, KINDS) + "\n---" + DIAL;
-    server
-        .kubectl_with_manifests(&["create", &validate], &kinds)
-        .expect_success();
+    server.kubectl_with_manifests(&["create", &validate], &kinds).expect_success();
     // `describe` finds the events of an object by its UID.
     let pod = server.object("/api/v1/namespaces/shop/pods/stuck");
     let event = format!(
@@ -165,9 +155,7 @@ involvedObject: {{kind: Pod, namespace: shop, name: stuck, uid: {}}}
 ",
         pod["metadata"]["uid"]
     );
-    server
-        .kubectl_with_manifests(&["create"], &event)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], &event).expect_success();
 }
 
 /// Returns the resources to compare. Their names include the version, because the database does not
@@ -179,9 +167,7 @@ fn versioned_resource_names(server: &ApiServer) -> Vec<String> {
         // Before 1.22 this group repeats the Ingresses of networking.k8s.io.
         .filter(|resource| !resource.api_version.starts_with("extensions/"))
         .map(|resource| {
-            let Resource {
-                api_version, name, ..
-            } = resource;
+            let Resource { api_version, name, .. } = resource;
             match api_version.split_once('/') {
                 // Older releases store v1, which boltfs does not convert.
                 Some(("autoscaling", _)) if server.minor < 34 => format!("{name}.v1.autoscaling"),
@@ -224,11 +210,7 @@ fn kubectl_prints_the_same_through_the_shell() {
     let output = |who: &str, n: usize| fs::read_to_string(dir.join(&format!("{who}.{n}"))).unwrap();
     let real = objects_by_path(&output("real", 0));
     let shell = objects_by_path(&output("shell", 0));
-    assert!(
-        real.keys().eq(shell.keys()) && real.len() > 150,
-        "{:?}",
-        shell.keys()
-    );
+    assert!(real.keys().eq(shell.keys()) && real.len() > 150, "{:?}", shell.keys());
     for (path, object) in &real {
         assert_eq!(&shell[path], object, "{path}");
     }
@@ -237,10 +219,7 @@ fn kubectl_prints_the_same_through_the_shell() {
         let real = without_ages(&output("real", n));
         let shell = without_ages(&output("shell", n));
         let first = real.iter().zip(&shell).find(|(real, shell)| real != shell);
-        assert!(
-            real == shell && !real.is_empty(),
-            "kubectl {command}: {first:#?}"
-        );
+        assert!(real == shell && !real.is_empty(), "kubectl {command}: {first:#?}");
     }
     assert!(output("shell", 1).contains("it crashes"));
 

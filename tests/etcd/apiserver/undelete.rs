@@ -50,11 +50,7 @@ impl ControllerManager {
         let child = Command::new(program.with_file_name("kube-controller-manager"))
             .arg("--kubeconfig")
             .arg(directory.join("config"))
-            .args([
-                "--leader-elect=false",
-                "--secure-port=0",
-                "--kube-api-qps=200",
-            ])
+            .args(["--leader-elect=false", "--secure-port=0", "--kube-api-qps=200"])
             .arg(format!("--controllers={controllers}"))
             .args((server.minor < 20).then_some("--port=0"))
             .stdin(Stdio::null())
@@ -74,10 +70,7 @@ impl Drop for ControllerManager {
 
 /// Returns the identity and the content of the objects, by kind, namespace and name.
 fn objects(server: &ApiServer) -> BTreeMap<String, Value> {
-    let list: Value = server
-        .ask(&["get", "-A", "-o", "json", KINDS])
-        .parse()
-        .unwrap();
+    let list: Value = server.ask(&["get", "-A", "-o", "json", KINDS]).parse().unwrap();
     list["items"]
         .as_array()
         .unwrap()
@@ -97,10 +90,8 @@ fn objects(server: &ApiServer) -> BTreeMap<String, Value> {
 #[track_caller]
 fn await_field(server: &ApiServer, arguments: &str, field: &str, expected: &str) {
     let path = format!("jsonpath={{.items[*].{field}}}");
-    let words: Vec<_> = ["get", "-n", "shop", "-o", &path]
-        .into_iter()
-        .chain(arguments.split(' '))
-        .collect();
+    let words: Vec<_> =
+        ["get", "-n", "shop", "-o", &path].into_iter().chain(arguments.split(' ')).collect();
     wait_until(&format!("{arguments}: {expected}"), WAIT_LIMIT, || {
         std::thread::sleep(std::time::Duration::from_millis(300));
         server.ask(&words) == expected
@@ -119,9 +110,7 @@ metadata:
   namespace: shop
   ownerReferences: [{apiVersion: v1, kind: Secret, name: gone, uid: gone}]
 ";
-    server
-        .kubectl_with_manifests(&["create"], orphan)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], orphan).expect_success();
     await_field(server, "cm", "metadata.name", "app");
 }
 
@@ -138,9 +127,7 @@ fn assert_objects(server: &ApiServer, expected: &BTreeMap<String, Value>) {
 /// they must be once that deletion is undone.
 fn create_and_delete(server: &ApiServer, directory: &Path) -> BTreeMap<String, Value> {
     let _controllers = ControllerManager::start(server, directory);
-    server
-        .kubectl_with_manifests(&["create"], OBJECTS)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], OBJECTS).expect_success();
     await_field(server, "pv,pvc", "status.phase", "Bound Bound Bound Bound");
     await_field(server, "deploy", "status.replicas", "2");
     await_field(server, "sa", "metadata.name", "default");
@@ -152,15 +139,7 @@ fn create_and_delete(server: &ApiServer, directory: &Path) -> BTreeMap<String, V
     // A CSI provisioner would do this.
     server.ask(&["delete", "pv", "erased"]);
     server.ask(&["delete", "clusterrolebinding", "shop"]);
-    server.ask(&[
-        "-n",
-        "ci",
-        "patch",
-        "cm",
-        "shop",
-        "-p",
-        r#"{"data":{"v":"new"}}"#,
-    ]);
+    server.ask(&["-n", "ci", "patch", "cm", "shop", "-p", r#"{"data":{"v":"new"}}"#]);
     expected.retain(|path, _| {
         path.contains("/shop/")
             || path.starts_with("PersistentVolume/")
@@ -182,9 +161,7 @@ fn a_namespace_comes_back_with_its_volumes_bound() {
     let snapshot = dir.join("snapshot.db");
     let server = ApiServer::start(Etcd::start_new(&data, "one"), &dir.join("before"));
     let expected = create_and_delete(&server, &dir.join("before"));
-    server
-        .etcd
-        .ask(&["snapshot", "save", snapshot.to_str().unwrap()]);
+    server.etcd.ask(&["snapshot", "save", snapshot.to_str().unwrap()]);
     let revision = served_revision(&server.etcd).to_string();
     server.etcd.ask(&["compact", "--physical", &revision]);
     let peer = server.etcd.peer().to_owned();
@@ -196,18 +173,12 @@ fn a_namespace_comes_back_with_its_volumes_bound() {
         let report = undelete.arg("namespace/shop").run().expect_success();
         println!("{report}");
         assert!(report.stderr.contains("reclaim policy"), "{report}");
-        let get = boltfs()
-            .args(&["etcd", "get"])
-            .arg(database)
-            .args(&["-n", "shop", KINDS]);
+        let get = boltfs().args(&["etcd", "get"]).arg(database).args(&["-n", "shop", KINDS]);
         get.run().expect_success().text()
     });
     assert_eq!(from_records, from_wal);
 
-    let server = ApiServer::start(
-        Etcd::start_existing(&data, "one", &peer),
-        &dir.join("after"),
-    );
+    let server = ApiServer::start(Etcd::start_existing(&data, "one", &peer), &dir.join("after"));
     let _controllers = ControllerManager::start(&server, &dir.join("after"));
     await_field(&server, "pv,pvc", "status.phase", "Bound Bound Bound Bound");
     await_garbage_collector(&server);
@@ -233,18 +204,11 @@ fn make_three_mistakes(server: &ApiServer, dir: &TempDir) -> BTreeMap<String, Va
     let chart = "{apiVersion: v2, name: web, version: 1.0.0}";
     fs::write(dir.join("chart/Chart.yaml"), chart).unwrap();
     fs::write(dir.join("chart/templates/all.yaml"), TEMPLATE).unwrap();
-    server
-        .kubectl_with_manifests(&["create"], INCIDENTS)
-        .expect_success();
+    server.kubectl_with_manifests(&["create"], INCIDENTS).expect_success();
     bash("helm -n shop install web ./chart && helm -n shop upgrade web ./chart");
     await_field(server, "pv", "status.phase", PHASES);
     await_field(server, "pvc -A", "status.phase", "Bound Bound Bound");
-    await_field(
-        server,
-        "pvc -n db",
-        "metadata.ownerReferences[*].name",
-        "db",
-    );
+    await_field(server, "pvc -n db", "metadata.ownerReferences[*].name", "db");
     await_field(server, "sts -n db", "status.replicas", "1");
     await_field(server, "deploy", "status.replicas", "1");
     await_field(server, "sa", "metadata.name", "default");
@@ -257,12 +221,7 @@ fn make_three_mistakes(server: &ApiServer, dir: &TempDir) -> BTreeMap<String, Va
     bash("helm -n shop uninstall web");
     await_field(server, "pvc -n files", "metadata.name", "used");
     await_field(server, "rs,pods", "metadata.name", "");
-    await_field(
-        server,
-        "pv --field-selector=metadata.name=with-data",
-        "status.phase",
-        "Released",
-    );
+    await_field(server, "pv --field-selector=metadata.name=with-data", "status.phase", "Released");
     expected
 }
 
@@ -279,19 +238,9 @@ fn incidents_are_undone_with_the_listed_commands_and_stay_undone() {
     let peer = server.etcd.peer().to_owned();
     drop(server);
 
-    let list = boltfs()
-        .args(&["etcd", "undelete"])
-        .arg(&data)
-        .run()
-        .expect_success()
-        .text();
+    let list = boltfs().args(&["etcd", "undelete"]).arg(&data).run().expect_success().text();
     println!("{list}");
-    let deleted = [
-        "release web",
-        "claim/idle",
-        "statefulset/db",
-        "map/obsolete",
-    ];
+    let deleted = ["release web", "claim/idle", "statefulset/db", "map/obsolete"];
     let positions = deleted.map(|name| list.find(name).expect(name));
     assert!(positions.is_sorted(), "{list}");
     let mistakes = list.split("\n\n");

@@ -52,14 +52,8 @@ use Use::{Edits, Reads, Rewrites, TakesNoDatabase};
 /// The command as `--help` lists it (`mount` for none), and its use.
 const TABLE: &[(&str, Use)] = &[
     ("mount", Reads("boltfs -r $b -- sh -c 'ls $BOLTFS_MOUNT'")),
-    (
-        "mount",
-        Reads("boltfs -r --snapshot $b -- sh -c 'ls $BOLTFS_MOUNT'"),
-    ),
-    (
-        "mount",
-        Reads("boltfs -o salvage $b -- sh -c 'ls $BOLTFS_MOUNT'"),
-    ),
+    ("mount", Reads("boltfs -r --snapshot $b -- sh -c 'ls $BOLTFS_MOUNT'")),
+    ("mount", Reads("boltfs -o salvage $b -- sh -c 'ls $BOLTFS_MOUNT'")),
     (
         "mount",
         Reads("boltfs $b --output out -- sh -c 'echo 1 >$BOLTFS_MOUNT/cluster/x'; boltfs ls out"),
@@ -72,10 +66,7 @@ const TABLE: &[(&str, Use)] = &[
     ("stats", Reads("boltfs stats $b | grep revision")),
     ("dump", Reads("boltfs dump $b | sha256sum")),
     ("dump", Reads("boltfs dump --snapshot $b | sha256sum")),
-    (
-        "load",
-        Edits(r#"echo '{"path":"cluster/x","text":""}' | boltfs load $b"#),
-    ),
+    ("load", Edits(r#"echo '{"path":"cluster/x","text":""}' | boltfs load $b"#)),
     ("put", Edits("echo x | boltfs put $b cluster/x")),
     ("mv", Edits("boltfs mv $b cluster/clusterVersion cluster/x")),
     ("rm", Edits("boltfs rm $b cluster/clusterVersion")),
@@ -108,10 +99,7 @@ const TABLE: &[(&str, Use)] = &[
         "etcd put",
         Edits("echo '{apiVersion: v1, kind: Node, metadata: {name: a}}' | boltfs etcd put $b -"),
     ),
-    (
-        "etcd undelete",
-        Edits("boltfs etcd undelete $b cm/notes -n shop"),
-    ),
+    ("etcd undelete", Edits("boltfs etcd undelete $b cm/notes -n shop")),
     (
         "etcd undelete",
         Reads(
@@ -124,10 +112,7 @@ const TABLE: &[(&str, Use)] = &[
         ),
     ),
     ("etcd compact", Edits("boltfs etcd compact $b")),
-    (
-        "etcd restore",
-        Reads("boltfs etcd restore $b out >&2; boltfs etcd get out -o keys"),
-    ),
+    ("etcd restore", Reads("boltfs etcd restore $b out >&2; boltfs etcd get out -o keys")),
     ("status", TakesNoDatabase),
     ("journal", TakesNoDatabase),
     ("commit", TakesNoDatabase),
@@ -257,20 +242,14 @@ fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
         tar -czf none.tgz etc",
     );
     for (archive, words, member) in [
-        (
-            "directory.tgz",
-            "an etcd data directory",
-            "d/member/snap/db",
-        ),
+        ("directory.tgz", "an etcd data directory", "d/member/snap/db"),
         ("two.zip", "such as db and backup/etcd", "backup/etcd"),
         ("none.tgz", "no bbolt database", "etc/cluster.rkestate"),
     ] {
         let output = case.boltfs(&["ls", archive]).expect_failure();
         assert!(output.stderr.contains(words), "{output}");
         let (_, command) = output.stderr.rsplit_once(": ").unwrap();
-        case.sh_ok(&format!(
-            "{command}cmp {member} unpacked/{member}; rm -r unpacked"
-        ));
+        case.sh_ok(&format!("{command}cmp {member} unpacked/{member}; rm -r unpacked"));
     }
     // etcd would not unpack its database, and a database may start with anything after damage.
     let inside = case.sh("rm -r d/member/wal
@@ -310,10 +289,7 @@ fn the_command_for_an_unreadable_archive_unpacks_what_there_is() {
         ));
     };
     let zips = ["k3s.zip", "rke1.zip", "stored.zip", "directory.zip"];
-    for archive in zips
-        .iter()
-        .chain(&["db.gz", "db.zst", "db.tar.gz", "db.tar.zst"])
-    {
+    for archive in zips.iter().chain(&["db.gz", "db.zst", "db.tar.gz", "db.tar.zst"]) {
         case.sh_ok(&format!("head -c 400000 {archive} >cut.{archive}"));
         follow_advice(&format!("cut.{archive}"), "is truncated", "-n 100000");
     }
@@ -362,10 +338,10 @@ fn a_dry_run_predicts_the_refusal_and_an_output_is_never_an_archive() {
             assert_eq!(warnings.count(), count, "{line}: {report}");
         }
     }
-    for line in edits.map(|line| format!("{line} --output")).chain([
-        "boltfs snapshot $b".to_owned(),
-        "boltfs compact $b".to_owned(),
-    ]) {
+    for line in edits
+        .map(|line| format!("{line} --output"))
+        .chain(["boltfs snapshot $b".to_owned(), "boltfs compact $b".to_owned()])
+    {
         let report = run("rke1.zip", &format!("rm -f o.zip; {line} o.zip"));
         let warnings = report.matches("o.zip will be a plain database");
         assert_eq!(warnings.count(), 1, "{line}: {report}");
@@ -399,9 +375,8 @@ fn too_little_space_is_refused_with_the_numbers_as_root() {
 #[ignore = "slow: scripts/test --all"]
 fn the_archive_of_an_openshift_backup_supplies_the_keys() {
     let case = case_with_backups();
-    let expected = case.sh(&format!(
-        "boltfs etcd get db {SECRET} --encryption-config encryption.yaml"
-    ));
+    let expected =
+        case.sh(&format!("boltfs etcd get db {SECRET} --encryption-config encryption.yaml"));
     let expected = expected.expect_success().text();
     assert!(expected.contains("kind: Secret"));
     for line in [

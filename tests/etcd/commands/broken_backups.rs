@@ -50,11 +50,7 @@ fn the_advice_for_an_altered_snapshot_restores_the_original() {
         ("cat db; printf %4064s".into(), "after its end", 0),
         ("cat db; printf %512s".into(), "after its end", 0),
         (format!("{terminal} db"), "terminal", 1),
-        (
-            format!("({before}; cat db; {after}) | {terminal}"),
-            "terminal",
-            2,
-        ),
+        (format!("({before}; cat db; {after}) | {terminal}"), "terminal", 2),
     ] {
         // The name that the advice prefers is taken, by the only copy.
         case.sh_ok(&format!("rm -f fixed*; ({alteration}) >fixed.db"));

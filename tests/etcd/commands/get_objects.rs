@@ -109,19 +109,13 @@ fn a_namespace_narrows_every_selection_in_every_format() {
         assert_eq!((output.code(), &*output.text()), (Some(1), ""), "{output}");
     }
     let raw = get(&case, &format!("-n shop -o raw {APP}")).expect_success();
-    assert_eq!(
-        printed_objects(&raw)[0]["metadata"]["uid"],
-        "configmaps/shop/app"
-    );
+    assert_eq!(printed_objects(&raw)[0]["metadata"]["uid"], "configmaps/shop/app");
     for line in ["-n shop -o raw", "--apply -o raw", "-A -n shop"] {
         let output = get(&case, line);
         assert_eq!((output.code(), &*output.text()), (Some(2), ""), "{output}");
     }
     let everywhere = get(&case, "cm -A -o keys").expect_success();
-    assert_eq!(
-        printed_names(&everywhere, "keys"),
-        ["app", "far", "secrets"]
-    );
+    assert_eq!(printed_names(&everywhere, "keys"), ["app", "far", "secrets"]);
     // A key takes precedence over a kind.
     let plain = get(&case, "jobs queue -o keys").expect_success();
     assert_eq!(plain.text(), "jobs\nqueue\n");
@@ -167,10 +161,7 @@ fn a_custom_kind_with_a_built_in_name_is_not_treated_as_built_in() {
         let custom: Vec<_> = printed.iter().filter(is_custom).collect();
         assert_eq!(custom.len(), kinds.split(' ').count());
         for object in custom {
-            assert_eq!(
-                (&object["spec"], &object["data"]),
-                (&spec, &content["data"])
-            );
+            assert_eq!((&object["spec"], &object["data"]), (&spec, &content["data"]));
         }
     }
     let table = get(&case, "/registry/example.com/nodes -o table").expect_success();
@@ -204,10 +195,7 @@ fn finished_jobs_and_pods_are_omitted_or_printed_with_a_warning() {
     let output = get(&case, "-n shop").expect_success();
     assert_eq!(printed_names(&output, "yaml"), ["active", "paused", "web"]);
     let all = get(&case, "-n shop --all").expect_success();
-    assert_eq!(
-        printed_names(&all, "yaml").len(),
-        finished.len() + live.len()
-    );
+    assert_eq!(printed_names(&all, "yaml").len(), finished.len() + live.len());
     for (key, _) in &finished {
         assert!(output.stderr.contains(key), "{output}");
         assert!(all.stderr.contains(key), "{all}");
@@ -255,16 +243,10 @@ fn a_request_for_kubectl_prints_the_command_that_answers_it() {
     for (line, expected) in [
         ("get db all", "get|all|-A"),
         ("get db cm -A -o wide", "get|cm|-A|-o|wide"),
-        (
-            "get db cm,all -n shop -o keys",
-            "get|cm,all|-n|shop|-o|name",
-        ),
+        ("get db cm,all -n shop -o keys", "get|cm,all|-n|shop|-o|name"),
         ("get db cm -l 'a in (b, c)'", "get|cm|-A|-l|a in (b, c)"),
         ("get db -n shop -l '!a'", "get|all|-n|shop|-l|!a"),
-        (
-            "get db cm --field-selector a=b",
-            "get|cm|-A|--field-selector|a=b",
-        ),
+        ("get db cm --field-selector a=b", "get|cm|-A|--field-selector|a=b"),
         (
             "get db cm far -o jsonpath='{.data[\"$a\"]}{.b[*]}'",
             "get|cm/far|-n|other|-o|jsonpath={.data[\"$a\"]}{.b[*]}",
@@ -272,14 +254,8 @@ fn a_request_for_kubectl_prints_the_command_that_answers_it() {
         ("get db describe cm app", "describe|cm/app|-n|shop"),
         ("describe -n shop db cm", "describe|cm|-n|shop"),
         ("describe db ns/shop", "describe|ns/shop"),
-        (
-            &format!("describe db {APP}"),
-            "describe|configmaps/app|-n|shop",
-        ),
-        (
-            "describe db /registry/secrets/shop",
-            "describe|secrets|-n|shop",
-        ),
+        (&format!("describe db {APP}"), "describe|configmaps/app|-n|shop"),
+        ("describe db /registry/secrets/shop", "describe|secrets|-n|shop"),
     ] {
         assert_eq!(words(line), format!("--|kubectl|{expected}|"), "{line}");
     }
@@ -289,20 +265,14 @@ fn a_request_for_kubectl_prints_the_command_that_answers_it() {
         "--revision|4|--encryption-config|it's keys|--ignore-wal|--wait|3|--|kubectl|get|all|-A|"
     );
     let unknown = get(&case, "cm -o xml");
-    assert!(
-        unknown.stderr.contains("possible values: yaml"),
-        "{unknown}"
-    );
+    assert!(unknown.stderr.contains("possible values: yaml"), "{unknown}");
 }
 
 // Proves K96.
 #[test]
 fn namespaces_and_definitions_come_first_and_webhooks_last() {
     let text = get(&Case::cluster(), "--apply").text();
-    let mut kinds: Vec<_> = text
-        .lines()
-        .filter_map(|line| line.strip_prefix("kind: "))
-        .collect();
+    let mut kinds: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("kind: ")).collect();
     kinds.dedup();
     assert_eq!(kinds[..2], ["Namespace", "CustomResourceDefinition"]);
     assert_eq!(kinds.last(), Some(&"ValidatingWebhookConfiguration"));
@@ -335,13 +305,7 @@ fn objects_that_a_controller_recreates_are_omitted() {
     ]);
     let output = get(&case, "-n shop").expect_success();
     assert_eq!(printed_names(&output, "yaml"), ["orphan", "web"]);
-    assert!(
-        output.stderr.contains("Pod (1), ReplicaSet (1)"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("Pod (1), ReplicaSet (1)"), "{output}");
     let all = get(&case, "-n shop --all").expect_success();
-    assert_eq!(
-        printed_names(&all, "yaml"),
-        ["orphan", "web", "web-1", "web-1-a"]
-    );
+    assert_eq!(printed_names(&all, "yaml"), ["orphan", "web", "web-1", "web-1-a"]);
 }

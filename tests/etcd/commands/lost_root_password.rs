@@ -21,10 +21,7 @@ fn removing_auth_enabled_unlocks_a_cluster_without_its_root_password() {
     etcd.kill();
     std::fs::copy(database, &file).unwrap();
     let report = run_etcd_command(&["status"], &file).expect_success().text();
-    assert!(
-        report.contains("auth              on: clients must authenticate"),
-        "{report}"
-    );
+    assert!(report.contains("auth              on: clients must authenticate"), "{report}");
 
     run(Command::new(BOLTFS).arg(&file).args([
         "--",

@@ -46,42 +46,17 @@ fn objects_are_selected_as_with_kubectl() {
     ] {
         assert_eq!(keys(selection), pod, "{selection:?}");
     }
-    assert!(
-        keys(&["nodes"])
-            .iter()
-            .all(|key| key.starts_with("/registry/minions/"))
-    );
-    assert!(
-        keys(&["svc"])
-            .iter()
-            .all(|key| key.starts_with("/registry/services/specs/"))
-    );
-    assert_eq!(
-        keys(&["widgets.example.com"]),
-        ["/registry/example.com/widgets/default/w1"]
-    );
-    assert_eq!(
-        keys(&["widget/w1"]),
-        ["/registry/example.com/widgets/default/w1"]
-    );
+    assert!(keys(&["nodes"]).iter().all(|key| key.starts_with("/registry/minions/")));
+    assert!(keys(&["svc"]).iter().all(|key| key.starts_with("/registry/services/specs/")));
+    assert_eq!(keys(&["widgets.example.com"]), ["/registry/example.com/widgets/default/w1"]);
+    assert_eq!(keys(&["widget/w1"]), ["/registry/example.com/widgets/default/w1"]);
     let both = keys(&["cm,secrets", "-n", "kube-system"]);
-    assert!(
-        both.iter()
-            .any(|key| key.starts_with("/registry/configmaps/kube-system/"))
-    );
-    assert!(
-        both.iter().all(|key| key.contains("/kube-system/")),
-        "{both:?}"
-    );
+    assert!(both.iter().any(|key| key.starts_with("/registry/configmaps/kube-system/")));
+    assert!(both.iter().all(|key| key.contains("/kube-system/")), "{both:?}");
     // A word that names no kind is a key.
     let missing = run(&["etcd", "get"], &file, &["nothing"]).expect_failure();
-    assert!(
-        missing.stderr.contains("there is no key nothing"),
-        "{missing}"
-    );
-    let yaml = run(&["etcd", "get"], &file, &["pod/pod-1"])
-        .expect_success()
-        .text();
+    assert!(missing.stderr.contains("there is no key nothing"), "{missing}");
+    let yaml = run(&["etcd", "get"], &file, &["pod/pod-1"]).expect_success().text();
     assert!(yaml.starts_with("apiVersion: v1\nkind: Pod\n"), "{yaml}");
 }
 
@@ -94,15 +69,10 @@ fn a_deleted_object_is_selected_by_kind_and_name() {
     let key = "/registry/pods/default/pod-1";
     let before = run(&["etcd", "get"], &file, &[key]).expect_success().text();
     run(&["rm"], &file, &[key]).expect_success();
-    let missing = |selection: &[&str]| {
-        run(&["etcd", "get"], &file, selection)
-            .expect_failure()
-            .stderr
-    };
+    let missing =
+        |selection: &[&str]| run(&["etcd", "get"], &file, selection).expect_failure().stderr;
     let report = missing(&["pod/pod-1", "-n", "default"]);
-    let (what, rest) = report
-        .split_once(" was deleted")
-        .expect("the deletion is reported");
+    let (what, rest) = report.split_once(" was deleted").expect("the deletion is reported");
     assert_eq!(what, "boltfs: pod/pod-1 in namespace default");
     let (_, revision) = rest.split_once("--revision ").expect("a hint");
     let revision = revision.split(' ').next().expect("a number");
@@ -123,20 +93,9 @@ fn a_table_has_a_row_for_each_object() {
         output.text()
     };
     let pods = table(&["pods", "-n", "default"]);
-    let heads: Vec<&str> = pods
-        .lines()
-        .next()
-        .expect("a line")
-        .split_whitespace()
-        .collect();
-    assert_eq!(
-        heads,
-        ["NAME", "READY", "STATUS", "RESTARTS", "NODE", "AGE"]
-    );
-    assert!(
-        pods.lines().any(|line| line.starts_with("pod-1 ")),
-        "{pods}"
-    );
+    let heads: Vec<&str> = pods.lines().next().expect("a line").split_whitespace().collect();
+    assert_eq!(heads, ["NAME", "READY", "STATUS", "RESTARTS", "NODE", "AGE"]);
+    assert!(pods.lines().any(|line| line.starts_with("pod-1 ")), "{pods}");
     let all = table(&["cm,secrets"]);
     assert_eq!(all.matches("NAMESPACE").count(), 2, "{all}");
 }
@@ -148,14 +107,9 @@ fn du_reports_usage_by_resource_and_by_key() {
     let file = unpack_database(&dir);
     let report = run(&["etcd", "du"], &file, &[]).expect_success().text();
     assert!(report.contains("/registry/configmaps\n"), "{report}");
-    assert!(
-        report.contains("/registry/configmaps/default\n"),
-        "{report}"
-    );
+    assert!(report.contains("/registry/configmaps/default\n"), "{report}");
     assert!(report.contains("Largest keys\n"), "{report}");
-    let json = run(&["etcd", "du", "--json"], &file, &[])
-        .expect_success()
-        .text();
+    let json = run(&["etcd", "du", "--json"], &file, &[]).expect_success().text();
     let json: Value = serde_json::from_str(&json).expect("valid JSON");
     let live = live_values(&file).len();
     assert_eq!(json["total"]["live"], live);
@@ -166,11 +120,7 @@ fn du_reports_usage_by_resource_and_by_key() {
         .map(|group| group["live"].as_u64().expect("a number"))
         .sum();
     assert_eq!(sum, live as u64);
-    let one = run(
-        &["etcd", "du", "--json"],
-        &file,
-        &["/registry/configmaps/default/"],
-    );
+    let one = run(&["etcd", "du", "--json"], &file, &["/registry/configmaps/default/"]);
     let one: Value = serde_json::from_str(&one.expect_success().text()).expect("valid JSON");
     assert_eq!(one["groups"].as_array().map(Vec::len), Some(1));
     assert_eq!(one["groups"][0]["namespace"], "default");
@@ -178,10 +128,7 @@ fn du_reports_usage_by_resource_and_by_key() {
 
     let stats = run(&["stats"], &file, &[]).expect_success().text();
     let largest = json["largest"][0]["key"].as_str().expect("a key");
-    assert!(
-        stats.contains(&format!("  {largest} at revision ")),
-        "{stats}"
-    );
+    assert!(stats.contains(&format!("  {largest} at revision ")), "{stats}");
 }
 
 // Proves K26.
@@ -198,10 +145,7 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
     let with_key = [key.as_bytes(), b"\n", value, b"\n"].concat();
     for input in [value, &with_line, &with_key] {
         let output = run_piped(&["etcd", "decode"], input);
-        assert_eq!(
-            String::from_utf8_lossy(&output.stdout),
-            String::from_utf8_lossy(&expected)
-        );
+        assert_eq!(String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&expected));
     }
     run_piped(&["etcd", "decode"], b"").expect_failure();
 
@@ -212,24 +156,14 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
         ShownValue::Object(expected.clone())
     );
     let yaml = String::from_utf8(expected).expect("text");
-    for (from, to, message) in [
-        ("data:", "dota:", "no such field"),
-        ("kind: ConfigMap", "kind:", "could not read"),
-    ] {
+    for (from, to, message) in
+        [("data:", "dota:", "no such field"), ("kind: ConfigMap", "kind:", "could not read")]
+    {
         let refused = run_piped(&["etcd", "encode", "-"], yaml.replace(from, to).as_bytes());
         let report = &refused.stderr;
-        assert!(
-            refused.stdout.is_empty() && report.contains(message),
-            "{report}"
-        );
+        assert!(refused.stdout.is_empty() && report.contains(message), "{report}");
     }
-    let other = [
-        "etcd",
-        "encode",
-        "--key",
-        "/registry/configmaps/default/other",
-        "-",
-    ];
+    let other = ["etcd", "encode", "--key", "/registry/configmaps/default/other", "-"];
     let refused = run_piped(&other, yaml.as_bytes()).expect_failure();
     assert!(refused.stderr.contains("cm-1"), "{refused}");
     assert!(refused.stdout.is_empty(), "{refused}");
@@ -258,10 +192,7 @@ fn encrypted_values_are_decoded_and_encoded_with_the_keys() {
         let encoded = run_piped(&["etcd", "encode", &option, "-"], text.as_bytes()).stdout;
         // The first bytes name the provider: `k8s:enc:PROVIDER`.
         assert!(encoded.starts_with(&value[..16]), "{key}");
-        assert_eq!(
-            run_piped(&["etcd", "decode", &option], &encoded).stdout,
-            text.as_bytes()
-        );
+        assert_eq!(run_piped(&["etcd", "decode", &option], &encoded).stdout, text.as_bytes());
         let keyless = run_piped(&["etcd", "decode"], &input);
         let report = &keyless.stderr;
         assert!(report.contains("--encryption-config FILE"), "{report}");

@@ -33,10 +33,8 @@ import json, sys, yaml
 documents = yaml.safe_load_all(open(sys.argv[1], encoding='utf-8'))
 print(json.dumps(list(documents)))
 ";
-    let output = run(Command::new("python3")
-        .args(["-c", script])
-        .arg(dir.join("stream.yaml")))
-    .expect_success();
+    let output = run(Command::new("python3").args(["-c", script]).arg(dir.join("stream.yaml")))
+        .expect_success();
     serde_json::from_str(&output.text()).expect("json.dumps prints JSON")
 }
 
@@ -55,9 +53,7 @@ fn status_matches_the_running_etcd() {
         serde_json::from_str(&etcd.ask(&["member", "list", "-w", "json", "--hex"]))
             .expect("etcdctl prints JSON");
     let report: Value = serde_json::from_str(
-        &run_etcd_command(&["status", "--json"], &file)
-            .expect_success()
-            .text(),
+        &run_etcd_command(&["status", "--json"], &file).expect_success().text(),
     )
     .expect("valid JSON");
     assert_eq!(report["revision"], revision);
@@ -69,14 +65,8 @@ fn status_matches_the_running_etcd() {
     assert_eq!(report["alarms"], json!([]));
     assert_eq!(report["auth"], false);
     let text = run_etcd_command(&["status"], &file).expect_success().text();
-    assert!(
-        text.contains(&format!("revision          {revision}\n")),
-        "{text}"
-    );
-    assert!(
-        text.contains(&format!("live keys         {}\n", keys.len())),
-        "{text}"
-    );
+    assert!(text.contains(&format!("revision          {revision}\n")), "{text}");
+    assert!(text.contains(&format!("live keys         {}\n", keys.len())), "{text}");
 }
 
 // Proves K2, K82.
@@ -91,31 +81,18 @@ fn get_prints_one_value_as_it_is_shown_and_several_with_their_keys() {
     assert!(one.starts_with("apiVersion: v1\n"), "{one}");
     assert_eq!(parse_documents(&one)[0]["data"]["no"], "yes");
     // A prefix selects all keys below it, with or without a trailing slash.
-    let many = get(&["/registry/configmaps/default/"])
-        .expect_success()
-        .text();
+    let many = get(&["/registry/configmaps/default/"]).expect_success().text();
     assert!(many.contains(&format!("---\n# {key}\n{one}")), "{many}");
-    assert_eq!(
-        get(&["/registry/configmaps/default"])
-            .expect_success()
-            .text(),
-        many
-    );
+    assert_eq!(get(&["/registry/configmaps/default"]).expect_success().text(), many);
     assert!(parse_documents(&many).len() > 1);
     let keys = get(&["-o", "keys", "--prefix", "/registry/configmaps/default/cm"]);
     assert_eq!(keys.expect_success().text(), format!("{key}\n"));
     let json = get(&["-o", "json", key]).expect_success().text();
-    assert_eq!(
-        serde_json::from_str::<Value>(&json).unwrap(),
-        parse_documents(&one)[0]
-    );
+    assert_eq!(serde_json::from_str::<Value>(&json).unwrap(), parse_documents(&one)[0]);
     let raw = get(&["-o", "raw", key]).expect_success().stdout;
     assert!(raw.starts_with(b"k8s\0"));
     let refused = get(&["-o", "raw"]).expect_failure();
-    assert!(
-        refused.stderr.contains("-o raw prints one value"),
-        "{refused}"
-    );
+    assert!(refused.stderr.contains("-o raw prints one value"), "{refused}");
 }
 
 // Proves K83.
@@ -131,23 +108,12 @@ fn get_explains_why_a_key_is_missing() {
     save_snapshot(&etcd, &file);
     let get = |arguments: &[&str]| run_etcd_command(&[&["get"], arguments].concat(), &file);
     let deleted = get(&["/shop/gone", "/shop/app"]);
-    assert_eq!(
-        (deleted.code(), &*deleted.text()),
-        (Some(1), "---\n# /shop/app\n2\n")
-    );
+    assert_eq!((deleted.code(), &*deleted.text()), (Some(1), "---\n# /shop/app\n2\n"));
     let report = "/shop/gone was deleted at revision 4; --revision 3 prints what it held";
     assert!(deleted.stderr.contains(report), "{deleted}");
-    assert_eq!(
-        get(&["/shop/gone", "--revision", "3"])
-            .expect_success()
-            .text(),
-        "secret"
-    );
+    assert_eq!(get(&["/shop/gone", "--revision", "3"]).expect_success().text(), "secret");
     let without_slash = get(&["shop/app"]);
-    assert!(
-        without_slash.stderr.contains("did you mean /shop/app?"),
-        "{without_slash}"
-    );
+    assert!(without_slash.stderr.contains("did you mean /shop/app?"), "{without_slash}");
     // All keys below it are gone, as after `etcdctl del --prefix`.
     etcd.ask(&["put", "/s/a", "1"]); // revision 6
     etcd.ask(&["put", "/s/b", "2"]);
@@ -164,10 +130,7 @@ fn get_explains_why_a_key_is_missing() {
         assert_eq!(before.expect_success().text(), "/s/a\n/s/b\n");
     }
     let never = get(&["/nothing"]);
-    assert!(
-        never.stderr.contains("no key /nothing at revision 9"),
-        "{never}"
-    );
+    assert!(never.stderr.contains("no key /nothing at revision 9"), "{never}");
 
     etcd.ask(&["compact", "9"]);
     std::fs::remove_file(&file).unwrap();
@@ -181,13 +144,8 @@ fn get_explains_why_a_key_is_missing() {
 fn get_describes_binary_values_instead_of_printing_them() {
     let dir = TempDir::new("etcd-get-binary");
     let file = unpack("k136-encrypted.db", &dir);
-    let many = run_etcd_command(&["get", "/registry/secrets"], &file)
-        .expect_success()
-        .text();
-    assert!(
-        many.contains("encrypted by kube-apiserver (aesgcm, key "),
-        "{many}"
-    );
+    let many = run_etcd_command(&["get", "/registry/secrets"], &file).expect_success().text();
+    assert!(many.contains("encrypted by kube-apiserver (aesgcm, key "), "{many}");
     assert!(!many.contains('\0') && !many.contains('\u{fffd}'), "{many}");
 }
 
@@ -212,11 +170,7 @@ fn check_reports_invalid_mvcc_records() {
     };
     let element = Revision::first_of(revision + 1).to_bytes();
     let store = |key: &[u8], value: &[u8]| {
-        commit_to(
-            &open_writable(&file),
-            &open(&file),
-            put_edit(b"key", key, value),
-        );
+        commit_to(&open_writable(&file), &open(&file), put_edit(b"key", key, value));
     };
     store(&element, &wrong.to_bytes());
     let warned = check().expect_success().text();
@@ -226,10 +180,7 @@ fn check_reports_invalid_mvcc_records() {
     store(&element, b"\xff");
     let refused = check();
     assert_eq!(refused.code(), Some(1), "{refused}");
-    assert!(
-        refused.text().contains("etcd does not start from"),
-        "{refused}"
-    );
+    assert!(refused.text().contains("etcd does not start from"), "{refused}");
 }
 
 // Proves K2.
@@ -247,10 +198,7 @@ fn get_shows_old_revisions_and_refuses_compacted_ones() {
     assert_eq!(at("3").expect_success().text(), "2");
     assert_eq!(at("4").expect_success().text(), "3");
     let refused = at("2").expect_failure();
-    assert!(
-        refused.to_string().contains("oldest that is left is 3"),
-        "{refused}"
-    );
+    assert!(refused.to_string().contains("oldest that is left is 3"), "{refused}");
     let refused = at("99").expect_failure();
     assert!(refused.to_string().contains("the latest is 4"), "{refused}");
 }
@@ -267,16 +215,8 @@ fn get_namespace_prints_manifests_for_kubectl_apply() {
     assert!(objects.len() > 15, "{}", objects.len());
     for object in &objects {
         let metadata = &object["metadata"];
-        assert!(
-            object["kind"] == "Namespace" || metadata["namespace"] == "default",
-            "{object}"
-        );
-        for name in [
-            "uid",
-            "resourceVersion",
-            "creationTimestamp",
-            "managedFields",
-        ] {
+        assert!(object["kind"] == "Namespace" || metadata["namespace"] == "default", "{object}");
+        for name in ["uid", "resourceVersion", "creationTimestamp", "managedFields"] {
             assert_eq!(metadata[name], Value::Null, "{object}");
         }
         assert_eq!(object["status"], Value::Null, "{object}");
@@ -287,21 +227,12 @@ fn get_namespace_prints_manifests_for_kubectl_apply() {
     // The Pod's owner no longer exists, so no controller would recreate it.
     assert!(objects.iter().any(|object| object["kind"] == "Pod"));
     let report = &stream.stderr;
-    assert!(
-        report.contains("the cluster recreates them: Event (2), Service (1)"),
-        "{report}"
-    );
+    assert!(report.contains("the cluster recreates them: Event (2), Service (1)"), "{report}");
     let all = run_etcd_command(&["get", "--all", "--namespace", "default"], &file).expect_success();
     assert!(parse_documents(&all.text()).len() > objects.len());
-    let secret = objects
-        .iter()
-        .find(|object| object["kind"] == "Secret")
-        .unwrap();
+    let secret = objects.iter().find(|object| object["kind"] == "Secret").unwrap();
     assert_eq!(secret["data"]["password"], "aHVudGVyMg==");
-    assert_eq!(
-        run_etcd_command(&["get", "--namespace", "nowhere"], &file).code(),
-        Some(1)
-    );
+    assert_eq!(run_etcd_command(&["get", "--namespace", "nowhere"], &file).code(), Some(1));
     let encrypted = unpack("k136-encrypted.db", &dir);
     let report = run_etcd_command(&["get", "--namespace", "default"], &encrypted);
     assert!(report.to_string().contains("encrypted"), "{report}");
@@ -313,10 +244,7 @@ fn other_databases_are_refused_with_a_message() {
     let (_dir, file) = Fixture::named("all-bytes.db").copy();
     for command in ["status", "get"] {
         let refused = run_etcd_command(&[command], &file).expect_failure();
-        assert!(
-            refused.to_string().contains("not an etcd database"),
-            "{refused}"
-        );
+        assert!(refused.to_string().contains("not an etcd database"), "{refused}");
     }
 }
 
@@ -331,14 +259,8 @@ fn edits_that_keep_etcd_from_starting_are_refused() {
         ("boltfs mv db members alarm", "alarm/members/"),
         ("boltfs mv db meta meta2", "meta2/"),
         ("boltfs rm -r db meta", "meta/"),
-        (
-            "boltfs put db cluster/clusterVersion <<< 3.4.x",
-            "cluster/clusterVersion",
-        ),
-        (
-            &format!("boltfs cat db {member} | boltfs put db {member}.bak"),
-            member,
-        ),
+        ("boltfs put db cluster/clusterVersion <<< 3.4.x", "cluster/clusterVersion"),
+        (&format!("boltfs cat db {member} | boltfs put db {member}.bak"), member),
         (
             "boltfs export db out
              sed -i.bak s/12/13/ out/members/*
@@ -356,14 +278,8 @@ fn edits_that_keep_etcd_from_starting_are_refused() {
     for (edit, place) in edits {
         let output = case.sh(edit).expect_failure();
         let report = &output.stderr;
-        assert!(
-            report.contains(place) && report.contains("etcd does not start"),
-            "{output}"
-        );
-        assert!(
-            report.contains("--force") && report.contains("NOT "),
-            "{output}"
-        );
+        assert!(report.contains(place) && report.contains("etcd does not start"), "{output}");
+        assert!(report.contains("--force") && report.contains("NOT "), "{output}");
         let unchanged = std::fs::read(case.db()).unwrap() == std::fs::read(&sample).unwrap();
         assert!(unchanged, "{edit}");
     }

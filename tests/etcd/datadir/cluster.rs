@@ -39,10 +39,7 @@ impl Cluster {
     /// Starts member `n` without waiting, with the flags that kubeadm gives it.
     pub fn launch(&self, n: usize) -> Etcd {
         let members = (0..=n).map(|n| format!("m{n}={}", self.peers[n]));
-        let members = format!(
-            "--initial-cluster={}",
-            members.collect::<Vec<_>>().join(",")
-        );
+        let members = format!("--initial-cluster={}", members.collect::<Vec<_>>().join(","));
         let state = if n == 0 { "new" } else { "existing" };
         let state = format!("--initial-cluster-state={state}");
         let flags = [&self.flags[..], &[&members, &state]].concat();
@@ -108,10 +105,7 @@ pub fn run_under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> V
         });
         then();
         drop(stop);
-        clients
-            .into_iter()
-            .flat_map(|client| client.join().unwrap())
-            .collect()
+        clients.into_iter().flat_map(|client| client.join().unwrap()).collect()
     })
 }
 
@@ -122,19 +116,13 @@ pub fn run_under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> V
 fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
     let cluster = Cluster::new(&["--snapshot-count=100"]);
     let members = cluster.grow(cluster.start(0));
-    members[0].ask(&[
-        "put",
-        "/registry/validatingwebhookconfigurations/broken",
-        "x",
-    ]);
+    members[0].ask(&["put", "/registry/validatingwebhookconfigurations/broken", "x"]);
     let old_ids = ids(&members[0]);
     // A member has a write in its WAL before it acknowledges it.
     let acknowledged = run_under_load(&Gateway::new(&members[0]), 500, || drop(members));
 
     let page = include_str!("../../../docs/etcd.md");
-    let recipe = page
-        .split("\n\n")
-        .find(|block| block.starts_with("    boltfs /var/lib/etcd"));
+    let recipe = page.split("\n\n").find(|block| block.starts_with("    boltfs /var/lib/etcd"));
     let report = cluster.sh(&recipe.expect("the recipe").replace("/var/lib/etcd", "m0"));
     assert_contains(&report, "the only member of a new cluster");
     let first = cluster.start(0);
@@ -146,23 +134,16 @@ fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
     old.iter().for_each(Etcd::wait_until_healthy);
     old[0].ask(&["put", "/old-cluster", "1"]);
     wait_until("m0 rejects the old cluster", WAIT_LIMIT, || {
-        old.iter()
-            .any(|etcd| etcd.log().contains("cluster ID mismatch"))
+        old.iter().any(|etcd| etcd.log().contains("cluster ID mismatch"))
     });
     drop(old);
     cluster.sh("rm -r m1 m2");
     for member in cluster.grow(first) {
         let answer = member.ask(&["get", "", "--from-key", "--keys-only", "--consistency=s"]);
         let found: std::collections::HashSet<_> = answer.split_whitespace().collect();
-        let missing: Vec<_> = acknowledged
-            .iter()
-            .filter(|k| !found.contains(&k[..]))
-            .collect();
+        let missing: Vec<_> = acknowledged.iter().filter(|k| !found.contains(&k[..])).collect();
         assert!(missing.is_empty(), "{} lacks {missing:?}", member.name());
-        let others: Vec<_> = found
-            .into_iter()
-            .filter(|k| !k.starts_with("/load/"))
-            .collect();
+        let others: Vec<_> = found.into_iter().filter(|k| !k.starts_with("/load/")).collect();
         assert_eq!(others, ["/after"], "{}", member.name());
     }
 }
@@ -178,11 +159,7 @@ fn an_edit_of_a_lagging_follower_repeats_no_revision() {
     put_keys(&first, "/b", 5);
     let seen = served_revision(&first);
     drop((first, second));
-    assert!(
-        !cluster
-            .sh("boltfs etcd status m2")
-            .contains("never started")
-    );
+    assert!(!cluster.sh("boltfs etcd status m2").contains("never started"));
     cluster.sh("echo new | boltfs put m2 .etcd/a/1");
     let etcd = cluster.start(2);
     assert!(served_keys(&etcd)[&b"/a/1"[..]].mod_revision > seen);
@@ -212,11 +189,7 @@ fn a_database_received_from_the_leader_is_the_database() {
         cluster.peers[2]
     ));
     drop((first, second));
-    let count = |path| {
-        cluster.sh(&format!(
-            "boltfs etcd get {path} -o keys 2>/dev/null | wc -l"
-        ))
-    };
+    let count = |path| cluster.sh(&format!("boltfs etcd get {path} -o keys 2>/dev/null | wc -l"));
     cluster.sh("boltfs snapshot m2 copy
          boltfs salvage m2 salvaged
          boltfs compact m2 compacted");
@@ -242,9 +215,7 @@ fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
     let report = cluster.sh("for member in m0 m1 m2; do boltfs etcd compact $member; done");
     assert_contains(&report, "etcdctl alarm disarm");
     let members = [0, 1, 2].map(|n| cluster.launch(n));
-    wait_until("the cluster has quorum", WAIT_LIMIT, || {
-        members[0].ctl(&["get", "x"]).is_success()
-    });
+    wait_until("the cluster has quorum", WAIT_LIMIT, || members[0].ctl(&["get", "x"]).is_success());
     members[0].ask(&["alarm", "disarm"]);
     for member in &members {
         member.wait_until_healthy();

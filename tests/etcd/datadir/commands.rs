@@ -30,47 +30,19 @@ use Expected::{Copies, OmitsWal, OpensNoDatabase, Prints, Serves};
 
 /// The command as `--help` lists it (`mount` for none), the lines to type, and the result.
 const TABLE: &[(&str, &str, Expected)] = &[
-    (
-        "mount",
-        "boltfs d -- sh -c 'touch $BOLTFS_MOUNT/cluster/x'",
-        Serves("d"),
-    ),
-    (
-        "mount",
-        "boltfs -r d -- sh -c 'ls $BOLTFS_MOUNT/.etcd/new'",
-        Prints("3"),
-    ),
-    (
-        "mount",
-        "boltfs -r --snapshot d -- sh -c 'cat $BOLTFS_MOUNT/.etcd/new/3'",
-        Prints("v"),
-    ),
-    (
-        "mount",
-        "boltfs -o salvage d -- sh -c 'cat $BOLTFS_MOUNT/.etcd/new/3'",
-        Prints("v"),
-    ),
+    ("mount", "boltfs d -- sh -c 'touch $BOLTFS_MOUNT/cluster/x'", Serves("d")),
+    ("mount", "boltfs -r d -- sh -c 'ls $BOLTFS_MOUNT/.etcd/new'", Prints("3")),
+    ("mount", "boltfs -r --snapshot d -- sh -c 'cat $BOLTFS_MOUNT/.etcd/new/3'", Prints("v")),
+    ("mount", "boltfs -o salvage d -- sh -c 'cat $BOLTFS_MOUNT/.etcd/new/3'", Prints("v")),
     ("mount", "boltfs d --output out -- true", Copies("out")),
     ("mount", "boltfs -r --ignore-wal d -- true", OmitsWal),
     ("ls", "boltfs ls d .etcd/new", Prints("new/3")),
-    (
-        "cat",
-        "boltfs cat d .etcd/new/3 | sed s/v/found/",
-        Prints("found"),
-    ),
+    ("cat", "boltfs cat d .etcd/new/3 | sed s/v/found/", Prints("found")),
     ("grep", "boltfs grep d v .etcd/new", Prints("new/3:v")),
     ("diff", "not boltfs diff before.db d", Prints("new/3")),
     ("dump", "boltfs dump d | boltfs load out", Copies("out")),
-    (
-        "dump",
-        "boltfs dump --snapshot d | boltfs load out",
-        Copies("out"),
-    ),
-    (
-        "load",
-        r#"echo '{"path":"cluster/x","text":""}' | boltfs load d"#,
-        Serves("d"),
-    ),
+    ("dump", "boltfs dump --snapshot d | boltfs load out", Copies("out")),
+    ("load", r#"echo '{"path":"cluster/x","text":""}' | boltfs load d"#, Serves("d")),
     ("stats", "boltfs stats d", OmitsWal),
     (
         "status",
@@ -81,23 +53,11 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ),
     ("journal", "", OpensNoDatabase),
     ("put", "echo x | boltfs put d cluster/x", Serves("d")),
-    (
-        "put",
-        "echo x | boltfs put d cluster/x --backup out",
-        Copies("out"),
-    ),
-    (
-        "mv",
-        "boltfs mv d cluster/clusterVersion cluster/x --output out",
-        Copies("out"),
-    ),
+    ("put", "echo x | boltfs put d cluster/x --backup out", Copies("out")),
+    ("mv", "boltfs mv d cluster/clusterVersion cluster/x --output out", Copies("out")),
     ("rm", "boltfs rm d cluster/clusterVersion", Serves("d")),
     ("sequence", "boltfs sequence d cluster 7", Serves("d")),
-    (
-        "export",
-        "boltfs export --etcd d files; ls files/new | xargs",
-        Prints("1 2 3"),
-    ),
+    ("export", "boltfs export --etcd d files; ls files/new | xargs", Prints("1 2 3")),
     (
         "apply",
         "boltfs export d files
@@ -130,17 +90,9 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ),
     ("check", "boltfs check d/member/snap/db", OmitsWal),
     ("check", "boltfs check d --ignore-wal", OmitsWal),
-    (
-        "check",
-        "boltfs check d >out 2>&1; not grep WAL out",
-        Serves("d"),
-    ),
+    ("check", "boltfs check d >out 2>&1; not grep WAL out", Serves("d")),
     ("repair", "boltfs repair d/member/snap/db", OmitsWal),
-    (
-        "repair",
-        "boltfs repair d >out 2>&1; not grep WAL out",
-        Serves("d"),
-    ),
+    ("repair", "boltfs repair d >out 2>&1; not grep WAL out", Serves("d")),
     ("repair", "boltfs repair d --output out --force", OmitsWal),
     (
         "repair",
@@ -161,23 +113,11 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("compact", "boltfs compact --in-place d", OmitsWal),
     ("wipe", "boltfs wipe d", OmitsWal),
     ("redact", "boltfs redact d out /old", Copies("out")),
-    (
-        "etcd status",
-        "boltfs etcd status d | tr -s ' '",
-        Prints("live keys 5"),
-    ),
+    ("etcd status", "boltfs etcd status d | tr -s ' '", Prints("live keys 5")),
     ("etcd get", "boltfs etcd get d -o keys", Prints("/new/3")),
     ("etcd log", "boltfs etcd log d", Prints("/new/3")),
-    (
-        "etcd undelete",
-        "boltfs rm d .etcd/new/3; boltfs etcd undelete d /new/3",
-        Serves("d"),
-    ),
-    (
-        "etcd shell",
-        "not boltfs etcd shell d -- true",
-        Prints("at revision 6"),
-    ),
+    ("etcd undelete", "boltfs rm d .etcd/new/3; boltfs etcd undelete d /new/3", Serves("d")),
+    ("etcd shell", "not boltfs etcd shell d -- true", Prints("at revision 6")),
     ("etcd du", "boltfs etcd du d", Prints("/new")),
     (
         "etcd put",
@@ -186,11 +126,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
         Serves("d"),
     ),
     ("etcd compact", "boltfs etcd compact d", Serves("d")),
-    (
-        "etcd compact",
-        "boltfs etcd compact d --output out",
-        Copies("out"),
-    ),
+    ("etcd compact", "boltfs etcd compact d --output out", Copies("out")),
     ("etcd restore", "boltfs etcd restore d new", Serves("new")),
     ("etcd restore", "boltfs etcd restore d d", Serves("d")),
     (
@@ -260,19 +196,14 @@ fn a_snapshot_of_a_running_etcd_has_every_acknowledged_write() {
 #[ignore = "slow: scripts/test --all"]
 fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
     let dirs = killed_etcd(&[]);
-    let segment = dirs
-        .case
-        .join("d/member/wal/0000000000000000-0000000000000000.wal");
+    let segment = dirs.case.join("d/member/wal/0000000000000000-0000000000000000.wal");
     let mut bytes = std::fs::read(&segment).unwrap();
     let at = bytes.windows(6).position(|w| w == b"/new/3").unwrap();
     bytes[at] = b'#';
     std::fs::write(&segment, bytes).unwrap();
 
     // The damaged end is named, and the revision passes the lost write.
-    assert_contains(
-        &dirs.refused("boltfs snapshot d out"),
-        "the WAL was cut off or damaged",
-    );
+    assert_contains(&dirs.refused("boltfs snapshot d out"), "the WAL was cut off or damaged");
     assert_contains(&dirs.sh("boltfs etcd get out -o keys"), "/new/2");
     let report = dirs.sh("boltfs rm d .etcd/old/1 --ignore-wal");
     assert_contains(&report, "without the 2 writes that only the WAL");
@@ -312,14 +243,8 @@ fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
     signal("KILL", &dirs.case.daemon().to_string());
     dirs.sh("boltfs ls d --wait 60; boltfs umount mnt || true");
     let report = dirs.refused("boltfs d mnt --recover");
-    assert_contains(
-        &report,
-        "If that mount had --include-uncommitted or --ignore-wal",
-    );
-    assert_contains(
-        &dirs.refused("boltfs etcd restore before.db d"),
-        "--recover",
-    );
+    assert_contains(&report, "If that mount had --include-uncommitted or --ignore-wal");
+    assert_contains(&dirs.refused("boltfs etcd restore before.db d"), "--recover");
     dirs.sh("boltfs d mnt --recover --ignore-wal; boltfs umount mnt");
     assert_eq!(key_names(&dirs.start("d")), ["/old/2"]);
 }

@@ -56,9 +56,7 @@ fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
     // The restore has the lock of `d`, and waits for that of its source.
     let source = fs::File::open(dirs.case.join("before.db")).unwrap();
     source.lock().unwrap();
-    let restore = dirs
-        .case
-        .start("boltfs etcd restore before.db d --wait 600");
+    let restore = dirs.case.start("boltfs etcd restore before.db d --wait 600");
     let database = dirs.case.join("d/member/snap/db");
     let inode = format!(":{} ", fs::metadata(database).unwrap().ino());
     wait_until("the restore has the lock", Duration::from_secs(60), || {

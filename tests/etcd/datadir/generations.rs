@@ -21,10 +21,7 @@ pub fn ids(etcd: &Etcd) -> Ids {
     let answer = etcd.ask(&["get", "x", "--consistency=s", "-w", "json"]);
     let answer: Value = serde_json::from_str(&answer).expect("JSON");
     let id = |name: &str| answer["header"][name].as_u64().expect("an ID");
-    Ids {
-        cluster: id("cluster_id"),
-        member: id("member_id"),
-    }
+    Ids { cluster: id("cluster_id"), member: id("member_id") }
 }
 
 // Proves K19, K267, K269.
@@ -43,10 +40,7 @@ fn ids_are_new_and_revisions_rise_in_every_generation() {
         assert!(used_ids.insert(cluster), "{line}: the cluster ID is reused");
         assert!(used_ids.insert(member), "{line}: the member ID is reused");
         let revision = served_revision(&etcd);
-        assert!(
-            revision > last_revision,
-            "{line}: {revision} after {last_revision}"
-        );
+        assert!(revision > last_revision, "{line}: {revision} after {last_revision}");
         put_keys(&etcd, "/more", 3);
         last_revision = served_revision(&etcd);
         etcd.stop();
@@ -91,10 +85,7 @@ fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
         }
         put_keys(&members[0], "/more", 2);
         let revision = served_revision(&members[1]);
-        assert!(
-            revision > last_revision + 2,
-            "{revision} after {last_revision}"
-        );
+        assert!(revision > last_revision + 2, "{revision} after {last_revision}");
         last_revision = revision;
     }
 }

@@ -22,9 +22,7 @@ fn assert_serves_the_edit(dirs: &DataDirs) {
 #[ignore = "slow: scripts/test --all"]
 fn the_early_copy_gets_the_writes_of_the_wal_and_the_edit() {
     let dirs = large_directory();
-    let trace = dirs.sh(&format!(
-        "strace -f -o trace -e trace=%file {PUT}; grep O_TMPFILE trace"
-    ));
+    let trace = dirs.sh(&format!("strace -f -o trace -e trace=%file {PUT}; grep O_TMPFILE trace"));
     assert_contains(&trace, "/d\"");
     assert!(!trace.contains(".boltfs-new/snap"), "{trace}");
     assert_serves_the_edit(&dirs);
@@ -50,9 +48,8 @@ fn a_failed_sync_of_a_large_copy_changes_nothing() {
     let report = dirs.refused(&format!("{failing} {PUT} --ignore-wal"));
     assert_contains(&report, "Nothing was changed");
     // A backup is synced with fsync, so only the thread that syncs its parts sees this error.
-    let backup = dirs.refused(&format!(
-        "{failing} boltfs put -p before.db x/y /dev/null --backup out"
-    ));
+    let backup =
+        dirs.refused(&format!("{failing} boltfs put -p before.db x/y /dev/null --backup out"));
     assert_contains(&backup, "the backup ");
     dirs.sh("cmp d/member/snap/db before.db; test ! -e out");
     assert!(dirs.backups().is_empty());

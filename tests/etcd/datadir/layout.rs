@@ -13,14 +13,8 @@ fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
     let dirs = killed_etcd(WAL_DIR);
     assert_contains(&dirs.sh("boltfs etcd get d -o keys"), "--wal-dir");
     assert_contains(&dirs.refused("boltfs rm d .etcd/old/1"), "--wal-dir");
-    assert_contains(
-        &dirs.refused("boltfs etcd restore before.db d"),
-        "--wal-dir",
-    );
-    assert_contains(
-        &dirs.refused("boltfs rm d .etcd/old/1 --wal-dir mnt"),
-        "no *.wal",
-    );
+    assert_contains(&dirs.refused("boltfs etcd restore before.db d"), "--wal-dir");
+    assert_contains(&dirs.refused("boltfs rm d .etcd/old/1 --wal-dir mnt"), "no *.wal");
 
     dirs.sh("boltfs d mnt --wal-dir wal
          rm mnt/.etcd/old/1
@@ -89,10 +83,7 @@ fn a_kill_between_member_and_wal_dir_never_mixes_them() {
             }
         }
     }
-    assert!(
-        guarded.contains(&false) && guarded.contains(&true),
-        "{guarded:?}"
-    );
+    assert!(guarded.contains(&false) && guarded.contains(&true), "{guarded:?}");
 }
 
 // Proves K34, K224.
@@ -116,10 +107,7 @@ fn linked_directories_stay_on_their_disks_with_their_modes() {
              test $(realpath d/member) = $PWD/fast/member
              test $(realpath d/member/wal) = $PWD/faster/wal
          done"#);
-    assert_eq!(
-        key_names(&dirs.start("d")),
-        ["/new/1", "/new/2", "/new/3", "/old/2"]
-    );
+    assert_eq!(key_names(&dirs.start("d")), ["/new/1", "/new/2", "/new/3", "/old/2"]);
 }
 
 // Proves K225.
@@ -128,15 +116,8 @@ fn a_linked_database_is_read_with_its_wal_and_not_edited() {
     let dirs = killed_etcd(&[]);
     dirs.sh("mv d/member/snap/db elsewhere; ln -s $PWD/elsewhere d/member/snap/db");
     for path in ["d", "d/member/snap/db"] {
-        assert!(
-            dirs.sh(&format!("boltfs etcd get {path} -o keys"))
-                .lines()
-                .eq(ALL_KEYS)
-        );
-        assert_contains(
-            &dirs.refused(&format!("boltfs {path} mnt")),
-            "symbolic link",
-        );
+        assert!(dirs.sh(&format!("boltfs etcd get {path} -o keys")).lines().eq(ALL_KEYS));
+        assert_contains(&dirs.refused(&format!("boltfs {path} mnt")), "symbolic link");
     }
 }
 
@@ -163,11 +144,9 @@ fn a_mount_point_is_refused_before_any_edit_as_root() {
 #[ignore = "slow: scripts/test --all"]
 fn the_printed_command_goes_back_to_the_previous_state() {
     let link = "mv d/member/wal wal; ln -s ../../wal d/member/wal";
-    for (flags, before, option) in [
-        (&[][..], ":", ""),
-        (&[], link, ""),
-        (WAL_DIR, ":", "--wal-dir wal"),
-    ] {
+    for (flags, before, option) in
+        [(&[][..], ":", ""), (&[], link, ""), (WAL_DIR, ":", "--wal-dir wal")]
+    {
         let dirs = killed_etcd(flags);
         let report = dirs.sh(&format!("{before}; boltfs rm d .etcd/old/1 {option}"));
         dirs.start("d").stop();
@@ -196,10 +175,7 @@ fn an_edit_of_a_copy_leaves_the_linked_wal_of_the_original_alone() {
          ln -s $PWD/wal d/member/wal
          cp -a d copy
          cp -aL d whole");
-    assert_contains(
-        &dirs.refused("boltfs rm copy .etcd/old/1"),
-        "looks like a copy",
-    );
+    assert_contains(&dirs.refused("boltfs rm copy .etcd/old/1"), "looks like a copy");
     dirs.sh("boltfs rm whole .etcd/old/1");
     assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
 }

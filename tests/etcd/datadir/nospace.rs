@@ -40,10 +40,7 @@ fn the_documented_command_clears_the_nospace_alarm() {
         for _ in 0..2 {
             let etcd = dirs.start("d");
             assert_eq!(etcd.ask(&["alarm", "list"]).trim(), "");
-            assert_eq!(
-                (served_state(&etcd), ids(&etcd)),
-                (before.clone(), ids_before)
-            );
+            assert_eq!((served_state(&etcd), ids(&etcd)), (before.clone(), ids_before));
         }
         let etcd = dirs.start("d");
         for _ in 0..5 {
@@ -75,9 +72,7 @@ fn compaction_needs_space_only_for_the_result_and_reports_how_much_as_root() {
          boltfs etcd compact small/d",
     );
     let report = output.expect_success().text();
-    let (_, needed) = report
-        .split_once("the compacted database needs ")
-        .expect(&report);
+    let (_, needed) = report.split_once("the compacted database needs ").expect(&report);
     let (needed, _) = needed.split_once(" of free room").expect(&report);
     assert_contains(&report, &format!(" before, {needed} after"));
 }

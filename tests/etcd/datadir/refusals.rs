@@ -43,13 +43,7 @@ fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
                 let directory = format!("/d{}", rng.below(6));
                 let value = rng.below(2);
                 let key = format!("{directory}/k{}", rng.below(8));
-                let conditions = [
-                    "",
-                    "",
-                    "&prevExist=true",
-                    "&prevExist=false",
-                    "&prevValue=1",
-                ];
+                let conditions = ["", "", "&prevExist=true", "&prevExist=false", "&prevValue=1"];
                 let condition = rng.pick(&conditions);
                 match rng.below(40) {
                     0 => send_v2_request(etcd, "DELETE", &format!("{directory}?recursive=true")),
@@ -78,15 +72,9 @@ fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
         // A compaction keeps them.
         dirs.sh("boltfs etcd compact d");
         let etcd = dirs.start("d");
-        assert_eq!(
-            count_keys(&send_v2_request(&etcd, "GET", "/?recursive=true")["node"]),
-            count
-        );
+        assert_eq!(count_keys(&send_v2_request(&etcd, "GET", "/?recursive=true")["node"]), count);
         etcd.stop();
-        assert_contains(
-            &dirs.sh("boltfs rm d .etcd/v3/1 --force"),
-            "v2 store are gone",
-        );
+        assert_contains(&dirs.sh("boltfs rm d .etcd/v3/1 --force"), "v2 store are gone");
         assert_eq!(key_names(&dirs.start("d")), ["/v3/2"]);
     });
 }

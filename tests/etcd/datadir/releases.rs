@@ -27,9 +27,7 @@ fn unpack(name: &str) -> DataDirs {
     println!("{name}");
     let dirs = DataDirs::new();
     let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/releases");
-    dirs.sh(&format!(
-        "tar --no-same-owner -xSf '{fixtures}/{name}.tar.xz'"
-    ));
+    dirs.sh(&format!("tar --no-same-owner -xSf '{fixtures}/{name}.tar.xz'"));
     dirs
 }
 
@@ -108,10 +106,7 @@ fn readers_show_what_each_release_served() {
             let (state, keys) = expected_state(&dirs, name);
             assert_eq!(read_keys(&dirs, name), keys);
             let listed = dirs.sh(&format!("boltfs etcd get {name} -o keys"));
-            assert!(
-                listed.lines().map(str::as_bytes).eq(keys.keys()),
-                "{listed}"
-            );
+            assert!(listed.lines().map(str::as_bytes).eq(keys.keys()), "{listed}");
             let status = run_json(&dirs, &format!("etcd status {name}"));
             assert_eq!(status["revision"], state["revision"]);
             assert_eq!(status["leases"], state["leases"].as_array().unwrap().len());
@@ -242,10 +237,7 @@ fn an_updated_learner_does_not_count_for_quorum() {
     let etcd = dirs.start_with("d", RARE_COMMITS);
     let url = || format!("--peer-urls=http://127.0.0.1:{}", free_port());
     let added = etcd.ask(&["member", "add", "two", "--learner", &url()]);
-    let id = advised_command(&added, "Member ")
-        .split_whitespace()
-        .next()
-        .unwrap();
+    let id = advised_command(&added, "Member ").split_whitespace().next().unwrap();
     etcd.ask(&["member", "update", id, &url()]);
     put_keys(&etcd, "/new", 2);
     etcd.kill();

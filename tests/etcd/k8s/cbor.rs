@@ -46,9 +46,7 @@ fn canonical_json(mut node: Node) -> String {
                 *number = number.parse::<f64>().unwrap().to_string();
             }
             Value::List(items) => items.iter_mut().for_each(plain),
-            Value::Map(members) => members
-                .iter_mut()
-                .for_each(|member| plain(&mut member.node)),
+            Value::Map(members) => members.iter_mut().for_each(|member| plain(&mut member.node)),
             _ => {}
         }
     }
@@ -69,11 +67,7 @@ fn stored_cbor_decodes_to_the_object_that_kube_apiserver_serves() {
         assert_eq!(cbor::write(&node).unwrap(), *stored, "{name}");
         for form in [ObjectForm::Yaml, ObjectForm::Json] {
             let text = shown_text(stored, form);
-            assert_eq!(
-                save(text.as_bytes(), Some(stored)),
-                Ok(Saved::Same),
-                "{name}"
-            );
+            assert_eq!(save(text.as_bytes(), Some(stored)), Ok(Saved::Same), "{name}");
             // The parsed text encodes to the original bytes.
             let read = boltfs::k8s::display::read(&text).unwrap();
             let encoded = object::encode(Schema::get(), &read, Some(stored)).unwrap();
@@ -109,11 +103,7 @@ fn cbor_objects_are_edited_as_yaml_and_new_ones_are_stored_as_cbor() {
         r#"{"apiVersion": "example.com/v1", "kind": "Gadget", "metadata": {"labels": {"a": "b"}}}"#,
     )
     .unwrap();
-    let put = boltfs()
-        .arg("put")
-        .arg(&file)
-        .arg(format!(".etcd{GADGETS}put"))
-        .arg(&manifest);
+    let put = boltfs().arg("put").arg(&file).arg(format!(".etcd{GADGETS}put")).arg(&manifest);
     put.run().expect_success();
     let after = live_values(&file);
     for (key, value) in &after {
@@ -170,10 +160,7 @@ fn a_cbor_object_that_is_copied_among_json_objects_becomes_json() {
     put.arg(&two).arg("--force").run().expect_success();
     let value = &live_values(&file)[key];
     let text = std::str::from_utf8(value).unwrap();
-    assert!(
-        text.starts_with("{\"apiVersion\":\"example.com/v1\",\"kind\":\"Gadget\""),
-        "{text}"
-    );
+    assert!(text.starts_with("{\"apiVersion\":\"example.com/v1\",\"kind\":\"Gadget\""), "{text}");
 }
 
 // Proves K94, K167.
@@ -204,10 +191,7 @@ fn invalid_cbor_is_found() {
         assert_eq!(verify(body), Ok(()));
         let stored = [cbor::MAGIC, body].concat();
         assert_eq!(cbor::read(&stored), Err(CborError::Foreign));
-        assert_eq!(
-            ShownValue::of(&stored, ObjectForm::Yaml),
-            ShownValue::AsStored
-        );
+        assert_eq!(ShownValue::of(&stored, ObjectForm::Yaml), ShownValue::AsStored);
     }
     let number = Node::new(Value::Number("1e999".to_owned()));
     let refusal = cbor::write(&number).unwrap_err();
@@ -217,9 +201,7 @@ fn invalid_cbor_is_found() {
 fn random_node(rng: &mut Rng, depth: usize) -> Node {
     let name = |rng: &mut Rng| {
         let length = *rng.pick(&[0, 1, 5, 23, 24, 300]);
-        (0..length)
-            .map(|_| *rng.pick(&['a', 'é', '\n', '0', '😀']))
-            .collect::<String>()
+        (0..length).map(|_| *rng.pick(&['a', 'é', '\n', '0', '😀'])).collect::<String>()
     };
     Node::new(match rng.below(if depth > 4 { 5 } else { 7 }) {
         0 => Value::Null,
@@ -230,21 +212,12 @@ fn random_node(rng: &mut Rng, depth: usize) -> Node {
             _ => Value::Number("1e5".to_owned()),
         },
         4 => Value::Text(name(rng)),
-        5 => Value::List(
-            (0..rng.below(30))
-                .map(|_| random_node(rng, depth + 1))
-                .collect(),
-        ),
+        5 => Value::List((0..rng.below(30)).map(|_| random_node(rng, depth + 1)).collect()),
         _ => {
-            let members: BTreeMap<String, Node> = (0..rng.below(30))
-                .map(|_| (name(rng), random_node(rng, depth + 2)))
-                .collect();
+            let members: BTreeMap<String, Node> =
+                (0..rng.below(30)).map(|_| (name(rng), random_node(rng, depth + 2))).collect();
             let members = members.into_iter();
-            Value::Map(
-                members
-                    .map(|(name, node)| MapMember::new(name, node))
-                    .collect(),
-            )
+            Value::Map(members.map(|(name, node)| MapMember::new(name, node)).collect())
         }
     })
 }
@@ -258,20 +231,13 @@ fn any_value_round_trips_through_cbor_and_damage_never_panics() {
         let stored = cbor::write(&node).unwrap();
         let back = cbor::read(&stored).unwrap();
         assert_eq!(cbor::write(&back).unwrap(), stored);
-        assert!(
-            canonical_json(back) == canonical_json(node),
-            "the round trip changes the value"
-        );
+        assert!(canonical_json(back) == canonical_json(node), "the round trip changes the value");
 
         let gadget = rng.pick(&gadgets[..]).clone();
         let damaged = mutate(rng, &gadget);
         if let Some(node) = object::read(&damaged) {
             let text = shown_text(&damaged, ObjectForm::Yaml);
-            assert_eq!(
-                save(text.as_bytes(), Some(&damaged)),
-                Ok(Saved::Same),
-                "{text}"
-            );
+            assert_eq!(save(text.as_bytes(), Some(&damaged)), Ok(Saved::Same), "{text}");
             let stored = cbor::write(&node).unwrap();
             assert_eq!(cbor::read(&stored), Ok(node));
         }

@@ -23,16 +23,9 @@ fn an_edit_as_yaml_changes_one_value_of_the_json() {
     for (key, stored) in &values {
         let shown = yaml(stored);
         assert!(shown.starts_with("apiVersion: "), "{key}: {shown}");
-        assert_eq!(
-            save(shown.as_bytes(), Some(stored)),
-            Ok(Saved::Same),
-            "{key}"
-        );
+        assert_eq!(save(shown.as_bytes(), Some(stored)), Ok(Saved::Same), "{key}");
         assert_eq!(save(stored, Some(stored)), Ok(Saved::Same), "{key}");
-        let uid = object::read(stored)
-            .unwrap()
-            .text_at(&["metadata", "uid"])
-            .to_owned();
+        let uid = object::read(stored).unwrap().text_at(&["metadata", "uid"]).to_owned();
         let other = uid.replace(|c: char| c.is_ascii_digit(), "7");
         let Ok(Saved::Changed(changed)) =
             save(shown.replace(&uid, &other).as_bytes(), Some(stored))
@@ -40,9 +33,7 @@ fn an_edit_as_yaml_changes_one_value_of_the_json() {
             panic!("the edit of {key} is not saved as a change");
         };
         // The fields keep their order.
-        let expected = String::from_utf8(stored.clone())
-            .unwrap()
-            .replace(&uid, &other);
+        let expected = String::from_utf8(stored.clone()).unwrap().replace(&uid, &other);
         assert_eq!(String::from_utf8(changed).unwrap(), expected, "{key}");
         objects += 1;
     }
@@ -57,10 +48,7 @@ fn json_is_accepted_in_place_of_yaml() {
     let spec = "\"spec\":{";
     let edited = text.replace(spec, "\"spec\":{\"added\": [1,  true],");
     let compact = text.replace(spec, "\"spec\":{\"added\":[1,true],");
-    assert_eq!(
-        save(edited.as_bytes(), Some(stored)),
-        Ok(Saved::Changed(compact.into_bytes()))
-    );
+    assert_eq!(save(edited.as_bytes(), Some(stored)), Ok(Saved::Changed(compact.into_bytes())));
     let broken = text.replace(spec, "\"spec\":{\"added\" 1,");
     let refusal = save(broken.as_bytes(), Some(stored)).unwrap_err();
     assert!(refusal.to_string().contains("spec.added: "), "{refusal}");
@@ -85,17 +73,12 @@ fn unquoted_scalars_are_read_as_kubectl_reads_them() {
         let expected =
             format!(r#"{{"apiVersion":"example.com/v1","kind":"Foo","spec":{{"a":{stored}}}}}"#)
                 + "\n";
-        assert_eq!(
-            save(text.as_bytes(), None),
-            Ok(Saved::Changed(expected.into_bytes()))
-        );
+        assert_eq!(save(text.as_bytes(), None), Ok(Saved::Changed(expected.into_bytes())));
     }
     let label = format!("{object}  a: b\nmetadata:\n  labels:\n    a: 5\n");
     let refusal = save(label.as_bytes(), None).unwrap_err();
     assert!(
-        refusal
-            .to_string()
-            .starts_with("line 7: metadata.labels.a: expected a string"),
+        refusal.to_string().starts_with("line 7: metadata.labels.a: expected a string"),
         "{refusal}"
     );
 }

@@ -60,9 +60,7 @@ fn recorded_values(name: &str) -> Vec<RecordedValue> {
             panic!("six columns: {line}");
         };
         let revision: i64 = revision.parse().expect("a number");
-        let found = records
-            .iter()
-            .find(|record| record.kv.mod_revision == revision);
+        let found = records.iter().find(|record| record.kv.mod_revision == revision);
         let kv = found.expect("the fixture has the value").kv;
         assert_eq!(kv.key, key.as_bytes());
         RecordedValue {
@@ -109,9 +107,7 @@ fn every_value_decrypts_to_the_servers_plaintext() {
                 Ok(&value.stored[..])
             );
             let changed = [&text[..], b" "].concat();
-            let encrypted = keys
-                .encrypt(key, &changed, Some(&value.stored))
-                .expect(&value.key);
+            let encrypted = keys.encrypt(key, &changed, Some(&value.stored)).expect(&value.key);
             assert_eq!(keys.decrypt(key, &encrypted).as_deref(), Ok(&changed[..]));
             let prefix = format!("k8s:enc:{}:v1:{}:", value.provider, value.name);
             assert!(encrypted.starts_with(prefix.as_bytes()), "{}", value.key);
@@ -163,9 +159,7 @@ fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
             if value.provider == "identity" {
                 continue;
             }
-            let error = none
-                .decrypt(value.key.as_bytes(), &value.stored)
-                .unwrap_err();
+            let error = none.decrypt(value.key.as_bytes(), &value.stored).unwrap_err();
             let report = error.to_string();
             assert!(report.contains(&value.provider), "{report}");
             assert!(report.contains(&format!("{:?}", value.name)), "{report}");
@@ -176,17 +170,12 @@ fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
                 assert!(!advice.contains("kube-apiserver.yaml"), "{advice}");
             }
             if name == "providers" {
-                let error = wrong
-                    .decrypt(value.key.as_bytes(), &value.stored)
-                    .unwrap_err();
+                let error = wrong.decrypt(value.key.as_bytes(), &value.stored).unwrap_err();
                 assert!(matches!(error, DecryptError::WrongSecret { .. }), "{error}");
             }
         }
     }
-    for value in recorded_values("kms")
-        .iter()
-        .filter(|value| value.provider == "kms")
-    {
+    for value in recorded_values("kms").iter().filter(|value| value.provider == "kms") {
         let error = read_key_file("kms.keys.yaml").decrypt(value.key.as_bytes(), &value.stored);
         let plugins: Vec<_> = ["vault-kms", "old-kms"]
             .into_iter()
@@ -215,28 +204,16 @@ resources:
 fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
     let custom = br#"{"apiVersion":"crypt.example.com/v1","kind":"Widget","metadata":{}}"#;
     let assert_prefix = |keys: &EncryptionKeys, key: &str, start: &str| {
-        let encrypted = keys
-            .encrypt(key.as_bytes(), custom, None)
-            .expect("the value can be encrypted");
+        let encrypted =
+            keys.encrypt(key.as_bytes(), custom, None).expect("the value can be encrypted");
         assert!(encrypted.starts_with(start.as_bytes()), "{key}");
         if start.starts_with("k8s") {
-            assert_eq!(
-                keys.decrypt(key.as_bytes(), &encrypted).as_deref(),
-                Ok(&custom[..])
-            );
+            assert_eq!(keys.decrypt(key.as_bytes(), &encrypted).as_deref(), Ok(&custom[..]));
         }
     };
     let providers = read_key_file("providers.keys.yaml");
-    assert_prefix(
-        &providers,
-        "/registry/secrets/shop/new",
-        "k8s:enc:aescbc:v1:cbc32:",
-    );
-    assert_prefix(
-        &providers,
-        "/registry/configmaps/shop/new",
-        "k8s:enc:aesgcm:v1:gcm32:",
-    );
+    assert_prefix(&providers, "/registry/secrets/shop/new", "k8s:enc:aescbc:v1:cbc32:");
+    assert_prefix(&providers, "/registry/configmaps/shop/new", "k8s:enc:aesgcm:v1:gcm32:");
     assert_prefix(
         &providers,
         "/registry/crypt.example.com/widgets/shop/new",
@@ -252,31 +229,17 @@ fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
         "k8s:enc:aescbc:v1:aescbckey-2026-01-02T03:04:05Z:",
     );
     // With `identity` among its providers, the server also reads plaintext.
-    assert_prefix(
-        &read_key_file("kms.keys.yaml"),
-        "/registry/secrets/shop/new",
-        "{",
-    );
+    assert_prefix(&read_key_file("kms.keys.yaml"), "/registry/secrets/shop/new", "{");
     let all = EncryptionKeys::read(WILDCARD_KEY_FILE).expect("a key file");
     assert_prefix(&all, "/registry/minions/one", "{");
-    assert_prefix(
-        &all,
-        "/registry/deployments/shop/web",
-        "k8s:enc:secretbox:v1:a:",
-    );
+    assert_prefix(&all, "/registry/deployments/shop/web", "k8s:enc:secretbox:v1:a:");
     let encrypted = all.encrypt(b"/registry/leases/shop/one", custom, None);
     assert_eq!(encrypted, Err(DecryptError::Plugin("vault".to_owned())));
     // Without keys nothing is encrypted, and ciphertext is never encrypted twice.
-    assert_prefix(
-        &EncryptionKeys::default(),
-        "/registry/secrets/shop/new",
-        "{",
-    );
+    assert_prefix(&EncryptionKeys::default(), "/registry/secrets/shop/new", "{");
     let copied = b"k8s:enc:aescbc:v1:one:two";
     assert_eq!(
-        providers
-            .encrypt(b"/registry/secrets/a/b", copied, None)
-            .as_deref(),
+        providers.encrypt(b"/registry/secrets/a/b", copied, None).as_deref(),
         Ok(&copied[..])
     );
 }

@@ -77,11 +77,7 @@ fn every_command_makes_the_same_decision() {
             fs::write(case.join("f"), text).unwrap();
             assert_refused(&case, &format!("key={key} force=; {command}"), words);
             case.sh_ok(&format!("key={key} force=--force; {command}"));
-            assert_eq!(
-                get_object(&case, key)["metadata"]["name"],
-                "new",
-                "{command}"
-            );
+            assert_eq!(get_object(&case, key)["metadata"]["name"], "new", "{command}");
         }
         let key = "/registry/jobs/shop/new";
         fs::write(case.join("f"), manifest("batch/v1 Job", "new", job)).unwrap();
@@ -165,42 +161,18 @@ fn refused_manifests() -> Vec<(&'static str, String, &'static str)> {
             spec("clusterIP: 10.96.0.1, ports: [{port: 80}]"),
             "default/kubernetes has the same",
         ),
-        (
-            "v1 Service",
-            spec("clusterIP: none, ports: [{port: 80}]"),
-            "must be an IP address",
-        ),
-        (
-            "v1 PersistentVolumeClaim",
-            spec(claim),
-            "default spec.storageClassName",
-        ),
-        (
-            "v1 ReplicationController",
-            spec("selector: {a: b}"),
-            "containers is required",
-        ),
+        ("v1 Service", spec("clusterIP: none, ports: [{port: 80}]"), "must be an IP address"),
+        ("v1 PersistentVolumeClaim", spec(claim), "default spec.storageClassName"),
+        ("v1 ReplicationController", spec("selector: {a: b}"), "containers is required"),
         ("batch/v1 CronJob", spec(""), "spec.schedule is required"),
-        (
-            "autoscaling/v2 HorizontalPodAutoscaler",
-            spec("maxReplicas: 2"),
-            "scaleTargetRef",
-        ),
-        (
-            "rbac.authorization.k8s.io/v1 RoleBinding",
-            String::new(),
-            "roleRef.kind is required",
-        ),
+        ("autoscaling/v2 HorizontalPodAutoscaler", spec("maxReplicas: 2"), "scaleTargetRef"),
+        ("rbac.authorization.k8s.io/v1 RoleBinding", String::new(), "roleRef.kind is required"),
         (
             "certificates.k8s.io/v1 CertificateSigningRequest",
             spec("request: YQ=="),
             "spec.username",
         ),
-        (
-            "other.example/v1 Gadget",
-            String::new(),
-            "CustomResourceDefinition",
-        ),
+        ("other.example/v1 Gadget", String::new(), "CustomResourceDefinition"),
     ]
 }
 
@@ -209,21 +181,9 @@ fn refused_workloads() -> Vec<(&'static str, String, &'static str)> {
     let template = format!("template: {{metadata: {{labels: {{a: b}}}}, {POD}}}");
     let workload = |fields: &str| format!("spec: {{{fields} {template}}}");
     vec![
-        (
-            "apps/v1 Deployment",
-            workload(""),
-            "spec.selector is required",
-        ),
-        (
-            "apps/v1 DaemonSet",
-            workload("selector: {},"),
-            "spec.selector is required",
-        ),
-        (
-            "apps/v1 StatefulSet",
-            workload("selector: {matchLabels: {a: c}},"),
-            "must match",
-        ),
+        ("apps/v1 Deployment", workload(""), "spec.selector is required"),
+        ("apps/v1 DaemonSet", workload("selector: {},"), "spec.selector is required"),
+        ("apps/v1 StatefulSet", workload("selector: {matchLabels: {a: c}},"), "must match"),
         (
             "apps/v1 ReplicaSet",
             workload("replicas: -1, selector: {matchLabels: {a: b}},"),
@@ -287,14 +247,8 @@ fn a_service_keeps_its_assigned_address_and_node_ports() {
     let key = "/registry/services/specs/shop/web";
     let service = |spec: &str| manifest("v1 Service", "shop/web", &format!("spec: {{{spec}}}"));
     let ports = "ports: [{name: a, port: 80, nodePort: 30080}]";
-    put_manifest(
-        &case,
-        &service(&format!("type: NodePort, clusterIP: 10.96.0.7, {ports}")),
-    );
-    put_manifest(
-        &case,
-        &service("type: NodePort, ports: [{name: a, port: 81}]"),
-    );
+    put_manifest(&case, &service(&format!("type: NodePort, clusterIP: 10.96.0.7, {ports}")));
+    put_manifest(&case, &service("type: NodePort, ports: [{name: a, port: 81}]"));
     let spec = &get_object(&case, key)["spec"];
     assert_eq!(spec["clusterIP"], "10.96.0.7");
     assert_eq!(spec["ports"][0]["nodePort"], 30080);
@@ -307,10 +261,7 @@ fn a_service_keeps_its_assigned_address_and_node_ports() {
         assert_refused(&case, &lines, words);
     }
     put_manifest(&case, &service(ports));
-    assert_eq!(
-        get_object(&case, key)["spec"]["ports"][0]["nodePort"],
-        Value::Null
-    );
+    assert_eq!(get_object(&case, key)["spec"]["ports"][0]["nodePort"], Value::Null);
 }
 
 // Proves K154.
@@ -323,10 +274,7 @@ fn a_manifest_keeps_the_binding_and_finalizers_and_an_edit_may_remove_them() {
     let bound = format!("spec: {{{spec}, claimRef: {{uid: u}}}}\nstatus: {{phase: Bound}}");
     let metadata = "name: v, finalizers: [f], annotations: {pv.kubernetes.io/a: b, own: c}";
     put_manifest(&case, &volume(&bound).replace("name: v", metadata));
-    put_manifest(
-        &case,
-        &volume(&format!("spec: {{{}}}", spec.replace("/a", "/b"))),
-    );
+    put_manifest(&case, &volume(&format!("spec: {{{}}}", spec.replace("/a", "/b"))));
     let stored = get_object(&case, key);
     assert_eq!(stored["spec"]["hostPath"]["path"], "/b");
     assert_eq!(stored["spec"]["claimRef"]["uid"], "u");
@@ -339,10 +287,7 @@ fn a_manifest_keeps_the_binding_and_finalizers_and_an_edit_may_remove_them() {
     assert_eq!(get_object(&case, key)["spec"]["claimRef"], Value::Null);
 
     // The stored object waits for its finalizer, which its manifest does not remove.
-    put_manifest(
-        &case,
-        &manifest("example.com/v1 Database", "shop/orders", ""),
-    );
+    put_manifest(&case, &manifest("example.com/v1 Database", "shop/orders", ""));
     let revived = get_object(&case, "/registry/example.com/databases/shop/orders");
     assert_eq!(revived["metadata"]["deletionTimestamp"], Value::Null);
     assert!(revived["metadata"]["finalizers"].is_array(), "{revived}");
@@ -388,11 +333,7 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
     let documents = [
         manifest("a.example/v1 Mouse", "stray/m", ""),
         "# only a comment\n".to_owned(),
-        manifest(
-            "apiextensions.k8s.io/v1 CustomResourceDefinition",
-            "mice.a.example",
-            definition,
-        ),
+        manifest("apiextensions.k8s.io/v1 CustomResourceDefinition", "mice.a.example", definition),
         "{apiVersion: v1, kind: ConfigMapList, items: [{metadata: {name: one}}]}\n".to_owned(),
         manifest("v1 Node", "n1", ""),
     ];
@@ -405,18 +346,10 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
         "boltfs etcd put db a b",
         "a: line 14: ConfigMap one has no metadata.namespace",
     );
-    assert_refused(
-        &case,
-        "boltfs etcd put db a b b --namespace shop",
-        "already defined",
-    );
+    assert_refused(&case, "boltfs etcd put db a b b --namespace shop", "already defined");
     assert_refused(&case, "boltfs etcd put db -n a.yaml b", "use --dry-run");
     assert_refused(&case, "boltfs etcd put db /dev/null", "there is no object");
-    assert_refused(
-        &case,
-        "echo '{\"a\" 1}' | boltfs etcd put db -",
-        "this is not JSON",
-    );
+    assert_refused(&case, "echo '{\"a\" 1}' | boltfs etcd put db -", "this is not JSON");
     let changes = case.sh("cp db before
         boltfs etcd put db a - -n shop <b
         diff <(boltfs etcd get before -o keys) <(boltfs etcd get db -o keys) |
@@ -474,10 +407,7 @@ fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
 fn merge_keys_are_merged_or_refused() {
     let case = Case::cluster();
     let database = |spec: &str| manifest("example.com/v1 Database", "shop/m", spec);
-    put_manifest(
-        &case,
-        &database("spec:\n  <<: [{a: 1, b: 1}, {a: 2, c: 2}]\n  b: 3\n  '<<': 4"),
-    );
+    put_manifest(&case, &database("spec:\n  <<: [{a: 1, b: 1}, {a: 2, c: 2}]\n  b: 3\n  '<<': 4"));
     let spec = &get_object(&case, "/registry/example.com/databases/shop/m")["spec"];
     assert_eq!(*spec, json!({"a": 1, "b": 3, "c": 2, "<<": 4}));
     for (spec, words) in [

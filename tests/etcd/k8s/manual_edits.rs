@@ -145,13 +145,7 @@ const REFUSED: &[Edit] = &[
 #[test]
 fn invalid_edits_are_refused_with_line_and_field() {
     let objects = protobuf_objects();
-    for &Edit {
-        key,
-        from,
-        to,
-        expected,
-    } in REFUSED
-    {
+    for &Edit { key, from, to, expected } in REFUSED {
         let stored = &objects[&format!("/registry/{key}")];
         let yaml = yaml_of(stored);
         let edited = yaml.replacen(from, to, 1);
@@ -163,14 +157,9 @@ fn invalid_edits_are_refused_with_line_and_field() {
         let first = yaml[..yaml.find(from).unwrap()].lines().count();
         if refusal.line > 0 {
             let near = first..=first + 3;
-            let elsewhere = ["duplicate", "kind", "second document"]
-                .iter()
-                .any(|word| expected.contains(word));
-            assert!(
-                near.contains(&refusal.line) || elsewhere,
-                "line {}: {report}",
-                refusal.line
-            );
+            let elsewhere =
+                ["duplicate", "kind", "second document"].iter().any(|word| expected.contains(word));
+            assert!(near.contains(&refusal.line) || elsewhere, "line {}: {report}", refusal.line);
         }
     }
 }
@@ -216,13 +205,7 @@ fn edits_that_kubernetes_can_read_are_accepted() {
             expected: "octal: \"0456\"",
         },
     ];
-    for Edit {
-        key,
-        from,
-        to,
-        expected,
-    } in table
-    {
+    for Edit { key, from, to, expected } in table {
         let stored = &objects[&format!("/registry/{key}")];
         let edited = yaml_of(stored).replacen(from, to, 1);
         match save(edited.as_bytes(), Some(stored)) {

@@ -38,16 +38,8 @@ fn a_truncated_object_is_found() {
     let stored = &protobuf_objects()[CONFIG];
     let widget = "/registry/example.com/widgets/default/w1";
     change_key(&file, CONFIG, KeyChange::Put(&stored[..stored.len() / 2]));
-    change_key(
-        &file,
-        widget,
-        KeyChange::Put(b"{\"apiVersion\":\"example.com/v1\",\"ki"),
-    );
-    change_key(
-        &file,
-        "/registry/health",
-        KeyChange::Put(b"{\"health\":\"true\"}"),
-    );
+    change_key(&file, widget, KeyChange::Put(b"{\"apiVersion\":\"example.com/v1\",\"ki"));
+    change_key(&file, "/registry/health", KeyChange::Put(b"{\"health\":\"true\"}"));
     let mut found = Vec::new();
     check(&open(&file), &mut |finding| {
         assert!(matches!(finding.problem, Problem::Object(_)), "{finding:?}");
@@ -71,10 +63,8 @@ fn a_deleted_object_is_shown_as_it_was_before_its_deletion_timestamp() {
     let file = unpack("k136.snap.db", &dir);
     let last = Index::latest(&open(&file)).unwrap().revision();
     let stored = &protobuf_objects()[CONFIG];
-    let marked = yaml_of(stored).replace(
-        "  name: cm-1\n",
-        "  name: cm-1\n  deletionTimestamp: \"2026-12-23T00:00:00Z\"\n",
-    );
+    let marked = yaml_of(stored)
+        .replace("  name: cm-1\n", "  name: cm-1\n  deletionTimestamp: \"2026-12-23T00:00:00Z\"\n");
     let Ok(Saved::Changed(marked)) = save(marked.as_bytes(), Some(stored)) else {
         panic!("the edit is not saved as a change");
     };
@@ -86,16 +76,6 @@ fn a_deleted_object_is_shown_as_it_was_before_its_deletion_timestamp() {
 
     // Restoring the terminating version gives a warning.
     let changes = BTreeMap::from([(CONFIG.as_bytes().to_vec(), KeyChange::Put(&marked))]);
-    let warnings = review(
-        &snapshot,
-        &Index::latest(&snapshot).unwrap(),
-        None,
-        &changes,
-    );
-    assert!(
-        warnings
-            .iter()
-            .any(|warning| warning.concern == Concern::Terminating),
-        "{warnings:?}"
-    );
+    let warnings = review(&snapshot, &Index::latest(&snapshot).unwrap(), None, &changes);
+    assert!(warnings.iter().any(|warning| warning.concern == Concern::Terminating), "{warnings:?}");
 }

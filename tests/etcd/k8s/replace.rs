@@ -83,11 +83,7 @@ fn a_copied_service_cannot_take_an_address_and_a_restored_one_gets_a_warning() {
     fs::write(case.join("f"), copy.to_string()).unwrap();
     let words = "has the same cluster IP";
     assert_refused(&case, PUT, words);
-    assert_refused(
-        &case,
-        "boltfs put db /registry/services/specs/default/copy f",
-        words,
-    );
+    assert_refused(&case, "boltfs put db /registry/services/specs/default/copy f", words);
     copy["metadata"]["uid"] = json!("of-a-deleted-service");
     assert!(put_manifest(&case, &copy.to_string()).contains(words));
 }
@@ -106,10 +102,7 @@ fn fields_whose_absence_makes_a_controller_panic_are_required() {
     let scaler = "spec: {scaleTargetRef: {kind: Deployment, name: web}, maxReplicas: 2,
         metrics: [{type: Pods, pods: {metric: {name: m}, target: {type: AverageValue}}}]}";
     for (text, words) in [
-        (
-            job("completionMode: Indexed, parallelism: 2"),
-            "spec.completions is required",
-        ),
+        (job("completionMode: Indexed, parallelism: 2"), "spec.completions is required"),
         (job("backoffLimitPerIndex: 0"), "completionMode: Indexed"),
         (job("completions: -1"), "must not be negative"),
         (
@@ -121,10 +114,7 @@ fn fields_whose_absence_makes_a_controller_panic_are_required() {
         assert_refused(&case, "boltfs etcd encode f", words);
     }
     put_manifest(&case, &job("completionMode: Indexed"));
-    put_manifest(
-        &case,
-        &job("completionMode: Indexed, parallelism: 2, completions: 0"),
-    );
+    put_manifest(&case, &job("completionMode: Indexed, parallelism: 2, completions: 0"));
 }
 
 // Proves K165.
@@ -153,19 +143,10 @@ fn the_newest_built_in_kinds_have_their_keys_and_hide_no_custom_resource() {
     for (kind, key) in [
         ("scheduling.k8s.io/v1alpha3 Workload", "workloads/shop/a"),
         ("scheduling.k8s.io/v1alpha3 PodGroup", "podgroups/shop/a"),
-        (
-            "scheduling.k8s.io/v1alpha3 CompositePodGroup",
-            "compositepodgroups/shop/a",
-        ),
+        ("scheduling.k8s.io/v1alpha3 CompositePodGroup", "compositepodgroups/shop/a"),
         ("lifecycle.k8s.io/v1alpha1 Eviction", "evictions/shop/a"),
-        (
-            "lifecycle.k8s.io/v1alpha1 EvictionRequest",
-            "evictionrequests/shop/a",
-        ),
-        (
-            "resource.k8s.io/v1alpha3 ResourcePoolStatusRequest",
-            "resourcepoolstatusrequests/a",
-        ),
+        ("lifecycle.k8s.io/v1alpha1 EvictionRequest", "evictionrequests/shop/a"),
+        ("resource.k8s.io/v1alpha3 ResourcePoolStatusRequest", "resourcepoolstatusrequests/a"),
     ] {
         // The sample cluster is too old to serve these versions.
         fs::write(case.join("f"), manifest(kind, "shop/a", "")).unwrap();
@@ -193,10 +174,7 @@ fn a_manifest_keeps_the_owners_of_the_replaced_object() {
     let owner = "ownerReferences: [{apiVersion: v1, kind: Namespace, name: shop, uid: u}]";
     let owned = manifest("v1 ConfigMap", &format!("shop/owned, {owner}"), "");
     put_manifest(&case, &owned);
-    put_manifest(
-        &case,
-        &manifest("v1 ConfigMap", "shop/owned", "data: {a: b}"),
-    );
+    put_manifest(&case, &manifest("v1 ConfigMap", "shop/owned", "data: {a: b}"));
     let stored = get_object(&case, "/registry/configmaps/shop/owned");
     assert_eq!(stored["data"]["a"], "b");
     assert_eq!(stored["metadata"]["ownerReferences"][0]["uid"], "u");
@@ -233,10 +211,7 @@ fn string_data_becomes_data() {
     let case = Case::cluster();
     // The other Secrets are encrypted, so a plaintext one would be refused.
     case.sh_ok("boltfs rm -r db /registry/secrets");
-    put_manifest(
-        &case,
-        &manifest("v1 Secret", "shop/new", "stringData: {a: b}"),
-    );
+    put_manifest(&case, &manifest("v1 Secret", "shop/new", "stringData: {a: b}"));
     let stored = get_object(&case, "/registry/secrets/shop/new");
     assert_eq!(stored["data"], json!({"a": "Yg=="}));
     assert!(stored["stringData"].is_null(), "{stored}");
@@ -247,10 +222,7 @@ fn string_data_becomes_data() {
 fn an_object_without_its_namespace_is_stored_with_a_warning() {
     let case = Case::cluster();
     let report = put_manifest(&case, &manifest("v1 ConfigMap", "gone/a", ""));
-    assert!(
-        report.contains("namespace \"gone\" does not exist"),
-        "{report}"
-    );
+    assert!(report.contains("namespace \"gone\" does not exist"), "{report}");
     let stored = get_object(&case, "/registry/configmaps/gone/a");
     assert_eq!(stored["metadata"]["name"], "a");
 }

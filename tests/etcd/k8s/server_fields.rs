@@ -41,10 +41,7 @@ fn a_manifest_gets_its_name_from_the_key_and_the_server_set_fields() {
 
     let text = "apiVersion: v1\nkind: Namespace\n";
     let new = finish_manifest("/registry/namespaces/shop", text, None);
-    assert_eq!(
-        new.items_at(&["spec", "finalizers"]),
-        [Node::text("kubernetes")]
-    );
+    assert_eq!(new.items_at(&["spec", "finalizers"]), [Node::text("kubernetes")]);
 }
 
 // Proves K27.
@@ -120,16 +117,8 @@ fn a_text_edit_that_breaks_the_lengths_is_found_in_every_kind() {
     let unknown = replace(&known, b"ConfigMap", b"ConfigMaq");
     for stored in [known, unknown] {
         assert_eq!(verify(&stored), Ok(()));
-        assert_eq!(
-            verify(&replace(&stored, b"10.0.0.99", b"10.0.0.11")),
-            Ok(())
-        );
-        for to in [
-            &b"10.0.0.100"[..],
-            b"10.0.0.9",
-            b"10.0.",
-            b"a longer one altogether",
-        ] {
+        assert_eq!(verify(&replace(&stored, b"10.0.0.99", b"10.0.0.11")), Ok(()));
+        for to in [&b"10.0.0.100"[..], b"10.0.0.9", b"10.0.", b"a longer one altogether"] {
             let broken = replace(&stored, b"10.0.0.99", to);
             assert!(verify(&broken).is_err(), "{}", String::from_utf8_lossy(to));
         }

@@ -19,14 +19,8 @@ fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
         ("UTF-16", wide(&windows, u16::to_le_bytes)),
         ("big-endian UTF-16", wide(text, u16::to_be_bytes)),
         ("no newline at the end", text.trim_end().as_bytes().to_vec()),
-        (
-            "comments",
-            format!("# one\n---\n{text}# two\n").into_bytes(),
-        ),
-        (
-            "a trailing document separator",
-            format!("---\n{text}---\n").into_bytes(),
-        ),
+        ("comments", format!("# one\n---\n{text}# two\n").into_bytes()),
+        ("a trailing document separator", format!("---\n{text}---\n").into_bytes()),
         ("the end of a document", format!("{text}...\n").into_bytes()),
     ]
 }
@@ -43,11 +37,7 @@ fn text_encoding_and_line_endings_do_not_change_an_object() {
         };
         let text = String::from_utf8(text).unwrap();
         for (how, content) in encodings(&text) {
-            assert_eq!(
-                save(&content, Some(stored)),
-                Ok(Saved::Same),
-                "{key}: {how}"
-            );
+            assert_eq!(save(&content, Some(stored)), Ok(Saved::Same), "{key}: {how}");
         }
         objects += 1;
     }
@@ -86,11 +76,7 @@ apiVersion: v1
         panic!("not shown as an object");
     };
     for other in [reordered, json, flow_style] {
-        assert_eq!(
-            save(other.as_bytes(), None),
-            Ok(Saved::Changed(expected.clone())),
-            "{other}"
-        );
+        assert_eq!(save(other.as_bytes(), None), Ok(Saved::Changed(expected.clone())), "{other}");
     }
 }
 
@@ -106,36 +92,18 @@ metadata:
 data:
 ";
     for (rest, words) in [
-        (
-            "  a: “b”\n".to_owned(),
-            "line 6: data.a: the quotes around “b” are typographic",
-        ),
-        (
-            "  “a”: b\n".to_owned(),
-            "line 6: data: the quotes around “a” are typographic",
-        ),
+        ("  a: “b”\n".to_owned(), "line 6: data.a: the quotes around “b” are typographic"),
+        ("  “a”: b\n".to_owned(), "line 6: data: the quotes around “a” are typographic"),
         ("\ta: b\n".to_owned(), "line 6: "),
-        (
-            format!("  a: b\n---\n{head}"),
-            "line 8: a second document starts here",
-        ),
+        (format!("  a: b\n---\n{head}"), "line 8: a second document starts here"),
     ] {
         let refusal = save(format!("{head}{rest}").as_bytes(), Some(stored)).unwrap_err();
         assert!(refusal.to_string().starts_with(words), "{refusal}");
     }
-    let list = format!(
-        "apiVersion: v1\nkind: List\nitems:\n- {}",
-        head.replace('\n', "\n  ")
-    );
+    let list = format!("apiVersion: v1\nkind: List\nitems:\n- {}", head.replace('\n', "\n  "));
     let refusal = save(list.trim_end().as_bytes(), Some(stored)).unwrap_err();
-    assert!(
-        refusal.to_string().contains("a list of objects"),
-        "{refusal}"
-    );
+    assert!(refusal.to_string().contains("a list of objects"), "{refusal}");
     let latin = [head.as_bytes(), b"  a: \xe4\n"].concat();
     let refusal = save(&latin, Some(stored)).unwrap_err();
-    assert_eq!(
-        refusal.to_string(),
-        "line 6: this is not text in UTF-8 or UTF-16"
-    );
+    assert_eq!(refusal.to_string(), "line 6: this is not text in UTF-8 or UTF-16");
 }

@@ -63,9 +63,7 @@ impl Shell {
         assert!(!line.is_empty(), "{}", read_stderr(&mut child));
         let kubeconfig = PathBuf::from(line.trim_end());
         let text = fs::read_to_string(&kubeconfig).unwrap();
-        let url = text
-            .lines()
-            .find_map(|line| line.trim().strip_prefix("server: http://"));
+        let url = text.lines().find_map(|line| line.trim().strip_prefix("server: http://"));
         let (credentials, address) = url.and_then(|url| url.split_once('@')).expect("a URL");
         Shell {
             child,
@@ -95,11 +93,7 @@ impl Shell {
             assert!(reader.read_line(&mut head).unwrap() > 0, "{head}");
         }
         let status = head.split(' ').nth(1).expect("a status line");
-        Response {
-            code: status.parse().expect("a status"),
-            headers: head.to_lowercase(),
-            reader,
-        }
+        Response { code: status.parse().expect("a status"), headers: head.to_lowercase(), reader }
     }
 
     /// Sends an authenticated request with a body.
@@ -113,11 +107,7 @@ impl Shell {
     #[track_caller]
     pub fn request(&self, path: &str, headers: &[&str]) -> Response {
         let authorization = self.authorization();
-        self.send(
-            &format!("GET {path}"),
-            &[&[&*authorization], headers].concat(),
-            b"",
-        )
+        self.send(&format!("GET {path}"), &[&[&*authorization], headers].concat(), b"")
     }
 
     /// Returns the document at `path`.
@@ -141,9 +131,7 @@ impl Shell {
     /// Waits until boltfs has exited.
     #[track_caller]
     pub fn wait_for_exit(&mut self) {
-        wait_until("the shell exits", WAIT_LIMIT, || {
-            self.child.try_wait().unwrap().is_some()
-        });
+        wait_until("the shell exits", WAIT_LIMIT, || self.child.try_wait().unwrap().is_some());
     }
 
     /// Ends the command, and waits for boltfs.
@@ -182,9 +170,7 @@ fn read_first_line(stdout: ChildStdout) -> String {
         BufReader::new(stdout).read_line(&mut line).unwrap();
         sender.send(line)
     });
-    receiver
-        .recv_timeout(WAIT_LIMIT)
-        .expect("the shell starts its command")
+    receiver.recv_timeout(WAIT_LIMIT).expect("the shell starts its command")
 }
 
 /// Returns the `Authorization` header for `USER:PASSWORD`.
@@ -250,10 +236,7 @@ impl Response {
     #[track_caller]
     pub fn message(self, code: u16) -> String {
         let status = self.expect(code);
-        assert_eq!(
-            (&status["kind"], &status["code"]),
-            (&"Status".into(), &code.into())
-        );
+        assert_eq!((&status["kind"], &status["code"]), (&"Status".into(), &code.into()));
         status["message"].as_str().expect("a message").to_owned()
     }
 }

@@ -32,21 +32,11 @@ fn a_request_without_the_secret_of_this_run_is_unauthorized() {
         format!("Authorization: Bearer {}", &secret[..63]),
         format!("Authorization: Basic {secret}"),
     ];
-    let requests = [
-        "GET /version",
-        "GET /healthz",
-        "GET /api/v1/configmaps",
-        "GET /none",
-        REVIEW,
-    ];
+    let requests = ["GET /version", "GET /healthz", "GET /api/v1/configmaps", "GET /none", REVIEW];
     for header in &wrong {
         for request in requests {
             let mut response = shell.send(request, &[header], b"");
-            assert_eq!(
-                (response.code, response.read_body()),
-                (401, Some(Vec::new())),
-                "{header}"
-            );
+            assert_eq!((response.code, response.read_body()), (401, Some(Vec::new())), "{header}");
             assert!(response.is_closed());
         }
     }
@@ -62,11 +52,7 @@ fn a_request_without_the_secret_of_this_run_is_unauthorized() {
     let host = u32::from_ne_bytes([127, 0, 0, 1]);
     // The columns are the local address, the remote address, and the state, where 0A is LISTEN.
     let listener = format!("{host:08X}:{port:04X} 00000000:0000 0A");
-    assert!(
-        fs::read_to_string("/proc/net/tcp")
-            .unwrap()
-            .contains(&listener)
-    );
+    assert!(fs::read_to_string("/proc/net/tcp").unwrap().contains(&listener));
     let secret = secret.to_owned();
     let exit = shell.end();
     assert_eq!(exit.code, Some(0));
@@ -85,12 +71,7 @@ fn requests_are_limited_in_size_and_a_stalled_client_blocks_no_other() {
     assert_eq!(shell.send("GET /version", &[&long], b"").code, 431);
     for request in [REVIEW, "PUT /api/v1/namespaces/shop/configmaps/app"] {
         let headers = [&*authorization, "Content-Length: 1000000000000"];
-        assert!(
-            shell
-                .send(request, &headers, b"")
-                .message(413)
-                .contains("larger than")
-        );
+        assert!(shell.send(request, &headers, b"").message(413).contains("larger than"));
     }
     let chunked = [&*authorization, "Transfer-Encoding: chunked"];
     let chunk_len = 64 * 1024 + 1;
@@ -110,43 +91,23 @@ fn every_write_is_refused_and_the_database_stays_as_it_was() {
     let shell = Shell::start(&file, &[]);
     let maps = "/api/v1/namespaces/shop/configmaps";
     for method in ["POST", "PUT", "PATCH", "DELETE"] {
-        for path in [
-            maps,
-            &format!("{maps}/app"),
-            "/apis/new.example/v1/things",
-            "/",
-        ] {
+        for path in [maps, &format!("{maps}/app"), "/apis/new.example/v1/things", "/"] {
             let response = shell.write(&format!("{method} {path}"), &[b' '; 200_000]);
             assert!(response.message(405).contains("is read-only"));
         }
     }
-    for request in [
-        "GET /api/v1/namespaces/a/pods/b/log",
-        "POST /api/v1/namespaces/a/pods/b/exec",
-    ] {
-        assert!(
-            shell
-                .write(request, b"")
-                .message(405)
-                .contains("needs a running cluster")
-        );
+    for request in ["GET /api/v1/namespaces/a/pods/b/log", "POST /api/v1/namespaces/a/pods/b/exec"]
+    {
+        assert!(shell.write(request, b"").message(405).contains("needs a running cluster"));
     }
-    for (verb, is_allowed) in [
-        ("list", true),
-        ("watch", true),
-        ("delete", false),
-        ("*", false),
-    ] {
+    for (verb, is_allowed) in [("list", true), ("watch", true), ("delete", false), ("*", false)] {
         let review = format!(
             r#"{{"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview",
                 "spec": {{"resourceAttributes": {{"verb": "{verb}", "resource": "pods"}}}}}}"#
         );
         // client-go sends protobuf since 1.32.
         for body in [encode_object(&review), review.into_bytes()] {
-            assert_eq!(
-                shell.write(REVIEW, &body).expect(201)["status"]["allowed"],
-                is_allowed
-            );
+            assert_eq!(shell.write(REVIEW, &body).expect(201)["status"]["allowed"], is_allowed);
         }
     }
     shell.end();
@@ -183,37 +144,18 @@ fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
 #[test]
 fn the_exit_status_is_that_of_the_command_or_125() {
     let case = Case::cluster();
-    let shell = |rest: &str| {
-        case.sh(&format!(
-            "mkdir -p tmp; TMPDIR=tmp boltfs etcd shell {rest}"
-        ))
-    };
-    assert_eq!(
-        shell("db -- sh -c 'cd /; test -f $KUBECONFIG && exit 7'").code(),
-        Some(7)
-    );
-    assert_failed(
-        &shell("db -- no-such-program"),
-        127,
-        "cannot run no-such-program",
-    );
+    let shell = |rest: &str| case.sh(&format!("mkdir -p tmp; TMPDIR=tmp boltfs etcd shell {rest}"));
+    assert_eq!(shell("db -- sh -c 'cd /; test -f $KUBECONFIG && exit 7'").code(), Some(7));
+    assert_failed(&shell("db -- no-such-program"), 127, "cannot run no-such-program");
     assert_failed(&shell("db -- ./db"), 126, "cannot run ./db");
     assert_failed(&shell("none -- touch ran"), 125, "none");
-    assert_failed(
-        &shell("db --revision 99999 -- touch ran"),
-        125,
-        "there is no revision",
-    );
+    assert_failed(&shell("db --revision 99999 -- touch ran"), 125, "there is no revision");
     assert_failed(
         &shell("db --etcd-prefix /x -- touch ran"),
         125,
         "no Kubernetes objects below /x",
     );
-    assert_failed(
-        &case.sh("TMPDIR=none boltfs etcd shell db -- touch ran"),
-        125,
-        "Set TMPDIR",
-    );
+    assert_failed(&case.sh("TMPDIR=none boltfs etcd shell db -- touch ran"), 125, "Set TMPDIR");
     case.sh_ok("test ! -e ran; rmdir tmp");
     // etcd waits for this lock.
     assert_eq!(shell("db -- flock --nonblock -E 9 db true").code(), Some(9));
@@ -223,8 +165,7 @@ fn the_exit_status_is_that_of_the_command_or_125() {
 #[test]
 fn neither_bashrc_nor_helms_variables_lead_to_the_real_cluster() {
     let case = Case::cluster();
-    let output = case.sh(
-        r#"echo 'export KUBECONFIG=$HOME/admin.conf; was_read=yes' >.bashrc
+    let output = case.sh(r#"echo 'export KUBECONFIG=$HOME/admin.conf; was_read=yes' >.bashrc
         export HOME=$PWD HELM_KUBECONTEXT=production
         echo 'grep current-context $KUBECONFIG; echo ${HELM_KUBECONTEXT-unset}' >lines
         SHELL=/bin/sh boltfs etcd shell db <lines
@@ -233,13 +174,9 @@ fn neither_bashrc_nor_helms_variables_lead_to_the_real_cluster() {
         mkdir bin
         printf '#!/bin/sh\nexec /bin/bash "$@" -i' >bin/bash
         chmod +x bin/bash
-        echo 'echo $was_read' | cat lines - | SHELL=bin/bash setsid -w boltfs etcd shell db"#,
-    );
+        echo 'echo $was_read' | cat lines - | SHELL=bin/bash setsid -w boltfs etcd shell db"#);
     let output = output.expect_success();
-    assert_eq!(
-        output.text(),
-        "current-context: boltfs\nunset\n".repeat(2) + "yes\n"
-    );
+    assert_eq!(output.text(), "current-context: boltfs\nunset\n".repeat(2) + "yes\n");
     assert!(output.stderr.contains("read revision"), "{output}");
 }
 
@@ -251,24 +188,13 @@ fn a_cluster_is_found_under_any_prefix_and_several_need_a_choice() {
     let namespace =
         encode_object("{apiVersion: v1, kind: Namespace, metadata: {name: kube-system}}");
     for name in ["a", "b"] {
-        put(
-            &etcd,
-            &format!("/tenants/{name}/namespaces/kube-system"),
-            &namespace,
-        );
-        put(
-            &etcd,
-            &format!("/tenants/{name}/configmaps/shop/{name}"),
-            &config_map(name, ""),
-        );
+        put(&etcd, &format!("/tenants/{name}/namespaces/kube-system"), &namespace);
+        put(&etcd, &format!("/tenants/{name}/configmaps/shop/{name}"), &config_map(name, ""));
     }
     etcd.kill();
     let both = case.sh("boltfs etcd shell data -- true");
     assert_failed(&both, 125, "several clusters: /tenants/a/, /tenants/b/");
-    for (options, name) in [
-        (["--revision", "3"], "a"),
-        (["--etcd-prefix", "/tenants/b"], "b"),
-    ] {
+    for (options, name) in [(["--revision", "3"], "a"), (["--etcd-prefix", "/tenants/b"], "b")] {
         let shell = Shell::start(&case.join("data"), &options);
         assert_eq!(shell.names("/api/v1/configmaps"), [name]);
     }

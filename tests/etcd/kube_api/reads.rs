@@ -27,25 +27,17 @@ fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
         for resource in shell.get(&base)["resources"].as_array().unwrap() {
             let plural = resource["name"].as_str().unwrap();
             let list = shell.get(&format!("{base}/{plural}"));
-            let table = shell
-                .request(&format!("{base}/{plural}"), &[TABLE])
-                .expect(200);
+            let table = shell.request(&format!("{base}/{plural}"), &[TABLE]).expect(200);
             let items = list["items"].as_array().unwrap();
             assert_eq!(table["rows"].as_array().unwrap().len(), items.len());
-            for item in items
-                .iter()
-                .filter(|item| item["apiVersion"] == list["apiVersion"])
-            {
+            for item in items.iter().filter(|item| item["apiVersion"] == list["apiVersion"]) {
                 let text = |name: &str| item["metadata"][name].as_str().unwrap_or_default();
                 let scope = if resource["namespaced"] == true {
                     format!("namespaces/{}/", text("namespace"))
                 } else {
                     String::new()
                 };
-                assert_eq!(
-                    &shell.get(&format!("{base}/{scope}{plural}/{}", text("name"))),
-                    item
-                );
+                assert_eq!(&shell.get(&format!("{base}/{scope}{plural}/{}", text("name"))), item);
                 found.insert(text("uid").to_owned());
             }
         }
@@ -98,35 +90,18 @@ fn bad_parameters_and_paths_are_refused_with_the_cause() {
         ("continue=0", 400, "continue token"),
         ("continue=x", 400, "invalid continue"),
         ("labelSelector=a+in+b", 400, "invalid label selector"),
-        (
-            "fieldSelector=status.phse%3DRunning",
-            400,
-            "not supported: status.phse",
-        ),
-        (
-            "resourceVersion=2&resourceVersionMatch=Exact",
-            410,
-            "--revision",
-        ),
+        ("fieldSelector=status.phse%3DRunning", 400, "not supported: status.phse"),
+        ("resourceVersion=2&resourceVersionMatch=Exact", 410, "--revision"),
         ("watch=1&sendInitialEvents=true", 422, "sendInitialEvents"),
     ] {
         let message = shell.error(&format!("/api/v1/pods?{query}"), code);
         assert!(message.contains(words), "{message}");
     }
-    assert_eq!(
-        shell.error(&format!("{MAPS}/ap"), 404),
-        "configmaps \"ap\" not found"
-    );
-    for path in [
-        "/api/v2",
-        "/api/v1/configmaps/shop%2Fapp",
-        "/api/v1/namespaces/shop/nodes",
-    ] {
+    assert_eq!(shell.error(&format!("{MAPS}/ap"), 404), "configmaps \"ap\" not found");
+    for path in ["/api/v2", "/api/v1/configmaps/shop%2Fapp", "/api/v1/namespaces/shop/nodes"] {
         shell.error(path, 404);
     }
-    shell
-        .request(MAPS, &["Accept: application/vnd.kubernetes.protobuf"])
-        .message(406);
+    shell.request(MAPS, &["Accept: application/vnd.kubernetes.protobuf"]).message(406);
 }
 
 // Proves K118.
@@ -138,18 +113,12 @@ fn a_watch_sends_the_existing_objects_unless_it_continues_a_list() {
         serde_json::from_slice(&watch.read_chunk().unwrap()).unwrap()
     };
     let added = event(shell.request(&format!("{MAPS}?watch=true"), &[]));
-    assert_eq!(
-        added,
-        json!({"type": "ADDED", "object": shell.get(&format!("{MAPS}/app"))})
-    );
+    assert_eq!(added, json!({"type": "ADDED", "object": shell.get(&format!("{MAPS}/app"))}));
     let added = event(shell.request(&format!("{MAPS}?watch=true&resourceVersion=0"), &[TABLE]));
     assert_eq!(added["object"]["rows"][0]["cells"][0], "app");
 
     let version = shell.get(MAPS)["metadata"]["resourceVersion"].clone();
-    let watch = format!(
-        "{MAPS}?watch=true&resourceVersion={}",
-        version.as_str().unwrap()
-    );
+    let watch = format!("{MAPS}?watch=true&resourceVersion={}", version.as_str().unwrap());
     let started = std::time::Instant::now();
     let mut idle = shell.request(&format!("{watch}&timeoutSeconds=1"), &[]);
     assert_eq!((idle.code, idle.read_body()), (200, Some(Vec::new())));
@@ -170,11 +139,7 @@ fn an_encrypted_secret_needs_the_key_file_and_fails_its_list_without() {
         assert!(message.contains("db-password is encrypted"), "{message}");
         assert!(message.contains("--encryption-config"), "{message}");
     }
-    assert!(
-        shell
-            .names("/api/v1/secrets?fieldSelector=metadata.name!%3Ddb-password")
-            .is_empty()
-    );
+    assert!(shell.names("/api/v1/secrets?fieldSelector=metadata.name!%3Ddb-password").is_empty());
     let keys = example_path("encryption.yaml");
     let shell = Shell::start(&file, &["--encryption-config", keys.to_str().unwrap()]);
     assert!(shell.get(secret)["data"]["password"].is_string());
@@ -186,17 +151,11 @@ fn an_encrypted_secret_needs_the_key_file_and_fails_its_list_without() {
 fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
     let dir = TempDir::new("shell-stream");
     let large = "x".repeat(1 << 20);
-    let keys: Vec<_> = (0..5)
-        .map(|n| (format!("configmaps/shop/m{n}"), format!("m{n}")))
-        .collect();
-    let values = keys
-        .iter()
-        .map(|(key, name)| (&**key, config_map(name, &large)));
+    let keys: Vec<_> = (0..5).map(|n| (format!("configmaps/shop/m{n}"), format!("m{n}"))).collect();
+    let values = keys.iter().map(|(key, name)| (&**key, config_map(name, &large)));
     let broken = ("configmaps/shop/z", b"k8s\0broken".to_vec());
-    let shell = Shell::start(
-        &data_dir_with(&dir, &values.chain([broken]).collect::<Vec<_>>()),
-        &[],
-    );
+    let shell =
+        Shell::start(&data_dir_with(&dir, &values.chain([broken]).collect::<Vec<_>>()), &[]);
 
     let readable = format!("{MAPS}?fieldSelector=metadata.name!%3Dz");
     let response = shell.request(&readable, &[]);
@@ -210,22 +169,11 @@ fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
     for expected in [["m0", "m1"], ["m2", "m3"]] {
         let list = shell.get(&page);
         assert_eq!(names(&list), expected);
-        page = format!(
-            "{MAPS}?limit=500&continue={}",
-            list["metadata"]["continue"].as_str().unwrap()
-        );
+        page =
+            format!("{MAPS}?limit=500&continue={}", list["metadata"]["continue"].as_str().unwrap());
     }
-    assert!(
-        shell
-            .error(&page, 500)
-            .contains("/registry/configmaps/shop/z cannot be decoded")
-    );
-    assert!(
-        shell
-            .end()
-            .stderr
-            .contains("a list was cut off: /registry/configmaps/shop/z")
-    );
+    assert!(shell.error(&page, 500).contains("/registry/configmaps/shop/z cannot be decoded"));
+    assert!(shell.end().stderr.contains("a list was cut off: /registry/configmaps/shop/z"));
 }
 
 // Proves K122.
@@ -235,12 +183,7 @@ fn a_file_that_is_truncated_while_served_gives_errors_and_no_empty_lists() {
     let file = copy_sample(&dir);
     let shell = Shell::start(&file, &[]);
     shell.get(MAPS);
-    File::options()
-        .write(true)
-        .open(&file)
-        .unwrap()
-        .set_len(8192)
-        .unwrap();
+    File::options().write(true).open(&file).unwrap().set_len(8192).unwrap();
     for path in [MAPS, &format!("{MAPS}/app"), "/apis"] {
         assert!(shell.error(path, 500).contains("truncated"));
     }
@@ -251,43 +194,21 @@ fn a_file_that_is_truncated_while_served_gives_errors_and_no_empty_lists() {
 fn a_compacted_revision_is_served_from_the_wal_with_etcds_resource_versions() {
     let dir = TempDir::new("shell-revision");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
-    put(
-        &etcd,
-        "/registry/configmaps/shop/gone",
-        &config_map("gone", "1"),
-    );
-    put(
-        &etcd,
-        "/registry/configmaps/shop/kept",
-        &config_map("kept", "1"),
-    );
+    put(&etcd, "/registry/configmaps/shop/gone", &config_map("gone", "1"));
+    put(&etcd, "/registry/configmaps/shop/kept", &config_map("kept", "1"));
     let before = served_revision(&etcd);
     etcd.ask(&["del", "/registry/configmaps/shop/gone"]);
-    put(
-        &etcd,
-        "/registry/configmaps/shop/kept",
-        &config_map("kept", "2"),
-    );
+    put(&etcd, "/registry/configmaps/shop/kept", &config_map("kept", "2"));
     etcd.ask(&["compact", "--physical", &(before + 2).to_string()]);
-    put(
-        &etcd,
-        "/registry/configmaps/shop/new",
-        &config_map("new", "1"),
-    );
+    put(&etcd, "/registry/configmaps/shop/new", &config_map("new", "1"));
     etcd.kill();
 
-    assert_eq!(
-        Shell::start(&dir.join("data"), &[]).names(MAPS),
-        ["kept", "new"]
-    );
+    assert_eq!(Shell::start(&dir.join("data"), &[]).names(MAPS), ["kept", "new"]);
     let shell = Shell::start(&dir.join("data"), &["--revision", &before.to_string()]);
     let list = shell.get(MAPS);
     assert_eq!(names(&list), ["gone", "kept"]);
     assert_eq!(list["metadata"]["resourceVersion"], before.to_string());
-    assert_eq!(
-        list["items"][0]["metadata"]["resourceVersion"],
-        (before - 1).to_string()
-    );
+    assert_eq!(list["items"][0]["metadata"]["resourceVersion"], (before - 1).to_string());
     assert_eq!(list["items"][1]["data"]["a"], "1");
     assert!(shell.end().stderr.contains("rebuilt from the WAL"));
 }

@@ -31,14 +31,8 @@ fn random_requirement(rng: &mut Rng, labels: &Map<String, Value>) -> (String, bo
         4 => (format!("{key}{s}!={s}{a}"), label != Some(a)),
         5 => (format!("{key} in{s}({a}{s},{s}{b})"), is_in),
         6 => (format!("{key} notin{s}({s}{a},{b}{s})"), !is_in),
-        7 => (
-            format!("{key}{s}>{s}7"),
-            number.is_some_and(|number| number > 7),
-        ),
-        _ => (
-            format!("{key}{s}<{s}10"),
-            number.is_some_and(|number| number < 10),
-        ),
+        7 => (format!("{key}{s}>{s}7"), number.is_some_and(|number| number > 7)),
+        _ => (format!("{key}{s}<{s}10"), number.is_some_and(|number| number < 10)),
     }
 }
 
@@ -54,21 +48,15 @@ fn a_label_selector_matches_if_all_of_its_requirements_do() {
                 labels.insert(key.to_owned(), Value::from(*rng.pick(&VALUES)));
             }
         }
-        let (texts, results): (Vec<_>, Vec<_>) = (0..rng.below(4))
-            .map(|_| random_requirement(rng, &labels))
-            .unzip();
+        let (texts, results): (Vec<_>, Vec<_>) =
+            (0..rng.below(4)).map(|_| random_requirement(rng, &labels)).unzip();
         let text = texts.join(",");
         let selector = LabelSelector::parse(&text).expect(&text);
         let object = to_node(&json!({"metadata": {"labels": labels}}));
-        assert_eq!(
-            selector.matches(&object),
-            !results.contains(&false),
-            "{text} on {labels:?}"
-        );
+        assert_eq!(selector.matches(&object), !results.contains(&false), "{text} on {labels:?}");
     });
-    for text in [
-        "a,", ",a", "=a", "a b", "!a=b", "a in b", "a in (b", "a>b", "a=b=c", "a=*", "a=ü",
-    ] {
+    for text in ["a,", ",a", "=a", "a b", "!a=b", "a in b", "a in (b", "a>b", "a=b=c", "a=*", "a=ü"]
+    {
         assert!(LabelSelector::parse(text).is_err(), "{text}");
     }
 }
@@ -93,40 +81,20 @@ fn a_field_selector_matches_if_all_of_its_terms_do() {
         ];
         let terms = (0..rng.below(4)).map(|_| {
             let (path, actual) = *rng.pick(&fields);
-            let value = if rng.one_in(2) {
-                actual
-            } else {
-                *rng.pick(&TEXTS)
-            };
+            let value = if rng.one_in(2) { actual } else { *rng.pick(&TEXTS) };
             let operator = *rng.pick(&["=", "==", "!="]);
-            let escaped = value
-                .replace('\\', "\\\\")
-                .replace(',', "\\,")
-                .replace('=', "\\=");
-            (
-                format!("{path}{operator}{escaped}"),
-                (value == actual) != (operator == "!="),
-            )
+            let escaped = value.replace('\\', "\\\\").replace(',', "\\,").replace('=', "\\=");
+            (format!("{path}{operator}{escaped}"), (value == actual) != (operator == "!="))
         });
         let (texts, results): (Vec<_>, Vec<_>) = terms.unzip();
         let text = texts.join(",");
         let selector = FieldSelector::parse(&text, "v1", "Pod").expect(&text);
         let expected = !results.contains(&false);
-        assert_eq!(
-            selector.matches(&to_node(&pod)),
-            expected,
-            "{text} on {pod}"
-        );
+        assert_eq!(selector.matches(&to_node(&pod)), expected, "{text} on {pod}");
         assert!(selector.admits("", name) || !expected, "{text} on {pod}");
     });
-    for text in [
-        "a",
-        "=a",
-        "spec=a",
-        "spec.containers=a",
-        "spec.nodeName.a=b",
-        "spec.nodeName=\\a",
-    ] {
+    for text in ["a", "=a", "spec=a", "spec.containers=a", "spec.nodeName.a=b", "spec.nodeName=\\a"]
+    {
         assert!(FieldSelector::parse(text, "v1", "Pod").is_err(), "{text}");
     }
 }
@@ -137,15 +105,9 @@ fn wrap(rng: &mut Rng, inner: Value) -> (Value, String) {
         0 => (json!({"z": 0, "a": inner}), ".a".to_owned()),
         1 => (json!({"a": 0, "a.b/c": inner}), ".a\\.b/c".to_owned()),
         2 => (json!({"a b": inner}), "['a b']".to_owned()),
-        3 => (
-            json!([0, inner, 2]),
-            rng.pick(&["[1]", "[-2]", "[1:2]"]).to_string(),
-        ),
+        3 => (json!([0, inner, 2]), rng.pick(&["[1]", "[-2]", "[1:2]"]).to_string()),
         4 => (json!([0, 1, inner]), "[-1:]".to_owned()),
-        5 => (
-            json!([{}, {"v": inner}]),
-            rng.pick(&["[*].v", "[?(@.v)].v"]).to_string(),
-        ),
+        5 => (json!([{}, {"v": inner}]), rng.pick(&["[*].v", "[?(@.v)].v"]).to_string()),
         _ => {
             let items =
                 json!([{"v": 0}, {"t": "No", "n": 1, "v": 1}, {"t": "a.b", "n": 2, "v": inner}]);
@@ -167,11 +129,7 @@ fn a_json_path_finds_the_value_that_it_was_built_for() {
         }
         let object = to_node(&value);
         let found = JsonPath::parse(&path).expect(&path).first(&object);
-        assert_eq!(
-            found.and_then(Node::as_text),
-            Some("found"),
-            "{path} in {value}"
-        );
+        assert_eq!(found.and_then(Node::as_text), Some("found"), "{path} in {value}");
     });
 }
 
@@ -184,11 +142,7 @@ fn no_text_makes_a_parser_panic() {
         let text: String = (0..rng.below(10)).map(|_| *rng.pick(&pieces)).collect();
         let _ = LabelSelector::parse(&text).map(|selector| selector.matches(&object));
         let _ = FieldSelector::parse(&text, "a/v1", "A").map(|selector| selector.matches(&object));
-        for path in [
-            format!(".a{text}"),
-            format!(".a[{text}]"),
-            format!(".a[?(@{text})]"),
-        ] {
+        for path in [format!(".a{text}"), format!(".a[{text}]"), format!(".a[?(@{text})]")] {
             JsonPath::parse(&path).map(|path| path.first(&object));
         }
     });

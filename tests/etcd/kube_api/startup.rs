@@ -65,14 +65,8 @@ fn case_with_startup_files() -> Case {
             ".bashrc",
             &format!("{ALIASES}{LIVE_FUNCTION}{LIVE_HOOK}PROMPT_COMMAND='_hook;'\nexec sh"),
         ),
-        (
-            ".zshenv",
-            "skip_global_compinit=1; export KUBECONFIG=~/live",
-        ),
-        (
-            ".zshrc",
-            &format!("{ALIASES}{LIVE_FUNCTION}{LIVE_HOOK}precmd_functions+=(_hook)"),
-        ),
+        (".zshenv", "skip_global_compinit=1; export KUBECONFIG=~/live"),
+        (".zshrc", &format!("{ALIASES}{LIVE_FUNCTION}{LIVE_HOOK}precmd_functions+=(_hook)")),
         (".config/fish/config.fish", ALIASES),
     ] {
         fs::write(case.join(file), content).unwrap();
@@ -98,10 +92,7 @@ fn run_shell(case: &Case, line: &str) -> ShellRun {
         setsid -w boltfs etcd shell db {line} >&2; cat used"
     ));
     let output = output.expect_success();
-    ShellRun {
-        used: output.text(),
-        report: output.stderr,
-    }
+    ShellRun { used: output.text(), report: output.stderr }
 }
 
 // Proves K73.

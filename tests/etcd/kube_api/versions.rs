@@ -32,12 +32,7 @@ spec: {{maxReplicas: 3, {field}}}
 fn offered_versions(shell: &Shell, group: &str) -> Vec<Value> {
     let group = shell.get(&format!("/apis/{group}"));
     assert_eq!(group["preferredVersion"], group["versions"][0]);
-    group["versions"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|version| version["version"].clone())
-        .collect()
+    group["versions"].as_array().unwrap().iter().map(|version| version["version"].clone()).collect()
 }
 
 // Proves K49.
@@ -48,18 +43,9 @@ fn a_built_in_object_is_converted_only_if_no_field_is_lost() {
     let new = autoscaler("new", "v2", "metrics: [{type: Resource}]");
     let cron_job = "{apiVersion: batch/v1beta1, kind: CronJob, spec: {schedule: '@daily'}}";
     let values = [
-        (
-            "apiregistration.k8s.io/apiservices/v1.autoscaling",
-            api_service("v1.autoscaling"),
-        ),
-        (
-            "apiregistration.k8s.io/apiservices/v2.autoscaling",
-            api_service("v2.autoscaling"),
-        ),
-        (
-            "apiregistration.k8s.io/apiservices/v1.batch",
-            api_service("v1.batch"),
-        ),
+        ("apiregistration.k8s.io/apiservices/v1.autoscaling", api_service("v1.autoscaling")),
+        ("apiregistration.k8s.io/apiservices/v2.autoscaling", api_service("v2.autoscaling")),
+        ("apiregistration.k8s.io/apiservices/v1.batch", api_service("v1.batch")),
         ("cronjobs/shop/report", encode_object(cron_job)),
         ("horizontalpodautoscalers/shop/old", old),
         ("horizontalpodautoscalers/shop/new", new),
@@ -67,10 +53,7 @@ fn a_built_in_object_is_converted_only_if_no_field_is_lost() {
     let data = data_dir_with(&dir, &values);
 
     // Revision 6 is the fifth put. With only the old object, kubectl must not prefer v2.
-    assert_eq!(
-        offered_versions(&Shell::start(&data, &["--revision", "6"]), "autoscaling"),
-        ["v1"]
-    );
+    assert_eq!(offered_versions(&Shell::start(&data, &["--revision", "6"]), "autoscaling"), ["v1"]);
     let shell = Shell::start(&data, &[]);
     assert_eq!(offered_versions(&shell, "batch"), ["v1"]);
     let report = shell.get("/apis/batch/v1/namespaces/shop/cronjobs/report");
@@ -82,9 +65,7 @@ fn a_built_in_object_is_converted_only_if_no_field_is_lost() {
         |version| format!("/apis/autoscaling/{version}/namespaces/shop/horizontalpodautoscalers");
     let response = shell.request(&path("v2"), &[]);
     assert!(
-        response
-            .headers
-            .contains("warning: 299 - \"some objects are served as autoscaling/v1")
+        response.headers.contains("warning: 299 - \"some objects are served as autoscaling/v1")
     );
     let list = response.expect(200);
     assert_eq!(list["items"][0]["apiVersion"], "autoscaling/v2");
@@ -156,17 +137,9 @@ fn custom_resources_have_the_names_versions_and_columns_of_their_crd() {
         json!([{"name": "nodes", "singularName": "node", "namespaced": false, "kind": "Node",
                 "verbs": ["get", "list", "watch"], "shortNames": ["x"], "categories": ["all"]}])
     );
-    assert_eq!(
-        shell.get("/apis/nodes.example/v2/nodes/a")["apiVersion"],
-        "nodes.example/v2"
-    );
-    let table = shell
-        .request("/apis/nodes.example/v2/nodes/a", &[TABLE])
-        .expect(200);
-    assert_eq!(
-        table["rows"][0]["cells"],
-        json!(["a", "True", 3, null, "<unsupported JSONPath>"])
-    );
+    assert_eq!(shell.get("/apis/nodes.example/v2/nodes/a")["apiVersion"], "nodes.example/v2");
+    let table = shell.request("/apis/nodes.example/v2/nodes/a", &[TABLE]).expect(200);
+    assert_eq!(table["rows"][0]["cells"], json!(["a", "True", 3, null, "<unsupported JSONPath>"]));
     assert_eq!(table["rows"][0]["object"]["kind"], "PartialObjectMetadata");
     assert_eq!(table["columnDefinitions"][2]["priority"], 1);
     assert!(shell.names("/api/v1/nodes").is_empty());

@@ -108,14 +108,8 @@ fn edits_are_served_with_their_revisions_versions_and_leases() {
     let (keys, last) = expected_state(&before, revision, &edits);
     assert_eq!(appended.revisions(), Some((revision + 1, last)));
     let snapshot = open(&file);
-    assert_eq!(
-        indexed_keys(&snapshot, &Index::latest(&snapshot).unwrap()),
-        keys
-    );
-    assert_eq!(
-        indexed_keys(&snapshot, &Index::at(&snapshot, revision).unwrap()),
-        before
-    );
+    assert_eq!(indexed_keys(&snapshot, &Index::latest(&snapshot).unwrap()), keys);
+    assert_eq!(indexed_keys(&snapshot, &Index::at(&snapshot, revision).unwrap()), before);
     check(&snapshot, &mut |finding| panic!("{finding:?}"));
 
     let etcd = start_restored(&dir, "restored", &file);
@@ -126,10 +120,7 @@ fn edits_are_served_with_their_revisions_versions_and_leases() {
     etcd.ask(&["compact", &last.to_string()]);
     etcd.ask(&["defrag"]);
     let (mut after, revision) = served_state(&etcd);
-    assert_eq!(
-        after.remove(&b"/after"[..]).unwrap().create_revision,
-        last + 1
-    );
+    assert_eq!(after.remove(&b"/after"[..]).unwrap().create_revision, last + 1);
     assert_eq!((after, revision), (keys, last + 1));
 }
 
@@ -145,28 +136,13 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
     let index = Index::latest(&snapshot).unwrap();
     let edits = |list: &[(&str, Option<&str>)]| -> Edits {
         list.iter()
-            .map(|(key, value)| {
-                (
-                    key.as_bytes().to_vec(),
-                    value.map(|v| v.as_bytes().to_vec()),
-                )
-            })
+            .map(|(key, value)| (key.as_bytes().to_vec(), value.map(|v| v.as_bytes().to_vec())))
             .collect()
     };
     let run = |edits: &Edits, earlier: &Appended| {
-        append(
-            &snapshot,
-            &index,
-            &to_changes(edits),
-            AppendOptions::default(),
-            earlier,
-        )
-        .unwrap()
+        append(&snapshot, &index, &to_changes(edits), AppendOptions::default(), earlier).unwrap()
     };
-    let first = run(
-        &edits(&[("a", Some("2")), ("b", None)]),
-        &Appended::default(),
-    );
+    let first = run(&edits(&[("a", Some("2")), ("b", None)]), &Appended::default());
     assert_eq!(first.revisions(), Some((revision + 1, revision + 2)));
     // Repeating the edits appends nothing.
     let edited = edits(&[("a", Some("2")), ("b", None)]);
@@ -183,20 +159,11 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
     let (keys, last) = served_state(&etcd);
     assert_eq!(last, revision + 4);
     let seen = |key: &str| &keys[key.as_bytes()];
-    assert_eq!(
-        (seen("a").version, seen("a").mod_revision),
-        (2, revision + 1)
-    );
+    assert_eq!((seen("a").version, seen("a").mod_revision), (2, revision + 1));
     // The first commit deleted b, so it is created again.
-    assert_eq!(
-        (seen("b").version, seen("b").create_revision),
-        (1, revision + 3)
-    );
+    assert_eq!((seen("b").version, seen("b").create_revision), (1, revision + 3));
     assert_eq!(seen("b").value, before[&b"b"[..]].value);
-    assert_eq!(
-        (seen("c").version, seen("c").mod_revision),
-        (2, revision + 4)
-    );
+    assert_eq!((seen("c").version, seen("c").mod_revision), (2, revision + 4));
 }
 
 #[test]
@@ -211,10 +178,9 @@ fn a_revision_bump_marks_older_revisions_as_compacted() {
     let by = 1_000_000_000;
     let options = AppendOptions { bump: Some(by) };
     let edits = Edits::from([(b"b".to_vec(), Some(b"new".to_vec()))]);
-    for (name, edits, last) in [
-        ("with-edits", edits, revision + by + 1),
-        ("alone", Edits::new(), revision + by),
-    ] {
+    for (name, edits, last) in
+        [("with-edits", edits, revision + by + 1), ("alone", Edits::new(), revision + by)]
+    {
         let none = Appended::default();
         let appended = append(&snapshot, &index, &to_changes(&edits), options, &none).unwrap();
         assert_eq!(appended.revisions(), Some((last, last)));
@@ -236,13 +202,7 @@ fn a_revision_bump_marks_older_revisions_as_compacted() {
     }
     for by in [0, -1] {
         let options = AppendOptions { bump: Some(by) };
-        let error = append(
-            &snapshot,
-            &index,
-            &BTreeMap::new(),
-            options,
-            &Appended::default(),
-        );
+        let error = append(&snapshot, &index, &BTreeMap::new(), options, &Appended::default());
         assert!(matches!(error, Err(AppendError::Bump(_))));
     }
 }
@@ -255,17 +215,8 @@ fn an_empty_key_and_a_revision_overflow_are_refused() {
     let index = Index::latest(&snapshot).unwrap();
     let run = |key: &[u8], bump| {
         let changes = BTreeMap::from([(key.to_vec(), KeyChange::Put(b"value"))]);
-        append(
-            &snapshot,
-            &index,
-            &changes,
-            AppendOptions { bump },
-            &Appended::default(),
-        )
+        append(&snapshot, &index, &changes, AppendOptions { bump }, &Appended::default())
     };
     assert!(matches!(run(b"", None), Err(AppendError::EmptyKey)));
-    assert!(matches!(
-        run(b"a", Some(i64::MAX)),
-        Err(AppendError::Exhausted)
-    ));
+    assert!(matches!(run(b"a", Some(i64::MAX)), Err(AppendError::Exhausted)));
 }

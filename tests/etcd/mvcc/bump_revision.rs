@@ -48,10 +48,7 @@ fn a_mount_raises_the_revision_once() {
         let (mut keys, now) = served_state(&etcd);
         keys.remove(&b""[..]);
         let edited = keys.remove(&b"/b"[..]);
-        assert_eq!(
-            edited.map(|key_state| key_state.version),
-            (edits > 0).then_some(edits)
-        );
+        assert_eq!(edited.map(|key_state| key_state.version), (edits > 0).then_some(edits));
         assert_eq!((keys, now), (before.clone(), last), "{name}");
         let old = etcd.ctl(&["get", "/a", &format!("--rev={revision}")]);
         assert!(old.to_string().contains("compacted"), "{old}");
@@ -67,28 +64,15 @@ fn a_bump_needs_both_options_an_etcd_database_and_unedited_records() {
     let mount = Mount::new(&file, &BUMP);
     // Edited records would conflict with the record that the bump appends.
     let refused = sh(mount.path(), "rm key/$(ls key | head -1)").expect_failure();
-    assert!(
-        refused.stderr.contains("Read-only file system"),
-        "{refused}"
-    );
+    assert!(refused.stderr.contains("Read-only file system"), "{refused}");
     mount.umount_with(&["--discard"]).expect_success();
-    assert!(
-        fs::read(&file).unwrap() == before,
-        "the database was modified"
-    );
+    assert!(fs::read(&file).unwrap() == before, "the database was modified");
 
     let other = Fixture::named("json.db").copy_to(dir.path());
-    let refused = Mount::try_new(&other, &BUMP)
-        .err()
-        .expect("the mount is refused");
-    assert!(
-        refused.stderr.contains("is not an etcd database"),
-        "{refused}"
-    );
+    let refused = Mount::try_new(&other, &BUMP).err().expect("the mount is refused");
+    assert!(refused.stderr.contains("is not an etcd database"), "{refused}");
     for alone in [&BUMP[..2], &BUMP[2..]] {
-        let refused = Mount::try_new(&file, alone)
-            .err()
-            .expect("one option alone is refused");
+        let refused = Mount::try_new(&file, alone).err().expect("one option alone is refused");
         assert_eq!(refused.code(), Some(2), "{refused}");
     }
 }
@@ -107,26 +91,16 @@ fn the_bump_of_a_killed_mount_is_recovered_once() {
     }
     drop(mount);
     let mount = Mount::new(&file, &["--recover"]);
-    let status = boltfs()
-        .arg("status")
-        .arg(mount.path())
-        .run()
-        .expect_success()
-        .text();
+    let status = boltfs().arg("status").arg(mount.path()).run().expect_success().text();
     let raises = format!("the commit raises its revision by {BY} ");
     assert!(status.contains(&raises), "{status}");
-    let commit = boltfs()
-        .arg("commit")
-        .arg(mount.path())
-        .run()
-        .expect_success();
+    let commit = boltfs().arg("commit").arg(mount.path()).run().expect_success();
     assert!(commit.stderr.contains("revision 10000"), "{commit}");
     assert_eq!(mount.sh("cat .boltfs/pending"), "");
     // The bump is committed, so a later journal does not repeat it.
     mount.sh("rm .etcd/registry/configmaps/default/immutable && sync .");
-    let journal = run(Command::new(BOLTFS)
-        .arg("journal")
-        .arg(dir.join("k136.snap.db.boltfs-journal")));
+    let journal =
+        run(Command::new(BOLTFS).arg("journal").arg(dir.join("k136.snap.db.boltfs-journal")));
     assert!(!journal.expect_success().text().contains("--bump-revision"));
     mount.umount();
 }

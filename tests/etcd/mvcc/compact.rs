@@ -101,14 +101,8 @@ fn a_compacted_or_future_revision_is_refused() {
     }
     etcd.ask(&["compact", "3"]);
     let snapshot = save_snapshot(&etcd, &dir.join("snapshot.db"));
-    assert!(matches!(
-        plan(&snapshot, Some(2)),
-        Err(CompactError::Done { .. })
-    ));
-    assert!(matches!(
-        plan(&snapshot, Some(9)),
-        Err(CompactError::Index(_))
-    ));
+    assert!(matches!(plan(&snapshot, Some(2)), Err(CompactError::Done { .. })));
+    assert!(matches!(plan(&snapshot, Some(9)), Err(CompactError::Index(_))));
 }
 
 // Proves K174.
@@ -130,10 +124,7 @@ fn compacting_a_snapshot_clears_the_nospace_alarm() {
     let output = run_etcd_command(&["status"], &file).expect_success().text();
     assert!(output.contains("NOSPACE"), "{output}");
     let output = run_etcd_command(&["compact"], &file).expect_success();
-    assert!(
-        output.stderr.contains("the NOSPACE alarm is cleared"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("the NOSPACE alarm is cleared"), "{output}");
 
     let data = dir.join("new");
     let peer = free_url();
@@ -163,26 +154,14 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
     assert!(output.stderr.contains("dry run: would compact"), "{output}");
     let output =
         run_etcd_command(&["compact", "--output", &path("copy.db")], &file).expect_success();
-    assert!(
-        output.stderr.contains("all live keys are as they were"),
-        "{output}"
-    );
-    assert!(
-        std::fs::read(&file).unwrap() == before,
-        "the file was written to"
-    );
+    assert!(output.stderr.contains("all live keys are as they were"), "{output}");
+    assert!(std::fs::read(&file).unwrap() == before, "the file was written to");
     let refused =
         run_etcd_command(&["compact", "--output", &path("copy.db")], &file).expect_failure();
     assert!(refused.stderr.contains("exists"), "{refused}");
 
     let middle = (revision - 5).to_string();
-    let arguments = [
-        "compact",
-        "--revision",
-        &middle,
-        "--backup",
-        &path("backup.db"),
-    ];
+    let arguments = ["compact", "--revision", &middle, "--backup", &path("backup.db")];
     run_etcd_command(&arguments, &file).expect_success();
     assert!(std::fs::read(path("backup.db")).unwrap() == before);
     // The hash is valid again, so a restore needs no --skip-hash-check.
@@ -191,10 +170,7 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
     for name in ["copy.db", "snapshot.db"] {
         let snapshot = open(&dir.join(name));
         let index = Index::latest(&snapshot).unwrap();
-        assert_eq!(
-            (indexed_keys(&snapshot, &index), index.revision()),
-            (keys.clone(), revision)
-        );
+        assert_eq!((indexed_keys(&snapshot, &index), index.revision()), (keys.clone(), revision));
     }
     let again = run_etcd_command(&["compact", "--revision", &middle], &file).expect_success();
     assert!(again.stderr.contains("nothing to compact"), "{again}");
@@ -211,18 +187,10 @@ fn a_damaged_database_is_not_compacted() {
     let dir = TempDir::new("etcd-compact-damaged");
     let file = unpack("k136.snap.db", &dir);
     let snapshot = open(&file);
-    let page = snapshot
-        .root()
-        .bucket(b"key")
-        .unwrap()
-        .unwrap()
-        .root_page()
-        .unwrap()
-        .pgid();
+    let page = snapshot.root().bucket(b"key").unwrap().unwrap().root_page().unwrap().pgid();
     let disk = std::fs::File::options().write(true).open(&file).unwrap();
     // The element headers follow the page header of 16 bytes.
-    disk.write_all_at(&[0xff; 64], page * snapshot.page_size() as u64 + 16)
-        .unwrap();
+    disk.write_all_at(&[0xff; 64], page * snapshot.page_size() as u64 + 16).unwrap();
     let refused = run_etcd_command(&["compact"], &file).expect_failure();
     assert!(refused.stderr.contains("is damaged"), "{refused}");
     assert!(refused.stderr.contains("boltfs check"), "{refused}");

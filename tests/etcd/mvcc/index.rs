@@ -29,11 +29,8 @@ fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
             let by_name =
                 directories::find(index, snapshot, directory, &entry.name, NameStyle::Mostly);
             assert_eq!(by_name, Some(entry.kind), "{shown}");
-            let path = if path.is_empty() {
-                entry.name
-            } else {
-                [&path[..], b"/", &entry.name].concat()
-            };
+            let path =
+                if path.is_empty() { entry.name } else { [&path[..], b"/", &entry.name].concat() };
             match entry.kind {
                 TreeNode::Directory(below) => todo.push((path, below)),
                 TreeNode::File(position) => {
@@ -42,13 +39,8 @@ fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
                 }
             }
         }
-        let missing = directories::find(
-            index,
-            snapshot,
-            directory,
-            b"no such name",
-            NameStyle::Mostly,
-        );
+        let missing =
+            directories::find(index, snapshot, directory, b"no such name", NameStyle::Mostly);
         assert_eq!(missing, None);
     }
     found
@@ -87,11 +79,7 @@ fn the_index_matches_etcd_at_every_revision() {
     for revision in (middle - 20..=latest).step_by(7).chain([latest]) {
         let index = Index::at(&snapshot, revision).unwrap();
         let keys = served_keys_at(&etcd, revision);
-        assert_eq!(
-            indexed_keys(&snapshot, &index),
-            keys,
-            "at revision {revision}"
-        );
+        assert_eq!(indexed_keys(&snapshot, &index), keys, "at revision {revision}");
         assert_tree(&snapshot, &index);
     }
     let error = Index::at(&snapshot, middle - 21).unwrap_err();

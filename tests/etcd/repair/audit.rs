@@ -65,10 +65,7 @@ fn keys_from_before_a_new_wal_are_missed_if_their_page_is_lost() {
     dirs.exits(1, "repair d");
     let wrong = wrong_values(&source.keys, &dirs.keys_served("d"));
     assert!(wrong.len() < 15, "{wrong:?}");
-    assert!(
-        wrong.iter().all(|key| key.starts_with("/app/k1")),
-        "{wrong:?}"
-    );
+    assert!(wrong.iter().all(|key| key.starts_with("/app/k1")), "{wrong:?}");
 }
 
 // Proves K241.
@@ -125,11 +122,7 @@ fn a_snapshot_that_is_newer_than_the_directory_is_used() {
     dirs.exits(0, "repair d --from old.snapshot");
 
     MemberFiles(dirs.case.join("d")).zero_meta_pages();
-    let result = run_json(
-        &dirs.case,
-        1,
-        "repair d --from live.snapshot --from old.snapshot",
-    );
+    let result = run_json(&dirs.case, 1, "repair d --from live.snapshot --from old.snapshot");
     assert_eq!(result["plan"]["input"], "live.snapshot");
     let (keys, revision) = dirs.serve("d");
     assert_exact(&source.keys, &keys);
@@ -185,10 +178,7 @@ fn check_repair_and_salvage_report_one_plan() {
     assert_eq!(outcome(0, "d"), "nothing_to_repair");
     assert_eq!(outcome(1, "absent"), "refused");
     d.zero_pages_with("value110-");
-    assert_eq!(
-        outcome(0, "d --from early.snapshot --dry-run"),
-        "repaired_exactly"
-    );
+    assert_eq!(outcome(0, "d --from early.snapshot --dry-run"), "repaired_exactly");
 
     let plan = run_json(&dirs.case, 1, "check d")["data_directory"]["plan"].take();
     assert_ne!(plan["missing_revisions"], json!([]));
@@ -244,11 +234,7 @@ fn other_members_prove_a_repair_and_supply_its_last_writes() {
     // A member that has lost its WAL proves nothing.
     case.sh_ok("cp -a --sparse=always m1 no-wal; rm no-wal/member/wal/*");
     let flags = "--force-new-cluster --include-uncommitted";
-    exits(
-        case,
-        1,
-        &format!("repair m0 {flags} --from no-wal --dry-run"),
-    );
+    exits(case, 1, &format!("repair m0 {flags} --from no-wal --dry-run"));
     // Nor does one whose WAL may have lost its end.
     case.sh_ok("cp -a --sparse=always m2 torn");
     MemberFiles(case.join("torn")).append_torn_record();

@@ -55,11 +55,7 @@ fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
 
     // Of an older database, only a guess can be recovered. It does not refute the sound members.
     let flags = "--force-new-cluster --include-uncommitted --dry-run";
-    exits(
-        &cluster.case,
-        0,
-        &format!("repair m0 --from m1 --from damaged {flags}"),
-    );
+    exits(&cluster.case, 0, &format!("repair m0 --from m1 --from damaged {flags}"));
 
     // This WAL starts at the cluster's first entry, but lacks the entries of the snapshot.
     remove(&MemberFiles(cluster.case.join("m2")).db());

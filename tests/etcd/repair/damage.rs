@@ -92,13 +92,9 @@ impl MemberFiles {
             // The top byte of the length field describes the padding.
             let length = (u64::from_le_bytes(head) & (u64::MAX >> 8)) as usize;
             let mut record = vec![0; 8 + length.next_multiple_of(8)];
-            file.read_exact_at(&mut record, at as u64)
-                .expect("a whole record");
+            file.read_exact_at(&mut record, at as u64).expect("a whole record");
             let next = at + record.len();
-            records.push(WalRecord {
-                offset: at,
-                bytes: record,
-            });
+            records.push(WalRecord { offset: at, bytes: record });
             at = next;
         }
         records
@@ -209,9 +205,8 @@ impl MemberFiles {
         let mut old = fs::read(earlier).expect("the copy is readable");
         old.resize(new.len(), 0);
         let pages = (2..new.len() / PAGE).map(|page| page * PAGE..(page + 1) * PAGE);
-        let mut changed: Vec<_> = pages
-            .filter(|page| new[page.clone()] != old[page.clone()])
-            .collect();
+        let mut changed: Vec<_> =
+            pages.filter(|page| new[page.clone()] != old[page.clone()]).collect();
         for _ in 0..(changed.len() * percent).div_ceil(100) {
             let page = changed.swap_remove(rng.below(changed.len()));
             match lost {
@@ -229,33 +224,23 @@ pub fn contains(bytes: &[u8], part: impl AsRef<[u8]>) -> bool {
 }
 
 fn open(path: &Path) -> File {
-    File::options()
-        .read(true)
-        .write(true)
-        .open(path)
-        .expect("the file is writable")
+    File::options().read(true).write(true).open(path).expect("the file is writable")
 }
 
 /// Overwrites a part of a file.
 pub fn overwrite(path: &Path, at: usize, bytes: &[u8]) {
-    open(path)
-        .write_all_at(bytes, at as u64)
-        .expect("the file is writable");
+    open(path).write_all_at(bytes, at as u64).expect("the file is writable");
 }
 
 /// Inverts one byte of a file.
 pub fn flip(path: &Path, at: usize) {
     let mut byte = [0];
-    open(path)
-        .read_exact_at(&mut byte, at as u64)
-        .expect("the file has the byte");
+    open(path).read_exact_at(&mut byte, at as u64).expect("the file has the byte");
     overwrite(path, at, &[!byte[0]]);
 }
 
 pub fn truncate(path: &Path, length: usize) {
-    open(path)
-        .set_len(length as u64)
-        .expect("the file is writable");
+    open(path).set_len(length as u64).expect("the file is writable");
 }
 
 pub fn remove(path: &Path) {

@@ -22,10 +22,7 @@ use crate::etcd::support::traffic::Random;
 /// healthy each time, also with a database that lacks the writes.
 #[track_caller]
 fn assert_stays_healthy(dirs: &DataDirs, flags: &[&str], mut work: impl FnMut(&Etcd, &Gateway)) {
-    for (more, end) in [
-        (RARE_COMMITS, Etcd::kill as fn(Etcd)),
-        (&[][..], Etcd::stop),
-    ] {
+    for (more, end) in [(RARE_COMMITS, Etcd::kill as fn(Etcd)), (&[][..], Etcd::stop)] {
         let etcd = dirs.start_with("d", &[flags, more].concat());
         work(&etcd, &Gateway::new(&etcd));
         end(etcd);
@@ -56,9 +53,7 @@ fn end_under_load(etcd: Etcd, rng: &mut Rng, end: fn(Etcd)) {
             });
         }
         let count = rng.range(20, 400);
-        wait_until("etcd takes requests", WAIT_LIMIT, || {
-            sent.load(Ordering::Relaxed) >= count
-        });
+        wait_until("etcd takes requests", WAIT_LIMIT, || sent.load(Ordering::Relaxed) >= count);
         end(etcd);
     });
 }
@@ -190,9 +185,7 @@ fn a_directory_with_revoked_and_expired_leases_is_healthy() {
             gateway.call("kv/put", &request).expect("etcd answers");
         }
         call(gateway, "lease/revoke", json!({"ID": 1}));
-        wait_until("the lease expires", WAIT_LIMIT, || {
-            read_keys(gateway).is_empty()
-        });
+        wait_until("the lease expires", WAIT_LIMIT, || read_keys(gateway).is_empty());
         compact(gateway, read_revision(gateway));
     });
 }

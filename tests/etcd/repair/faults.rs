@@ -52,11 +52,7 @@ fn check_covers_the_directory_unless_it_is_asked_for_the_file() {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn writes_that_the_database_counts_as_applied_but_lacks_come_from_the_wal() {
-    for (wal, lost) in [
-        (Whole, "value04"),
-        (Recent, "value04"),
-        (Recent, "value099"),
-    ] {
+    for (wal, lost) in [(Whole, "value04"), (Recent, "value04"), (Recent, "value099")] {
         let (dirs, source, _) = small_etcd(wal);
         dirs.sh(&format!(
             "cp d/member/snap/db one
@@ -166,16 +162,8 @@ fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
     let (dirs, source, d) = small_etcd(Whole);
     dirs.copy("d", "gone");
     dirs.sh("rm gone/member/snap/db");
-    overwrite(
-        &d.db(),
-        0,
-        &vec![0; d.db().metadata().unwrap().len() as usize],
-    );
-    for arguments in [
-        "d new",
-        "gone new --wal gone",
-        "early.snapshot new --wal gone",
-    ] {
+    overwrite(&d.db(), 0, &vec![0; d.db().metadata().unwrap().len() as usize]);
+    for arguments in ["d new", "gone new --wal gone", "early.snapshot new --wal gone"] {
         dirs.sh(&format!("rm -rf new; boltfs etcd restore {arguments}"));
         assert_exact(&source.keys, &dirs.keys_served("new"));
     }
@@ -314,11 +302,7 @@ fn repair_works_with_several_wal_segments_and_after_a_purge() {
     let etcd = dirs.start_with("d", &flags);
     let gateway = Gateway::new(&etcd);
     fill(&gateway, 100..120);
-    call(
-        &gateway,
-        "kv/deleterange",
-        json!({"key": text("/app/k007")}),
-    );
+    call(&gateway, "kv/deleterange", json!({"key": text("/app/k007")}));
     fill_segment(&gateway, &d);
     let revision = put(&gateway, "/app/k000", "in the second segment");
     let request = json!({"revision": revision, "physical": true});

@@ -103,16 +103,8 @@ fn deny_requests_after_a_gap(in_gap: fn(&Gateway)) -> DataDirs {
     let root = anonymous.log_in("root", "pw").expect("root");
     call(&root, "auth/role/add", json!({"name": "app"}));
     let app = json!({"permType": "READWRITE", "key": text("/app/"), "range_end": text("/app0")});
-    call(
-        &root,
-        "auth/role/grant",
-        json!({"name": "app", "perm": app}),
-    );
-    call(
-        &root,
-        "auth/user/grant",
-        json!({"user": "guest", "role": "app"}),
-    );
+    call(&root, "auth/role/grant", json!({"name": "app", "perm": app}));
+    call(&root, "auth/user/grant", json!({"user": "guest", "role": "app"}));
     let backup = dirs.case.join("nightly.db");
     let backup = backup.to_str().unwrap();
     etcd.ask(&["--user=root:pw", "snapshot", "save", backup]);
@@ -204,11 +196,7 @@ fn an_old_database_is_offered_and_no_estimated_revision_is_named() {
         assert_eq!(plan["is_mixture"], true, "{plan}");
 
         // The offer is followed once before a repair, and once after it.
-        let command = if keeps_wal_start {
-            "check d"
-        } else {
-            "repair d"
-        };
+        let command = if keeps_wal_start { "check d" } else { "repair d" };
         let report = dirs.exits(1, command);
         assert_contains(&report, "an unknown revision");
         let (_, offer) = report.split_once("later write: boltfs ").expect(&report);

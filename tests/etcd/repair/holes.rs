@@ -124,10 +124,7 @@ fn a_backup_supplies_old_keys_although_the_end_of_the_wal_is_lost() {
     d.zero_pages_with("value050-");
     lose_wal_from(&d, "value128-");
 
-    assert_eq!(
-        repair_with_losses(&dirs, "d --output without")["is_mixture"],
-        true
-    );
+    assert_eq!(repair_with_losses(&dirs, "d --output without")["is_mixture"], true);
     let plan = repair_with_losses(&dirs, "d --from backup.db");
     assert_eq!(plan["input"], "backup.db");
     assert_eq!(plan["is_mixture"], false);

@@ -42,13 +42,7 @@ enum Kept {
 fn the_member_identity_is_recovered_from_any_one_file() {
     let (dirs, source, d) = small_etcd(Whole);
     dirs.copy("d", "intact");
-    for kept in [
-        Kept::SnapFile,
-        Kept::Page,
-        Kept::Wal,
-        Kept::Backup,
-        Kept::Nothing,
-    ] {
+    for kept in [Kept::SnapFile, Kept::Page, Kept::Wal, Kept::Backup, Kept::Nothing] {
         println!("== {kept:?}");
         dirs.copy("intact", "d");
         if kept != Kept::SnapFile {
@@ -71,11 +65,7 @@ fn the_member_identity_is_recovered_from_any_one_file() {
             assert_contains(&refusal, "--name NAME --peer-url URL");
             continue;
         }
-        let from = if kept == Kept::Backup {
-            "--from early.snapshot"
-        } else {
-            ""
-        };
+        let from = if kept == Kept::Backup { "--from early.snapshot" } else { "" };
         let report = dirs.exits(1, &format!("repair d --force {from}"));
         assert_contains(&report, "Repaired");
         let wrong = wrong_values(&source.keys, &dirs.keys_served("d"));
@@ -103,9 +93,6 @@ fn the_other_members_in_a_snap_file_still_prevent_a_split() {
     let etcd = cluster.start(1);
     let list = etcd.ask(&["member", "list"]);
     assert_contains(&list, &format!(", m1, {}, ", cluster.peers[1]));
-    let (_, add) = report
-        .trim_end()
-        .rsplit_once("etcdctl ")
-        .expect("a command");
+    let (_, add) = report.trim_end().rsplit_once("etcdctl ").expect("a command");
     etcd.ask(&add.split(' ').collect::<Vec<_>>());
 }

@@ -93,11 +93,7 @@ impl Source {
         dirs.sh(&format!("tar --no-same-owner -xJf {fixture}"));
         let name = "recent";
         let (keys, revision) = dirs.serve(name);
-        Source {
-            name,
-            keys,
-            revision,
-        }
+        Source { name, keys, revision }
     }
 
     /// Commits the database of the etcd that runs in `name`, and kills that etcd.
@@ -105,11 +101,7 @@ impl Source {
         save(&etcd, &format!("{name}.snapshot"));
         let (keys, revision) = read(&Gateway::new(&etcd));
         etcd.kill();
-        Source {
-            name,
-            keys,
-            revision,
-        }
+        Source { name, keys, revision }
     }
 }
 
@@ -125,13 +117,7 @@ pub struct Load<'r> {
 
 impl<'r> Load<'r> {
     pub fn new(rng: &'r mut Rng) -> Load<'r> {
-        Load {
-            rng,
-            mod_revisions: HashMap::new(),
-            revision: 1,
-            lease: 0,
-            steps: 0,
-        }
+        Load { rng, mod_revisions: HashMap::new(), revision: 1, lease: 0, steps: 0 }
     }
 
     /// Creates `whole`, whose WAL starts at the cluster's first entry.
@@ -149,11 +135,8 @@ impl<'r> Load<'r> {
     /// Runs etcd in `name`, and keeps the [`COPIES`] of its database as `NAME.db-STEPS`.
     fn run(&mut self, dirs: &DataDirs, name: &'static str, steps: usize) -> Source {
         // Commits by count, not by time: the pages then do not depend on the machine's speed.
-        let flags = [
-            "--snapshot-count=250",
-            "--backend-batch-interval=1h",
-            "--backend-batch-limit=60",
-        ];
+        let flags =
+            ["--snapshot-count=250", "--backend-batch-interval=1h", "--backend-batch-limit=60"];
         let etcd = dirs.start_with(name, &flags);
         let gateway = Gateway::new(&etcd);
         let mut compact_next = None;

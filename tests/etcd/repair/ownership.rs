@@ -66,10 +66,7 @@ fn a_backup_of_an_abandoned_history_never_replaces_newer_writes() {
         d.zero_meta_pages();
         let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --from tuesday.db");
         assert_contains(&refusal, "diverged");
-        super::boltfs(
-            &dirs.case,
-            "repair d --from tuesday.db --force --output new",
-        );
+        super::boltfs(&dirs.case, "repair d --from tuesday.db --force --output new");
         assert_eq!(dirs.keys_served("new").len(), truth.len(), "{rollback}");
 
         // Without pages, less shows the rollback, but nothing ties the backup either.
@@ -126,10 +123,9 @@ fn a_backup_that_nothing_ties_to_the_directory_needs_force() {
     dirs.exits(0, "etcd restore backup.db proved --wal d");
 
     remove(&MemberFiles(dirs.case.join("d")).db());
-    for (command, result) in [
-        ("etcd restore backup.db new --wal d", "new"),
-        ("repair d --from backup.db", "d"),
-    ] {
+    for (command, result) in
+        [("etcd restore backup.db new --wal d", "new"), ("repair d --from backup.db", "d")]
+    {
         let refusal = exits_unchanged(&dirs.case, "d", 1, command);
         assert_contains(&refusal, "may not belong");
         assert!(!dirs.case.join("new/member").exists() || result == "d");

@@ -40,11 +40,7 @@ fn arbitrary_damage_never_makes_a_rebuild_panic() {
         let mut database = database.clone();
         let mut bytes = wal.clone();
         for _ in 0..rng.range(1, 12) {
-            let file = if rng.one_in(4) {
-                &mut bytes
-            } else {
-                &mut database
-            };
+            let file = if rng.one_in(4) { &mut bytes } else { &mut database };
             let page = rng.below(file.len().min(40 * PAGE) / PAGE) * PAGE;
             // Page and element headers, and record keys, lie at the start of a page.
             let reach = if rng.one_in(3) { PAGE - 8 } else { 160 };
@@ -66,11 +62,7 @@ fn arbitrary_damage_never_makes_a_rebuild_panic() {
         let rebuilder = Rebuilder::new(&map, &wal, &|| {});
         rebuilder.undamaged_tree(&wal);
         let content = rebuilder.join(&wal, JoinOptions::up_to(u64::MAX)).content;
-        assert!(
-            content
-                .records
-                .is_sorted_by(|one, other| one.key < other.key)
-        );
+        assert!(content.records.is_sorted_by(|one, other| one.key < other.key));
         with_keys += usize::from(!content.records.is_empty());
     });
     if runs_all_cases() {
@@ -86,9 +78,7 @@ fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
     let wal = Wal::default();
     let is_undamaged = |database: &[u8]| {
         let map = Map::from(database.to_vec());
-        Rebuilder::new(&map, &wal, &|| {})
-            .undamaged_tree(&wal)
-            .is_some()
+        Rebuilder::new(&map, &wal, &|| {}).undamaged_tree(&wal).is_some()
     };
     assert!(is_undamaged(&database));
     while let Some(at) = database.windows(7).position(|bytes| bytes == b"the-end") {
@@ -98,12 +88,7 @@ fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
     let map = Map::from(database);
     let rebuilder = Rebuilder::new(&map, &wal, &|| {});
     let report = rebuilder.join(&wal, JoinOptions::up_to(u64::MAX)).report;
-    assert!(
-        report
-            .doubtful
-            .contains(&(b"/last".to_vec(), KeyDoubt::Value)),
-        "{report:?}"
-    );
+    assert!(report.doubtful.contains(&(b"/last".to_vec(), KeyDoubt::Value)), "{report:?}");
 }
 
 #[test]
@@ -118,13 +103,7 @@ fn an_old_leaf_in_place_of_the_root_of_bucket_key_is_found() {
         if number == 20 {
             etcd.ask(&["compact", "--physical", "21"]);
         }
-        etcd.ask(&[
-            "put",
-            "--lease",
-            lease,
-            &format!("/k{number}"),
-            &"v".repeat(500),
-        ]);
+        etcd.ask(&["put", "--lease", lease, &format!("/k{number}"), &"v".repeat(500)]);
     }
     etcd.stop();
     let d = MemberFiles(dirs.case.join("d"));

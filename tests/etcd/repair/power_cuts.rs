@@ -39,10 +39,7 @@ fn each_recorded_directory_is_repaired_to_a_state_that_the_cluster_had() {
             .collect();
         let expected = dirs.case.join(&format!("cuts/{name}/expected.txt"));
         let expected = fs::read_to_string(expected).unwrap();
-        let first_difference = expected
-            .lines()
-            .zip(&served)
-            .find(|(one, other)| one != other);
+        let first_difference = expected.lines().zip(&served).find(|(one, other)| one != other);
         assert_eq!(first_difference, None, "{name}: {output}");
         assert_eq!(served.len(), expected.lines().count(), "{name}: {output}");
     }

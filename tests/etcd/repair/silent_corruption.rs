@@ -58,19 +58,12 @@ fn a_lost_write_is_found_with_authentication_and_after_an_alarm() {
         fill(&gateway, 0..10);
         let (keys, revision) = read(&gateway);
         etcd.stop();
-        edit_database(
-            &dirs,
-            &format!("boltfs rm --force one {}", record_path(revision)),
-        );
+        edit_database(&dirs, &format!("boltfs rm --force one {}", record_path(revision)));
         assert_contains(&dirs.exits(1, "check d"), "lacks writes");
         dirs.exits(0, "repair d");
         let etcd = dirs.start("d");
         let gateway = Gateway::new(&etcd);
-        let gateway = if has_auth {
-            with_auth(&gateway)
-        } else {
-            gateway
-        };
+        let gateway = if has_auth { with_auth(&gateway) } else { gateway };
         assert_exact(&keys, &read_keys(&gateway));
     }
 }
@@ -129,11 +122,7 @@ fn a_key_that_returns_from_before_the_compaction_is_found() {
     let first = put(&gateway, "/deleted", "v");
     put(&gateway, "/range/a", "v");
     put(&gateway, "/compared", "v");
-    call(
-        &gateway,
-        "kv/put",
-        json!({"key": text("/leased"), "lease": 1}),
-    );
+    call(&gateway, "kv/put", json!({"key": text("/leased"), "lease": 1}));
     save(&etcd, "early.snapshot");
     etcd.ask(&["del", "/deleted"]);
     etcd.ask(&["del", "--prefix", "/range/"]);
@@ -151,10 +140,7 @@ fn a_key_that_returns_from_before_the_compaction_is_found() {
     for record in (first..first + 4).map(record_path) {
         dirs.copy("intact", "d");
         let cat = format!("boltfs cat --raw early.snapshot {record}");
-        edit_database(
-            &dirs,
-            &format!("{cat} | boltfs put --raw --force one {record}"),
-        );
+        edit_database(&dirs, &format!("{cat} | boltfs put --raw --force one {record}"));
         dirs.exits(1, "check d");
         dirs.exits(0, "repair d");
         assert_exact(&source.keys, &dirs.keys_served("d"));
@@ -288,9 +274,7 @@ fn the_entries_that_etcd_has_discarded_can_be_put_back() {
     let sector = (sector..).step_by(512).find(is_inside).expect("a sector");
     overwrite(&d.wal(), sector, &[0; 512]);
     let etcd = dirs.launch("d");
-    wait_until("etcd truncates the WAL", WAIT_LIMIT, || {
-        etcd.log().contains("restarting")
-    });
+    wait_until("etcd truncates the WAL", WAIT_LIMIT, || etcd.log().contains("restarting"));
     etcd.kill();
     let report = dirs.exits(1, "check d");
     let (_, command) = report.split_once("again: ").expect("a command");

@@ -207,18 +207,14 @@ const DATABASE_KINDS: &[Kind] = &[
     },
     Kind {
         name: "many pages are stale",
-        damage: |t| {
-            t.d.lose_pages(&t.earlier(160), &mut Rng::new(1), 70, LostPage::Stale)
-        },
+        damage: |t| t.d.lose_pages(&t.earlier(160), &mut Rng::new(1), 70, LostPage::Stale),
         has_message: false,
         with_whole_wal: Exact,
         with_recent_wal: Partial { percent: 70 },
     },
     Kind {
         name: "many pages are zeroed",
-        damage: |t| {
-            t.d.lose_pages(&t.earlier(160), &mut Rng::new(2), 70, LostPage::Zeroed)
-        },
+        damage: |t| t.d.lose_pages(&t.earlier(160), &mut Rng::new(2), 70, LostPage::Zeroed),
         has_message: false,
         with_whole_wal: Exact,
         with_recent_wal: Partial { percent: 70 },
@@ -257,10 +253,7 @@ fn try_kinds(dirs: &DataDirs, source: &Source, wal: WalSpan) {
         };
         let wrong = result.wrong_keys;
         let report = result.report;
-        assert!(
-            is_achieved,
-            "{name}: not {expected:?}; wrong: {wrong:?}\n{report}"
-        );
+        assert!(is_achieved, "{name}: not {expected:?}; wrong: {wrong:?}\n{report}");
     }
 }
 
@@ -280,11 +273,7 @@ fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
 fn each_kind_of_damage_is_found_and_repaired_with_a_recent_wal() {
     seeded(0x6e98_6fe6_6ebe, 1, |_, rng| {
         let dirs = DataDirs::new();
-        try_kinds(
-            &dirs,
-            &Load::new(rng).with_recent_wal(&dirs),
-            WalSpan::Recent,
-        );
+        try_kinds(&dirs, &Load::new(rng).with_recent_wal(&dirs), WalSpan::Recent);
     });
 }
 
@@ -354,13 +343,7 @@ fn after_power_failures_no_loss_is_silent_and_most_repairs_keep_all_values() {
         }
         assert!(counts.damaged >= CUTS / 2, "{counts:?}");
         assert!(counts.exact * 2 >= counts.damaged, "{counts:?}");
-        assert!(
-            counts.same_values * 100 >= counts.damaged * 70,
-            "{counts:?}"
-        );
-        assert!(
-            counts.same_values * 100 >= counts.curable * 80,
-            "{counts:?}"
-        );
+        assert!(counts.same_values * 100 >= counts.damaged * 70, "{counts:?}");
+        assert!(counts.same_values * 100 >= counts.curable * 80, "{counts:?}");
     });
 }

@@ -71,11 +71,7 @@ fn discarded_entries_that_the_database_has_are_put_back_without_loss() {
 #[ignore = "slow: scripts/test --all"]
 fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
     let (dirs, source) = with_truncated_wal(Database::Lagging, |_| {});
-    let commands = [
-        (0, "etcd get d"),
-        (1, "snapshot d copy.db"),
-        (1, "etcd restore d new"),
-    ];
+    let commands = [(0, "etcd get d"), (1, "snapshot d copy.db"), (1, "etcd restore d new")];
     for (status, command) in commands {
         assert_contains(&dirs.exits(status, command), "discarded committed entries");
     }
@@ -101,10 +97,7 @@ fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
 #[ignore = "slow: scripts/test --all"]
 fn after_new_writes_the_discarded_keys_can_be_read_and_are_not_put_back() {
     let (dirs, _) = with_truncated_wal(Database::Lagging, |gateway| fill(gateway, 50..70));
-    let keys = dirs.sh(&format!(
-        "{} || [ $? = 1 ]",
-        advised_command(&dirs, "their keys: ")
-    ));
+    let keys = dirs.sh(&format!("{} || [ $? = 1 ]", advised_command(&dirs, "their keys: ")));
     assert_contains(&keys, "value039-");
     dirs.sh("mv d/member/wal/*.broken .");
     assert_healthy(&dirs.case, "d");

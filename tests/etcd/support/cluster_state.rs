@@ -47,11 +47,6 @@ impl ClusterState {
             let granted_ttl = number(&details["granted-ttl"]);
             leases.insert(id, Lease { granted_ttl, keys });
         }
-        ClusterState {
-            revision,
-            hash,
-            leases,
-            keys,
-        }
+        ClusterState { revision, hash, leases, keys }
     }
 }

@@ -14,10 +14,7 @@ use crate::common::etcd::{QUICK_ELECTION, restore};
 use crate::common::process::{free_url, run_with_input, wait_until};
 
 /// Flags with which etcd rarely commits to its database, so that most writes are only in the WAL.
-pub const RARE_COMMITS: &[&str] = &[
-    "--backend-batch-interval=1h",
-    "--backend-batch-limit=100000",
-];
+pub const RARE_COMMITS: &[&str] = &["--backend-batch-interval=1h", "--backend-batch-limit=100000"];
 
 /// The time after which an etcd that neither serves nor exits counts as hung.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -50,20 +47,13 @@ pub struct Packed {
 impl DataDirs {
     /// Creates the temporary directory, without a data directory.
     pub fn new() -> DataDirs {
-        DataDirs {
-            case: Case::with(|_| {}),
-            peer: free_url(),
-            flags: Vec::new(),
-        }
+        DataDirs { case: Case::with(|_| {}), peer: free_url(), flags: Vec::new() }
     }
 
     /// Returns all files as a tar archive.
     pub fn pack(&self) -> Packed {
         let tar = self.case.sh_ok("tar --sparse --format=posix -c *");
-        Packed {
-            tar: tar.stdout,
-            peer: self.peer.clone(),
-        }
+        Packed { tar: tar.stdout, peer: self.peer.clone() }
     }
 
     /// Creates a temporary directory with the files of `packed`. The member keeps its peer URL, but
@@ -113,10 +103,7 @@ impl DataDirs {
     #[track_caller]
     pub fn start_with(&self, directory: &str, extra_flags: &[&str]) -> Etcd {
         let mut etcd = self.launch_with(directory, extra_flags);
-        assert!(
-            wait_until_serving(&mut etcd),
-            "etcd does not start from {directory}"
-        );
+        assert!(wait_until_serving(&mut etcd), "etcd does not start from {directory}");
         etcd
     }
 

@@ -21,18 +21,13 @@ pub struct Gateway {
 impl Gateway {
     pub fn new(etcd: &Etcd) -> Gateway {
         let address = etcd.client().trim_start_matches("http://").to_owned();
-        Gateway {
-            address,
-            authorization: String::new(),
-        }
+        Gateway { address, authorization: String::new() }
     }
 
     /// Returns a gateway that sends its requests as this user; `None` if etcd refuses the password.
     pub fn log_in(&self, name: &str, password: &str) -> Option<Gateway> {
         let request = json!({"name": name, "password": password});
-        let answer = self
-            .call("auth/authenticate", &request)
-            .expect("etcd answers")?;
+        let answer = self.call("auth/authenticate", &request).expect("etcd answers")?;
         Some(Gateway {
             address: self.address.clone(),
             authorization: format!("Authorization: {}\r\n", answer["token"].as_str()?),
@@ -56,9 +51,7 @@ impl Gateway {
         stream.write_all((head + &body).as_bytes())?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer)?;
-        let (head, body) = answer
-            .split_once("\r\n\r\n")
-            .ok_or(io::ErrorKind::UnexpectedEof)?;
+        let (head, body) = answer.split_once("\r\n\r\n").ok_or(io::ErrorKind::UnexpectedEof)?;
         let is_accepted = head.split(' ').nth(1) == Some("200");
         let body = serde_json::from_str(body).map_err(|_| io::ErrorKind::UnexpectedEof)?;
         Ok(is_accepted.then_some(body))
@@ -68,14 +61,10 @@ impl Gateway {
     #[track_caller]
     pub fn wait_for_revision(&self, revision: i64) {
         let request = json!({"key": text("x")});
-        wait_until(
-            &format!("etcd is at revision {revision}"),
-            WAIT_LIMIT,
-            || {
-                let answer = self.call("kv/range", &request).expect("etcd answers");
-                answer.is_some_and(|answer| number(&answer["header"]["revision"]) >= revision)
-            },
-        );
+        wait_until(&format!("etcd is at revision {revision}"), WAIT_LIMIT, || {
+            let answer = self.call("kv/range", &request).expect("etcd answers");
+            answer.is_some_and(|answer| number(&answer["header"]["revision"]) >= revision)
+        });
     }
 }
 

@@ -87,10 +87,7 @@ pub fn indexed_keys(snapshot: &Snapshot, index: &Index) -> Keys {
     };
     let keys: Vec<_> = index.iter(snapshot).map(|kv| kv.key.to_vec()).collect();
     assert!(keys.is_sorted(), "the index is in the order of keys");
-    index
-        .iter(snapshot)
-        .map(|kv| (kv.key.to_vec(), key_state(kv)))
-        .collect()
+    index.iter(snapshot).map(|kv| (kv.key.to_vec(), key_state(kv))).collect()
 }
 
 /// Returns the values of the live keys of a database file.
@@ -98,10 +95,7 @@ pub fn live_values(file: &Path) -> BTreeMap<String, Vec<u8>> {
     let snapshot = open(file);
     let index = Index::latest(&snapshot).unwrap();
     let name = |key: &[u8]| String::from_utf8(key.to_vec()).expect("a UTF-8 key");
-    index
-        .iter(&snapshot)
-        .map(|kv| (name(kv.key), kv.value.to_vec()))
-        .collect()
+    index.iter(&snapshot).map(|kv| (name(kv.key), kv.value.to_vec())).collect()
 }
 
 /// Decodes standard base64, in which etcd's JSON encodes bytes.
@@ -113,11 +107,8 @@ pub fn from_base64(text: &str) -> Vec<u8> {
 #[track_caller]
 pub fn open(file: &Path) -> Snapshot {
     let disk = DbFile::from_file(File::open(file).expect("the file exists"), file);
-    Snapshot::open(
-        disk.map().expect("the file can be mapped"),
-        OpenOptions::default(),
-    )
-    .expect("a valid database")
+    Snapshot::open(disk.map().expect("the file can be mapped"), OpenOptions::default())
+        .expect("a valid database")
 }
 
 /// Opens a database for a commit.
@@ -130,10 +121,7 @@ pub fn open_writable(file: &Path) -> DbFile {
 /// Commits edits of the root bucket.
 #[track_caller]
 pub fn commit_to<'a>(disk: &'a DbFile, snapshot: &'a Snapshot, edits: Edits<'a>) {
-    let changes = Changes {
-        edits,
-        moved: Default::default(),
-    };
+    let changes = Changes { edits, moved: Default::default() };
     commit(disk, snapshot, None, changes, &CommitOptions::default()).expect("the commit succeeds");
 }
 
@@ -153,11 +141,7 @@ pub fn random_key(rng: &mut Rng) -> String {
     let path: Vec<_> = (0..depth).map(|_| *rng.pick(&parts)).collect();
     let slash = if rng.one_in(4) { "" } else { "/" };
     let key = format!("{slash}{}", path.join("/"));
-    if key.is_empty() {
-        "plain".to_owned()
-    } else {
-        key
-    }
+    if key.is_empty() { "plain".to_owned() } else { key }
 }
 
 /// Sends `count` random requests: puts with or without a lease, and deletions of keys or prefixes.
@@ -176,14 +160,8 @@ pub fn send_random_changes(etcd: &Etcd, rng: &mut Rng, count: usize) {
         let value = text(format!("value {number}"));
         match rng.below(8) {
             0 => send("kv/deleterange", json!({"key": key})),
-            1 => send(
-                "kv/put",
-                json!({"key": key, "value": value, "lease": lease}),
-            ),
-            2 => send(
-                "kv/deleterange",
-                json!({"key": key, "range_end": prefix_end(&name)}),
-            ),
+            1 => send("kv/put", json!({"key": key, "value": value, "lease": lease})),
+            2 => send("kv/deleterange", json!({"key": key, "range_end": prefix_end(&name)})),
             _ => send("kv/put", json!({"key": key, "value": value})),
         };
     }
@@ -212,11 +190,7 @@ pub fn unpack(name: &str, dir: &TempDir) -> PathBuf {
         .join(format!("{name}.gz"));
     let target = dir.join(name);
     let out = File::create(&target).expect("the file can be created");
-    let status = Command::new("gzip")
-        .arg("-dc")
-        .arg(&packed)
-        .stdout(out)
-        .status();
+    let status = Command::new("gzip").arg("-dc").arg(&packed).stdout(out).status();
     assert!(status.expect("gzip runs").success(), "{}", packed.display());
     target
 }

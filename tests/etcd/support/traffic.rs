@@ -44,11 +44,7 @@ impl<'r> Random<'r> {
     fn range_end(&mut self, start: &Value) -> Value {
         let end = self.key();
         let bytes = |key: &Value| from_base64(key.as_str().expect("a key"));
-        if self.may_reverse_ranges || bytes(start) <= bytes(&end) {
-            end
-        } else {
-            start.clone()
-        }
+        if self.may_reverse_ranges || bytes(start) <= bytes(&end) { end } else { start.clone() }
     }
 
     /// Sends `count` requests. Fails if etcd no longer answers.
@@ -65,10 +61,7 @@ impl<'r> Random<'r> {
                 }
                 92..96 if !self.leases.is_empty() => {
                     let index = self.rng.below(self.leases.len());
-                    (
-                        "lease/revoke",
-                        json!({"ID": self.leases.swap_remove(index)}),
-                    )
+                    ("lease/revoke", json!({"ID": self.leases.swap_remove(index)}))
                 }
                 _ => {
                     if !self.rng.one_in(4) {
@@ -229,11 +222,7 @@ fn write_like_apiserver(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> V
             put["lease"] = lease.clone();
         }
         // A stale revision imitates a conflict with another client.
-        let expected = if rng.one_in(30) {
-            stale_revisions[index]
-        } else {
-            mod_revisions[index]
-        };
+        let expected = if rng.one_in(30) { stale_revisions[index] } else { mod_revisions[index] };
         let operation = if is_deletion {
             json!({"request_delete_range": {"key": key}})
         } else {
@@ -254,11 +243,7 @@ fn write_like_apiserver(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> V
         };
         if answer["succeeded"] == true {
             let revision = number(&answer["header"]["revision"]);
-            confirmed.push(Confirmed {
-                revision,
-                key: name,
-                is_deletion,
-            });
+            confirmed.push(Confirmed { revision, key: name, is_deletion });
             stale_revisions[index] = mod_revisions[index];
             mod_revisions[index] = if is_deletion { 0 } else { revision };
         } else {

@@ -20,10 +20,7 @@ fn concerns(snapshot: &Snapshot, key: &str, value: &[u8]) -> Vec<Concern> {
     let changes = BTreeMap::from([(key.as_bytes().to_vec(), KeyChange::Put(value))]);
     let warnings = review(snapshot, &index, None, &changes);
     assert!(warnings.iter().all(|warning| warning.key == key.as_bytes()));
-    warnings
-        .into_iter()
-        .map(|warning| warning.concern)
-        .collect()
+    warnings.into_iter().map(|warning| warning.concern).collect()
 }
 
 fn stored_value(snapshot: &Snapshot, key: &str) -> Vec<u8> {
@@ -36,10 +33,7 @@ fn edit_as_yaml(stored: &[u8], edit: impl Fn(&str) -> String) -> Vec<u8> {
     let ShownValue::Object(text) = ShownValue::of(stored, ObjectForm::Yaml) else {
         panic!("not shown as an object");
     };
-    match save(
-        edit(std::str::from_utf8(&text).unwrap()).as_bytes(),
-        Some(stored),
-    ) {
+    match save(edit(std::str::from_utf8(&text).unwrap()).as_bytes(), Some(stored)) {
         Ok(Saved::Changed(bytes)) => bytes,
         other => panic!("{other:?}"),
     }
@@ -54,11 +48,7 @@ fn an_object_under_another_name_or_without_a_uid_has_a_warning() {
     let misplaced = |field, found: &str| {
         let found = found.to_owned();
         let key = "/registry/configmaps/default/cm-1".to_owned();
-        [Concern::Misplaced(Misplaced::OtherName {
-            field,
-            found,
-            key,
-        })]
+        [Concern::Misplaced(Misplaced::OtherName { field, found, key })]
     };
     assert_eq!(found, misplaced("metadata.name", "cm-1"));
     let found = concerns(&snapshot, "/registry/configmaps/shop/cm-1", &app);
@@ -83,13 +73,9 @@ fn an_edit_that_breaks_an_object_or_removes_its_identity_has_a_warning() {
     });
     let lost = Concern::Misplaced(Misplaced::Missing("metadata.name"));
     assert_eq!(concerns(&snapshot, key, &cut), [lost]);
-    let no_uid = edit_as_yaml(&stored_value(&snapshot, key), |text| {
-        text.replace("\n  uid:", "\n  #")
-    });
-    assert_eq!(
-        concerns(&snapshot, key, &no_uid),
-        [Concern::Lost("metadata.uid")]
-    );
+    let no_uid =
+        edit_as_yaml(&stored_value(&snapshot, key), |text| text.replace("\n  uid:", "\n  #"));
+    assert_eq!(concerns(&snapshot, key, &no_uid), [Concern::Lost("metadata.uid")]);
     let widget = "/registry/example.com/widgets/default/w1";
     let broken = concerns(&snapshot, widget, b"{\"a\"");
     let [Concern::Unreadable(why)] = &broken[..] else {
@@ -99,10 +85,7 @@ fn an_edit_that_breaks_an_object_or_removes_its_identity_has_a_warning() {
     let other = String::from_utf8(stored_value(&snapshot, widget)).unwrap();
     let other = other.replace("\"Widget\"", "\"Gadget\"");
     let found = concerns(&snapshot, widget, other.as_bytes());
-    assert!(
-        matches!(&found[..], [Concern::OtherKind { .. }]),
-        "{found:?}"
-    );
+    assert!(matches!(&found[..], [Concern::OtherKind { .. }]), "{found:?}");
 }
 
 #[test]
@@ -112,18 +95,11 @@ fn harmless_edits_have_no_warning() {
     let index = Index::latest(&snapshot).unwrap();
     let from = "\nmetadata:\n";
     let to = "\nmetadata:\n  selfLink: /x\n";
-    let objects = index
-        .iter(&snapshot)
-        .filter(|kv| kv.value.starts_with(MAGIC));
+    let objects = index.iter(&snapshot).filter(|kv| kv.value.starts_with(MAGIC));
     let changed: Vec<(&[u8], Vec<u8>)> = objects
         // The allocated ranges of ports have no metadata.
         .filter(|kv| !kv.key.starts_with(b"/registry/ranges/"))
-        .map(|kv| {
-            (
-                kv.key,
-                edit_as_yaml(kv.value, |text| text.replacen(from, to, 1)),
-            )
-        })
+        .map(|kv| (kv.key, edit_as_yaml(kv.value, |text| text.replacen(from, to, 1))))
         .collect();
     let changes = to_changes(&changed);
     assert!(changes.len() > 200);
@@ -131,10 +107,7 @@ fn harmless_edits_have_no_warning() {
 }
 
 fn to_changes<'a>(changed: &'a [(&[u8], Vec<u8>)]) -> BTreeMap<Vec<u8>, KeyChange<'a>> {
-    changed
-        .iter()
-        .map(|(key, value)| (key.to_vec(), KeyChange::Put(value)))
-        .collect()
+    changed.iter().map(|(key, value)| (key.to_vec(), KeyChange::Put(value))).collect()
 }
 
 #[test]
@@ -146,10 +119,7 @@ fn a_pod_that_is_being_deleted_and_loses_a_finalizer_has_a_warning() {
     let without = |text: &str| text.replacen(finalizers, "", 1);
     let snapshot = open(&file);
     let running = stored_value(&snapshot, key);
-    assert_eq!(
-        concerns(&snapshot, key, &edit_as_yaml(&running, without)),
-        []
-    );
+    assert_eq!(concerns(&snapshot, key, &edit_as_yaml(&running, without)), []);
 
     let deleted = format!("  deletionTimestamp: \"2026-11-28T12:00:00Z\"\n{finalizers}");
     let terminating = edit_as_yaml(&running, |text| text.replacen(finalizers, &deleted, 1));
@@ -169,10 +139,8 @@ fn values_that_kube_apiserver_could_not_read_are_fatal() {
     let dir = TempDir::new("reviewed-encrypted");
     let snapshot = open(&unpack("k136-encrypted.db", &dir));
     let index = Index::latest(&snapshot).unwrap();
-    let secrets: Vec<_> = index
-        .iter(&snapshot)
-        .filter(|kv| kv.value.starts_with(ENCRYPTED))
-        .collect();
+    let secrets: Vec<_> =
+        index.iter(&snapshot).filter(|kv| kv.value.starts_with(ENCRYPTED)).collect();
     let first = secrets[0];
     let second = secrets[1];
     let key = |kv: &[u8]| String::from_utf8(kv.to_vec()).unwrap();

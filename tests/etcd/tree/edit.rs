@@ -50,27 +50,16 @@ fn objects_are_edited_with_ordinary_tools() {
     assert_eq!(pending.lines().count(), 5, "{pending}");
     // The moved object still names its old namespace.
     let report = mount.umount_with(&["--force"]).expect_success().stderr;
-    assert!(
-        report.contains("etcd keys: 2 added, 1 changed, 2 deleted"),
-        "{report}"
-    );
+    assert!(report.contains("etcd keys: 2 added, 1 changed, 2 deleted"), "{report}");
 
     let found = live_values(&file);
     let config = yaml(&found[CONFIG]);
-    assert_eq!(
-        config,
-        yaml(&expected[CONFIG]).replace("10.0.0.99", "10.0.0.11")
-    );
+    assert_eq!(config, yaml(&expected[CONFIG]).replace("10.0.0.99", "10.0.0.11"));
     let copied = &found["/registry/configmaps/shop/cm-1"];
-    let shop: Vec<_> = config
-        .lines()
-        .map(|line| line.replacen("default", "shop", 1))
-        .collect();
+    let shop: Vec<_> = config.lines().map(|line| line.replacen("default", "shop", 1)).collect();
     assert_eq!(yaml(copied).lines().collect::<Vec<_>>(), shop);
     // Everything else is as it was, byte for byte.
-    let moved = expected
-        .remove("/registry/configmaps/default/immutable")
-        .unwrap();
+    let moved = expected.remove("/registry/configmaps/default/immutable").unwrap();
     expected.insert("/registry/configmaps/shop/immutable".to_owned(), moved);
     expected.insert("/registry/configmaps/shop/cm-1".to_owned(), copied.clone());
     expected.insert(CONFIG.to_owned(), found[CONFIG].clone());
@@ -109,26 +98,15 @@ fn objects_are_edited_without_a_mount_too() {
     ))
     .expect_success();
     let config = yaml(&live_values(&file)[CONFIG]);
-    assert_eq!(
-        yaml(&live_values(&copy)[CONFIG]),
-        config.replace("10.0.0.11", "10.0.0.12")
-    );
+    assert_eq!(yaml(&live_values(&copy)[CONFIG]), config.replace("10.0.0.11", "10.0.0.12"));
     // An object that kube-apiserver could not decode is refused here too.
     let before = fs::read(&copy).unwrap();
     let refused = run_script(&format!(
         "boltfs cat copy {path} | sed 's/^data:/data: 5/' | boltfs put copy {path}"
     ))
     .expect_failure();
-    assert!(
-        refused.stderr.contains("could not use these edits"),
-        "{refused}"
-    );
-    assert!(
-        refused
-            .stderr
-            .ends_with("anyway with --force. Nothing was changed.\n"),
-        "{refused}"
-    );
+    assert!(refused.stderr.contains("could not use these edits"), "{refused}");
+    assert!(refused.stderr.ends_with("anyway with --force. Nothing was changed.\n"), "{refused}");
     assert!(fs::read(&copy).unwrap() == before);
 }
 
@@ -154,9 +132,7 @@ fn the_last_of_several_edits_is_stored_whatever_was_listed_between_them() {
 /// Returns the command of docs/kubernetes.md that removes an object's finalizers, for `key`.
 fn remove_finalizers_command(key: &str) -> String {
     let page = include_str!("../../../docs/kubernetes.md");
-    let mut rows = page
-        .lines()
-        .filter(|row| row.contains("take the finalizer"));
+    let mut rows = page.lines().filter(|row| row.contains("take the finalizer"));
     let row = rows.next().expect("the page has the recipe");
     let command = row.split('`').nth(1).expect("a command");
     let (command, _) = command.split_once("mnt/.etcd/").expect("a key");
@@ -171,35 +147,18 @@ fn the_documented_recipes_remove_a_finalizer_and_undelete_an_object() {
     let original = live_values(&file);
     let revision = Index::latest(&open(&file)).unwrap().revision();
     let volumes = mount.sh("ls .etcd/registry/persistentvolumes");
-    let volume = volumes
-        .lines()
-        .next()
-        .expect("there is a volume")
-        .to_owned();
+    let volume = volumes.lines().next().expect("there is a volume").to_owned();
     let key = format!("/registry/persistentvolumes/{volume}");
     let before = yaml(&original[&key]);
     assert!(before.contains("\n  finalizers:\n"), "{before}");
     // An attached volume has two.
-    mount.sh(&format!(
-        "sed -i 's/^  finalizers:/&\\n  - example.com\\/attached/' .etcd{key}"
-    ));
-    mount.sh(&format!(
-        "grep -A 1 example.com/attached .etcd{key} | grep -q pv-protection"
-    ));
+    mount.sh(&format!("sed -i 's/^  finalizers:/&\\n  - example.com\\/attached/' .etcd{key}"));
+    mount.sh(&format!("grep -A 1 example.com/attached .etcd{key} | grep -q pv-protection"));
     mount.sh(&remove_finalizers_command(&key));
     mount.sh(&format!("rm .etcd{CONFIG}"));
-    boltfs()
-        .arg("commit")
-        .arg(mount.path())
-        .run()
-        .expect_success();
-    let seen = mount.sh(&format!(
-        "diff -r .etcd@{revision}/registry .etcd/registry || true"
-    ));
-    assert!(
-        seen.contains("cm-1") && seen.contains("finalizers"),
-        "{seen}"
-    );
+    boltfs().arg("commit").arg(mount.path()).run().expect_success();
+    let seen = mount.sh(&format!("diff -r .etcd@{revision}/registry .etcd/registry || true"));
+    assert!(seen.contains("cm-1") && seen.contains("finalizers"), "{seen}");
     mount.sh(&format!("cp .etcd@{revision}{CONFIG} .etcd{CONFIG}"));
     assert!(mount.umount().contains("etcd keys: 1 added"));
     let now = live_values(&file);
@@ -217,20 +176,10 @@ fn an_undecodable_object_is_refused_before_the_unmount() {
     let before = fs::read(&file).unwrap();
     mount.sh("sed -i 's/^data:/dota:/' .etcd/registry/configmaps/default/cm-1");
     let refused = mount.umount_with(&[]).expect_failure();
-    for word in [
-        "NOT UNMOUNTED",
-        "configmaps/default/cm-1",
-        "dota",
-        "no such field",
-        "--force",
-    ] {
+    for word in ["NOT UNMOUNTED", "configmaps/default/cm-1", "dota", "no such field", "--force"] {
         assert!(refused.stderr.contains(word), "{word} in {refused}");
     }
-    let refused = boltfs()
-        .arg("commit")
-        .arg(mount.path())
-        .run()
-        .expect_failure();
+    let refused = boltfs().arg("commit").arg(mount.path()).run().expect_failure();
     assert!(refused.stderr.contains("dota"), "{refused}");
     assert_eq!(fs::read(&file).unwrap(), before);
     mount.sh("sed -i 's/^dota:/data:/' .etcd/registry/configmaps/default/cm-1");
@@ -239,14 +188,8 @@ fn an_undecodable_object_is_refused_before_the_unmount() {
     let secret = head.replace("ConfigMap", "Secret");
     for (value, why) in [
         ("", "expected an object, found nothing"),
-        (
-            &format!("{head}data:\n\ta: b\n"),
-            "line 7: data: this is not YAML",
-        ),
-        (
-            &head.replace("apiVersion", "apiversion"),
-            "with apiVersion, kind and metadata",
-        ),
+        (&format!("{head}data:\n\ta: b\n"), "line 7: data: this is not YAML"),
+        (&head.replace("apiVersion", "apiversion"), "with apiVersion, kind and metadata"),
         (&secret, "belongs at /registry/secrets/default/new"),
     ] {
         fs::write(mount.join(".etcd/registry/configmaps/default/new"), value).unwrap();
@@ -267,11 +210,7 @@ fn a_failed_forced_unmount_does_not_force_a_later_commit() {
     let refused = mount.umount_with(&["--force"]).expect_failure();
     assert!(refused.stderr.contains("in use"), "{refused}");
     drop(user);
-    let refused = boltfs()
-        .arg("commit")
-        .arg(mount.path())
-        .run()
-        .expect_failure();
+    let refused = boltfs().arg("commit").arg(mount.path()).run().expect_failure();
     assert!(refused.stderr.contains("no such field"), "{refused}");
     mount.umount_with(&["--discard"]).expect_success();
     assert_eq!(fs::read(&file).unwrap(), before);
@@ -282,25 +221,18 @@ fn a_failed_forced_unmount_does_not_force_a_later_commit() {
 fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
     let dir = TempDir::new("etcd-mount-encrypted");
     let file = unpack("k136-encrypted.db", &dir);
-    let mut encrypted = live_values(&file)
-        .into_iter()
-        .filter(|(_, value)| value.starts_with(b"k8s:enc:"));
+    let mut encrypted =
+        live_values(&file).into_iter().filter(|(_, value)| value.starts_with(b"k8s:enc:"));
     let (key, _) = encrypted.next().expect("an encrypted value");
     let mount = Mount::new(&file, &[]);
     let path = format!(".etcd{key}");
     mount.sh(&format!("cp {path} {path}-copy"));
     let refused = mount.umount_with(&[]).expect_failure();
-    assert!(
-        refused.stderr.contains("give the cluster's key file"),
-        "{refused}"
-    );
+    assert!(refused.stderr.contains("give the cluster's key file"), "{refused}");
     let secret = "apiVersion: v1\nkind: Secret\nmetadata:\n  name: new\n  namespace: default\n";
     fs::write(mount.join(&format!("{path}-copy")), secret).unwrap();
     let refused = mount.umount_with(&[]).expect_failure();
-    assert!(
-        refused.stderr.contains("not encrypted, but all others"),
-        "{refused}"
-    );
+    assert!(refused.stderr.contains("not encrypted, but all others"), "{refused}");
     mount.umount_with(&["--force"]).expect_success();
     assert!(live_values(&file).contains_key(&format!("{key}-copy")));
 }
@@ -315,15 +247,8 @@ fn a_later_commit_keeps_the_revisions_of_an_earlier_one() {
         Index::latest(&snapshot).unwrap().revision() + 1
     };
     mount.sh("sed -i s/8080/8081/ .etcd/registry/configmaps/default/cm-1");
-    let output = boltfs()
-        .arg("commit")
-        .arg(mount.path())
-        .run()
-        .expect_success();
-    assert!(
-        output.stderr.contains(&format!("revision {first}")),
-        "{output}"
-    );
+    let output = boltfs().arg("commit").arg(mount.path()).run().expect_success();
+    assert!(output.stderr.contains(&format!("revision {first}")), "{output}");
     mount.sh("rm .etcd/registry/configmaps/default/immutable");
     mount.sh("sed -i s/8081/8082/ .etcd/registry/configmaps/default/cm-1");
     let output = mount.umount();
@@ -364,15 +289,9 @@ fn edits_of_a_killed_mount_are_recovered() {
     let after = live_values(&file);
     assert!(yaml(&after[CONFIG]).contains("port = 8081"));
     let events = |values: &BTreeMap<String, Vec<u8>>| {
-        values
-            .keys()
-            .filter(|key| key.starts_with("/registry/events/"))
-            .count()
+        values.keys().filter(|key| key.starts_with("/registry/events/")).count()
     };
-    assert_eq!(
-        (events(&after), after.len()),
-        (0, before.len() - events(&before))
-    );
+    assert_eq!((events(&after), after.len()), (0, before.len() - events(&before)));
 }
 
 // Proves K11.
@@ -386,23 +305,12 @@ fn records_and_the_tree_are_not_edited_in_one_mount() {
     };
     mount.sh("rm .etcd/registry/configmaps/default/cm-1");
     assert_read_only(&mount, "rm key/$(ls key | head -1)");
-    boltfs()
-        .arg("discard")
-        .arg(mount.path())
-        .run()
-        .expect_success();
-    assert!(
-        mount
-            .join(".etcd/registry/configmaps/default/cm-1")
-            .exists()
-    );
+    boltfs().arg("discard").arg(mount.path()).run().expect_success();
+    assert!(mount.join(".etcd/registry/configmaps/default/cm-1").exists());
     mount.sh("rm key/$(ls key | head -1)");
     assert_read_only(&mount, "rm .etcd/registry/configmaps/default/cm-1");
     mount.umount_with(&["--discard"]).expect_success();
-    assert_eq!(
-        live_values(&file).len(),
-        live_values(&unpack("k136.snap.db", &dir)).len()
-    );
+    assert_eq!(live_values(&file).len(), live_values(&unpack("k136.snap.db", &dir)).len());
 }
 
 /// The kernel writes the page back when the records are already read-only, and the program ignores
@@ -420,18 +328,9 @@ mapping[0] ^= 1
 os.remove('.etcd/registry/configmaps/default/cm-1')
 os._exit(0)
 end");
-    let commit = || {
-        boltfs()
-            .arg("commit")
-            .arg(mount.path())
-            .run()
-            .expect_success()
-    };
+    let commit = || boltfs().arg("commit").arg(mount.path()).run().expect_success();
     let report = commit().stderr;
     let note = "a write through a memory mapping was rejected (read-only)";
-    assert!(
-        report.contains("1 deleted") && report.contains(note),
-        "{report}"
-    );
+    assert!(report.contains("1 deleted") && report.contains(note), "{report}");
     assert!(!commit().stderr.contains(note));
 }

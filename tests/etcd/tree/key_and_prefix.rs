@@ -44,10 +44,7 @@ fn text_values(file: &Path) -> BTreeMap<String, String> {
 }
 
 fn key_map(expected: &[(&str, &str)]) -> BTreeMap<String, String> {
-    expected
-        .iter()
-        .map(|&(key, value)| (key.to_owned(), value.to_owned()))
-        .collect()
+    expected.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
 // Proves K135.
@@ -126,11 +123,7 @@ fn discard_restores_the_original_name() {
          test ! -e p
          mkdir p
          printf 1 > p/c");
-    boltfs()
-        .arg("discard")
-        .arg(mount.path())
-        .run()
-        .expect_success();
+    boltfs().arg("discard").arg(mount.path()).run().expect_success();
     assert_eq!(mount.sh("ls"), "p\nq\n");
     assert_eq!(mount.sh("tr -d ' \\n' < p"), "{\"a\":2}");
     mount.sh("printf 3 > p && test \"$(cat p)\" = 3");
@@ -142,12 +135,7 @@ fn discard_restores_the_original_name() {
 fn a_killed_mount_finds_the_key_under_either_name() {
     let dir = TempDir::new("etcd-twins-killed");
     let file = create_database(&dir);
-    let expected = key_map(&[
-        ("/empty/x", "new"),
-        ("/p", "12"),
-        ("/p/c", "new"),
-        ("/q", "other"),
-    ]);
+    let expected = key_map(&[("/empty/x", "new"), ("/p", "12"), ("/p/c", "new"), ("/q", "other")]);
     for commits in [false, true] {
         let copy = file.with_extension("copy");
         std::fs::copy(&file, &copy).unwrap();
@@ -158,11 +146,7 @@ fn a_killed_mount_finds_the_key_under_either_name() {
              printf 1 > .etcd/p%");
         mount.sh("mkdir .etcd/empty");
         if commits {
-            boltfs()
-                .arg("commit")
-                .arg(mount.path())
-                .run()
-                .expect_success();
+            boltfs().arg("commit").arg(mount.path()).run().expect_success();
         }
         mount.sh("printf 2 >> .etcd/p%
              mkdir .etcd/p
@@ -197,15 +181,7 @@ fn a_file_takes_the_place_of_a_directory() {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     let long = "n".repeat(255);
     let inside = format!("/{long}/x");
-    for key in [
-        "/a",
-        "/a/b",
-        "/c/d",
-        "/e/f",
-        "/g",
-        &format!("/{long}"),
-        &inside,
-    ] {
+    for key in ["/a", "/a/b", "/c/d", "/e/f", "/g", &format!("/{long}"), &inside] {
         etcd.ask(&["put", key, "old"]);
     }
     let file = dir.join("snapshot.db");
@@ -246,10 +222,8 @@ fn a_file_takes_the_place_of_a_directory() {
     assert_eq!(pending.lines().count(), expected.len() + 2, "{pending}");
     mount.umount();
     let keys = served_keys(&start_restored(&dir, "restored", &file));
-    let keys: Vec<_> = keys
-        .iter()
-        .map(|(key, key_state)| (&key[..], &key_state.value[..]))
-        .collect();
+    let keys: Vec<_> =
+        keys.iter().map(|(key, key_state)| (&key[..], &key_state.value[..])).collect();
     let expected: [&[u8]; 4] = [b"/a", b"/c/d", b"/e", b"/g/h"];
     assert_eq!(keys, expected.map(|key| (key, &b"new"[..])));
 }

@@ -44,20 +44,14 @@ fn the_mount_point_has_the_keys_that_etcd_serves() {
     assert_eq!(edited.len(), 2, "{edited:?}");
     assert!(mount.sh("cat .boltfs/pending").contains("added\ttop\t"));
     assert_eq!(mounted_keys(&mount.join(".boltfs/base")), keys);
-    boltfs()
-        .arg("discard")
-        .arg(mount.path())
-        .run()
-        .expect_success();
+    boltfs().arg("discard").arg(mount.path()).run().expect_success();
     assert_eq!(mounted_keys(mount.path()), keys);
 
     mount.sh(replace_keys);
     mount.umount();
     drop(etcd);
     let keys = served_keys(&start_restored(&dir, "restored", &file));
-    let found = keys
-        .iter()
-        .map(|(key, key_state)| (&key[..], &key_state.value[..]));
+    let found = keys.iter().map(|(key, key_state)| (&key[..], &key_state.value[..]));
     let expected: [(&[u8], &[u8]); 2] = [(b"/a/b/c", b"2"), (b"/top", b"1")];
     assert!(found.eq(expected), "{keys:?}");
 }
@@ -81,26 +75,13 @@ fn tools_status_and_recovery_work_as_in_any_mount() {
     }
     mount.sh("sed -i s/10.0.0.99/10.0.0.11/ registry/configmaps/default/cm-1");
     mount.sh("not diff -r .boltfs/base/registry/configmaps registry/configmaps");
-    let status = boltfs()
-        .arg("status")
-        .arg(mount.path())
-        .run()
-        .expect_success()
-        .text();
+    let status = boltfs().arg("status").arg(mount.path()).run().expect_success().text();
     let place = format!("etcd's keys are in {}/: ", mount.path().display());
     assert!(status.contains(&place), "{status}");
-    assert!(
-        status.contains("changed  registry/configmaps/default/cm-1 "),
-        "{status}"
-    );
+    assert!(status.contains("changed  registry/configmaps/default/cm-1 "), "{status}");
     mount.sh("sed -i 's/^data:/dota:/' registry/configmaps/default/cm-1");
     let refused = mount.umount_with(&[]).expect_failure();
-    assert!(
-        refused
-            .stderr
-            .contains("\n  registry/configmaps/default/cm-1: "),
-        "{refused}"
-    );
+    assert!(refused.stderr.contains("\n  registry/configmaps/default/cm-1: "), "{refused}");
     // A mount without `--etcd` recovers the same journal.
     mount.sh("sed -i 's/^dota:/data:/' registry/configmaps/default/cm-1 && sync .");
     for pid in mount.processes() {
@@ -119,13 +100,8 @@ fn the_option_is_refused_for_other_databases() {
     let other = Fixture::named("json.db").copy_to(dir.path());
     let before = fs::read(&other).unwrap();
     for options in [&["--etcd"][..], &["-o", "etcd"]] {
-        let refused = Mount::try_new(&other, options)
-            .err()
-            .expect("the mount is refused");
-        assert!(
-            refused.stderr.contains("is not an etcd database"),
-            "{refused}"
-        );
+        let refused = Mount::try_new(&other, options).err().expect("the mount is refused");
+        assert!(refused.stderr.contains("is not an etcd database"), "{refused}");
     }
     assert!(fs::read(&other).unwrap() == before);
 }

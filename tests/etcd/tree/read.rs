@@ -70,9 +70,7 @@ fn the_mounted_tree_matches_etcd_at_every_revision() {
     save_snapshot(&etcd, &file);
     let mount = Mount::new(&file, &["-r"]);
 
-    let mut listed = fs::read_dir(mount.path())
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name());
+    let mut listed = fs::read_dir(mount.path()).unwrap().map(|entry| entry.unwrap().file_name());
     assert!(!listed.any(|name| name.as_bytes().starts_with(b".etcd")));
     let (keys, latest) = served_state(&etcd);
     assert_eq!(mounted_keys(&mount.join(".etcd")), keys);
@@ -98,15 +96,9 @@ fn the_apply_form_shows_read_only_manifests() {
     let config = mount.join(".etcd/registry/configmaps/default");
     let listed = fs::read_dir(&config).unwrap();
     let names: BTreeSet<_> = listed.map(|entry| entry.unwrap().file_name()).collect();
-    assert_eq!(
-        names,
-        ["cm-1.yaml", "immutable.yaml"].map(OsString::from).into()
-    );
+    assert_eq!(names, ["cm-1.yaml", "immutable.yaml"].map(OsString::from).into());
     let text = fs::read_to_string(config.join("cm-1.yaml")).unwrap();
-    assert!(
-        text.contains("\n  name: cm-1\n") && !text.contains("uid"),
-        "{text}"
-    );
+    assert!(text.contains("\n  name: cm-1\n") && !text.contains("uid"), "{text}");
     let error = fs::write(config.join("cm-1.yaml"), "").unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ReadOnlyFilesystem);
 }
@@ -135,24 +127,14 @@ fn the_root_of_the_tree_cannot_be_moved_or_removed() {
 fn a_compacted_or_future_revision_gives_erange() {
     let dir = TempDir::new("etcd-mounted-revision");
     let file = unpack("k136.snap.db", &dir);
-    boltfs()
-        .args(&["etcd", "compact"])
-        .arg(&file)
-        .run()
-        .expect_success();
+    boltfs().args(&["etcd", "compact"]).arg(&file).run().expect_success();
     for (revision, why) in [
-        (
-            "1",
-            "revision 1 has been compacted; the oldest that is left is ",
-        ),
+        ("1", "revision 1 has been compacted; the oldest that is left is "),
         ("99999", "there is no revision 99999; the latest is "),
     ] {
         let look = format!("ls \"$BOLTFS_MOUNT\"/.etcd@{revision}");
         let mount = boltfs().arg("-r").arg(&file);
-        let output = mount
-            .args(&["--", "sh", "-c", &look])
-            .run()
-            .expect_failure();
+        let output = mount.args(&["--", "sh", "-c", &look]).run().expect_failure();
         assert!(output.stderr.contains(why), "{output}");
         let range = "Numerical result out of range";
         assert!(output.stderr.contains(range), "{output}");
@@ -168,11 +150,7 @@ fn listing_a_damaged_database_fails_instead_of_omitting_keys() {
     let mut bytes = fs::read(&file).unwrap();
     bytes[53 * 4096..54 * 4096].fill(0);
     fs::write(&file, bytes).unwrap();
-    let get = boltfs()
-        .args(&["etcd", "get", "-o", "keys"])
-        .arg(&file)
-        .run()
-        .expect_failure();
+    let get = boltfs().args(&["etcd", "get", "-o", "keys"]).arg(&file).run().expect_failure();
     assert!(get.stderr.contains("keys may be missing"), "{get}");
     assert!(get.stdout.len() > 1000, "{get}");
     let mount = Mount::new(&file, &["-r"]);
@@ -194,11 +172,7 @@ fn editing_one_member_of_several_gives_a_warning() {
         let mount = Mount::new(&file, &[]);
         mount.sh(&format!("{line}printf 1 > .etcd/new"));
         let report = mount.umount();
-        assert_eq!(
-            report.contains("the database names 2 members"),
-            has_warning,
-            "{report}"
-        );
+        assert_eq!(report.contains("the database names 2 members"), has_warning, "{report}");
     }
 }
 

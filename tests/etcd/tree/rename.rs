@@ -28,9 +28,7 @@ fn keys_that_are_also_prefixes_are_restored_in_any_order() {
         etcd.ask(&["put", &key, &format!("of {key}")]);
     }
     let file = dir.join("snapshot.db");
-    let revision = Index::latest(&save_snapshot(&etcd, &file))
-        .unwrap()
-        .revision();
+    let revision = Index::latest(&save_snapshot(&etcd, &file)).unwrap().revision();
     let expected = live_values(&file);
     etcd.ask(&["del", "--prefix", "/s/"]);
     save_snapshot(&etcd, &file);
@@ -61,11 +59,7 @@ fn keys_that_are_also_prefixes_are_restored_in_any_order() {
              echo > .etcd/s/q
              test ! -e .etcd/s/q%");
         mount.sh("cut -f 2 .boltfs/pending | grep -qx .etcd/s/q");
-        boltfs()
-            .arg("discard")
-            .arg(mount.path())
-            .run()
-            .expect_success();
+        boltfs().arg("discard").arg(mount.path()).run().expect_success();
     }
     mount.sh(&format!("cp -r {old} .etcd/"));
     mount.umount();
@@ -83,10 +77,7 @@ fn moved_and_restored_keys_keep_their_bytes() {
         ("py", "{\"a\": 1, \"b\": [2, 3]}"),
         ("go", "{\"a\":1,\"b\":[2,3]}"),
         ("newline", "{\"a\":1,\"b\":[2,3]}\n"),
-        (
-            "shown",
-            "{\n  \"a\": 1,\n  \"b\": [\n    2,\n    3\n  ]\n}\n",
-        ),
+        ("shown", "{\n  \"a\": 1,\n  \"b\": [\n    2,\n    3\n  ]\n}\n"),
         ("tabs", "{\n\t\"a\": 1\n}"),
         ("text", "one\ntwo\n"),
     ];
@@ -96,9 +87,7 @@ fn moved_and_restored_keys_keep_their_bytes() {
         etcd.ask(&["put", "--", &format!("/gone/{name}"), value]);
     }
     let file = dir.join("snapshot.db");
-    let revision = Index::latest(&save_snapshot(&etcd, &file))
-        .unwrap()
-        .revision();
+    let revision = Index::latest(&save_snapshot(&etcd, &file)).unwrap().revision();
     etcd.ask(&["del", "--prefix", "/gone/"]);
     save_snapshot(&etcd, &file);
     drop(etcd);
@@ -107,13 +96,7 @@ fn moved_and_restored_keys_keep_their_bytes() {
     mount.sh(&format!("cp -r .etcd@{revision}/gone .etcd/"));
     let pending = mount.sh("cut -f 5- .boltfs/pending");
     assert_eq!(pending.trim(), "", "nobody wrote anything");
-    let commit = || {
-        boltfs()
-            .arg("commit")
-            .arg(mount.path())
-            .run()
-            .expect_success()
-    };
+    let commit = || boltfs().arg("commit").arg(mount.path()).run().expect_success();
     commit();
     // A key that was created in this mount keeps its bytes too.
     mount.sh("printf '{\"new\": [1, 2]}' > .etcd/app/cfg2/new");
@@ -149,9 +132,7 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     etcd.ask(&["put", "/old", "value", "--lease", &ended]);
     etcd.ask(&["put", "/live", "value"]);
     let file = dir.join("snapshot.db");
-    let revision = Index::latest(&save_snapshot(&etcd, &file))
-        .unwrap()
-        .revision();
+    let revision = Index::latest(&save_snapshot(&etcd, &file)).unwrap().revision();
     etcd.ask(&["del", "/gone"]);
     etcd.ask(&["lease", "revoke", &ended]);
     save_snapshot(&etcd, &file);
@@ -171,22 +152,13 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     mount.sh(&format!("cp .etcd@{revision}/gone gone"));
     mount.sh(&format!("cp -a .etcd@{revision}/old old"));
     let report = mount.umount();
-    for warning in [
-        "gone: is stored without its lease",
-        "old: had a lease that no longer exists",
-    ] {
+    for warning in ["gone: is stored without its lease", "old: had a lease that no longer exists"] {
         assert!(report.contains(warning), "{warning} in {report}");
     }
     let etcd = start_restored(&dir, "restored", &file);
     let message = etcd.ask(&["lease", "timetolive", &lease, "--keys"]);
-    let (_, keys) = message
-        .split_once("attached keys(")
-        .expect("a list of keys");
-    let mut keys: Vec<_> = keys
-        .trim_end()
-        .trim_matches([')', '[', ']'])
-        .split(' ')
-        .collect();
+    let (_, keys) = message.split_once("attached keys(").expect("a list of keys");
+    let mut keys: Vec<_> = keys.trim_end().trim_matches([')', '[', ']']).split(' ').collect();
     keys.sort_unstable();
     assert_eq!(keys, ["/a2", "/c", "/d2/x", "/e/x", "/e/y"], "{message}");
     assert_eq!(etcd.ask(&["get", "/a2", "--print-value-only"]), "new\n");
@@ -200,12 +172,7 @@ fn a_directory_of_keys_is_moved_without_a_mount() {
     let [from, to] = ["default", "other"].map(|name| format!(".etcd/registry/configmaps/{name}"));
     // The objects still name their old namespace.
     let arguments = [&from, &to, "--force"];
-    boltfs()
-        .arg("mv")
-        .arg(&file)
-        .args(&arguments)
-        .run()
-        .expect_success();
+    boltfs().arg("mv").arg(&file).args(&arguments).run().expect_success();
     let after = live_values(&file);
     assert_eq!(after.len(), before.len());
     let new = CONFIG.replace("/default/", "/other/");

@@ -25,9 +25,7 @@ fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
         assert_contains_all(&diff, &["\n-  p: YQ==\n+  p: Yg==\n", "\n-  p: Yg==\n"]);
     }
     let diff = cluster.run_offline("boltfs etcd log d -p").text();
-    let notes = diff
-        .lines()
-        .filter(|line| line.contains("add --encryption-config"));
+    let notes = diff.lines().filter(|line| line.contains("add --encryption-config"));
     assert_eq!(notes.count(), 3, "{diff}");
     assert!(!diff.contains("k8s:enc") && !diff.contains("@@"), "{diff}");
 }
@@ -75,18 +73,14 @@ fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
          del namespaces/shop
          compact",
     );
-    let hint = cluster
-        .run_offline_with_status(1, "boltfs etcd get d /app/a")
-        .stderr;
+    let hint = cluster.run_offline_with_status(1, "boltfs etcd get d /app/a").stderr;
     assert!(!hint.contains("--revision"), "{hint}");
     let (_, command) = hint.split_once("last edit: ").expect("a command");
     let command = command.lines().next().unwrap().replace('…', "/app/a");
     assert_eq!(cluster.run_offline(&command).text(), "value");
 
     // Only the update that marks the namespace is in the WAL.
-    let hint = cluster
-        .run_offline_with_status(1, "boltfs etcd get d ns/shop")
-        .stderr;
+    let hint = cluster.run_offline_with_status(1, "boltfs etcd get d ns/shop").stderr;
     let (_, rest) = hint.split_once("--revision ").expect("a revision");
     let revision = rest.split(' ').next().unwrap();
     let shown = cluster.run_offline(&format!("boltfs etcd get d ns/shop --revision {revision}"));
@@ -95,9 +89,7 @@ fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
 
 /// Returns the keys and values of the writes that `boltfs etcd log` lists as not applied.
 fn unapplied_writes(cluster: &mut Cluster) -> Vec<String> {
-    let listed = cluster
-        .run_offline_with_status(1, "boltfs etcd log d --json -p")
-        .text();
+    let listed = cluster.run_offline_with_status(1, "boltfs etcd log d --json -p").text();
     let changes = listed
         .lines()
         .map(|line| line.parse::<Value>().unwrap())
@@ -105,9 +97,7 @@ fn unapplied_writes(cluster: &mut Cluster) -> Vec<String> {
     let describe = |change: Value| {
         assert_eq!(change["revisionIsCertain"], false);
         let value = change["value"].as_str().map(from_base64);
-        let value = value.map_or("deleted".to_owned(), |value| {
-            String::from_utf8(value).unwrap()
-        });
+        let value = value.map_or("deleted".to_owned(), |value| String::from_utf8(value).unwrap());
         format!("{} {value}", change["key"].as_str().unwrap())
     };
     changes.map(describe).collect()
@@ -133,24 +123,17 @@ fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
 
     let segment = "d/member/wal/0000000000000000-0000000000000000.wal";
     let mut bytes = fs::read(cluster.case.join(segment)).unwrap();
-    let at = bytes
-        .windows(13)
-        .position(|window| window == b"spoiled-value");
+    let at = bytes.windows(13).position(|window| window == b"spoiled-value");
     bytes[at.unwrap()] = b'#';
     fs::write(cluster.case.join(segment), bytes).unwrap();
     assert_eq!(unapplied_writes(&mut cluster), expected);
-    let diff = cluster
-        .run_offline_with_status(1, "boltfs etcd log d -p /after /old/a")
-        .text();
+    let diff = cluster.run_offline_with_status(1, "boltfs etcd log d -p /after /old/a").text();
     assert_contains_all(&diff, &["~", "not applied", "\n+3\n", "/old/ up to /old0"]);
     assert!(!diff.contains("/t"), "{diff}");
 
     // The segment with the entries after the database's last one was purged.
     cluster.run_offline("rm -r d; mv intact d");
     let index = fs::read_to_string(cluster.case.join("index")).unwrap();
-    purge_wal_before(
-        &cluster.case.join("d"),
-        index.trim().parse::<u64>().unwrap() + 1,
-    );
+    purge_wal_before(&cluster.case.join("d"), index.trim().parse::<u64>().unwrap() + 1);
     assert_eq!(unapplied_writes(&mut cluster), expected);
 }

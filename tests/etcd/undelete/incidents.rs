@@ -23,8 +23,7 @@ impl Cluster {
     /// Runs the command in an entry of the list, which must exit with `status`.
     #[track_caller]
     fn run_undo_command(&mut self, status: i32, entry: &str) -> String {
-        self.run_offline_with_status(status, undo_command(entry))
-            .stderr
+        self.run_offline_with_status(status, undo_command(entry)).stderr
     }
 }
 
@@ -94,14 +93,8 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     let [late, sweep, revoked, owner] = &list[..] else {
         panic!("{list:#?}");
     };
-    assert_contains_all(
-        late,
-        &["at 2026-01-01T00:00:40Z", "configmap/late in shop\n"],
-    );
-    assert_contains_all(
-        sweep,
-        &["configmap/a in shop, configmap/b in shop, configmap/c"],
-    );
+    assert_contains_all(late, &["at 2026-01-01T00:00:40Z", "configmap/late in shop\n"]);
+    assert_contains_all(sweep, &["configmap/a in shop, configmap/b in shop, configmap/c"]);
     assert_contains_all(owner, &["things/db in shop\n", "configmaps (2)\n"]);
     let in_ci = revoked.replace("--revision", "-n ci --revision");
     assert_eq!(cluster.incidents("-n ci"), [format!("{in_ci}\n")]);
@@ -166,11 +159,7 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
     assert_eq!(names, "child db");
     assert_contains_all(
         &report,
-        &[
-            "may be dependents",
-            "/secrets/shop/s\n",
-            "deleted 4 more keys",
-        ],
+        &["may be dependents", "/secrets/shop/s\n", "deleted 4 more keys"],
     );
 
     // A second run does not go on to the previous incident.
@@ -325,9 +314,8 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     let before = cluster.values();
     cluster.run_online("etcdctl del --prefix /app/; compact");
     let entry = cluster.incidents("").remove(0);
-    let report = cluster
-        .run_offline_with_status(1, &format!("{} --dry-run", undo_command(&entry)))
-        .stderr;
+    let report =
+        cluster.run_offline_with_status(1, &format!("{} --dry-run", undo_command(&entry))).stderr;
     assert_contains_all(&report, &["cannot name"]);
     // The compaction has left no record that ties the backup to the database.
     assert_contains_all(&cluster.undelete(2, "--from backup.db"), &["add --force"]);

@@ -66,10 +66,7 @@ fn the_time_of_one_other_write_or_another_namespace_separates_deletions() {
     assert_contains_all(&report, &["2 keys to bring back", "/blog/old\n"]);
     cluster.run_offline("boltfs etcd get d cm/b; not boltfs etcd get d cm/old -n blog");
     let revision = rest_of_line(&report, "add --revision ");
-    cluster.undelete(
-        0,
-        &format!("/registry/configmaps/blog --revision {revision}"),
-    );
+    cluster.undelete(0, &format!("/registry/configmaps/blog --revision {revision}"));
     cluster.run_offline("boltfs etcd get d cm/{old,c,x,z} -n blog");
 }
 

@@ -64,10 +64,7 @@ fn a_namespace_comes_back_exactly_and_nothing_else_changes() {
         assert_eq!(listed.lines().count(), 3, "{listed}");
         cluster.run_offline("test $(ls d) = member");
         let report = cluster.undelete(0, &format!("namespace/shop {options}"));
-        assert_contains_all(
-            &report,
-            &["3 keys to bring back", "1 key of it had been deleted"],
-        );
+        assert_contains_all(&report, &["3 keys to bring back", "1 key of it had been deleted"]);
         assert_eq!(cluster.values(), expected, "{begin} {end}");
     }
 }
@@ -92,21 +89,10 @@ fn live_objects_stay_and_a_terminating_one_loses_its_mark() {
     let report = cluster.undelete(2, "cm/app");
     assert_contains_all(&report, &["Undelete namespace/shop"]);
     let report = cluster.undelete(1, "ns shop");
-    assert_contains_all(
-        &report,
-        &["exist again", "\n    /registry/configmaps/shop/reborn"],
-    );
-    let shown = cluster
-        .run_offline("boltfs etcd get d ns/shop cm/held")
-        .text();
-    assert!(
-        !shown.contains("deletion") && !shown.contains("foreground"),
-        "{shown}"
-    );
-    assert_contains_all(
-        &shown,
-        &["phase: Active", "- kubernetes", "- a.io/one", "v: newer"],
-    );
+    assert_contains_all(&report, &["exist again", "\n    /registry/configmaps/shop/reborn"]);
+    let shown = cluster.run_offline("boltfs etcd get d ns/shop cm/held").text();
+    assert!(!shown.contains("deletion") && !shown.contains("foreground"), "{shown}");
+    assert_contains_all(&shown, &["phase: Active", "- kubernetes", "- a.io/one", "v: newer"]);
     let after = cluster.values();
     let reborn = "/registry/configmaps/shop/reborn";
     assert_eq!(after[reborn], before[reborn]);
@@ -172,13 +158,8 @@ fn values_that_are_older_than_the_wal_are_named_and_come_from_the_old_member() {
     let missing = "\n    /registry/configmaps/shop/old\n    /registry/secrets/shop/s\n";
     assert_contains_all(&report, &["not found", missing, "--from", "member.old-"]);
     // The namespace itself is only in the WAL with its mark.
-    let shown = cluster
-        .run_offline("boltfs etcd get d ns/shop cm/new")
-        .text();
-    assert!(
-        shown.contains("phase: Active") && !shown.contains("deletion"),
-        "{shown}"
-    );
+    let shown = cluster.run_offline("boltfs etcd get d ns/shop cm/new").text();
+    assert!(shown.contains("phase: Active") && !shown.contains("deletion"), "{shown}");
 
     cluster.undelete(0, "namespace/shop --from $(ls -d d/member.old-* | head -1)");
     let mut after = cluster.values();
@@ -204,13 +185,8 @@ fn a_snapshot_that_was_compacted_during_the_deletion_is_not_called_complete() {
          del configmaps/shop/second namespaces/shop
          etcdctl snapshot save late.db",
     );
-    let report = cluster
-        .run_offline_with_status(1, "boltfs etcd undelete late.db ns/shop")
-        .stderr;
-    assert_contains_all(
-        &report,
-        &["2 keys to bring back", "began before the oldest revision"],
-    );
+    let report = cluster.run_offline_with_status(1, "boltfs etcd undelete late.db ns/shop").stderr;
+    assert_contains_all(&report, &["2 keys to bring back", "began before the oldest revision"]);
     cluster.run_offline(
         "boltfs etcd undelete late.db ns/shop --from backup.db
          boltfs etcd get late.db cm/first cm/second
@@ -259,20 +235,14 @@ fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
         ("cm/app -n shop --revision 999", "no revision 999"),
         ("cm/app -n shop --from d", "Omit --from"),
         ("/registry/configmaps -n shop", "not in namespace shop"),
-        (
-            "/registry/configmaps/ci/app -n shop",
-            "not in namespace shop",
-        ),
+        ("/registry/configmaps/ci/app -n shop", "not in namespace shop"),
         ("cm/app cm/nothing -n shop", "there is no cm/nothing"),
     ] {
         assert_contains_all(&cluster.undelete(2, arguments), &[words]);
     }
     cluster.run_offline("test $(ls d) = member");
     let report = cluster.undelete(1, "cm/app cm/owned svc/web svc/db -n shop");
-    assert_contains_all(
-        &report,
-        &["garbage collector", "/shop/other now has the cluster IP"],
-    );
+    assert_contains_all(&report, &["garbage collector", "/shop/other now has the cluster IP"]);
     let after = cluster.values();
     let has = |key| after.contains_key(&format!("/registry/{key}"));
     assert!(has("configmaps/shop/app") && has("services/specs/shop/db"));
@@ -299,9 +269,7 @@ fn a_definition_comes_back_with_its_custom_resources() {
              'name: a, namespace: shop, uid: a' 'spec: {size: 1.50}'",
     );
     let before = cluster.values();
-    cluster.run_online(&definition(
-        r#","deletionTimestamp":"2026-01-01T00:00:00Z""#,
-    ));
+    cluster.run_online(&definition(r#","deletionTimestamp":"2026-01-01T00:00:00Z""#));
     cluster.run_online(&format!("del example.com/widgets/shop/a {DEFINITION}"));
     let report = cluster.undelete(1, "/registry/example.com/widgets/shop/a --dry-run");
     assert_contains_all(&report, &["undelete crd/widgets.example.com"]);

@@ -9,8 +9,7 @@ fn keys_after<'r>(report: &'r str, words: &str) -> Vec<&'r str> {
     assert_contains_all(report, &[words]);
     let lines = report.lines().skip_while(|line| !line.contains(words));
     let keys = lines.skip(1).map_while(|line| line.strip_prefix("    "));
-    keys.map(|key| key.trim_start_matches("/registry/"))
-        .collect()
+    keys.map(|key| key.trim_start_matches("/registry/")).collect()
 }
 
 // Proves K50, K182.
@@ -37,19 +36,12 @@ fn one_listed_command_undoes_a_prune_across_namespaces() {
         let report = cluster.run_offline(&line);
         let rest = rest_of_line(&report.stderr, "To undo those too: ");
         let rest = cluster.run_offline(&format!("{rest} --dry-run")).text();
-        assert_eq!(
-            report.text().lines().count() + rest.lines().count(),
-            5,
-            "{report}"
-        );
+        assert_eq!(report.text().lines().count() + rest.lines().count(), 5, "{report}");
     }
     let in_b = cluster.incidents("-n b").pop().unwrap();
     let line = format!("{} --dry-run", rest_of_line(&in_b, "from here on: "));
     let added = cluster.run_offline(&line).text();
-    assert!(
-        added.lines().all(|line| line.ends_with("/b/app")),
-        "{added}"
-    );
+    assert!(added.lines().all(|line| line.ends_with("/b/app")), "{added}");
     assert_eq!(added.lines().count(), 2);
 
     let report = cluster.run_offline(rest_of_line(list.last().unwrap(), "from here on: "));
@@ -98,10 +90,7 @@ fn a_bad_apply_is_named_and_overwritten_on_request() {
          compact"
     ));
     let applied = cluster.values();
-    assert_contains_all(
-        &cluster.undelete(2, "cm/app"),
-        &["--revision N --overwrite"],
-    );
+    assert_contains_all(&cluster.undelete(2, "cm/app"), &["--revision N --overwrite"]);
     assert_contains_all(&cluster.undelete(2, "--overwrite"), &["need a NAME"]);
     // A key that is named goes back whole, with its status.
     for name in ["cm/app", "pv/pv-data", "/plain"] {
@@ -115,10 +104,7 @@ fn a_bad_apply_is_named_and_overwritten_on_request() {
     let maintained = ["leases/shop/l", "persistentvolumes/pv-data"];
     assert_eq!(keys_after(&report, "not overwritten"), differing);
     assert_eq!(keys_after(&report, "Kubernetes maintains"), maintained);
-    assert_eq!(
-        keys_after(&report, "created after"),
-        ["configmaps/shop/new", "/tick"]
-    );
+    assert_eq!(keys_after(&report, "created after"), ["configmaps/shop/new", "/tick"]);
     assert_eq!(cluster.values(), applied);
 
     let line = rest_of_line(&report, "to replace the live values: ");
@@ -185,10 +171,7 @@ status: {phase: Bound}"
     let web = "services/specs/shop/web";
     assert_eq!(keys_after(&report, "now has the cluster IP"), [web]);
     assert!(!keys_after(&report, "are replaced").contains(&web));
-    assert_eq!(
-        keys_after(&report, "reclaim policy"),
-        ["persistentvolumes/empty"]
-    );
+    assert_eq!(keys_after(&report, "reclaim policy"), ["persistentvolumes/empty"]);
     expected.remove(&format!("/registry/{web}"));
     recreated.extend(expected);
     assert_eq!(cluster.values(), recreated);

@@ -41,18 +41,12 @@ fn random_auth_change(rng: &mut Rng) -> (&'static str, Value) {
     let start = text(format!("k{:02}", start * 10));
     match rng.below(20) {
         0 => ("auth/user/add", json!({"name": user, "password": "pw"})),
-        1 => (
-            "auth/user/changepw",
-            json!({"name": user, "password": "pw"}),
-        ),
+        1 => ("auth/user/changepw", json!({"name": user, "password": "pw"})),
         2 => ("auth/user/revoke", json!({"name": user, "role": role})),
         3 => ("auth/role/delete", json!({"role": role})),
         4 | 5 => ("auth/role/add", json!({"name": role})),
         6..10 => ("auth/user/grant", json!({"user": user, "role": role})),
-        10 | 11 => (
-            "auth/role/revoke",
-            json!({"role": role, "key": start, "range_end": end}),
-        ),
+        10 | 11 => ("auth/role/revoke", json!({"role": role, "key": start, "range_end": end})),
         _ => {
             let kind = *rng.pick(&["READ", "WRITE", "READWRITE", "READWRITE"]);
             let permission = json!({"permType": kind, "key": start, "range_end": end});
@@ -75,11 +69,7 @@ fn without_hashes(mut users: Content) -> Content {
 /// Asserts that the replayed database `found` has the users, roles, leases and keys of `expected`.
 fn assert_same_state(found: &Path, expected: &Path) {
     for name in ["auth", "authRoles", "lease"] {
-        assert_eq!(
-            read_bucket(found, name),
-            read_bucket(expected, name),
-            "{name}"
-        );
+        assert_eq!(read_bucket(found, name), read_bucket(expected, name), "{name}");
     }
     let users = |file: &Path| without_hashes(read_bucket(file, "authUsers"));
     assert_eq!(users(found), users(expected));
@@ -127,11 +117,7 @@ fn replay_enforces_the_permissions_of_changing_roles() {
             let is_added =
                 try_request(&user, "auth/role/add", json!({"name": format!("x{round}")}));
             assert_eq!(is_added, name == "root");
-            assert!(!try_request(
-                &nobody,
-                "kv/put",
-                json!({"key": random_key(rng)})
-            ));
+            assert!(!try_request(&nobody, "kv/put", json!({"key": random_key(rng)})));
             if round == 15 {
                 middle = Some(save_backup(&dir, &etcd, "middle.db", ROOT));
             }
@@ -167,19 +153,11 @@ fn a_lease_needs_permission_for_its_keys() {
     let root = Gateway::new(&etcd).log_in("root", "pw").unwrap();
     let user = Gateway::new(&etcd).log_in("u", "pw").unwrap();
     let put = |key, lease| json!({"key": text(key), "lease": lease});
-    assert!(try_request(
-        &user,
-        "lease/grant",
-        json!({"ID": 1, "TTL": 9000})
-    ));
+    assert!(try_request(&user, "lease/grant", json!({"ID": 1, "TTL": 9000})));
     assert!(try_request(&root, "kv/put", put("secret", 1)));
     let backup = save_backup(&dir, &etcd, "backup.db", ROOT);
     assert!(!try_request(&user, "kv/put", put("mine", 1)));
-    assert!(try_request(
-        &user,
-        "lease/grant",
-        json!({"ID": 2, "TTL": 9000})
-    ));
+    assert!(try_request(&user, "lease/grant", json!({"ID": 2, "TTL": 9000})));
     assert!(try_request(&user, "kv/put", put("mine", 2)));
     assert!(try_request(&root, "kv/put", put("other", 2)));
     assert!(!try_request(&user, "lease/revoke", json!({"ID": 2})));
@@ -188,10 +166,7 @@ fn a_lease_needs_permission_for_its_keys() {
 
     let keys = boltfs().args(&["etcd", "get", "-o", "keys"]).arg(&data);
     assert_eq!(keys.run().expect_success().text(), "mine\nother\nsecret\n");
-    assert_eq!(
-        read_status(&data)["revision"],
-        read_status(&expected)["revision"]
-    );
+    assert_eq!(read_status(&data)["revision"], read_status(&expected)["revision"]);
 }
 
 #[cfg(mounts)]
@@ -203,8 +178,7 @@ fn a_denied_last_write_does_not_block_the_recipe_for_a_lost_password() {
     etcd.ask(&["user", "add", "u:pw"]);
     enable_auth(&etcd);
     let before = save_backup(&dir, &etcd, "before.db", ROOT);
-    etcd.ctl(&["--user", "u:pw", "put", "denied", "1"])
-        .expect_failure();
+    etcd.ctl(&["--user", "u:pw", "put", "denied", "1"]).expect_failure();
     let peer = etcd.peer().to_owned();
     let data = crash_back_to(etcd, &before);
 

@@ -57,10 +57,7 @@ fn the_wal_of_another_generation_is_refused() {
         assert!(!dir.join("x").exists());
     };
 
-    let mixed = heartbeats(1)
-        .into_iter()
-        .chain(numbered_keys("c", 20))
-        .collect();
+    let mixed = heartbeats(1).into_iter().chain(numbered_keys("c", 20)).collect();
     let elsewhere = free_url();
     let generations = [
         ("mixed", &peer, mixed),
@@ -147,9 +144,7 @@ fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
     let follower = crash_back_to(second, &last);
     let gateway = Gateway::new(&first);
     let lost = thread::spawn(move || gateway.call("kv/put", &json!({"key": text("uncommitted")})));
-    let segment = first
-        .data
-        .join("member/wal/0000000000000000-0000000000000000.wal");
+    let segment = first.data.join("member/wal/0000000000000000-0000000000000000.wal");
     wait_until("the leader appends", Duration::from_secs(60), || {
         let mut start = Vec::new();
         let file = fs::File::open(&segment).unwrap();

@@ -52,9 +52,8 @@ fn an_exact_rebuild_equals_the_replay() {
             let wal = read_wal(&segment);
             let map = with_zeroed_pages(&member, rng);
             let rebuilder = Rebuilder::new(&map, &wal, &|| {});
-            let Rebuilt {
-                content, report, ..
-            } = rebuilder.join(&wal, JoinOptions::up_to(member.last_entry()));
+            let Rebuilt { content, report, .. } =
+                rebuilder.join(&wal, JoinOptions::up_to(member.last_entry()));
             if report.is_exact() {
                 let rebuilt = State::of(&write_content(&content).snapshot());
                 assert_eq!(rebuilt, member.replayed, "{:?}", wal.range());
@@ -172,8 +171,7 @@ fn a_state_without_doubtful_keys_is_one_that_the_member_had() {
 fn values(database: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let index = Index::latest(database).unwrap();
     let live = index.iter(database);
-    live.map(|kv| (kv.key.to_vec(), kv.value.to_vec()))
-        .collect()
+    live.map(|kv| (kv.key.to_vec(), kv.value.to_vec())).collect()
 }
 
 /// Returns the keys of `truth` or `rebuilt` that lack their true value in `rebuilt`.
@@ -181,9 +179,7 @@ fn wrong_keys(truth: &Snapshot, rebuilt: &Rebuilt<'_>) -> BTreeSet<Vec<u8>> {
     let truth = values(truth);
     let own = values(&write_content(&rebuilt.content).snapshot());
     let keys = truth.keys().chain(own.keys());
-    keys.filter(|key| truth.get(*key) != own.get(*key))
-        .cloned()
-        .collect()
+    keys.filter(|key| truth.get(*key) != own.get(*key)).cloned().collect()
 }
 
 #[test]
@@ -196,10 +192,7 @@ fn most_keys_are_right_after_a_gap_although_requests_conflict() {
         let words = random_words(rng);
         let member = Member::random(&words, rng);
         let database_at = |entry: usize| {
-            member.database_at(ReplayLimit {
-                entry: Some(entry as u64),
-                revision: None,
-            })
+            member.database_at(ReplayLimit { entry: Some(entry as u64), revision: None })
         };
         let last = member.last_entry() as usize;
         let truth = database_at(last);
@@ -207,10 +200,7 @@ fn most_keys_are_right_after_a_gap_although_requests_conflict() {
         let base = database_at(rng.range(1, first - 5));
         let segment = member.wal_from(first);
         let wal = read_wal(&segment);
-        let options = JoinOptions {
-            base: Some(&base),
-            ..JoinOptions::up_to(last as u64)
-        };
+        let options = JoinOptions { base: Some(&base), ..JoinOptions::up_to(last as u64) };
         let no_pages = Map::from(Vec::new());
         let rebuilt = Rebuilder::new(&no_pages, &wal, &|| {}).join(&wal, options);
         // Only the keys that have changed within the WAL can be recovered.

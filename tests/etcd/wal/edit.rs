@@ -32,9 +32,7 @@ fn killed_etcd(dir: &TempDir, rng: &mut Rng) -> (PathBuf, String, Keys) {
 }
 
 fn backups(data: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(data)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
+    let entries = fs::read_dir(data).unwrap().map(|entry| entry.unwrap().path());
     entries.filter(|path| !path.ends_with("member")).collect()
 }
 
@@ -48,11 +46,7 @@ fn etcd_serves_the_edits_of_a_mounted_data_directory() {
         let mount = Mount::new(&data, &[]);
         assert_eq!(mount.sh("cat .etcd/registry/a/wrong"), "1");
         mount.sh("rm .etcd/registry/a/wrong; printf 3 > .etcd/registry/a/right");
-        boltfs()
-            .arg("commit")
-            .arg(mount.path())
-            .run()
-            .expect_success();
+        boltfs().arg("commit").arg(mount.path()).run().expect_success();
         mount.sh("printf 4 > .etcd/registry/a/right");
         let report = mount.umount();
         assert!(report.contains("member.old-"), "{report}");
@@ -86,37 +80,21 @@ fn commands_without_a_mount_accept_a_data_directory() {
     let before = dir.join("before");
     copy_directory(&data, &before);
     let get = |key: &str| boltfs().args(&["etcd", "get"]).arg(&data).arg(key).run();
-    assert_eq!(
-        get("/registry/a/right").expect_success().text().trim_end(),
-        "2"
-    );
+    assert_eq!(get("/registry/a/right").expect_success().text().trim_end(), "2");
     let listed = boltfs().arg("ls").arg(&data).run().expect_success().text();
     assert!(listed.contains("members"), "{listed}");
     // Read-only commands change nothing.
     run(Command::new("diff").arg("-r").args([&before, &data])).expect_success();
 
-    boltfs()
-        .arg("rm")
-        .arg(&data)
-        .arg(".etcd/registry/a/wrong")
-        .run()
-        .expect_success();
+    boltfs().arg("rm").arg(&data).arg(".etcd/registry/a/wrong").run().expect_success();
     let etcd = Etcd::start_existing(&data, "one", &peer);
     assert_eq!(served_keys(&etcd).len(), keys.len() - 1);
 
     // The running etcd now holds the lock.
     let kept = backups(&data);
-    let refused = boltfs()
-        .arg("rm")
-        .arg(&data)
-        .arg(".etcd/registry/a/right")
-        .run()
-        .expect_failure()
-        .stderr;
-    assert!(
-        refused.contains(&format!("etcd (pid {})", etcd.pid())),
-        "{refused}"
-    );
+    let refused =
+        boltfs().arg("rm").arg(&data).arg(".etcd/registry/a/right").run().expect_failure().stderr;
+    assert!(refused.contains(&format!("etcd (pid {})", etcd.pid())), "{refused}");
     assert_eq!(backups(&data), kept);
 }
 
@@ -140,15 +118,8 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
                 .text()
                 .lines()
                 .count();
-            assert!(
-                [keys.len(), keys.len() - 1].contains(&found),
-                "{kill}: {found}"
-            );
-            let count = if found < keys.len() {
-                &mut new_count
-            } else {
-                &mut old_count
-            };
+            assert!([keys.len(), keys.len() - 1].contains(&found), "{kill}: {found}");
+            let count = if found < keys.len() { &mut new_count } else { &mut old_count };
             *count += 1;
             // etcd verifies the first directory of each kind.
             if *count == 1 {
@@ -178,13 +149,8 @@ fn a_missing_or_damaged_wal_is_not_ignored() {
     // Only the WAL has the last write.
     fs::write(&database, before).unwrap();
     let wal = data.join("member/wal");
-    let remove = || {
-        boltfs()
-            .args(&["rm"])
-            .arg(data.join("member/snap/db"))
-            .args(&[".etcd/a"])
-            .run()
-    };
+    let remove =
+        || boltfs().args(&["rm"]).arg(data.join("member/snap/db")).args(&[".etcd/a"]).run();
 
     fs::rename(&wal, dir.join("elsewhere")).unwrap();
     let refused = remove().expect_failure().stderr;

@@ -84,11 +84,7 @@ pub fn lease_checkpoint(lease: i64, remaining_ttl: i64) -> Vec<u8> {
 fn lease_grant(id: i64, ttl: i64) -> Vec<u8> {
     // etcd takes a lease ID that it generates, and then the request ID, from one counter.
     const UNRELATED_ID: i64 = 1 << 50;
-    let request_id = if id >= FIRST_GENERATED_LEASE {
-        id + 1
-    } else {
-        UNRELATED_ID
-    };
+    let request_id = if id >= FIRST_GENERATED_LEASE { id + 1 } else { UNRELATED_ID };
     let grant = numbers(&[ttl as u64, id as u64]);
     [
         bytes_field(request_field::LEASE_GRANT, &grant),
@@ -109,11 +105,8 @@ fn put_request(put: Put<'_>) -> Vec<u8> {
 }
 
 fn delete_request(range: KeyRange<'_>) -> Vec<u8> {
-    [
-        bytes_field(delete_range::KEY, range.key),
-        bytes_field(delete_range::RANGE_END, range.end),
-    ]
-    .concat()
+    [bytes_field(delete_range::KEY, range.key), bytes_field(delete_range::RANGE_END, range.end)]
+        .concat()
 }
 
 fn txn_request(txn: &Txn<'_>) -> Vec<u8> {

@@ -61,11 +61,7 @@ fn the_database_next_to_the_wal_decides_whether_a_restart_applied_a_request() {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "k", "v"]);
     let backup = save_backup(&dir, &etcd, "backup.db", &[]);
-    assert!(!try_request(
-        &Gateway::new(&etcd),
-        "kv/txn",
-        txn_reading_at(99)
-    ));
+    assert!(!try_request(&Gateway::new(&etcd), "kv/txn", txn_reading_at(99)));
     let peer = etcd.peer().to_owned();
     let etcd = Etcd::start_existing(&crash_back_to(etcd, &backup), "one", &peer);
     etcd.ask(&["put", "later", "v"]);
@@ -86,23 +82,11 @@ fn a_nested_put_without_space_is_not_guessed() {
     etcd.ask(&["put", "k", "v"]);
     let backup = save_backup(&dir, &etcd, "backup.db", &[]);
     let alarm = |action| json!({"action": action, "memberID": 1, "alarm": "NOSPACE"});
-    assert!(try_request(
-        &gateway,
-        "maintenance/alarm",
-        alarm("ACTIVATE")
-    ));
-    assert!(!try_request(
-        &gateway,
-        "kv/txn",
-        json!({"success": [put_operation("a")]})
-    ));
+    assert!(try_request(&gateway, "maintenance/alarm", alarm("ACTIVATE")));
+    assert!(!try_request(&gateway, "kv/txn", json!({"success": [put_operation("a")]})));
     let nested = json!({"success": [{"request_txn": {"success": [put_operation("nested")]}}]});
     try_request(&gateway, "kv/txn", nested);
-    assert!(try_request(
-        &gateway,
-        "maintenance/alarm",
-        alarm("DEACTIVATE")
-    ));
+    assert!(try_request(&gateway, "maintenance/alarm", alarm("DEACTIVATE")));
     etcd.ask(&["put", "later", "v"]);
     let expected = save_backup(&dir, &etcd, "wanted.db", &[]);
     let data = crash_back_to(etcd, &expected);
@@ -148,19 +132,13 @@ fn membership_changes_are_validated() {
     let expected = save_backup(&dir, &etcd, "wanted.db", &[]);
 
     let data = crash_back_to(etcd, &backup);
-    assert_eq!(
-        read_status(&data)["members"],
-        read_status(&expected)["members"]
-    );
+    assert_eq!(read_status(&data)["members"], read_status(&expected)["members"]);
     // The database of 3.4 holds membership changes from after its consistent_index.
     let mut bytes = fs::read(&expected).unwrap();
     // The hash at the end of the snapshot is cut off.
     bytes.truncate(bytes.len() / 512 * 512);
     fs::write(database_path(&data), bytes).unwrap();
-    assert_eq!(
-        read_status(&data)["members"],
-        read_status(&expected)["members"]
-    );
+    assert_eq!(read_status(&data)["members"], read_status(&expected)["members"]);
 }
 
 // Proves K213.
@@ -214,15 +192,11 @@ fn lease_checkpoints_are_kept() {
 
     for data in [data, dir.join("new")] {
         let etcd = Etcd::start_existing(&data, "one", &peer);
-        wait_until(
-            "the TTL is the checkpoint's",
-            Duration::from_secs(60),
-            || {
-                let lease = etcd.ask(&["lease", "timetolive", "7", "-w", "json"]);
-                let lease: Value = serde_json::from_str(&lease).unwrap();
-                (300..=610).contains(&lease["ttl"].as_i64().unwrap())
-            },
-        );
+        wait_until("the TTL is the checkpoint's", Duration::from_secs(60), || {
+            let lease = etcd.ask(&["lease", "timetolive", "7", "-w", "json"]);
+            let lease: Value = serde_json::from_str(&lease).unwrap();
+            (300..=610).contains(&lease["ttl"].as_i64().unwrap())
+        });
     }
 }
 

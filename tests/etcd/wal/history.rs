@@ -40,10 +40,7 @@ impl Watch {
             .stderr(Stdio::null())
             .spawn()
             .expect("etcdctl runs");
-        Watch {
-            client: KillOnDrop(client),
-            file,
-        }
+        Watch { client: KillOnDrop(client), file }
     }
 
     /// Waits until the client has received `revision`. etcd cancels a watch that has not reached
@@ -66,9 +63,7 @@ impl Watch {
 fn read_history(file: &Path) -> History {
     const DELETE_EVENT: i64 = 1;
     let text = fs::read_to_string(file).expect("etcdctl prints text");
-    let answers = text
-        .lines()
-        .filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let answers = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     let mut history = History::new();
     for answer in answers {
         for event in answer["Events"].as_array().into_iter().flatten() {

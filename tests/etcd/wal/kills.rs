@@ -8,13 +8,8 @@ use crate::common::process::run;
 use crate::etcd::support::data_dirs::copy_directory;
 
 /// The system calls with which a replacement changes the disk.
-const CALLS: [&str; 5] = [
-    "pwrite64",
-    "?unlink,unlinkat",
-    "fdatasync",
-    "fsync",
-    "rename,renameat,renameat2",
-];
+const CALLS: [&str; 5] =
+    ["pwrite64", "?unlink,unlinkat", "fdatasync", "fsync", "rename,renameat,renameat2"];
 
 /// Runs boltfs with `args` repeatedly, and kills it at a different system call each time.
 /// Before each run, `work` is a fresh copy of `data`. `check` is called after each kill, with a

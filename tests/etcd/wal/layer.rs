@@ -38,10 +38,7 @@ fn killed_etcd(dir: &TempDir) -> (PathBuf, String) {
 
 /// Returns the allocated size of the unlinked files that the mount's processes have open.
 fn unlinked_bytes(mount: &Mount) -> u64 {
-    let directories = mount
-        .processes()
-        .into_iter()
-        .map(|pid| format!("/proc/{pid}/fd"));
+    let directories = mount.processes().into_iter().map(|pid| format!("/proc/{pid}/fd"));
     let files = directories
         .flat_map(|directory| fs::read_dir(directory).expect("the mount daemon runs"))
         .filter_map(|entry| fs::metadata(entry.ok()?.path()).ok())

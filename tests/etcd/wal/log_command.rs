@@ -20,11 +20,7 @@ fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {
     let deleted: Value = serde_json::from_str(&deleted).expect("etcdctl prints JSON");
     let revision = deleted["header"]["revision"].as_i64().expect("a revision");
     etcd.ask(&["compact", "--physical", &revision.to_string()]);
-    Confirmed {
-        revision,
-        key: "/gone".to_owned(),
-        is_deletion: true,
-    }
+    Confirmed { revision, key: "/gone".to_owned(), is_deletion: true }
 }
 
 // Proves K29, K114.
@@ -48,12 +44,8 @@ fn log_lists_every_write_across_compactions() {
         confirmed.push(last);
         confirmed.sort();
 
-        let log = boltfs()
-            .args(&["etcd", "log", "--json"])
-            .arg(&data)
-            .run()
-            .expect_success()
-            .text();
+        let log =
+            boltfs().args(&["etcd", "log", "--json"]).arg(&data).run().expect_success().text();
         let mut listed: Vec<_> = log
             .lines()
             .map(|line| {
@@ -65,38 +57,20 @@ fn log_lists_every_write_across_compactions() {
                 }
             })
             .collect();
-        assert!(
-            listed.is_sorted_by(|one, other| one >= other),
-            "newest first"
-        );
+        assert!(listed.is_sorted_by(|one, other| one >= other), "newest first");
         listed.reverse();
         assert!(confirmed.first().unwrap().revision < middle && middle < compacted);
         assert!(confirmed.len() > 100, "{}", confirmed.len());
-        let missing: Vec<_> = confirmed
-            .iter()
-            .filter(|write| listed.binary_search(write).is_err())
-            .collect();
-        assert!(
-            missing.is_empty(),
-            "{} of {}: {missing:?}",
-            missing.len(),
-            confirmed.len()
-        );
+        let missing: Vec<_> =
+            confirmed.iter().filter(|write| listed.binary_search(write).is_err()).collect();
+        assert!(missing.is_empty(), "{} of {}: {missing:?}", missing.len(), confirmed.len());
 
         // All keys as they were at a revision that the database no longer has.
         let at = format!("--revision={middle}");
-        let keys = boltfs()
-            .args(&["etcd", "get", "-o", "keys", &at])
-            .arg(&data)
-            .run()
-            .expect_success();
-        assert!(
-            keys.stderr.contains("is compacted in the database"),
-            "{keys}"
-        );
-        let expected = old
-            .keys()
-            .map(|key| String::from_utf8(key.clone()).unwrap());
+        let keys =
+            boltfs().args(&["etcd", "get", "-o", "keys", &at]).arg(&data).run().expect_success();
+        assert!(keys.stderr.contains("is compacted in the database"), "{keys}");
+        let expected = old.keys().map(|key| String::from_utf8(key.clone()).unwrap());
         assert!(keys.text().lines().eq(expected), "{keys}");
     });
 }
@@ -106,10 +80,7 @@ fn log_lists_every_write_across_compactions() {
 fn assert_get_and_ls_refuse(data: &Path, revision: i64) {
     let at = format!("--revision={revision}");
     let get = boltfs().args(&["etcd", "get", "-o", "keys", &at]).arg(data);
-    let listed = boltfs()
-        .arg("ls")
-        .arg(data)
-        .arg(format!(".etcd@{revision}"));
+    let listed = boltfs().arg("ls").arg(data).arg(format!(".etcd@{revision}"));
     for refused in [get, listed] {
         let refused = refused.run().expect_failure().stderr;
         let why = format!("revision {revision} is compacted, and revisions");
@@ -161,11 +132,7 @@ fn log_lists_correct_revisions_wherever_the_wal_begins() {
                 assert_get_and_ls_refuse(&copy, revision);
             }
             for (revision, changes) in listed.range(..compacted) {
-                assert_eq!(
-                    Some(changes),
-                    history.get(revision),
-                    "from {first}: {revision}"
-                );
+                assert_eq!(Some(changes), history.get(revision), "from {first}: {revision}");
             }
             // Each revision since the first entry is in the database or in the WAL.
             let all = history.range(first as i64..compacted).count();
@@ -197,9 +164,7 @@ fn get_finds_keys_that_were_deleted_before_a_compaction() {
     etcd.kill();
     let get = |arguments: &[&str]| {
         let get = boltfs().args(&["etcd", "get"]).arg(&data);
-        get.args(&["/registry/configmaps/shop"])
-            .args(arguments)
-            .run()
+        get.args(&["/registry/configmaps/shop"]).args(arguments).run()
     };
     let hint = get(&[]).expect_failure().stderr;
     let (_, rest) = hint.split_once("--revision ").expect("a revision is named");
@@ -213,23 +178,12 @@ fn get_finds_keys_that_were_deleted_before_a_compaction() {
 
 /// Returns the changes that `boltfs etcd log` calls certain, as revision, type and key.
 fn certain_changes(data: &Path) -> Vec<String> {
-    let log = boltfs()
-        .args(&["etcd", "log", "--json"])
-        .arg(data)
-        .run()
-        .expect_success()
-        .text();
+    let log = boltfs().args(&["etcd", "log", "--json"]).arg(data).run().expect_success().text();
     let changes = log.lines().rev().map(|line| line.parse::<Value>().unwrap());
     let certain = changes.filter(|change| change["revisionIsCertain"] == true);
-    let words = |change: Value| {
-        format!(
-            "{} {} {}",
-            change["revision"], change["type"], change["key"]
-        )
-    };
-    certain
-        .map(|change| words(change).replace('"', ""))
-        .collect()
+    let words =
+        |change: Value| format!("{} {} {}", change["revision"], change["type"], change["key"]);
+    certain.map(|change| words(change).replace('"', "")).collect()
 }
 
 // Proves K110.
@@ -242,17 +196,11 @@ fn deleting_a_missing_key_is_no_certain_change() {
     let peer = etcd.peer().to_owned();
     etcd.kill();
     // The commit starts a new WAL, whose first entry is not the start of the keys' history.
-    boltfs()
-        .arg("rm")
-        .arg(&data)
-        .arg(".etcd/old")
-        .run()
-        .expect_success();
+    boltfs().arg("rm").arg(&data).arg(".etcd/old").run().expect_success();
     let etcd = Etcd::start_existing(&data, "one", &peer);
     let start = served_revision(&etcd);
-    let requests = [
-        "put /a 1", "put /b 1", "del /c", "del /c", "put /a 2", "del /c", "del /a", "put /d 1",
-    ];
+    let requests =
+        ["put /a 1", "put /b 1", "del /c", "del /c", "put /a 2", "del /c", "del /a", "put /d 1"];
     for request in requests {
         etcd.ask(&request.split(' ').collect::<Vec<_>>());
     }

@@ -19,9 +19,8 @@ use crate::etcd::support::keys::open;
 
 /// Field numbers of `InternalRaftRequest`: put, delete, transaction, leases, alarm, changes of the
 /// auth store, and member attributes.
-const REQUESTS: &[u32] = &[
-    4, 5, 6, 8, 9, 10, 11, 1000, 1011, 1101, 1104, 1105, 1200, 1201, 1203, 1204, 1301,
-];
+const REQUESTS: &[u32] =
+    &[4, 5, 6, 8, 9, 10, 11, 1000, 1011, 1101, 1104, 1105, 1200, 1201, 1203, 1204, 1301];
 const TEXTS: &[&str] = &["", "\0", "a", "root", "{}", r#"{"peerURLs":["a"]}"#];
 
 fn random_message(rng: &mut Rng, depth: usize) -> Vec<u8> {
@@ -61,13 +60,7 @@ fn random_request(rng: &mut Rng) -> Vec<u8> {
 }
 
 fn random_entry(rng: &mut Rng, index: u64) -> Vec<u8> {
-    let entry = |content: EntryData<'_>| {
-        encode::entry(&RaftEntry {
-            index,
-            term: 2,
-            content,
-        })
-    };
+    let entry = |content: EntryData<'_>| encode::entry(&RaftEntry { index, term: 2, content });
     if rng.one_in(5) {
         entry(EntryData::ConfChange(&random_conf_change(rng)))
     } else {

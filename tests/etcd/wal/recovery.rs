@@ -22,12 +22,8 @@ pub fn read_bucket(file: &Path, name: &str) -> Content {
     let bucket = boltfs::etcd::buckets::bucket(&snapshot, name.as_bytes())
         .expect("an intact root bucket")
         .expect("a bucket");
-    let elements = bucket
-        .iter()
-        .map(|element| element.expect("an intact page"));
-    elements
-        .map(|element| (element.key.to_vec(), element.value.to_vec()))
-        .collect()
+    let elements = bucket.iter().map(|element| element.expect("an intact page"));
+    elements.map(|element| (element.key.to_vec(), element.value.to_vec())).collect()
 }
 
 /// Saves a snapshot as `name`, once it records the cluster version. `options` are etcdctl's.
@@ -44,10 +40,7 @@ pub fn save_backup(dir: &TempDir, etcd: &Etcd, name: &str, options: &[&str]) -> 
 
 /// Sends a request, and returns true if etcd accepts it.
 pub fn try_request(gateway: &Gateway, path: &str, request: Value) -> bool {
-    gateway
-        .call(path, &request)
-        .expect("etcd answers")
-        .is_some()
+    gateway.call(path, &request).expect("etcd answers").is_some()
 }
 
 /// Runs `boltfs etcd restore BACKUP NEW --wal DATA`.

@@ -14,9 +14,7 @@ fn replay_of_random_requests_matches_etcd() {
     seeded(0xaeeb_0296_16d7, 2, |_, rng| {
         let dir = TempDir::new("etcd-wal-requests");
         let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARE_COMMITS);
-        Random::new(Gateway::new(&etcd), rng)
-            .send(700)
-            .expect("etcd answers");
+        Random::new(Gateway::new(&etcd), rng).send(700).expect("etcd answers");
         kill_and_compare(&dir, etcd);
     });
 }
@@ -38,11 +36,7 @@ fn no_confirmed_write_is_missing_after_a_kill() {
             .map(|write| write.revision)
             .max()
             .expect("writes were confirmed");
-        assert!(
-            last > 100 && state.revision >= last,
-            "{last}, {}",
-            state.revision
-        );
+        assert!(last > 100 && state.revision >= last, "{last}, {}", state.revision);
     });
 }
 

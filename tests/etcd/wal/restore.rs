@@ -16,10 +16,7 @@ use crate::etcd::support::keys::{
 };
 
 fn restore(arguments: &[&str], source: &Path, directory: &Path) -> Output {
-    let restore = boltfs()
-        .args(&["etcd", "restore"])
-        .arg(source)
-        .arg(directory);
+    let restore = boltfs().args(&["etcd", "restore"]).arg(source).arg(directory);
     restore.args(arguments).run()
 }
 
@@ -43,15 +40,9 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
         report.contains(&format!("data directory of one ({peer}), the only member")),
         "{report}"
     );
-    assert!(
-        report.ends_with("restart kube-apiserver: its watch cache is stale\n"),
-        "{report}"
-    );
+    assert!(report.ends_with("restart kube-apiserver: its watch cache is stale\n"), "{report}");
     let mode = |name: &str| data.join(name).metadata().unwrap().permissions().mode() & 0o777;
-    assert_eq!(
-        ["", "member", "member/snap", "member/wal"].map(mode),
-        [0o700; 4]
-    );
+    assert_eq!(["", "member", "member/snap", "member/wal"].map(mode), [0o700; 4]);
     assert_eq!(mode("member/snap/db"), 0o600);
 
     let etcd = Etcd::start_existing_with(&data, "one", &peer, &DEFAULT_ELECTION);
@@ -59,19 +50,14 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     assert_eq!(found, keys);
     assert!(raised > revision + 1_000_000, "{raised}");
     // A client that asks for an old revision gets a compaction error.
-    let old = etcd
-        .ctl(&["get", "", "--from-key", &format!("--rev={revision}")])
-        .expect_failure()
-        .stderr;
+    let old =
+        etcd.ctl(&["get", "", "--from-key", &format!("--rev={revision}")]).expect_failure().stderr;
     assert!(old.contains("compacted"), "{old}");
 
     // A member that joins gets all keys, although no WAL entry has them.
     let joined = add_second_member(&etcd, &dir);
     let serializable = joined.ask(&["get", "", "--from-key", "--consistency=s", "--keys-only"]);
-    assert_eq!(
-        serializable,
-        etcd.ask(&["get", "", "--from-key", "--keys-only"])
-    );
+    assert_eq!(serializable, etcd.ask(&["get", "", "--from-key", "--keys-only"]));
     assert_eq!(served_keys(&joined), keys);
 }
 
@@ -88,27 +74,13 @@ fn several_members_start_from_one_snapshot() {
     let keys = served_keys(&etcd);
     drop(etcd);
     let members = ["a", "b"].map(|name| (name, free_url()));
-    let cluster = members
-        .each_ref()
-        .map(|(name, url)| format!("{name}={url}"))
-        .join(",");
-    let refused = restore(&["--initial-cluster", &cluster], &file, &dir.join("x"))
-        .expect_failure()
-        .stderr;
-    assert!(
-        refused.contains("several members: a, b. Say whose directory this is"),
-        "{refused}"
-    );
+    let cluster = members.each_ref().map(|(name, url)| format!("{name}={url}")).join(",");
+    let refused =
+        restore(&["--initial-cluster", &cluster], &file, &dir.join("x")).expect_failure().stderr;
+    assert!(refused.contains("several members: a, b. Say whose directory this is"), "{refused}");
     assert!(!dir.join("x").exists());
     for (name, _) in &members {
-        let options = [
-            "--initial-cluster",
-            &cluster,
-            "--name",
-            name,
-            "--token",
-            "new",
-        ];
+        let options = ["--initial-cluster", &cluster, "--name", name, "--token", "new"];
         restore(&options, &file, &dir.join(name)).expect_success();
     }
     // One member alone has no quorum, so both start before either is asked.
@@ -131,20 +103,11 @@ fn assert_a_killed_member_shows_the_committed_writes(first: Etcd, second: Etcd) 
     let data = first.data.clone();
     first.kill();
     second.kill();
-    let shown = boltfs()
-        .args(&["etcd", "get", "-o", "keys"])
-        .arg(&data)
-        .run()
-        .expect_success()
-        .text();
-    let expected = keys
-        .keys()
-        .map(|key| String::from_utf8_lossy(key).into_owned());
+    let shown =
+        boltfs().args(&["etcd", "get", "-o", "keys"]).arg(&data).run().expect_success().text();
+    let expected = keys.keys().map(|key| String::from_utf8_lossy(key).into_owned());
     assert!(shown.lines().eq(expected), "{shown}");
-    let status = boltfs()
-        .args(&["etcd", "status", "--json"])
-        .arg(&data)
-        .run();
+    let status = boltfs().args(&["etcd", "status", "--json"]).arg(&data).run();
     let status: serde_json::Value = serde_json::from_str(&status.expect_success().text()).unwrap();
     let wal = &status["log"];
     let number = |name: &str| wal[name].as_u64().expect("a number");
@@ -152,10 +115,7 @@ fn assert_a_killed_member_shows_the_committed_writes(first: Etcd, second: Etcd) 
     assert!(shown >= number("committedEntry"), "{wal}");
     assert_eq!(status["consistentIndex"], shown, "{wal}");
     let status = boltfs().args(&["etcd", "status"]).arg(&data).run().text();
-    assert!(
-        status.contains("the others are wiped, and join"),
-        "{status}"
-    );
+    assert!(status.contains("the others are wiped, and join"), "{status}");
 }
 
 // Proves K270.
@@ -168,10 +128,7 @@ fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
     save_snapshot(&etcd, &file);
     let data = etcd.data.clone();
     let refused = restore(&[], &file, &data).expect_failure().stderr;
-    assert!(
-        refused.contains(&format!("etcd (pid {})", etcd.pid())),
-        "{refused}"
-    );
+    assert!(refused.contains(&format!("etcd (pid {})", etcd.pid())), "{refused}");
     assert_eq!(fs::read_dir(&data).unwrap().count(), 1);
     etcd.ask(&["put", "b", "2"]);
     let peer = etcd.peer().to_owned();
@@ -194,10 +151,7 @@ fn restore_keeps_the_old_member_and_refuses_a_running_etcd() {
     let old = dir.join("old");
     fs::create_dir(&old).unwrap();
     fs::rename(data.join(&kept[1]), old.join("member")).unwrap();
-    assert_eq!(
-        served_keys(&Etcd::start_existing(&old, "one", &peer)).len(),
-        2
-    );
+    assert_eq!(served_keys(&Etcd::start_existing(&old, "one", &peer)).len(), 2);
 
     // A snapshot that was changed is refused.
     let mut bytes = fs::read(&file).unwrap();
@@ -234,13 +188,8 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
         let options = ["--wal", wal, "--revision", &revision.to_string()];
         restore(&options, &file, target)
     };
-    let refused = restore_until(last + 1, &dir.join("x"))
-        .expect_failure()
-        .stderr;
-    assert!(
-        refused.contains(&format!("the WAL ends at revision {last}")),
-        "{refused}"
-    );
+    let refused = restore_until(last + 1, &dir.join("x")).expect_failure().stderr;
+    assert!(refused.contains(&format!("the WAL ends at revision {last}")), "{refused}");
     assert!(!dir.join("x").exists());
 
     // The directory itself can take the result.
@@ -267,19 +216,10 @@ fn a_kill_leaves_the_old_directory_or_the_restored_one() {
     let mut old_count = 0;
     let mut new_count = 0;
     let work = dir.join("work");
-    let args = [
-        "etcd",
-        "restore",
-        file.to_str().unwrap(),
-        work.to_str().unwrap(),
-    ];
+    let args = ["etcd", "restore", file.to_str().unwrap(), work.to_str().unwrap()];
     kills::at_each_call(&data, &work, &args, |kill| {
-        let keys = boltfs()
-            .args(&["etcd", "get", "-o", "keys"])
-            .arg(&work)
-            .run()
-            .expect_success()
-            .text();
+        let keys =
+            boltfs().args(&["etcd", "get", "-o", "keys"]).arg(&work).run().expect_success().text();
         match keys.as_str() {
             "a\nb\n" => old_count += 1,
             "a\n" => new_count += 1,

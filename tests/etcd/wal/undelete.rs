@@ -52,27 +52,15 @@ fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
     let (data, peer, before) = killed_etcd(&dir);
     let mount = Mount::new(&data, &[]);
     // The first change of etcd makes revision 2.
-    let status = boltfs()
-        .arg("status")
-        .arg(mount.path())
-        .run()
-        .expect_success()
-        .text();
+    let status = boltfs().arg("status").arg(mount.path()).run().expect_success().text();
     assert!(status.contains("the oldest is .etcd@2/"), "{status}");
     assert_eq!(mount.sh("ls .etcd@2/registry/configmaps/shop"), "a\n");
     let e = fs::read_dir(mount.join(".etcd@1")).unwrap_err();
-    assert_eq!(
-        e.raw_os_error(),
-        Some(rustix::io::Errno::RANGE.raw_os_error())
-    );
+    assert_eq!(e.raw_os_error(), Some(rustix::io::Errno::RANGE.raw_os_error()));
 
     // A commit starts a new WAL, which has no history.
     mount.sh("printf 3 > .etcd/registry/configmaps/other/a");
-    boltfs()
-        .arg("commit")
-        .arg(mount.path())
-        .run()
-        .expect_success();
+    boltfs().arg("commit").arg(mount.path()).run().expect_success();
 
     let old = format!(".etcd@{before}/registry");
     let copies = [
@@ -81,15 +69,9 @@ fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
         format!("cd .etcd@{before} && cp -r --parents registry/*/shop registry/*/*/shop ../.etcd/"),
     ];
     for copy in copies {
-        boltfs()
-            .arg("discard")
-            .arg(mount.path())
-            .run()
-            .expect_success();
+        boltfs().arg("discard").arg(mount.path()).run().expect_success();
         mount.sh(&copy);
-        mount.sh(&format!(
-            "diff -r {old}/configmaps/shop .etcd/registry/configmaps/shop"
-        ));
+        mount.sh(&format!("diff -r {old}/configmaps/shop .etcd/registry/configmaps/shop"));
     }
     mount.umount();
     let etcd = Etcd::start_existing(&data, "one", &peer);
@@ -98,10 +80,7 @@ fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
         let key = format!("{SHOP}{name}").into_bytes();
         assert_eq!(found[&key].value, value.as_bytes(), "{name}");
     }
-    assert_eq!(
-        found[SERVICE_KEY.as_bytes()].value,
-        SERVICE_VALUE.as_bytes()
-    );
+    assert_eq!(found[SERVICE_KEY.as_bytes()].value, SERVICE_VALUE.as_bytes());
     // The others are the Service, `other/a` and `other/b`.
     assert_eq!(found.len(), VALUES.len() + 3);
 }
@@ -114,12 +93,7 @@ fn an_old_revision_of_a_truncated_database_gives_eio() {
     let mount = Mount::new(&data, &["-r", "-o", "noprefetch"]);
     let shop = mount.join(&format!(".etcd@{before}/registry/configmaps/shop"));
     assert_eq!(fs::read(shop.join("b")).unwrap(), b"text");
-    File::options()
-        .write(true)
-        .open(data.join("member/snap/db"))
-        .unwrap()
-        .set_len(8192)
-        .unwrap();
+    File::options().write(true).open(data.join("member/snap/db")).unwrap().set_len(8192).unwrap();
     let e = fs::read(shop.join("a")).unwrap_err();
     assert_eq!(e.raw_os_error(), Some(rustix::io::Errno::IO.raw_os_error()));
     assert_eq!(mount.processes().len(), 1);

@@ -71,9 +71,7 @@ fn keys_by_bucket(view: &View) -> BTreeMap<String, Vec<String>> {
     for (path, node) in &view.nodes {
         let (bucket, _) = path.rsplit_once('/').expect("a path starts with a slash");
         if node.is_some() {
-            keys.entry(bucket.to_owned())
-                .or_default()
-                .push(path.clone());
+            keys.entry(bucket.to_owned()).or_default().push(path.clone());
         }
     }
     keys.retain(|_, keys| keys.len() > 1);
@@ -150,10 +148,7 @@ fn assert_live_pages_kept(old: &[u8], new: &[u8], base: &Snapshot, free: Option<
         let now = &new[page * base.page_size()..][..old.len()];
         let is_older_meta = page == 1 - usize::from(base.slot());
         let is_free = free.is_some_and(|free| free.contains(page as u64));
-        assert!(
-            now == old || is_free || is_older_meta,
-            "page {page} was overwritten"
-        );
+        assert!(now == old || is_free || is_older_meta, "page {page} was overwritten");
     }
 }
 
@@ -187,11 +182,7 @@ fn edit_and_commit(
     assert_live_pages_kept(bytes, &after, &base, reusable);
     match done {
         Err(CommitError::NotCommitted(why)) => {
-            assert_eq!(
-                view_of(&fs).nodes,
-                expected.nodes,
-                "{name}: the edits are still staged"
-            );
+            assert_eq!(view_of(&fs).nodes, expected.nodes, "{name}: the edits are still staged");
             assert!(fs.journal().is_some(), "{name}: and in the journal");
             return (accepted, Some(why.to_string()));
         }
@@ -276,11 +267,7 @@ fn follow_advice(fs: &Fs, original: &View, expected: &mut View, advice: Advice) 
 // Proves D11.
 #[test]
 fn a_refused_commit_succeeds_after_following_the_advice() {
-    for name in [
-        "cycle-branch-self.db",
-        "cycle-branch-ancestor.db",
-        "leaf-key-past-next.db",
-    ] {
+    for name in ["cycle-branch-self.db", "cycle-branch-ancestor.db", "leaf-key-past-next.db"] {
         for advice in [Advice::Copy, Advice::Revert] {
             if advice == Advice::Copy && name == "leaf-key-past-next.db" {
                 continue; // A misplaced key cannot be removed, so the bucket is never empty.
@@ -293,19 +280,10 @@ fn a_refused_commit_succeeds_after_following_the_advice() {
             edit_buckets(&fs, &mut expected, &all);
             assert!(fs.try_commit().is_err(), "{name}");
             follow_advice(&fs, &original, &mut expected, advice);
-            assert_eq!(
-                view_of(&fs).nodes,
-                expected.nodes,
-                "{name} {advice:?}: staged"
-            );
-            fs.try_commit()
-                .unwrap_or_else(|e| panic!("{name} {advice:?}: {e}"));
+            assert_eq!(view_of(&fs).nodes, expected.nodes, "{name} {advice:?}: staged");
+            fs.try_commit().unwrap_or_else(|e| panic!("{name} {advice:?}: {e}"));
             let after = Fs::over(fs.disk.bytes(), raw_options());
-            assert_eq!(
-                view_of(&after).nodes,
-                expected.nodes,
-                "{name} {advice:?}: committed"
-            );
+            assert_eq!(view_of(&after).nodes, expected.nodes, "{name} {advice:?}: committed");
         }
     }
 }
@@ -345,20 +323,13 @@ fn edits_of_any_corrupted_fixture_lose_nothing() {
     // Commits are refused for cycles, for keys on a neighbour's page, and for edits of both buckets
     // that share a page.
     let expected = [
-        (
-            "cycle-branch-self.db",
-            vec![None, Some("/bad"), Some("/bad/sub")],
-        ),
-        (
-            "cycle-branch-ancestor.db",
-            vec![None, Some("/bad"), Some("/bad/sub")],
-        ),
+        ("cycle-branch-self.db", vec![None, Some("/bad"), Some("/bad/sub")]),
+        ("cycle-branch-ancestor.db", vec![None, Some("/bad"), Some("/bad/sub")]),
         ("shared-bucket-root.db", vec![None]),
         ("leaf-key-past-next.db", vec![None, Some("/bad")]),
     ];
-    let expected = expected.into_iter().flat_map(|(name, only)| {
-        only.into_iter()
-            .map(move |only| (name, only.map(str::to_owned)))
-    });
+    let expected = expected
+        .into_iter()
+        .flat_map(|(name, only)| only.into_iter().map(move |only| (name, only.map(str::to_owned))));
     assert_eq!(not_committed, expected.collect());
 }

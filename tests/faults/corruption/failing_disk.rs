@@ -36,11 +36,7 @@ impl FailingDisk {
     pub fn new(bytes: Vec<u8>, bad: Range<u64>) -> FailingDisk {
         crate::common::mount::need_fuse();
         let directory = TempDir::new("failing");
-        let state = Arc::new(Mutex::new(State {
-            bytes,
-            bad,
-            failed: 0,
-        }));
+        let state = Arc::new(Mutex::new(State { bytes, bad, failed: 0 }));
         let config = fuser::Config::default();
         let session = fuser::spawn_mount(Disk(state.clone()), directory.path(), &config);
         FailingDisk {
@@ -74,9 +70,7 @@ impl Drop for FailingDisk {
 }
 
 fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state
-        .lock()
-        .unwrap_or_else(|poisoned| poisoned.into_inner())
+    state.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
 struct Disk(Arc<Mutex<State>>);

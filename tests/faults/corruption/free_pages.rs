@@ -11,17 +11,11 @@ use crate::common::{Bulk, Options, Oracle};
 fn with_a_zeroed_leaf() -> (Case, u64) {
     let mut zeroed = 0;
     let case = Case::with(|db| {
-        let bulk = Bulk {
-            keys: 300,
-            value: 40,
-            ..Bulk::default()
-        };
+        let bulk = Bulk { keys: 300, value: 40, ..Bulk::default() };
         let oracle = Oracle::shared();
         oracle.create_bulk(db, &bulk, Options::default()).unwrap();
         let pages = oracle.pages(db).unwrap();
-        let mut leaves = pages
-            .iter()
-            .filter(|page| page.kind == "leaf" && page.count > 2);
+        let mut leaves = pages.iter().filter(|page| page.kind == "leaf" && page.count > 2);
         zeroed = leaves.nth(1).unwrap().id;
         let file = File::options().write(true).open(db).unwrap();
         file.write_all_at(&[0; 4096], zeroed * 4096).unwrap();
@@ -52,9 +46,7 @@ fn replaced_pages_are_added_to_the_freelist() {
         boltfs umount mnt";
     let output = case.sh_ok(line);
     assert!(
-        output
-            .stderr
-            .contains("note: 1 page is neither in use nor in the freelist"),
+        output.stderr.contains("note: 1 page is neither in use nor in the freelist"),
         "{output}"
     );
     let errors = Oracle::shared().check(&case.db()).unwrap();

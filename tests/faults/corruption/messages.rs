@@ -40,26 +40,16 @@ fn a_sound_database_gets_no_warning() {
     let sound = Case::new();
     mount(&sound, "");
     assert!(!sound.boltfs(&["status", "mnt"]).text().contains("damage"));
-    assert_eq!(
-        fs::read_to_string(sound.join("mnt/.boltfs/damage")).unwrap(),
-        ""
-    );
+    assert_eq!(fs::read_to_string(sound.join("mnt/.boltfs/damage")).unwrap(), "");
     assert_eq!(daemon_stderr(&sound), "");
 }
 
 /// Creates a bucket of `keys` 1 kB values, and zeroes a leaf in the middle. Also returns its ID.
 fn large_case_with_zeroed_leaf(keys: u32) -> (Case, u64) {
-    let bulk = Bulk {
-        keys,
-        value: 1000,
-        seed: 7,
-        ..Bulk::default()
-    };
+    let bulk = Bulk { keys, value: 1000, seed: 7, ..Bulk::default() };
     let mut zeroed = 0;
     let case = Case::with(|db| {
-        Oracle::shared()
-            .create_bulk(db, &bulk, Options::default())
-            .unwrap();
+        Oracle::shared().create_bulk(db, &bulk, Options::default()).unwrap();
         let mut bytes = fs::read(db).unwrap();
         let leaves: Vec<usize> = bytes
             .chunks(4096)
@@ -87,20 +77,12 @@ fn a_large_database_is_checked_in_the_background() {
     assert!(fs::metadata(case.db()).unwrap().len() > 20 << 20);
     mount(&case, "");
     let status = || case.boltfs(&["status", "mnt"]).expect_success().text();
-    wait_until("status reports the damage", WAIT_LIMIT, || {
-        status().contains("damage: ")
-    });
+    wait_until("status reports the damage", WAIT_LIMIT, || status().contains("damage: "));
     let line = format!("\n  damage: bucket bucket-000000: page {page} is all zeros");
     assert!(status().contains(&line), "{}", status());
-    wait_until("the daemon warns", WAIT_LIMIT, || {
-        daemon_stderr(&case).ends_with('\n')
-    });
+    wait_until("the daemon warns", WAIT_LIMIT, || daemon_stderr(&case).ends_with('\n'));
     let expected = format!("is damaged: bucket bucket-000000: page {page} is all zeros");
-    assert!(
-        daemon_stderr(&case).contains(&expected),
-        "{}",
-        daemon_stderr(&case)
-    );
+    assert!(daemon_stderr(&case).contains(&expected), "{}", daemon_stderr(&case));
     // The warning is not repeated when the page is read, or at a commit.
     assert_failed(&case.sh("ls mnt/bucket-000000"), 2, "Input/output error");
     case.sh_ok(
@@ -109,12 +91,7 @@ fn a_large_database_is_checked_in_the_background() {
          boltfs umount mnt",
     );
     case.await_end();
-    assert_eq!(
-        daemon_stderr(&case).matches("is damaged").count(),
-        1,
-        "{}",
-        daemon_stderr(&case)
-    );
+    assert_eq!(daemon_stderr(&case).matches("is damaged").count(), 1, "{}", daemon_stderr(&case));
     // An unmount does not wait for the background check.
     for _ in 0..5 {
         case.sh_ok("boltfs db mnt; boltfs umount mnt; boltfs db -- true");
@@ -150,21 +127,12 @@ fn each_damaged_place_is_reported_once() {
     let place = "boltfs: warning: damage in bucket bad: page 9 is all zeros";
     assert!(stderr.starts_with(place), "{stderr}");
     assert!(stderr.contains("input/output error"), "{stderr}");
-    assert!(
-        stderr.ends_with(&format!("boltfs check {db}\n")),
-        "{stderr}"
-    );
+    assert!(stderr.ends_with(&format!("boltfs check {db}\n")), "{stderr}");
     let status = case.boltfs(&["status", "mnt"]).expect_success().text();
-    assert!(
-        status.contains("\n  damage: bucket bad: page 9 is all zeros"),
-        "{status}"
-    );
+    assert!(status.contains("\n  damage: bucket bad: page 9 is all zeros"), "{status}");
     let known = fs::read_to_string(case.join("mnt/.boltfs/damage")).unwrap();
     let next_step = format!("boltfs check {db}, after the unmount\n");
-    assert!(
-        known.starts_with("bucket bad: page 9 is all zeros"),
-        "{known}"
-    );
+    assert!(known.starts_with("bucket bad: page 9 is all zeros"), "{known}");
     assert!(known.contains("\nNot all of the database"), "{known}");
     assert!(known.ends_with(&next_step), "{known}");
     case.boltfs(&["umount", "mnt"]).expect_success();
@@ -176,24 +144,13 @@ fn each_damaged_place_is_reported_once() {
 fn an_unreadable_page_affects_only_its_keys() {
     // Two buckets with many leaves each.
     let case = Case::with(|db| {
-        let bulk = Bulk {
-            buckets: 2,
-            keys: 400,
-            value: 500,
-            seed: 3,
-            ..Bulk::default()
-        };
-        Oracle::shared()
-            .create_bulk(db, &bulk, Options::default())
-            .unwrap();
+        let bulk = Bulk { buckets: 2, keys: 400, value: 500, seed: 3, ..Bulk::default() };
+        Oracle::shared().create_bulk(db, &bulk, Options::default()).unwrap();
     });
     let content = values_by_path(&case.content());
     let pages = Oracle::shared().pages(&case.db()).unwrap();
-    let leaves: Vec<u64> = pages
-        .iter()
-        .filter(|page| page.kind == "leaf")
-        .map(|page| page.id)
-        .collect();
+    let leaves: Vec<u64> =
+        pages.iter().filter(|page| page.kind == "leaf").map(|page| page.id).collect();
     // Database pages and memory pages have the same size here, so only this leaf fails.
     let bad = leaves[3];
     let bytes = fs::read(case.db()).unwrap();
@@ -202,19 +159,11 @@ fn an_unreadable_page_affects_only_its_keys() {
     let mount = Mount::new(disk.path(), &["--raw"]);
     let expected = format!(": page {bad} cannot be read from the disk (input/output error)");
     assert!(mount.stderr.contains(&expected), "{}", mount.stderr);
-    assert!(
-        mount.stderr.contains(" is damaged: bucket bucket-00000"),
-        "{}",
-        mount.stderr
-    );
+    assert!(mount.stderr.contains(" is damaged: bucket bucket-00000"), "{}", mount.stderr);
     let (found, failed) = read_files(mount.path());
     assert!(failed > 0 && disk.failed_reads() > 0);
     assert!(found.len() < 800 && found.len() > 780, "{}", found.len());
-    assert!(
-        found
-            .iter()
-            .all(|(path, value)| content.get(path) == Some(value))
-    );
+    assert!(found.iter().all(|(path, value)| content.get(path) == Some(value)));
 
     // Edit keys on other pages.
     let other = found.keys().last().unwrap();
@@ -248,12 +197,7 @@ fn assert_copy_fails_and_keeps_edits(case: &Case, bad: u64) {
     let mount = Mount::new(disk.path(), &["--output", out.to_str().unwrap()]);
     fs::write(mount.join("new/key"), "again").unwrap();
     let output = mount.umount_with(&[]).expect_failure();
-    assert!(
-        output
-            .stderr
-            .contains("NOT COMMITTED: cannot create a new file for"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("NOT COMMITTED: cannot create a new file for"), "{output}");
     assert!(output.stderr.contains("Your edits are safe in"), "{output}");
     assert!(!out.exists() && case.join("out.boltfs-journal").exists());
 }
@@ -288,10 +232,6 @@ fn an_unreadable_journal_is_neither_recovered_nor_discarded() {
         }
         assert!(disk.bytes() == journal);
         let shown = case.boltfs(&["journal", disk.path().to_str().unwrap()]);
-        assert_failed(
-            &shown,
-            1,
-            "db can be read: it was truncated, or its disk is failing.",
-        );
+        assert_failed(&shown, 1, "db can be read: it was truncated, or its disk is failing.");
     }
 }

@@ -12,9 +12,7 @@ fn case_with_stale_page() -> Case {
 fn a_misplaced_key_can_only_be_read() {
     for first in ["true", "ls mnt/bad > /dev/null"] {
         let case = case_with_stale_page();
-        case.sh_ok(&format!(
-            "boltfs db mnt; {first}; test -n \"$(cat mnt/bad/aaaa)\""
-        ));
+        case.sh_ok(&format!("boltfs db mnt; {first}; test -n \"$(cat mnt/bad/aaaa)\""));
         for line in [
             "rm mnt/bad/aaaa",
             "mv mnt/bad/aaaa mnt/good/",
@@ -42,11 +40,7 @@ fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
     // `rmdir` is refused until the readable keys are removed.
     assert_failed(&case.sh("rmdir mnt/bad"), 1, "not empty");
     case.sh_ok("mkdir mnt/new; cp -r mnt/bad/* mnt/new/");
-    assert_failed(
-        &case.sh("rm -r mnt/bad"),
-        1,
-        "cannot remove 'mnt/bad/aaaa': Input/output error",
-    );
+    assert_failed(&case.sh("rm -r mnt/bad"), 1, "cannot remove 'mnt/bad/aaaa': Input/output error");
     let replaced = case.sh("rmdir mnt/bad
          mv mnt/new mnt/bad
          ls mnt/bad

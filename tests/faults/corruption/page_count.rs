@@ -53,10 +53,7 @@ fn branch_and_inline_offsets(snapshot: &Snapshot) -> (usize, usize) {
     let bad = bucket(snapshot.root(), b"bad");
     let tiny = bucket(snapshot.bucket(bad), b"tiny");
     assert!(tiny.is_inline());
-    (
-        bad.root as usize * PAGE_SIZE,
-        tiny.value_offset as usize + BUCKET_HEADER,
-    )
+    (bad.root as usize * PAGE_SIZE, tiny.value_offset as usize + BUCKET_HEADER)
 }
 
 // Proves D13, D48.
@@ -68,10 +65,7 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     let keys = "; the keys from \"key-010\" to before \"key-021\" of this bucket cannot be read";
     let check = case.boltfs(&["check", "db"]);
     assert_eq!(check.code(), Some(1), "{check}");
-    assert!(
-        check.text().lines().nth(1) == Some(&format!("error: {words}{keys}")),
-        "{check}"
-    );
+    assert!(check.text().lines().nth(1) == Some(&format!("error: {words}{keys}")), "{check}");
     assert!(!check.text().contains("All content"), "{check}");
     mount(&case, "");
     assert!(
@@ -84,11 +78,7 @@ fn a_page_that_hides_all_its_keys_is_kept() {
     assert_failed(&case.sh("ls mnt/bad > listed"), 2, "Input/output error");
     let listed = fs::read_to_string(case.join("listed")).unwrap();
     assert!(listed.contains("key-009\nkey-021\n"), "{listed}");
-    for line in [
-        "cat mnt/bad/key-012",
-        "echo x > mnt/bad/key-015",
-        "mkdir mnt/bad/key-0155",
-    ] {
+    for line in ["cat mnt/bad/key-012", "echo x > mnt/bad/key-015", "mkdir mnt/bad/key-0155"] {
         assert_failed(&case.sh(line), 1, "Input/output error");
     }
     // No commit overwrites the page, in this mount or in a later one.
@@ -106,11 +96,7 @@ fn a_page_that_hides_all_its_keys_is_kept() {
         assert!(now[LEAF * PAGE_SIZE..][..PAGE_SIZE] == lost[..], "{n}");
     }
     // The bucket can be removed like any other corrupted one.
-    assert_failed(
-        &case.sh("boltfs db mnt; rm -r mnt/bad"),
-        1,
-        "Input/output error",
-    );
+    assert_failed(&case.sh("boltfs db mnt; rm -r mnt/bad"), 1, "Input/output error");
     case.sh_ok(
         "rmdir mnt/bad
          boltfs umount mnt
@@ -135,11 +121,8 @@ fn a_page_that_hides_some_of_its_keys_is_kept() {
         let kept = bytes[page.clone()].to_vec();
         let mut fs = Fs::over(bytes, options());
         let (report, texts) = findings(fs.vfs.snapshot());
-        let errors: Vec<_> = report
-            .findings
-            .iter()
-            .filter(|found| found.severity() == Severity::Error)
-            .collect();
+        let errors: Vec<_> =
+            report.findings.iter().filter(|found| found.severity() == Severity::Error).collect();
         assert_eq!(errors.len(), 1, "{name}: {texts:?}");
         assert_eq!(errors[0].kind, Kind::Unreadable, "{name}: {texts:?}");
         assert!(report.free.is_none(), "{name}");
@@ -229,15 +212,8 @@ fn hiding_counts(sound: &[u8], sound_fs: &Fs, branch: usize, inline: usize) -> V
     let in_tiny = sound_fs.ls("/bad/tiny");
     for (count, hidden) in in_tiny.iter().enumerate() {
         let path_in_tiny = |name: &String| format!("/bad/tiny/{name}");
-        let visible = count
-            .checked_sub(1)
-            .map(|last| path_in_tiny(&in_tiny[last]));
-        cases.push(HidingCount {
-            start: inline,
-            count,
-            visible,
-            hidden: path_in_tiny(hidden),
-        });
+        let visible = count.checked_sub(1).map(|last| path_in_tiny(&in_tiny[last]));
+        cases.push(HidingCount { start: inline, count, visible, hidden: path_in_tiny(hidden) });
     }
     assert!(!in_tiny.is_empty());
     cases

@@ -8,35 +8,25 @@ use crate::corruption::{daemon_stderr, mount, read_files, values_by_path};
 
 /// Creates four buckets of 300 values, with their root pages near the start of the file.
 fn large_case() -> Case {
-    let bucket = |name: &str| Edit::CreateBucket {
-        path: vec![name.into()],
-    };
+    let bucket = |name: &str| Edit::CreateBucket { path: vec![name.into()] };
     let put = |name: &str, key: String, value: Vec<u8>| Edit::Put {
         path: vec![name.into()],
         key: key.into_bytes(),
         value,
     };
-    let mut script = vec![vec![
-        bucket("junk"),
-        put("junk", "k".to_owned(), vec![0; 200_000]),
-    ]];
+    let mut script = vec![vec![bucket("junk"), put("junk", "k".to_owned(), vec![0; 200_000])]];
     for name in ["b0", "b1", "b2", "b3"] {
         let value = |n: i32| format!("value {n} of {name}. ").repeat(30).into_bytes();
         let puts = (0..300).map(|n| put(name, format!("{n:03}"), value(n)));
         script.push([vec![bucket(name)], puts.collect()].concat());
     }
-    script.push(vec![Edit::DeleteBucket {
-        path: vec![b"junk".to_vec()],
-    }]);
+    script.push(vec![Edit::DeleteBucket { path: vec![b"junk".to_vec()] }]);
     // Each of these commits moves a root page to the lowest free page.
     for name in ["b0", "b1", "b2", "b3", "b0"] {
         script.push(vec![put(name, "000".to_owned(), b"changed".to_vec())]);
     }
     Case::with(|db| {
-        Oracle::shared()
-            .edit(db, &script, Options::default())
-            .map(drop)
-            .unwrap();
+        Oracle::shared().edit(db, &script, Options::default()).map(drop).unwrap();
     })
 }
 
@@ -52,9 +42,7 @@ fn the_rest_of_the_file_can_be_read() {
     let case = large_case();
     let whole = fs::read(case.db()).unwrap();
     let content = values_by_path(&case.content());
-    let in_use = Oracle::shared().stats(&case.db()).unwrap()["size"]
-        .as_u64()
-        .unwrap();
+    let in_use = Oracle::shared().stats(&case.db()).unwrap()["size"].as_u64().unwrap();
     let mut readable_counts = Vec::new();
     for percent in [95, 70, 40] {
         fs::write(case.db(), &whole).unwrap();
@@ -81,10 +69,7 @@ fn the_rest_of_the_file_can_be_read() {
         let start = format!("boltfs: warning: {} is truncated: ", case.db().display());
         assert!(stderr.starts_with(&start), "{stderr}");
         assert_eq!(stderr.lines().count(), 1, "{stderr}");
-        assert!(
-            stderr.contains(&format!("but it has only {len}. ")),
-            "{stderr}"
-        );
+        assert!(stderr.contains(&format!("but it has only {len}. ")), "{stderr}");
         let status = case.boltfs(&["status", "mnt"]).expect_success().text();
         assert!(status.contains("\n  damage: file: ends after "), "{status}");
         assert_failed(&case.sh("echo x > mnt/new"), 1, "Read-only file system");
@@ -93,29 +78,17 @@ fn the_rest_of_the_file_can_be_read() {
         assert!(fs::read(case.db()).unwrap() == before);
         readable_counts.push(found.len());
     }
-    println!(
-        "values that could be read: {readable_counts:?} of {}",
-        content.len()
-    );
-    assert!(
-        readable_counts.iter().all(|&n| n >= 100),
-        "{readable_counts:?}"
-    );
+    println!("values that could be read: {readable_counts:?} of {}", content.len());
+    assert!(readable_counts.iter().all(|&n| n >= 100), "{readable_counts:?}");
 }
 
 #[test]
 fn a_file_with_only_meta_pages_mounts_read_only() {
     let case = Case::of_fixture("truncated-2-pages.db");
-    assert_failed(
-        &case.boltfs(&["db", "mnt"]),
-        1,
-        "It cannot be edited as it is",
-    );
+    assert_failed(&case.boltfs(&["db", "mnt"]), 1, "It cannot be edited as it is");
     let output = case.boltfs(&["-r", "db", "mnt"]).expect_success();
     assert!(
-        output
-            .stderr
-            .contains(" is truncated: 18432 bytes are in use, but it has only 2048."),
+        output.stderr.contains(" is truncated: 18432 bytes are in use, but it has only 2048."),
         "{output}"
     );
     assert_failed(&case.sh("ls mnt"), 2, "Input/output error");
@@ -128,22 +101,12 @@ fn a_file_with_only_meta_pages_mounts_read_only() {
 fn the_message_names_a_complete_older_state() {
     let case = Case::new();
     let older = case.content();
-    let len = Oracle::shared().stats(&case.db()).unwrap()["size"]
-        .as_u64()
-        .unwrap();
-    let put = Edit::Put {
-        path: vec![b"b".to_vec()],
-        key: b"large".to_vec(),
-        value: vec![1; 100_000],
-    };
-    Oracle::shared()
-        .edit(&case.db(), &[vec![put]], Options::default())
-        .unwrap();
+    let len = Oracle::shared().stats(&case.db()).unwrap()["size"].as_u64().unwrap();
+    let put =
+        Edit::Put { path: vec![b"b".to_vec()], key: b"large".to_vec(), value: vec![1; 100_000] };
+    Oracle::shared().edit(&case.db(), &[vec![put]], Options::default()).unwrap();
     truncate(&case, len.max(16384));
-    let advice = format!(
-        "is complete: boltfs --meta 0 -r {} MOUNTPOINT",
-        case.db().display()
-    );
+    let advice = format!("is complete: boltfs --meta 0 -r {} MOUNTPOINT", case.db().display());
     assert_failed(&case.boltfs(&["db", "mnt"]), 1, &advice);
     let output = case.boltfs(&["-r", "db", "mnt"]).expect_success();
     let advice = format!(
@@ -157,10 +120,7 @@ fn the_message_names_a_complete_older_state() {
              echo x > mnt/b/x
              boltfs umount mnt",
     );
-    assert!(
-        output.stderr.contains("and gives up transaction 3"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("and gives up transaction 3"), "{output}");
     let mut expected = older;
     let path = vec![b"b".to_vec()];
     let key = b"x".to_vec();
@@ -175,17 +135,10 @@ fn the_message_names_a_complete_older_state() {
 #[test]
 fn the_message_names_a_complete_older_state_in_slot_1() {
     let case = Case::new();
-    let put = |len| Edit::Put {
-        path: vec![b"b".to_vec()],
-        key: b"large".to_vec(),
-        value: vec![1; len],
-    };
+    let put =
+        |len| Edit::Put { path: vec![b"b".to_vec()], key: b"large".to_vec(), value: vec![1; len] };
     Oracle::shared()
-        .edit(
-            &case.db(),
-            &[vec![put(1)], vec![put(100_000)]],
-            Options::default(),
-        )
+        .edit(&case.db(), &[vec![put(1)], vec![put(100_000)]], Options::default())
         .unwrap();
     let len = fs::metadata(case.db()).unwrap().len();
     truncate(&case, len - 100_000);

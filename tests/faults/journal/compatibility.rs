@@ -9,10 +9,7 @@ use crate::common::case::{Case, assert_failed};
 // Proves T37.
 #[test]
 fn a_journal_of_format_1_is_recovered_and_upgraded() {
-    let released = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/released/0.1.0/killed-1.db"
-    );
+    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/0.1.0/killed-1.db");
     let case = Case::with(|db| {
         fs::copy(released, db).unwrap();
     });
@@ -37,10 +34,7 @@ fn a_journal_of_format_1_is_recovered_and_upgraded() {
     case.boltfs(&["--recover", "db", "mnt"]).expect_success();
     case.boltfs(&["umount", "mnt"]).expect_success();
     let value = |key| case.value("b", key);
-    assert_eq!(
-        value("appended").as_deref(),
-        Some("old value and more and again")
-    );
+    assert_eq!(value("appended").as_deref(), Some("old value and more and again"));
     assert_eq!(value("second").as_deref(), Some("2"));
     assert_eq!(value("json").as_deref(), Some("{\"a\":7,\"b\":[2,3]}"));
     assert_eq!(value("removed"), None);

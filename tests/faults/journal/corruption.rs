@@ -43,9 +43,7 @@ fn record_ranges(journal: &[u8]) -> Vec<Range<usize>> {
 /// Returns the index of the record that contains `text`.
 fn index_of_record_with(journal: &[u8], text: &str) -> usize {
     let has_text = |range: &Range<usize>| {
-        journal[range.clone()]
-            .windows(text.len())
-            .any(|window| window == text.as_bytes())
+        journal[range.clone()].windows(text.len()).any(|window| window == text.as_bytes())
     };
     record_ranges(journal).iter().position(has_text).unwrap()
 }
@@ -72,10 +70,7 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
     let path = case.join("db.boltfs-journal");
     for part in [
         format!("boltfs: {} is damaged at byte 48", path.display()),
-        format!(
-            "{} bytes from there on 20 edits",
-            journal.len() - HEADER_LEN
-        ),
+        format!("{} bytes from there on 20 edits", journal.len() - HEADER_LEN),
         "holds no edit".to_owned(),
         "--recover".to_owned(),
         "--discard".to_owned(),
@@ -89,11 +84,7 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
     assert_eq!(shown.code(), Some(1));
     let text = shown.text();
     assert!(text.contains("\nDAMAGED at byte 48: "), "{text}");
-    assert_eq!(
-        text.matches("\n? write (directory 1)/n").count(),
-        10,
-        "{text}"
-    );
+    assert_eq!(text.matches("\n? write (directory 1)/n").count(), 10, "{text}");
     assert!(text.contains("\n?     value 7\\n\n"), "{text}");
 
     for kept in ["damaged", "damaged-2"] {
@@ -142,11 +133,7 @@ fn edits_before_the_damage_are_recovered() {
                 5 => Some(String::new()),
                 _ => None,
             };
-            assert_eq!(
-                case.value("b", &format!("n{n}")),
-                expected_value,
-                "{n}, {at}"
-            );
+            assert_eq!(case.value("b", &format!("n{n}")), expected_value, "{n}, {at}");
         }
         assert_file(&case, "db.boltfs-journal.damaged", &journal);
         let shown = case.boltfs(&["journal", "db.boltfs-journal.damaged"]);
@@ -177,10 +164,7 @@ fn an_incomplete_end_is_not_damage() {
         write_journal(&case, &torn);
         let shown = case.boltfs(&["journal", "db.boltfs-journal"]);
         let text = shown.expect_success().text();
-        assert!(
-            text.contains(" bytes at the end are not complete"),
-            "{text}"
-        );
+        assert!(text.contains(" bytes at the end are not complete"), "{text}");
         let output = case.sh_ok("boltfs --recover db mnt; boltfs umount mnt; ls");
         assert!(output.stderr.contains("were not complete"), "{output}");
         assert_eq!(output.text(), "db\nmnt\n");
@@ -213,10 +197,7 @@ fn a_commit_after_the_damage_is_found() {
              ls",
     );
     assert_eq!(output.text(), "db\ndb.boltfs-journal.damaged\nmnt\n");
-    assert!(
-        output.stderr.contains("its journal was damaged at byte 48"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("its journal was damaged at byte 48"), "{output}");
     assert_file(&case, "db.boltfs-journal.damaged", &journal);
     assert!(fs::read(case.db()).unwrap() == committed);
 }

@@ -7,10 +7,7 @@ use crate::create_database;
 
 /// Commands that damage the journal, each with the reason that boltfs must then give.
 const DAMAGES: [(&str, &str); 2] = [
-    (
-        "truncate -s 1000 db.boltfs-journal",
-        "the journal was truncated by another program",
-    ),
+    ("truncate -s 1000 db.boltfs-journal", "the journal was truncated by another program"),
     (
         "printf harm | dd of=db.boltfs-journal bs=1 seek=5000 conv=notrunc status=none",
         "the journal was changed by another program, or its disk fails",
@@ -44,15 +41,9 @@ fn lost_content_stops_the_commit_as_root() {
         let [read_error, short, refusal] = lines[..] else {
             panic!("{damage}: {text}");
         };
-        assert_eq!(
-            read_error, "cat: mnt/b/long: Input/output error",
-            "{damage}"
-        );
+        assert_eq!(read_error, "cat: mnt/b/long: Input/output error", "{damage}");
         assert_eq!(short, "short", "{damage}");
-        assert!(
-            refusal.starts_with("NOT COMMITTED: "),
-            "{damage}: {refusal}"
-        );
+        assert!(refusal.starts_with("NOT COMMITTED: "), "{damage}: {refusal}");
         let unchanged = format!("{} is as it was", case.db().display());
         for part in ["b/long", cause, &unchanged, ".boltfs/base", "still pending"] {
             assert!(refusal.contains(part), "{damage}: {refusal}");
@@ -60,16 +51,8 @@ fn lost_content_stops_the_commit_as_root() {
         assert!(fs::read(case.db()).unwrap() == before, "{damage}");
         case.sh_ok("head -c 20000 /dev/zero | tr '\\0' y > mnt/b/long; boltfs umount mnt");
         assert_eq!(case.value("b", "k").as_deref(), Some("short"));
-        assert_eq!(
-            case.value("b", "long"),
-            Some("y".repeat(20_000)),
-            "{damage}"
-        );
-        assert_eq!(
-            case.sh("ls -A | grep journal || true").text(),
-            "",
-            "{damage}"
-        );
+        assert_eq!(case.value("b", "long"), Some("y".repeat(20_000)), "{damage}");
+        assert_eq!(case.sh("ls -A | grep journal || true").text(), "", "{damage}");
     }
 }
 
@@ -98,11 +81,7 @@ fn a_journal_damaged_at_the_end_is_kept() {
             "boltfs: NOT COMMITTED: cannot read what was written to b/k back from the journal: ",
         );
         // The truncation removes the content of both keys.
-        let lost = if damage.starts_with("truncate") {
-            "b/k, b/long"
-        } else {
-            "b/k"
-        };
+        let lost = if damage.starts_with("truncate") { "b/k, b/long" } else { "b/k" };
         for part in [
             format!("except the content written to {lost}, which is lost"),
             format!("in place of {}", case.db().display()),
@@ -135,11 +114,7 @@ fn a_journal_damaged_at_the_end_is_kept() {
              cat mnt/.boltfs/pending > was
              boltfs umount mnt",
         );
-        assert_eq!(
-            case.value("b", "first").as_deref(),
-            Some("first\n"),
-            "{damage}"
-        );
+        assert_eq!(case.value("b", "first").as_deref(), Some("first\n"), "{damage}");
     }
 }
 

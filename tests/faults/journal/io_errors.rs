@@ -98,11 +98,7 @@ fn edits_after_two_failed_syncs_are_in_the_journal_as_root() {
     let case = Case::with(create_database);
     case.sh_ok("boltfs db mnt; echo one > mnt/b/one");
     let fsync_fault = "-e trace=fdatasync,fsync -e inject=fsync:error=EIO:when=2";
-    let strace = inject(
-        &case,
-        "fdatasync",
-        &format!("error=EIO:when=1 {fsync_fault}"),
-    );
+    let strace = inject(&case, "fdatasync", &format!("error=EIO:when=1 {fsync_fault}"));
     let output = case.sh("not sync mnt/b/one
          echo two > mnt/b/two
          grep -c INJECTED trace");
@@ -148,13 +144,7 @@ fn a_failed_truncation_is_not_journaled() {
     // Truncate the database after the first page of the value.
     let other = File::options().write(true).open(&path).unwrap();
     other.set_len((bucket + 1) * PAGE).unwrap();
-    let shorter = SetAttr {
-        size: Some(2 * PAGE),
-        ..SetAttr::default()
-    };
+    let shorter = SetAttr { size: Some(2 * PAGE), ..SetAttr::default() };
     assert!(vfs.setattr(ino, shorter).is_err());
-    assert!(
-        journal.bytes() == before,
-        "the failed truncation is in the journal"
-    );
+    assert!(journal.bytes() == before, "the failed truncation is in the journal");
 }

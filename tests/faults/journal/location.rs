@@ -44,22 +44,11 @@ fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
     let text = output.expect_success().text();
     let lines: Vec<_> = text.lines().collect();
     assert_eq!(lines[0], "fsync Input/output error", "{text}");
-    assert!(
-        lines[1].contains("these changes are lost if boltfs is killed"),
-        "{text}"
-    );
+    assert!(lines[1].contains("these changes are lost if boltfs is killed"), "{text}");
     assert_eq!(lines[2..4], ["fsync ok", "db.boltfs-journal"], "{text}");
     // The daemon reports the loss of the journal once, and its return once.
-    assert_eq!(
-        text.matches("no journal can be written").count(),
-        1,
-        "{text}"
-    );
-    assert_eq!(
-        text.matches("the journal can be written again").count(),
-        1,
-        "{text}"
-    );
+    assert_eq!(text.matches("no journal can be written").count(), 1, "{text}");
+    assert_eq!(text.matches("the journal can be written again").count(), 1, "{text}");
     // The new journal includes the earlier edits.
     let recovered = case.sh("boltfs --recover db mnt; cat mnt/b/first; boltfs umount mnt");
     assert_eq!(recovered.expect_success().text(), "one\n");
@@ -85,10 +74,7 @@ fn the_journal_of_another_name_is_found() {
         let name = other.rsplit(' ').next().unwrap();
         case.sh_ok(other);
         let output = case.boltfs(&[name, "mnt"]);
-        assert!(
-            output.stderr.contains("db.boltfs-journal holds "),
-            "{output}"
-        );
+        assert!(output.stderr.contains("db.boltfs-journal holds "), "{output}");
         // A renamed database cannot be distinguished from a copy, so there is only a warning.
         assert_eq!(output.is_success(), other.starts_with("mv"), "{output}");
         let _ = case.boltfs(&["umount", "mnt"]);
@@ -101,15 +87,8 @@ fn the_journal_of_another_name_is_found() {
              mv copy db"
         ));
         assert_eq!(case.value("b", "new").as_deref(), Some("edit\n"), "{other}");
-        assert_eq!(
-            case.value("b", "more").as_deref(),
-            Some("more\n"),
-            "{other}"
-        );
-        assert!(
-            !fs::exists(case.join("db.boltfs-journal")).unwrap(),
-            "{other}"
-        );
+        assert_eq!(case.value("b", "more").as_deref(), Some("more\n"), "{other}");
+        assert!(!fs::exists(case.join("db.boltfs-journal")).unwrap(), "{other}");
     }
 }
 
@@ -134,10 +113,7 @@ fn the_edits_of_a_killed_mount_can_be_put_into_a_copy() {
          echo more > mnt/b/more
          boltfs umount mnt",
     );
-    assert!(
-        fs::read(case.db()).unwrap() == before,
-        "the database was modified"
-    );
+    assert!(fs::read(case.db()).unwrap() == before, "the database was modified");
     let after = fs::read(case.join("db.boltfs-journal")).unwrap();
     assert!(after == journal, "the journal was modified");
     case.sh_ok(

@@ -92,10 +92,7 @@ fn a_recovery_after_a_change_explains_its_choices() {
          cp away db.boltfs-journal
          boltfs --recover db -- true");
     let find = |option| refused.stderr.find(option).expect(option);
-    assert!(
-        find("--recover-partial") < find("mount with --meta "),
-        "{refused}"
-    );
+    assert!(find("--recover-partial") < find("mount with --meta "), "{refused}");
 
     let output = case.sh_ok("boltfs --recover-partial db -- true; boltfs ls db config");
     assert_eq!(output.text(), "config/new\n");
@@ -135,10 +132,7 @@ fn a_long_list_of_skipped_edits_is_complete_in_a_file() {
 // Proves T105.
 #[test]
 fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
-    let released = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/released/0.1.0/killed-1.db"
-    );
+    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/0.1.0/killed-1.db");
     let case = Case::with(|db| {
         fs::copy(released, db).unwrap();
     });
@@ -220,9 +214,7 @@ fn commands_find_the_journal_of_another_name() {
         let case = Case::with(|db| {
             let keys = ["k", "l", "x"].map(|key| (key, value("old")));
             let tree = tree([("b", bucket(keys))]);
-            Oracle::shared()
-                .create(db, &tree, Options::default())
-                .unwrap();
+            Oracle::shared().create(db, &tree, Options::default()).unwrap();
         });
         case.sh_ok("boltfs rm db b/x; boltfs db mnt; printf precious > mnt/b/k");
         case.kill();

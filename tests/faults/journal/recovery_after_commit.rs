@@ -22,9 +22,7 @@ fn a_recreated_key_with_a_long_name_is_recovered() {
         bucket.nodes.insert([2; 400].into(), Node::Bucket(deep));
         let mut tree = Tree::default();
         tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
-        Oracle::shared()
-            .create(db, &tree, Options::default())
-            .unwrap();
+        Oracle::shared().create(db, &tree, Options::default()).unwrap();
     });
     let text = case.sh(r#"boltfs db mnt
          cd mnt/b
@@ -52,10 +50,7 @@ fn a_recreated_key_with_a_long_name_is_recovered() {
     let mut after_recovery: Vec<_> = text.lines().collect();
     before_kill.sort_unstable();
     after_recovery.sort_unstable();
-    assert!(
-        after_recovery == before_kill,
-        "{after_recovery:#?}\n{before_kill:#?}"
-    );
+    assert!(after_recovery == before_kill, "{after_recovery:#?}\n{before_kill:#?}");
     let content = case.content();
     let b = [b"b".to_vec()];
     assert_eq!(content.value(&b, long.as_bytes()), Some(&b"anew\n"[..]));
@@ -89,11 +84,7 @@ const EDITS: [EditPair; 8] = [
         value: "{\n  \"a\": 2\n}\n",
     },
     // The commit creates a key without a final newline.
-    EditPair {
-        first: "printf new > mnt/b/new",
-        then: "echo newer > mnt/b/new",
-        value: "newer",
-    },
+    EditPair { first: "printf new > mnt/b/new", then: "echo newer > mnt/b/new", value: "newer" },
     EditPair {
         first: "printf new > mnt/b/new",
         then: "mv mnt/b/new mnt/b/other; echo newer > mnt/b/other",
@@ -105,11 +96,7 @@ const EDITS: [EditPair; 8] = [
         then: "printf 'no newline' > mnt/b/text",
         value: "no newline",
     },
-    EditPair {
-        first: "rm mnt/b/text",
-        then: "echo anew > mnt/b/text",
-        value: "anew\n",
-    },
+    EditPair { first: "rm mnt/b/text", then: "echo anew > mnt/b/text", value: "anew\n" },
     EditPair {
         first: "mv mnt/b/json mnt/b/text",
         then: r#"printf '{"a": 3}' > mnt/b/text"#,
@@ -136,9 +123,7 @@ fn a_save_is_compared_with_the_last_commit() {
             }
             let mut tree = Tree::default();
             tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
-            Oracle::shared()
-                .create(db, &tree, Options::default())
-                .unwrap();
+            Oracle::shared().create(db, &tree, Options::default()).unwrap();
         });
         let key = then.rsplit('/').next().expect("a path ends in a key");
         let pending = case
@@ -155,11 +140,7 @@ fn a_save_is_compared_with_the_last_commit() {
         assert!(!pending.is_empty(), "{first}; {then}");
         let journal = fs::read(case.join("db.boltfs-journal")).unwrap();
         case.boltfs(&["umount", "mnt"]).expect_success();
-        assert_eq!(
-            case.value("b", key).as_deref(),
-            Some(value),
-            "{first}; {then}"
-        );
+        assert_eq!(case.value("b", key).as_deref(), Some(value), "{first}; {then}");
         let live = case.content();
         // Restore the files as a kill before the unmount would have left them.
         fs::rename(case.join("before"), case.db()).unwrap();
@@ -167,11 +148,7 @@ fn a_save_is_compared_with_the_last_commit() {
         let recovered = case.sh("boltfs --recover db mnt
              cat mnt/.boltfs/pending
              boltfs umount mnt");
-        assert_eq!(
-            recovered.expect_success().text(),
-            pending,
-            "{first}; {then}"
-        );
+        assert_eq!(recovered.expect_success().text(), pending, "{first}; {then}");
         live.assert_same(&case.content(), &format!("{first}; {then}"));
     }
 }
@@ -198,36 +175,16 @@ fn a_recovery_stores_copies_of_mounted_values_as_the_mount_does() {
         ("", remove, "cp $base/b/* b"),
         ("", overwrite, "cp $base/b/* b"),
         (values_json, remove, "cp $base/b/* b"),
-        (
-            values_json,
-            "rm -r b",
-            "mkdir new; cat $base/b/spaced >new/spaced; mv new b",
-        ),
-        (
-            values_json,
-            remove,
-            "cp $base/b/message b/other; cp $base/b/prefixed b/another",
-        ),
-        (
-            values_json,
-            remove,
-            "sed s/one/three/ $base/b/message >b/message",
-        ),
-        (
-            values_json,
-            remove,
-            "touch b/x; echo discard >.boltfs/control; cp $base/b/* b",
-        ),
+        (values_json, "rm -r b", "mkdir new; cat $base/b/spaced >new/spaced; mv new b"),
+        (values_json, remove, "cp $base/b/message b/other; cp $base/b/prefixed b/another"),
+        (values_json, remove, "sed s/one/three/ $base/b/message >b/message"),
+        (values_json, remove, "touch b/x; echo discard >.boltfs/control; cp $base/b/* b"),
         (
             values_json,
             "cp b/packed b/one; cp b/prefixed b/two",
             "mv b/one b/two; sed s/5/6/ b/two >../t; cat ../t >b/two",
         ),
-        (
-            values_json,
-            "cp .etcd/app/key ../saved; rm .etcd/app/key",
-            "cp ../saved .etcd/app/key",
-        ),
+        (values_json, "cp .etcd/app/key ../saved; rm .etcd/app/key", "cp ../saved .etcd/app/key"),
     ] {
         let output = case.sh(&format!(
             "cp original db
@@ -248,8 +205,7 @@ fn a_recovery_stores_copies_of_mounted_values_as_the_mount_does() {
         ));
         assert!(output.is_success(), "{first}; {then}: {output}");
         let recovered = Oracle::shared().dump(&case.join("killed")).unwrap();
-        case.content()
-            .assert_same(&recovered, &format!("{first}; {then}"));
+        case.content().assert_same(&recovered, &format!("{first}; {then}"));
     }
 }
 

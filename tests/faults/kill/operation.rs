@@ -20,9 +20,7 @@ pub enum Op {
 }
 
 fn path_keys(path: &Path) -> Vec<Vec<u8>> {
-    path.iter()
-        .map(|name| name.as_encoded_bytes().to_vec())
-        .collect()
+    path.iter().map(|name| name.as_encoded_bytes().to_vec()).collect()
 }
 
 /// Splits a path into its bucket and its key.
@@ -79,11 +77,9 @@ impl Op {
     /// Makes the system call in the mount at `root`.
     pub fn run(&self, root: &Path) -> io::Result<()> {
         match self {
-            Op::Create(path) => OpenOptions::new()
-                .write(true)
-                .create_new(true)
-                .open(root.join(path))
-                .map(drop),
+            Op::Create(path) => {
+                OpenOptions::new().write(true).create_new(true).open(root.join(path)).map(drop)
+            }
             Op::Mkdir(path) => fs::create_dir(root.join(path)),
             Op::Unlink(path) => fs::remove_file(root.join(path)),
             Op::Rmdir(path) => fs::remove_dir(root.join(path)),
@@ -94,10 +90,9 @@ impl Op {
                 assert_eq!(written, data.len());
                 Ok(())
             }
-            Op::Truncate(path, size) => OpenOptions::new()
-                .write(true)
-                .open(root.join(path))?
-                .set_len(*size),
+            Op::Truncate(path, size) => {
+                OpenOptions::new().write(true).open(root.join(path))?.set_len(*size)
+            }
         }
     }
 }

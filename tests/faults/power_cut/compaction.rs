@@ -13,10 +13,7 @@ use crate::common::{Oracle, TempDir};
 #[test]
 fn a_compaction_in_place_has_all_content_at_any_moment() {
     let directory = TempDir::new("power-cut-compacted");
-    let mut bbolt = Bbolt {
-        oracle: Oracle::shared(),
-        directory: directory.path(),
-    };
+    let mut bbolt = Bbolt { oracle: Oracle::shared(), directory: directory.path() };
     let mut counters = Counters::default();
     seeded(0xa9cd_bbaa_b7de, 150, |_, rng| {
         let case = Case::random(rng);
@@ -42,11 +39,7 @@ fn a_compaction_in_place_has_all_content_at_any_moment() {
         let at = rng.below(ops.len());
         let disk = MemDisk::new(before);
         let errno = Errno::IO.raw_os_error();
-        disk.fail(Fail {
-            at,
-            through: 0,
-            errno,
-        });
+        disk.fail(Fail { at, through: 0, errno });
         if let Err(e) = compact_in_place(&disk, &base, fill, &mut || ()) {
             let what = format!("call {at} of {} fails: {e}", ops.len());
             let bytes = disk.bytes();

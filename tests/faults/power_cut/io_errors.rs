@@ -30,10 +30,7 @@ fn allowed_after(error: &CommitError, errno: i32, is_meta: bool) -> Option<Allow
 fn failing_writes_and_syncs_leave_the_old_content() {
     let mut counters = Counters::default();
     let directory = TempDir::new("failing");
-    let mut bbolt = Bbolt {
-        oracle: Oracle::shared(),
-        directory: directory.path(),
-    };
+    let mut bbolt = Bbolt { oracle: Oracle::shared(), directory: directory.path() };
     seeded(0x640a_48e6_ce68, 60, |_, rng| {
         let case = Case::random(rng);
         let before = case.disk.bytes();
@@ -63,9 +60,7 @@ fn failing_writes_and_syncs_leave_the_old_content() {
             let fail = Fail { at, through, errno };
             disk.fail(fail);
             let what = format!("{fail:?} of {call:?}");
-            let error = try_commit(&disk)
-                .err()
-                .unwrap_or_else(|| panic!("{what}: no error"));
+            let error = try_commit(&disk).err().unwrap_or_else(|| panic!("{what}: no error"));
             counters.failures += 1;
             let is_meta = at >= calls.len() - META_CALLS;
             let allowed =
@@ -77,13 +72,8 @@ fn failing_writes_and_syncs_leave_the_old_content() {
             verify_content(&disk.bytes(), old, new, allowed)
                 .unwrap_or_else(|e| panic!("{what}: {e}"));
             let ops = disk.ops();
-            let cuts = PowerCuts {
-                before: &before,
-                ops: &ops,
-                old,
-                new,
-                page_size: case.page_size,
-            };
+            let cuts =
+                PowerCuts { before: &before, ops: &ops, old, new, page_size: case.page_size };
             cuts.verify(rng, &mut bbolt, &mut counters);
             if allowed == Allowed::Old {
                 disk.reset();

@@ -49,11 +49,7 @@ pub fn for_each_after(
         let mut hash = DefaultHasher::new();
         bytes.hash(&mut hash);
         if seen.insert(hash.finish()) {
-            each(State {
-                bytes,
-                how,
-                torn_within_sector,
-            });
+            each(State { bytes, how, torn_within_sector });
         }
     };
     let mut build = |kept: &dyn Fn(usize) -> bool, len: usize, garbage: bool| {
@@ -150,10 +146,7 @@ fn split_into_pieces(unsynced: &[Op]) -> Vec<Piece<'_>> {
         let mut rest = &bytes[..];
         while !rest.is_empty() {
             let (piece, tail) = rest.split_at((SECTOR - start % SECTOR).min(rest.len()));
-            pieces.push(Piece {
-                start,
-                bytes: piece,
-            });
+            pieces.push(Piece { start, bytes: piece });
             (start, rest) = (start + piece.len(), tail);
         }
     }

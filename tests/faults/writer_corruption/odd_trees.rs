@@ -40,30 +40,16 @@ fn odd_fixtures_are_normalized() {
                     bucket.nodes.insert(b"zzz".to_vec(), Item::Value(vec![]));
                 }
             }
-            let options = CommitOptions {
-                free: report.free.as_ref(),
-                ..CommitOptions::default()
-            };
+            let options = CommitOptions { free: report.free.as_ref(), ..CommitOptions::default() };
             commit(&disk, &base, None, staged.changes(&base, &before), &options).unwrap();
             let after = disk.snapshot();
             let (_, remaining) = findings(&after);
-            assert!(
-                remaining.is_empty(),
-                "{}: {found:?}, then {remaining:?}",
-                fixture.name()
-            );
-            staged
-                .tree()
-                .assert_same(&read(&after).tree, fixture.name());
+            assert!(remaining.is_empty(), "{}: {found:?}, then {remaining:?}", fixture.name());
+            staged.tree().assert_same(&read(&after).tree, fixture.name());
             fs::write(&file, disk.bytes()).unwrap();
             oracle.assert_sound(&file);
             let probe = oracle.probe(&file, Options::default()).unwrap();
-            assert_eq!(
-                (probe.write, probe.after),
-                (Ok(()), vec![]),
-                "{}",
-                fixture.name()
-            );
+            assert_eq!((probe.write, probe.after), (Ok(()), vec![]), "{}", fixture.name());
         }
     }
 }
@@ -82,11 +68,7 @@ fn build_odd_tree(
         let items = keys.iter().map(|key| plain(key, &[b'v'; 9]));
         return (first, build.leaf(&items.collect::<Vec<_>>()));
     }
-    let parts = if rng.one_in(6) {
-        1
-    } else {
-        rng.range(2, 6).min(keys.len())
-    };
+    let parts = if rng.one_in(6) { 1 } else { rng.range(2, 6).min(keys.len()) };
     let size = keys.len().div_ceil(parts);
     let mut children: Vec<(Vec<u8>, u64)> = Vec::new();
     for part in keys.chunks(size) {
@@ -106,10 +88,7 @@ fn build_odd_tree(
             children.push(([&part[part.len() - 1][..], b"/"].concat(), build.leaf(&[])));
         }
     }
-    let entries: Vec<_> = children
-        .iter()
-        .map(|(key, pgid)| (&key[..], *pgid))
-        .collect();
+    let entries: Vec<_> = children.iter().map(|(key, pgid)| (&key[..], *pgid)).collect();
     (first, build.branch(&entries))
 }
 
@@ -141,9 +120,7 @@ fn random_odd_trees_are_normalized() {
             let to = rng.below(keys.len() + 1);
             for (n, key) in keys.iter().enumerate() {
                 if changes_all || rng.one_in(40) {
-                    bucket
-                        .nodes
-                        .insert(key.clone(), Item::Value(vec![b'w'; rng.below(60)]));
+                    bucket.nodes.insert(key.clone(), Item::Value(vec![b'w'; rng.below(60)]));
                 }
                 if rng.one_in(60) || (!changes_all && (from..to).contains(&n)) {
                     bucket.nodes.remove(key);
@@ -169,10 +146,7 @@ fn random_odd_trees_are_normalized() {
                 .iter()
                 .filter(|text| !text.starts_with("Leak") && !text.starts_with("NoFreelist"))
                 .collect();
-            assert!(
-                defects.len() <= found.len(),
-                "{found:#?}, then {defects:#?}"
-            );
+            assert!(defects.len() <= found.len(), "{found:#?}, then {defects:#?}");
             assert!(!changes_all || defects.is_empty(), "{defects:#?}");
         }
     });
@@ -217,13 +191,7 @@ fn deep_branch_chains_are_collapsed_or_refused() {
             build.root = build.leaf(&[paged(b"b", root)]);
             let bytes = build.file();
             let base = open(&bytes).unwrap();
-            for key in [
-                &b"0"[..],
-                &key_of(0),
-                &key_of(depth / 2),
-                &key_of(50_000),
-                b"z",
-            ] {
+            for key in [&b"0"[..], &key_of(0), &key_of(depth / 2), &key_of(50_000), b"z"] {
                 for value in [Some(b"new".to_vec()), None] {
                     let disk = MemDisk::new(bytes.clone());
                     let edit = match &value {

@@ -54,12 +54,7 @@ pub fn mount_and_edit(file: Vec<u8>, input: &mut Input<'_>) -> Outcome {
     };
     let flags = input.byte();
     let report = run_check(&base);
-    let case = Case {
-        base,
-        before,
-        report,
-        file,
-    };
+    let case = Case { base, before, report, file };
     let raw = flags & 2 == 0;
     let commits = (flags >> 2) % 3 + 1;
     let mut mounted = Mounted::new(case.base.clone(), &case.before, raw);
@@ -90,11 +85,7 @@ pub fn mount_and_edit(file: Vec<u8>, input: &mut Input<'_>) -> Outcome {
 fn run_check(snapshot: &Snapshot) -> Report {
     check(
         snapshot,
-        CheckOptions {
-            threads: 1,
-            other_meta: false,
-            ..CheckOptions::default()
-        },
+        CheckOptions { threads: 1, other_meta: false, ..CheckOptions::default() },
         &mut |_| {},
     )
 }
@@ -120,9 +111,7 @@ impl Case {
             abandon_freelist: !self.report.freelist_ok,
             ..CommitOptions::default()
         };
-        mounted.vfs.commit(disk, |disk, base, changes| {
-            commit(disk, base, prior, changes, &options)
-        })
+        mounted.vfs.commit(disk, |disk, base, changes| commit(disk, base, prior, changes, &options))
     }
 
     /// Makes `disk` reject writes to all pages that are not known to be free.
@@ -164,15 +153,10 @@ impl Case {
     /// Returns true if a page's overflow count reaches past the end of the file. Once the file has
     /// grown, that page becomes readable and overlaps others.
     fn is_too_long(&self) -> bool {
-        self.before.errors.iter().any(|(_, e)| {
-            matches!(
-                e,
-                Error::Page {
-                    damage: Damage::OverflowPastEnd { .. },
-                    ..
-                }
-            )
-        })
+        self.before
+            .errors
+            .iter()
+            .any(|(_, e)| matches!(e, Error::Page { damage: Damage::OverflowPastEnd { .. }, .. }))
     }
 
     /// Returns true if the commit has raised the high-water mark above a dangling link, which can
@@ -193,21 +177,11 @@ impl Case {
         let found =
             read_at_most(after, 4 * MAX_ENTRIES).expect("edits add a bounded number of entries");
         let disordered = self.is_disordered();
-        self.assert_contains(
-            mounted,
-            &mounted.tree,
-            &found.tree,
-            &mut Vec::new(),
-            disordered,
-        );
+        self.assert_contains(mounted, &mounted.tree, &found.tree, &mut Vec::new(), disordered);
         if !disordered {
             let lost = found.lost.first();
             let errors = &found.errors;
-            assert!(
-                lost.is_none() && found.doubled.is_empty(),
-                "{lost:?} {:?}",
-                found.doubled
-            );
+            assert!(lost.is_none() && found.doubled.is_empty(), "{lost:?} {:?}", found.doubled);
             assert!(
                 errors.len() <= self.before.errors.len(),
                 "{errors:?}, before {:?}",
@@ -234,10 +208,7 @@ impl Case {
         // A finding may be old if its bucket or an ancestor was unreadable, or may have been moved.
         let is_in_damaged_bucket = |finding: &Finding| {
             let path = finding.path();
-            self.before
-                .errors
-                .iter()
-                .any(|(unreadable, _)| path.starts_with(unreadable))
+            self.before.errors.iter().any(|(unreadable, _)| path.starts_with(unreadable))
                 || path.iter().any(|name| mounted.touched.contains(name))
         };
         // The check reports only the first defect of a page, so another one may now appear.
@@ -249,16 +220,9 @@ impl Case {
                 || (finding.kind == Kind::Unreadable && had_errors)
                 || self.was_listed(finding)
         };
-        let new = errors(&report_after)
-            .into_iter()
-            .find(|finding| !is_known(finding));
+        let new = errors(&report_after).into_iter().find(|finding| !is_known(finding));
         let describe = |report: &Report| {
-            report
-                .findings
-                .iter()
-                .map(ToString::to_string)
-                .collect::<Vec<_>>()
-                .join("\n  ")
+            report.findings.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n  ")
         };
         assert!(
             new.is_none(),
@@ -299,11 +263,7 @@ impl Case {
             path.push(name.clone());
             match (node, found.nodes.get(name)) {
                 (Node::Bucket(expected), Some(Node::Bucket(found))) => {
-                    assert!(
-                        expected.seq == found.seq || disordered,
-                        "sequence of {}",
-                        show(path)
-                    );
+                    assert!(expected.seq == found.seq || disordered, "sequence of {}", show(path));
                     self.assert_contains(mounted, expected, found, path, disordered);
                 }
                 (Node::Value(_), Some(Node::Value(_))) if may_be_converted => {}
@@ -316,10 +276,7 @@ impl Case {
             path.pop();
         }
         if !disordered {
-            let extra = found
-                .nodes
-                .keys()
-                .find(|name| !expected.nodes.contains_key(*name));
+            let extra = found.nodes.keys().find(|name| !expected.nodes.contains_key(*name));
             assert!(extra.is_none(), "{extra:?} has appeared in {}", show(path));
         }
     }

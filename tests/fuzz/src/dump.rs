@@ -26,10 +26,7 @@ pub fn as_line(line: &[u8]) {
             // Valid JSON for which serde_json has no tree.
             let limits = ["out of range", "recursion limit", "surrogate", "hex escape"];
             let why = e.to_string();
-            assert!(
-                limits.iter().any(|limit| why.contains(limit)),
-                "{why}: {text}"
-            );
+            assert!(limits.iter().any(|limit| why.contains(limit)), "{why}: {text}");
         }
         assert!(entry.path.iter().all(|key| !key.is_empty()));
         round_trip(&entry);

@@ -63,19 +63,14 @@ impl Mounted {
             0 | 1 => self.save(input, &path, dir),
             2 => self.patch(input, &path, dir),
             3 => self.resize(input, &path, dir),
-            4 => self
-                .pick_key(input, &path)
-                .map_or(Ok(()), |key| self.unlink(&path, dir, &key)),
+            4 => self.pick_key(input, &path).map_or(Ok(()), |key| self.unlink(&path, dir, &key)),
             5 => self.mkdir(input, &path, dir),
             6 => self.remove_all(&path),
             7 | 8 => self.rename(input, &path, dir),
             9 => self.set_sequence(input, &path, dir),
             10 => self.insert_range(input, &path, dir),
             11 => self.delete_range(input, &path, dir),
-            _ => self
-                .vfs
-                .pending(Selection::All, &mut |_| {})
-                .map_err(Error::from),
+            _ => self.vfs.pending(Selection::All, &mut |_| {}).map_err(Error::from),
         };
     }
 
@@ -116,9 +111,7 @@ impl Mounted {
                 let key = input.take(usize::from(n & 15) + 1);
                 (!key.is_empty()).then(|| key.to_vec())
             }
-            _ => keys
-                .get(usize::from(n) % keys.len().max(1))
-                .map(|key| key.to_vec()),
+            _ => keys.get(usize::from(n) % keys.len().max(1)).map(|key| key.to_vec()),
         }
     }
 
@@ -131,10 +124,7 @@ impl Mounted {
 
     fn set(&mut self, path: &Path, key: &[u8], node: Option<Node>) {
         self.touched.insert(key.to_vec());
-        let bucket = self
-            .tree
-            .bucket_mut(path)
-            .expect("the model has the bucket");
+        let bucket = self.tree.bucket_mut(path).expect("the model has the bucket");
         match node {
             Some(node) => bucket.nodes.insert(key.to_vec(), node),
             None => bucket.nodes.remove(key),
@@ -175,20 +165,10 @@ impl Mounted {
     fn put(&mut self, path: &Path, dir: Ino, key: &[u8], content: &[u8]) -> Result<()> {
         let ino = match self.lookup(path, dir, key)? {
             Some((ino, _)) => {
-                self.vfs.setattr(
-                    ino,
-                    SetAttr {
-                        size: Some(0),
-                        ..SetAttr::default()
-                    },
-                )?;
+                self.vfs.setattr(ino, SetAttr { size: Some(0), ..SetAttr::default() })?;
                 ino
             }
-            None => {
-                self.vfs
-                    .create(dir, &file_name(path, key), 0o600, 0, 0)?
-                    .ino
-            }
+            None => self.vfs.create(dir, &file_name(path, key), 0o600, 0, 0)?.ino,
         };
         self.set(path, key, Some(Node::Value(Vec::new())));
         self.vfs.write(ino, 0, content)?;
@@ -249,13 +229,7 @@ impl Mounted {
         let Some((ino, _)) = self.lookup(path, dir, &key)? else {
             return Ok(());
         };
-        self.vfs.setattr(
-            ino,
-            SetAttr {
-                size: Some(size as u64),
-                ..SetAttr::default()
-            },
-        )?;
+        self.vfs.setattr(ino, SetAttr { size: Some(size as u64), ..SetAttr::default() })?;
         let Some(Node::Value(old)) = self.get(path, &key) else {
             return Ok(());
         };
@@ -289,12 +263,8 @@ impl Mounted {
         };
         let parent = parent.to_vec();
         let dir = self.resolve(path)?;
-        let keys: Vec<_> = self
-            .tree
-            .bucket(path)
-            .into_iter()
-            .flat_map(|b| b.nodes.keys().cloned())
-            .collect();
+        let keys: Vec<_> =
+            self.tree.bucket(path).into_iter().flat_map(|b| b.nodes.keys().cloned()).collect();
         let mut refused = HashSet::new();
         for key in keys {
             let removed = match self.get(path, &key) {
@@ -309,8 +279,7 @@ impl Mounted {
                 refused.insert(key);
             }
         }
-        self.vfs
-            .rmdir(self.resolve(&parent)?, &file_name(&parent, last))?;
+        self.vfs.rmdir(self.resolve(&parent)?, &file_name(&parent, last))?;
         let bucket = self.tree.bucket(path);
         let mut left = bucket.into_iter().flat_map(|bucket| bucket.nodes.keys());
         assert!(
@@ -367,8 +336,7 @@ impl Mounted {
     fn set_sequence(&mut self, input: &mut Input<'_>, path: &Path, dir: Ino) -> Result<()> {
         let sequence = u64::from(input.u32());
         let text = sequence.to_string();
-        self.vfs
-            .setxattr(dir, b"user.bbolt.sequence", text.as_bytes(), SetXattr::Any)?;
+        self.vfs.setxattr(dir, b"user.bbolt.sequence", text.as_bytes(), SetXattr::Any)?;
         self.tree.bucket_mut(path).unwrap().seq = sequence;
         Ok(())
     }

@@ -39,10 +39,7 @@ fn verify_record(bytes: &[u8]) {
 /// Asserts that a stored object can be restored from its YAML and JSON forms.
 fn verify_stored(value: &[u8]) {
     let Some(before) = object::read(value) else {
-        assert_eq!(
-            ShownValue::of(value, ObjectForm::Yaml),
-            ShownValue::AsStored
-        );
+        assert_eq!(ShownValue::of(value, ObjectForm::Yaml), ShownValue::AsStored);
         return;
     };
     for form in [ObjectForm::Yaml, ObjectForm::Json] {
@@ -56,10 +53,7 @@ fn verify_stored(value: &[u8]) {
         // not encoded.
         let node = read(std::str::from_utf8(&text).unwrap()).expect("the shown text parses");
         if let Ok(bytes) = object::encode(Schema::get(), &node, Some(value)) {
-            assert_eq!(
-                object::read(&bytes).map(canonical),
-                Some(canonical(before.clone()))
-            );
+            assert_eq!(object::read(&bytes).map(canonical), Some(canonical(before.clone())));
         }
     }
 }
@@ -81,10 +75,7 @@ fn verify_written(text: &[u8]) {
 
 fn verify_path(bytes: &[u8]) {
     if let Ok(key) = names::key(bytes) {
-        let paths = [
-            names::path(&key, KeyKind::Leaf),
-            names::path(&key, KeyKind::Prefix),
-        ];
+        let paths = [names::path(&key, KeyKind::Leaf), names::path(&key, KeyKind::Prefix)];
         assert!(paths.iter().any(|path| path == bytes));
     }
     for kind in [KeyKind::Leaf, KeyKind::Prefix] {

@@ -125,11 +125,7 @@ fn checksum(bytes: &[u8]) -> u32 {
     for &byte in bytes {
         crc ^= u32::from(byte);
         for _ in 0..8 {
-            crc = if crc & 1 == 1 {
-                (crc >> 1) ^ POLYNOMIAL
-            } else {
-                crc >> 1
-            };
+            crc = if crc & 1 == 1 { (crc >> 1) ^ POLYNOMIAL } else { crc >> 1 };
         }
     }
     !crc
@@ -152,9 +148,7 @@ fn damage_and_replay(input: &mut Input<'_>) {
     let mut ends = Vec::new();
     while !input.is_empty() && ops.len() < 64 {
         let op = decode_operation(input);
-        journal
-            .append(std::slice::from_ref(&op))
-            .expect("the in-memory disk does not fail");
+        journal.append(std::slice::from_ref(&op)).expect("the in-memory disk does not fail");
         ops.push(op);
         ends.push(journal.end());
     }
@@ -204,11 +198,7 @@ fn verify_rest(bytes: &[u8], damage: Damage, at: usize, ops: &[Op<'_>], ends: &[
     if damage == Damage::Flipped && number + 1 < ops.len() {
         assert!(damaged, "operation {number} of {} is altered", ops.len());
         assert_eq!(found.last(), ops.last());
-        let start = if number == 0 {
-            HEADER_LEN as u64
-        } else {
-            ends[number - 1]
-        };
+        let start = if number == 0 { HEADER_LEN as u64 } else { ends[number - 1] };
         // If the length field is intact, the search finds exactly the later records.
         if at as u64 >= start + 4 {
             assert_eq!(found, ops[number + 1..]);
@@ -227,48 +217,25 @@ fn decode_operation(input: &mut Input<'_>) -> Op<'static> {
             [] => b"key-001".to_vec(),
             key => key.to_vec(),
         };
-        DirKey {
-            dir,
-            key: Cow::Owned(key),
-        }
+        DirKey { dir, key: Cow::Owned(key) }
     };
     let at = place(input);
     match code % 11 {
-        0 => Op::Directory {
-            at,
-            number: input.byte().into(),
-        },
+        0 => Op::Directory { at, number: input.byte().into() },
         1 => Op::Create { at },
         2 => Op::Mkdir { at },
         3 => Op::Unlink { at },
         4 => Op::Rmdir { at },
-        5 => Op::Rename {
-            from: at,
-            to: place(input),
-            exchange: code & 0x80 != 0,
-        },
+        5 => Op::Rename { from: at, to: place(input), exchange: code & 0x80 != 0 },
         6 | 7 => {
             let offset = input.u16() as u64;
             let len = usize::from(input.byte());
             let times = if code == 0xff { 300 } else { 1 };
-            Op::Write {
-                at,
-                offset,
-                data: Cow::Owned(input.take(len).repeat(times)),
-            }
+            Op::Write { at, offset, data: Cow::Owned(input.take(len).repeat(times)) }
         }
-        8 => Op::Resize {
-            at,
-            size: input.u16() as u64,
-        },
-        9 => Op::Sequence {
-            at,
-            sequence: u64::from(input.u32()) << (code % 32),
-        },
-        _ => Op::Commit {
-            txid: input.byte().into(),
-            checksum: input.u32().into(),
-        },
+        8 => Op::Resize { at, size: input.u16() as u64 },
+        9 => Op::Sequence { at, sequence: u64::from(input.u32()) << (code % 32) },
+        _ => Op::Commit { txid: input.byte().into(), checksum: input.u32().into() },
     }
 }
 

@@ -50,11 +50,7 @@ pub fn run(input: &[u8]) {
     if str::from_utf8(value).is_ok()
         && let Some(number) = rounded(value, &content)
     {
-        assert!(
-            value
-                .windows(number.len())
-                .any(|at| at == number.as_bytes())
-        );
+        assert!(value.windows(number.len()).any(|at| at == number.as_bytes()));
     }
     if mode & READ_IN_PIECES != 0 {
         verify_partial_reads(value, n);
@@ -69,15 +65,7 @@ fn enlarged(value: &[u8], mode: u8, n: usize) -> Cow<'_, [u8]> {
             // Large enough to enter the text cache, but without megabytes of indentation.
             let most = if value.len() < 30 { 100_000 } else { 10_000 };
             let times = n.min(most / (value.len() + 2));
-            Cow::Owned(
-                [
-                    b"[",
-                    &[value, comma].concat().repeat(times)[..],
-                    value,
-                    b"]",
-                ]
-                .concat(),
-            )
+            Cow::Owned([b"[", &[value, comma].concat().repeat(times)[..], value, b"]"].concat())
         }
         2 => Cow::Owned([&b"[".repeat(n % 600), value, &b"]".repeat(n % 600)].concat()),
         3 => Cow::Owned([&br#"{"a":"#.repeat(n % 600), value, &b"}".repeat(n % 600)].concat()),
@@ -112,10 +100,7 @@ fn verify_render(value: &[u8]) {
     }
 }
 
-const COMPACT: JsonStyle = JsonStyle {
-    separators: Separators::Compact,
-    newline: false,
-};
+const COMPACT: JsonStyle = JsonStyle { separators: Separators::Compact, newline: false };
 
 /// Verifies the value that is stored if `content` is saved over `previous`.
 fn verify_save(content: &[u8], previous: Option<&[u8]>) {
@@ -155,10 +140,7 @@ fn verify_partial_reads(value: &[u8], piece: usize) {
     let leaf = build.leaf(&[plain(b"v", value)]);
     build.root = build.leaf(&[paged(b"b", leaf)]);
     let snapshot = Snapshot::open(Map::from(build.file()), OpenOptions::default());
-    let vfs = Vfs::new(
-        snapshot.unwrap(),
-        VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH),
-    );
+    let vfs = Vfs::new(snapshot.unwrap(), VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH));
     let bucket = vfs.lookup(Ino::ROOT, b"b").unwrap().ino;
     let file = vfs.lookup(bucket, b"v").unwrap();
     let whole = shown(value);
@@ -166,9 +148,7 @@ fn verify_partial_reads(value: &[u8], piece: usize) {
     let piece = (piece % 5000).max(whole.len() / 16 + 1);
     let mut offset = 0;
     loop {
-        let read = vfs
-            .read(file.ino, offset as u64, piece, <[u8]>::to_vec)
-            .unwrap();
+        let read = vfs.read(file.ino, offset as u64, piece, <[u8]>::to_vec).unwrap();
         let end = (offset + piece).min(whole.len());
         assert_eq!(read, whole[offset..end]);
         offset = end;

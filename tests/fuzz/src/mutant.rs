@@ -148,10 +148,7 @@ pub fn apply_mutation(file: &mut Vec<u8>, input: &mut Input<'_>) {
             let to = (start + at + shift).min(end);
             file.copy_within(start + at..end - (to - start - at), to);
         }
-        _ => file.resize(
-            file.len() + (value % 4) * page_len + value / 0x1000,
-            value as u8,
-        ),
+        _ => file.resize(file.len() + (value % 4) * page_len + value / 0x1000, value as u8),
     }
 }
 

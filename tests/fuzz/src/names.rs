@@ -49,10 +49,7 @@ fn verify_as_key(key: &[u8], parent: Parent) {
     match decode(&name, parent) {
         Ok(Decoded::Key(found)) => assert_eq!(found, key),
         Ok(Decoded::Hashed { prefix, hash }) => {
-            assert!(
-                key.len() > prefix.len() && key.starts_with(&prefix),
-                "{key:?}"
-            );
+            assert!(key.len() > prefix.len() && key.starts_with(&prefix), "{key:?}");
             assert_eq!(hash, fnv1a(key));
         }
         Err(e) => assert!(key.is_empty(), "{key:?}: {e}"),
@@ -86,8 +83,5 @@ fn assert_file_name(name: &[u8]) {
     assert!(name != b"." && name != b"..");
     assert!(!name.contains(&b'/') && !name.contains(&0), "{name:?}");
     let text = std::str::from_utf8(name);
-    assert!(
-        text.is_ok_and(|text| !text.chars().any(char::is_control)),
-        "{name:?}"
-    );
+    assert!(text.is_ok_and(|text| !text.chars().any(char::is_control)), "{name:?}");
 }

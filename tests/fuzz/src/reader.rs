@@ -25,16 +25,8 @@ pub fn run(input: &[u8]) {
 pub fn read_database(file: Vec<u8>) {
     let map = Map::from(file);
     let mut seen = None;
-    for (meta, allow_truncated) in [
-        (None, false),
-        (None, true),
-        (Some(0), true),
-        (Some(1), true),
-    ] {
-        let options = OpenOptions {
-            meta,
-            allow_truncated,
-        };
+    for (meta, allow_truncated) in [(None, false), (None, true), (Some(0), true), (Some(1), true)] {
+        let options = OpenOptions { meta, allow_truncated };
         match Snapshot::open(map.clone(), options) {
             Ok(snapshot) if seen != Some(snapshot.slot()) => {
                 seen = Some(snapshot.slot());
@@ -48,23 +40,13 @@ pub fn read_database(file: Vec<u8>) {
     if let Ok(start) = Start::find(&map, salvage::Options::default()) {
         Salvage::plan(&map, &start, None, &|| ());
     }
-    let _ = Snapshot::open(
-        map,
-        OpenOptions {
-            meta: Some(7),
-            allow_truncated: true,
-        },
-    );
+    let _ = Snapshot::open(map, OpenOptions { meta: Some(7), allow_truncated: true });
 }
 
 fn read_state(snapshot: &Snapshot) {
     let report = check(
         snapshot,
-        CheckOptions {
-            threads: 1,
-            other_meta: true,
-            ..CheckOptions::default()
-        },
+        CheckOptions { threads: 1, other_meta: true, ..CheckOptions::default() },
         &mut |_| {},
     );
     let hwm = snapshot.meta().hwm;
@@ -74,21 +56,14 @@ fn read_state(snapshot: &Snapshot) {
         assert!(free.iter().all(|pgid| (2..hwm).contains(&pgid)));
     }
     assert!(report.dangling.iter().all(|pgid| pgid >= hwm));
-    report
-        .findings
-        .iter()
-        .for_each(|finding| assert_printable(&finding.to_string()));
+    report.findings.iter().for_each(|finding| assert_printable(&finding.to_string()));
     let errors = report.findings.count(Severity::Error);
     let _ = snapshot.freelist().map(|ids| ids.map(|ids| ids.count()));
 
     if let Some(reading) = read_at_most(snapshot, MAX_ENTRIES) {
         for (path, error) in &reading.errors {
             assert_printable(&error.to_string());
-            assert!(
-                errors > 0,
-                "{}: reading fails ({error}), the check does not",
-                show(path)
-            );
+            assert!(errors > 0, "{}: reading fails ({error}), the check does not", show(path));
         }
         let hidden = reading.lost.iter().chain(&reading.doubled).next();
         assert!(
@@ -98,11 +73,7 @@ fn read_state(snapshot: &Snapshot) {
     }
     let mut options = VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH);
     std::sync::Arc::make_mut(&mut options.view).program = Etcd::of(&snapshot);
-    Walk {
-        vfs: Vfs::new(snapshot.clone(), options),
-        left: MAX_ENTRIES,
-    }
-    .visit_all();
+    Walk { vfs: Vfs::new(snapshot.clone(), options), left: MAX_ENTRIES }.visit_all();
 }
 
 /// Asserts that a message has no control characters, since it is printed to a terminal.
@@ -124,11 +95,7 @@ impl Walk {
             let batch_size = [1000, 7, 1][depth % 3];
             for (name, ino) in self.list(dir, batch_size) {
                 self.visit_node(dir, &name, ino);
-                if self
-                    .vfs
-                    .getattr(ino)
-                    .is_ok_and(|attr| attr.kind == NodeKind::Directory)
-                {
+                if self.vfs.getattr(ino).is_ok_and(|attr| attr.kind == NodeKind::Directory) {
                     dirs.push((ino, depth + 1));
                 }
             }
@@ -163,10 +130,7 @@ impl Walk {
         }
         let mut inos: Vec<_> = entries.iter().map(|(_, ino)| ino).collect();
         inos.sort_unstable();
-        assert!(
-            inos.windows(2).all(|pair| pair[0] != pair[1]),
-            "an element is listed twice"
-        );
+        assert!(inos.windows(2).all(|pair| pair[0] != pair[1]), "an element is listed twice");
         entries
     }
 
@@ -180,10 +144,7 @@ impl Walk {
             Err(e) => panic!("{}: {e}", name.escape_ascii()),
         }
         let _ = (vfs.lookup(ino, b"name"), vfs.listxattr(ino));
-        let _ = (
-            vfs.getxattr(ino, b"user.bbolt.key"),
-            vfs.getxattr(ino, b"user.bbolt.sequence"),
-        );
+        let _ = (vfs.getxattr(ino, b"user.bbolt.key"), vfs.getxattr(ino, b"user.bbolt.sequence"));
         let Ok(attr) = vfs.getattr(ino) else { return };
         let read = |offset, size| vfs.read(ino, offset, size, |bytes| bytes.len());
         match attr.kind {

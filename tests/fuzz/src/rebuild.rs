@@ -32,9 +32,7 @@ pub fn run(input: &[u8]) {
     }
     let rebuilder = Rebuilder::new(&map, &wal, &|| {});
     rebuilder.undamaged_tree(&wal);
-    let Rebuilt {
-        content, report, ..
-    } = rebuilder.join(&wal, JoinOptions::up_to(u64::MAX));
+    let Rebuilt { content, report, .. } = rebuilder.join(&wal, JoinOptions::up_to(u64::MAX));
     let disk = MemDisk::new(empty_database(4096));
     wal::write(&disk, &disk.snapshot(), content.edits());
     let index = Index::latest(&disk.snapshot()).expect("bucket `key` exists");
@@ -60,11 +58,7 @@ fn segment(input: &mut Input<'_>) -> Vec<u8> {
         }
         let choice = usize::from(input.byte());
         // Half of the requests write the next record of the sample, after skipping up to three.
-        let record = if choice < 128 {
-            records.nth(choice / 32)
-        } else {
-            None
-        };
+        let record = if choice < 128 { records.nth(choice / 32) } else { None };
         let request = record.map_or_else(|| wal::request(input), request_of);
         writer.record(RecordType::Entry, &encode_entry(index, &request));
     }

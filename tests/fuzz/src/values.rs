@@ -27,10 +27,7 @@ pub fn run(input: &[u8]) {
             catalog.lookup(at(b"copy"), node, |()| Some(value.to_vec()))
         })
     };
-    assert_eq!(
-        saved(&text, Some(value)),
-        SaveOutcome::Encoded(value.to_vec())
-    );
+    assert_eq!(saved(&text, Some(value)), SaveOutcome::Encoded(value.to_vec()));
     assert_eq!(saved(&text, None), SaveOutcome::Encoded(value.to_vec()));
 
     let (start, rest) = text.split_at(offset % text.len());

@@ -74,10 +74,7 @@ fn verify_replay(wal: &Wal<'_>) {
 }
 
 pub fn write<'a>(disk: &'a MemDisk, base: &'a Snapshot, edits: boltfs::bolt::Edits<'a>) {
-    let changes = Changes {
-        edits,
-        moved: Default::default(),
-    };
+    let changes = Changes { edits, moved: Default::default() };
     commit(disk, base, None, changes, &CommitOptions::default())
         .expect("the in-memory disk does not fail");
 }

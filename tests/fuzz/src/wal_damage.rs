@@ -109,10 +109,7 @@ fn foreign_wal(first: u64, term: u64) -> Vec<u8> {
 
 impl History {
     fn new() -> History {
-        let mut history = History {
-            last: START,
-            ..History::default()
-        };
+        let mut history = History { last: START, ..History::default() };
         history.state.term = 2;
         history.state.commit = START;
         history.start_segment();
@@ -120,20 +117,12 @@ impl History {
     }
 
     fn push(&mut self, kind: RecordType, data: Vec<u8>) {
-        self.records.push(Record {
-            kind,
-            data,
-            segment: self.segment,
-            bytes: 0..0,
-        });
+        self.records.push(Record { kind, data, segment: self.segment, bytes: 0..0 });
     }
 
     fn start_segment(&mut self) {
         self.push(RecordType::Checksum, Vec::new());
-        self.push(
-            RecordType::Metadata,
-            encode_numbers(&[MEMBER_ID, CLUSTER_ID]),
-        );
+        self.push(RecordType::Metadata, encode_numbers(&[MEMBER_ID, CLUSTER_ID]));
         self.save_state();
     }
 
@@ -149,12 +138,7 @@ impl History {
         let term = self.state.term;
         let record = self.records.len();
         self.push(RecordType::Entry, encode_entry(index, term, &value));
-        self.entries.push(Entry {
-            index,
-            term,
-            value,
-            record,
-        });
+        self.entries.push(Entry { index, term, value, record });
     }
 
     fn step(&mut self, input: &mut Input<'_>) {
@@ -203,9 +187,8 @@ impl History {
                 own[..own.len().min(usize::from(number) * 8)].to_vec()
             }
         };
-        let mut shifts: Vec<Vec<u8>> = (0..8)
-            .map(|shift| [&[b'x'; 8][..shift], &piece].concat())
-            .collect();
+        let mut shifts: Vec<Vec<u8>> =
+            (0..8).map(|shift| [&[b'x'; 8][..shift], &piece].concat()).collect();
         // The length field, the type, a CRC that usually takes 5 bytes, and the length of the data.
         let is_aligned = |value: &Vec<u8>| {
             let data = encode_entry(self.last + 1, term, value);
@@ -213,11 +196,7 @@ impl History {
             put_bytes(&mut field, proto::record::DATA, &data);
             (8 + field.len() - piece.len()) % 8 == 0
         };
-        let aligned = if kind < 8 {
-            shifts.iter().position(is_aligned)
-        } else {
-            None
-        };
+        let aligned = if kind < 8 { shifts.iter().position(is_aligned) } else { None };
         self.containers.push(self.records.len());
         self.append(shifts.swap_remove(aligned.unwrap_or(usize::from(number % 8))));
     }
@@ -313,15 +292,8 @@ impl History {
             previous = found.index;
         }
         let state = wal.hard_state;
-        assert!(
-            state == HardState::default() || self.states.contains(&state),
-            "{state:?}"
-        );
-        assert!(
-            wal.snapshot == 0 || self.snapshots.contains(&wal.snapshot),
-            "{}",
-            wal.snapshot
-        );
+        assert!(state == HardState::default() || self.states.contains(&state), "{state:?}");
+        assert!(wal.snapshot == 0 || self.snapshots.contains(&wal.snapshot), "{}", wal.snapshot);
         assert!(matches!(
             (wal.metadata.member, wal.metadata.cluster),
             (0, 0) | (MEMBER_ID, CLUSTER_ID)
@@ -341,9 +313,7 @@ impl History {
     fn verify_intact_entries_are_found(&self, wal: &Wal<'_>, intact: &[bool]) {
         for entry in self.final_entries().into_values() {
             // The reader drops entries that a new leader may have replaced inside the damage.
-            let next_damage = intact[entry.record..]
-                .iter()
-                .position(|is_intact| !is_intact);
+            let next_damage = intact[entry.record..].iter().position(|is_intact| !is_intact);
             let may_be_replaced = next_damage.is_some() && entry.term != self.state.term;
             if intact[entry.record - 1] && intact[entry.record] && !may_be_replaced {
                 let found = wal.entry(entry.index).map(|found| found.term);
@@ -355,21 +325,14 @@ impl History {
     fn verify_losses_are_reported(&self, wal: &Wal<'_>) {
         let last = wal.last_entry().map_or(0, |entry| entry.index);
         let last_read = wal.last_entry().and_then(|found| {
-            self.entries
-                .iter()
-                .find(|entry| (entry.index, entry.term) == (last, found.term))
+            self.entries.iter().find(|entry| (entry.index, entry.term) == (last, found.term))
         });
         let last_read = last_read.map_or(0, |entry| entry.record);
         for entry in self.final_entries().into_values() {
             let found = wal.entry(entry.index).map(|found| found.term);
             if entry.record <= last_read && found != Some(entry.term) {
                 assert_eq!(found, None, "a replaced entry {} is back", entry.index);
-                assert_ne!(
-                    wal.damage,
-                    [],
-                    "entry {} is lost without a report",
-                    entry.index
-                );
+                assert_ne!(wal.damage, [], "entry {} is lost without a report", entry.index);
             }
         }
     }

@@ -45,9 +45,7 @@ fn hostile_content() -> Tree {
         bucket.nodes.insert(key.to_vec(), Node::Value(value));
     }
     let json = "{\"a\":\"\\u001b[2J\",\"n\":9223940723929199765,\"\u{7f}\u{9b}2J\":1}";
-    bucket
-        .nodes
-        .insert(b"json".to_vec(), Node::Value(json.into()));
+    bucket.nodes.insert(b"json".to_vec(), Node::Value(json.into()));
     // Add enough keys that the bucket is not inline.
     for n in 0..200 {
         let key = format!("\x1b[2J{n:03}").into_bytes();
@@ -55,17 +53,14 @@ fn hostile_content() -> Tree {
     }
     let mut tree = Tree::default();
     for key in KEYS {
-        tree.nodes
-            .insert(key.to_vec(), Node::Bucket(bucket.clone()));
+        tree.nodes.insert(key.to_vec(), Node::Bucket(bucket.clone()));
     }
     tree
 }
 
 fn case() -> Case {
     Case::with(|db| {
-        Oracle::shared()
-            .create(db, &hostile_content(), Options::default())
-            .unwrap();
+        Oracle::shared().create(db, &hostile_content(), Options::default()).unwrap();
     })
 }
 
@@ -80,10 +75,7 @@ fn keys_by_level(dir: &Path, depth: usize) -> Vec<BTreeSet<String>> {
     for entry in fs::read_dir(dir).unwrap() {
         let entry = entry.unwrap();
         let name = entry.file_name().into_string().expect("a name is text");
-        assert!(
-            !name.contains(['/', '\0']) && !name.contains(is_terminal_control),
-            "{name:?}"
-        );
+        assert!(!name.contains(['/', '\0']) && !name.contains(is_terminal_control), "{name:?}");
         assert!(name != "." && name != "..", "{name:?}");
         let path = entry.path();
         let mut key = [0; 1000];
@@ -95,10 +87,7 @@ fn keys_by_level(dir: &Path, depth: usize) -> Vec<BTreeSet<String>> {
         if found_by_name.is_dir() {
             let below = keys_by_level(&path, depth - 1);
             for (all, new) in found[1..].iter_mut().zip(below) {
-                assert!(
-                    all.is_empty() || *all == new,
-                    "{name:?} differs from its siblings"
-                );
+                assert!(all.is_empty() || *all == new, "{name:?} differs from its siblings");
                 *all = new;
             }
         }
@@ -198,9 +187,7 @@ fn pending_changes_do_not_control_the_terminal() {
     let daemon = case.daemon().to_string();
     crate::common::case::signal("KILL", &daemon);
     case.await_unlocked();
-    let asked = case
-        .sh("boltfs umount mnt || true; boltfs db mnt")
-        .expect_failure();
+    let asked = case.sh("boltfs umount mnt || true; boltfs db mnt").expect_failure();
     assert_harmless(&asked, "rename %1B]0;title%07 to moved");
     let mut report = case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert_harmless(&report, "1 key added");

@@ -45,10 +45,7 @@ fn expected_output(mode: u32, owner: &str, creator: &str) -> String {
 fn new_files_get_the_owner_and_mode_as_root() {
     needs_root!();
     let case = case();
-    let snapshot = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/fixtures/etcd-snapshot.db"
-    );
+    let snapshot = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-snapshot.db");
     for from in ["orig", snapshot] {
         for umask in ["000", "022", "077"] {
             for mode in [0o600, 0o640, 0o644, 0o604, 0o440] {
@@ -147,8 +144,5 @@ fn new_files_are_beside_the_database_not_its_link_as_root() {
         "#,
     );
     let text = output.expect_success().text();
-    assert_eq!(
-        text,
-        "open:\nlink\n\nown:\ndb\ndb.boltfs-journal\nopen:\nlink\n\nown:\ndb\n"
-    );
+    assert_eq!(text, "open:\nlink\n\nown:\ndb\ndb.boltfs-journal\nopen:\nlink\n\nown:\ndb\n");
 }

@@ -45,51 +45,23 @@ boltfs umount mnt
 fn a_user_who_cannot_read_the_file_sees_nothing_as_root() {
     needs_root!();
     let case = case();
-    std::fs::write(
-        case.join("intruder"),
-        include_str!("other_users/intruder.py"),
-    )
-    .unwrap();
+    std::fs::write(case.join("intruder"), include_str!("other_users/intruder.py")).unwrap();
     let output = run_script(&case, INTRUSION).expect_success();
     let printed = format!("{}{}", output.text(), output.stderr);
-    assert!(
-        !printed.contains("SECRET") && !printed.contains("VALUE"),
-        "{output}"
-    );
+    assert!(!printed.contains("SECRET") && !printed.contains("VALUE"), "{output}");
     // The user learns only what a listing of the mount point's parent shows.
-    let works: Vec<_> = printed
-        .lines()
-        .filter(|line| line.contains("WORKS"))
-        .collect();
-    let allowed = [
-        "stat 0 WORKS '0o40700'",
-        "size 0 WORKS 0",
-        "path 0 WORKS None",
-        "xattrs 0 WORKS []",
-    ];
+    let works: Vec<_> = printed.lines().filter(|line| line.contains("WORKS")).collect();
+    let allowed =
+        ["stat 0 WORKS '0o40700'", "size 0 WORKS 0", "path 0 WORKS None", "xattrs 0 WORKS []"];
     assert_eq!(works, allowed, "{output}");
     // Every other operation fails.
-    let failed = |line: &&str| {
-        line.split(' ')
-            .nth(2)
-            .is_some_and(|errno| errno.starts_with('E'))
-    };
-    assert_eq!(
-        output.text().lines().filter(failed).count(),
-        ATTEMPTS - allowed.len(),
-        "{output}"
-    );
+    let failed = |line: &&str| line.split(' ').nth(2).is_some_and(|errno| errno.starts_with('E'));
+    assert_eq!(output.text().lines().filter(failed).count(), ATTEMPTS - allowed.len(), "{output}");
     // Each of the daemon's sockets gets four requests.
     let asked = printed.matches("asked nothing").count();
     assert!(asked >= 4 && asked.is_multiple_of(4), "{output}");
-    assert_eq!(
-        std::fs::read_to_string(case.join("staged")).unwrap(),
-        "SECRET-STAGED"
-    );
-    assert!(
-        output.stderr.contains("committed transaction 4"),
-        "{output}"
-    );
+    assert_eq!(std::fs::read_to_string(case.join("staged")).unwrap(), "SECRET-STAGED");
+    assert!(output.stderr.contains("committed transaction 4"), "{output}");
 }
 
 /// Defines `may FILE`, which prints one line with the read and write access of the owner (1), a
@@ -111,9 +83,8 @@ may() {
 fn only_readers_of_the_file_read_the_mount_as_root() {
     needs_root!();
     let case = case();
-    let modes = [
-        0o600, 0o640, 0o644, 0o604, 0o660, 0o666, 0o400, 0o444, 0o440, 0o700, 0o755, 0o4755,
-    ];
+    let modes =
+        [0o600, 0o640, 0o644, 0o604, 0o660, 0o666, 0o400, 0o444, 0o440, 0o700, 0o755, 0o4755];
     for mode in modes {
         let output = run_script(
             &case,
@@ -134,10 +105,7 @@ fn only_readers_of_the_file_read_the_mount_as_root() {
         else {
             panic!("{text}")
         };
-        assert!(
-            file_access.starts_with('r'),
-            "the owner cannot read: {text}"
-        );
+        assert!(file_access.starts_with('r'), "the owner cannot read: {text}");
         assert_eq!(file_access, mount_access, "{mode:o}: {text}");
         let file = mode & 0o666;
         // Read permission implies search permission.

@@ -35,15 +35,7 @@ fresh() {
 }
 "#;
 
-const KINDS: [&str; 7] = [
-    "dangling",
-    "link",
-    "hard",
-    "file",
-    "fifo",
-    "socket",
-    "directory",
-];
+const KINDS: [&str; 7] = ["dangling", "link", "hard", "file", "fifo", "socket", "directory"];
 
 /// Runs a bash script after [`PLANT`] in a new directory, with `$kind` set to `kind`.
 #[track_caller]
@@ -51,10 +43,7 @@ fn run_with_plant(kind: &str, lines: &str) -> Output {
     run_script(&case(), &format!("kind={kind}\n{PLANT}{lines}"))
 }
 
-const SNAPSHOT: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/tests/fixtures/etcd-snapshot.db"
-);
+const SNAPSHOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-snapshot.db");
 
 // Proves S4.
 #[test]
@@ -91,14 +80,8 @@ fn a_planted_journal_is_left_alone_as_root() {
         let text = output.expect_success().text();
         let refused = "open/db.boltfs-journal is not a boltfs journal";
         assert_eq!(text.matches(refused).count(), 3, "{kind}: {text}");
-        assert!(
-            text.contains("committed transaction 3 to "),
-            "{kind}: {text}"
-        );
-        assert!(
-            text.ends_with("\nopen/db.boltfs-journal\n"),
-            "{kind}: {text}"
-        );
+        assert!(text.contains("committed transaction 3 to "), "{kind}: {text}");
+        assert!(text.ends_with("\nopen/db.boltfs-journal\n"), "{kind}: {text}");
     }
 }
 
@@ -138,10 +121,7 @@ fn a_journal_of_another_user_is_refused_as_root() {
         ",
     );
     let text = output.expect_success().text();
-    assert_eq!(
-        text,
-        "stranger\n1\nstranger\n1\nroot\nplanted\nowner\nplanted\n"
-    );
+    assert_eq!(text, "stranger\n1\nstranger\n1\nroot\nplanted\nowner\nplanted\n");
 }
 
 /// The commit creates the backup or output. It leaves a file that has appeared there alone, and can
@@ -178,10 +158,7 @@ fn backup_and_output_follow_no_link_as_root() {
             assert!(text.contains("exists already"), "{kind}: {text}");
             assert!(text.contains("\nNOT COMMITTED: "), "{kind}: {text}");
             assert!(text.contains("File exists"), "{kind}: {text}");
-            assert!(
-                text.contains("committed transaction 3 to "),
-                "{kind}: {text}"
-            );
+            assert!(text.contains("committed transaction 3 to "), "{kind}: {text}");
         }
     }
 }
@@ -217,16 +194,10 @@ fn a_planted_temporary_name_is_not_followed_as_root() {
             assert!(text.ends_with("\ndb\n600\n"), "{kind}: {output}");
             if kind == "directory" {
                 let obstacle = "open/.db.boltfs-new is in the way: Is a directory";
-                assert!(
-                    text.contains(obstacle) && text.contains("\n1\n"),
-                    "{kind}: {output}"
-                );
+                assert!(text.contains(obstacle) && text.contains("\n1\n"), "{kind}: {output}");
                 assert!(text.contains("Your edits are safe in "), "{kind}: {output}");
             } else {
-                assert!(
-                    text.contains("boltfs: committed transaction"),
-                    "{kind}: {output}"
-                );
+                assert!(text.contains("boltfs: committed transaction"), "{kind}: {output}");
             }
         }
     }

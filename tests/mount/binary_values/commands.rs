@@ -95,14 +95,8 @@ fn a_copied_or_moved_file_stays_binary() {
     ];
     for (way, expected) in ways {
         for (start, end) in [
-            (
-                "boltfs --values json --strict db mnt; cd mnt",
-                "boltfs umount mnt",
-            ),
-            (
-                "boltfs export --values json db files; cd files",
-                "boltfs apply files",
-            ),
+            ("boltfs --values json --strict db mnt; cd mnt", "boltfs umount mnt"),
+            ("boltfs export --values json db files; cd files", "boltfs apply files"),
         ] {
             let case = Case::of_program("vault");
             let lines =
@@ -147,10 +141,7 @@ fn json_that_cannot_be_encoded_is_not_committed() {
         ("sed 's/\"one\"/one/' $k >config/new", "this is not JSON"),
         ("jq '.\"3\" = 1' $k >config/new", unknown),
         // The edits in a copy of a bucket are checked against the original.
-        (
-            "cp -r config copy; sed -i 's/\"one\"/[1]/' copy/latest_config",
-            unknown,
-        ),
+        ("cp -r config copy; sed -i 's/\"one\"/[1]/' copy/latest_config", unknown),
         // Simulates a copy from the mount of another database.
         ("jq -n '{Index: 7}' >config/new", unknown),
     ];
@@ -183,10 +174,7 @@ fn put_stores_json_that_cannot_be_encoded_only_with_force() {
          boltfs put --values json --force db config/latest_config json 2>msgs
          grep 'warning: .*stores the file as written, not encoded' msgs",
     );
-    assert_eq!(
-        config_value(&case, "latest_config").unwrap(),
-        b"{\"1\":[[]]}"
-    );
+    assert_eq!(config_value(&case, "latest_config").unwrap(), b"{\"1\":[[]]}");
 }
 
 // Proves V48.
@@ -204,17 +192,11 @@ fn a_guessed_encoding_is_stored_only_with_force_and_a_warning() {
         case.sh_ok("boltfs cat --values json db config/latest_config | jq '.\"3\" = 20' >new");
         let refused = run("");
         assert!(!refused.is_success(), "{way}");
-        assert!(
-            refused.stderr.contains("3: the stored value lacks"),
-            "{refused}"
-        );
+        assert!(refused.stderr.contains("3: the stored value lacks"), "{refused}");
         assert_eq!(config_value(&case, "latest_config").unwrap(), OLD);
         case.sh_ok("rm -f db.boltfs-journal");
         let forced = run("--force").expect_success();
-        assert!(
-            forced.stderr.contains("warning: config/latest_config: "),
-            "{forced}"
-        );
+        assert!(forced.stderr.contains("warning: config/latest_config: "), "{forced}");
         let expected = [OLD, b"\x18\x14"].concat();
         assert_eq!(config_value(&case, "latest_config").unwrap(), expected);
     }

@@ -8,9 +8,7 @@ const NOON: &[u8] = b"\x01\0\0\0\x0e\xe1\x0f\xe5\xc0\0\0\0\0\xff\xff";
 /// Returns the JSON of `value` without indentation.
 fn compact_json(value: &[u8]) -> String {
     let text = String::from_utf8(shown(value).expect("the value is shown as JSON")).unwrap();
-    text.lines()
-        .map(|line| line.trim().replace("\": ", "\":"))
-        .collect()
+    text.lines().map(|line| line.trim().replace("\": ", "\":")).collect()
 }
 
 fn save_over(content: impl AsRef<[u8]>, stored: &[u8]) -> SaveOutcome {
@@ -31,25 +29,13 @@ fn assert_edit(stored: &[u8], from: &str, to: &str, expected: &[u8]) {
 fn each_format_has_its_json() {
     let rows: [(&[u8], &str); 8] = [
         (MEMBER, r#"{"1":1,"2":{"2":"one","3":"a:820"}}"#),
-        (
-            b"\n\x03abc\n\x01d\x15\0\0\x80?",
-            r#"{"1":["abc","d"],"2":"0x0000803f"}"#,
-        ),
+        (b"\n\x03abc\n\x01d\x15\0\0\x80?", r#"{"1":["abc","d"],"2":"0x0000803f"}"#),
         // The eight bytes before this JSON end in its length, but are not a prefix.
-        (
-            b"\n\x04type\x12\x07{\"a\":1}",
-            r#"{"1":"type","2":{"a":1}}"#,
-        ),
+        (b"\n\x04type\x12\x07{\"a\":1}", r#"{"1":"type","2":{"a":1}}"#),
         (b"\x22\0\0\0\0\0\0\0{\"a\":1.50}", r#"{"a":1.50}"#),
-        (
-            b"\x81\xa4Data\xa5\x02\x81\xa1k\xc0",
-            r#"{"Data":{"k":null}}"#,
-        ),
+        (b"\x81\xa4Data\xa5\x02\x81\xa1k\xc0", r#"{"Data":{"k":null}}"#),
         (b"\x81\xa4Data\xa6\x01\n\x03abc", r#"{"Data":{"1":"abc"}}"#),
-        (
-            b"\x81\xa1n\xcf\xff\xff\xff\xff\xff\xff\xff\xff",
-            r#"{"n":"18446744073709551615"}"#,
-        ),
+        (b"\x81\xa1n\xcf\xff\xff\xff\xff\xff\xff\xff\xff", r#"{"n":"18446744073709551615"}"#),
         (NOON, r#""2026-01-31T12:00:00Z""#),
     ];
     for (value, json) in rows {
@@ -83,60 +69,26 @@ fn values_that_json_cannot_restore_are_not_shown() {
 fn unchanged_fields_keep_their_bytes_and_changed_ones_their_type() {
     // A wide integer stays wide until it is changed, and signed after that.
     let wide = b"\x82\xa1a\xd3\0\0\0\0\0\0\0\x05\xa1b\xca\x3f\x80\0\0";
-    assert_edit(
-        wide,
-        "1.0",
-        "2",
-        b"\x82\xa1a\xd3\0\0\0\0\0\0\0\x05\xa1b\xca\x40\0\0\0",
-    );
-    assert_edit(
-        wide,
-        "5",
-        "200",
-        b"\x82\xa1a\xd1\0\xc8\xa1b\xca\x3f\x80\0\0",
-    );
-    assert_eq!(
-        save_over(r#"{"b":1,"a":5}"#, wide),
-        SaveOutcome::Encoded(wide.to_vec())
-    );
+    assert_edit(wide, "1.0", "2", b"\x82\xa1a\xd3\0\0\0\0\0\0\0\x05\xa1b\xca\x40\0\0\0");
+    assert_edit(wide, "5", "200", b"\x82\xa1a\xd1\0\xc8\xa1b\xca\x3f\x80\0\0");
+    assert_eq!(save_over(r#"{"b":1,"a":5}"#, wide), SaveOutcome::Encoded(wide.to_vec()));
 
     let long = "x".repeat(40);
     let new_dialect = [b"\x82\xa1a\xc4\x01b\xa1c\xd9\x28", long.as_bytes()].concat();
     assert_edit(b"\x82\xa1a\xc4\x01b\xa1c\xa1d", "d", &long, &new_dialect);
-    assert_edit(
-        b"\x81\xa1t\xd6\xff\0\0\0\0",
-        "00Z",
-        "09Z",
-        b"\x81\xa1t\xd6\xff\0\0\0\x09",
-    );
-    assert_edit(
-        b"\x81\xa1e\xd4\x05\x01",
-        "0x01",
-        "0xAB0102",
-        b"\x81\xa1e\xc7\x03\x05\xab\x01\x02",
-    );
-    assert_edit(
-        b"\x81\xa1m\x81\x01\xc0",
-        "null",
-        "1,\"2\":true",
-        b"\x81\xa1m\x82\x01\x01\x02\xc3",
-    );
+    assert_edit(b"\x81\xa1t\xd6\xff\0\0\0\0", "00Z", "09Z", b"\x81\xa1t\xd6\xff\0\0\0\x09");
+    assert_edit(b"\x81\xa1e\xd4\x05\x01", "0x01", "0xAB0102", b"\x81\xa1e\xc7\x03\x05\xab\x01\x02");
+    assert_edit(b"\x81\xa1m\x81\x01\xc0", "null", "1,\"2\":true", b"\x81\xa1m\x82\x01\x01\x02\xc3");
     // A renamed member keeps its type.
     assert_edit(b"\x81\xa1a\xa1\xff", "\"a\"", "\"b\"", b"\x81\xa1b\xa1\xff");
 
     let json = b"\x01{\"a\": \"<\\u00e9\", \"b\": [1.0, 2]}\n";
     let expected = b"\x01{\"a\": \"<\\u00e9\", \"b\": [1.0, 3]}\n";
-    assert_eq!(
-        save_over(r#"{"a":"<é","b":[1,3]}"#, json),
-        SaveOutcome::Encoded(expected.to_vec())
-    );
+    assert_eq!(save_over(r#"{"a":"<é","b":[1,3]}"#, json), SaveOutcome::Encoded(expected.to_vec()));
 
     let in_zone = b"\x01\0\0\0\x0e\xe1\x0f\xe5\xc0\0\0\0\x05\0\x78";
     assert_edit(NOON, "12:00:00Z", "14:00:00.000000005+02:00", in_zone);
-    assert_eq!(
-        compact_json(in_zone),
-        r#""2026-01-31T14:00:00.000000005+02:00""#
-    );
+    assert_eq!(compact_json(in_zone), r#""2026-01-31T14:00:00.000000005+02:00""#);
 }
 
 // Proves V33.
@@ -148,18 +100,13 @@ fn protobuf_fields_can_be_added_and_repeated() {
     let json = r#"{"1":1,"2":[{"2":"one","3":"a:820"},{"2":"two"}]}"#;
     assert_eq!(save_over(json, MEMBER), SaveOutcome::Encoded(two));
     // A message that has lost its only text can still be edited.
-    assert_eq!(
-        save_over(r#"{"1":2}"#, b"\x08\x01"),
-        SaveOutcome::Encoded(b"\x08\x02".to_vec())
-    );
+    assert_eq!(save_over(r#"{"1":2}"#, b"\x08\x01"), SaveOutcome::Encoded(b"\x08\x02".to_vec()));
 }
 
 // Proves V34.
 #[test]
 fn line_endings_and_text_encodings_do_not_change_the_bytes() {
-    let text = String::from_utf8(shown(MEMBER).unwrap())
-        .unwrap()
-        .replace("one", "two");
+    let text = String::from_utf8(shown(MEMBER).unwrap()).unwrap().replace("one", "two");
     let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes);
     let contents: [Vec<u8>; 4] = [
         text.replace('\n', "\r\n").into(),
@@ -169,10 +116,7 @@ fn line_endings_and_text_encodings_do_not_change_the_bytes() {
     ];
     let expected = b"\x08\x01\x12\x0c\x12\x03two\x1a\x05a:820";
     for content in contents {
-        assert_eq!(
-            save_over(content, MEMBER),
-            SaveOutcome::Encoded(expected.to_vec())
-        );
+        assert_eq!(save_over(content, MEMBER), SaveOutcome::Encoded(expected.to_vec()));
     }
     assert_eq!(save_over(expected, MEMBER), SaveOutcome::Other);
 }
@@ -182,48 +126,24 @@ fn line_endings_and_text_encodings_do_not_change_the_bytes() {
 fn an_edit_that_cannot_be_encoded_is_refused_with_the_field() {
     let map = b"\x82\xa2ID\xa1\xff\xa1n\x01";
     let rows: [(&[u8], &[u8], &str); 18] = [
-        (
-            MEMBER,
-            br#"{"1":1,"2":{"2":7}}"#,
-            "2.2: expected a string, found 7",
-        ),
+        (MEMBER, br#"{"1":1,"2":{"2":7}}"#, "2.2: expected a string, found 7"),
         (MEMBER, br#"{"1":"one"}"#, "1: expected an integer"),
         (MEMBER, br#"{"1":1.5}"#, "1: expected an integer"),
-        (
-            MEMBER,
-            br#"{"1":18446744073709551616}"#,
-            "1: 18446744073709551616 is not in",
-        ),
+        (MEMBER, br#"{"1":18446744073709551616}"#, "1: 18446744073709551616 is not in"),
         (MEMBER, br#"{"1":null}"#, "1: protobuf has no null"),
-        (
-            MEMBER,
-            b"{\n\"2\":{\"id\":1}}",
-            "line 2: 2.id: the name of a protobuf field",
-        ),
+        (MEMBER, b"{\n\"2\":{\"id\":1}}", "line 2: 2.id: the name of a protobuf field"),
         (MEMBER, br#"{"9":"0xff"}"#, "9: this new string could be"),
         (MEMBER, br#"{"1":1,"1":2}"#, "1: duplicate key"),
         (MEMBER, br#"{"1":1"#, "this is not JSON"),
         (MEMBER, b"{\n\"3\":\"\xfc\"}", "line 2: this is not text"),
         (MEMBER, b"", "the file is empty"),
         (b"\x02{}", br#"{"a":1}"#, "may be a length prefix"),
-        (
-            b"\0\0\0\0\0\0\0\x02{}",
-            br#"{"a":1}"#,
-            "may be a length prefix",
-        ),
+        (b"\0\0\0\0\0\0\0\x02{}", br#"{"a":1}"#, "may be a length prefix"),
         // A protobuf message whose only string is too short to identify it.
-        (
-            b"\x08\x01\x10\x01\x18\x01\x22\x02{}",
-            br#"{"a":1}"#,
-            "may be a length prefix",
-        ),
+        (b"\x08\x01\x10\x01\x18\x01\x22\x02{}", br#"{"a":1}"#, "may be a length prefix"),
         (map, b"null", "expected an object"),
         (map, br#"{"ID":"ff","n":1}"#, "ID: expected bytes"),
-        (
-            map,
-            br#"{"ID":"0xff","n":[]}"#,
-            "n: expected an integer, found an array",
-        ),
+        (map, br#"{"ID":"0xff","n":[]}"#, "n: expected an integer, found an array"),
         (NOON, br#""2026-02-31T12:00:00Z""#, "expected a time"),
     ];
     for (stored, content, expected) in rows {
@@ -239,30 +159,15 @@ fn a_guess_names_the_field_and_has_the_likely_bytes() {
     let path = "/usr/bin/nvidia-container-runtime";
     let options = [b"\n\x04runc\x12\x23\x32\x21", path.as_bytes()].concat();
     let rows: [(&[u8], &str, &str, &[u8]); 5] = [
-        (
-            b"\n\x03abc",
-            r#"{"1":"abc","3":20}"#,
-            "3: the stored value lacks",
-            b"\n\x03abc\x18\x14",
-        ),
+        (b"\n\x03abc", r#"{"1":"abc","3":20}"#, "3: the stored value lacks", b"\n\x03abc\x18\x14"),
         (
             b"\n\x03abc\x10\x01",
             r#"{"2":-1}"#,
             "2: a negative number",
             b"\x10\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
         ),
-        (
-            b"\n\x03abc",
-            r#"{"1":"0x00"}"#,
-            "1: the stored field is shown as text",
-            b"\n\x040x00",
-        ),
-        (
-            &options,
-            r#"{"2":"2!/bin"}"#,
-            "2: the stored bytes may be a nested",
-            b"\x12\x062!/bin",
-        ),
+        (b"\n\x03abc", r#"{"1":"0x00"}"#, "1: the stored field is shown as text", b"\n\x040x00"),
+        (&options, r#"{"2":"2!/bin"}"#, "2: the stored bytes may be a nested", b"\x12\x062!/bin"),
         (
             b"\n\x05\n\x03abc\n\x07\n\x03def\x10\x01",
             r#"{"1":{"1":"abc","2":"x"}}"#,
@@ -277,11 +182,7 @@ fn a_guess_names_the_field_and_has_the_likely_bytes() {
         assert!(is_expected, "{content}: {outcome:?}");
     }
     // An edit that keeps the inner length is right for a string and for a message.
-    let renamed = [
-        b"\n\x04runc\x12\x23\x32\x21",
-        path.replace("usr", "opt").as_bytes(),
-    ]
-    .concat();
+    let renamed = [b"\n\x04runc\x12\x23\x32\x21", path.replace("usr", "opt").as_bytes()].concat();
     assert_edit(&options, "usr", "opt", &renamed);
     // This address parses as a message with a fixed64, and has no inner length.
     assert_edit(b"\n\x09127.0.0.1", "127", "10", b"\n\x0810.0.0.1");

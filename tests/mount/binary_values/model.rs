@@ -45,11 +45,7 @@ fn random_map(rng: &mut Rng, depth: usize) -> Model {
             _ => random_map(rng, depth + 1),
         };
         let field = if rng.one_in(3) {
-            Model::List(
-                (0..rng.range(2, 5))
-                    .map(|_| prototype.random_like(rng))
-                    .collect(),
-            )
+            Model::List((0..rng.range(2, 5)).map(|_| prototype.random_like(rng)).collect())
         } else {
             prototype.random_like(rng)
         };
@@ -175,9 +171,7 @@ impl Model {
             Model::Unsigned(n) | Model::Negative(n) => {
                 out.extend([varint(number << 3), varint(*n as u64)].concat());
             }
-            Model::List(items) => items
-                .iter()
-                .for_each(|item| item.write_protobuf(number, out)),
+            Model::List(items) => items.iter().for_each(|item| item.write_protobuf(number, out)),
             _ => {
                 let bytes = self.to_bytes(Format::Protobuf);
                 out.extend([varint(number << 3 | 2), varint(bytes.len() as u64), bytes].concat());
@@ -236,11 +230,7 @@ fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
             model.edit(rng);
             let edited = model.to_json(format).to_string();
             let saved = save(edited.as_bytes(), Some(&stored), &|_| Lookup::Unknown);
-            assert_eq!(
-                saved,
-                SaveOutcome::Encoded(model.to_bytes(format)),
-                "{edited}"
-            );
+            assert_eq!(saved, SaveOutcome::Encoded(model.to_bytes(format)), "{edited}");
         }
     });
 }

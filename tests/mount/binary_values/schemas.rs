@@ -28,12 +28,7 @@ fn answer(request: &Value) -> Value {
 fn the_application_reads_what_was_typed_or_the_edit_is_refused() {
     seeded(0x768a_bf5c_1e40, 1, |_, rng| {
         let mut judge = Command::new("/usr/bin/python3")
-            .args([
-                "-c",
-                include_str!("schemas.py"),
-                &rng.next().to_string(),
-                "1000",
-            ])
+            .args(["-c", include_str!("schemas.py"), &rng.next().to_string(), "1000"])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -50,10 +45,7 @@ fn the_application_reads_what_was_typed_or_the_edit_is_refused() {
             };
             answers.write_all(format!("{reply}\n").as_bytes()).unwrap();
         }
-        assert!(
-            judge.wait().unwrap().success(),
-            "see the judge's error above"
-        );
+        assert!(judge.wait().unwrap().success(), "see the judge's error above");
         eprintln!("{counts:#}");
 
         let count = |kind: &str, outcome: &str| counts[kind][outcome].as_u64().unwrap_or(0);

@@ -14,9 +14,7 @@ fn case_with_journal() -> Case {
 }
 
 fn journal_listing(case: &Case) -> String {
-    case.boltfs(&["journal", "db.boltfs-journal"])
-        .expect_success()
-        .text()
+    case.boltfs(&["journal", "db.boltfs-journal"]).expect_success().text()
 }
 
 // Proves T25.
@@ -105,13 +103,7 @@ fn commands_report_an_existing_journal() {
     ] {
         assert_failed(&refused, 1, part);
     }
-    for command in [
-        "check db",
-        "stats db",
-        "compact db a",
-        "snapshot db b",
-        "salvage db c",
-    ] {
+    for command in ["check db", "stats db", "compact db a", "snapshot db b", "salvage db c"] {
         assert_warns(case.sh(&format!("boltfs {command}")), RECOVERY_ADVICE);
     }
     for option in ["-r", "--dry-run"] {
@@ -119,10 +111,7 @@ fn commands_report_an_existing_journal() {
         assert_warns(output, RECOVERY_ADVICE);
     }
     let output = case.sh("boltfs --recover db mnt; rm mnt/b/kept; boltfs umount mnt");
-    assert_warns(
-        output,
-        &["warning: recovered 2 operations", "1 change is pending"],
-    );
+    assert_warns(output, &["warning: recovered 2 operations", "1 change is pending"]);
     case.sh_ok("boltfs db mnt; rm mnt/b/text");
     case.kill();
     let output = case.sh("boltfs --recover db mnt; boltfs umount mnt");

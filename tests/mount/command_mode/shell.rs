@@ -10,10 +10,7 @@ fn a_shell_runs_in_the_mount_and_commits_on_exit() {
          printf 'rm b/text; exit 3' | SHELL=/bin/sh boltfs db --shell || [ $? = 3 ]",
     );
     assert_eq!(output.text(), "some text");
-    assert!(
-        output.stderr.contains("this shell is in the database"),
-        "{output}"
-    );
+    assert!(output.stderr.contains("this shell is in the database"), "{output}");
     assert_eq!(case.value("b", "line"), None);
     assert_eq!(case.value("b", "text").as_deref(), Some("some text"));
 }

@@ -44,20 +44,12 @@ fn each_commit_reports_only_its_own_changes() {
     single_mount.sh("boltfs db mnt").expect_success();
     for step in STEPS {
         let commit = "cd ..; echo commit > mnt/.boltfs/control; cat mnt/.boltfs/control";
-        let report = single_mount
-            .sh(&format!("cd mnt; {step}; {commit}"))
-            .expect_success()
-            .text();
+        let report = single_mount.sh(&format!("cd mnt; {step}; {commit}")).expect_success().text();
         let reference = fresh_mounts
-            .sh(&format!(
-                "boltfs db mnt; (cd mnt; {step}); boltfs umount mnt 2>&1"
-            ))
+            .sh(&format!("boltfs db mnt; (cd mnt; {step}); boltfs umount mnt 2>&1"))
             .expect_success()
             .text();
-        assert!(
-            report.contains("committed transaction "),
-            "{step}: {report}"
-        );
+        assert!(report.contains("committed transaction "), "{step}: {report}");
         // The first commit of a mount is the reference, because the writer counts its changes.
         assert_eq!(
             normalized(&single_mount, &report),
@@ -65,9 +57,7 @@ fn each_commit_reports_only_its_own_changes() {
             "{step}"
         );
     }
-    let last = single_mount
-        .sh("mkdir mnt/last; boltfs umount mnt 2>&1")
-        .text();
+    let last = single_mount.sh("mkdir mnt/last; boltfs umount mnt 2>&1").text();
     let words = ": 1 bucket added\n";
     assert!(last.contains(words), "{last}");
 }
@@ -79,9 +69,7 @@ fn emptying_a_database_can_be_undone() {
     let case = Case::rich();
     let output = case.sh("boltfs db mnt; not rm -rf mnt; boltfs umount mnt");
     let stderr = output.stderr;
-    let (_, undo) = stderr
-        .split_once("before anything else is committed: ")
-        .expect(&stderr);
+    let (_, undo) = stderr.split_once("before anything else is committed: ").expect(&stderr);
     let command = undo.lines().next().unwrap();
     case.sh_ok(&format!("{command}; boltfs cat db b/text | grep -q text"));
 }
@@ -98,8 +86,5 @@ fn a_damage_warning_is_shown_before_editor_leftovers() {
     let message = output.expect_success().stderr;
     let find = |word| message.find(word).expect(word);
     assert!(find("b/json") < find(".swp"), "{message}");
-    assert!(
-        message.contains("and 1 more change with a warning"),
-        "{message}"
-    );
+    assert!(message.contains("and 1 more change with a warning"), "{message}");
 }

@@ -8,11 +8,7 @@ use crate::common::case::Case;
 #[track_caller]
 fn pending_diff(case: &Case) -> String {
     let output = case.boltfs(&["diff", "mnt"]);
-    assert_eq!(
-        (output.code(), output.stderr.as_str()),
-        (Some(1), ""),
-        "{output}"
-    );
+    assert_eq!((output.code(), output.stderr.as_str()), (Some(1), ""), "{output}");
     output.text()
 }
 
@@ -23,10 +19,7 @@ fn diff_is_empty_without_pending_changes() {
     for options in [&["db", "mnt"][..], &["-r", "db", "mnt"]] {
         case.boltfs(options).expect_success();
         let output = case.boltfs(&["diff", "mnt"]).expect_success();
-        assert_eq!(
-            (output.text(), output.stderr),
-            (String::new(), String::new())
-        );
+        assert_eq!((output.text(), output.stderr), (String::new(), String::new()));
         case.boltfs(&["umount", "mnt"]).expect_success();
     }
 }
@@ -101,8 +94,7 @@ Note on b/n/two words: ends in a newline
         pending_diff(&case),
         "--- a/b/line\n+++ b/b/line\n@@ -1,3 +1,3 @@\n one\n-2\n+zwei\n three\n"
     );
-    case.boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
+    case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
 }
 
 /// `patch` turns the base into the edited tree, so the diff is complete and accurate.
@@ -138,8 +130,7 @@ fn patch_applies_the_diff() {
         not [ -e b/text ]
     ",
     );
-    case.boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
+    case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
 }
 
 // Proves T12.
@@ -159,12 +150,8 @@ fn large_binary_values_are_shown_by_hash() {
     let sum = &fs::read_to_string(case.join("sum")).unwrap()[..64];
     let expected = format!("Key b/b/long is new: 5000000 bytes, sha256 {sum}\n");
     assert!(text.ends_with(&expected), "{}", &text[text.len() - 200..]);
-    assert_eq!(
-        text.lines().filter(|&line| line == "+no").count(),
-        4_194_304 / "no\n".len()
-    );
-    case.boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
+    assert_eq!(text.lines().filter(|&line| line == "+no").count(), 4_194_304 / "no\n".len());
+    case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
 }
 
 /// The values of a hostile database can contain escape sequences.
@@ -196,8 +183,7 @@ fn control_characters_are_escaped() {
     let plain = case
         .sh("boltfs diff mnt || true; NO_COLOR=1 script -qec 'boltfs diff mnt' /dev/null || true");
     assert!(!plain.text().contains('\x1b'), "{plain}");
-    case.boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
+    case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
 }
 
 #[test]
@@ -232,10 +218,7 @@ fn a_closed_or_stalled_pipe_blocks_nothing() {
         boltfs diff mnt > /dev/full || echo $?
         boltfs umount mnt
     ");
-    assert!(
-        full.stderr.contains("cannot write to standard output"),
-        "{full}"
-    );
+    assert!(full.stderr.contains("cannot write to standard output"), "{full}");
     assert_eq!(full.text(), "2\n");
 }
 

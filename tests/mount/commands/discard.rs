@@ -23,8 +23,7 @@ fn a_discard_leaves_the_database_unchanged_and_no_journal() {
         [ -s ../db.boltfs-journal ]
     ",
     );
-    case.boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
+    case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
     assert!(case.mount_entry().is_none() && !case.is_locked());
     assert!(fs::read(case.db()).unwrap() == before);
     assert_eq!(fs::metadata(case.db()).unwrap().modified().unwrap(), time);
@@ -52,8 +51,7 @@ fn a_discard_keeps_earlier_commits() {
     ",
     );
     let committed = fs::read(case.db()).unwrap();
-    case.boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
+    case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
     assert!(fs::read(case.db()).unwrap() == committed);
     assert_eq!(case.value("b", "new").as_deref(), Some("one\n"));
     assert_eq!(case.value("b", "text").as_deref(), Some("some text"));
@@ -85,10 +83,7 @@ fn a_discard_through_the_control_file_keeps_the_mount() {
         diff -r .boltfs/base/c c
         echo after > b/after
     ");
-    assert_eq!(
-        output.expect_success().text(),
-        "discarded 4 changes\nv\tsome text\n"
-    );
+    assert_eq!(output.expect_success().text(), "discarded 4 changes\nv\tsome text\n");
     case.boltfs(&["umount", "mnt"]).expect_success();
     let mut expected: Tree = before;
     expected
@@ -118,11 +113,7 @@ fn unmounting_a_busy_mount_is_refused_without_effect() {
     let pending = || fs::read_to_string(case.join("mnt/.boltfs/pending")).unwrap();
     let before = pending();
     let users = [
-        (
-            "env -C mnt/b sleep 600",
-            "sleep",
-            "has its working directory in it",
-        ),
+        ("env -C mnt/b sleep 600", "sleep", "has its working directory in it"),
         ("sleep 600 < mnt/b/line", "sleep", "mnt/b/line open"),
         ("sleep 600 3>> mnt/b/text", "sleep", "mnt/b/text open"),
         ("mnt/b/prog 600", "prog", "has a file of it mapped"),
@@ -174,10 +165,7 @@ fn parse_unmounts(text: &str) -> [Unmount<'_>; 2] {
     [0, 2].map(|start| {
         let status = lines[start + 1];
         assert!(matches!(status, "0" | "1"), "{text}");
-        Unmount {
-            message: lines[start],
-            succeeded: status == "0",
-        }
+        Unmount { message: lines[start], succeeded: status == "0" }
     })
 }
 
@@ -209,11 +197,7 @@ fn the_first_of_two_unmounts_decides() {
             both_reported += 1;
             // A discard that came too late quotes the report of the commit.
             let (_, report) = commit.message.split_once("boltfs: ").unwrap();
-            let separator = if discard.succeeded {
-                "boltfs: "
-            } else {
-                " first: "
-            };
+            let separator = if discard.succeeded { "boltfs: " } else { " first: " };
             let quoted = discard.message.split_once(separator);
             assert_eq!(quoted.map(|(_, quoted)| quoted), Some(report), "{text}");
         }
@@ -221,10 +205,7 @@ fn the_first_of_two_unmounts_decides() {
             .iter()
             .any(|unmount| unmount.message.contains("discarded 1 change"));
         discards += u32::from(discarded);
-        assert!(
-            discarded || commit.message.contains("committed transaction "),
-            "{text}"
-        );
+        assert!(discarded || commit.message.contains("committed transaction "), "{text}");
         assert_eq!(discarded, discard.succeeded, "{text}");
         let value = case.value("b", "text");
         let expected = if discarded { "some text" } else { "x" };

@@ -37,29 +37,18 @@ fn info_is_complete() {
     case.sh_ok("echo x > mnt/b/new; rm mnt/b/text");
     let staged = info();
     assert_eq!(staged["pending"], 2);
-    assert_eq!(
-        staged["journal"],
-        json!(format!("{}.boltfs-journal", case.db().display()))
-    );
+    assert_eq!(staged["journal"], json!(format!("{}.boltfs-journal", case.db().display())));
     case.sh_ok("echo commit > mnt/.boltfs/control");
     let committed = info();
     assert_eq!(
-        [
-            &committed["pending"],
-            &committed["journal"],
-            &committed["committed"],
-            &committed["txid"]
-        ],
+        [&committed["pending"], &committed["journal"], &committed["committed"], &committed["txid"]],
         [&json!(0), &Value::Null, &json!(3), &json!(2)]
     );
     case.boltfs(&["umount", "mnt"]).expect_success();
 
     case.boltfs(&["-r", "--raw", "db", "mnt"]).expect_success();
     let read_only = info();
-    assert_eq!(
-        [&read_only["mode"], &read_only["raw"]],
-        [&json!("read-only"), &json!(true)]
-    );
+    assert_eq!([&read_only["mode"], &read_only["raw"]], [&json!("read-only"), &json!(true)]);
     assert_eq!(read_only["read_only"], true);
     case.boltfs(&["umount", "mnt"]).expect_success();
 }

@@ -56,11 +56,7 @@ fn assert_warning_in_a_read_only_directory() {
 fn status_of_a_users_mount_is_available_only_as_root() {
     let case = Case::new();
     let user = as_ordinary_user();
-    let root = if is_root() {
-        ""
-    } else {
-        "sudo -n env PATH=$PATH"
-    };
+    let root = if is_root() { "" } else { "sudo -n env PATH=$PATH" };
     case.sh_ok(&format!(
         r"cp $(which boltfs) .
           PATH=$PWD:$PATH
@@ -79,11 +75,7 @@ fn status_of_a_users_mount_is_available_only_as_root() {
           {user} boltfs umount mnt"
     ));
     let read = |name| fs::read_to_string(case.join(name)).unwrap();
-    assert!(
-        read("listed").contains("Permission denied"),
-        "{}",
-        read("listed")
-    );
+    assert!(read("listed").contains("Permission denied"), "{}", read("listed"));
     assert!(
         read("msgs").contains("1 change is pending:\n  changed  b/k  5 → 1 byte"),
         "{}",
@@ -91,10 +83,7 @@ fn status_of_a_users_mount_is_available_only_as_root() {
     );
     assert!(read("shown").contains("-value\n"), "{}", read("shown"));
     let other = read("other");
-    assert!(
-        other.starts_with("boltfs: ") && other.ends_with("\n1\n"),
-        "{other}"
-    );
+    assert!(other.starts_with("boltfs: ") && other.ends_with("\n1\n"), "{other}");
     assert!(!other.contains("b/k"), "{other}");
 }
 
@@ -106,10 +95,7 @@ fn status_reports_a_dead_mount() {
     case.await_unlocked();
     let output = case.boltfs(&["status"]);
     assert_eq!(output.code(), Some(1), "{output}");
-    let printed = format!(
-        "the process that served {} has died",
-        case.join("mnt").display()
-    );
+    let printed = format!("the process that served {} has died", case.join("mnt").display());
     assert!(output.text().contains(&printed), "{output}");
 }
 
@@ -132,8 +118,7 @@ fn invisible_characters_are_escaped() {
         assert!(text.contains("gnp<U+202E>cod<U+200B>"), "{output}");
         assert!(!text.contains(['\u{202e}', '\u{200b}']), "{output}");
     }
-    case.boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
+    case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
 }
 
 #[test]

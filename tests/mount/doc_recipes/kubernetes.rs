@@ -14,56 +14,27 @@ struct Row {
     check: &'static str,
 }
 
-const PLAIN: Row = Row {
-    task: "",
-    setup: "",
-    replace: "",
-    check: "",
-};
+const PLAIN: Row = Row { task: "", setup: "", replace: "", check: "" };
 
 const ROWS: &[Row] = &[
-    Row {
-        task: "see revision",
-        check: "| grep -E 'revision +83'",
-        ..PLAIN
-    },
-    Row {
-        task: "read a ConfigMap",
-        check: "| grep 10.0.0.99",
-        ..PLAIN
-    },
+    Row { task: "see revision", check: "| grep -E 'revision +83'", ..PLAIN },
+    Row { task: "read a ConfigMap", check: "| grep 10.0.0.99", ..PLAIN },
     Row {
         task: "read what was deleted",
         setup: "set +o pipefail",
         check: "2>&1 | grep -e '--revision [0-9]'",
         ..PLAIN
     },
-    Row {
-        task: "see what was written",
-        check: "| grep 'delete .*shop/notes'",
-        ..PLAIN
-    },
-    Row {
-        task: "list keys",
-        check: "| grep /shop/app",
-        ..PLAIN
-    },
-    Row {
-        task: "see objects as kubectl",
-        check: "| grep ^web",
-        ..PLAIN
-    },
+    Row { task: "see what was written", check: "| grep 'delete .*shop/notes'", ..PLAIN },
+    Row { task: "list keys", check: "| grep /shop/app", ..PLAIN },
+    Row { task: "see objects as kubectl", check: "| grep ^web", ..PLAIN },
     Row {
         task: "read an encrypted Secret",
         setup: "mkdir examples; cp \"${SAMPLE%/*}/encryption.yaml\" examples",
         check: "| grep password",
         ..PLAIN
     },
-    Row {
-        task: "see what fills etcd",
-        check: "| grep customresourcedefinitions",
-        ..PLAIN
-    },
+    Row { task: "see what fills etcd", check: "| grep customresourcedefinitions", ..PLAIN },
     Row {
         task: "bring a whole cluster",
         // Encrypted objects are left out, and the exit status says so.

@@ -22,41 +22,17 @@ struct NameRow {
 }
 
 const NAMES: &[NameRow] = &[
-    NameRow {
-        task: "read a key that contains a slash",
-        then: "",
-        printed: "slash\n",
-    },
-    NameRow {
-        task: "read a text key with a few binary bytes",
-        then: "",
-        printed: "chunk\n",
-    },
-    NameRow {
-        task: "read a binary key",
-        then: "",
-        printed: "binary\nfourteen\n",
-    },
-    NameRow {
-        task: "list IDs as numbers",
-        then: "",
-        printed: "14\n",
-    },
+    NameRow { task: "read a key that contains a slash", then: "", printed: "slash\n" },
+    NameRow { task: "read a text key with a few binary bytes", then: "", printed: "chunk\n" },
+    NameRow { task: "read a binary key", then: "", printed: "binary\nfourteen\n" },
+    NameRow { task: "list IDs as numbers", then: "", printed: "14\n" },
     NameRow {
         task: "decode binary keys",
         then: "| grep ^0x00",
         printed: "0x000000000000000e\ta number: 14\n",
     },
-    NameRow {
-        task: "find keys too long for a file name",
-        then: "| grep -c long",
-        printed: "1\n",
-    },
-    NameRow {
-        task: "decode a binary value",
-        then: "",
-        printed: "binary\n",
-    },
+    NameRow { task: "find keys too long for a file name", then: "| grep -c long", printed: "1\n" },
+    NameRow { task: "decode a binary value", then: "", printed: "binary\n" },
     NameRow {
         task: "store a binary number",
         then: "; cat mnt/b/count",
@@ -98,9 +74,7 @@ fn each_row_of_names_and_values_works() {
     ];
     let case = Case::with(|db| {
         let nodes = nodes.into();
-        Oracle::shared()
-            .create(db, &Tree { seq: 0, nodes }, Options::default())
-            .unwrap();
+        Oracle::shared().create(db, &Tree { seq: 0, nodes }, Options::default()).unwrap();
     });
     let rows = table_rows("docs/use.md", "Names and values");
     assert_eq!(rows.len(), NAMES.len(), "{rows:#?}");
@@ -108,11 +82,7 @@ fn each_row_of_names_and_values_works() {
         assert_eq!(task, row.task);
         let then = row.then;
         let line = commands.join("; ");
-        let mount = if line.ends_with(" db mnt") {
-            ""
-        } else {
-            "boltfs db mnt; "
-        };
+        let mount = if line.ends_with(" db mnt") { "" } else { "boltfs db mnt; " };
         let output = case.sh(&format!("{mount}{line}{then}; boltfs umount mnt"));
         assert_eq!(output.expect_success().text(), row.printed, "{task}");
     }

@@ -12,11 +12,7 @@ use crate::common::process::{run, sh};
 /// Returns a directory with the completions of `shell`, a database and a mount point.
 fn prepare_home(shell: &str, file: &str) -> TempDir {
     let dir = TempDir::new(shell);
-    fs::write(
-        dir.join(file),
-        stdout_of(&["generate", "completions", shell]),
-    )
-    .unwrap();
+    fs::write(dir.join(file), stdout_of(&["generate", "completions", shell])).unwrap();
     fs::create_dir_all(dir.join("files/my-mnt")).unwrap();
     fs::write(dir.join("files/my-db"), "").unwrap();
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");
@@ -24,25 +20,13 @@ fn prepare_home(shell: &str, file: &str) -> TempDir {
     let cluster = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
     fs::copy(cluster, dir.join("files/cluster.db")).unwrap();
     fs::copy(sample, dir.join("files/with space.db")).unwrap();
-    let restore = [
-        "etcd",
-        "restore",
-        cluster,
-        "data",
-        "--name",
-        "control-plane-1",
-    ];
+    let restore = ["etcd", "restore", cluster, "data", "--name", "control-plane-1"];
     run(Command::new(BOLTFS).args(restore).current_dir(dir.path())).expect_success();
     dir
 }
 
 /// Ways to type a database that has the bucket `lease`. `~` is from [`prepare_home`].
-const DATABASES: [&str; 4] = [
-    "~/files/real.db",
-    "with\\ space.db",
-    "\"with space.db\"",
-    "../data",
-];
+const DATABASES: [&str; 4] = ["~/files/real.db", "with\\ space.db", "\"with space.db\"", "../data"];
 
 /// Returns a `PATH` with `boltfs`, which the shell runs to list the paths in a database.
 fn path_with_boltfs() -> String {
@@ -173,22 +157,13 @@ fn zsh_completes() {
     };
     assert_completes("boltfs um\t my-m\t", "<umount my-mnt>");
     assert_completes("boltfs my-d\t my-m\t", "<my-db my-mnt>");
-    assert_completes(
-        "boltfs --read\t my-d\t my-m\t",
-        "<--read-only my-db my-mnt>",
-    );
+    assert_completes("boltfs --read\t my-d\t my-m\t", "<--read-only my-db my-mnt>");
     assert_completes("boltfs umount --dis\t my-m\t", "<umount --discard my-mnt>");
-    assert_completes(
-        "boltfs cat real.db members/8\t",
-        "<cat real.db members/80020537c70f3495>",
-    );
+    assert_completes("boltfs cat real.db members/8\t", "<cat real.db members/80020537c70f3495>");
     let home = format!("{}/files/real.db", dir.path().display());
     let expanded = [&home, "with space.db", "with space.db", "../data"];
     for (typed, database) in DATABASES.iter().zip(expanded) {
-        assert_completes(
-            &format!("boltfs cat {typed} lea\t"),
-            &format!("<cat {database} lease/>"),
-        );
+        assert_completes(&format!("boltfs cat {typed} lea\t"), &format!("<cat {database} lease/>"));
     }
     assert_completes(
         "boltfs etcd get cluster.db /registry/configmaps/sh\t",

@@ -36,10 +36,8 @@ fn list_files(dir: &Path) -> Vec<String> {
     }
     let mut found = Vec::new();
     walk(dir, &mut found);
-    let mut names: Vec<_> = found
-        .iter()
-        .map(|path| path.strip_prefix(dir).unwrap().display().to_string())
-        .collect();
+    let mut names: Vec<_> =
+        found.iter().map(|path| path.strip_prefix(dir).unwrap().display().to_string()).collect();
     names.sort();
     names
 }
@@ -57,10 +55,7 @@ fn installed_files() -> Vec<String> {
     .map(String::from)
     .to_vec();
     for command in listed_commands() {
-        files.push(format!(
-            "share/man/man1/boltfs-{}.1",
-            command.replace(' ', "-")
-        ));
+        files.push(format!("share/man/man1/boltfs-{}.1", command.replace(' ', "-")));
     }
     files.sort();
     files
@@ -76,10 +71,7 @@ fn a_system_installation_has_the_mount_helpers() {
         let args = if prefix == "/usr" { &["/usr"][..] } else { &[] };
         let output = install(Some(dir.path()), args).expect_success();
         let in_prefix = |path: &str| format!("{}/{path}", &prefix[1..]);
-        let mut expected: Vec<_> = installed_files()
-            .iter()
-            .map(|file| in_prefix(file))
-            .collect();
+        let mut expected: Vec<_> = installed_files().iter().map(|file| in_prefix(file)).collect();
         for helper in ["mount.fuse.boltfs", "umount.fuse.boltfs"] {
             expected.push(in_prefix(&format!("share/man/man8/{helper}.8")));
             expected.push(sbin.join(helper).display().to_string());
@@ -134,15 +126,8 @@ fn an_uninstall_keeps_the_helpers_of_another_prefix() {
     install(Some(dir.path()), &["/usr/local"]).expect_success();
     install(Some(dir.path()), &["--uninstall", "/opt/boltfs"]).expect_success();
     let left = list_files(dir.path());
-    assert!(
-        left.iter()
-            .any(|file| file.ends_with("sbin/umount.fuse.boltfs")),
-        "{left:?}"
-    );
-    assert!(
-        !left.iter().any(|file| file.starts_with("opt/")),
-        "{left:?}"
-    );
+    assert!(left.iter().any(|file| file.ends_with("sbin/umount.fuse.boltfs")), "{left:?}");
+    assert!(!left.iter().any(|file| file.starts_with("opt/")), "{left:?}");
 }
 
 #[test]

@@ -56,11 +56,7 @@ fn every_page_fits_the_terminal_and_names_the_version() {
     for (name, text) in PAGES.iter() {
         // An example is never wrapped, so that it can be pasted.
         let (text_before_examples, _) = text.rsplit_once("\nEXAMPLES\n").unwrap_or((text, ""));
-        let wrapped = if name == "boltfs.1" {
-            text
-        } else {
-            text_before_examples
-        };
+        let wrapped = if name == "boltfs.1" { text } else { text_before_examples };
         let wide = wrapped.lines().find(|line| line.chars().count() > 80);
         assert_eq!(wide, None, "{name}");
         let footer = text.trim_end().lines().last().unwrap_or_default();
@@ -86,10 +82,7 @@ fn every_command_has_a_page_that_the_overview_names() {
     assert_eq!(PAGES.len(), commands.len() + 2);
     for command in commands {
         let name = format!("boltfs-{}", command.replace(' ', "-"));
-        assert!(
-            PAGES["boltfs.1"].contains(&format!(" {name}(1)\n")),
-            "{name}"
-        );
+        assert!(PAGES["boltfs.1"].contains(&format!(" {name}(1)\n")), "{name}");
         let text = &PAGES[&format!("{name}.1")];
         for part in ["\nDESCRIPTION\n", "\nOPTIONS\n", "\nEXAMPLES\n"] {
             assert!(text.contains(part), "no {part} in {text}");
@@ -101,18 +94,9 @@ fn every_command_has_a_page_that_the_overview_names() {
     }
     // man(1) pads the words of a line with spaces.
     let starts_item = |line: &str| line.replace(' ', "").starts_with("-aKubernetesobject");
-    assert!(
-        PAGES["boltfs-put.1"].lines().any(starts_item),
-        "a list item does not start a line"
-    );
-    assert!(
-        PAGES["boltfs-wipe.1"].contains("Btrfs"),
-        "the notes are missing"
-    );
-    assert!(
-        PAGES["boltfs-diff.1"].contains("SHA-256"),
-        "the details of the help are missing"
-    );
+    assert!(PAGES["boltfs-put.1"].lines().any(starts_item), "a list item does not start a line");
+    assert!(PAGES["boltfs-wipe.1"].contains("Btrfs"), "the notes are missing");
+    assert!(PAGES["boltfs-diff.1"].contains("SHA-256"), "the details of the help are missing");
 }
 
 #[test]
@@ -121,8 +105,7 @@ fn the_man_page_has_its_sections_and_examples() {
     let text = &PAGES["boltfs.1"];
     let position_of = |heading: &str| {
         let line = format!("\n{heading}\n");
-        text.find(&line)
-            .unwrap_or_else(|| panic!("no {heading} in {text}"))
+        text.find(&line).unwrap_or_else(|| panic!("no {heading} in {text}"))
     };
     let sections = [
         "NAME",
@@ -137,10 +120,7 @@ fn the_man_page_has_its_sections_and_examples() {
         "EXIT STATUS",
         "SEE ALSO",
     ];
-    let positions: Vec<_> = sections
-        .iter()
-        .map(|section| position_of(section))
-        .collect();
+    let positions: Vec<_> = sections.iter().map(|section| position_of(section)).collect();
     assert!(positions.is_sorted(), "{text}");
     for line in [
         "boltfs db mnt/",
@@ -149,30 +129,15 @@ fn the_man_page_has_its_sections_and_examples() {
         "boltfs etcd restore snapshot.db /var/lib/etcd --name node-1",
         "boltfs umount mnt",
     ] {
-        assert!(
-            text.contains(&format!("\n           {line}\n")),
-            "no {line} in {text}"
-        );
+        assert!(text.contains(&format!("\n           {line}\n")), "no {line} in {text}");
     }
-    for words in [
-        ".boltfs/",
-        ".boltfs-journal",
-        "125, 126, 127",
-        "umask=OCTAL",
-        "BOLTFS_MOUNT",
-    ] {
+    for words in [".boltfs/", ".boltfs-journal", "125, 126, 127", "umask=OCTAL", "BOLTFS_MOUNT"] {
         assert!(text.contains(words), "no {words} in {text}");
     }
     assert_eq!(text.matches("/var/lib/rancher/k3s").count(), 1, "{text}");
     // Examples can be pasted: no typographic hyphens or quotation marks, and no Markdown.
-    assert!(
-        text.contains("boltfs db -- sh -c 'rm \"$BOLTFS_MOUNT\"/members"),
-        "{text}"
-    );
-    assert!(
-        !text.contains(['\u{2010}', '\u{2212}', '\u{2019}', '`']),
-        "{text}"
-    );
+    assert!(text.contains("boltfs db -- sh -c 'rm \"$BOLTFS_MOUNT\"/members"), "{text}");
+    assert!(!text.contains(['\u{2010}', '\u{2212}', '\u{2019}', '`']), "{text}");
 }
 
 #[test]
@@ -189,10 +154,7 @@ fn the_semantics_page_has_every_statement() {
         .collect();
     assert!(labels.len() > 50, "{labels:?}");
     for label in labels {
-        assert!(
-            text.contains(&format!("\n       {label} ")),
-            "no {label} in {text}"
-        );
+        assert!(text.contains(&format!("\n       {label} ")), "no {label} in {text}");
     }
     for part in [
         "\nError codes\n",

@@ -88,14 +88,8 @@ const FORMS: &[Form] = &[
         script: "EDITOR='cp value' boltfs edit $OPTIONS db $KEY",
         prompt: Prompt::CommitDiscardOrKeep,
     },
-    Form {
-        script: "boltfs put $OPTIONS db $KEY value",
-        prompt: Prompt::YesOrNo,
-    },
-    Form {
-        script: "cat value | boltfs put $OPTIONS db $KEY",
-        prompt: Prompt::YesOrNo,
-    },
+    Form { script: "boltfs put $OPTIONS db $KEY value", prompt: Prompt::YesOrNo },
+    Form { script: "cat value | boltfs put $OPTIONS db $KEY", prompt: Prompt::YesOrNo },
     // A line gives the exact value, so it must not have the final newline of the file.
     Form {
         script: "jq -cR '{path: env.KEY, text: .}' value | boltfs load $OPTIONS db",
@@ -204,17 +198,12 @@ impl Sample {
     fn assert_undone_by(&self, form: &str, output: &Output) {
         assert!(output.is_success(), "{form}: {output}");
         // `boltfs sequence` prints the new sequence after the report.
-        let last = output
-            .stderr
-            .lines()
-            .rfind(|line| !line.contains("the sequence of ids is"));
+        let last = output.stderr.lines().rfind(|line| !line.contains("the sequence of ids is"));
         let undo = last.and_then(|line| line.split_once("anything else is committed: "));
         let (_, undo) = undo.unwrap_or_else(|| panic!("{form}: {output}"));
         let assert_differs = "not cmp -s db start";
         let assert_same = "boltfs diff db start";
-        let undone = self
-            .case
-            .sh(&format!("{assert_differs}\n{undo}\n{assert_same}"));
+        let undone = self.case.sh(&format!("{assert_differs}\n{undo}\n{assert_same}"));
         assert!(undone.is_success(), "{form}: {undone}");
         assert_eq!(self.case.value("app", "json").as_deref(), Some(EXACT));
     }
@@ -298,11 +287,7 @@ fn the_undo_command_works_for_every_destination() {
     for (before, damage, file) in [
         (plain, "boltfs put db app/json value", "db"),
         (plain, "boltfs put --output out db app/json value", "out"),
-        (
-            two_commits,
-            "cp value mnt/app/json; boltfs commit mnt",
-            "db",
-        ),
+        (two_commits, "cp value mnt/app/json; boltfs commit mnt", "db"),
         (
             "boltfs etcd restore db dir --name control-plane-1",
             "boltfs put dir app/json value",
@@ -310,13 +295,9 @@ fn the_undo_command_works_for_every_destination() {
         ),
     ] {
         let form = format!("{before}; {damage}");
-        let output = sample
-            .run(&form, NO_OPTIONS, "app/json", ROUNDED)
-            .expect_success();
+        let output = sample.run(&form, NO_OPTIONS, "app/json", ROUNDED).expect_success();
         let (_, undo) = output.stderr.trim_end().rsplit_once(": ").unwrap();
-        let after = sample
-            .case
-            .sh(&format!("{undo}; boltfs cat --raw {file} app/json"));
+        let after = sample.case.sh(&format!("{undo}; boltfs cat --raw {file} app/json"));
         assert_eq!(after.expect_success().text(), EXACT, "{output}");
     }
 }
@@ -326,11 +307,7 @@ fn the_undo_command_works_for_every_destination() {
 #[ignore = "slow: scripts/test --all"]
 fn a_terminal_gets_a_prompt_only_for_damage() {
     let sample = Sample::new();
-    for &Form {
-        script: form,
-        prompt,
-    } in FORMS
-    {
+    for &Form { script: form, prompt } in FORMS {
         let (yes, no) = match prompt {
             Prompt::YesOrNo => (r"y\n", r"n\n"),
             Prompt::CommitDiscardOrKeep => (r"c\n", r"d\n"),
@@ -369,17 +346,10 @@ fn the_tables_have_every_command_that_commits_edits() {
         assert_eq!(has_force, has_strict, "{command}");
         has_strict
     };
-    let committing: BTreeSet<_> = commands
-        .iter()
-        .map(String::as_str)
-        .filter(can_commit)
-        .collect();
+    let committing: BTreeSet<_> = commands.iter().map(String::as_str).filter(can_commit).collect();
     assert!(committing.contains("etcd put") && committing.contains("commit"));
     // `etcd undelete` only restores stored values, through the same commit as `apply`.
-    for command in committing
-        .into_iter()
-        .filter(|name| *name != "etcd undelete")
-    {
+    for command in committing.into_iter().filter(|name| *name != "etcd undelete") {
         let call = format!("boltfs {command} $OPTIONS");
         let mut forms = form_scripts().chain(FORCED.iter().copied());
         assert!(forms.any(|form| form.contains(&call)), "{command}");

@@ -21,13 +21,9 @@ fn case_with_two_states() -> Case {
     let newer = vec![
         put("text", "newer"),
         put("more", "in the newer state alone"),
-        Edit::DeleteBucket {
-            path: vec![b"d".to_vec()],
-        },
+        Edit::DeleteBucket { path: vec![b"d".to_vec()] },
     ];
-    Oracle::shared()
-        .edit(&case.db(), &[newer], Options::default())
-        .unwrap();
+    Oracle::shared().edit(&case.db(), &[newer], Options::default()).unwrap();
     case
 }
 
@@ -41,18 +37,9 @@ fn edited_content() -> Tree {
     let mut tree = older_content();
     let path = || vec![b"b".to_vec()];
     for edit in [
-        Edit::Put {
-            path: path(),
-            key: b"line".to_vec(),
-            value: b"edited\n".to_vec(),
-        },
-        Edit::Delete {
-            path: path(),
-            key: b"binary".to_vec(),
-        },
-        Edit::CreateBucket {
-            path: vec![b"new".to_vec()],
-        },
+        Edit::Put { path: path(), key: b"line".to_vec(), value: b"edited\n".to_vec() },
+        Edit::Delete { path: path(), key: b"binary".to_vec() },
+        Edit::CreateBucket { path: vec![b"new".to_vec()] },
     ] {
         tree.apply(&edit).unwrap();
     }
@@ -69,10 +56,7 @@ fn assert_old_pages_kept(case: &Case, before: &[u8], slot: usize) {
     let pages = metas.iter().map(|meta| meta.unwrap().hwm).max().unwrap();
     for page in (0..pages as usize).filter(|page| *page != slot) {
         let bytes = page * 4096..(page + 1) * 4096;
-        assert!(
-            after[bytes.clone()] == before[bytes],
-            "page {page} was written to"
-        );
+        assert!(after[bytes.clone()] == before[bytes], "page {page} was written to");
     }
 }
 
@@ -107,16 +91,8 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
     );
     assert!(output.text().starts_with("newer"), "{output}");
     assert!(!output.text().contains("older"), "{output}");
-    let command = case.boltfs(&[
-        "--meta",
-        "0",
-        "-r",
-        "db",
-        "--",
-        "sh",
-        "-c",
-        "cat $BOLTFS_MOUNT/b/text",
-    ]);
+    let command =
+        case.boltfs(&["--meta", "0", "-r", "db", "--", "sh", "-c", "cat $BOLTFS_MOUNT/b/text"]);
     assert_eq!(command.expect_success().text(), "some text");
     assert!(fs::read(case.db()).unwrap() == before);
 }
@@ -128,10 +104,7 @@ fn an_invalid_meta_option_is_a_usage_error() {
         assert_eq!(case.sh(&format!("boltfs {invalid} db mnt")).code(), Some(2));
     }
     for create in ["--create --meta 0", "--create -o meta=0"] {
-        assert_eq!(
-            case.sh(&format!("boltfs {create} none mnt")).code(),
-            Some(2)
-        );
+        assert_eq!(case.sh(&format!("boltfs {create} none mnt")).code(), Some(2));
     }
     assert!(case.mount_entry().is_none() && !case.join("none").exists());
 }
@@ -142,9 +115,7 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
     let case = case_with_two_states();
     let before = fs::read(case.db()).unwrap();
     case.boltfs(&["--meta", "0", "db", "mnt"]).expect_success();
-    let pending = case
-        .sh_ok(&format!("{EDITS}; cut -f1,2 mnt/.boltfs/pending"))
-        .text();
+    let pending = case.sh_ok(&format!("{EDITS}; cut -f1,2 mnt/.boltfs/pending")).text();
     assert_eq!(pending, "deleted\tb/binary\nchanged\tb/line\nadded\tnew/\n");
     // The older state's meta page is kept, so the new txid has the parity of the other one.
     let output = case.boltfs(&["umount", "mnt"]).expect_success();
@@ -152,13 +123,8 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
     edited_content().assert_same(&case.content(), "the database");
     assert_old_pages_kept(&case, &before, 1);
     case.boltfs(&["check", "db"]).expect_success();
-    let probe = Oracle::shared()
-        .probe(&case.db(), Options::default())
-        .unwrap();
-    assert_eq!(
-        (probe.before, probe.write, probe.after),
-        (vec![], Ok(()), vec![])
-    );
+    let probe = Oracle::shared().probe(&case.db(), Options::default()).unwrap();
+    assert_eq!((probe.before, probe.write, probe.after), (vec![], Ok(()), vec![]));
 }
 
 // Proves T51.
@@ -167,32 +133,18 @@ fn the_older_state_works_with_dry_run_output_and_backup() {
     let case = case_with_two_states();
     let newer = case.content();
     let before = fs::read(case.db()).unwrap();
-    let dry = case
-        .sh_ok(&format!(
-            "boltfs --dry-run --meta 0 db mnt; {EDITS}; boltfs umount mnt"
-        ))
-        .stderr;
+    let dry =
+        case.sh_ok(&format!("boltfs --dry-run --meta 0 db mnt; {EDITS}; boltfs umount mnt")).stderr;
     assert!(dry.contains("transaction 5 "), "{dry}");
     assert!(fs::read(case.db()).unwrap() == before);
-    case.sh_ok(&format!(
-        "boltfs --output out --meta 0 db mnt; {EDITS}; boltfs umount mnt"
-    ));
+    case.sh_ok(&format!("boltfs --output out --meta 0 db mnt; {EDITS}; boltfs umount mnt"));
     assert!(fs::read(case.db()).unwrap() == before);
     Oracle::shared().assert_sound(&case.join("out"));
-    edited_content().assert_same(
-        &Oracle::shared().dump(&case.join("out")).unwrap(),
-        "the copy",
-    );
-    case.sh_ok(&format!(
-        "boltfs --backup bak --meta 0 db mnt; {EDITS}; boltfs umount mnt"
-    ));
+    edited_content().assert_same(&Oracle::shared().dump(&case.join("out")).unwrap(), "the copy");
+    case.sh_ok(&format!("boltfs --backup bak --meta 0 db mnt; {EDITS}; boltfs umount mnt"));
     edited_content().assert_same(&case.content(), "with a backup");
-    newer.assert_same(
-        &Oracle::shared().dump(&case.join("bak")).unwrap(),
-        "the backup",
-    );
-    case.boltfs(&["--meta", "0", "db", "--", "true"])
-        .expect_success();
+    newer.assert_same(&Oracle::shared().dump(&case.join("bak")).unwrap(), "the backup");
+    case.boltfs(&["--meta", "0", "db", "--", "true"]).expect_success();
 }
 
 // Proves T51.
@@ -213,31 +165,20 @@ fn later_commits_build_on_the_first_one() {
         [&info["newer"], &info["txid"], &info["committed"]],
         [&Value::Null, &2.into(), &5.into()]
     );
-    assert!(
-        !case
-            .sh_ok("boltfs status mnt")
-            .text()
-            .contains("older state")
-    );
+    assert!(!case.sh_ok("boltfs status mnt").text().contains("older state"));
     case.sh_ok("echo 2 > mnt/b/two; rm mnt/b/one");
     let report = case.boltfs(&["umount", "mnt"]).expect_success().stderr;
     assert!(report.contains("committed transaction 6 "), "{report}");
     assert!(!report.contains("gives up"), "{report}");
     let older_with = |key: &str, value: &str| {
         let mut tree = older_content();
-        let edit = Edit::Put {
-            path: vec![b"b".to_vec()],
-            key: key.into(),
-            value: value.into(),
-        };
+        let edit = Edit::Put { path: vec![b"b".to_vec()], key: key.into(), value: value.into() };
         tree.apply(&edit).unwrap();
         tree
     };
     Oracle::shared().assert_sound(&case.join("copy"));
-    older_with("one", "1\n").assert_same(
-        &Oracle::shared().dump(&case.join("copy")).unwrap(),
-        "after the first",
-    );
+    older_with("one", "1\n")
+        .assert_same(&Oracle::shared().dump(&case.join("copy")).unwrap(), "after the first");
     older_with("two", "2\n").assert_same(&case.content(), "after the second");
 }
 
@@ -295,14 +236,8 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
     assert!(fs::read(case.db()).unwrap() == before);
 
     // After a commit, the journal starts from the committed state.
-    edit_and_kill(
-        "--meta 0",
-        "rm mnt/b/text; echo commit > mnt/.boltfs/control; echo x > mnt/b/x",
-    );
-    assert_refused(
-        "--meta 0",
-        &["start from transaction 5, its current state; this is"],
-    );
+    edit_and_kill("--meta 0", "rm mnt/b/text; echo commit > mnt/.boltfs/control; echo x > mnt/b/x");
+    assert_refused("--meta 0", &["start from transaction 5, its current state; this is"]);
     case.sh_ok(
         "
         boltfs --recover db mnt
@@ -328,11 +263,7 @@ fn a_failed_commit_advises_recovery_with_the_same_meta_page() {
     );
     let output = case.boltfs(&["umount", "mnt"]);
     assert_failed(&output, 1, "NOT COMMITTED: ");
-    assert_failed(
-        &output,
-        1,
-        "db.boltfs-journal: mount again with --meta 0 --recover.",
-    );
+    assert_failed(&output, 1, "db.boltfs-journal: mount again with --meta 0 --recover.");
 }
 
 #[test]
@@ -371,11 +302,7 @@ fn the_older_state_is_suggested_if_the_newer_root_is_invalid() {
     // The newer meta page is zeroed.
     bytes[4096..8192].fill(0);
     fs::write(case.db(), &bytes).unwrap();
-    assert_failed(
-        &case.boltfs(&["--meta", "1", "db", "mnt"]),
-        1,
-        "meta page 1 is not valid",
-    );
+    assert_failed(&case.boltfs(&["--meta", "1", "db", "mnt"]), 1, "meta page 1 is not valid");
 }
 
 #[test]

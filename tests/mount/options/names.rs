@@ -5,17 +5,11 @@ use crate::common::tree::{Node, Tree};
 use crate::common::{Options, Oracle};
 
 /// Keys in the style of Loki and libkv, a Latin-1 path, and a number.
-const KEYS: [&[u8]; 4] = [
-    b"fake/6be8:17a\0\x01\x02chunk",
-    b"caf\xe9/menu",
-    b"\x1b[2Jx",
-    &[0, 0, 0, 0, 0, 0, 0, 14],
-];
+const KEYS: [&[u8]; 4] =
+    [b"fake/6be8:17a\0\x01\x02chunk", b"caf\xe9/menu", b"\x1b[2Jx", &[0, 0, 0, 0, 0, 0, 0, 14]];
 
 fn list_names(case: &Case, option: &str) -> String {
-    let output = case.sh(&format!(
-        "boltfs -r {option} db mnt; ls mnt/b; boltfs umount mnt"
-    ));
+    let output = case.sh(&format!("boltfs -r {option} db mnt; ls mnt/b; boltfs umount mnt"));
     output.expect_success().text()
 }
 
@@ -25,15 +19,11 @@ fn keys_that_are_mostly_text_can_be_typed() {
     let case = Case::with(|db| {
         let mut bucket = Tree::default();
         for key in KEYS {
-            bucket
-                .nodes
-                .insert(key.to_vec(), Node::Value(b"value".to_vec()));
+            bucket.nodes.insert(key.to_vec(), Node::Value(b"value".to_vec()));
         }
         let mut tree = Tree::default();
         tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
-        Oracle::shared()
-            .create(db, &tree, Options::default())
-            .unwrap();
+        Oracle::shared().create(db, &tree, Options::default()).unwrap();
     });
     assert_eq!(
         list_names(&case, ""),

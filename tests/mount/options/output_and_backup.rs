@@ -26,9 +26,7 @@ fn a_backup_has_the_state_before_the_first_commit() {
     for (number, options) in ["--backup ", "-o backup="].into_iter().enumerate() {
         let bak = case.join(&format!("bak{number}"));
         let option = format!("{options}bak{number}");
-        case.sh_ok(&format!(
-            "chmod 640 db; boltfs {option} db mnt; echo one > mnt/b/new"
-        ));
+        case.sh_ok(&format!("chmod 640 db; boltfs {option} db mnt; echo one > mnt/b/new"));
         assert!(!bak.exists(), "nothing is committed yet");
         let before_commit = fs::read(case.db()).unwrap();
         case.sh_ok("echo commit > mnt/.boltfs/control");
@@ -37,10 +35,7 @@ fn a_backup_has_the_state_before_the_first_commit() {
         let output = case.boltfs(&["umount", "mnt"]).expect_success();
         // Only the commit that made the backup reports it.
         assert!(!output.stderr.contains("is kept in"), "{output}");
-        assert!(
-            fs::read(&bak).unwrap() == before_commit,
-            "only the first commit makes one"
-        );
+        assert!(fs::read(&bak).unwrap() == before_commit, "only the first commit makes one");
         let metadata = fs::metadata(&bak).unwrap();
         let db = fs::metadata(case.db()).unwrap();
         assert_eq!(metadata.mode() & 0o7777, 0o640);
@@ -91,14 +86,7 @@ fn an_existing_file_is_never_replaced() {
     ",
     );
     for option in ["--backup", "--output"] {
-        for file in [
-            "there",
-            "link",
-            "dir",
-            "db",
-            "./mnt/../db",
-            "db.boltfs-journal",
-        ] {
+        for file in ["there", "link", "dir", "db", "./mnt/../db", "db.boltfs-journal"] {
             assert_failed(&case.boltfs(&[option, file, "db", "mnt"]), 1, "exists");
             assert!(case.mount_entry().is_none() && !case.is_locked());
         }
@@ -174,10 +162,7 @@ fn output_leaves_the_database_unchanged() {
     case.boltfs(&["umount", "mnt"]).expect_success();
     assert!(fs::read(case.db()).unwrap() == before);
     assert_eq!(fs::metadata(case.db()).unwrap().modified().unwrap(), time);
-    assert_eq!(
-        fs::metadata(&out).unwrap().permissions().mode() & 0o7777,
-        0o440
-    );
+    assert_eq!(fs::metadata(&out).unwrap().permissions().mode() & 0o7777, 0o440);
     assert_eq!(value(&out, "text"), None);
     assert_eq!(value(&out, "new").as_deref(), Some("2\n"));
     assert!(dump(&out).bucket(&[b"d".to_vec()]).is_none());
@@ -229,10 +214,7 @@ fn an_output_is_made_without_changes() {
         case.sh_ok(&format!("boltfs --meta {meta} --output {out} db -- true"));
         value(&case.join(&out), "text")
     });
-    assert!(
-        values.contains(&None) && values.contains(&Some("some text".to_owned())),
-        "{values:?}"
-    );
+    assert!(values.contains(&None) && values.contains(&Some("some text".to_owned())), "{values:?}");
 }
 
 // Proves T14.
@@ -272,14 +254,8 @@ fn a_dry_run_writes_nothing() {
     let counts = "1 key added, 1 deleted; 1 bucket added";
     let control = case.sh("echo commit > mnt/.boltfs/control; cat mnt/.boltfs/control");
     let report = control.expect_success().text();
-    let summary = format!(
-        "would commit transaction 3 to {}: {counts}\n",
-        case.db().display()
-    );
-    assert!(
-        report.starts_with("dry run: ") && report.contains(&summary),
-        "{report}"
-    );
+    let summary = format!("would commit transaction 3 to {}: {counts}\n", case.db().display());
+    assert!(report.starts_with("dry run: ") && report.contains(&summary), "{report}");
     assert!(report.contains("warning: b/4913: "), "{report}");
     assert_eq!(report.lines().count(), 2, "{report}");
     assert_eq!(case.sh("wc -l < mnt/.boltfs/pending").text(), "3\n");
@@ -303,10 +279,12 @@ fn a_dry_run_writes_nothing() {
             echo x > $BOLTFS_MOUNT/b/4913
             mkdir $BOLTFS_MOUNT/new'
     ");
-    assert!(output.expect_success().stderr.contains(&format!(
-        "committed transaction 3 to {}: {counts}\n",
-        case.db().display()
-    )));
+    assert!(
+        output
+            .expect_success()
+            .stderr
+            .contains(&format!("committed transaction 3 to {}: {counts}\n", case.db().display()))
+    );
 }
 
 /// If the disk of the backup or output is full, the edits stay pending and the database is
@@ -334,20 +312,13 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
             cat mnt/.boltfs/pending
         ");
         let text = output.expect_success().text();
-        assert!(
-            text.starts_with("NOT COMMITTED: ") && text.contains(message),
-            "{text}"
-        );
+        assert!(text.starts_with("NOT COMMITTED: ") && text.contains(message), "{text}");
         assert!(text.contains("Make room"), "{text}");
         assert!(text.contains("still pending"), "{text}");
         assert!(text.contains("changed\tb/text\t9\t3\t"), "{text}");
         assert!(fs::read(case.db()).unwrap() == before);
         // The edit is committed to the database with `--backup`, and to the copy with `--output`.
-        let edited = if message == "the backup" {
-            "db"
-        } else {
-            "full/out"
-        };
+        let edited = if message == "the backup" { "db" } else { "full/out" };
         let output = case.sh(&format!(
             "rm full/filler
              boltfs umount mnt
@@ -390,16 +361,10 @@ fn a_commit_on_a_full_disk_can_be_retried_as_root() {
     ");
     let text = output.expect_success().text();
     assert!(text.starts_with("NOT COMMITTED: "), "{text}");
-    assert!(
-        text.contains(&format!("{} is as it was", db.display())),
-        "{text}"
-    );
+    assert!(text.contains(&format!("{} is as it was", db.display())), "{text}");
     assert!(text.contains("Make room"), "{text}");
     let journal = format!("{}.boltfs-journal", db.display());
-    assert!(
-        text.contains(&format!("pending, and kept in {journal}")),
-        "{text}"
-    );
+    assert!(text.contains(&format!("pending, and kept in {journal}")), "{text}");
     assert!(text.ends_with("\n2\n"), "{text}");
     assert_unchanged();
     let output = case.boltfs(&["umount", "mnt"]);
@@ -418,10 +383,7 @@ fn a_commit_on_a_full_disk_can_be_retried_as_root() {
     assert_eq!(output.expect_success().text(), "db\n");
     assert_eq!(case.value("b", "text").as_deref(), Some("new"));
     let content = case.content();
-    assert_eq!(
-        content.value(&[b"b".to_vec()], b"large").map(<[u8]>::len),
-        Some(600 << 10)
-    );
+    assert_eq!(content.value(&[b"b".to_vec()], b"large").map(<[u8]>::len), Some(600 << 10));
 }
 
 // Proves T78.

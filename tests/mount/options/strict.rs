@@ -41,8 +41,7 @@ fn umount_is_refused_and_the_mount_stays() {
 fn a_discard_is_not_refused() {
     let case = case_with_warning();
     let before = fs::read(case.db()).unwrap();
-    case.boltfs(&["umount", "--discard", "mnt"])
-        .expect_success();
+    case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
     assert!(fs::read(case.db()).unwrap() == before);
 }
 

@@ -114,9 +114,7 @@ pub fn read_by_sendfile(path: &Path) -> Vec<u8> {
 /// Reads with O_DIRECT, bypassing the page cache.
 pub fn read_direct(path: &Path) -> Vec<u8> {
     let mut options = OpenOptions::new();
-    options
-        .read(true)
-        .custom_flags(OFlags::DIRECT.bits() as i32);
+    options.read(true).custom_flags(OFlags::DIRECT.bits() as i32);
     let mut file = options.open(path).unwrap();
     let mut all = Vec::new();
     file.read_to_end(&mut all).unwrap();

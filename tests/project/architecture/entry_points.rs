@@ -49,11 +49,7 @@ fn databases_are_opened_in_one_place() {
             }
         }
     }
-    assert!(
-        callers.is_empty(),
-        "use open::open:\n{}",
-        callers.join("\n")
-    );
+    assert!(callers.is_empty(), "use open::open:\n{}", callers.join("\n"));
     // The list names functions that exist, and the search finds them.
     assert!(used.into_iter().eq(RAW_OPENERS.into_iter().skip(2)));
 }
@@ -71,12 +67,8 @@ const WRITING_FILES: [&str; 8] = [
 ];
 
 /// The functions that write, in files that also serve readers.
-const WRITING_FUNCTIONS: [&str; 4] = [
-    "datadir::recovered::save",
-    "open::salvage",
-    "open::snapshot",
-    "open::transaction",
-];
+const WRITING_FUNCTIONS: [&str; 4] =
+    ["datadir::recovered::save", "open::salvage", "open::snapshot", "open::transaction"];
 
 /// A command parses, calls and prints. The order of the steps that write belongs in `ops`.
 #[test]
@@ -102,10 +94,7 @@ fn commands_name_no_writing_primitive() {
             }
         }
     }
-    assert!(
-        in_commands.is_empty(),
-        "move these steps to ops: {in_commands:#?}"
-    );
+    assert!(in_commands.is_empty(), "move these steps to ops: {in_commands:#?}");
     // The lists name items that exist, and the search finds them.
     for primitive in WRITING_FILES.into_iter().chain(WRITING_FUNCTIONS) {
         assert!(in_ops.contains(primitive), "ops does not use {primitive}");

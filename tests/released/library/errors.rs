@@ -23,20 +23,13 @@ fn commit_error_kind(error: &CommitError) -> &'static str {
     match error {
         CommitError::NotCommitted(why) => error_kind(why),
         CommitError::Changed { what: _ } => "changed",
-        CommitError::Unknown {
-            why,
-            shows: None | Some(_),
-            txid: _,
-        } => error_kind(why),
+        CommitError::Unknown { why, shows: None | Some(_), txid: _ } => error_kind(why),
     }
 }
 
 fn error_kind(error: &Error) -> &'static str {
     match error {
-        Error::Io {
-            doing: _,
-            source: _,
-        } => "io",
+        Error::Io { doing: _, source: _ } => "io",
         Error::Open(why) => open_error_kind(why),
         Error::Page { pgid: _, damage } => damage_kind(damage),
         Error::Edit { key: _, why } => edit_error_kind(why),
@@ -70,11 +63,7 @@ fn open_error_kind(why: &OpenError) -> &'static str {
         | OpenError::Checksum
         | OpenError::PageSize(_)
         | OpenError::PageSizeConflict(_, _)
-        | OpenError::Truncated {
-            need: _,
-            have: _,
-            other_fits: _,
-        }
+        | OpenError::Truncated { need: _, have: _, other_fits: _ }
         | OpenError::HighWaterMark(_)
         | OpenError::Root { root: _, hwm: _ }
         | OpenError::NoSuchMeta(_) => "open",
@@ -109,12 +98,7 @@ fn damage_kind(damage: &Damage) -> &'static str {
 
 #[test]
 fn every_fault_of_a_meta_has_a_name() {
-    let faults = [
-        MetaError::Missing,
-        MetaError::Magic,
-        MetaError::Version(3),
-        MetaError::Checksum,
-    ];
+    let faults = [MetaError::Missing, MetaError::Magic, MetaError::Version(3), MetaError::Checksum];
     for fault in faults {
         match fault {
             MetaError::Missing | MetaError::Magic | MetaError::Version(_) | MetaError::Checksum => {

@@ -21,39 +21,20 @@ fn a_file_is_read_by_hand() {
     let bytes = empty_database(4096);
     let metas = Metas::find(&bytes).unwrap();
     let Metas { page_size, slots } = metas;
-    assert_eq!(
-        (page_size, slots.len(), metas.current()),
-        (4096, 2, Some(1))
-    );
+    assert_eq!((page_size, slots.len(), metas.current()), (4096, 2, Some(1)));
     let meta = metas.get(1).unwrap();
-    let Meta {
-        page_size: _,
-        flags: 0,
-        root: 3,
-        sequence: 0,
-        freelist: 2,
-        hwm: 4,
-        txid: 1,
-    } = meta
+    let Meta { page_size: _, flags: 0, root: 3, sequence: 0, freelist: 2, hwm: 4, txid: 1 } = meta
     else {
         panic!("{meta:?}");
     };
     assert_eq!(Meta::read(&meta.to_page(1)).unwrap(), meta);
     assert_eq!(meta.bytes_in_use(), Some(16_384));
     let record = &bytes[4096 + HEADER..][..META_LEN];
-    assert_eq!(
-        (u32_at(record, 0), u32_at(record, 4)),
-        (Some(MAGIC), Some(VERSION))
-    );
+    assert_eq!((u32_at(record, 0), u32_at(record, 4)), (Some(MAGIC), Some(VERSION)));
     assert_eq!(u64_at(record, 56), Some(fnv1a(&record[..56])));
     assert_eq!(u64_at(record, 56), Some(meta.checksum()));
     let header = Header::read(&bytes[2 * 4096..]).unwrap();
-    let Header {
-        id,
-        flags,
-        count,
-        overflow,
-    } = header;
+    let Header { id, flags, count, overflow } = header;
     assert_eq!((id, flags, count, overflow), (2, FREELIST, 0, 0));
     assert_eq!(u16_at(&header.to_bytes(), 8), Some(FREELIST));
     assert_eq!([BRANCH, LEAF, META], [1, 2, 4]);
@@ -121,11 +102,9 @@ fn a_check_reports_its_findings() {
     match state {
         OtherState::Invalid(why) => panic!("{why}"),
         OtherState::Unusable(why) => panic!("{why}"),
-        OtherState::Walked {
-            txid,
-            errors,
-            warnings,
-        } => assert_eq!((slot, txid, errors, warnings), (1, 1, 0, 0)),
+        OtherState::Walked { txid, errors, warnings } => {
+            assert_eq!((slot, txid, errors, warnings), (1, 1, 0, 0))
+        }
     }
     check_counts(&counts);
 }
@@ -134,17 +113,8 @@ fn check_findings(findings: &Findings) {
     assert!(!findings.is_empty() && findings.dropped() == 0 && KEPT == 1000);
     assert_eq!(findings.count(Severity::Note), 1);
     let finding = findings.iter().next().unwrap();
-    assert_eq!(
-        (finding.severity(), finding.path().len()),
-        (Severity::Note, 0)
-    );
-    let Finding {
-        kind,
-        place,
-        pgid: None,
-        text,
-    } = finding
-    else {
+    assert_eq!((finding.severity(), finding.path().len()), (Severity::Note, 0));
+    let Finding { kind, place, pgid: None, text } = finding else {
         panic!("{finding}");
     };
     match place {

@@ -48,22 +48,10 @@ fn a_state_is_read_bucket_by_bucket() {
     let root: Bucket<'_> = state.root();
     let at: BucketRef = state.root_ref();
     assert_eq!(state.bucket(at).at().root, root.at().root);
-    let BucketRef {
-        root: _,
-        sequence,
-        value_offset,
-        value_len,
-    } = at;
+    let BucketRef { root: _, sequence, value_offset, value_len } = at;
     assert_eq!((sequence, value_offset, value_len), (0, 0, 0));
     let element = root.get(b"b").unwrap().unwrap();
-    let Element {
-        flags,
-        key,
-        value,
-        offset,
-        value_offset,
-        ..
-    } = element;
+    let Element { flags, key, value, offset, value_offset, .. } = element;
     assert!(element.is_bucket() && value_offset > offset && !value.is_empty());
     assert_eq!((flags, key), (1, &b"b"[..]));
     assert!(!BucketRef::read(&element, 0).unwrap().is_inline());
@@ -71,10 +59,7 @@ fn a_state_is_read_bucket_by_bucket() {
     assert_eq!(state.element_at(offset).unwrap().key, b"b");
     let bucket = root.sub_bucket(&element).unwrap();
     assert_eq!(bucket.snapshot().slot(), state.slot());
-    assert_eq!(
-        (bucket.sequence(), bucket.value(b"two").unwrap().is_some()),
-        (0, true)
-    );
+    assert_eq!((bucket.sequence(), bucket.value(b"two").unwrap().is_some()), (0, true));
     assert!(bucket.bucket(b"inner").unwrap().is_some());
     bucket.verify_path(b"two", |_page| false).unwrap();
     assert!(bucket.get_knowing(b"two", |_page| false).unwrap().is_some());
@@ -93,9 +78,7 @@ fn a_state_is_read_bucket_by_bucket() {
 fn check_page(page: &Page<'_>) {
     assert!(page.is_leaf() && page.pgid() < 100 && page.offset() > 0);
     assert_eq!((page.count(), page.overflow()), (4, 0));
-    page.verify_count()
-        .and_then(|()| page.verify_order())
-        .unwrap();
+    page.verify_count().and_then(|()| page.verify_order()).unwrap();
     assert!(page.used().unwrap() <= page.bytes().len());
     assert_eq!(page.leaf(0).unwrap().key, page.key(0).unwrap());
     assert_eq!(page.search(b"one").unwrap(), Ok(1));

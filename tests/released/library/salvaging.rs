@@ -18,21 +18,12 @@ fn a_database_without_metas_is_salvaged() {
     let mut bytes = fs::read(&path).unwrap();
     bytes[..2 * 4096].fill(0);
     let map = Map::from(bytes);
-    let options = Options {
-        meta: None,
-        root: None,
-        likely: false,
-    };
+    let options = Options { meta: None, root: None, likely: false };
     let start = Start::find(&map, options).unwrap();
     check_start(&start);
     let log = Log {
         bucket: b"key".to_vec(),
-        about: |element| {
-            Some(About {
-                subject: element.key,
-                is_end: false,
-            })
-        },
+        about: |element| Some(About { subject: element.key, is_end: false }),
         kept_from: None,
         has_only_grown: true,
         likely: false,
@@ -49,28 +40,11 @@ fn a_database_without_metas_is_salvaged() {
     let file = DbFile::open(&copy, write).unwrap();
     salvage.write(&file, &mut || ()).unwrap();
     let saved = open_snapshot(&copy);
-    assert!(
-        saved
-            .root()
-            .bucket(b"b")
-            .unwrap()
-            .unwrap()
-            .value(b"two")
-            .unwrap()
-            .is_some()
-    );
+    assert!(saved.root().bucket(b"b").unwrap().unwrap().value(b"two").unwrap().is_some());
 }
 
 fn check_start(start: &Start) {
-    let Start {
-        page_size: 4096,
-        root: _,
-        txid: _,
-        slot: None,
-        candidates,
-        doubt,
-        ..
-    } = start
+    let Start { page_size: 4096, root: _, txid: _, slot: None, candidates, doubt, .. } = start
     else {
         panic!("unexpected start");
     };
@@ -78,25 +52,12 @@ fn check_start(start: &Start) {
         Some(Doubt::NoMeta) => {}
         None | Some(Doubt::NoRoot | Doubt::Older(_) | Doubt::OneMeta(_)) => panic!("{doubt:?}"),
     }
-    let Candidate {
-        page: _,
-        elements,
-        holes,
-    } = &candidates[0];
+    let Candidate { page: _, elements, holes } = &candidates[0];
     assert!(*elements > 0 && *holes == 0);
 }
 
 fn check_hole(missing: &Missing) {
-    let Missing {
-        bucket,
-        from: _,
-        to: _,
-        page: _,
-        keys: _,
-        why: _,
-        found,
-        records: _,
-    } = missing;
+    let Missing { bucket, from: _, to: _, page: _, keys: _, why: _, found, records: _ } = missing;
     let _: &Path = bucket;
     if let Some(Found { pages: _, rule }) = found {
         match rule {
@@ -111,12 +72,7 @@ fn check_hole(missing: &Missing) {
 }
 
 fn check_stray(stray: &Stray) {
-    let Stray {
-        name: _,
-        page: _,
-        keys: (_, _),
-        kind,
-    } = stray;
+    let Stray { name: _, page: _, keys: (_, _), kind } = stray;
     match kind {
         Kind::InUse | Kind::Doubtful | Kind::Misplaced | Kind::Free => {}
     }

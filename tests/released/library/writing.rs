@@ -18,11 +18,7 @@ use boltfs::bolt::{
 use super::{create_database, open_snapshot, open_writable};
 
 fn run_check(state: &Snapshot) -> check::Report {
-    let options = check::Options {
-        threads: 1,
-        other_meta: true,
-        trailing: None,
-    };
+    let options = check::Options { threads: 1, other_meta: true, trailing: None };
     check(state, options, &mut |check::Progress { done, pages }| {
         assert!(done <= pages);
     })
@@ -51,29 +47,13 @@ fn a_commit_is_made_of_its_parts() {
         Cow::Borrowed(&b"new"[..]),
         Edit::Put(Cow::Borrowed(&b"value"[..])),
     ))));
-    let bucket = BucketEdit {
-        source: Source::Existing,
-        sequence: Some(3),
-        edits: inner,
-    };
-    let edits: Edits<'_> = Box::new(std::iter::once(Ok((
-        Cow::Borrowed(&b"b"[..]),
-        Edit::Bucket(bucket),
-    ))));
+    let bucket = BucketEdit { source: Source::Existing, sequence: Some(3), edits: inner };
+    let edits: Edits<'_> =
+        Box::new(std::iter::once(Ok((Cow::Borrowed(&b"b"[..]), Edit::Bucket(bucket)))));
     let moved = HashSet::new();
     let done = commit(&file, &base, None, Changes { edits, moved }, &options).unwrap();
-    let Committed {
-        meta,
-        slot,
-        stats,
-        pages_unlisted,
-        freelist_abandoned,
-        ..
-    } = &done;
-    assert_eq!(
-        (meta.txid, *slot, *pages_unlisted, *freelist_abandoned),
-        (3, 1, 0, false)
-    );
+    let Committed { meta, slot, stats, pages_unlisted, freelist_abandoned, .. } = &done;
+    assert_eq!((meta.txid, *slot, *pages_unlisted, *freelist_abandoned), (3, 1, 0, false));
     let writer::Stats {
         keys_added: 1,
         keys_changed: 0,
@@ -89,15 +69,8 @@ fn a_commit_is_made_of_its_parts() {
         panic!("{stats:?}");
     };
     assert!(!done.pages().is_empty());
-    let _ = [
-        Source::New,
-        Source::Moved(base.root().get(b"b").unwrap().unwrap()),
-    ];
-    let _ = (
-        Edit::Delete,
-        CommitOptions::proven_by(&report),
-        writer::commit,
-    );
+    let _ = [Source::New, Source::Moved(base.root().get(b"b").unwrap().unwrap())];
+    let _ = (Edit::Delete, CommitOptions::proven_by(&report), writer::commit);
 }
 
 #[test]
@@ -116,11 +89,7 @@ fn a_database_is_written_anew() {
     let wanted = [vec![b"b".to_vec(), b"inner".to_vec()]];
     compact_some(&state, &writable(), &wanted, &mut || ()).unwrap();
     assert_eq!(run_check(&open_snapshot(&copy)).counts.keys, 0);
-    let shape = Shape {
-        page_size: 4096,
-        txid: 9,
-        fill: 100,
-    };
+    let shape = Shape { page_size: 4096, txid: 9, fill: 100 };
     let nothing = Box::new(std::iter::empty());
     let meta = write_whole(&writable(), shape, nothing, &mut || ()).unwrap();
     assert_eq!(meta.txid, 9);
@@ -135,12 +104,8 @@ fn a_database_is_repaired_and_wiped() {
     assert!(is_quick(&state) && other_meta(&state, &mut |_| ()).is_sound());
     let plan = Plan::of(&state, &report).unwrap();
     assert!(plan.is_empty());
-    let plan = Plan {
-        freelist: true,
-        meta: false,
-        go_back: false,
-        buckets: vec![vec![b"b".to_vec()]],
-    };
+    let plan =
+        Plan { freelist: true, meta: false, go_back: false, buckets: vec![vec![b"b".to_vec()]] };
     plan.commit(&file, &state, &report).unwrap();
     let state = open_snapshot(&path);
     let report = run_check(&state);
@@ -156,16 +121,8 @@ fn a_database_is_repaired_and_wiped() {
 fn a_bucket_is_measured() {
     let (_directory, path) = create_database();
     let state = open_snapshot(&path);
-    let Stats {
-        total,
-        own,
-        rows,
-        largest,
-        damage,
-        damaged,
-        reached,
-        ..
-    } = stats(state.root(), &mut |_| ());
+    let Stats { total, own, rows, largest, damage, damaged, reached, .. } =
+        stats(state.root(), &mut |_| ());
     assert!(damage.is_empty() && damaged == 0 && !PageSet::is_empty(&reached));
     let Totals {
         keys: 3,
@@ -183,11 +140,7 @@ fn a_bucket_is_measured() {
         panic!("{total:?}");
     };
     assert_eq!((own.keys, total.pages()), (0, 2));
-    let Row {
-        name,
-        is_inline,
-        totals,
-    } = &rows[0];
+    let Row { name, is_inline, totals } = &rows[0];
     assert_eq!((*name, *is_inline, totals.keys), (&b"b"[..], false, 3));
     let Large { path: names, len } = &largest[0];
     assert_eq!((names.len(), *len), (2, 5));

@@ -27,22 +27,13 @@ pub fn sample() -> Tree {
         }
         if !key.is_empty() {
             let path = path.iter().map(|name| name.to_vec()).collect();
-            tree.apply(&Edit::Put {
-                path,
-                key: key.to_vec(),
-                value: value.to_vec(),
-            })
-            .unwrap();
+            tree.apply(&Edit::Put { path, key: key.to_vec(), value: value.to_vec() }).unwrap();
         }
     };
     put(&[b"members"], b"80020537c70f3495", MEMBER_A.as_bytes());
     put(&[b"members"], b"cebdf10928a06f3c", MEMBER_B.as_bytes());
     put(&[b"cluster"], b"clusterVersion", b"3.5.0");
-    put(
-        &[b"config"],
-        b"python",
-        br#"{"log": "debug", "ports": [80, 443]}"#,
-    );
+    put(&[b"config"], b"python", br#"{"log": "debug", "ports": [80, 443]}"#);
     put(&[b"config"], b"with-newline", b"{\"log\":\"debug\"}\n");
     put(&[b"config"], b"lines", b"one\ntwo\nthree\n");
     put(&[b"config"], b"empty", b"");
@@ -50,19 +41,11 @@ pub fn sample() -> Tree {
     put(&[b"config"], "schlüssel".as_bytes(), "wörter\n".as_bytes());
     put(&[b"config"], b"a/b", b"slash\n");
     put(&[b"config", b"nested"], b"deep", b"one level\n");
-    put(
-        &[b"config", b"nested", b"deeper"],
-        b"deepest",
-        b"two levels\n",
-    );
+    put(&[b"config", b"nested", b"deeper"], b"deepest", b"two levels\n");
     put(&[b"hollow"], b"", b"");
     let mut rng = Rng::new(1);
     for number in 0..20u64 {
-        put(
-            &[b"key"],
-            &(number << 8).to_be_bytes(),
-            &rng.bytes(number as usize * 97),
-        );
+        put(&[b"key"], &(number << 8).to_be_bytes(), &rng.bytes(number as usize * 97));
     }
     put(&[b"large"], b"blob", &rng.bytes(300_000));
     for number in 0..300 {

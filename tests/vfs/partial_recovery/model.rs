@@ -35,11 +35,7 @@ fn entries(tree: &Tree) -> Entries {
 /// Returns the paths whose value starts with `value`: the user may have appended to it.
 fn paths_holding<'e>(entries: &'e Entries, value: &str) -> Vec<&'e String> {
     let holds = |held: &Option<String>| held.as_ref().is_some_and(|held| held.starts_with(value));
-    entries
-        .iter()
-        .filter(|(_, held)| holds(held))
-        .map(|(path, _)| path)
-        .collect()
+    entries.iter().filter(|(_, held)| holds(held)).map(|(path, _)| path).collect()
 }
 
 /// The first kinds of edit in [`Editor::edit`], which only create keys and buckets.
@@ -62,11 +58,7 @@ impl Editor<'_> {
     }
 
     fn paths(&self, below: &str) -> Vec<String> {
-        let names = self
-            .fs
-            .ls(below)
-            .into_iter()
-            .filter(|name| name != ".boltfs");
+        let names = self.fs.ls(below).into_iter().filter(|name| name != ".boltfs");
         let subtree = |name| {
             let path = format!("{below}/{name}");
             let mut paths = vec![path.clone()];
@@ -79,9 +71,7 @@ impl Editor<'_> {
     }
 
     fn is_bucket(&self, path: &str) -> bool {
-        self.fs
-            .stat(path)
-            .is_ok_and(|attr| attr.kind == NodeKind::Directory)
+        self.fs.stat(path).is_ok_and(|attr| attr.kind == NodeKind::Directory)
     }
 
     /// Returns a path in an existing bucket. With few names, the parties often collide.
@@ -123,13 +113,10 @@ impl Editor<'_> {
             7 => fs.at(old).and_then(|ino| {
                 let sequence = self.rng.range(1, 9).to_string();
                 let name = b"user.bbolt.sequence";
-                fs.vfs
-                    .setxattr(ino, name, sequence.as_bytes(), SetXattr::Any)
+                fs.vfs.setxattr(ino, name, sequence.as_bytes(), SetXattr::Any)
             }),
             8 if !self.is_bucket(old) => fs.save_by_rename(old, value).map(drop),
-            9 => fs
-                .stat(old)
-                .and_then(|file| fs.vfs.write(file.ino, file.size, value.as_bytes())),
+            9 => fs.stat(old).and_then(|file| fs.vfs.write(file.ino, file.size, value.as_bytes())),
             10 | 11 => fs.mv(old, &other),
             12 => fs.rename(old, &other, RenameMode::Exchange),
             13 if is_outside => self.copy(old, &other).and_then(|()| fs.rm_r(old)),
@@ -173,10 +160,7 @@ impl Merge {
         for value in self.theirs.values().flatten() {
             let is_kept_by_user = self.ours.values().flatten().any(|ours| ours == value);
             let may_go = !paths_holding(&self.base, value).is_empty() && !is_kept_by_user;
-            assert!(
-                may_go || !paths_holding(&self.result, value).is_empty(),
-                "{value} is lost"
-            );
+            assert!(may_go || !paths_holding(&self.result, value).is_empty(), "{value} is lost");
         }
     }
 
@@ -215,10 +199,7 @@ impl Merge {
         for value in self.base.values().flatten() {
             if paths_holding(&self.ours, value).is_empty() {
                 let left = paths_holding(&self.result, value);
-                assert!(
-                    left.iter().all(is_listed),
-                    "{left:?} stays but is not listed"
-                );
+                assert!(left.iter().all(is_listed), "{left:?} stays but is not listed");
             }
         }
     }
@@ -228,29 +209,17 @@ impl Merge {
 #[test]
 fn nothing_disappears_and_all_that_is_skipped_is_listed() {
     seeded(0x089c_9f75_ea71, 150, |_, rng| {
-        let creator = Editor {
-            fs: &Fs::new(&Tree::default()),
-            rng,
-            name: "base",
-        };
+        let creator = Editor { fs: &Fs::new(&Tree::default()), rng, name: "base" };
         let base = edit_randomly(creator, 25, CREATING_KINDS);
 
         let killed = Fs::new(&base);
         killed.keep_journal();
         let count = rng.range(1, 20);
-        let user = Editor {
-            fs: &killed,
-            rng,
-            name: "user",
-        };
+        let user = Editor { fs: &killed, rng, name: "user" };
         let ours = edit_randomly(user, count, ALL_KINDS);
 
         let count = rng.below(10);
-        let application = Editor {
-            fs: &Fs::new(&base),
-            rng,
-            name: "application",
-        };
+        let application = Editor { fs: &Fs::new(&base), rng, name: "application" };
         let theirs = edit_randomly(application, count, BBOLT_KINDS);
 
         let recovered = Fs::new(&theirs);

@@ -39,10 +39,7 @@ fn random_database(rng: &mut Rng) -> Tree {
     let mut keys = BTreeMap::new();
     for _ in 0..rng.range(1, 12) {
         let path: Vec<_> = (0..rng.range(1, 3)).map(|_| random_segment(rng)).collect();
-        keys.insert(
-            format!("/{}", path.join("/")),
-            super::random_value(rng, View::Formatted),
-        );
+        keys.insert(format!("/{}", path.join("/")), super::random_value(rng, View::Formatted));
     }
     for name in ["one", "two"] {
         keys.insert(format!("{OBJECTS}/{name}"), object(name).into_bytes());
@@ -54,10 +51,7 @@ fn random_database(rng: &mut Rng) -> Tree {
 fn etcd_with_keys(keys: &BTreeMap<String, Vec<u8>>, mut lease: impl FnMut() -> i64) -> Tree {
     let mut records = Tree::default();
     for (main, (key, value)) in (2..).zip(keys) {
-        let record = RecordKey {
-            revision: Revision::first_of(main),
-            is_tombstone: false,
-        };
+        let record = RecordKey { revision: Revision::first_of(main), is_tombstone: false };
         let kv = KeyValue {
             key: key.as_bytes(),
             create_revision: main,
@@ -128,24 +122,14 @@ fn make_random_edit(fs: &Fs, rng: &mut Rng) {
         format!("{}/{name}", rng.pick(&plain))
     };
     let existing_path = |rng: &mut Rng| {
-        if files.is_empty() {
-            new_path(rng)
-        } else {
-            rng.pick(&files).clone()
-        }
+        if files.is_empty() { new_path(rng) } else { rng.pick(&files).clone() }
     };
     let path = existing_path(rng);
-    let other = if rng.one_in(2) {
-        existing_path(rng)
-    } else {
-        new_path(rng)
-    };
+    let other = if rng.one_in(2) { existing_path(rng) } else { new_path(rng) };
     let choice = rng.below(16);
     eprintln!("edit {choice}: {path} {other}");
     let result = match choice {
-        0..=2 => fs
-            .save(&other, super::random_value(rng, View::Formatted))
-            .map(drop),
+        0..=2 => fs.save(&other, super::random_value(rng, View::Formatted)).map(drop),
         3 => fs.stat(&path).and_then(|file| {
             let offset = rng.below(file.size as usize + 1) as u64;
             fs.vfs.write(file.ino, offset, b"more")
@@ -158,8 +142,7 @@ fn make_random_edit(fs: &Fs, rng: &mut Rng) {
         12 => fs.rmdir(rng.pick(&dirs).as_str()),
         13 => fs.at(&path).and_then(|ino| {
             let lease = format!("{:016x}", [0x11, 0x22, 0x33][rng.below(3)]);
-            fs.vfs
-                .setxattr(ino, b"user.etcd.lease", lease.as_bytes(), SetXattr::Any)
+            fs.vfs.setxattr(ino, b"user.etcd.lease", lease.as_bytes(), SetXattr::Any)
         }),
         14 => remove_finalizer(fs, ["one", "two"][rng.below(2)]),
         _ => undo_move_by_copies(fs, &path, &existing_path(rng)),
@@ -191,23 +174,15 @@ fn commit(fs: &mut Fs) {
         fs.try_commit().unwrap();
     }
     assert_eq!(fs.vfs.pending_count().unwrap(), 0);
-    assert_eq!(
-        leases_by_key(fs),
-        leases_by_key(&fs.recover()),
-        "the mount and the database"
-    );
+    assert_eq!(leases_by_key(fs), leases_by_key(&fs.recover()), "the mount and the database");
 }
 
 fn kill_and_compare(fs: &Fs) {
     let recovered = fs.recover();
     assert_eq!(leases_by_key(&recovered), leases_by_key(fs));
-    assert_eq!(
-        recovered.vfs.pending_count().unwrap(),
-        fs.vfs.pending_count().unwrap()
-    );
+    assert_eq!(recovered.vfs.pending_count().unwrap(), fs.vfs.pending_count().unwrap());
     let what = "the commit of the recovered mount";
-    fs.would_commit()
-        .assert_same(&recovered.would_commit(), what);
+    fs.would_commit().assert_same(&recovered.would_commit(), what);
 
     let merged = Fs::over(fs.disk.bytes(), fs.vfs.options().clone());
     let skipped = merge_into(&merged, fs);
@@ -221,9 +196,7 @@ fn kill_and_compare(fs: &Fs) {
 #[test]
 fn a_key_stays_if_its_copy_is_not_recovered() {
     let etcd = |keys: &[&str]| {
-        let keys = keys
-            .iter()
-            .map(|key| (key.to_string(), key.as_bytes().to_vec()));
+        let keys = keys.iter().map(|key| (key.to_string(), key.as_bytes().to_vec()));
         Fs::new(&etcd_with_keys(&keys.collect(), || 0))
     };
     let old = ["/a/after", "/a/before", "/a/free", "/a/plain"];
@@ -290,8 +263,6 @@ fn a_directory_is_not_found_below_another_prefix() {
 fn a_directory_takes_no_lease() {
     let fs = Fs::new(&etcd_with_keys(&[("/a".to_owned(), vec![])].into(), || 0));
     let dir = fs.mkdir(".etcd/new").unwrap();
-    let result = fs
-        .vfs
-        .setxattr(dir, b"user.etcd.lease", b"11", SetXattr::Any);
+    let result = fs.vfs.setxattr(dir, b"user.etcd.lease", b"11", SetXattr::Any);
     assert!(matches!(result, Err(Error::NotSupported)));
 }

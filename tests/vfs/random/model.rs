@@ -122,21 +122,14 @@ impl Model {
     }
 
     fn add_tree(&mut self, tree: &Tree, path: Vec<Vec<u8>>) -> Id {
-        let origin = Origin {
-            path: path.clone(),
-            tree: tree.clone(),
-        };
-        let id = self.add(Body::Dir {
-            entries: BTreeMap::new(),
-            origin: Some(origin),
-            seq: tree.seq,
-        });
+        let origin = Origin { path: path.clone(), tree: tree.clone() };
+        let id =
+            self.add(Body::Dir { entries: BTreeMap::new(), origin: Some(origin), seq: tree.seq });
         for (key, node) in &tree.nodes {
             let child = match node {
-                Node::Value(value) => self.add(Body::File {
-                    content: None,
-                    own: Some(value.clone()),
-                }),
+                Node::Value(value) => {
+                    self.add(Body::File { content: None, own: Some(value.clone()) })
+                }
                 Node::Bucket(sub) => {
                     self.add_tree(sub, [&path[..], std::slice::from_ref(key)].concat())
                 }
@@ -240,10 +233,7 @@ impl Model {
     /// Returns the content of a file.
     fn file_content(&self, id: Id) -> Vec<u8> {
         match &self.nodes[id] {
-            Body::File {
-                content: Some(content),
-                ..
-            } => content.clone(),
+            Body::File { content: Some(content), .. } => content.clone(),
             Body::File { own: Some(own), .. } => self.content_of(own),
             _ => Vec::new(),
         }
@@ -279,9 +269,7 @@ impl Model {
         let Some(content) = content else {
             return own.clone().unwrap_or_default();
         };
-        let in_base = self
-            .origin(dir)
-            .and_then(|origin| origin.tree.value(&[], key));
+        let in_base = self.origin(dir).and_then(|origin| origin.tree.value(&[], key));
         let last = self.last.as_ref();
         if let Some(last) = last
             && let Some((Some(_), value)) = last.files.get(&id)
@@ -311,27 +299,19 @@ impl Model {
         {
             return value.to_vec();
         }
-        let own = last
-            .and_then(|last| last.files.get(&id).map(|(_, value)| value))
-            .or(own.as_ref());
-        let previous = at_key
-            .or_else(|| self.replaced_value(base, dir, key))
-            .or_else(|| own.cloned());
+        let own =
+            last.and_then(|last| last.files.get(&id).map(|(_, value)| value)).or(own.as_ref());
+        let previous =
+            at_key.or_else(|| self.replaced_value(base, dir, key)).or_else(|| own.cloned());
         if self.view == View::Raw {
             return content.to_vec();
         }
-        text::stored(content, previous.as_deref())
-            .bytes
-            .into_owned()
+        text::stored(content, previous.as_deref()).bytes.into_owned()
     }
 
     /// Returns the file content for `value`.
     fn content_of(&self, value: &[u8]) -> Vec<u8> {
-        if self.view == View::Raw {
-            value.to_vec()
-        } else {
-            text::shown(value).into_owned()
-        }
+        if self.view == View::Raw { value.to_vec() } else { text::shown(value).into_owned() }
     }
 
     /// Records a commit.
@@ -361,27 +341,18 @@ impl Model {
 
     /// Returns the content that a commit must store for `dir`.
     fn tree(&self, base: &Tree, dir: Id) -> Tree {
-        let Body::Dir { entries, seq, .. } = &self.nodes[dir] else {
-            panic!("a file is no tree")
-        };
+        let Body::Dir { entries, seq, .. } = &self.nodes[dir] else { panic!("a file is no tree") };
         let node = |key: &Vec<u8>, id: Id| match &self.nodes[id] {
             Body::Dir { .. } => Node::Bucket(self.tree(base, id)),
             Body::File { .. } => Node::Value(self.stored_value(base, dir, key, id)),
         };
         let nodes = entries.iter();
-        Tree {
-            seq: *seq,
-            nodes: nodes
-                .map(|(key, id)| (key.clone(), node(key, *id)))
-                .collect(),
-        }
+        Tree { seq: *seq, nodes: nodes.map(|(key, id)| (key.clone(), node(key, *id))).collect() }
     }
 
     /// Returns true if the base's bucket at `path` is still linked anywhere.
     fn is_still_linked(&self, path: &[Vec<u8>]) -> bool {
-        self.linked(NodeKind::Directory)
-            .into_iter()
-            .any(|id| self.is_from(id, Some(path)))
+        self.linked(NodeKind::Directory).into_iter().any(|id| self.is_from(id, Some(path)))
     }
 
     /// Returns the changes that must be reported as pending.
@@ -393,8 +364,7 @@ impl Model {
 
     /// Returns true if the node is the bucket that the base has at `path`.
     fn is_from(&self, id: Id, path: Option<&[Vec<u8>]>) -> bool {
-        self.origin(id)
-            .is_some_and(|origin| path == Some(&origin.path[..]))
+        self.origin(id).is_some_and(|origin| path == Some(&origin.path[..]))
     }
 
     /// Appends the pending changes below `dir`, which is at `path`, to `changes`.

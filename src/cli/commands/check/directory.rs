@@ -80,11 +80,7 @@ impl DirectoryVerdict {
                 let outlook = Outlook::of(&files.directory, database, &wal);
                 StartOutlook::new(path, &options.wal, outlook)
             });
-            return Ok(DirectoryVerdict {
-                start,
-                database,
-                ..DirectoryVerdict::default()
-            });
+            return Ok(DirectoryVerdict { start, database, ..DirectoryVerdict::default() });
         }
         let plan_with = |wal: &WalOptions| {
             let recovery = PlannerOptions {
@@ -153,16 +149,11 @@ impl DirectoryVerdict {
         };
         let shown = path.maybe_quote();
         let outcome = plan.outcome();
-        let mut lines = vec![format!(
-            "{shown} is damaged. After a repair it has {outcome}"
-        )];
+        let mut lines = vec![format!("{shown} is damaged. After a repair it has {outcome}")];
         if let Some(prediction) = self.prediction(path) {
             lines.push(prediction);
         }
-        let causes = self
-            .faults
-            .iter()
-            .map(|fault| format!("error: {}", fault.cause));
+        let causes = self.faults.iter().map(|fault| format!("error: {}", fault.cause));
         lines.extend(fit(causes.collect(), SHOWN_FAULTS, "--json"));
         let used_lines = lines.len() + self.next_step.len() + LOGGED_LINES;
         let free_lines = MAX_LINES.saturating_sub(used_lines);
@@ -216,11 +207,7 @@ struct Obstacle {
 impl StartOutlook {
     /// Wraps `outlook`. The printed commands repeat `path` and `wal`, the arguments of `check`.
     pub fn new(path: &Path, wal: &WalOptions, outlook: Outlook) -> StartOutlook {
-        StartOutlook {
-            path: path.to_owned(),
-            wal: wal.clone(),
-            outlook,
-        }
+        StartOutlook { path: path.to_owned(), wal: wal.clone(), outlook }
     }
 
     /// Adds the errors that keep etcd from serving to `report`. Returns the prediction and the next
@@ -230,19 +217,11 @@ impl StartOutlook {
         let has_bad_records = report.errors > 0;
         for text in self.errors() {
             report.errors += 1;
-            report.findings.push(EtcdFinding {
-                severity: Severity::Error,
-                place: None,
-                text,
-            });
+            report.findings.push(EtcdFinding { severity: Severity::Error, place: None, text });
         }
         for text in self.warnings() {
             report.warnings += 1;
-            report.findings.push(EtcdFinding {
-                severity: Severity::Warning,
-                place: None,
-                text,
-            });
+            report.findings.push(EtcdFinding { severity: Severity::Warning, place: None, text });
         }
 
         let mut advice = Vec::new();
@@ -293,11 +272,8 @@ impl StartOutlook {
         directory["oldest_release"] = json!(oldest.map(|version| version.to_string()));
         let newest = self.outlook.newest_release();
         directory["newest_release"] = json!(newest.map(|version| version.to_string()));
-        directory["upgrade_blockers"] = self
-            .upgrade_warnings()
-            .iter()
-            .map(UpgradeWarning::json)
-            .collect();
+        directory["upgrade_blockers"] =
+            self.upgrade_warnings().iter().map(UpgradeWarning::json).collect();
         if let Some(obstacle) = self.obstacle() {
             directory["is_sound"] = json!(false);
             directory["prediction"] = json!(obstacle.prediction);
@@ -332,10 +308,7 @@ impl StartOutlook {
         if let Some(Inaccessible { user, paths }) = &self.outlook.inaccessible {
             errors.extend(paths.iter().map(|path| {
                 let path = path.maybe_quote();
-                format!(
-                    "the owner of the data directory (UID {}) cannot open {path}",
-                    user.uid
-                )
+                format!("the owner of the data directory (UID {}) cannot open {path}", user.uid)
             }));
         }
         if self.outlook.is_removed {
@@ -362,12 +335,7 @@ impl StartOutlook {
                     .to_owned(),
             });
         }
-        if let Some(FullDisk {
-            directory,
-            needed,
-            free,
-        }) = &self.outlook.full_disk
-        {
+        if let Some(FullDisk { directory, needed, free }) = &self.outlook.full_disk {
             let directory = directory.maybe_quote();
             let step = match free {
                 Some(_) => {
@@ -421,10 +389,7 @@ impl StartOutlook {
         kinds.dedup();
         let worst = alarms.iter().find(|alarm| alarm.kind != AlarmKind::NoSpace);
         vec![
-            format!(
-                "It refuses writes, because an alarm is active: {}.",
-                kinds.join(", ")
-            ),
+            format!("It refuses writes, because an alarm is active: {}.", kinds.join(", ")),
             self.alarm_advice(worst.unwrap_or(first)),
         ]
     }
@@ -491,10 +456,7 @@ impl<'a> UpgradeWarning<'a> {
                 &Blocker::Learners(_) => outlook.peers.needed_for_quorum() == 0,
                 _ => outlook.peers.others.is_empty(),
             };
-            UpgradeWarning {
-                blocker,
-                command: keeps_cluster.then(|| restore.clone()),
-            }
+            UpgradeWarning { blocker, command: keeps_cluster.then(|| restore.clone()) }
         };
         outlook.blockers.iter().map(to_warning).collect()
     }

@@ -109,10 +109,7 @@ fn classify(path: &Path) -> io::Result<Option<Discovered>> {
     if Meta::read(&read_head(0)?).is_ok() {
         return Ok(Some(Discovered::Database(path.to_owned())));
     }
-    for page_size in PAGE_SIZES
-        .into_iter()
-        .filter(|&page_size| len.is_multiple_of(page_size))
-    {
+    for page_size in PAGE_SIZES.into_iter().filter(|&page_size| len.is_multiple_of(page_size)) {
         if Meta::read(&read_head(page_size)?)
             .is_ok_and(|meta| u64::from(meta.page_size) == page_size)
         {
@@ -132,9 +129,7 @@ fn classify(path: &Path) -> io::Result<Option<Discovered>> {
         }
     }
     // A power failure can leave nothing but the name and the length.
-    let has_database_extension = path
-        .extension()
-        .is_some_and(|end| end == "db" || end == "bolt");
+    let has_database_extension = path.extension().is_some_and(|end| end == "db" || end == "bolt");
     let is_zeroed = has_database_extension && read_head(0)?.iter().all(|&byte| byte == 0);
     Ok(is_zeroed.then(|| Discovered::Database(path.to_owned())))
 }

@@ -132,11 +132,7 @@ impl FileCheck {
         findings.extend(self.omission());
         let free_lines = MAX_LINES.saturating_sub(self.advice.len() + RESERVED_LINES);
         // The advice for a file can be long, and must not crowd out the cause.
-        let min_lines = if self.is_in_data_directory {
-            1
-        } else {
-            MIN_FINDING_LINES
-        };
+        let min_lines = if self.is_in_data_directory { 1 } else { MIN_FINDING_LINES };
         let findings = fit(findings, free_lines.max(min_lines), "-v");
 
         let shown = path.maybe_quote();
@@ -145,10 +141,7 @@ impl FileCheck {
             [findings, vec![format!("{shown}: {verdict}.")]]
         } else if self.error_count() > 0 {
             let content = self.content();
-            [
-                vec![format!("{shown} is damaged: {verdict}. {content}.")],
-                findings,
-            ]
+            [vec![format!("{shown} is damaged: {verdict}. {content}.")], findings]
         } else {
             [vec![self.full_verdict(path)], findings]
         };
@@ -204,20 +197,10 @@ impl FileCheck {
 
     /// Returns "sound", or the numbers of errors and warnings.
     pub fn verdict(&self) -> String {
-        let counts = [
-            (self.error_count(), "error"),
-            (self.warning_count(), "warning"),
-        ];
-        let counts: Vec<String> = counts
-            .into_iter()
-            .filter(|&(n, _)| n > 0)
-            .map(|(n, noun)| count(n, noun))
-            .collect();
-        if counts.is_empty() {
-            "sound".into()
-        } else {
-            counts.join(", ")
-        }
+        let counts = [(self.error_count(), "error"), (self.warning_count(), "warning")];
+        let counts: Vec<String> =
+            counts.into_iter().filter(|&(n, _)| n > 0).map(|(n, noun)| count(n, noun)).collect();
+        if counts.is_empty() { "sound".into() } else { counts.join(", ") }
     }
 
     /// Describes the state, with the numbers of its readable buckets and keys.
@@ -315,9 +298,7 @@ impl Situation<'_> {
             });
         } else if !self.examination.is_verified() {
             let command = read_only_mount_command(self.path, self.options.state.meta);
-            lines.push(format!(
-                "Compare it with what the application should have: {command}"
-            ));
+            lines.push(format!("Compare it with what the application should have: {command}"));
         }
     }
 
@@ -343,9 +324,7 @@ impl Situation<'_> {
         };
         if examination.count(Severity::Error) > 0 {
             let shown = self.path.maybe_quote();
-            Some(format!(
-                "{content}. Let no other program write to {shown} before it is repaired."
-            ))
+            Some(format!("{content}. Let no other program write to {shown} before it is repaired."))
         } else if examination.has(Kind::SnapshotHash) {
             Some("The B+tree is intact; only a comparison can show whether the values are.".into())
         } else if examination.count(Severity::Warning) > 0 {
@@ -412,26 +391,15 @@ impl Situation<'_> {
     }
 
     fn repair_command(&self) -> String {
-        let force = if damaged_newer_meta(self.state).is_some() {
-            " --force"
-        } else {
-            ""
-        };
+        let force = if damaged_newer_meta(self.state).is_some() { " --force" } else { "" };
         let shown = self.path.maybe_quote();
         let meta = self.meta_option();
-        let output = if self.is_archived {
-            " --output OUT"
-        } else {
-            ""
-        };
+        let output = if self.is_archived { " --output OUT" } else { "" };
         format!("boltfs repair {shown}{meta}{force}{output}")
     }
 
     fn meta_option(&self) -> String {
-        self.options
-            .state
-            .meta
-            .map_or(String::new(), |slot| format!(" --meta {slot}"))
+        self.options.state.meta.map_or(String::new(), |slot| format!(" --meta {slot}"))
     }
 }
 
@@ -465,9 +433,7 @@ impl Line {
     fn wording(&self) -> String {
         let clause = self.text.split([';', ',', '"']).next().unwrap_or_default();
         let words = clause.split(' ');
-        words
-            .filter(|word| !word.contains(|c: char| c.is_ascii_digit()))
-            .collect()
+        words.filter(|word| !word.contains(|c: char| c.is_ascii_digit())).collect()
     }
 }
 
@@ -487,11 +453,7 @@ pub(super) fn summarize(lines: &[Line]) -> Vec<String> {
         };
         match groups.iter_mut().find(is_same) {
             Some(group) => group.others += 1,
-            None => groups.push(Group {
-                first: line,
-                wording,
-                others: 0,
-            }),
+            None => groups.push(Group { first: line, wording, others: 0 }),
         }
     }
     groups.sort_by_key(|group| (Reverse(group.first.severity), group.first.is_consequence));

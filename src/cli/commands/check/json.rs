@@ -14,19 +14,11 @@ use crate::value::name;
 /// Returns the result of checking a file, with the same next steps as the text output.
 pub(super) fn file_json(path: &Path, check: &FileCheck) -> Value {
     let examination = &check.examination;
-    let mut result = report_json(
-        path,
-        &check.state,
-        &examination.report,
-        &check.etcd,
-        &check.advice,
-    );
+    let mut result =
+        report_json(path, &check.state, &examination.report, &check.etcd, &check.advice);
     if let Some(findings) = result["findings"].as_array_mut() {
         if let Some(line) = check.alteration_line() {
-            findings.insert(
-                0,
-                bbolt_finding(line.severity, &Place::File, None, &line.text),
-            );
+            findings.insert(0, bbolt_finding(line.severity, &Place::File, None, &line.text));
         }
         findings.extend(
             examination
@@ -83,10 +75,7 @@ pub(super) fn report_json(
 
 fn rollback_json(rollback: &Rollback) -> Value {
     let cost = &rollback.cost;
-    let buckets = cost
-        .buckets
-        .iter()
-        .map(|path| name::path(path.iter().map(Vec::as_slice)));
+    let buckets = cost.buckets.iter().map(|path| name::path(path.iter().map(Vec::as_slice)));
     json!({
         "txid": rollback.txid,
         "root": rollback.state.meta().root,

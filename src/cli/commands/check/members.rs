@@ -41,10 +41,8 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
             "Copy each member's WAL to member/wal in its directory, or link it there.",
         ));
     }
-    let directories = paths
-        .iter()
-        .map(|path| open::find_member(path))
-        .collect::<Result<Vec<_>>>()?;
+    let directories =
+        paths.iter().map(|path| open::find_member(path)).collect::<Result<Vec<_>>>()?;
     let files: Vec<_> = directories
         .iter()
         .map(|directory| open::directory_files(directory.clone(), OpenMode::Read, options))
@@ -76,27 +74,16 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     }
     verify_one_cluster(paths, &directories, &members)?;
 
-    let checked_files = files
-        .iter()
-        .zip(&verdicts)
-        .map(|(files, verdict)| match verdict {
-            MemberVerdict::Unchecked(_) => None,
-            MemberVerdict::Sound { .. } | MemberVerdict::Damaged(_) => files.as_ref().ok(),
-        });
-    let planner = RepairPlanner {
-        paths,
-        files: checked_files.collect(),
-        options: &options,
-    };
+    let checked_files = files.iter().zip(&verdicts).map(|(files, verdict)| match verdict {
+        MemberVerdict::Unchecked(_) => None,
+        MemberVerdict::Sound { .. } | MemberVerdict::Damaged(_) => files.as_ref().ok(),
+    });
+    let planner = RepairPlanner { paths, files: checked_files.collect(), options: &options };
     let report = compare_members(&planner, members, verdicts, &plans)?;
     for wal in files.iter().flatten().flat_map(|files| &files.wal) {
         wal.verify()?;
     }
-    print(&if json {
-        format!("{:#}\n", report_json(&report))
-    } else {
-        report_text(&report)
-    })?;
+    print(&if json { format!("{:#}\n", report_json(&report)) } else { report_text(&report) })?;
     Ok(exit_status(&report))
 }
 
@@ -111,11 +98,7 @@ fn exit_status(report: &MembersReport<'_>) -> u8 {
     }
     let choice = report.comparison.choice.as_ref();
     let has_old_copies = choice.is_some_and(|choice| choice.reach == Reach::Minority);
-    if has_damage || has_old_copies || report.comparison.has_diverged() {
-        FAILURE
-    } else {
-        SUCCESS
-    }
+    if has_damage || has_old_copies || report.comparison.has_diverged() { FAILURE } else { SUCCESS }
 }
 
 /// Compares the members, and plans the repair of the best one. `plans` has, for each damaged
@@ -170,22 +153,12 @@ fn examine<'a>(
     // If the WAL has gaps, select its last run of entries.
     let wal = files.read_wal()?.continuing(u64::MAX);
     let wal = files.wal.is_some().then_some(wal);
-    let open_options = OpenOptions {
-        meta: None,
-        allow_truncated: true,
-    };
+    let open_options = OpenOptions { meta: None, allow_truncated: true };
     let open_damaged = || Snapshot::open(files.map.clone(), open_options).ok();
     let database =
         database.get_or_init(|| diagnosis.database.or_else(open_damaged).filter(is_etcd));
-    let causes: Vec<_> = diagnosis
-        .faults
-        .iter()
-        .map(|fault| fault.cause.clone())
-        .collect();
-    let is_complete = diagnosis
-        .plan
-        .as_ref()
-        .is_none_or(|plan| plan.is_complete());
+    let causes: Vec<_> = diagnosis.faults.iter().map(|fault| fault.cause.clone()).collect();
+    let is_complete = diagnosis.plan.as_ref().is_none_or(|plan| plan.is_complete());
     let (health, verdict) = if causes.is_empty() {
         let obstacle = diagnosis.start.and_then(|start| start.obstacle_line());
         (Health::Intact, MemberVerdict::Sound { obstacle })
@@ -222,10 +195,7 @@ fn verify_one_cluster(
         let one = &members[a];
         let other = &members[b];
         if directories[a] == directories[b] {
-            return Err(Failure::new(
-                format!("{both} are the same directory"),
-                EACH_MEMBER_ONCE,
-            ));
+            return Err(Failure::new(format!("{both} are the same directory"), EACH_MEMBER_ONCE));
         }
         if let (Some(id), Some(other_id)) = (one.cluster_id(), other.cluster_id())
             && id != other_id
@@ -236,10 +206,7 @@ fn verify_one_cluster(
         if let Some(id) = one.id()
             && other.id() == Some(id)
         {
-            return Err(Failure::new(
-                format!("{both} are both member {id:x}"),
-                EACH_MEMBER_ONCE,
-            ));
+            return Err(Failure::new(format!("{both} are both member {id:x}"), EACH_MEMBER_ONCE));
         }
         // Without a WAL there is no cluster ID, but the database lists the members.
         if (one.id().is_none() || other.id().is_none()) && have_no_member_in_common(one, other) {
@@ -253,9 +220,7 @@ fn verify_one_cluster(
 fn have_no_member_in_common(one: &MemberState<'_>, other: &MemberState<'_>) -> bool {
     let member_ids = |state: &MemberState<'_>| {
         let current = state.members().into_iter().map(|member| member.id);
-        current
-            .chain(state.cluster.removed.iter().copied())
-            .collect::<Vec<_>>()
+        current.chain(state.cluster.removed.iter().copied()).collect::<Vec<_>>()
     };
     let ids = member_ids(one);
     let other_ids = member_ids(other);
@@ -328,9 +293,7 @@ impl<'a> MemberDirectory<'a> {
             id: state.id(),
             name: named_member.map(|member| member.name),
             committed_index: state.committed(),
-            revision: state
-                .database
-                .and_then(|database| last_revision(database).ok()),
+            revision: state.database.and_then(|database| last_revision(database).ok()),
             verdict,
         }
     }
@@ -353,11 +316,8 @@ impl MembersReport<'_> {
 
     /// Returns the voting members that have no readable WAL among the directories.
     pub fn missing_voters(&self, choice: &Choice) -> Vec<u64> {
-        let is_missing = |&id: &u64| {
-            self.directories
-                .iter()
-                .all(|directory| directory.id != Some(id))
-        };
+        let is_missing =
+            |&id: &u64| self.directories.iter().all(|directory| directory.id != Some(id));
         choice.voters.iter().copied().filter(is_missing).collect()
     }
 
@@ -374,19 +334,15 @@ impl MembersReport<'_> {
 
     /// Returns true if a member is sound, and does not differ from the majority.
     fn is_healthy(&self, number: usize) -> bool {
-        matches!(
-            self.directories[number].verdict,
-            MemberVerdict::Sound { .. }
-        ) && !self.comparison.is_outvoted(number)
+        matches!(self.directories[number].verdict, MemberVerdict::Sound { .. })
+            && !self.comparison.is_outvoted(number)
     }
 
     /// Returns two members that have diverged, if neither is outvoted by a majority.
     fn undecided_pair(&self) -> Option<[usize; 2]> {
-        self.comparison.diverged_pairs().find(|pair| {
-            !pair
-                .iter()
-                .any(|&member| self.comparison.is_outvoted(member))
-        })
+        self.comparison
+            .diverged_pairs()
+            .find(|pair| !pair.iter().any(|&member| self.comparison.is_outvoted(member)))
     }
 
     /// Returns the next steps, one per line.
@@ -396,13 +352,10 @@ impl MembersReport<'_> {
             return vec![none.to_owned()];
         };
         let can_start = self.has_quorum(choice) && self.undecided_pair().is_none();
-        let obstacles = self
-            .directories
-            .iter()
-            .filter_map(|directory| match &directory.verdict {
-                MemberVerdict::Sound { obstacle } if can_start => obstacle.clone(),
-                _ => None,
-            });
+        let obstacles = self.directories.iter().filter_map(|directory| match &directory.verdict {
+            MemberVerdict::Sound { obstacle } if can_start => obstacle.clone(),
+            _ => None,
+        });
         let mut lines: Vec<_> = obstacles.collect();
         if can_start && (0..self.directories.len()).all(|number| self.is_healthy(number)) {
             let action = if lines.is_empty() {
@@ -448,11 +401,7 @@ impl MembersReport<'_> {
         let shown = self.quoted_path(choice.member);
         let positions = &self.comparison.positions;
         if !choice.passed_over.is_empty() {
-            let others: Vec<_> = choice
-                .passed_over
-                .iter()
-                .map(|&n| self.quoted_path(n))
-                .collect();
+            let others: Vec<_> = choice.passed_over.iter().map(|&n| self.quoted_path(n)).collect();
             return format!(
                 "Continue with {shown}. Further ahead, but too damaged or different from the \
                  majority: {}. The latest writes may be only there.",
@@ -460,10 +409,8 @@ impl MembersReport<'_> {
             );
         }
         let is_level = |&n: &usize| n != choice.member && positions[n] == positions[choice.member];
-        let level_paths: Vec<_> = (0..positions.len())
-            .filter(is_level)
-            .map(|n| self.quoted_path(n))
-            .collect();
+        let level_paths: Vec<_> =
+            (0..positions.len()).filter(is_level).map(|n| self.quoted_path(n)).collect();
         let tie = if level_paths.is_empty() {
             String::new()
         } else {
@@ -538,10 +485,7 @@ impl MembersReport<'_> {
         let tail = choice.tail;
         let parts = [
             (tail.committed, "committed, as the other WALs prove"),
-            (
-                tail.undecided,
-                "possibly committed, which the given WALs cannot decide",
-            ),
+            (tail.undecided, "possibly committed, which the given WALs cannot decide"),
         ];
         let parts: Vec<_> = parts
             .iter()
@@ -697,10 +641,7 @@ impl RepairPlanner<'_> {
         }
         let needs_backup =
             |refusal: &Refusal| matches!(refusal, Refusal::LostUsers | Refusal::LostDatabase);
-        let overrides = Overrides {
-            force: false,
-            force_new_cluster: true,
-        };
+        let overrides = Overrides { force: false, force_new_cluster: true };
         let needs_force =
             |refusal: &Refusal| refusal.applies_despite(overrides) && !needs_backup(refusal);
         if refusals.iter().any(needs_backup) {
@@ -727,10 +668,7 @@ impl RepairPlanner<'_> {
         let Some(files) = self.files[member] else {
             return Ok(None);
         };
-        let from: Vec<_> = from
-            .iter()
-            .map(|&other| self.paths[other].clone())
-            .collect();
+        let from: Vec<_> = from.iter().map(|&other| self.paths[other].clone()).collect();
         let progress = Progress::shown(&self.paths[member]);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         let recovery = PlannerOptions {
@@ -809,14 +747,8 @@ const HEADINGS: [&str; 8] = [
 /// Returns a table of the members, the first findings, and the advice.
 fn report_text(report: &MembersReport<'_>) -> String {
     let comparison = &report.comparison;
-    let wals = comparison
-        .wals
-        .iter()
-        .map(|divergence| wal_line(report, divergence));
-    let records = comparison
-        .records
-        .iter()
-        .map(|divergence| records_line(report, divergence));
+    let wals = comparison.wals.iter().map(|divergence| wal_line(report, divergence));
+    let records = comparison.records.iter().map(|divergence| records_line(report, divergence));
     let mut findings: Vec<_> = records.chain(wals).collect();
     for (number, directory) in report.directories.iter().enumerate() {
         if let Some(reason) = fit(directory.verdict.reasons(), 1, "--json").pop() {
@@ -825,11 +757,7 @@ fn report_text(report: &MembersReport<'_>) -> String {
     }
     let advice = report.advice();
     let free_lines = MAX_LINES.saturating_sub(TABLE_LINES + advice.len()).max(1);
-    let lines = [
-        format_table(report),
-        fit(findings, free_lines, "--json"),
-        advice,
-    ];
+    let lines = [format_table(report), fit(findings, free_lines, "--json"), advice];
     lines.concat().join("\n") + "\n"
 }
 
@@ -853,10 +781,7 @@ fn format_table(report: &MembersReport<'_>) -> Vec<String> {
         ]);
     }
     let widths: [usize; HEADINGS.len()] = std::array::from_fn(|column| {
-        rows.iter()
-            .map(|row| row[column].chars().count())
-            .max()
-            .unwrap_or(0)
+        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
     });
     let lines = rows.iter().map(|row| {
         row.iter()
@@ -890,10 +815,7 @@ fn wal_line(report: &MembersReport<'_>, divergence: &WalDivergence) -> String {
 /// Describes the differences between two databases.
 fn records_line(report: &MembersReport<'_>, divergence: &RecordDivergence) -> String {
     let [one, other] = divergence.members.map(|number| report.quoted_path(number));
-    let keys = divergence
-        .keys
-        .each_ref()
-        .map(|key| key.as_deref().map(visible::key));
+    let keys = divergence.keys.each_ref().map(|key| key.as_deref().map(visible::key));
     let detail = match keys {
         [Some(a), Some(b)] if a == b => format!("the records of {a} differ"),
         keys => {
@@ -914,9 +836,8 @@ fn records_line(report: &MembersReport<'_>, divergence: &RecordDivergence) -> St
 fn report_json(report: &MembersReport<'_>) -> Value {
     let comparison = &report.comparison;
     let path_of = |number: usize| report.directories[number].path.to_string_lossy();
-    let members: Vec<_> = (0..report.directories.len())
-        .map(|number| member_json(report, number))
-        .collect();
+    let members: Vec<_> =
+        (0..report.directories.len()).map(|number| member_json(report, number)).collect();
     let wal_differences = comparison.wals.iter().map(|divergence| {
         json!({
             "kind": if divergence.is_split { "wal" } else { "uncommitted" },

@@ -65,11 +65,8 @@ pub(super) fn run(
         rows.push(row);
     }
     // Reversed, because `max_by_key` returns the last of equal rows, and the first is wanted.
-    let worst = rows
-        .iter()
-        .rev()
-        .max_by_key(|row| row.health)
-        .filter(|row| row.health != Health::Sound);
+    let worst =
+        rows.iter().rev().max_by_key(|row| row.health).filter(|row| row.health != Health::Sound);
     if as_json {
         let files: Vec<_> = rows.iter().map(|row| &row.json).collect();
         print(&format!("{:#}\n", json!({ "files": files })))?;
@@ -84,12 +81,7 @@ pub(super) fn run(
 }
 
 fn summary(rows: &[Row], worst: Option<&Row>) -> String {
-    let kinds = [
-        Health::Damaged,
-        Health::Unchecked,
-        Health::Warnings,
-        Health::Sound,
-    ];
+    let kinds = [Health::Damaged, Health::Unchecked, Health::Warnings, Health::Sound];
     let mut counts = Vec::new();
     for health in kinds {
         let number = rows.iter().filter(|row| row.health == health).count();
@@ -136,19 +128,11 @@ impl Row {
                 0 => Health::Sound,
                 _ => Health::Warnings,
             };
-            (
-                health,
-                format!("{}; {}", check.verdict(), count(keys, "key")),
-            )
+            (health, format!("{}; {}", check.verdict(), count(keys, "key")))
         };
         let mut json = json::file_json(path, check);
         json["status"] = health.word().into();
-        Row {
-            path: path.to_owned(),
-            health,
-            text,
-            json,
-        }
+        Row { path: path.to_owned(), health, text, json }
     }
 
     fn failed(path: &Path, health: Health, failure: &Failure) -> Row {

@@ -73,9 +73,9 @@ impl EtcdReport {
             let index_thread = thread::Builder::new().spawn_scoped(scope, build);
             check(snapshot, &mut |finding| report.add(&finding));
             match index_thread {
-                Ok(index_thread) => index_thread
-                    .join()
-                    .unwrap_or_else(|panic| resume_unwind(panic)),
+                Ok(index_thread) => {
+                    index_thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+                }
                 Err(_) => build(),
             }
         });
@@ -159,11 +159,7 @@ impl EtcdReport {
                 "{values} encrypted and not checked: give the cluster's key file with \
                  --encryption-config FILE"
             );
-            self.findings.push(EtcdFinding {
-                severity: Severity::Note,
-                place: None,
-                text,
-            });
+            self.findings.push(EtcdFinding { severity: Severity::Note, place: None, text });
         }
     }
 

@@ -64,10 +64,7 @@ impl CompactArgs {
             force: self.overwrite.force,
         };
         let compacted = compaction.run()?;
-        say(&Message {
-            text: summary(&compacted),
-            notes: compacted.notes,
-        });
+        say(&Message { text: summary(&compacted), notes: compacted.notes });
         Ok(finish_copy(compacted.is_inexact))
     }
 }
@@ -89,11 +86,7 @@ fn summary(compacted: &EtcdCompacted) -> String {
         }
     };
     let after = size_after.map_or(String::new(), |bytes| format!(", {} after", size(bytes)));
-    let alarm = if compacted.clears_alarm {
-        "; the NOSPACE alarm is cleared"
-    } else {
-        ""
-    };
+    let alarm = if compacted.clears_alarm { "; the NOSPACE alarm is cleared" } else { "" };
     format!(
         "{action} at revision {revision}: {} dropped, {} left; {} before{after}; all live keys are \
          as they were{alarm}",

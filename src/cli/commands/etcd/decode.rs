@@ -66,11 +66,7 @@ impl DecodeArgs {
                 "See the keys: etcdctl get --prefix / --keys-only",
             ));
         }
-        let form = if self.json {
-            ObjectForm::Json
-        } else {
-            ObjectForm::Yaml
-        };
+        let form = if self.json { ObjectForm::Json } else { ObjectForm::Yaml };
         let has_headings = pairs.len() > 1 && form == ObjectForm::Yaml;
         let mut out = io::stdout().lock();
         let mut status = SUCCESS;
@@ -134,18 +130,13 @@ fn read_input(args: &DecodeArgs) -> Result<Vec<u8>> {
                 "Type: etcdctl get KEY | boltfs etcd decode",
             ));
         }
-        None => io::stdin()
-            .lock()
-            .take(MAX_INPUT + 1)
-            .read_to_end(&mut input),
+        None => io::stdin().lock().take(MAX_INPUT + 1).read_to_end(&mut input),
     };
     read.map_err(|e| {
         let from = args
             .file
             .as_ref()
-            .map_or("standard input".to_owned(), |path| {
-                path.maybe_quote().to_string()
-            });
+            .map_or("standard input".to_owned(), |path| path.maybe_quote().to_string());
         Failure::new(format!("cannot read {from}: {e}"), for_path_error(&e))
     })?;
     if input.len() as u64 > MAX_INPUT {
@@ -178,10 +169,7 @@ fn parse_pairs(input: &[u8], key: &[u8]) -> Vec<Pair> {
     if value.is_empty() {
         return Vec::new();
     }
-    vec![Pair {
-        key: key.to_vec(),
-        value: value.to_vec(),
-    }]
+    vec![Pair { key: key.to_vec(), value: value.to_vec() }]
 }
 
 /// Parses the output of `etcdctl get -w json`: a header, and base64-encoded keys and values.
@@ -194,12 +182,8 @@ fn parse_json_pairs(input: &[u8]) -> Option<Vec<Pair>> {
         let text = kv.get(name).and_then(Value::as_str).unwrap_or_default();
         STANDARD.decode(text).ok()
     };
-    let decode_pair = |kv| {
-        Some(Pair {
-            key: decode_field(kv, "key")?,
-            value: decode_field(kv, "value")?,
-        })
-    };
+    let decode_pair =
+        |kv| Some(Pair { key: decode_field(kv, "key")?, value: decode_field(kv, "value")? });
     Some(kvs.into_iter().flatten().filter_map(decode_pair).collect())
 }
 

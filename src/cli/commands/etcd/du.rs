@@ -50,10 +50,7 @@ impl DuArgs {
     pub fn run(self) -> Result<u8> {
         let opened = open_with_wal(&self.file)?;
         let check = self.file.command("check");
-        let prefix = self
-            .prefix
-            .as_ref()
-            .map_or(&b""[..], |prefix| prefix.as_bytes());
+        let prefix = self.prefix.as_ref().map_or(&b""[..], |prefix| prefix.as_bytes());
         let report = usage(&opened.snapshot, prefix, TOP_KEYS).map_err(|e| {
             let next = format!("See what is damaged: {check}");
             Failure::new(format!("the keys cannot be read: {e}"), next)
@@ -65,11 +62,8 @@ impl DuArgs {
                 format!("See what there is: {}", self.file.command("etcd du")),
             ));
         }
-        let mut text = if self.json {
-            format!("{:#}\n", usage_json(&report))
-        } else {
-            usage_text(&report)
-        };
+        let mut text =
+            if self.json { format!("{:#}\n", usage_json(&report)) } else { usage_text(&report) };
         if !self.json && report.total.old > 0 {
             let saved = size(report.total.old_bytes);
             text.push_str(&format!(
@@ -84,25 +78,18 @@ impl DuArgs {
             ));
         }
         print(&text)?;
-        Ok(failure_if(
-            report.damaged > 0 || opened.exactness_of_recovery().may_lack_writes(),
-        ))
+        Ok(failure_if(report.damaged > 0 || opened.exactness_of_recovery().may_lack_writes()))
     }
 }
 
 fn usage_text(report: &Usage) -> String {
     let mut resources: BTreeMap<&str, Amount> = BTreeMap::new();
     for group in &report.groups {
-        resources
-            .entry(&group.directory)
-            .or_default()
-            .add(&group.amount);
+        resources.entry(&group.directory).or_default().add(&group.amount);
     }
     let mut resources: Vec<_> = resources.into_iter().collect();
     resources.sort_by_key(|(_, amount)| std::cmp::Reverse(amount.bytes()));
-    let rows = resources
-        .iter()
-        .map(|(name, amount)| (*amount, format_directory(name)));
+    let rows = resources.iter().map(|(name, amount)| (*amount, format_directory(name)));
     let mut text = format_table(rows.collect(), Some(report.total));
 
     let mut namespaces = Vec::new();
@@ -134,10 +121,7 @@ fn usage_text(report: &Usage) -> String {
     for usage in &report.most_written {
         let records = usage.amount.records();
         let bytes = size(usage.amount.bytes());
-        text.push_str(&format!(
-            "{records:>10}  {} ({bytes})\n",
-            visible::key(&usage.key)
-        ));
+        text.push_str(&format!("{records:>10}  {} ({bytes})\n", visible::key(&usage.key)));
     }
     text
 }

@@ -63,10 +63,7 @@ impl EncodeArgs {
         let content = read_manifest(&self.file)?;
         let refuse = |why: &dyn std::fmt::Display| {
             let next = "Nothing was printed. Correct it; `boltfs etcd decode` shows the format.";
-            Failure::new(
-                format!("kube-apiserver could not read {shown}: {why}"),
-                next,
-            )
+            Failure::new(format!("kube-apiserver could not read {shown}: {why}"), next)
         };
         let value = encode_for_storage(&content).map_err(|e| refuse(&e))?;
         let object = object::read(&value).ok_or_else(|| refuse(&"it is not an object"))?;
@@ -99,10 +96,7 @@ impl EncodeArgs {
 pub(super) fn read_manifest(path: &Path) -> Result<Vec<u8>> {
     let content = if path == Path::new("-") {
         let mut content = Vec::new();
-        io::stdin()
-            .lock()
-            .read_to_end(&mut content)
-            .map(|_| content)
+        io::stdin().lock().read_to_end(&mut content).map(|_| content)
     } else {
         fs::read(path)
     };
@@ -153,10 +147,7 @@ fn find_problem(key: &str, value: &[u8], is_explicit_key: bool) -> Option<String
     let parts = KeyParts::of(key.as_bytes(), &identity);
     let [default_root, ..] = ROOTS;
     let known_root = ROOTS.into_iter().find(|root| key.starts_with(root));
-    let root = parts
-        .map(|parts| parts.root)
-        .or(known_root)
-        .unwrap_or(default_root);
+    let root = parts.map(|parts| parts.root).or(known_root).unwrap_or(default_root);
     let location = Location::built_in(&identity);
     match placement::check(key, root, &identity, location.as_ref()) {
         Err(misplaced) if is_explicit_key => Some(misplaced.to_string()),

@@ -155,10 +155,7 @@ fn read_all<'a>(
     index: &'a Index,
     positions: &[usize],
 ) -> Vec<KeyValue<'a>> {
-    positions
-        .iter()
-        .filter_map(|&position| index.read(snapshot, position))
-        .collect()
+    positions.iter().filter_map(|&position| index.read(snapshot, position)).collect()
 }
 
 /// Explains each argument that selects nothing.
@@ -176,14 +173,7 @@ fn report_unmatched(get: &GetArgs, selection: &KeySelection, snapshot: &Snapshot
     }
     for key in &selection.missing {
         let searched_namespace = if selection.has_kinds { namespace } else { None };
-        say(&explain_missing_key(
-            snapshot,
-            &history,
-            index,
-            key,
-            get.prefix,
-            searched_namespace,
-        ));
+        say(&explain_missing_key(snapshot, &history, index, key, get.prefix, searched_namespace));
         let kind = key.split(|&byte| byte == b'/').next().unwrap_or_default();
         let is_meant_as_kind = (namespace.is_some() || get.all_namespaces) && !kind.is_empty();
         if is_meant_as_kind && ResourceSelector::read(snapshot, index, kind, None).is_none() {
@@ -272,11 +262,7 @@ impl KeySelection {
         let arguments = join_kind_and_names(snapshot, index, &get.keys);
         for argument in &arguments {
             let key = argument.as_bytes();
-            let exact_position = if get.prefix {
-                None
-            } else {
-                index.find(snapshot, key).ok()
-            };
+            let exact_position = if get.prefix { None } else { index.find(snapshot, key).ok() };
             let range = match exact_position {
                 Some(position) => position..position + 1,
                 None => index.range(snapshot, &selected_prefix(key, get.prefix)),
@@ -319,10 +305,7 @@ fn print_table(pairs: &[KeyValue<'_>], roots: &Roots, is_one_namespace: bool) ->
     let text = columns::format_tables(rows, roots, is_one_namespace, Timestamp::now());
     let mut out = io::stdout().lock();
     printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))?;
-    let omitted_keys = pairs
-        .iter()
-        .filter(|kv| roots.split(kv.key).is_none())
-        .count() as u64;
+    let omitted_keys = pairs.iter().filter(|kv| roots.split(kv.key).is_none()).count() as u64;
     if omitted_keys > 0 {
         say(&format!(
             "{} left out of the table: not Kubernetes objects. To list all keys: -o keys",
@@ -432,10 +415,7 @@ fn print_all(out: &mut dyn Write, pairs: &[KeyValue<'_>], output: Output) -> io:
         }
     }
     if omitted_values > 0 {
-        log::warn!(
-            "{} left out: not JSON",
-            plural::count(omitted_values, "value")
-        );
+        log::warn!("{} left out: not JSON", plural::count(omitted_values, "value"));
     }
     Ok(())
 }

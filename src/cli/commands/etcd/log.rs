@@ -82,8 +82,7 @@ pub struct LogArgs {
 }
 
 fn parse_number(text: &str) -> std::result::Result<usize, &'static str> {
-    text.parse()
-        .map_err(|_| "give a number of changes; --namespace selects a namespace")
+    text.parse().map_err(|_| "give a number of changes; --namespace selects a namespace")
 }
 
 fn parse_since(text: &str) -> std::result::Result<Timestamp, String> {
@@ -91,8 +90,7 @@ fn parse_since(text: &str) -> std::result::Result<Timestamp, String> {
         let then = Timestamp::now().checked_sub(ago.abs());
         return then.map_err(|e| e.to_string());
     }
-    text.parse()
-        .map_err(|_| "give 2h, 30m, or a time as 2026-12-31T23:59:59Z".to_owned())
+    text.parse().map_err(|_| "give 2h, 30m, or a time as 2026-12-31T23:59:59Z".to_owned())
 }
 
 impl LogArgs {
@@ -163,9 +161,7 @@ impl LogArgs {
             let places = plural::count(changes.damaged, "place");
             log::warn!("{places} of etcd's records cannot be read: changes are missing. {check}");
         }
-        Ok(failure_if(
-            is_inexact || changes.damaged > 0 || !unapplied_writes.is_empty(),
-        ))
+        Ok(failure_if(is_inexact || changes.damaged > 0 || !unapplied_writes.is_empty()))
     }
 }
 
@@ -197,17 +193,10 @@ impl<W: Write> Listing<'_, W> {
             let value = write.value.unwrap_or_default();
             let change = ListedChange {
                 record: RecordKey {
-                    revision: Revision {
-                        main: revision,
-                        sub: GUESSED_SUB,
-                    },
+                    revision: Revision { main: revision, sub: GUESSED_SUB },
                     is_tombstone: write.value.is_none(),
                 },
-                kv: KeyValue {
-                    key,
-                    value,
-                    ..KeyValue::default()
-                },
+                kv: KeyValue { key, value, ..KeyValue::default() },
                 author: changes.authorship_of_later(key, write.value),
                 wal_index: Some(write.index),
                 range_end: write.keys.end,
@@ -257,9 +246,7 @@ impl<W: Write> Listing<'_, W> {
     }
 
     fn is_full(&self) -> bool {
-        self.args
-            .number
-            .is_some_and(|limit| self.listed_count >= limit)
+        self.args.number.is_some_and(|limit| self.listed_count >= limit)
     }
 
     /// Prints one change. `previous_value` returns the value that it replaced, if that is known.
@@ -341,12 +328,7 @@ impl<'a> LogSelection<'a> {
                 .collect(),
             None => Vec::new(),
         };
-        LogSelection {
-            prefixes,
-            objects,
-            namespace,
-            roots,
-        }
+        LogSelection { prefixes, objects, namespace, roots }
     }
 
     /// Returns true if the changes of `key` are listed.
@@ -391,11 +373,7 @@ pub struct ListedChange<'a> {
 
 impl ListedChange<'_> {
     fn verb(&self) -> &'static str {
-        if self.record.is_tombstone {
-            "delete"
-        } else {
-            "put"
-        }
+        if self.record.is_tombstone { "delete" } else { "put" }
     }
 
     /// Returns the change as one line of text.
@@ -412,11 +390,7 @@ impl ListedChange<'_> {
         if !self.range_end.is_empty() {
             text.push_str(&format!(" up to {}", visible::key(self.range_end)));
         }
-        let (after, doubt) = if self.author.is_exact {
-            ("", "")
-        } else {
-            ("after ", "?")
-        };
+        let (after, doubt) = if self.author.is_exact { ("", "") } else { ("after ", "?") };
         if let Some(time) = self.author.time {
             text.push_str(&format!("  {after}{time}"));
         }

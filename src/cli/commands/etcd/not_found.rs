@@ -29,11 +29,7 @@ impl SearchedHistory {
     pub(super) fn open(file: &DatabaseArgs, fallback: &Snapshot) -> SearchedHistory {
         let (snapshot, rebuilt) =
             open_with_history(file).unwrap_or_else(|_| (fallback.clone(), None));
-        SearchedHistory {
-            snapshot,
-            rebuilt,
-            old_member: old_member(&file.database),
-        }
+        SearchedHistory { snapshot, rebuilt, old_member: old_member(&file.database) }
     }
 
     fn find_deletion(&self, matches_key: impl Fn(&[u8]) -> bool, index: &Index) -> Option<Deleted> {
@@ -50,10 +46,7 @@ impl SearchedHistory {
     /// `pronoun` is `it` or `they`.
     fn describe(&self, deleted: &Deleted, what: &str, pronoun: &str) -> String {
         let when = if deleted.is_guess {
-            format!(
-                "near revision {}, as far as the WAL shows",
-                deleted.revision
-            )
+            format!("near revision {}, as far as the WAL shows", deleted.revision)
         } else {
             format!("at revision {}", deleted.revision)
         };
@@ -89,11 +82,7 @@ impl SearchedHistory {
 
 /// Returns the prefix that `key` selects if it is not a key itself.
 pub(super) fn selected_prefix(key: &[u8], by_prefix: bool) -> Vec<u8> {
-    if by_prefix || key.ends_with(b"/") {
-        key.to_vec()
-    } else {
-        [key, b"/"].concat()
-    }
+    if by_prefix || key.ends_with(b"/") { key.to_vec() } else { [key, b"/"].concat() }
 }
 
 /// Explains a missing key: when it or the keys below it were deleted, or which key may be meant.

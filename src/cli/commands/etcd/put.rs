@@ -72,18 +72,11 @@ impl PutArgs {
         };
         let source = SourceArgs {
             database: self.file.database,
-            view: ViewArgs {
-                raw: false,
-                values: None,
-                keys: self.encryption,
-                wal: self.file.wal,
-            },
+            view: ViewArgs { raw: false, values: None, keys: self.encryption, wal: self.file.wal },
             names: NameStyleArgs::default(),
             lock: self.file.lock,
         };
-        self.edit.run(&source, |store| {
-            put_objects(store, manifests, &target, &keys)
-        })
+        self.edit.run(&source, |store| put_objects(store, manifests, &target, &keys))
     }
 }
 

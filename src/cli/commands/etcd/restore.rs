@@ -33,20 +33,11 @@ pub struct RestoreArgs {
     name: Option<String>,
 
     /// The member's peer URLs (default: those in the database)
-    #[arg(
-        long,
-        value_name = "URL",
-        value_delimiter = ',',
-        conflicts_with = "cluster"
-    )]
+    #[arg(long, value_name = "URL", value_delimiter = ',', conflicts_with = "cluster")]
     peer_url: Vec<String>,
 
     /// All members of the new cluster. Run the restore on each, with its --name
-    #[arg(
-        long = "initial-cluster",
-        value_name = "NAME=URL",
-        value_delimiter = ','
-    )]
+    #[arg(long = "initial-cluster", value_name = "NAME=URL", value_delimiter = ',')]
     cluster: Vec<String>,
 
     /// Cluster token, as etcd's --initial-cluster-token (default: a new one)

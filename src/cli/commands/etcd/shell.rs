@@ -36,13 +36,11 @@ use crate::host::terminal::logging::say;
 /// Exit status: that of COMMAND; 125 boltfs failed; 126 COMMAND cannot be run; 127 COMMAND was not
 /// found.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Example: boltfs etcd shell db -- sh -c 'ls -l \"$KUBECONFIG\"'
+#[command(after_help = "Example: boltfs etcd shell db -- sh -c 'ls -l \"$KUBECONFIG\"'
 
 With kubectl and Helm:
     boltfs etcd shell /var/lib/etcd -- kubectl describe pod web-0 -n shop
-    boltfs etcd shell backup.db -- helm get values shop"
-)]
+    boltfs etcd shell backup.db -- helm get values shop")]
 pub struct ShellArgs {
     #[command(flatten)]
     file: DatabaseArgs,
@@ -84,22 +82,13 @@ impl ShellArgs {
         let (snapshot, rebuilt) = state_at_revision(opened, self.revision)?;
         let index = build_index(&snapshot, self.revision)?;
         let roots = find_roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
-        let unnamed_keys_warning = rebuilt
-            .as_ref()
-            .and_then(|range| range.unnamed_keys_warning(index.revision()));
+        let unnamed_keys_warning =
+            rebuilt.as_ref().and_then(|range| range.unnamed_keys_warning(index.revision()));
         let mut get_command = self.file.command("etcd get");
         if let Some(revision) = self.revision {
             get_command.push_str(&format!(" --revision {revision}"));
         }
-        let objects = Objects {
-            snapshot,
-            index,
-            keys,
-            roots,
-            rebuilt,
-            is_inexact,
-            get_command,
-        };
+        let objects = Objects { snapshot, index, keys, roots, rebuilt, is_inexact, get_command };
         // Responses repeat these warnings, but Helm and k9s do not show them.
         for warning in unnamed_keys_warning.into_iter().chain(objects.warnings("")) {
             log::warn!("{warning}");
@@ -122,9 +111,7 @@ impl ShellArgs {
         let text = kubeconfig::render(server.address().map_err(socket_failure)?, &secret);
         let directory =
             PrivateDirectory::create(&std::env::temp_dir()).map_err(kubeconfig_failure)?;
-        directory
-            .write("kubeconfig", &text)
-            .map_err(kubeconfig_failure)?;
+        directory.write("kubeconfig", &text).map_err(kubeconfig_failure)?;
 
         let launch = Launch::prepare(&self.command, &directory).map_err(kubeconfig_failure)?;
         self.announce(&launch, objects.index.revision());
@@ -166,10 +153,7 @@ impl ShellArgs {
 fn kubeconfig_failure(e: io::Error) -> Failure {
     let parent = std::env::temp_dir();
     Failure::new(
-        format!(
-            "cannot create the kubeconfig in {}: {e}",
-            parent.maybe_quote()
-        ),
+        format!("cannot create the kubeconfig in {}: {e}", parent.maybe_quote()),
         "Set TMPDIR to a writable directory, such as /dev/shm.",
     )
 }

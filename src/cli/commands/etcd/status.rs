@@ -137,11 +137,7 @@ fn status_text(status: &EtcdStatus<'_>) -> String {
     if let Some(count) = status.v2_keys
         && count > 0
     {
-        add_line(
-            &mut text,
-            "v2 keys",
-            format!("{count}, not in the database"),
-        );
+        add_line(&mut text, "v2 keys", format!("{count}, not in the database"));
     }
     if let Some(wal) = status.wal {
         add_wal(&mut text, wal);
@@ -177,11 +173,7 @@ fn add_cluster(text: &mut String, cluster: &Cluster) {
         add_line(text, "cluster version", version);
     }
     add_line(text, "leases", cluster.leases);
-    let auth = if cluster.auth {
-        "on: clients must authenticate"
-    } else {
-        "off"
-    };
+    let auth = if cluster.auth { "on: clients must authenticate" } else { "off" };
     add_line(text, "auth", auth);
 
     for member in &cluster.members {
@@ -255,11 +247,7 @@ fn format_entry_count(count: u64) -> String {
 fn only_in_wal(count: u64, wal: &WalSummary) -> String {
     let from = wal.revision_in_database;
     let to = wal.revision_after_replay;
-    let counts = format!(
-        "{}, {}",
-        format_entry_count(count),
-        plural::count(wal.writes, "write")
-    );
+    let counts = format!("{}, {}", format_entry_count(count), plural::count(wal.writes, "write"));
     if from == to {
         counts
     } else {

@@ -171,10 +171,7 @@ impl UndeleteArgs {
         if plan.findings.contains_key(&KeyFinding::Differs)
             && !matches!(self.edit.destination(), Destination::Output { .. })
         {
-            say(&format!(
-                "to replace the live values: {}",
-                undelete.command_to_overwrite()
-            ));
+            say(&format!("to replace the live values: {}", undelete.command_to_overwrite()));
         }
         Ok(failure_if(!plan.is_complete()))
     }
@@ -205,10 +202,9 @@ impl UndeleteArgs {
             ));
         } else if listing.incidents.is_empty() {
             let scope = match &self.namespace {
-                Some(name) => format!(
-                    " in namespace {}. List all deletions: {command}",
-                    line(name)
-                ),
+                Some(name) => {
+                    format!(" in namespace {}. List all deletions: {command}", line(name))
+                }
                 None => String::new(),
             };
             say(&format!("the history has no deletion to undo{scope}"));
@@ -238,17 +234,10 @@ fn format_incident(incident: &IncidentSummary, command: &str, namespace: Option<
         format!("revisions {first} to {last}")
     };
     if let Some(time) = incident.time.time {
-        let relation = if incident.time.is_exact {
-            "at"
-        } else {
-            "after"
-        };
+        let relation = if incident.time.is_exact { "at" } else { "after" };
         text.push_str(&format!(", {relation} {time}"));
     }
-    text.push_str(&format!(
-        "\n  deleted: {}\n",
-        plural::names(&incident.deleted)
-    ));
+    text.push_str(&format!("\n  deleted: {}\n", plural::names(&incident.deleted)));
     if !incident.dependents.is_empty() {
         let counts: Vec<_> = incident
             .dependents
@@ -265,17 +254,13 @@ fn format_incident(incident: &IncidentSummary, command: &str, namespace: Option<
     }
     if incident.encrypted_releases > 0 {
         let records = plural::subject(incident.encrypted_releases, "Helm record");
-        text.push_str(&format!(
-            "  note:    {records} encrypted: add --encryption-config FILE\n"
-        ));
+        text.push_str(&format!("  note:    {records} encrypted: add --encryption-config FILE\n"));
     }
     text.push_str(&format!("  undo:    {command} --incident {first}\n"));
     if let Some(before) = incident.before {
         let scope = namespace.map(|name| format!(" -n {}", name.maybe_quote()));
         let scope = scope.unwrap_or_default();
-        text.push_str(&format!(
-            "  undo all from here on: {command}{scope} --revision {before}\n"
-        ));
+        text.push_str(&format!("  undo all from here on: {command}{scope} --revision {before}\n"));
     }
     text
 }
@@ -312,10 +297,7 @@ fn report_remaining(plan: &UndeletePlan, undelete: &Undelete<'_>) {
         0 => return,
         1..=MAX_INCIDENTS => {
             let options = remaining.keys().map(|first| format!(" --incident {first}"));
-            format!(
-                "To undo those too: {command}{}",
-                options.collect::<String>()
-            )
+            format!("To undo those too: {command}{}", options.collect::<String>())
         }
         _ => format!("List the deletions: {command}"),
     };
@@ -335,10 +317,8 @@ fn summary(plan: &UndeletePlan) -> String {
             *counts.entry(resource).or_default() += 1;
         }
     }
-    let counts: Vec<_> = counts
-        .iter()
-        .map(|(resource, count)| format!("{} ({count})", line(resource)))
-        .collect();
+    let counts: Vec<_> =
+        counts.iter().map(|(resource, count)| format!("{} ({count})", line(resource))).collect();
     let total = plural::count(plan.puts.len() as u64, "key");
     match &counts[..] {
         [] => format!("{total} to bring back"),
@@ -353,10 +333,7 @@ fn format_keys(finding: &KeyFinding, keys: &BTreeSet<Vec<u8>>) -> String {
         KeyFinding::CreatedLater | KeyFinding::Maintained => MAX_UNCHANGED_KEYS,
         _ => keys.len(),
     };
-    let lines = keys
-        .iter()
-        .take(limit)
-        .map(|key| format!("\n    {}", visible::key(key)));
+    let lines = keys.iter().take(limit).map(|key| format!("\n    {}", visible::key(key)));
     let mut text: String = lines.collect();
     if keys.len() > limit {
         text.push_str(&format!("\n    and {} more", keys.len() - limit));

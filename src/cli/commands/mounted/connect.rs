@@ -38,10 +38,7 @@ pub fn mount_at(path: &Path, command: &str) -> Result<Mount> {
     };
     match table.iter().rfind(|mount| mount.point == point) {
         Some(mount) => Err(Failure::new(
-            format!(
-                "the file system mounted on {shown} is not boltfs (type {})",
-                mount.fstype
-            ),
+            format!("the file system mounted on {shown} is not boltfs (type {})", mount.fstype),
             match command {
                 "umount" => format!("Unmount it with: umount {}", point.maybe_quote()),
                 _ => "Give the directory that a database is mounted on.".to_owned(),
@@ -65,11 +62,7 @@ pub fn require_mount_point(path: &Path, mount: &Mount, command: &str) -> Result<
             let original = base.join(below);
             let part = part.maybe_quote();
             // Without its extended attributes, a bucket would lose its sequence.
-            let options = if original.is_dir() {
-                "-r --preserve=xattr"
-            } else {
-                "-r"
-            };
+            let options = if original.is_dir() { "-r --preserve=xattr" } else { "-r" };
             let copy = if original.exists() {
                 format!("; cp {options} {} {part}", original.maybe_quote())
             } else {
@@ -300,10 +293,8 @@ pub fn try_connect(
             NoAnswer::Foreign(ForeignMount::Outside)
         }
         Unreachable::Io(e) => NoAnswer::Other(failure_if_unmounted(mount).unwrap_or_else(|| {
-            let what = format!(
-                "cannot ask the process that serves {point}: {}",
-                describe_error(&e)
-            );
+            let what =
+                format!("cannot ask the process that serves {point}: {}", describe_error(&e));
             Failure::new(what, fallback_advice())
         })),
     })
@@ -339,10 +330,7 @@ pub fn no_answer_failure(mount: &Mount) -> Failure {
     let point = mount.point.maybe_quote();
     match procfs::serving(mount) {
         Some(daemon) if daemon.stopped => Failure::new(
-            format!(
-                "the process that serves {point}, boltfs (pid {}), is stopped",
-                daemon.pid
-            ),
+            format!("the process that serves {point}, boltfs (pid {}), is stopped", daemon.pid),
             format!("Resume it: kill -CONT {}.", daemon.pid),
         ),
         Some(daemon) => Failure::new(
@@ -352,9 +340,8 @@ pub fn no_answer_failure(mount: &Mount) -> Failure {
             ),
             "Try again.",
         ),
-        None => Failure::new(
-            format!("the process that serves {point} does not answer"),
-            "Try again.",
-        ),
+        None => {
+            Failure::new(format!("the process that serves {point} does not answer"), "Try again.")
+        }
     }
 }

@@ -23,11 +23,7 @@ pub fn run_diff(path: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
     let fallback_advice = || {
         let old = mount.point.join(".boltfs/base/BUCKET");
         let new = mount.point.join("BUCKET");
-        format!(
-            "Compare the trees: diff -r {} {}",
-            old.maybe_quote(),
-            new.maybe_quote()
-        )
+        format!("Compare the trees: diff -r {} {}", old.maybe_quote(), new.maybe_quote())
     };
     let mut client = connect::connect(&mount, &fallback_advice)?;
     let to_failure = |e: io::Error| {

@@ -34,11 +34,7 @@ const MIN_FREE_SPACE: u64 = 128 << 10;
 /// Returns the free bytes on the disk that the mount at `point` commits to.
 fn free_space(point: &Path) -> Option<u64> {
     let stats = rustix::fs::statvfs(point).ok()?;
-    let blocks = if rustix::process::geteuid().is_root() {
-        stats.f_bfree
-    } else {
-        stats.f_bavail
-    };
+    let blocks = if rustix::process::geteuid().is_root() { stats.f_bfree } else { stats.f_bavail };
     Some(blocks.saturating_mul(stats.f_frsize))
 }
 
@@ -150,20 +146,17 @@ fn request(
 ) -> std::result::Result<Value, NoAnswer> {
     let fallback_advice = || format!("See {}.", mount.point.join(PENDING).maybe_quote());
     let mut client = connect::try_connect(mount, timeout, &fallback_advice)?;
-    client
-        .give_up_after(timeout)
-        .and_then(|()| send(&mut client))
-        .map_err(|e| match e.kind() {
-            io::ErrorKind::WouldBlock => NoAnswer::Silent,
-            _ => NoAnswer::Other(Failure::new(
-                format!(
-                    "the process that serves {} did not send its status: {}",
-                    mount.point.maybe_quote(),
-                    connect::describe_error(&e)
-                ),
-                fallback_advice(),
-            )),
-        })
+    client.give_up_after(timeout).and_then(|()| send(&mut client)).map_err(|e| match e.kind() {
+        io::ErrorKind::WouldBlock => NoAnswer::Silent,
+        _ => NoAnswer::Other(Failure::new(
+            format!(
+                "the process that serves {} did not send its status: {}",
+                mount.point.maybe_quote(),
+                connect::describe_error(&e)
+            ),
+            fallback_advice(),
+        )),
+    })
 }
 
 fn print_foreign(out: &mut dyn Write, mount: &Mount, owner: ForeignMount) -> io::Result<()> {
@@ -208,16 +201,10 @@ fn print_status(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resul
     }
     let lost_keys = escaped_strings(&status["lost"]);
     for key in &lost_keys {
-        writeln!(
-            out,
-            "  lost: what was written to {key} cannot be read back from the journal"
-        )?;
+        writeln!(out, "  lost: what was written to {key} cannot be read back from the journal")?;
     }
     if !lost_keys.is_empty() {
-        writeln!(
-            out,
-            "  commits are refused until that is written again or removed"
-        )?;
+        writeln!(out, "  commits are refused until that is written again or removed")?;
     }
     print_pending(out, mount, status)
 }
@@ -225,11 +212,7 @@ fn print_status(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resul
 /// Returns the first strings of a JSON array, escaped for a terminal.
 fn escaped_strings(array: &Value) -> Vec<Cow<'_, str>> {
     let texts = array.as_array().into_iter().flatten();
-    texts
-        .filter_map(Value::as_str)
-        .map(line)
-        .take(MAX_LISTED)
-        .collect()
+    texts.filter_map(Value::as_str).map(line).take(MAX_LISTED).collect()
 }
 
 /// Prints how the database is mounted, and what was committed.
@@ -282,11 +265,7 @@ fn print_mount(out: &mut dyn Write, info: &Value) -> io::Result<()> {
     let metadata = journal.and_then(|journal| journal.metadata().ok());
     let journal_len = metadata.map_or(0, |metadata| metadata.len());
     if journal_len >= LONG_JOURNAL {
-        writeln!(
-            out,
-            "  its journal has {}: a commit or a discard empties it",
-            size(journal_len)
-        )?;
+        writeln!(out, "  its journal has {}: a commit or a discard empties it", size(journal_len))?;
     }
     if let Some(txid) = info["committed"].as_u64() {
         writeln!(out, "  committed since: up to transaction {txid}")?;
@@ -321,20 +300,13 @@ fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resu
     if pending_count == 0 {
         return writeln!(out, "Nothing is pending.");
     }
-    let changes: Vec<ShownChange> = status["changes"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(pending::from_json)
-        .collect();
+    let changes: Vec<ShownChange> =
+        status["changes"].as_array().into_iter().flatten().filter_map(pending::from_json).collect();
     let full_list = mount.point.join(PENDING).maybe_quote().to_string();
     out.write_all(list::format_pending(&changes, pending_count, &full_list).as_bytes())?;
     let will_commit = info["mode"] == "read-write" || info["mode"] == "output";
     if info["journal"].is_null() && will_commit {
-        writeln!(
-            out,
-            "No journal could be written: these changes are lost if boltfs is killed."
-        )?;
+        writeln!(out, "No journal could be written: these changes are lost if boltfs is killed.")?;
     }
     if info["mode"] == "dry-run" {
         return writeln!(
@@ -354,11 +326,7 @@ fn format_mount_time(started: &str) -> Option<String> {
     let started: jiff::Timestamp = started.parse().ok()?;
     let local = started.to_zoned_datetime(jiff::tz::TimeZone::system());
     let ago = jiff::Timestamp::now().as_second() - started.as_second();
-    Some(format!(
-        "since {} ({})",
-        local.strftime("%F %H:%M"),
-        format_duration(ago)
-    ))
+    Some(format!("since {} ({})", local.strftime("%F %H:%M"), format_duration(ago)))
 }
 
 /// Formats a duration in the largest unit of which it has at least two.
@@ -474,10 +442,7 @@ mod tests {
         let info = json!({ "mode": "\u{1b}[2J", "pending": 1, "started": "\u{1b}[2J" });
         let text = render(&json!({ "info": info, "changes": [7, "x", {}] }));
         assert!(!text.contains('\u{1b}'), "{text}");
-        assert!(
-            text.contains("1 change is pending:\n  … and 1 more"),
-            "{text}"
-        );
+        assert!(text.contains("1 change is pending:\n  … and 1 more"), "{text}");
         assert!(render(&json!(null)).ends_with("Nothing is pending.\n"));
     }
 }

@@ -63,9 +63,7 @@ pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
         Err(NoAnswer::Silent) if how.force => return Err(abort_connection(&mount)),
         Err(e) => return Err(e.into_failure(&mount)),
     };
-    client
-        .give_up_after(timeout)
-        .map_err(|e| connection_lost(&mount, &e))?;
+    client.give_up_after(timeout).map_err(|e| connection_lost(&mount, &e))?;
     if !how.discard && !how.force {
         confirm::ask_if_damage(&mut client, &mount, how.policy)?;
     }
@@ -89,9 +87,7 @@ pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
     };
     notice.wait_for(|| None);
     match answer {
-        UnmountAnswer::Unmounted {
-            namespace: daemon_namespace,
-        } => {
+        UnmountAnswer::Unmounted { namespace: daemon_namespace } => {
             if daemon_namespace.is_some() && daemon_namespace != namespace() {
                 client.unmounted(unmount_copy(&mount)?);
             }
@@ -115,9 +111,7 @@ fn wait_for_report(
     notice: &SlowNotice,
     discard: bool,
 ) -> Result<CommitReport> {
-    client
-        .give_up_after(None)
-        .map_err(|e| connection_lost(mount, &e))?;
+    client.give_up_after(None).map_err(|e| connection_lost(mount, &e))?;
     let listener = notice.listener(&mount.source);
     let mut on_phase = |phase: MountPhase| {
         let mount = mount.clone();
@@ -138,9 +132,7 @@ fn wait_for_report(
             }
         }
     };
-    client
-        .report(&mut on_phase)
-        .map_err(|e| connection_lost(mount, &e))
+    client.report(&mut on_phase).map_err(|e| connection_lost(mount, &e))
 }
 
 /// Unmounts the copy of the mount in this mount namespace. Returns true if there was one.
@@ -193,10 +185,7 @@ fn commit_refusal(mount: &Mount, why: &str) -> Failure {
     Failure::with_lines(
         format!("NOT UNMOUNTED: {why}"),
         [
-            format!(
-                "Or keep the edits in the journal: `{}`.",
-                unmount_command(&mount.point)
-            ),
+            format!("Or keep the edits in the journal: `{}`.", unmount_command(&mount.point)),
             format!(
                 "Or drop them: `boltfs umount --discard \
              {point}`."
@@ -253,11 +242,7 @@ fn busy_failure(mount: &Mount, reported_users: &[String]) -> Failure {
 /// `reported_users`.
 fn describe_users(mount: &Mount, reported_users: &[String]) -> String {
     let visible_here: Vec<_> = busy::users(mount).iter().map(ToString::to_string).collect();
-    format_users(if visible_here.is_empty() {
-        reported_users
-    } else {
-        &visible_here
-    })
+    format_users(if visible_here.is_empty() { reported_users } else { &visible_here })
 }
 
 fn format_users(users: &[String]) -> String {
@@ -320,17 +305,11 @@ fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
     if syscall::unmount(&mount.point, UnmountMode::Lazy).is_err() {
         return Err(Failure::new(
             what,
-            format!(
-                "Remove the dead mount: {}. {next}",
-                unmount_command(&mount.point)
-            ),
+            format!("Remove the dead mount: {}. {next}", unmount_command(&mount.point)),
         ));
     }
     match journal_to_discard {
-        None => Err(Failure::new(
-            what,
-            format!("The dead mount was removed. {next}"),
-        )),
+        None => Err(Failure::new(what, format!("The dead mount was removed. {next}"))),
         Some(journal) => discard_journal(&what, &mount.source, &journal),
     }
 }
@@ -338,16 +317,11 @@ fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
 /// Removes the journal of a dead mount. `what` describes that mount.
 fn discard_journal(what: &str, source: &Path, journal: &Path) -> Result<CommitReport> {
     let outcome = if discard(source, journal)? {
-        format!(
-            "Its uncommitted edits are discarded: {} was removed",
-            journal.maybe_quote()
-        )
+        format!("Its uncommitted edits are discarded: {} was removed", journal.maybe_quote())
     } else {
         "It left no edits".to_owned()
     };
-    Ok(CommitReport::done(format!(
-        "{what}. The dead mount was removed. {outcome}"
-    )))
+    Ok(CommitReport::done(format!("{what}. The dead mount was removed. {outcome}")))
 }
 
 /// Returns the failure for a connection that broke before the report arrived.

@@ -46,10 +46,7 @@ fn read_members(files: &[Vec<u8>], voters: u64) -> Vec<MemberState<'_>> {
     let states = files.iter().map(|bytes| {
         let wal = Wal::read(vec![Segment { name: "wal", bytes }]);
         let mut state = MemberState::new(Some(wal), None, Health::Intact, &[]);
-        let member = |id| Member {
-            id,
-            ..Member::default()
-        };
+        let member = |id| Member { id, ..Member::default() };
         state.cluster.members = (1..=voters).map(member).collect();
         state
     });
@@ -68,11 +65,7 @@ fn tail(files: &[Vec<u8>], voters: u64) -> [u64; 2] {
 
 #[test]
 fn a_quorum_is_a_majority_of_the_voters_not_of_the_directories() {
-    let files = [
-        wal(1, &[2, 2, 2, 2], 2, 1),
-        wal(2, &[2, 2, 2], 2, 1),
-        wal(3, &[2], 2, 1),
-    ];
+    let files = [wal(1, &[2, 2, 2, 2], 2, 1), wal(2, &[2, 2, 2], 2, 1), wal(3, &[2], 2, 1)];
     assert_eq!(tail(&files, 3), [2, 1]);
     assert_eq!(tail(&files[..2], 3), [2, 1]);
     assert_eq!(tail(&files, 5), [0, 3]);
@@ -150,10 +143,7 @@ fn a_conflict_is_a_split_only_at_a_committed_entry() {
         let files = [wal(1, &[2, 2, 2, 2], 2, commit), wal(2, &[2, 3], 3, 2)];
         let comparison = MemberComparison::of(&read_members(&files, 3));
         let found = comparison.wals[0];
-        assert_eq!(
-            (found.members, found.index, found.terms),
-            ([1, 0], 2, [3, 2])
-        );
+        assert_eq!((found.members, found.index, found.terms), ([1, 0], 2, [3, 2]));
         assert_eq!(comparison.has_diverged(), is_split);
     }
 }
@@ -180,9 +170,6 @@ fn a_database_without_a_term_is_ranked_by_the_committed_index() {
         members[1].cluster.consistent_index = Some(3);
         members[1].log.commit_index = 3;
         assert_eq!(choice(&members).member, chosen);
-        assert_eq!(
-            MemberComparison::of(&members).positions[1].unwrap().term,
-            term
-        );
+        assert_eq!(MemberComparison::of(&members).positions[1].unwrap().term, term);
     }
 }

@@ -8,10 +8,7 @@ fn a_record_key_is_a_revision_and_the_mark_of_a_tombstone() {
     assert_eq!(Revision::from_bytes(SAMPLE), Ok(revision));
     assert_eq!(revision.to_bytes(), SAMPLE);
     for is_tombstone in [false, true] {
-        let key = RecordKey {
-            revision,
-            is_tombstone,
-        };
+        let key = RecordKey { revision, is_tombstone };
         assert_eq!(RecordKey::from_bytes(&key.to_bytes()), Ok(key));
     }
 }
@@ -24,14 +21,8 @@ fn each_defect_of_a_record_key_has_its_error() {
         RecordKey::from_bytes(&bytes)
     };
     assert_eq!(RecordKey::from_bytes(b""), Err(KeyError::Length(0)));
-    assert_eq!(
-        RecordKey::from_bytes(&SAMPLE[..16]),
-        Err(KeyError::Length(16))
-    );
-    assert_eq!(
-        RecordKey::from_bytes(&[SAMPLE, b"tt"].concat()),
-        Err(KeyError::Length(19))
-    );
+    assert_eq!(RecordKey::from_bytes(&SAMPLE[..16]), Err(KeyError::Length(16)));
+    assert_eq!(RecordKey::from_bytes(&[SAMPLE, b"tt"].concat()), Err(KeyError::Length(19)));
     assert_eq!(with(8, b'-'), Err(KeyError::Separator(b'-')));
     assert_eq!(with(17, b'T'), Err(KeyError::Mark(b'T')));
     assert_eq!(with(0, 0x80), Err(KeyError::Negative));
@@ -63,10 +54,7 @@ fn a_value_that_cannot_be_decoded_is_refused() {
     let table: [(&[u8], WireError); 6] = [
         (b"\x0a\x04foo", WireError::CutOff),
         (b"\x10", WireError::CutOff),
-        (
-            b"\x10\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
-            WireError::LongVarint,
-        ),
+        (b"\x10\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", WireError::LongVarint),
         (b"\x08\x01", WireError::Type(1)),
         (b"\x00\x01", WireError::Number(0)),
         (b"\x0b", WireError::Kind(3)),
@@ -75,8 +63,5 @@ fn a_value_that_cannot_be_decoded_is_refused() {
         assert_eq!(KeyValue::from_bytes(bytes), Err(error), "{bytes:02x?}");
     }
     // Unknown fields are ignored.
-    assert_eq!(
-        KeyValue::from_bytes(b"\x38\x01").unwrap(),
-        KeyValue::default()
-    );
+    assert_eq!(KeyValue::from_bytes(b"\x38\x01").unwrap(), KeyValue::default());
 }

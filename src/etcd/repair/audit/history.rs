@@ -137,9 +137,5 @@ fn newest_records(database: &Snapshot) -> Vec<Record<'_>> {
         return Vec::new();
     };
     let from = Revision::first_of(last.saturating_sub(NEWEST_REVISIONS).max(0)).to_bytes();
-    records
-        .iter_from(&from)
-        .flatten()
-        .filter_map(|element| Record::read(&element).ok())
-        .collect()
+    records.iter_from(&from).flatten().filter_map(|element| Record::read(&element).ok()).collect()
 }

@@ -39,18 +39,12 @@ const MAX_VALUES: usize = 8;
 impl<'a> AuditedPages<'a> {
     /// Reads every page of `database` and of the `received` databases, up to `max_revision`.
     pub fn read(database: &'a Map, received: &[&'a Map], max_revision: i64) -> AuditedPages<'a> {
-        let mut pages = AuditedPages {
-            max_revision,
-            ..AuditedPages::default()
-        };
+        let mut pages = AuditedPages { max_revision, ..AuditedPages::default() };
         for map in received.iter().chain([&database]) {
             let compacted = visit_records(map, &mut |record| pages.add(record));
             pages.compacted = pages.compacted.max(compacted);
         }
-        let options = OpenOptions {
-            meta: None,
-            allow_truncated: true,
-        };
+        let options = OpenOptions { meta: None, allow_truncated: true };
         if let Ok(tree) = Snapshot::open(database.clone(), options) {
             pages.mark_tree(&tree);
             pages.tree_revision = pages.tree_revision.min(max_revision);
@@ -68,11 +62,7 @@ impl<'a> AuditedPages<'a> {
         if record.kv.key.is_empty() {
             return;
         }
-        let new = Newest {
-            record,
-            other_values: Vec::new(),
-            is_in_tree: false,
-        };
+        let new = Newest { record, other_values: Vec::new(), is_in_tree: false };
         let newest = match self.newest.entry(record.kv.key) {
             Entry::Vacant(place) => {
                 place.insert(new);

@@ -38,12 +38,8 @@ impl<'a> Write<'a> {
     }
 
     fn of_request(index: u64, request: &Request<'a>) -> Option<Write<'a>> {
-        let mut write = Write {
-            index,
-            puts: Vec::new(),
-            deletions: Vec::new(),
-            revoked_lease: None,
-        };
+        let mut write =
+            Write { index, puts: Vec::new(), deletions: Vec::new(), revoked_lease: None };
         match request {
             Request::Put(put) => write.puts.push(*put),
             Request::Delete(range) => write.deletions.push(*range),
@@ -121,23 +117,15 @@ impl<'a> WalWrites<'a> {
                     [] => {
                         requests.deleted_keys.insert(key);
                     }
-                    [0] => requests.ranges.push(DeletedKeys {
-                        start: key,
-                        end: None,
-                    }),
-                    end => requests.ranges.push(DeletedKeys {
-                        start: key,
-                        end: Some(end),
-                    }),
+                    [0] => requests.ranges.push(DeletedKeys { start: key, end: None }),
+                    end => requests.ranges.push(DeletedKeys { start: key, end: Some(end) }),
                 }
             }
         }
 
         // The end of a lease can delete each key that was ever attached to it.
         leased_keys.retain(|(_, lease)| requests.revoked_leases.contains(lease));
-        requests
-            .deleted_keys
-            .extend(leased_keys.into_iter().map(|(key, _)| key));
+        requests.deleted_keys.extend(leased_keys.into_iter().map(|(key, _)| key));
         requests.ranges.sort_unstable();
         // Raise each end to the highest one so far. A lookup then needs only the last range that
         // starts at or before the key.
@@ -176,10 +164,7 @@ pub fn certain_puts<'a>(
 ) -> HashMap<&'a [u8], &'a [u8]> {
     let mut values = HashMap::new();
     let superseded = wal.last_superseded();
-    for entry in wal
-        .after(superseded)
-        .take_while(|entry| entry.index <= last_index)
-    {
+    for entry in wal.after(superseded).take_while(|entry| entry.index <= last_index) {
         match request_of(entry) {
             Some((data, Request::Put(put))) if cannot_fail(&put) && auth.permits_request(data) => {
                 values.insert(put.key, put.value);

@@ -44,13 +44,7 @@ pub struct Backup {
 impl<'a> Invocation<'a> {
     /// Describes a command without further options.
     pub fn new(directory: &'a Path, wal: &'a WalOptions) -> Invocation<'a> {
-        Invocation {
-            directory,
-            wal,
-            options: Vec::new(),
-            files: Vec::new(),
-            backup: None,
-        }
+        Invocation { directory, wal, options: Vec::new(), files: Vec::new(), backup: None }
     }
 }
 
@@ -60,9 +54,7 @@ impl Plan {
         let mut lines = Vec::new();
         if self.other_members > 0 {
             let members = self.other_members + 1;
-            lines.push(format!(
-                "This is one of {members} members. {SEVERAL_MEMBERS}"
-            ));
+            lines.push(format!("This is one of {members} members. {SEVERAL_MEMBERS}"));
         }
         let database = DataDir::at(invocation.directory).database();
         lines.extend(self.offer_of_whole_state(&database, invocation));
@@ -91,10 +83,8 @@ impl Plan {
     fn own_step(&self, invocation: &Invocation<'_>) -> String {
         let command = self.command(invocation, |_| true);
         // The refusals are sorted, the gravest first. `next_step` covers the other members.
-        let gravest = self
-            .refusals
-            .iter()
-            .find(|refusal| !matches!(refusal, Refusal::OtherMembers));
+        let gravest =
+            self.refusals.iter().find(|refusal| !matches!(refusal, Refusal::OtherMembers));
 
         // Data that can still be brought back comes first.
         if let Some(Refusal::DiscardedEntries(discarded)) = gravest {
@@ -111,10 +101,7 @@ impl Plan {
             );
         }
         if gravest.is_none() && self.would_backup_help() {
-            return format!(
-                "{}: add --from SNAPSHOT. Run: {command}",
-                self.backup_advice()
-            );
+            return format!("{}: add --from SNAPSHOT. Run: {command}", self.backup_advice());
         }
 
         match gravest {
@@ -170,23 +157,15 @@ impl Plan {
 
     /// Returns true if `boltfs repair` cannot tell which member the directory is.
     pub fn lacks_member_name(&self) -> bool {
-        self.refusals
-            .iter()
-            .any(|refusal| matches!(refusal, Refusal::NoMemberName))
+        self.refusals.iter().any(|refusal| matches!(refusal, Refusal::NoMemberName))
     }
 
     /// Returns `wal` with `--include-uncommitted` if the plan has skipped requests. Their clients
     /// may have had an answer.
     pub fn wal_options_with_uncommitted(&self, wal: &WalOptions) -> WalOptions {
-        let has_skipped = self
-            .report
-            .unproved
-            .iter()
-            .any(|doubt| matches!(doubt, Unproved::Uncommitted { .. }));
-        WalOptions {
-            include_uncommitted: wal.include_uncommitted || has_skipped,
-            ..wal.clone()
-        }
+        let has_skipped =
+            self.report.unproved.iter().any(|doubt| matches!(doubt, Unproved::Uncommitted { .. }));
+        WalOptions { include_uncommitted: wal.include_uncommitted || has_skipped, ..wal.clone() }
     }
 
     /// Returns the `boltfs repair` command with the flags that override the accepted refusals.
@@ -204,12 +183,8 @@ impl Plan {
         flags.sort_unstable();
         flags.dedup();
         flags.retain(|flag| invocation.options.iter().all(|option| option != flag));
-        let options = invocation
-            .options
-            .iter()
-            .chain(&invocation.files)
-            .map(String::as_str)
-            .chain(flags);
+        let options =
+            invocation.options.iter().chain(&invocation.files).map(String::as_str).chain(flags);
 
         let wal = self.wal_options_with_uncommitted(invocation.wal);
         let mut command = wal.command("repair", invocation.directory);
@@ -247,19 +222,10 @@ impl Plan {
             .map(|number| PathBuf::from(format!("saved-{number}.db")))
             .find(|name| name.symlink_metadata().is_err())
             .unwrap_or_default();
-        let salvage = self
-            .wal_options_with_uncommitted(wal)
-            .command("salvage", directory);
+        let salvage = self.wal_options_with_uncommitted(wal).command("salvage", directory);
         let restore = self.restore_command(&salvaged_file, &Invocation::new(directory, wal));
-        let url = if self.other_members == 0 {
-            " --peer-url URL"
-        } else {
-            ""
-        };
-        format!(
-            "{salvage} {}; {restore} --name NAME{url}",
-            salvaged_file.display()
-        )
+        let url = if self.other_members == 0 { " --peer-url URL" } else { "" };
+        format!("{salvage} {}; {restore} --name NAME{url}", salvaged_file.display())
     }
 }
 
@@ -285,10 +251,7 @@ pub fn not_continued(path: &Path, reason: &NotReplayed) -> Failure {
                  does not match its WAL: give an older, intact snapshot. Or leave out --wal.",
             );
         }
-        NotReplayed::Failed {
-            revision: Some(revision),
-            ..
-        } => format!(
+        NotReplayed::Failed { revision: Some(revision), .. } => format!(
             "Stop before that entry with --revision {revision}, or give a directory whose database \
              has applied the entry: its revision tells the outcome."
         ),
@@ -306,10 +269,7 @@ impl Plan {
             Refusal::LostUsers => return not_repaired(&self.explain_lost_users(invocation)),
             Refusal::LostDatabase => return not_repaired(&self.explain_lost_database(invocation)),
             Refusal::DiscardedEntries(discarded) => {
-                format!(
-                    "{}. --force repairs without those entries.",
-                    discarded.describe()
-                )
+                format!("{}. --force repairs without those entries.", discarded.describe())
             }
             Refusal::DivergedInput(path) => format!(
                 "To drop the writes of {shown}, and go back to {}: {}",
@@ -376,10 +336,7 @@ impl Plan {
         vec![
             reason,
             format!("{} does not supply them: {why}.", backup.path.maybe_quote()),
-            format!(
-                "Without one, save the {} left: {get_command}",
-                count(self.keys, "key")
-            ),
+            format!("Without one, save the {} left: {get_command}", count(self.keys, "key")),
         ]
     }
 
@@ -422,10 +379,7 @@ impl Plan {
              or of another cluster."
         )];
         // boltfs keeps the `member` that it replaces; etcdutl writes a new directory.
-        if DataDir::at(invocation.directory)
-            .other_generations()
-            .is_empty()
-        {
+        if DataDir::at(invocation.directory).other_generations().is_empty() {
             lines.push(RESTORED_BY_ETCDUTL.to_owned());
         }
         lines

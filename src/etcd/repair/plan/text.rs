@@ -106,10 +106,7 @@ impl Plan {
         let lists = self.list_losses(max_keys);
         lines.extend(lists.lines);
         if lists.omitted > 0 {
-            lines.push(format!(
-                "… and {} more, which `boltfs check --json` lists",
-                lists.omitted
-            ));
+            lines.push(format!("… and {} more, which `boltfs check --json` lists", lists.omitted));
         }
 
         for doubt in self.doubts() {
@@ -122,11 +119,7 @@ impl Plan {
     /// Lists the keys and revisions that are lost, doubtful or left out.
     fn list_losses(&self, max_items: usize) -> TruncatedLists {
         let report = &self.report;
-        let mut lists = TruncatedLists {
-            max_items,
-            lines: Vec::new(),
-            omitted: 0,
-        };
+        let mut lists = TruncatedLists { max_items, lines: Vec::new(), omitted: 0 };
         lists.push(
             self.audit
                 .losses
@@ -198,12 +191,7 @@ impl Plan {
 
     /// Describes the doubts and losses that concern no single key.
     pub(super) fn doubts(&self) -> Vec<String> {
-        let mut doubts: Vec<_> = self
-            .report
-            .unproved
-            .iter()
-            .map(ToString::to_string)
-            .collect();
+        let mut doubts: Vec<_> = self.report.unproved.iter().map(ToString::to_string).collect();
         if self.report.has_lost_auth || self.audit.lacks_users {
             let doubt = "authentication may have been enabled, and its users and roles are lost";
             doubts.push(doubt.to_owned());
@@ -308,11 +296,8 @@ impl Plan {
                 Some(base) => format!("{} with the newer values that survive", base.maybe_quote()),
                 None => "later writes without some earlier ones".to_owned(),
             };
-            let losses: String = doubts
-                .iter()
-                .chain(&losses)
-                .flat_map(|loss| ["; ", loss])
-                .collect();
+            let losses: String =
+                doubts.iter().chain(&losses).flat_map(|loss| ["; ", loss]).collect();
             return format!("{keys} up to {revision}, a mixture of {kind}{losses}.");
         }
         if self.exactness() == Exactness::Exact {
@@ -340,10 +325,7 @@ impl Plan {
         let lost_writes = self.report.cut.as_ref().map_or(0, |cut| cut.lost_writes);
         let mut losses = Vec::new();
         if lost_writes > 0 {
-            losses.push(format!(
-                "at least {} lost",
-                subject(lost_writes, "later write")
-            ));
+            losses.push(format!("at least {} lost", subject(lost_writes, "later write")));
         } else if has_doubt(|doubt| matches!(doubt, Unproved::LostWalEnd { .. })) {
             losses.push("the end of the WAL is lost, and with it any later write".to_owned());
         } else if has_doubt(ends_state_early) {
@@ -367,17 +349,9 @@ impl Plan {
 
     /// Counts the keys and revisions of the state that are lost or in doubt.
     fn loss_counts(&self) -> Vec<String> {
-        let outdated = self
-            .audit
-            .losses
-            .values()
-            .filter(|loss| loss.lack != Lack::Key)
-            .count();
-        let missing = if self.report.min_revision.is_some() {
-            "missing at most"
-        } else {
-            "missing"
-        };
+        let outdated = self.audit.losses.values().filter(|loss| loss.lack != Lack::Key).count();
+        let missing =
+            if self.report.min_revision.is_some() { "missing at most" } else { "missing" };
         let counts = [
             (self.dropped_keys(), "key", "lost"),
             (outdated as u64, "key", "outdated"),
@@ -403,31 +377,17 @@ impl Plan {
     }
 
     fn missing_revisions(&self) -> u64 {
-        self.report
-            .missing
-            .iter()
-            .map(|range| range.count())
-            .fold(0, u64::saturating_add)
+        self.report.missing.iter().map(|range| range.count()).fold(0, u64::saturating_add)
     }
 
     /// Returns a line for each kind of lost or doubtful data, with its first keys or revisions.
     fn loss_lists(&self) -> Vec<String> {
         let report = &self.report;
-        let left_out = report
-            .doubtful
-            .iter()
-            .filter(|(_, doubt)| *doubt == KeyDoubt::LeftOut);
-        let lost: BTreeSet<_> = self
-            .audit
-            .losses
-            .keys()
-            .chain(left_out.map(|(key, _)| key))
-            .collect();
+        let left_out = report.doubtful.iter().filter(|(_, doubt)| *doubt == KeyDoubt::LeftOut);
+        let lost: BTreeSet<_> =
+            self.audit.losses.keys().chain(left_out.map(|(key, _)| key)).collect();
         let lost = lost.into_iter().map(|key| shorten_key(key));
-        let missing = report
-            .missing
-            .iter()
-            .map(|&range| self.describe_missing(range));
+        let missing = report.missing.iter().map(|&range| self.describe_missing(range));
         let doubtful = self.doubtful_kept_keys().into_iter().map(shorten_key);
         let offered = self.offered_keys().into_iter().map(shorten_key);
         let lists = [
@@ -454,12 +414,7 @@ impl Plan {
         }
 
         let doubt_texts = |test: fn(&Unproved) -> bool| -> Vec<String> {
-            report
-                .unproved
-                .iter()
-                .filter(|doubt| test(doubt))
-                .map(ToString::to_string)
-                .collect()
+            report.unproved.iter().filter(|doubt| test(doubt)).map(ToString::to_string).collect()
         };
         let minor = doubt_texts(is_minor);
         let in_outcome = doubt_texts(is_in_outcome);
@@ -468,11 +423,7 @@ impl Plan {
         let not_proved = |doubt: &String| format!("not proved: {doubt}");
         lines.extend(major.iter().map(not_proved));
         // Minor doubts get a line only if there is no other finding.
-        let wanted_lines = if lines.is_empty() {
-            1
-        } else {
-            lines.len().min(MAX_FINDINGS)
-        };
+        let wanted_lines = if lines.is_empty() { 1 } else { lines.len().min(MAX_FINDINGS) };
         lines.extend(minor.iter().map(not_proved));
         fit(lines, max_lines.min(wanted_lines), full_report)
     }
@@ -490,10 +441,7 @@ fn ends_state_early(doubt: &Unproved) -> bool {
 
 fn is_in_outcome(doubt: &Unproved) -> bool {
     ends_state_early(doubt)
-        || matches!(
-            doubt,
-            Unproved::Uncommitted { .. } | Unproved::OtherMembers { .. }
-        )
+        || matches!(doubt, Unproved::Uncommitted { .. } | Unproved::OtherMembers { .. })
 }
 
 /// Returns true for a doubt on which an operator cannot act.

@@ -147,8 +147,7 @@ impl<'a> Sources<'a> {
         }
         let best = self.least_contradicted(refuted, diagnosis)?;
         // An input that the join has used as its base was of use after all.
-        self.not_replayed
-            .retain(|(path, _)| best.report.base.as_ref() != Some(path));
+        self.not_replayed.retain(|(path, _)| best.report.base.as_ref() != Some(path));
         Ok(self.add_directory_doubts(best, diagnosis))
     }
 
@@ -195,11 +194,8 @@ impl<'a> Sources<'a> {
             attempts.push(Attempt::Database(database));
         }
         // If the database is an attempt already, the newest B+tree must be strictly newer.
-        let min_applied = if attempts.is_empty() {
-            self.applied
-        } else {
-            self.applied.saturating_add(1)
-        };
+        let min_applied =
+            if attempts.is_empty() { self.applied } else { self.applied.saturating_add(1) };
         let has_newer_tree = self.rebuilder.applied() >= min_applied;
         let received = self.files.received.iter();
         attempts.extend(received.map(|received| Attempt::Received(&received.database)));
@@ -223,10 +219,7 @@ impl<'a> Sources<'a> {
             Attempt::Database(OpenDatabase { file, snapshot }) => {
                 self.replay(file, snapshot, StateSource::Database)
             }
-            Attempt::Received(OpenDatabase {
-                file,
-                snapshot: state,
-            }) => {
+            Attempt::Received(OpenDatabase { file, snapshot: state }) => {
                 let index = applied_of(state);
                 let wal = self.wal.continuing(index);
                 if wal_last_index.max(index) < self.applied
@@ -296,9 +289,7 @@ impl<'a> Sources<'a> {
             Some(member) if member.plan.exactness() < Exactness::TrueState => return None,
             Some(member) => member.plan.report.clone(),
             None => RebuildReport {
-                unproved: vec![Unproved::AfterSnapshot {
-                    revision: live.revision,
-                }],
+                unproved: vec![Unproved::AfterSnapshot { revision: live.revision }],
                 ..RebuildReport::default()
             },
         };
@@ -450,10 +441,7 @@ impl<'a> Sources<'a> {
     /// `state_index`.
     fn has_lost_end(&self, state_index: u64) -> bool {
         let wal = &self.wal;
-        let wal_end = wal
-            .last_entry()
-            .map_or(0, |entry| entry.index)
-            .max(wal.snapshot);
+        let wal_end = wal.last_entry().map_or(0, |entry| entry.index).max(wal.snapshot);
         let last_damage = wal.damage.last().filter(|damage| damage.is_last);
         // etcd preallocates a segment, so an interrupted write does not end the file.
         if last_damage.is_some_and(|damage| damage.error == FrameError::Truncated) {
@@ -480,18 +468,12 @@ impl<'a> Sources<'a> {
         let place = self.options.place.unwrap_or(&temporary);
         let write = || -> std::result::Result<_, CommitError> {
             let file = copy::start_empty(place)?.file;
-            let shape = Shape {
-                page_size: 4096,
-                txid: 2,
-                fill: 90,
-            };
+            let shape = Shape { page_size: 4096, txid: 2, fill: 90 };
             let records = content.records.len() as u64;
             let tick = self.progress.each(Phase::Writing, records);
             write_whole(&file, shape, content.edits(), &mut || tick())?;
-            let file = file
-                .file()
-                .try_clone()
-                .map_err(|e| Error::io("open the new database", e))?;
+            let file =
+                file.file().try_clone().map_err(|e| Error::io("open the new database", e))?;
             let file = DbFile::from_file(file, &self.files.directory.database());
             let snapshot = state_of(&file)?;
             Ok(OpenDatabase { file, snapshot })
@@ -588,10 +570,7 @@ impl<'a> Sources<'a> {
 
         // The revision is set below, once the database is written.
         let mut live = LiveKeys::new(content.records.iter().map(|record| record.kv), 0);
-        let newest_revision = content
-            .records
-            .last()
-            .map_or(0, |record| record.key.revision.main);
+        let newest_revision = content.records.last().map_or(0, |record| record.key.revision.main);
         // Without a place only the plan is needed, and `live` has the keys for its audit.
         if self.options.place.is_none() {
             content.records.clear();
@@ -601,14 +580,7 @@ impl<'a> Sources<'a> {
         let compact_revision = CompactionState::read(&snapshot).revision();
         live.revision = compact_revision.max(newest_revision);
         let evidence = earlier_evidence.as_ref().unwrap_or(self.evidence);
-        Ok(Candidate::new(
-            StateSource::Pages,
-            &file,
-            &snapshot,
-            &live,
-            report,
-            evidence,
-        ))
+        Ok(Candidate::new(StateSource::Pages, &file, &snapshot, &live, report, evidence))
     }
 
     /// Returns the newer of `base` and the database, if the database is undamaged in itself.
@@ -638,10 +610,7 @@ impl<'a> Sources<'a> {
         content: &RebuiltContent<'_>,
         last_index: u64,
     ) -> Result<OpenDatabase> {
-        let OpenDatabase {
-            file,
-            snapshot: state,
-        } = self.write_database(content)?;
+        let OpenDatabase { file, snapshot: state } = self.write_database(content)?;
         let changes = replay::replay_cluster_state(&state, &self.wal, last_index);
         let snapshot = commit_to(&file, &state, changes.edits(&state))
             .and_then(|_| state_of(&file))
@@ -722,9 +691,7 @@ impl Candidate {
 
     /// Compares the numbers of contradictions in the audits: `Less` if this candidate has fewer.
     pub fn cmp_contradictions(&self, other: &Candidate) -> Ordering {
-        self.audit
-            .contradictions()
-            .cmp(&other.audit.contradictions())
+        self.audit.contradictions().cmp(&other.audit.contradictions())
     }
 
     /// Returns true if this candidate, the state of an input, is better than `best`. It must lose

@@ -71,14 +71,10 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
 
         self.summarize_free_pages(report);
         if unverified_values > 0 {
-            report.unproved.push(Unproved::LongValues {
-                values: unverified_values,
-            });
+            report.unproved.push(Unproved::LongValues { values: unverified_values });
         }
         if estimated_keys > 0 {
-            report.unproved.push(Unproved::EstimatedRevisions {
-                keys: estimated_keys,
-            });
+            report.unproved.push(Unproved::EstimatedRevisions { keys: estimated_keys });
         }
         in_revision_order(live)
     }
@@ -173,10 +169,7 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
         let unknown = Ranges::new(self.joined.unknown.clone());
         // With no anchor the WAL may begin anywhere after the last record.
         let end = if self.is_unanchored() {
-            pages
-                .records
-                .last()
-                .map_or(EMPTY_REVISION, PageRecord::revision)
+            pages.records.last().map_or(EMPTY_REVISION, PageRecord::revision)
         } else {
             self.joined.revision
         };
@@ -185,11 +178,7 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
         if !unknown.is_empty() && missing.is_empty() {
             report.unproved.push(Unproved::FreePagesOnly);
         }
-        missing.extend(
-            holes
-                .iter()
-                .map(|hole| RevisionRange::new(hole.first, hole.last)),
-        );
+        missing.extend(holes.iter().map(|hole| RevisionRange::new(hole.first, hole.last)));
         report.missing = Ranges::new(missing).0;
     }
 
@@ -202,26 +191,20 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
     /// if revisions between the snapshot and the WAL may be lost.
     pub fn report_inputs(&self, older_base: Option<&BaseState<'_>>, report: &mut RebuildReport) {
         if self.inputs.pages.is_grafted {
-            report
-                .unproved
-                .retain(|doubt| *doubt != Unproved::FreePagesOnly);
+            report.unproved.retain(|doubt| *doubt != Unproved::FreePagesOnly);
             report.unproved.push(Unproved::EarlierBranch);
         }
         if let Some(&BaseState { revision, .. }) = older_base
             && (self.is_unanchored() || !report.missing.is_empty())
         {
-            report
-                .unproved
-                .retain(|doubt| *doubt != Unproved::FreePagesOnly);
+            report.unproved.retain(|doubt| *doubt != Unproved::FreePagesOnly);
             report.unproved.push(Unproved::OlderSnapshot { revision });
         }
     }
 
     /// Reports the writes that etcd may have denied, and whose outcome no record shows.
     pub fn report_permissions(&self, report: &mut RebuildReport) {
-        let Inputs {
-            steps, verdicts, ..
-        } = self.inputs;
+        let Inputs { steps, verdicts, .. } = self.inputs;
         let is_open = |&(number, step): &(usize, &WalStep<'_>)| {
             matches!(verdicts.of(step.index), Verdict::Unknown { .. })
                 && !self.joined.timeline.wrote(number).is_certain()
@@ -229,9 +212,7 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
         let requests = steps.steps.iter().enumerate().filter(is_open).count() as u64;
         let mut doubts = report.doubtful.iter();
         if requests > 0 && doubts.any(|(_, doubt)| *doubt == KeyDoubt::Outcome) {
-            report
-                .unproved
-                .push(Unproved::UnknownPermissions { requests });
+            report.unproved.push(Unproved::UnknownPermissions { requests });
         }
     }
 
@@ -287,10 +268,7 @@ fn in_revision_order(mut live: Vec<KeyValue<'_>>) -> Vec<Record<'_>> {
         .flat_map(|same| (0..).zip(same))
         .map(|(sub, &kv)| {
             let main = kv.mod_revision.max(1);
-            let key = RecordKey {
-                revision: Revision { main, sub },
-                is_tombstone: false,
-            };
+            let key = RecordKey { revision: Revision { main, sub }, is_tombstone: false };
             Record { key, kv }
         });
     records.collect()

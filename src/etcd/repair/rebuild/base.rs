@@ -45,10 +45,7 @@ impl<'a> BaseState<'a> {
             buckets: SmallBuckets::read(state)?,
             revision: cluster.compaction.revision().max(last_revision),
             compacted: cluster.compaction.compact_revision().unwrap_or(0),
-            applied: cluster
-                .consistent_index
-                .filter(|_| !is_of_earlier_log)
-                .unwrap_or(0),
+            applied: cluster.consistent_index.filter(|_| !is_of_earlier_log).unwrap_or(0),
             is_of_earlier_log,
             records,
         })
@@ -57,10 +54,7 @@ impl<'a> BaseState<'a> {
     /// Returns true if `wal` begins no later than with the first entry after the snapshot.
     pub fn is_reached_by(&self, wal: &Wal<'_>) -> bool {
         !self.is_of_earlier_log
-            && wal
-                .runs()
-                .next()
-                .is_some_and(|run| run.first <= self.applied.saturating_add(1))
+            && wal.runs().next().is_some_and(|run| run.first <= self.applied.saturating_add(1))
     }
 
     /// Replaces the records of `pages` up to the snapshot's revision. No compaction went beyond
@@ -107,10 +101,7 @@ impl<'a> BaseState<'a> {
         pages.covered = pages.covered.with(snapshot_revisions);
         if replaces_tree {
             let erased = RevisionRange::new(self.revision.saturating_add(1), compacted);
-            pages.gaps = pages
-                .gaps
-                .without(&Ranges::new(vec![snapshot_revisions]))
-                .with(erased);
+            pages.gaps = pages.gaps.without(&Ranges::new(vec![snapshot_revisions])).with(erased);
             pages.compacted = self.compacted;
         }
     }

@@ -50,10 +50,8 @@ pub fn find(
 
     let mut holes = Vec::new();
     for period in unseen {
-        let revisions = Ranges::between(
-            period.revisions.min,
-            period.revisions.max.min(last_revision),
-        );
+        let revisions =
+            Ranges::between(period.revisions.min, period.revisions.max.min(last_revision));
         let Ranges(lost) = revisions.without(&accounted);
         holes.extend(lost.into_iter().map(|range| RevisionHole {
             first: range.first,
@@ -71,13 +69,9 @@ fn whole_revisions(
     suspects: Suspects,
 ) -> Vec<RevisionRange> {
     let revision = |stored: &PageRecord<'_>| stored.record.key.revision;
-    let start = pages
-        .records
-        .partition_point(|stored| stored.revision() <= compacted);
+    let start = pages.records.partition_point(|stored| stored.revision() <= compacted);
     let later = pages.records.get(start..).unwrap_or_default();
-    let mut groups = later
-        .chunk_by(|a, b| revision(a).main == revision(b).main)
-        .peekable();
+    let mut groups = later.chunk_by(|a, b| revision(a).main == revision(b).main).peekable();
     let mut whole = Vec::new();
     while let Some(group) = groups.next() {
         let Some(last) = group.last() else {

@@ -72,11 +72,7 @@ pub(super) fn inspect_root<'a>(
         let top = BucketRef::read(&root.records, 0).map_or(0, |bucket| bucket.root);
         return Some(Defect::Pages(vec![top]));
     }
-    let RootBuckets {
-        intact: buckets,
-        lost,
-        ..
-    } = root.small_buckets(file);
+    let RootBuckets { intact: buckets, lost, .. } = root.small_buckets(file);
     if let Some(bucket) = lost.into_iter().next() {
         return Some(Defect::Bucket(bucket));
     }
@@ -112,9 +108,8 @@ fn changed_before_gap<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wal<'a>
     });
     let steps = Steps::read(wal, u64::MAX);
     let anchors = Anchors::find(&steps, records.iter().copied(), StartState::of(wal));
-    let step = records
-        .iter()
-        .find_map(|&record| anchors.find_contradicting_step(record, &steps))?;
+    let step =
+        records.iter().find_map(|&record| anchors.find_contradicting_step(record, &steps))?;
     steps.steps.get(step).map(|step| step.index)
 }
 
@@ -128,10 +123,8 @@ fn has_stale_top<'a>(
     tree: &Tree,
     verifier: &Verifier<'a>,
 ) -> bool {
-    let first_gap = tree
-        .gaps
-        .first()
-        .filter(|gap| tree.first.is_some_and(|key| gap.last < key.revision.main));
+    let first_gap =
+        tree.gaps.first().filter(|gap| tree.first.is_some_and(|key| gap.last < key.revision.main));
     // A search of all pages is slow, and a B+tree that has one of the last puts does not need it.
     let is_stored = |put: &Put<'_>| verifier.values(put.key).any(|value| value == put.value);
     let last_puts = last_puts(wal, root.applied);
@@ -144,9 +137,7 @@ fn has_stale_top<'a>(
         let step = steps.steps.get(put.step);
         step.is_some_and(|step| step.index <= root.applied)
     };
-    let has_applied_entries = wal
-        .last_entry()
-        .is_some_and(|last| last.index >= root.applied);
+    let has_applied_entries = wal.last_entry().is_some_and(|last| last.index >= root.applied);
     let is_in_first_gap =
         |stored: &PageRecord<'_>| first_gap.is_some_and(|gap| gap.contains(stored.revision()));
     let is_applied_after_end = |stored: &PageRecord<'a>| {
@@ -158,10 +149,7 @@ fn has_stale_top<'a>(
             && !puts.is_empty()
             && puts.iter().all(is_applied)
     };
-    pages
-        .records
-        .iter()
-        .any(|stored| is_in_first_gap(stored) || is_applied_after_end(stored))
+    pages.records.iter().any(|stored| is_in_first_gap(stored) || is_applied_after_end(stored))
 }
 
 /// Returns the last few puts of any branch, up to the entry `applied`.
@@ -241,8 +229,5 @@ fn find_zeroed_value<'a>(
             || puts.any(|put| stored.is_zeroed_copy_of(put) && is_unexplained(put))
             || copy.is_some_and(|copy| stored.is_zeroed_copy_of(copy.record.kv.value))
     };
-    zeroed
-        .iter()
-        .find(is_damaged)
-        .map(|stored| stored.record.kv.key)
+    zeroed.iter().find(is_damaged).map(|stored| stored.record.kv.key)
 }

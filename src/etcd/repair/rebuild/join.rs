@@ -176,15 +176,8 @@ pub struct Round<'i, 'p, 'a> {
 impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     pub fn new(inputs: &'i Inputs<'p, 'a>, timeline: Timeline) -> Self {
         let mut attached: HashMap<_, Vec<_>> = HashMap::new();
-        for stored in inputs
-            .by_key
-            .iter()
-            .filter(|stored| stored.record.kv.lease != 0)
-        {
-            attached
-                .entry(stored.record.kv.lease)
-                .or_default()
-                .push(stored.record.kv.key);
+        for stored in inputs.by_key.iter().filter(|stored| stored.record.kv.lease != 0) {
+            attached.entry(stored.record.kv.lease).or_default().push(stored.record.kv.key);
         }
         let start = timeline.at(0);
         let mut round = Round {
@@ -210,15 +203,9 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         };
         // Unless the WAL begins with the cluster, unseen requests have run before it.
         if inputs.start != StartState::Empty {
-            round.note_unseen(Interval {
-                min: EMPTY_REVISION,
-                max: start.max,
-            });
+            round.note_unseen(Interval { min: EMPTY_REVISION, max: start.max });
             // A lease that the root has, and that no step can have granted, existed all along.
-            let old_leases = inputs
-                .leases
-                .iter()
-                .filter(|&&id| !inputs.steps.may_grant(id));
+            let old_leases = inputs.leases.iter().filter(|&&id| !inputs.steps.may_grant(id));
             round.leases.extend(old_leases.map(|&id| (id, Answer::Yes)));
         }
         round
@@ -276,10 +263,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     fn skip_unreadable(&mut self, step: &WalStep<'a>) {
         let revisions = self.timeline.created_by(self.step);
         self.note_unseen(revisions);
-        self.unseen.push(Unseen {
-            revisions,
-            after_entry: step.after_entry,
-        });
+        self.unseen.push(Unseen { revisions, after_entry: step.after_entry });
         self.now.estimate = self.now.estimate.saturating_add(step.max_revisions.into());
         self.leases.clear();
     }
@@ -334,11 +318,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         let evaluation = evaluate(txn, self, known);
         let writes = is_admitted.and(evaluation.writes(self));
         if is_admitted.and(evaluation.succeeds).guess() {
-            for compare in txn
-                .comparisons
-                .iter()
-                .filter(|compare| is_equality(compare))
-            {
+            for compare in txn.comparisons.iter().filter(|compare| is_equality(compare)) {
                 let name = compare.keys.key;
                 let key = self.keys.get_or_insert(name);
                 key.assume(compare.with, evaluation.succeeds);
@@ -378,15 +358,9 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             deletions.push((name, is_admitted.and(is_attached)));
         }
         // A key that nothing names can be attached too, and its deletion creates a revision.
-        let has_unnamed = if self.has_all_keys() {
-            Answer::No
-        } else {
-            Answer::Unlikely
-        };
-        let writes = deletions
-            .iter()
-            .map(|&(_, is_executed)| is_executed)
-            .fold(has_unnamed, Answer::or);
+        let has_unnamed = if self.has_all_keys() { Answer::No } else { Answer::Unlikely };
+        let writes =
+            deletions.iter().map(|&(_, is_executed)| is_executed).fold(has_unnamed, Answer::or);
         if self.record_writes(writes) {
             for (name, is_executed) in deletions {
                 self.change_keys(KeyRange::one(name), None, is_executed);
@@ -414,12 +388,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             LeaseChange::Checkpoint { .. } => before,
         };
         self.leases.insert(id, is_executed.select(after, before));
-        self.lease_requests.push(LeaseRequest {
-            index: step.index,
-            id,
-            change,
-            is_executed,
-        });
+        self.lease_requests.push(LeaseRequest { index: step.index, id, change, is_executed });
     }
 
     /// Tells the timeline whether the current step writes. Returns false if it certainly does not.
@@ -476,11 +445,7 @@ impl<'a> Lookup<'a> for Round<'_, '_, 'a> {
 
     fn has_lease(&self, id: i64) -> Answer {
         // Only an unseen request can have granted a lease that no step has named.
-        let unnamed = if self.now.unseen_periods > 0 {
-            Answer::Likely
-        } else {
-            Answer::No
-        };
+        let unnamed = if self.now.unseen_periods > 0 { Answer::Likely } else { Answer::No };
         self.leases.get(&id).copied().unwrap_or(unnamed)
     }
 
@@ -498,9 +463,7 @@ impl<'a> Lookup<'a> for Round<'_, '_, 'a> {
         let is_spent = self.spent.contains(&(compare.keys.key, compare.with));
         let is_single = compare.keys.end.is_empty();
         let keys = self.keys.active_in(compare.keys).map(|(_, key)| key);
-        let mut keys = keys
-            .filter(|key| is_single || key.guess.is_some())
-            .peekable();
+        let mut keys = keys.filter(|key| is_single || key.guess.is_some()).peekable();
         if keys.peek().is_none() {
             return satisfies(None, compare);
         }

@@ -120,10 +120,7 @@ pub struct JoinedKey<'p, 'a> {
 impl<'p, 'a> JoinedKey<'p, 'a> {
     /// Creates the state before all of the key's `records`, which are in revision order.
     pub fn before(records: &'p [&'p PageRecord<'a>]) -> JoinedKey<'p, 'a> {
-        JoinedKey {
-            later_records: records,
-            ..JoinedKey::default()
-        }
+        JoinedKey { later_records: records, ..JoinedKey::default() }
     }
 
     /// Returns true if a request of the WAL may have changed the key.
@@ -270,9 +267,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     /// Returns the state that the last record shows: `None` for a tombstone, and for a put that a
     /// compaction has removed.
     fn recorded_state(&self) -> Option<KeyValue<'a>> {
-        let last = self
-            .last_record
-            .filter(|last| !last.record.key.is_tombstone)?;
+        let last = self.last_record.filter(|last| !last.record.key.is_tombstone)?;
         (last.is_in_tree || last.removal == Removal::None).then_some(last.record.kv)
     }
 
@@ -298,11 +293,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             self.change_in_gap = 0;
         }
         // A change that may not have run keeps the earlier states possible.
-        self.known = if is_certain {
-            after
-        } else {
-            self.known.or(after)
-        };
+        self.known = if is_certain { after } else { self.known.or(after) };
         self.earlier_change = self.last_change;
         self.last_change = revision.max;
         if change.is_executed.guess() {
@@ -396,10 +387,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
         let keys = by_key
             .chunk_by(|a, b| a.record.kv.key == b.record.kv.key)
             .map(|records| (records[0].record.kv.key, JoinedKey::before(records)));
-        JoinedKeys {
-            active: keys.collect(),
-            ..JoinedKeys::default()
-        }
+        JoinedKeys { active: keys.collect(), ..JoinedKeys::default() }
     }
 
     /// Returns the key `name`, which is created if nothing has named it yet.
@@ -413,10 +401,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
         if range.end.is_empty() {
             return self.get_or_insert(range.key).catch_up(now);
         }
-        if self
-            .parked_at
-            .is_some_and(|then| !then.has_same_evidence(now))
-        {
+        if self.parked_at.is_some_and(|then| !then.has_same_evidence(now)) {
             self.unpark_all();
         }
         while let Some(&Reverse((revision, name))) = self.next_records.peek()
@@ -487,10 +472,7 @@ impl<'p, 'a> JoinedKeys<'p, 'a> {
 
     /// Iterates over the parked keys of `range` that may exist.
     pub fn undecided_in(&self, range: KeyRange<'a>) -> impl Iterator<Item = &'a [u8]> {
-        self.undecided
-            .range(range.key..)
-            .copied()
-            .take_while(move |name| range.contains(name))
+        self.undecided.range(range.key..).copied().take_while(move |name| range.contains(name))
     }
 
     /// Returns all keys, brought to `now`.

@@ -145,17 +145,10 @@ fn rate_trust(
         return ValueTrust::FirstPage;
     }
     // The value is a slice of the page's bytes, so the addresses give its offset.
-    let value_offset = value
-        .as_ptr()
-        .addr()
-        .saturating_sub(page.bytes().as_ptr().addr());
+    let value_offset = value.as_ptr().addr().saturating_sub(page.bytes().as_ptr().addr());
     let zero_page_offset = (value_offset.next_multiple_of(page_size)..value_offset + value.len())
         .step_by(page_size)
-        .find(|&start| {
-            page.bytes()
-                .get(start..start + page_size)
-                .is_some_and(is_zeros)
-        });
+        .find(|&start| page.bytes().get(start..start + page_size).is_some_and(is_zeros));
     if let Some(start) = zero_page_offset {
         return ValueTrust::ZeroPage(start.saturating_sub(value_offset));
     }
@@ -170,7 +163,5 @@ fn rate_trust(
 
 fn is_zeros(bytes: &[u8]) -> bool {
     // Without an early exit inside a chunk, the compiler uses vector instructions.
-    bytes
-        .chunks(256)
-        .all(|chunk| chunk.iter().fold(0, |any, byte| any | byte) == 0)
+    bytes.chunks(256).all(|chunk| chunk.iter().fold(0, |any, byte| any | byte) == 0)
 }

@@ -96,9 +96,7 @@ impl<'b> Leases<'b> {
         let key = request.id.to_be_bytes().to_vec();
         match request.change {
             LeaseChange::Grant { ttl } => {
-                self.entries
-                    .entry(key)
-                    .or_insert_with(|| encode_lease(request.id, ttl));
+                self.entries.entry(key).or_insert_with(|| encode_lease(request.id, ttl));
             }
             LeaseChange::Revoke => {
                 self.entries.remove(&key);
@@ -122,8 +120,7 @@ impl<'b> Leases<'b> {
     /// Adds the lease of a live key, if it is missing.
     pub fn require(&mut self, id: i64) {
         if id != 0 && !self.contains(id) {
-            self.entries
-                .insert(id.to_be_bytes().to_vec(), encode_lease(id, LOST_TTL));
+            self.entries.insert(id.to_be_bytes().to_vec(), encode_lease(id, LOST_TTL));
             self.guessed_leases += 1;
         }
     }
@@ -135,14 +132,10 @@ impl<'b> Leases<'b> {
         }
         let mut doubts = Vec::new();
         if self.guessed_leases > 0 {
-            doubts.push(Unproved::GuessedLeases {
-                leases: self.guessed_leases,
-            });
+            doubts.push(Unproved::GuessedLeases { leases: self.guessed_leases });
         }
         if !self.uncertain_ids.is_empty() {
-            doubts.push(Unproved::UncertainLeases {
-                leases: self.uncertain_ids.len() as u64,
-            });
+            doubts.push(Unproved::UncertainLeases { leases: self.uncertain_ids.len() as u64 });
         }
         doubts
     }

@@ -130,14 +130,12 @@ impl<'a> Rebuilder<'a> {
         }
         // A WAL that begins with the cluster has every write, so a graft would add nothing.
         let needs_graft = lacks_tree(report) && !wal.starts_from_empty();
-        let base = options
-            .base
-            .and_then(|base| BaseState::read(base, options.is_base_of_earlier_log));
+        let base =
+            options.base.and_then(|base| BaseState::read(base, options.is_base_of_earlier_log));
         let base = base.filter(|base| self.can_start_from(base, wal, options.last));
         if needs_graft {
-            pass.lost_branches = LostBranches::Graft {
-                revision_before_wal: outcome.revision_before_wal,
-            };
+            pass.lost_branches =
+                LostBranches::Graft { revision_before_wal: outcome.revision_before_wal };
         }
         pass.base = base.as_ref();
         if needs_graft || pass.base.is_some() {
@@ -148,11 +146,7 @@ impl<'a> Rebuilder<'a> {
             return outcome.rebuilt;
         }
         // A compaction beyond a hole may have removed records of the state before the hole.
-        let Some(hole) = outcome
-            .holes
-            .iter()
-            .find(|hole| hole.first > outcome.compacted)
-        else {
+        let Some(hole) = outcome.holes.iter().find(|hole| hole.first > outcome.compacted) else {
             return outcome.rebuilt;
         };
         pass.last_index = hole.after_entry;
@@ -292,9 +286,9 @@ impl<'a> Rebuilder<'a> {
         let root = survey.roots.first();
         let grafted_pages = match pass.lost_branches {
             LostBranches::LeaveAsGaps => None,
-            LostBranches::Graft {
-                revision_before_wal,
-            } => survey.grafted_records(&self.file, root, compacted, revision_before_wal),
+            LostBranches::Graft { revision_before_wal } => {
+                survey.grafted_records(&self.file, root, compacted, revision_before_wal)
+            }
         };
         let mut pages =
             grafted_pages.unwrap_or_else(|| survey.records(&self.file, root, compacted));
@@ -302,9 +296,7 @@ impl<'a> Rebuilder<'a> {
             base.add_to(&mut pages, compacted, wal, steps);
         }
         if let Some(last_revision) = pass.last_revision {
-            pages
-                .records
-                .retain(|record| record.revision() <= last_revision);
+            pages.records.retain(|record| record.revision() <= last_revision);
             // The dropped records become a gap, so that their absence proves nothing.
             let dropped_revisions = RevisionRange::starting_at(last_revision + 1);
             pages.gaps = pages.gaps.with(dropped_revisions);
@@ -338,16 +330,8 @@ impl<'a> Rebuilder<'a> {
             });
         }
         // All revisions of a base are accounted for, whether or not it has their records.
-        let accounted_until = builder
-            .compacted
-            .max(pass.base.map_or(0, |base| base.revision));
-        holes::find(
-            builder.inputs.pages,
-            &unseen,
-            accounted_until,
-            joined.revision,
-            suspects,
-        )
+        let accounted_until = builder.compacted.max(pass.base.map_or(0, |base| base.revision));
+        holes::find(builder.inputs.pages, &unseen, accounted_until, joined.revision, suspects)
     }
 }
 
@@ -369,10 +353,7 @@ fn find_verdicts<'a>(
 ) -> Verdicts {
     let empty = wal.starts_from_empty().then(SmallBuckets::default);
     let base = base.filter(|base| !base.is_of_earlier_log);
-    let known = empty
-        .iter()
-        .chain(base.map(|base| &base.buckets))
-        .chain([buckets]);
+    let known = empty.iter().chain(base.map(|base| &base.buckets)).chain([buckets]);
     let states: Vec<_> = known.map(SmallBuckets::access_state).collect();
     let records = pages.records.iter().map(|stored| stored.record.kv);
     Verdicts::find(wal, &states, records)
@@ -398,10 +379,9 @@ fn live_records<'a>(
 /// base if the WAL reaches back to it, and otherwise at the start of the WAL.
 fn read_steps<'a>(wal: &Wal<'a>, pass: Pass<'_, '_>) -> (StartState, Steps<'a>) {
     match pass.base {
-        Some(base) if base.is_reached_by(wal) => (
-            StartState::After(base.revision),
-            Steps::after(wal, base.applied, pass.last_index),
-        ),
+        Some(base) if base.is_reached_by(wal) => {
+            (StartState::After(base.revision), Steps::after(wal, base.applied, pass.last_index))
+        }
         _ => (StartState::of(wal), Steps::read(wal, pass.last_index)),
     }
 }
@@ -423,20 +403,14 @@ fn report_omitted_writes<'a>(mut before_hole: Rebuilt<'a>, full_pass: &Outcome<'
         holes: Ranges::new(later_holes.collect()).into_vec(),
         fragments: changes_between(&before_hole, &full_pass.rebuilt),
     });
-    before_hole
-        .report
-        .unproved
-        .push(Unproved::Hole { revision });
+    before_hole.report.unproved.push(Unproved::Hole { revision });
     before_hole
 }
 
 /// Returns the keys that were put or deleted between two states, in key order.
 fn changes_between<'a>(old_state: &Rebuilt<'a>, new_state: &Rebuilt<'a>) -> Vec<Fragment> {
     let index_by_key = |records: &[Record<'a>]| -> HashMap<_, _> {
-        records
-            .iter()
-            .map(|record| (record.kv.key, record.kv))
-            .collect()
+        records.iter().map(|record| (record.kv.key, record.kv)).collect()
     };
     let old_keys = index_by_key(&old_state.content.records);
     let new_keys = index_by_key(&new_state.content.records);
@@ -444,18 +418,12 @@ fn changes_between<'a>(old_state: &Rebuilt<'a>, new_state: &Rebuilt<'a>) -> Vec<
     let mut changes = Vec::new();
     for kv in new_keys.values() {
         if kv.mod_revision > old_state.revision && old_keys.get(kv.key) != Some(kv) {
-            changes.push(Fragment {
-                key: kv.key.to_vec(),
-                revision: Some(kv.mod_revision),
-            });
+            changes.push(Fragment { key: kv.key.to_vec(), revision: Some(kv.mod_revision) });
         }
     }
     for &key in old_keys.keys() {
         if !new_keys.contains_key(key) {
-            changes.push(Fragment {
-                key: key.to_vec(),
-                revision: None,
-            });
+            changes.push(Fragment { key: key.to_vec(), revision: None });
         }
     }
     changes.sort_unstable_by(|one, other| one.key.cmp(&other.key));
@@ -475,14 +443,11 @@ fn drop_corrupted<'a>(
     }
     let changed_values = verifier.changed_values(wal, None);
     let is_corrupted = |record: Record<'a>| {
-        let has_changed_value = changed_values
-            .binary_search_by_key(&record.key, |value| value.record)
-            .is_ok();
+        let has_changed_value =
+            changed_values.binary_search_by_key(&record.key, |value| value.record).is_ok();
         has_changed_value || anchors.find_contradicting_step(record, steps).is_some()
     };
-    let corrupted_records = pages
-        .records
-        .extract_if(.., |stored| is_corrupted(stored.record));
+    let corrupted_records = pages.records.extract_if(.., |stored| is_corrupted(stored.record));
     let mut gaps = std::mem::take(&mut pages.gaps).into_vec();
     gaps.extend(corrupted_records.map(|stored| RevisionRange::only(stored.revision())));
     pages.gaps = Ranges::new(gaps);

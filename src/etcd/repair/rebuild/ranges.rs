@@ -115,9 +115,7 @@ mod tests {
     use super::*;
 
     fn list(pairs: &[(i64, i64)]) -> Vec<RevisionRange> {
-        let ranges = pairs
-            .iter()
-            .map(|&(first, last)| RevisionRange { first, last });
+        let ranges = pairs.iter().map(|&(first, last)| RevisionRange { first, last });
         ranges.collect()
     }
 

@@ -91,9 +91,7 @@ impl<'a> PageRecords<'a> {
     /// Returns true if a branch page has a key with the same main revision as `revision`, and a
     /// higher sub revision.
     pub fn is_continued(&self, revision: Revision) -> bool {
-        let position = self
-            .branch_keys
-            .partition_point(|key| key.revision <= revision);
+        let position = self.branch_keys.partition_point(|key| key.revision <= revision);
         let next = self.branch_keys.get(position);
         next.is_some_and(|next| next.revision.main == revision.main)
     }

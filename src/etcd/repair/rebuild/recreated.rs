@@ -29,9 +29,7 @@ pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &EtcdRoot<'a>, wal: &Wa
     {
         return false;
     }
-    let applied = wal
-        .all_entries()
-        .take_while(|entry| entry.index <= root.applied);
+    let applied = wal.all_entries().take_while(|entry| entry.index <= root.applied);
     let mut matcher = RequestMatcher {
         writes: applied.filter_map(puts_of),
         revision: EMPTY_REVISION,

@@ -92,9 +92,7 @@ pub struct RebuildReport {
 impl RebuildReport {
     /// Returns true if no branch page shows that the leaves of many keys are in use.
     pub fn has_unlinked_keys(&self) -> bool {
-        self.unproved
-            .iter()
-            .any(|doubt| matches!(doubt, Unproved::UnlinkedKeys { .. }))
+        self.unproved.iter().any(|doubt| matches!(doubt, Unproved::UnlinkedKeys { .. }))
     }
 
     /// Returns true if the state is provably the one that etcd had.

@@ -59,11 +59,7 @@ impl SmallBuckets {
     }
 
     fn entries(&self, bucket: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> + use<'_> {
-        self.by_name
-            .get(bucket)
-            .into_iter()
-            .flatten()
-            .map(|(key, value)| (&key[..], &value[..]))
+        self.by_name.get(bucket).into_iter().flatten().map(|(key, value)| (&key[..], &value[..]))
     }
 
     pub fn cluster(&self) -> Cluster {
@@ -137,16 +133,12 @@ impl<'a> EtcdRoot<'a> {
     /// Returns true if `page` can be the top of a root bucket of etcd.
     pub fn is_candidate(page: &Page<'_>) -> bool {
         // One leaf of a larger root bucket can have `key` and `meta` too, and lack the others.
-        page.key(0)
-            .is_ok_and(|first| first == ALARM_BUCKET || first == AUTH_BUCKET)
+        page.key(0).is_ok_and(|first| first == ALARM_BUCKET || first == AUTH_BUCKET)
     }
 
     /// Returns true if bucket `members` is readable and lacks the member `id`.
     pub fn lacks_member(&self, file: &RawFile<'a>, id: u64) -> bool {
-        let bucket = self
-            .buckets
-            .iter()
-            .find(|bucket| bucket.key == MEMBERS_BUCKET);
+        let bucket = self.buckets.iter().find(|bucket| bucket.key == MEMBERS_BUCKET);
         let members = bucket.and_then(|bucket| read_bucket(file, bucket, MAX_ROOT_LEAVES));
         let id = format!("{id:x}");
         members.is_some_and(|members| members.iter().all(|member| member.key != id.as_bytes()))
@@ -162,10 +154,7 @@ impl<'a> EtcdRoot<'a> {
 
     /// Reads the buckets other than `key`.
     pub fn small_buckets(&self, file: &RawFile<'a>) -> RootBuckets {
-        let mut result = RootBuckets {
-            applied: self.applied,
-            ..RootBuckets::default()
-        };
+        let mut result = RootBuckets { applied: self.applied, ..RootBuckets::default() };
         // Buckets that share pages would take more memory and time than the file. Once the budget
         // is exceeded, all further buckets count as lost.
         let mut budget = Some(file.pages() as usize * file.page_size());
@@ -222,9 +211,7 @@ fn read_bucket<'a>(
             return None;
         }
     }
-    let is_whole = elements
-        .iter()
-        .all(|element| belongs_to_bucket(bucket.key, element));
+    let is_whole = elements.iter().all(|element| belongs_to_bucket(bucket.key, element));
     elements.retain(|element| !element.is_bucket());
     is_whole.then_some(elements)
 }

@@ -107,17 +107,14 @@ pub fn salvage<'a>(
     };
     // The scan counts the time after an undamaged last leaf as a gap, since that leaf may be stale.
     let Ranges(gaps) = &pages.gaps;
-    let gaps = gaps.iter().map(|&revisions| RevisionGap {
-        revisions,
-        restored: count_restored(revisions),
-    });
+    let gaps = gaps
+        .iter()
+        .map(|&revisions| RevisionGap { revisions, restored: count_restored(revisions) });
     let gaps =
         gaps.filter(|gap| gap.revisions.last < i64::MAX || gap.restored > 0 || !tree.has_end);
     Some(SalvagedRecords {
         gaps: gaps.collect(),
-        probable: judged()
-            .filter(|&(_, verdict)| verdict == Verdict::Probable)
-            .count(),
+        probable: judged().filter(|&(_, verdict)| verdict == Verdict::Probable).count(),
         damaged_pages: tree.damaged_pages,
         has_lost_root: root.is_none(),
         content,
@@ -129,22 +126,13 @@ pub fn salvage<'a>(
 /// Surveys `map`. Returns `None` if it is not etcd's.
 fn survey_etcd<'a>(map: &'a Map, tick: &dyn Fn()) -> Option<Rebuilder<'a>> {
     let file = RawFile::new(map);
-    let options = OpenOptions {
-        meta: None,
-        allow_truncated: true,
-    };
-    let meta_root = Snapshot::open(map.clone(), options)
-        .ok()
-        .map(|state| state.meta().root);
+    let options = OpenOptions { meta: None, allow_truncated: true };
+    let meta_root = Snapshot::open(map.clone(), options).ok().map(|state| state.meta().root);
     let current_root = meta_root.and_then(|pgid| EtcdRoot::read(&file, pgid));
-    let is_foreign = meta_root
-        .and_then(|pgid| file.page(pgid))
-        .is_some_and(|page| {
-            let is_record = page
-                .key(0)
-                .is_ok_and(|key| RecordKey::from_bytes(key).is_ok());
-            current_root.is_none() && !EtcdRoot::is_candidate(&page) && !is_record
-        });
+    let is_foreign = meta_root.and_then(|pgid| file.page(pgid)).is_some_and(|page| {
+        let is_record = page.key(0).is_ok_and(|key| RecordKey::from_bytes(key).is_ok());
+        current_root.is_none() && !EtcdRoot::is_candidate(&page) && !is_record
+    });
     let mut rebuilder = Rebuilder::new(map, &Wal::default(), tick);
     let survey = &mut rebuilder.survey;
     if survey.last_revision == 0 || is_foreign && survey.roots.is_empty() {
@@ -163,10 +151,7 @@ fn survey_etcd<'a>(map: &'a Map, tick: &dyn Fn()) -> Option<Rebuilder<'a>> {
 /// Returns a verdict for each record, in their order. A record is *old* if its revision is at
 /// most `compacted`.
 fn judge_records(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
-    let old_records = pages
-        .records
-        .iter()
-        .filter(|candidate| candidate.revision() <= compacted);
+    let old_records = pages.records.iter().filter(|candidate| candidate.revision() <= compacted);
     let last_old_by_key: HashMap<_, _> = old_records
         .clone()
         .map(|candidate| (candidate.record.kv.key, candidate.record.key))

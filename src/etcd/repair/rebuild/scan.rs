@@ -51,10 +51,7 @@ struct WalkedTree<'a> {
 impl<'a> WalkedTree<'a> {
     fn add(&mut self, leaf: &Leaf<'_, 'a>) {
         for &stored in leaf.records {
-            self.copies.push(RecordCopy {
-                stored,
-                is_in_tree: true,
-            });
+            self.copies.push(RecordCopy { stored, is_in_tree: true });
         }
         if let Some(span) = Span::of(leaf.records, leaf.next.is_some()) {
             let next = leaf.next;
@@ -81,9 +78,7 @@ impl<'a> PageSurvey<'a> {
             let Some(page) = file.page(pgid) else {
                 continue;
             };
-            let has_records = page
-                .key(0)
-                .is_ok_and(|key| RecordKey::from_bytes(key).is_ok());
+            let has_records = page.key(0).is_ok_and(|key| RecordKey::from_bytes(key).is_ok());
             if has_records && page.is_leaf() {
                 survey.add_leaf(pgid, &page);
             } else if has_records {
@@ -102,10 +97,7 @@ impl<'a> PageSurvey<'a> {
 
     fn add_leaf(&mut self, pgid: u64, page: &Page<'_>) {
         self.leaves.push(pgid);
-        let last = page
-            .count()
-            .checked_sub(1)
-            .and_then(|last| page.leaf(last).ok());
+        let last = page.count().checked_sub(1).and_then(|last| page.leaf(last).ok());
         // A put stores its revision in its key and in its value. A flipped bit makes them differ.
         if let Some(Ok(Record { key, kv })) = last.as_ref().map(Record::read)
             && (key.is_tombstone || key.revision.main == kv.mod_revision)
@@ -120,11 +112,7 @@ impl<'a> PageSurvey<'a> {
         let mut in_leaf = Vec::new();
         for page in self.leaves.iter().filter_map(|&pgid| file.page(pgid)) {
             leaf::read(&page, file.page_size(), &mut in_leaf);
-            copies.extend(
-                in_leaf
-                    .drain(..)
-                    .filter(|copy| keys.contains(&copy.record.key)),
-            );
+            copies.extend(in_leaf.drain(..).filter(|copy| keys.contains(&copy.record.key)));
         }
         copies
     }
@@ -163,22 +151,12 @@ impl<'a> PageSurvey<'a> {
             Some((pgid, first.ok()?))
         };
         let leaves = self.leaves.iter().filter_map(first_key);
-        let grafts = Grafts::new(
-            file,
-            &self.branches(file),
-            leaves,
-            revision_before_wal,
-            max_compacted,
-        );
-        let mut walked = WalkedTree {
-            compacted: max_compacted,
-            ..WalkedTree::default()
-        };
+        let grafts =
+            Grafts::new(file, &self.branches(file), leaves, revision_before_wal, max_compacted);
+        let mut walked = WalkedTree { compacted: max_compacted, ..WalkedTree::default() };
         let mut in_leaf = Vec::new();
         for part in grafts.parts(root)? {
-            let leaf = walked
-                .tree
-                .add_part(&part, file.page_size(), max_compacted, &mut in_leaf);
+            let leaf = walked.tree.add_part(&part, file.page_size(), max_compacted, &mut in_leaf);
             walked.add(&leaf);
         }
         let mut pages = self.with_free_pages(file, walked, max_compacted);
@@ -199,10 +177,9 @@ impl<'a> PageSurvey<'a> {
     ) -> PageRecords<'a> {
         let mut copies = std::mem::take(&mut walked.copies);
         let spans = &mut walked.spans;
-        let start = copies.first().map(|first| TreeStart {
-            key: first.stored.record.key,
-            records: copies.len(),
-        });
+        let start = copies
+            .first()
+            .map(|first| TreeStart { key: first.stored.record.key, records: copies.len() });
         let mut in_leaf = Vec::new();
         for &pgid in &self.leaves {
             if let Some(page) = file.page(pgid)
@@ -216,10 +193,9 @@ impl<'a> PageSurvey<'a> {
                 if let Some(span) = Span::of(&in_leaf, is_whole) {
                     spans.insert(pgid, span);
                 }
-                copies.extend(in_leaf.drain(..).map(|stored| RecordCopy {
-                    stored,
-                    is_in_tree: false,
-                }));
+                copies.extend(
+                    in_leaf.drain(..).map(|stored| RecordCopy { stored, is_in_tree: false }),
+                );
             }
         }
         let branches = self.branches(file);
@@ -246,9 +222,8 @@ impl<'a> PageSurvey<'a> {
     /// Sets [`Span::next`] to the key that follows the leaf in a branch page. A branch page counts
     /// only if its key for the leaf is the leaf's first key.
     fn extend_spans(branches: &Branches, spans: &mut HashMap<u64, Span>) {
-        let pairs = branches
-            .values()
-            .flat_map(|children| children.iter().zip(children.iter().skip(1)));
+        let pairs =
+            branches.values().flat_map(|children| children.iter().zip(children.iter().skip(1)));
         for (&(mut key, mut child), &(next, _)) in pairs {
             // Descend to the last leaf below `child`, as long as each page starts with its key.
             for _ in 0..MAX_LEVELS {
@@ -280,10 +255,7 @@ impl Span {
 
     fn revisions(&self) -> RevisionRange {
         let before_next = self.next.map_or(0, |next| next.revision.main - 1);
-        RevisionRange::new(
-            self.first.revision.main,
-            self.last.revision.main.max(before_next),
-        )
+        RevisionRange::new(self.first.revision.main, self.last.revision.main.max(before_next))
     }
 }
 
@@ -302,11 +274,8 @@ fn with_coverage<'a>(
 ) -> PageRecords<'a> {
     let WalkedTree { tree, spans, .. } = walked;
     let last_revision = tree.last.map_or(EMPTY_REVISION, |last| last.revision.main);
-    let tree_revision = if tree.has_end {
-        last_revision.max(walked.compacted)
-    } else {
-        last_revision
-    };
+    let tree_revision =
+        if tree.has_end { last_revision.max(walked.compacted) } else { last_revision };
     // Even an undamaged last leaf can be stale, so every later revision counts as a gap.
     let mut gaps = tree.gaps.clone();
     gaps.push(RevisionRange::starting_at(tree_revision.saturating_add(1)));
@@ -318,18 +287,12 @@ fn with_coverage<'a>(
         let revisions_before = RevisionRange::new(FIRST_REVISION, start.key.revision.main - 1);
         let records_before = records.partition_point(|stored| stored.record.key < start.key);
         let is_current = records.last().map(|last| last.record.key) == tree.last && tree.has_end;
-        let leaves_before: HashSet<_> = spans
-            .values()
-            .map(|span| span.first)
-            .filter(|&first| first < start.key)
-            .collect();
+        let leaves_before: HashSet<_> =
+            spans.values().map(|span| span.first).filter(|&first| first < start.key).collect();
         // A stale top page looks like a whole B+tree of fewer records.
         let is_true_top = records_before < start.records
             && (is_current || leaves_before.len() <= MAX_LEAVES_BEFORE)
-            && tree
-                .gaps
-                .iter()
-                .all(|gap| gap.first >= start.key.revision.main);
+            && tree.gaps.iter().all(|gap| gap.first >= start.key.revision.main);
         if is_true_top {
             for record in records.iter_mut().take(records_before) {
                 if record.removal == Removal::None {
@@ -363,10 +326,7 @@ fn ended_revisions(walked: &WalkedTree<'_>, last_revision: i64) -> Ranges {
     for span in walked.spans.values() {
         // This revision can have records in the next leaf. All earlier ones end in this leaf.
         let open_revision = span.next.unwrap_or(span.last).revision.main;
-        ranges.push(RevisionRange::new(
-            span.first.revision.main,
-            open_revision - 1,
-        ));
+        ranges.push(RevisionRange::new(span.first.revision.main, open_revision - 1));
     }
     if walked.tree.has_end {
         ranges.push(RevisionRange::only(last_revision));

@@ -48,20 +48,13 @@ pub struct RebuiltContent<'a> {
 
 impl RebuiltContent<'_> {
     pub(super) fn of_buckets(buckets: SmallBuckets) -> Self {
-        RebuiltContent {
-            buckets,
-            ..RebuiltContent::default()
-        }
+        RebuiltContent { buckets, ..RebuiltContent::default() }
     }
 
     /// Records a finished compaction at `revision`.
     pub(super) fn mark_compacted(&mut self, revision: i64) {
         let revision = Revision::first_of(revision).to_bytes();
-        let meta = self
-            .buckets
-            .by_name
-            .entry(META_BUCKET.to_vec())
-            .or_default();
+        let meta = self.buckets.by_name.entry(META_BUCKET.to_vec()).or_default();
         meta.extend([SCHEDULED, FINISHED].map(|name| (name.to_vec(), revision.to_vec())));
     }
 
@@ -69,21 +62,14 @@ impl RebuiltContent<'_> {
     pub fn edits(&self) -> Edits<'_> {
         let mut by_bucket = BTreeMap::from([(KEY_BUCKET, puts_of(&self.records))]);
         for name in ALL_BUCKETS {
-            by_bucket
-                .entry(name)
-                .or_insert_with(|| Box::new(std::iter::empty()));
+            by_bucket.entry(name).or_insert_with(|| Box::new(std::iter::empty()));
         }
         for (name, entries) in &self.buckets.by_name {
-            let puts = entries
-                .iter()
-                .map(|(key, value)| Ok((key.into(), Edit::Put(value.into()))));
+            let puts = entries.iter().map(|(key, value)| Ok((key.into(), Edit::Put(value.into()))));
             by_bucket.insert(name, Box::new(puts));
         }
         if !self.strays.is_empty() {
-            by_bucket.insert(
-                LOST_AND_FOUND,
-                new_buckets([(KEY_BUCKET, puts_of(&self.strays))]),
-            );
+            by_bucket.insert(LOST_AND_FOUND, new_buckets([(KEY_BUCKET, puts_of(&self.strays))]));
         }
         new_buckets(by_bucket)
     }
@@ -99,11 +85,7 @@ fn puts_of<'e>(records: &'e [Record<'_>]) -> Edits<'e> {
 /// Returns the edits that create `buckets`, which are in the order of their names.
 fn new_buckets<'e>(buckets: impl IntoIterator<Item = (&'e [u8], Edits<'e>)> + 'e) -> Edits<'e> {
     Box::new(buckets.into_iter().map(|(name, edits)| {
-        let edit = BucketEdit {
-            source: Source::New,
-            sequence: None,
-            edits,
-        };
+        let edit = BucketEdit { source: Source::New, sequence: None, edits };
         Ok((name.into(), Edit::Bucket(edit)))
     }))
 }
@@ -130,18 +112,13 @@ impl<'a> Rebuilder<'a> {
         let mut survey = PageSurvey::read(&file, tick);
         // A root without applied entries belongs to a new database, not to the lost one.
         survey.roots.retain(|root| root.applied > 0);
-        let is_recreated = survey
-            .roots
-            .first()
-            .is_some_and(|root| is_recreated(&file, root, wal));
+        let is_recreated = survey.roots.first().is_some_and(|root| is_recreated(&file, root, wal));
         if is_recreated {
             survey = PageSurvey::default();
         }
         // A restore starts the raft index anew, and leaves the earlier roots on free pages.
         let last_index = wal.last_entry().map_or(0, |entry| entry.index);
-        let roots_after_wal = survey
-            .roots
-            .partition_point(|root| root.applied > last_index);
+        let roots_after_wal = survey.roots.partition_point(|root| root.applied > last_index);
         let mut skipped_root_index = None;
         if wal.is_restored() && wal.unread_up_to().is_none() && roots_after_wal < survey.roots.len()
         {
@@ -152,18 +129,12 @@ impl<'a> Rebuilder<'a> {
             skipped_root_index = doubtful_root.map(|root| root.applied);
         }
         survey.roots.truncate(MAX_ROOTS);
-        Rebuilder {
-            file,
-            survey,
-            skipped_root_index,
-            is_recreated,
-        }
+        Rebuilder { file, survey, skipped_root_index, is_recreated }
     }
 
     /// Returns the reason why the chosen root may not be the newest.
     pub fn doubt(&self) -> Option<Unproved> {
-        self.skipped_root_index
-            .map(|index| Unproved::LaterRoot { index })
+        self.skipped_root_index.map(|index| Unproved::LaterRoot { index })
     }
 
     /// Returns the highest `consistent_index` that a page shows, or 0.
@@ -196,10 +167,7 @@ impl<'a> Rebuilder<'a> {
             return None;
         }
         let buckets = root.small_buckets(&self.file).intact;
-        Some(RebuiltContent {
-            records,
-            ..RebuiltContent::of_buckets(buckets)
-        })
+        Some(RebuiltContent { records, ..RebuiltContent::of_buckets(buckets) })
     }
 
     /// Like [`small_buckets`](Self::small_buckets), but with the leases of `base`, and with all of
@@ -231,9 +199,7 @@ impl<'a> Rebuilder<'a> {
             }
             Some(base) if !buckets.by_name.contains_key(LEASE_BUCKET) => {
                 if let Some(leases) = base.buckets.by_name.get(LEASE_BUCKET) {
-                    buckets
-                        .by_name
-                        .insert(LEASE_BUCKET.to_vec(), leases.clone());
+                    buckets.by_name.insert(LEASE_BUCKET.to_vec(), leases.clone());
                 }
                 let index = base.applied;
                 losses.unproved.push(Unproved::OldClusterState { index });
@@ -274,20 +240,14 @@ impl<'a> Rebuilder<'a> {
     ) -> SmallBuckets {
         let chosen = self.choose_buckets(wal);
         let is_found = chosen.is_some() || wal.starts_from_empty();
-        let RootBuckets {
-            applied,
-            intact: mut buckets,
-            lost,
-        } = chosen.unwrap_or_default();
+        let RootBuckets { applied, intact: mut buckets, lost } = chosen.unwrap_or_default();
         for name in lost.iter().filter(|name| *name != LEASE_BUCKET) {
             let name = name.clone();
             report.unproved.push(Unproved::LostBucket { name });
         }
         let is_current = is_found && is_continued(wal, applied);
         if !is_current {
-            report
-                .unproved
-                .push(Unproved::OldClusterState { index: applied });
+            report.unproved.push(Unproved::OldClusterState { index: applied });
         }
 
         // A state that has silently lost its users would be open to every client.
@@ -304,9 +264,7 @@ impl<'a> Rebuilder<'a> {
             && let Some(mut backup_buckets) = backup.and_then(SmallBuckets::read)
             && (backup_buckets.cluster().auth || !was_enabled && !has_user)
         {
-            backup_buckets
-                .by_name
-                .retain(|name, _| AUTH_BUCKETS.contains(&&name[..]));
+            backup_buckets.by_name.retain(|name, _| AUTH_BUCKETS.contains(&&name[..]));
             buckets.by_name.extend(backup_buckets.by_name);
             report.has_lost_auth = false;
             report.unproved.push(Unproved::AuthFromSnapshot);
@@ -319,7 +277,5 @@ impl<'a> Rebuilder<'a> {
 
 /// Returns true if no entry is missing between the index `applied` and the last run of `wal`.
 fn is_continued(wal: &Wal<'_>, applied: u64) -> bool {
-    wal.runs()
-        .last()
-        .is_none_or(|run| run.first <= applied.saturating_add(1))
+    wal.runs().last().is_none_or(|run| run.first <= applied.saturating_add(1))
 }

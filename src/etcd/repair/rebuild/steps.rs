@@ -27,11 +27,7 @@ pub enum StartState {
 
 impl StartState {
     pub fn of(wal: &Wal<'_>) -> StartState {
-        if wal.starts_from_empty() {
-            StartState::Empty
-        } else {
-            StartState::Unknown
-        }
+        if wal.starts_from_empty() { StartState::Empty } else { StartState::Unknown }
     }
 
     pub fn revision(self) -> Option<i64> {
@@ -102,18 +98,13 @@ impl<'a> Steps<'a> {
 
     /// Reads the entries after the index `applied`, up to `last_index`.
     pub fn after(wal: &Wal<'a>, applied: u64, last_index: u64) -> Steps<'a> {
-        let empty = Steps {
-            previous_index: Some(applied),
-            ..Steps::default()
-        };
+        let empty = Steps { previous_index: Some(applied), ..Steps::default() };
         empty.with_entries(wal, last_index)
     }
 
     fn with_entries(mut self, wal: &Wal<'a>, last_index: u64) -> Steps<'a> {
         let last_skipped_index = wal.last_superseded().max(self.previous_index.unwrap_or(0));
-        let entries = wal
-            .all_entries()
-            .skip_while(|entry| entry.index <= last_skipped_index);
+        let entries = wal.all_entries().skip_while(|entry| entry.index <= last_skipped_index);
         for entry in entries.take_while(|entry| entry.index <= last_index) {
             if let Some(previous_index) = self.previous_index
                 && entry.index - previous_index > 1
@@ -164,10 +155,7 @@ impl<'a> Steps<'a> {
                 txn.visit(&mut |operation| {
                     can_write |= !matches!(operation, Operation::Read(_));
                     if let Operation::Put(put) = *operation {
-                        self.puts
-                            .entry(put.key)
-                            .or_default()
-                            .push(AttemptedPut { put, step });
+                        self.puts.entry(put.key).or_default().push(AttemptedPut { put, step });
                     }
                 });
             }
@@ -177,10 +165,10 @@ impl<'a> Steps<'a> {
     }
 
     fn push_step(&mut self, index: u64, encoded: Option<&'a [u8]>, max_revisions: u32) {
-        let max_revisions_before = self.steps.last().map_or(0, |last| {
-            last.max_revisions_before
-                .saturating_add(last.max_revisions.into())
-        });
+        let max_revisions_before = self
+            .steps
+            .last()
+            .map_or(0, |last| last.max_revisions_before.saturating_add(last.max_revisions.into()));
         if encoded.is_none() {
             self.unreadable.push(self.steps.len());
         }
@@ -216,11 +204,7 @@ impl<'a> Steps<'a> {
 
     /// Iterates over the values that requests put to `key`.
     pub fn values(&self, key: &[u8]) -> impl Iterator<Item = &'a [u8]> + '_ {
-        self.puts
-            .get(key)
-            .into_iter()
-            .flatten()
-            .filter_map(AttemptedPut::value)
+        self.puts.get(key).into_iter().flatten().filter_map(AttemptedPut::value)
     }
 }
 
@@ -285,10 +269,8 @@ impl<'a> Anchors<'a> {
         // A step adds at most one revision, so the number of steps that wrote nothing never falls.
         // That number can repeat, so the step number breaks the tie for `longest_rising`.
         let idle_steps_before = |anchor: &Anchor<'_>| {
-            let max_revisions = steps
-                .steps
-                .get(anchor.step)
-                .map_or(0, |step| step.max_revisions_before);
+            let max_revisions =
+                steps.steps.get(anchor.step).map_or(0, |step| step.max_revisions_before);
             (max_revisions.saturating_sub(anchor.revision), anchor.step)
         };
         let mut anchors = longest_rising(anchors, idle_steps_before);
@@ -296,19 +278,14 @@ impl<'a> Anchors<'a> {
         if start == StartState::Unknown && !are_too_few {
             anchors.drain(..DISTRUSTED);
         }
-        Anchors {
-            anchors,
-            are_too_few,
-        }
+        Anchors { anchors, are_too_few }
     }
 
     /// Detects a damaged value: `record` lies between two anchors with only readable steps between
     /// them, yet no request puts its value. Returns the last step that can have created it.
     pub fn find_contradicting_step(&self, record: Record<'a>, steps: &Steps<'a>) -> Option<usize> {
         let Record { key, kv } = record;
-        let next = self
-            .anchors
-            .partition_point(|anchor| anchor.revision < key.revision.main);
+        let next = self.anchors.partition_point(|anchor| anchor.revision < key.revision.main);
         let before = self.anchors.get(next.checked_sub(1)?)?;
         let after = self.anchors.get(next)?;
         let holes_before =

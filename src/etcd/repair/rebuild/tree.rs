@@ -70,9 +70,7 @@ impl Tree {
         let from = parse_key(part.from);
         let to = parse_key(part.to);
         records.clear();
-        let mut is_whole = part
-            .leaf
-            .is_some_and(|page| leaf::read(&page, page_size, records));
+        let mut is_whole = part.leaf.is_some_and(|page| leaf::read(&page, page_size, records));
         // Before the first record `self.last` is `None`, which compares below every key.
         let is_in_place = |stored: &LeafRecord<'_>| {
             self.last < Some(stored.record.key) && to.is_none_or(|to| stored.record.key < to)
@@ -100,30 +98,17 @@ impl Tree {
             self.damaged_pages.push(part.pgid);
         }
         self.has_end = is_whole;
-        Leaf {
-            pgid: part.pgid,
-            records,
-            next: if is_whole { to } else { None },
-        }
+        Leaf { pgid: part.pgid, records, next: if is_whole { to } else { None } }
     }
 
     /// Notes the next record. After the last compaction every revision has its records.
     fn add(&mut self, key: RecordKey, compacted: i64) {
         let last = self.last.map(|last| last.revision).unwrap_or_default();
         let current = key.revision;
-        let expected_sub = if current.main == last.main {
-            last.sub.saturating_add(1)
-        } else {
-            0
-        };
-        let expected_main = last
-            .main
-            .max(compacted)
-            .max(EMPTY_REVISION)
-            .saturating_add(1);
+        let expected_sub = if current.main == last.main { last.sub.saturating_add(1) } else { 0 };
+        let expected_main = last.main.max(compacted).max(EMPTY_REVISION).saturating_add(1);
         if expected_main < current.main {
-            self.gaps
-                .push(RevisionRange::new(expected_main, current.main - 1));
+            self.gaps.push(RevisionRange::new(expected_main, current.main - 1));
         }
         if current.main > compacted && current.sub > expected_sub {
             self.gaps.push(RevisionRange::only(current.main));
@@ -134,9 +119,7 @@ impl Tree {
 
     /// Returns the revision of the transaction, if the tree is undamaged.
     pub fn revision(&self, root: &EtcdRoot<'_>) -> i64 {
-        self.last
-            .map_or(EMPTY_REVISION, |last| last.revision.main)
-            .max(root.compacted)
+        self.last.map_or(EMPTY_REVISION, |last| last.revision.main).max(root.compacted)
     }
 }
 
@@ -182,13 +165,7 @@ struct Subtree {
 
 impl Subtree {
     fn leaf(first: RecordKey) -> Subtree {
-        Subtree {
-            first,
-            last_branch_key: first,
-            leaves: 1,
-            lost_children: 0,
-            has_lost_end: false,
-        }
+        Subtree { first, last_branch_key: first, leaves: 1, lost_children: 0, has_lost_end: false }
     }
 
     fn score(&self) -> i64 {
@@ -220,9 +197,8 @@ impl<'f, 'a> Grafts<'f, 'a> {
         revision_before_wal: i64,
         compacted: i64,
     ) -> Self {
-        let mut subtrees: HashMap<_, _> = leaves
-            .map(|(pgid, first)| (pgid, Subtree::leaf(first)))
-            .collect();
+        let mut subtrees: HashMap<_, _> =
+            leaves.map(|(pgid, first)| (pgid, Subtree::leaf(first))).collect();
         // After round N, the subtrees of at most N levels are final. So a cycle ends, too.
         for _ in 0..MAX_LEVELS {
             let mut rated = Vec::new();
@@ -264,9 +240,8 @@ impl<'f, 'a> Grafts<'f, 'a> {
     /// Returns the parts of bucket `key` of `root`, in key order. Returns `None` if no page is
     /// replaced.
     pub fn parts(mut self, root: Option<&EtcdRoot<'a>>) -> Option<Vec<Part<'a>>> {
-        let stored_top = root
-            .and_then(|root| BucketRef::read(&root.records, 0).ok())
-            .map(|bucket| bucket.root);
+        let stored_top =
+            root.and_then(|root| BucketRef::read(&root.records, 0).ok()).map(|bucket| bucket.root);
         let mut used_leaves = HashSet::new();
         let substitute = self.better_top(stored_top);
         let top = substitute.or(stored_top)?;
@@ -307,9 +282,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
     /// Returns the best branch page among those that begin first after `pgid` ends.
     fn sibling_after(&self, pgid: u64) -> Option<u64> {
         let after = Bound::Excluded(self.subtrees.get(&pgid)?.last_branch_key);
-        self.by_first
-            .range((after, Bound::Unbounded))
-            .find_map(|(_, pgids)| pgids.last().copied())
+        self.by_first.range((after, Bound::Unbounded)).find_map(|(_, pgids)| pgids.last().copied())
     }
 
     /// Returns the page that should replace `stored_top`, to which the root bucket points. If that
@@ -370,12 +343,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
     ) {
         self.is_grafted = true;
         self.walk(pgid, to, level, used_leaves);
-        self.parts.push(Part {
-            pgid,
-            leaf: None,
-            from: None,
-            to,
-        });
+        self.parts.push(Part { pgid, leaf: None, from: None, to });
     }
 
     /// Takes the best page for the keys from `from` up to `to`.
@@ -400,10 +368,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
 
 /// Sums up the `subtrees` of the `children` of a branch page.
 fn rate_branch(children: &[(RecordKey, u64)], subtrees: &HashMap<u64, Subtree>) -> Option<Subtree> {
-    let mut sum = Subtree {
-        leaves: 0,
-        ..Subtree::leaf(children.first()?.0)
-    };
+    let mut sum = Subtree { leaves: 0, ..Subtree::leaf(children.first()?.0) };
     for &(key, child) in children {
         // The lost end of the previous child is not the end of this page, so it counts now.
         if sum.has_lost_end {
@@ -424,11 +389,7 @@ fn rate_branch(children: &[(RecordKey, u64)], subtrees: &HashMap<u64, Subtree>) 
 /// Returns true if the leaf `last` ends so shortly before the key `next` that no page is missing.
 fn is_seam(last: &Part<'_>, next: Option<&[u8]>) -> bool {
     let revision = |key: Option<&[u8]>| Some(RecordKey::from_bytes(key?).ok()?.revision.main);
-    let end = last
-        .leaf
-        .and_then(|leaf| leaf.key(leaf.count().checked_sub(1)?).ok());
-    let distance = revision(next)
-        .zip(revision(end))
-        .map(|(next, end)| next - end);
+    let end = last.leaf.and_then(|leaf| leaf.key(leaf.count().checked_sub(1)?).ok());
+    let distance = revision(next).zip(revision(end)).map(|(next, end)| next - end);
     distance.is_some_and(|distance| (0..=MAX_SEAM).contains(&distance))
 }

@@ -138,10 +138,7 @@ impl Auth {
 
     /// Returns true if every release of etcd permits the request in the entry `data`.
     pub fn permits_request(&self, data: &[u8]) -> bool {
-        let scope = Scope {
-            whole_transaction: true,
-            reads: Reads::Checked,
-        };
+        let scope = Scope { whole_transaction: true, reads: Reads::Checked };
         let permits = |access| self.permits(&Caller::read(data), access);
         !self.is_enabled
             || required_access(data, scope).is_ok_and(|needs| needs.into_iter().all(permits))
@@ -339,11 +336,7 @@ impl Auth {
         buckets: &mut Buckets,
     ) -> Option<AuthRevision> {
         let before = self.roles.get(role)?;
-        let kept: Vec<_> = before
-            .iter()
-            .filter(|old| old.range() != range)
-            .cloned()
-            .collect();
+        let kept: Vec<_> = before.iter().filter(|old| old.range() != range).cloned().collect();
         (kept.len() < before.len()).then(|| self.save_role(role, kept, buckets))
     }
 
@@ -375,9 +368,7 @@ impl User {
     }
 
     fn to_bytes(&self, name: &[u8]) -> Vec<u8> {
-        let options = self
-            .no_password
-            .map(|no_password| UserOptions { no_password }.to_bytes());
+        let options = self.no_password.map(|no_password| UserOptions { no_password }.to_bytes());
         let user = AuthUser {
             name,
             password: &self.password,
@@ -417,27 +408,15 @@ fn bcrypt_hash(password: &[u8], salt: [u8; 16]) -> String {
 impl Permission {
     fn read(permission: &[u8]) -> Permission {
         let AuthPermission { kind, key, end } = AuthPermission::from_bytes_lossy(permission);
-        Permission {
-            kind,
-            key: key.to_vec(),
-            end: end.to_vec(),
-        }
+        Permission { kind, key: key.to_vec(), end: end.to_vec() }
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        AuthPermission {
-            kind: self.kind,
-            key: &self.key,
-            end: &self.end,
-        }
-        .to_bytes()
+        AuthPermission { kind: self.kind, key: &self.key, end: &self.end }.to_bytes()
     }
 
     fn range(&self) -> KeyRange<'_> {
-        KeyRange {
-            key: &self.key,
-            end: &self.end,
-        }
+        KeyRange { key: &self.key, end: &self.end }
     }
 
     /// Returns true if the range holds at least one key.
@@ -537,10 +516,7 @@ fn require_put_options<'a>(put: &PutRequest<'a>, needs: &mut Vec<Access<'a>>) {
 
 /// Adds the permissions for a `DeleteRangeRequest`.
 fn require_delete<'a>(delete: DeleteRequest<'a>, needs: &mut Vec<Access<'a>>) {
-    let range = KeyRange {
-        key: delete.key,
-        end: delete.end,
-    };
+    let range = KeyRange { key: delete.key, end: delete.end };
     needs.push(Access::Write(range));
     if delete.prev_kv {
         needs.push(Access::Read(range));
@@ -607,15 +583,9 @@ mod tests {
     #[test]
     fn adjacent_permissions_cover_a_range_together() {
         let granted = [("b", "d"), ("d", ""), ("d\0", "f"), ("g", "h"), ("x", "\0")];
-        let permission = |(key, end): (&str, &str)| Permission {
-            kind: WRITE,
-            key: key.into(),
-            end: end.into(),
-        };
-        let user = User {
-            roles: vec![b"role".to_vec()],
-            ..User::default()
-        };
+        let permission =
+            |(key, end): (&str, &str)| Permission { kind: WRITE, key: key.into(), end: end.into() };
+        let user = User { roles: vec![b"role".to_vec()], ..User::default() };
         let auth = Auth {
             users: [(b"user".to_vec(), user)].into(),
             roles: [(b"role".to_vec(), granted.map(permission).to_vec())].into(),

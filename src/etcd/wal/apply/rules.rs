@@ -114,9 +114,7 @@ impl Cause {
 
 impl fmt::Display for Ambiguity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Ambiguity {
-            entry, revision, ..
-        } = self;
+        let Ambiguity { entry, revision, .. } = self;
         write!(f, "WAL entry {entry}, after revision {revision}, ")?;
         f.write_str(match self.cause {
             Cause::NestedPutWithoutSpace => {

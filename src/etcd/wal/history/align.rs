@@ -42,10 +42,7 @@ fn bound_from_above(
 ) {
     let mut attempts = &key.attempts[..];
     let mut previous_revision = 0;
-    for put in known_puts
-        .iter()
-        .filter(|put| put.revision > max_old_revision)
-    {
+    for put in known_puts.iter().filter(|put| put.revision > max_old_revision) {
         // The key had reached `previous_revision`, so a Txn that expects an older one has failed.
         let is_stale = |attempt: &PutAttempt<'_>| (1..previous_revision).contains(&attempt.guard);
         let first = attempts

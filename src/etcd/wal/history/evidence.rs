@@ -47,13 +47,8 @@ pub struct CompactedDatabase<'a> {
 impl<'a> CompactedDatabase<'a> {
     /// Reads `base`, which is at `revision`.
     pub fn read(base: &'a Snapshot, cluster: &Cluster, revision: i64) -> CompactedDatabase<'a> {
-        let elements = |name| {
-            bucket(base, name)
-                .ok()
-                .flatten()
-                .into_iter()
-                .flat_map(|bucket| bucket.iter())
-        };
+        let elements =
+            |name| bucket(base, name).ok().flatten().into_iter().flat_map(|bucket| bucket.iter());
         let records = elements(KEY_BUCKET).map(|element| Record::read(&element.ok()?).ok());
         let leases = elements(LEASE_BUCKET).filter_map(|element| element.ok()?.key.try_into().ok());
         let alarms = cluster.alarms.iter();
@@ -62,9 +57,7 @@ impl<'a> CompactedDatabase<'a> {
             compacted: cluster.compaction.compact_revision().unwrap_or(0),
             records: Box::new(records),
             leases: leases.map(i64::from_be_bytes).collect(),
-            alarms: alarms
-                .map(|alarm| (alarm.member, alarm.kind.number()))
-                .collect(),
+            alarms: alarms.map(|alarm| (alarm.member, alarm.kind.number())).collect(),
             auth: cluster.auth,
         }
     }
@@ -84,12 +77,12 @@ impl<'a> Requests<'a> {
     /// Reads `wal` up to the entry with the index `applied`.
     pub fn read(wal: &Wal<'a>, applied: u64) -> Requests<'a> {
         let superseded = wal.last_superseded();
-        let encoded = wal
-            .after(superseded)
-            .take_while(|entry| entry.index <= applied)
-            .filter_map(|entry| match entry.content {
-                EntryData::Request(data) => Some(data),
-                EntryData::ConfChange(_) => None,
+        let encoded =
+            wal.after(superseded).take_while(|entry| entry.index <= applied).filter_map(|entry| {
+                match entry.content {
+                    EntryData::Request(data) => Some(data),
+                    EntryData::ConfChange(_) => None,
+                }
             });
         let IndexRange { first, last } = wal.range().unwrap_or_default();
         Requests {
@@ -169,11 +162,8 @@ impl KeyEvidence<'_> {
             put.is_stored |= next.is_stored;
             // After a restore, a client can name a revision of the lost history before etcd
             // creates it anew. So a Txn does not date a stored revision.
-            put.before_step = if put.is_stored {
-                usize::MAX
-            } else {
-                put.before_step.min(next.before_step)
-            };
+            put.before_step =
+                if put.is_stored { usize::MAX } else { put.before_step.min(next.before_step) };
             true
         });
     }
@@ -328,10 +318,7 @@ impl<'a> HistoryFacts<'a> {
 
     fn add_txn(&mut self, txn: &Txn<'a>) {
         let guard = revision_guard(txn);
-        self.add_attempts(
-            &txn.success,
-            guard.map_or(NO_GUARD, |(_, revision)| revision),
-        );
+        self.add_attempts(&txn.success, guard.map_or(NO_GUARD, |(_, revision)| revision));
         self.add_attempts(&txn.failure, NO_GUARD);
         let Some((key, revision)) = guard else {
             return;
@@ -391,13 +378,12 @@ impl<'a> HistoryFacts<'a> {
                 (record.key.revision.main, Some(record.kv.value)),
                 (record.kv.create_revision, None),
             ];
-            key.known_puts
-                .extend(puts.map(|(revision, value)| KnownPut {
-                    revision,
-                    value,
-                    before_step: usize::MAX,
-                    is_stored: true,
-                }));
+            key.known_puts.extend(puts.map(|(revision, value)| KnownPut {
+                revision,
+                value,
+                before_step: usize::MAX,
+                is_stored: true,
+            }));
         }
     }
 
@@ -413,8 +399,7 @@ impl<'a> HistoryFacts<'a> {
 
     /// Returns the revision from which the database itself shows the state of `key`.
     pub fn known_from(&self, key: &[u8]) -> i64 {
-        self.last_change(key, self.compacted)
-            .unwrap_or(self.compacted.saturating_add(1))
+        self.last_change(key, self.compacted).unwrap_or(self.compacted.saturating_add(1))
     }
 
     /// Returns the highest revision up to `limit` at which `key` can have been changed.

@@ -154,11 +154,7 @@ impl<'a> Lookup<'a> for Simulation<'a, '_> {
     }
 
     fn has_lease(&self, id: i64) -> Answer {
-        let initially = if self.keys.has_older_keys {
-            Answer::UNKNOWN
-        } else {
-            Answer::No
-        };
+        let initially = if self.keys.has_older_keys { Answer::UNKNOWN } else { Answer::No };
         self.leases.get(&id).copied().unwrap_or(initially)
     }
 }
@@ -185,10 +181,8 @@ impl<'a> Simulation<'a, '_> {
     }
 
     fn plan_txn(&mut self, step: usize, txn: &Txn<'a>, plan: &mut Plan<'a>) {
-        let known = KnownOutcome {
-            has_written: self.timeline.wrote(step) == Answer::Yes,
-            put: None,
-        };
+        let known =
+            KnownOutcome { has_written: self.timeline.wrote(step) == Answer::Yes, put: None };
         let evaluation = evaluate(txn, self, known);
         plan.is_accepted = plan.is_accepted.and(evaluation.is_accepted);
         if let Some((key, revision)) = revision_guard(txn) {
@@ -211,11 +205,7 @@ impl<'a> Simulation<'a, '_> {
 
     /// Adds the effects of one action to `plan`.
     fn add_effects(&self, chosen: Chosen<'a>, plan: &mut Plan<'a>) {
-        let effect = |key, put| Effect {
-            key,
-            put,
-            is_chosen: chosen.is_chosen == Answer::Yes,
-        };
+        let effect = |key, put| Effect { key, put, is_chosen: chosen.is_chosen == Answer::Yes };
         match chosen.action {
             Action::Read(_) => {}
             Action::Put(put) => plan.effects.push(effect(put.key, Some(put))),
@@ -232,8 +222,7 @@ impl<'a> Simulation<'a, '_> {
                 if !is_single_key && self.keys.has_older_keys {
                     plan.deleted_ranges.push(range);
                 }
-                plan.effects
-                    .extend(keys.into_iter().map(|key| effect(key, None)));
+                plan.effects.extend(keys.into_iter().map(|key| effect(key, None)));
             }
         }
     }
@@ -246,11 +235,7 @@ impl<'a> Simulation<'a, '_> {
         for &key in self.keys.attached.get(&id).into_iter().flatten() {
             let is_attached = self.keys.get(key).is_attached(id);
             if is_attached != Answer::No {
-                plan.effects.push(Effect {
-                    key,
-                    put: None,
-                    is_chosen: is_attached == Answer::Yes,
-                });
+                plan.effects.push(Effect { key, put: None, is_chosen: is_attached == Answer::Yes });
             }
         }
         self.set_lease(id, Answer::No, plan.is_accepted);
@@ -377,10 +362,7 @@ impl<'a> Simulation<'a, '_> {
             }
         }
         let change = PossibleChange {
-            kv: KeyValue {
-                mod_revision: 0,
-                ..fields.record(put.key)
-            },
+            kv: KeyValue { mod_revision: 0, ..fields.record(put.key) },
             is_deletion: false,
             is_certain: fields.has_content(),
             was_absent: fields.version.exact() == Some(1),
@@ -416,10 +398,7 @@ pub struct KeyStates<'a> {
 
 impl<'a> KeyStates<'a> {
     pub fn new(has_older_keys: bool) -> KeyStates<'a> {
-        KeyStates {
-            has_older_keys,
-            ..KeyStates::default()
-        }
+        KeyStates { has_older_keys, ..KeyStates::default() }
     }
 
     pub fn get(&self, key: &[u8]) -> KeyState<'a> {
@@ -444,10 +423,7 @@ impl<'a> KeyStates<'a> {
 
     /// Returns the keys in `range` that may exist, except older keys that no request has named.
     pub fn in_range(&self, range: KeyRange<'a>) -> impl Iterator<Item = &'a [u8]> + '_ {
-        self.live
-            .range(range.key..)
-            .map(|(&key, _)| key)
-            .take_while(move |key| range.contains(key))
+        self.live.range(range.key..).map(|(&key, _)| key).take_while(move |key| range.contains(key))
     }
 
     /// Iterates over the states of the keys in `range`, older keys included.

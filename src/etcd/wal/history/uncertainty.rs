@@ -32,10 +32,7 @@ struct DeletedRange {
 
 impl DeletedRange {
     fn keys(&self) -> KeyRange<'_> {
-        KeyRange {
-            key: &self.key,
-            end: &self.end,
-        }
+        KeyRange { key: &self.key, end: &self.end }
     }
 }
 
@@ -76,14 +73,11 @@ impl Uncertainty {
     /// Returns the ranges, as first key and `range_end`, from which keys may be missing at
     /// `revision`. No request names such a key, and a later one has deleted the range.
     pub fn incomplete_ranges(&self, revision: i64) -> impl Iterator<Item = (&[u8], &[u8])> {
-        self.deleted_after(revision)
-            .map(|range| (&range.key[..], &range.end[..]))
+        self.deleted_after(revision).map(|range| (&range.key[..], &range.end[..]))
     }
 
     fn deleted_after(&self, revision: i64) -> impl Iterator<Item = &DeletedRange> {
-        self.ranges
-            .iter()
-            .filter(move |range| revision < range.until)
+        self.ranges.iter().filter(move |range| revision < range.until)
     }
 
     /// Returns true if keys may be missing at `revision` because their lease ended later. No
@@ -161,21 +155,13 @@ impl<'a> UncertaintyBuilder<'a> {
         let mut keys: Vec<_> = keys.filter(|(_, run)| first < run.end).collect();
         keys.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
 
-        let ranges = self
-            .ranges
-            .into_iter()
-            .map(|((key, end), until)| DeletedRange {
-                key: key.to_vec(),
-                end: end.to_vec(),
-                until,
-            });
+        let ranges = self.ranges.into_iter().map(|((key, end), until)| DeletedRange {
+            key: key.to_vec(),
+            end: end.to_vec(),
+            until,
+        });
         let mut ranges: Vec<_> = ranges.collect();
         ranges.sort_unstable();
-        Uncertainty {
-            revisions,
-            keys,
-            ranges,
-            old_leases_until: self.old_leases_until,
-        }
+        Uncertainty { revisions, keys, ranges, old_leases_until: self.old_leases_until }
     }
 }

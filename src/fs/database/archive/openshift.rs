@@ -52,11 +52,7 @@ pub fn backup_in(folder: &Path) -> Result<Option<OpenShiftBackup>> {
     };
     if !snapshots.is_empty() {
         return Err(Failure::new(
-            format!(
-                "{} holds {} OpenShift backups",
-                folder.maybe_quote(),
-                snapshots.len() + 1
-            ),
+            format!("{} holds {} OpenShift backups", folder.maybe_quote(), snapshots.len() + 1),
             format!(
                 "Give the files of one, such as the newest: {} --encryption-config {}",
                 snapshot.maybe_quote(),
@@ -64,10 +60,7 @@ pub fn backup_in(folder: &Path) -> Result<Option<OpenShiftBackup>> {
             ),
         ));
     }
-    Ok(Some(OpenShiftBackup {
-        snapshot,
-        resources,
-    }))
+    Ok(Some(OpenShiftBackup { snapshot, resources }))
 }
 
 /// Returns the key files in `archive`, which was opened at `path`, the newest revision of the
@@ -81,9 +74,7 @@ pub fn key_files(archive: &File, format: ArchiveFormat, path: &Path) -> Result<V
     let mut walker = Archive::new(archive, format);
     let walked = walker.walk(&mut |member| {
         if member.name.ends_with(KEY_FILE) {
-            bytes_left = bytes_left
-                .checked_sub(member.min_len)
-                .ok_or(Problem::TooLarge)?;
+            bytes_left = bytes_left.checked_sub(member.min_len).ok_or(Problem::TooLarge)?;
             let mut content = Vec::new();
             member.content.read_to_end(&mut content)?;
             files.push((member.name, content));

@@ -29,19 +29,12 @@ pub fn changes<'a>(
     appended: Option<&'a dyn Appended>,
 ) -> Result<Changes<'a>> {
     let changed_dirs = Rc::new(find_changed_dirs(tree, rules)?);
-    let walk = Walk {
-        tree,
-        rules,
-        changed_dirs,
-    };
+    let walk = Walk { tree, rules, changed_dirs };
     let mut edits = walk.edits(Ino::ROOT);
     if let Some(appended) = appended {
         edits = merge_edits(edits, appended.edits());
     }
-    Ok(Changes {
-        edits,
-        moved: moved_bucket_offsets(tree),
-    })
+    Ok(Changes { edits, moved: moved_bucket_offsets(tree) })
 }
 
 /// Merges two streams of edits of one bucket in key order. If both streams edit the same key, that
@@ -138,11 +131,8 @@ pub(in crate::fs::overlay) fn new_sequence(tree: Merged<'_>, ino: Ino) -> Result
 /// Returns the directories that differ from the base at any depth.
 fn find_changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>> {
     let mut changed_dirs = HashSet::new();
-    let dirs_with_sequence = tree
-        .staged
-        .nodes()
-        .filter(|(_, node)| node.sequence.is_some())
-        .map(|(ino, _)| ino);
+    let dirs_with_sequence =
+        tree.staged.nodes().filter(|(_, node)| node.sequence.is_some()).map(|(ino, _)| ino);
     let dirs = tree.staged.dirs().chain(dirs_with_sequence);
     for dir in dirs.filter(|dir| !dir.is_in_key_tree()) {
         let mut at = dir;
@@ -191,13 +181,11 @@ impl<'a> Walk<'a> {
             Ok(dir) => dir,
             Err(e) => return Box::new(std::iter::once(Err(e))),
         };
-        Box::new(
-            entries.filter_map(move |(key, entry)| match self.edit(&dir, &key, entry) {
-                Ok(Some(edit)) => Some(Ok((key, edit))),
-                Ok(None) => None,
-                Err(e) => Some(Err(e)),
-            }),
-        )
+        Box::new(entries.filter_map(move |(key, entry)| match self.edit(&dir, &key, entry) {
+            Ok(Some(edit)) => Some(Ok((key, edit))),
+            Ok(None) => None,
+            Err(e) => Some(Err(e)),
+        }))
     }
 
     /// Returns the edit for the staged `entry`; `None` if the database needs none.
@@ -213,11 +201,7 @@ impl<'a> Walk<'a> {
         };
         let sequence = new_sequence(self.tree, ino)?;
         let edits = self.clone().edits(ino);
-        Ok(Some(Edit::Bucket(BucketEdit {
-            source,
-            sequence,
-            edits,
-        })))
+        Ok(Some(Edit::Bucket(BucketEdit { source, sequence, edits })))
     }
 }
 
@@ -242,9 +226,7 @@ pub(in crate::fs::overlay) fn startup_refusal(
     };
     let why = program.refusal(bucket, &element)?;
     let title = program.title();
-    Some(Warning::Refused(format!(
-        "{title} does not start with it: {why}"
-    )))
+    Some(Warning::Refused(format!("{title} does not start with it: {why}")))
 }
 
 /// Returns the reason why `program` would not start without the entry at `path`.

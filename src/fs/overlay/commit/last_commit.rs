@@ -88,13 +88,8 @@ impl LastCommit {
         committed: &Committed,
         disk: &D,
     ) -> Result<LastCommit> {
-        let map = disk
-            .map()
-            .map_err(|e| Error::io("map the committed state", e))?;
-        let options = OpenOptions {
-            meta: Some(committed.slot),
-            ..OpenOptions::default()
-        };
+        let map = disk.map().map_err(|e| Error::io("map the committed state", e))?;
+        let options = OpenOptions { meta: Some(committed.slot), ..OpenOptions::default() };
         let snapshot = Snapshot::open(map, options)?;
         if *snapshot.meta() != committed.meta {
             return Err(Error::lost());
@@ -112,10 +107,7 @@ impl LastCommit {
 
     /// Represents the commit with which a killed mount of the state `earlier` has written the base.
     pub fn after(earlier: Base) -> LastCommit {
-        LastCommit {
-            earlier: Some(earlier),
-            ..LastCommit::default()
-        }
+        LastCommit { earlier: Some(earlier), ..LastCommit::default() }
     }
 
     /// Records that the file `ino` stands for `value` until its `content` is written to.
@@ -126,8 +118,7 @@ impl LastCommit {
             binary: value.binary,
         };
         let content = Arc::clone(content);
-        self.recovered
-            .insert(ino, RecoveredValue { content, value });
+        self.recovered.insert(ino, RecoveredValue { content, value });
     }
 
     /// Returns the value that was [kept](Self::keep_value) for the file `ino` with this `content`.
@@ -138,11 +129,7 @@ impl LastCommit {
 
     /// Represents a commit of `staged` that cannot be read back. No edit may follow.
     pub fn unreadable(staged: Arc<Staged>) -> LastCommit {
-        LastCommit {
-            staged,
-            state: State::Unreadable,
-            ..LastCommit::default()
-        }
+        LastCommit { staged, state: State::Unreadable, ..LastCommit::default() }
     }
 
     /// Returns the same commit as seen from `staged`, a later tree that has the same keys and
@@ -181,8 +168,7 @@ impl LastCommit {
 
     /// Returns true if the file `ino` had `content` at commit time and was not written to since.
     pub fn has_same_content(&self, ino: Ino, content: &Arc<Content>) -> bool {
-        self.content(ino)
-            .is_some_and(|committed| Arc::ptr_eq(committed, content))
+        self.content(ino).is_some_and(|committed| Arc::ptr_eq(committed, content))
     }
 
     /// Returns true if the file at `key` of `dir` held `bytes` at commit time. Returns `false` if
@@ -191,8 +177,7 @@ impl LastCommit {
         let Some(Entry::Node { ino, .. }) = self.staged.entry(dir, key) else {
             return false;
         };
-        self.content(ino)
-            .is_some_and(|content| content.equals(bytes).unwrap_or(false))
+        self.content(ino).is_some_and(|content| content.equals(bytes).unwrap_or(false))
     }
 
     fn content(&self, ino: Ino) -> Option<&Arc<Content>> {
@@ -277,24 +262,18 @@ impl LastCommit {
                 return Lookup::Unknown;
             };
             let key = self.tree(base).key_of(dir, key);
-            return self
-                .patterns
-                .in_key_tree(tree, mounted.snapshot(), &key, query);
+            return self.patterns.in_key_tree(tree, mounted.snapshot(), &key, query);
         }
         let states: &[&Snapshot] = match superseded {
             Some(mounted) => &[mounted.snapshot(), self.snapshot(base)],
             None => &[base.snapshot()],
         };
         let path = self.tree(base).path(dir);
-        self.patterns
-            .in_buckets(states, path.as_deref(), key, query)
+        self.patterns.in_buckets(states, path.as_deref(), key, query)
     }
 
     fn tree<'a>(&'a self, base: &'a Base) -> Merged<'a> {
-        Merged {
-            base,
-            staged: &self.staged,
-        }
+        Merged { base, staged: &self.staged }
     }
 
     fn snapshot<'a>(&'a self, base: &'a Base) -> &'a Snapshot {

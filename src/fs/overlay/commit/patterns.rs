@@ -43,22 +43,15 @@ impl Patterns {
             let mut catalog = Catalog::default();
             for (state, snapshot) in states.iter().enumerate() {
                 for_each_value(snapshot, |bucket, element| {
-                    let address = Address {
-                        bucket: Some(bucket),
-                        key: element.key,
-                    };
-                    let place = Place {
-                        state,
-                        offset: element.offset,
-                    };
+                    let address = Address { bucket: Some(bucket), key: element.key };
+                    let place = Place { state, offset: element.offset };
                     catalog.add(address, element.value, place);
                 });
             }
             catalog
         });
         let bucket = path.map(|path| {
-            path.iter()
-                .fold(ROOT_PATH_HASH, |parent, key| child_path_hash(parent, key))
+            path.iter().fold(ROOT_PATH_HASH, |parent, key| child_path_hash(parent, key))
         });
         catalog.lookup(Address { bucket, key }, query, |place| {
             let snapshot = states.get(place.state)?;
@@ -87,9 +80,7 @@ impl Patterns {
             }
             catalog
         });
-        catalog.lookup(address_in_tree(key), query, |key| {
-            Some(tree.value(snapshot, key)?.to_vec())
-        })
+        catalog.lookup(address_in_tree(key), query, |key| Some(tree.value(snapshot, key)?.to_vec()))
     }
 }
 
@@ -106,10 +97,7 @@ fn address_in_tree(key: &[u8]) -> Address<'_> {
     let mut parts = key.rsplitn(2, |&byte| byte == b'/');
     Address {
         key: parts.next().unwrap_or(key),
-        bucket: Some(child_path_hash(
-            ROOT_PATH_HASH,
-            parts.next().unwrap_or_default(),
-        )),
+        bucket: Some(child_path_hash(ROOT_PATH_HASH, parts.next().unwrap_or_default())),
     }
 }
 
@@ -121,9 +109,7 @@ fn for_each_value(snapshot: &Snapshot, mut each: impl FnMut(u64, &Element<'_>)) 
     while let Some((bucket, path_hash)) = todo.pop() {
         let mut elements = bucket.iter().flatten().peekable();
         // In a corrupted file, buckets can share pages or contain themselves.
-        let is_new = elements
-            .peek()
-            .is_some_and(|first| seen_offsets.insert(first.offset));
+        let is_new = elements.peek().is_some_and(|first| seen_offsets.insert(first.offset));
         if !is_new {
             continue;
         }

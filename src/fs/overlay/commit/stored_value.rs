@@ -217,9 +217,8 @@ impl<'a> StagedDir<'a> {
                     Some(value) => Some(value),
                     None => self.value_of_file(&file)?,
                 };
-                Ok(old_value.map_or(StoredEntry::Nothing, |value| {
-                    StoredEntry::Value(unchanged(value))
-                }))
+                Ok(old_value
+                    .map_or(StoredEntry::Nothing, |value| StoredEntry::Value(unchanged(value))))
             }
             (stored, _) => stored.map(StoredEntry::Value),
         }
@@ -319,11 +318,7 @@ impl<'a> StagedDir<'a> {
 
     /// Returns the mounted state's value at the same path, if there was a commit since.
     fn value_in_mounted_state(&self, key: &[u8]) -> Option<Vec<u8>> {
-        let mounted = self
-            .rules
-            .last_commit
-            .superseded(self.tree.base)?
-            .snapshot();
+        let mounted = self.rules.last_commit.superseded(self.tree.base)?.snapshot();
         if self.dir.is_in_key_tree() {
             return None;
         }
@@ -339,9 +334,7 @@ impl<'a> StagedDir<'a> {
         let base = self.tree.base;
         let last_commit = self.rules.last_commit;
         let value = last_commit.value_of(base, file.ino)?;
-        Ok(value
-            .map(Cow::Owned)
-            .or(file.base_of_file.map(Cow::Borrowed)))
+        Ok(value.map(Cow::Owned).or(file.base_of_file.map(Cow::Borrowed)))
     }
 
     /// Returns the database's value at the same path, if this directory is a new bucket that

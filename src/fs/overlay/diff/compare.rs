@@ -166,28 +166,16 @@ fn entries<'a>(old: &'a Staged, new: &'a Staged, dir: Ino) -> impl Iterator<Item
         match order {
             Ordering::Less => {
                 let (key, old) = old_entries.next()?;
-                Some(EntryPair {
-                    key,
-                    old: Some(old),
-                    new: None,
-                })
+                Some(EntryPair { key, old: Some(old), new: None })
             }
             Ordering::Greater => {
                 let (key, new) = new_entries.next()?;
-                Some(EntryPair {
-                    key,
-                    old: None,
-                    new: Some(new),
-                })
+                Some(EntryPair { key, old: None, new: Some(new) })
             }
             Ordering::Equal => {
                 let (key, old) = old_entries.next()?;
                 let (_, new) = new_entries.next()?;
-                Some(EntryPair {
-                    key,
-                    old: Some(old),
-                    new: Some(new),
-                })
+                Some(EntryPair { key, old: Some(old), new: Some(new) })
             }
         }
     })
@@ -206,11 +194,7 @@ pub(super) struct Subdir {
 impl Subdir {
     /// Returns a bucket that both trees have at the same path.
     pub fn existing(ino: Ino) -> Subdir {
-        Subdir {
-            ino,
-            original: None,
-            is_leftover: false,
-        }
+        Subdir { ino, original: None, is_leftover: false }
     }
 }
 
@@ -314,12 +298,8 @@ impl<'a> DirPair<'a> {
         let mut base_element = BaseElement::default();
         // The new tree goes first. An entry that was edited in place leads to its base element
         // without a lookup, and the old tree then reuses that element.
-        let new = self
-            .new
-            .stored(&entries.key, entries.new, &mut base_element)?;
-        let old = self
-            .old
-            .stored(&entries.key, entries.old, &mut base_element)?;
+        let new = self.new.stored(&entries.key, entries.new, &mut base_element)?;
+        let old = self.old.stored(&entries.key, entries.old, &mut base_element)?;
         let original = self.original.as_ref();
         let in_original = original.map_or(StoredEntry::Nothing, |dir| dir.entry(&entries.key));
         let key = KeyPair {
@@ -333,10 +313,9 @@ impl<'a> DirPair<'a> {
             in_original: &in_original,
         };
         let (subdir, flow) = match (&old, &new) {
-            (StoredEntry::Bucket(a), StoredEntry::Bucket(b)) if a == b => (
-                Some(Subdir::existing(*b)),
-                key.report_sequence_change(*b, each)?,
-            ),
+            (StoredEntry::Bucket(a), StoredEntry::Bucket(b)) if a == b => {
+                (Some(Subdir::existing(*b)), key.report_sequence_change(*b, each)?)
+            }
             (_, StoredEntry::Bucket(new)) => {
                 if key.report_deletion(each).is_break() {
                     return Ok(ControlFlow::Break(()));
@@ -373,10 +352,8 @@ impl<'b> KeyPair<'_, 'b> {
         let view = self.new_tree.base.view();
         let is_new = matches!(kind, ChangeKind::Added | ChangeKind::Moved);
         // A name needs no check if the old tree has it, here or in the bucket that was copied.
-        let is_named_by_user = matches!(
-            (self.old, self.in_original),
-            (StoredEntry::Nothing, StoredEntry::Nothing)
-        );
+        let is_named_by_user =
+            matches!((self.old, self.in_original), (StoredEntry::Nothing, StoredEntry::Nothing));
         let key = self.path.last().map_or(&[][..], |key| key);
         let warning = if is_new && is_named_by_user && !self.dirs.is_leftover {
             leftover::check(key, view.names).or_else(|| self.dirs.check_new_key(self.path, node))
@@ -436,9 +413,7 @@ impl<'b> KeyPair<'_, 'b> {
             // The original may have the same oddity.
             warnings.retain(|warning| !warning.is_damage() || warning.is_refusal());
         }
-        let mut damage = self
-            .find_source(new)
-            .map_or(Vec::new(), |source| source.damage(new));
+        let mut damage = self.find_source(new).map_or(Vec::new(), |source| source.damage(new));
         damage.retain(|warning| !warnings.contains(warning));
         warnings.extend(damage);
         warnings
@@ -487,10 +462,8 @@ impl<'b> KeyPair<'_, 'b> {
             Some(_) => ChangeKind::Changed,
             None => ChangeKind::Added,
         };
-        let mut pending = Pending {
-            new_len: Some(new.bytes.len() as u64),
-            ..self.pending(kind, NodeKind::File)
-        };
+        let mut pending =
+            Pending { new_len: Some(new.bytes.len() as u64), ..self.pending(kind, NodeKind::File) };
         // A leftover file should be deleted, so its content needs no warning.
         if !self.is_leftover(&pending) {
             pending.warnings.extend(match old {
@@ -502,16 +475,10 @@ impl<'b> KeyPair<'_, 'b> {
                 && pending.warnings.contains(&Warning::EndsInNewline)
                 && !self.dirs.new.is_newline_odd(key, &new.bytes)
             {
-                pending
-                    .warnings
-                    .retain(|warning| *warning != Warning::EndsInNewline);
+                pending.warnings.retain(|warning| *warning != Warning::EndsInNewline);
             }
         }
-        each(Change {
-            old,
-            new: Some(&new.bytes),
-            ..Change::of(pending)
-        })
+        each(Change { old, new: Some(&new.bytes), ..Change::of(pending) })
     }
 
     /// Reports a new sequence number of a bucket that stays.
@@ -550,9 +517,7 @@ impl<'b> KeyPair<'_, 'b> {
                 ..self.pending(ChangeKind::Moved, NodeKind::Directory)
             }
         } else {
-            original = self
-                .find_original()
-                .or_else(|| index.with_same_keys(new, ino));
+            original = self.find_original().or_else(|| index.with_same_keys(new, ino));
             Pending {
                 sequence: sequence_change(sequence::INITIAL_SEQUENCE, new_sequence),
                 ..self.pending(ChangeKind::Added, NodeKind::Directory)
@@ -566,25 +531,17 @@ impl<'b> KeyPair<'_, 'b> {
         {
             pending.warnings.push(warning);
         }
-        let subdir = Subdir {
-            ino,
-            original,
-            is_leftover,
-        };
+        let subdir = Subdir { ino, original, is_leftover };
         Ok((subdir, pending))
     }
 
     /// Returns the bucket that was at this path, or at this key in the original of the parent.
     fn find_original(&self) -> Option<OriginalBucket> {
         match (self.old, self.in_original, &self.dirs.original) {
-            (&StoredEntry::Bucket(ino), ..) => Some(OriginalBucket {
-                ino,
-                is_replaced: true,
-            }),
-            (_, &StoredEntry::Bucket(ino), Some(dir)) => Some(OriginalBucket {
-                ino,
-                ..dir.original
-            }),
+            (&StoredEntry::Bucket(ino), ..) => Some(OriginalBucket { ino, is_replaced: true }),
+            (_, &StoredEntry::Bucket(ino), Some(dir)) => {
+                Some(OriginalBucket { ino, ..dir.original })
+            }
             _ => None,
         }
     }

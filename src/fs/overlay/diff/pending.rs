@@ -92,10 +92,7 @@ impl Pending<'_> {
 
     /// Returns the short form of each warning.
     pub fn short_warnings(&self) -> Vec<String> {
-        self.warnings
-            .iter()
-            .map(|warning| warning.short().into())
-            .collect()
+        self.warnings.iter().map(|warning| warning.short().into()).collect()
     }
 
     /// Returns the gravest class among the warnings, if there are any.
@@ -152,13 +149,7 @@ impl<'a> Change<'a> {
 
     /// Creates a change without values.
     pub fn of(pending: Pending<'a>) -> Change<'a> {
-        Change {
-            pending,
-            old: None,
-            new: None,
-            deleted_bucket: None,
-            objects: None,
-        }
+        Change { pending, old: None, new: None, deleted_bucket: None, objects: None }
     }
 }
 
@@ -213,20 +204,16 @@ impl<'a> ChangeValue<'a> {
         if value.len() <= LARGEST_SENT {
             return ChangeValue::Whole(Cow::Borrowed(value));
         }
-        ChangeValue::Long {
-            len: value.len() as u64,
-            sha256: sha256(value),
-        }
+        ChangeValue::Long { len: value.len() as u64, sha256: sha256(value) }
     }
 
     /// Returns the header that is sent before the value.
     pub fn header(&self) -> ValueHeader {
         match self {
             ChangeValue::Whole(bytes) => ValueHeader::Whole { sent: bytes.len() },
-            ChangeValue::Long { len, sha256 } => ValueHeader::Long {
-                len: *len,
-                sha256: sha256.clone(),
-            },
+            ChangeValue::Long { len, sha256 } => {
+                ValueHeader::Long { len: *len, sha256: sha256.clone() }
+            }
         }
     }
 
@@ -395,11 +382,7 @@ pub fn from_json(value: &Value) -> Option<ShownChange> {
         old_len: value["old_len"].as_u64(),
         new_len: value["new_len"].as_u64(),
         sequence,
-        warnings: value["remarks"]
-            .as_array()?
-            .iter()
-            .filter_map(text)
-            .collect(),
+        warnings: value["remarks"].as_array()?.iter().filter_map(text).collect(),
     })
 }
 

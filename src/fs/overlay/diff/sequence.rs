@@ -90,21 +90,16 @@ pub(super) fn check_change(
 
 /// Returns true if the user has set the sequence of the bucket `ino`.
 fn is_sequence_set(tree: Merged<'_>, ino: Ino) -> bool {
-    tree.staged
-        .node(ino)
-        .is_some_and(|node| node.sequence.is_some())
+    tree.staged.node(ino).is_some_and(|node| node.sequence.is_some())
 }
 
 fn is_empty(tree: Merged<'_>, ino: Ino) -> bool {
-    tree.list(ino, Position::Start)
-        .is_ok_and(|mut entries| entries.next().is_none())
+    tree.list(ino, Position::Start).is_ok_and(|mut entries| entries.next().is_none())
 }
 
 /// Returns the highest ID among the staged keys of the bucket `ino`, if it is above `sequence`.
 fn highest_staged_id(tree: Merged<'_>, ino: Ino, sequence: u64) -> Option<u64> {
-    let present = tree
-        .staged
-        .entries(ino, Bound::Unbounded)
-        .filter(|(_, entry)| *entry != Entry::Whiteout);
+    let present =
+        tree.staged.entries(ino, Bound::Unbounded).filter(|(_, entry)| *entry != Entry::Whiteout);
     ids::highest_unreached(sequence, present.map(|(key, _)| key))
 }

@@ -55,10 +55,7 @@ pub(super) struct SourceValue<'a> {
 impl<'a> SourceValue<'a> {
     /// Returns a source that is known without a look at the content.
     pub fn certain(value: Cow<'a, [u8]>) -> SourceValue<'a> {
-        SourceValue {
-            value,
-            link: Link::Certain,
-        }
+        SourceValue { value, link: Link::Certain }
     }
 
     /// Returns the damage that the edit from this source to `new` has done.
@@ -87,9 +84,7 @@ fn has_next_id(value: &[u8], id: &str) -> bool {
         return false;
     };
     let next = next.to_string();
-    value
-        .split(|byte| !byte.is_ascii_digit())
-        .any(|number| number == next.as_bytes())
+    value.split(|byte| !byte.is_ascii_digit()).any(|number| number == next.as_bytes())
 }
 
 /// Rates `candidate` as the source of `new`; higher is likelier. Returns `None` if the two are
@@ -126,10 +121,7 @@ impl<'a> Pool<'a> {
         let first_value = self.values.len();
         for word in likeness::words(&value) {
             let hash = self.words.hasher().hash_one(word);
-            let unseen = Occurrences {
-                count: 0,
-                first_value,
-            };
+            let unseen = Occurrences { count: 0, first_value };
             self.words.entry(hash).or_insert(unseen).count += 1;
         }
         self.values.push(value);
@@ -178,13 +170,7 @@ pub(super) struct SourceSearch<'a> {
 impl<'a> SourceSearch<'a> {
     /// Prepares the search. Nothing is read yet.
     pub fn new(old: Merged<'a>, new: Merged<'a>, rules: StoreRules<'a>) -> SourceSearch<'a> {
-        SourceSearch {
-            old,
-            new,
-            rules,
-            buckets: BucketIndex::default(),
-            deleted: OnceCell::new(),
-        }
+        SourceSearch { old, new, rules, buckets: BucketIndex::default(), deleted: OnceCell::new() }
     }
 
     /// Returns the value that the file `ino` has in the old tree, at whatever key.
@@ -213,10 +199,7 @@ impl<'a> SourceSearch<'a> {
         if let Some(value) = new.in_original
             && rate(value, new.value, &sketch).is_some()
         {
-            return Some(SourceValue {
-                value: Cow::Borrowed(value),
-                link: Link::Likely,
-            });
+            return Some(SourceValue { value: Cow::Borrowed(value), link: Link::Likely });
         }
 
         let deleted = self.deleted.get_or_init(|| self.deleted_values());
@@ -240,10 +223,7 @@ impl<'a> SourceSearch<'a> {
                 }
             }
         }
-        rated
-            .into_iter()
-            .max_by(|(a, _), (b, _)| a.total_cmp(b))
-            .map(|(_, source)| source)
+        rated.into_iter().max_by(|(a, _), (b, _)| a.total_cmp(b)).map(|(_, source)| source)
     }
 
     /// Collects the values that the commit deletes, up to about [`MAX_DELETED_VALUES`].
@@ -253,13 +233,11 @@ impl<'a> SourceSearch<'a> {
         let mut pool = Pool::default();
         let dirs: BTreeSet<Ino> = old.dirs().chain(new.dirs()).collect();
         for dir in dirs.into_iter().filter(|dir| !dir.is_in_key_tree()) {
-            let whiteouts = new
-                .entries(dir, Bound::Unbounded)
-                .filter(|(_, entry)| *entry == Entry::Whiteout);
+            let whiteouts =
+                new.entries(dir, Bound::Unbounded).filter(|(_, entry)| *entry == Entry::Whiteout);
             // A key that an earlier commit of this mount has added leaves no whiteout.
-            let dropped_entries = old
-                .entries(dir, Bound::Unbounded)
-                .filter(|(key, _)| new.entry(dir, key).is_none());
+            let dropped_entries =
+                old.entries(dir, Bound::Unbounded).filter(|(key, _)| new.entry(dir, key).is_none());
             for (key, _) in whiteouts.chain(dropped_entries) {
                 if pool.values.len() >= MAX_DELETED_VALUES {
                     return pool;
@@ -357,11 +335,7 @@ impl BucketIndex {
     /// Returns a mounted bucket with exactly the keys of the new bucket `ino`. Of several, returns
     /// the one with the highest sequence.
     pub fn with_same_keys(&self, new: Merged<'_>, ino: Ino) -> Option<OriginalBucket> {
-        let keys = || {
-            new.staged
-                .entries(ino, Bound::Unbounded)
-                .map(|(key, _)| key)
-        };
+        let keys = || new.staged.entries(ino, Bound::Unbounded).map(|(key, _)| key);
         if keys().take(Self::MIN_KEYS).count() < Self::MIN_KEYS {
             return None;
         }
@@ -379,10 +353,7 @@ impl BucketIndex {
             });
             (has_all && new_keys.next().is_none()).then(|| (bucket.sequence(), candidate))
         });
-        candidates.max().map(|(_, ino)| OriginalBucket {
-            ino,
-            is_replaced: false,
-        })
+        candidates.max().map(|(_, ino)| OriginalBucket { ino, is_replaced: false })
     }
 
     /// Returns the values that `key` has in the mounted buckets.

@@ -91,9 +91,7 @@ impl Base {
     pub fn attributes(&self, ino: Ino) -> Vec<(&'static str, String)> {
         self.trees
             .place(self.snapshot(), ino)
-            .map_or(Vec::new(), |(dir, at)| {
-                dir.tree.attributes(dir.snapshot, at)
-            })
+            .map_or(Vec::new(), |(dir, at)| dir.tree.attributes(dir.snapshot, at))
     }
 
     /// Returns the lease ID of the file `ino` in a key tree; 0 for none.

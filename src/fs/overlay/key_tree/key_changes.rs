@@ -113,9 +113,7 @@ pub(in crate::fs::overlay) fn compare_keys(
         staged: new.staged.version(),
         committed: rules.last_commit.staged().version(),
     };
-    let reviewed = rules
-        .object_cache
-        .review(versions, || review(new.base, tree, &new_changes));
+    let reviewed = rules.object_cache.review(versions, || review(new.base, tree, &new_changes));
 
     let skips_deletions = selection == Selection::WithoutDeletions;
     let keys: BTreeSet<&Vec<u8>> = old_changes.keys().chain(new_changes.keys()).collect();
@@ -135,11 +133,7 @@ pub(in crate::fs::overlay) fn compare_keys(
             (None, Some(_)) => ChangeKind::Added,
             (Some(_), Some(_)) => ChangeKind::Changed,
         };
-        let change = KeyChange {
-            key,
-            old: old_value,
-            new: new_value,
-        };
+        let change = KeyChange { key, old: old_value, new: new_value };
         let from_review = reviewed.get(key).map_or(&[][..], Vec::as_slice);
         let warnings = change.warnings(written, view, from_review);
         let pending = Pending {
@@ -185,9 +179,7 @@ fn leftover_warning(key: &[u8], view: &ViewOptions) -> Option<Warning> {
     if let Some(warning) = leftover::check(file_name, view.names) {
         return Some(warning);
     }
-    segments
-        .any(leftover::is_tool_file)
-        .then_some(Warning::ToolFile)
+    segments.any(leftover::is_tool_file).then_some(Warning::ToolFile)
 }
 
 /// Validates the new values, and returns the warnings for each key.
@@ -196,9 +188,8 @@ fn review(
     tree: &dyn Tree,
     changes: &KeyChanges<'_>,
 ) -> HashMap<Vec<u8>, Vec<Warning>> {
-    let mut values = changes
-        .iter()
-        .map(|(key, value)| (&key[..], value.as_ref().and_then(NewValue::bytes)));
+    let mut values =
+        changes.iter().map(|(key, value)| (&key[..], value.as_ref().and_then(NewValue::bytes)));
     tree.review(base.snapshot(), base.history_source(), &mut values)
 }
 
@@ -258,18 +249,11 @@ pub fn appended(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<Option<Box<dy
         return Ok(None);
     }
     let mut values = changes.iter().map(|(key, value)| {
-        let value = value
-            .as_ref()
-            .and_then(|value| value.bytes().map(|bytes| (bytes, value.lease)));
+        let value =
+            value.as_ref().and_then(|value| value.bytes().map(|bytes| (bytes, value.lease)));
         (&key[..], value)
     });
-    keys.append(
-        tree.base.snapshot(),
-        &mut values,
-        earlier_records,
-        rules.bump,
-    )
-    .map(Some)
+    keys.append(tree.base.snapshot(), &mut values, earlier_records, rules.bump).map(Some)
 }
 
 // Completes the new keys of a key tree: a copy gets the exact stored bytes of its original, and
@@ -308,10 +292,8 @@ pub(in crate::fs::overlay) fn complete_new_keys<'a>(
     let earlier_records = rules.last_commit.appended();
     let mut new_keys = Vec::new();
     for (key, value) in changes.iter_mut() {
-        let committed_value = rules
-            .last_commit
-            .appended_value(key)
-            .unwrap_or_else(|| keys.value(snapshot, key));
+        let committed_value =
+            rules.last_commit.appended_value(key).unwrap_or_else(|| keys.value(snapshot, key));
         if committed_value.is_none()
             && let Some(value) = value
         {
@@ -327,10 +309,7 @@ pub(in crate::fs::overlay) fn complete_new_keys<'a>(
         committed: rules.last_commit.staged().version(),
     };
     let originals = rules.object_cache.originals(versions, || {
-        let texts: Vec<_> = new_keys
-            .iter()
-            .map(|(key, value)| (*key, saved_text(value)))
-            .collect();
+        let texts: Vec<_> = new_keys.iter().map(|(key, value)| (*key, saved_text(value))).collect();
         let texts = texts.iter().map(|(key, text)| (*key, &**text));
         keys.originals(snapshot, earlier_records, &texts.collect())
     });
@@ -386,10 +365,8 @@ pub(in crate::fs::overlay) fn finish_objects<'a>(
         if value.stored.note == Note::Unchanged {
             continue;
         }
-        let committed_value = rules
-            .last_commit
-            .appended_value(key)
-            .unwrap_or_else(|| keys.value(snapshot, key));
+        let committed_value =
+            rules.last_commit.appended_value(key).unwrap_or_else(|| keys.value(snapshot, key));
         match keys.finish(snapshot, key, &value.stored.bytes, committed_value) {
             Finished::AsWritten => {}
             Finished::Value(bytes) => {

@@ -137,12 +137,9 @@ impl Merged<'_> {
         let Some(alias_step) = steps.last().and_then(|step| step::alias(step)) else {
             return steps;
         };
-        let dir = steps
-            .iter()
-            .take(steps.len() - 1)
-            .try_fold(Ino::ROOT, |dir, step| {
-                self.find(dir, step).ok().flatten().map(|found| found.ino)
-            });
+        let dir = steps.iter().take(steps.len() - 1).try_fold(Ino::ROOT, |dir, step| {
+            self.find(dir, step).ok().flatten().map(|found| found.ino)
+        });
         if dir.is_some_and(|dir| matches!(self.find(dir, &alias_step), Ok(Some(_))))
             && let Some(last) = steps.last_mut()
         {

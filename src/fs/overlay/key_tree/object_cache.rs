@@ -173,10 +173,7 @@ mod tests {
                 for content in ["one", "two", ""] {
                     let expected = Saved::Changed(format!("{content:?} over {stored:?}").into());
                     let encode = || (!is_cached).then(|| expected.clone());
-                    assert_eq!(
-                        cache.save(content.as_bytes(), stored, encode),
-                        Some(expected)
-                    );
+                    assert_eq!(cache.save(content.as_bytes(), stored, encode), Some(expected));
                 }
             }
         }

@@ -147,21 +147,11 @@ impl Trees {
 
         let index = self.open_trees().count();
         let place = self.opened.get(index).ok_or(OpenError::TooMany)?;
-        let root = Dir {
-            ino: Ino::of_tree(index),
-            tree: index,
-            directory: Directory::Root,
-        };
+        let root = Dir { ino: Ino::of_tree(index), tree: index, directory: Directory::Root };
         // Without a slot, every visit of the root reports the limit.
         let _ = self.dirs.write().add(root);
         let name = name.into();
-        let _ = place.set(OpenTree {
-            parent,
-            name,
-            revision,
-            tree,
-            state,
-        });
+        let _ = place.set(OpenTree { parent, name, revision, tree, state });
         Ok(())
     }
 
@@ -225,10 +215,7 @@ impl Trees {
 
     /// Returns true if an open tree has unreadable records, so that keys may be missing.
     pub fn are_damaged(&self) -> bool {
-        self.opened
-            .iter()
-            .filter_map(OnceLock::get)
-            .any(|opened| opened.tree.is_damaged())
+        self.opened.iter().filter_map(OnceLock::get).any(|opened| opened.tree.is_damaged())
     }
 
     /// Returns the root of the tree at the latest revision in `parent`, if it is open.
@@ -239,12 +226,7 @@ impl Trees {
     /// Returns true if the base node `ino` is not in the [editable tree](Self::latest).
     pub fn is_pristine(&self, ino: Ino) -> bool {
         let tree = match ino.element() {
-            Some((slot, _)) => self
-                .dirs
-                .read()
-                .slots
-                .get(slot as usize)
-                .map(|dir| dir.tree),
+            Some((slot, _)) => self.dirs.read().slots.get(slot as usize).map(|dir| dir.tree),
             None => ino.tree(),
         };
         tree.is_none() || tree != self.latest_at(Ino::ROOT).map(|(index, _)| index)
@@ -288,31 +270,20 @@ impl Trees {
         if ino.tree().is_some() {
             next_slot(self.dirs.read().slots.len())?;
         }
-        let Some(parent) = ino
-            .element()
-            .and_then(|(slot, _)| self.dir_in_slot(snapshot, slot))
+        let Some(parent) = ino.element().and_then(|(slot, _)| self.dir_in_slot(snapshot, slot))
         else {
             return Ok(None);
         };
         let entry = self.element(snapshot, ino)?;
-        let directory = entry.filter(Element::is_bucket).and_then(|entry| {
-            parent
-                .tree
-                .directory(parent.snapshot, parent.directory, &entry)
-        });
+        let directory = entry
+            .filter(Element::is_bucket)
+            .and_then(|entry| parent.tree.directory(parent.snapshot, parent.directory, &entry));
         let Some(directory) = directory else {
             return Ok(None);
         };
         let mut dirs = self.dirs.write();
-        let tree = dirs
-            .slots
-            .get(parent.slot as usize)
-            .map_or(0, |dir| dir.tree);
-        let slot = dirs.add(Dir {
-            ino,
-            tree,
-            directory,
-        })?;
+        let tree = dirs.slots.get(parent.slot as usize).map_or(0, |dir| dir.tree);
+        let slot = dirs.add(Dir { ino, tree, directory })?;
         drop(dirs);
         Ok(self.dir_in_slot(snapshot, slot))
     }

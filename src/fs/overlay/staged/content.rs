@@ -40,9 +40,7 @@ struct Pieces {
 impl Pieces {
     /// Length of all of the content in bytes.
     fn len(&self) -> usize {
-        self.pieces
-            .last()
-            .map_or(self.head.len(), |last| last.end() as usize)
+        self.pieces.last().map_or(self.head.len(), |last| last.end() as usize)
     }
 
     /// Returns the offset of the first piece in the content. [`MAX_HEAD`] fits a `u32`.
@@ -161,11 +159,7 @@ impl Content {
         // The wanted part may begin in the head.
         let is_in_head = offset < u64::from(content.start());
         let start = if is_in_head { 0 } else { piece_start };
-        let head = if is_in_head {
-            content.head.clone()
-        } else {
-            Vec::new()
-        };
+        let head = if is_in_head { content.head.clone() } else { Vec::new() };
         let mut needed_pieces = Vec::new();
         for piece in pieces.iter().skip(first) {
             if u64::from(piece_start) >= end {

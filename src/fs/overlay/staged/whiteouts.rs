@@ -74,13 +74,9 @@ impl Whiteouts {
             }
         }
         if target.is_none() {
-            let next = self
-                .blocks
-                .range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded))
-                .next();
-            target = next
-                .filter(|(_, block)| !block.is_full())
-                .map(|(first, _)| first.clone());
+            let next =
+                self.blocks.range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded)).next();
+            target = next.filter(|(_, block)| !block.is_full()).map(|(first, _)| first.clone());
         }
         match target {
             Some(first) => self.rebuild_block(&first, |keys| {
@@ -113,11 +109,7 @@ impl Whiteouts {
         if keys.is_empty() {
             return;
         }
-        let block_len = if block.is_full() {
-            keys.len().div_ceil(2)
-        } else {
-            keys.len()
-        };
+        let block_len = if block.is_full() { keys.len().div_ceil(2) } else { keys.len() };
         for part in keys.chunks(block_len) {
             let mut keys = part.iter();
             if let Some(first) = keys.next() {
@@ -142,23 +134,17 @@ impl Whiteouts {
         };
         let blocks = self.blocks.range::<[u8], _>(blocks);
         let from = from.map(<[u8]>::to_vec);
-        blocks
-            .flat_map(|(first, block)| block.keys(first))
-            .skip_while(move |key| match &from {
-                Bound::Included(from) => key < from,
-                Bound::Excluded(from) => key <= from,
-                Bound::Unbounded => false,
-            })
+        blocks.flat_map(|(first, block)| block.keys(first)).skip_while(move |key| match &from {
+            Bound::Included(from) => key < from,
+            Bound::Excluded(from) => key <= from,
+            Bound::Unbounded => false,
+        })
     }
 }
 
 impl Block {
     fn of(first: &[u8]) -> Block {
-        Block {
-            rest: Vec::new(),
-            count: 1,
-            last_key: first.to_vec(),
-        }
+        Block { rest: Vec::new(), count: 1, last_key: first.to_vec() }
     }
 
     fn is_full(&self) -> bool {
@@ -167,12 +153,7 @@ impl Block {
 
     /// Adds `key`, which comes after all others.
     fn push(&mut self, key: &[u8]) {
-        let shared_len = self
-            .last_key
-            .iter()
-            .zip(key)
-            .take_while(|(a, b)| a == b)
-            .count();
+        let shared_len = self.last_key.iter().zip(key).take_while(|(a, b)| a == b).count();
         let suffix = &key[shared_len..];
         varint::put(&mut self.rest, shared_len as u64);
         varint::put(&mut self.rest, suffix.len() as u64);
@@ -184,11 +165,7 @@ impl Block {
 
     /// Iterates over the keys of this block, whose first key is `first`.
     fn keys(&self, first: &[u8]) -> Keys<'_> {
-        Keys {
-            key: first.to_vec(),
-            rest: &self.rest,
-            started: false,
-        }
+        Keys { key: first.to_vec(), rest: &self.rest, started: false }
     }
 }
 

@@ -22,10 +22,7 @@ fn table_of_paths() {
         (b"/a/%key", "a/%25key"),
     ];
     for (bytes, expected) in table {
-        assert_eq!(
-            String::from_utf8(path(bytes, KeyKind::Leaf)).unwrap(),
-            expected
-        );
+        assert_eq!(String::from_utf8(path(bytes, KeyKind::Leaf)).unwrap(), expected);
         assert_eq!(key(expected.as_bytes()).as_deref(), Ok(bytes), "{expected}");
     }
 }
@@ -76,12 +73,7 @@ fn random_keys_round_trip_through_their_paths() {
         for kind in [KeyKind::Leaf, KeyKind::Prefix] {
             let path = path(&bytes, kind);
             let found = key(&path);
-            assert_eq!(
-                found.as_ref(),
-                Ok(&bytes),
-                "{}",
-                String::from_utf8_lossy(&path)
-            );
+            assert_eq!(found.as_ref(), Ok(&bytes), "{}", String::from_utf8_lossy(&path));
         }
     }
 }

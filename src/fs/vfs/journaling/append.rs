@@ -36,10 +36,7 @@ impl Names<'_> {
     /// Returns the journal's name for `key` in `dir`; `None` if the directory was removed. Also
     /// records the fingerprint of the committed value there.
     pub fn entry<'k>(&mut self, dir: Ino, key: &'k [u8]) -> Option<DirKey<'k>> {
-        let at = DirKey {
-            dir: self.number_directory(dir)?,
-            key: Cow::Borrowed(key),
-        };
+        let at = DirKey { dir: self.number_directory(dir)?, key: Cow::Borrowed(key) };
         if let Ok(Some(found)) = self.tree.find(dir, key) {
             self.note_stored(found.ino, &at);
         }
@@ -146,12 +143,7 @@ impl Vfs {
             completed_file: None,
         };
         let ops: Vec<_> = ops(&mut names).into_iter().collect();
-        let Names {
-            new_dirs,
-            fingerprints,
-            completed_file,
-            ..
-        } = names;
+        let Names { new_dirs, fingerprints, completed_file, .. } = names;
         drop(staged);
 
         // Operations that were built from lost bytes must not reach the journal.
@@ -161,9 +153,7 @@ impl Vfs {
         }
         // Numbering a directory changes nothing, so it need not be atomic with the edit.
         for (ino, directory) in new_dirs {
-            journal
-                .append_with(&[directory], need)
-                .map_err(Error::Journal)?;
+            journal.append_with(&[directory], need).map_err(Error::Journal)?;
             let number = active.dir_numbers.len() as u64 + 1;
             active.dir_numbers.insert(ino, number);
         }
@@ -174,10 +164,7 @@ impl Vfs {
         if let Some(ino) = completed_file {
             active.unjournaled_files.remove(&ino);
         }
-        Ok(Some(RecordEnd {
-            reader: Arc::clone(journal.content_reader()),
-            offset: journal.end(),
-        }))
+        Ok(Some(RecordEnd { reader: Arc::clone(journal.content_reader()), offset: journal.end() }))
     }
 
     /// Returns the reader for content that is journaled now; `None` without a journal.
@@ -244,11 +231,7 @@ impl Vfs {
         ino: Ino,
         data: &'d [u8],
     ) -> Cow<'d, [u8]> {
-        let keyring = if ino.is_in_key_tree() {
-            self.journal_keyring()
-        } else {
-            None
-        };
+        let keyring = if ino.is_in_key_tree() { self.journal_keyring() } else { None };
         // `encrypt_edit` fails only without a key, and `journal_keyring` returns only a keyring
         // that has one. So plaintext is returned only for a file that is not to be encrypted.
         let ciphertext = keyring.and_then(|keyring| keyring.encrypt_edit(data));

@@ -86,10 +86,7 @@ pub(in crate::fs::vfs) struct ActiveJournal {
 
 impl JournalFile {
     pub fn new(storage: Box<dyn JournalStorage>) -> JournalFile {
-        JournalFile {
-            path: storage.path().to_owned(),
-            storage: Mutex::new(storage),
-        }
+        JournalFile { path: storage.path().to_owned(), storage: Mutex::new(storage) }
     }
 
     /// Creates the file, and begins an empty journal in it.
@@ -122,10 +119,7 @@ impl JournalFile {
     /// # Errors
     /// An I/O error. The next sync then fails too, and the caller must retry.
     pub fn renew(&self, mover: Mover) -> io::Result<()> {
-        let replaced = self
-            .storage
-            .lock()
-            .replace(&mut |disk| mover.copy_to(disk))?;
+        let replaced = self.storage.lock().replace(&mut |disk| mover.copy_to(disk))?;
         // The old file is unlinked: records appended to it would be lost in a crash.
         let name = match replaced.named {
             Ok(()) => NewName::Durable,

@@ -61,11 +61,8 @@ impl Vfs {
         if let Some(Resumed { journal, replayed }) = resumed {
             active.recovered_end = Some(journal.end());
             active.journal = Some(journal);
-            active.dir_numbers = replayed
-                .dirs
-                .into_iter()
-                .map(|(number, ino)| (ino, number))
-                .collect();
+            active.dir_numbers =
+                replayed.dirs.into_iter().map(|(number, ino)| (ino, number)).collect();
         }
         *self.journal.lock() = active;
     }
@@ -186,10 +183,7 @@ impl Vfs {
     /// # Errors
     /// [`bolt::Error::Io`]: the commit must not go on.
     pub fn record_commit(&self, meta: &Meta, bytes: &[(u64, u64)]) -> bolt::Result<()> {
-        let commit = Op::Commit {
-            txid: meta.txid,
-            checksum: meta.checksum(),
-        };
+        let commit = Op::Commit { txid: meta.txid, checksum: meta.checksum() };
         let write_error = |e| bolt::Error::io("write the journal", e);
         {
             let mut active = self.journal.lock();
@@ -224,11 +218,7 @@ impl Vfs {
             active.recovered_end = None;
             let files = staged.nodes().filter(|(_, node)| node.content.is_some());
             active.unjournaled_files = files.map(|(ino, _)| ino).collect();
-            let file = if active.in_memory {
-                None
-            } else {
-                active.file.clone()
-            };
+            let file = if active.in_memory { None } else { active.file.clone() };
             active.in_memory = false;
             (active.journal.take(), file)
         };
@@ -326,10 +316,8 @@ impl Vfs {
 /// Returns true if the disk or memory is full, or a quota or resource limit is reached.
 fn is_full(e: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, OutOfMemory, QuotaExceeded, StorageFull};
-    matches!(
-        e.kind(),
-        StorageFull | QuotaExceeded | FileTooLarge | OutOfMemory
-    ) || matches!(Errno::from_io_error(e), Some(Errno::MFILE | Errno::NFILE))
+    matches!(e.kind(), StorageFull | QuotaExceeded | FileTooLarge | OutOfMemory)
+        || matches!(Errno::from_io_error(e), Some(Errno::MFILE | Errno::NFILE))
 }
 
 // Keeps the mount and the database in step at the point where a journal starts.
@@ -361,10 +349,9 @@ impl Vfs {
             };
             // Skip a file that was unlinked. Only a key that the base lacks has a position.
             let in_base = match staged.entry(dir, &step) {
-                Some(Entry::Node {
-                    ino: occupant,
-                    position,
-                }) if occupant == ino => position.is_none(),
+                Some(Entry::Node { ino: occupant, position }) if occupant == ino => {
+                    position.is_none()
+                }
                 _ => continue,
             };
             let key = tree.key_of(dir, &step);
@@ -373,12 +360,8 @@ impl Vfs {
             if is_deleted && node.content.is_some() {
                 let mut invalidations = self.removed_by_commit.lock();
                 let dir_number = self.kernel_number_of_dir(dir);
-                invalidations
-                    .names
-                    .push((dir_number, tree.naming(dir).name(&step)));
-                invalidations
-                    .nodes
-                    .extend([dir_number, staged.numbers().of(ino)]);
+                invalidations.names.push((dir_number, tree.naming(dir).name(&step)));
+                invalidations.nodes.extend([dir_number, staged.numbers().of(ino)]);
                 drop(invalidations);
                 Arc::make_mut(&mut aligned).retire(dir, &step, ino, in_base);
             } else if let Some(lease) = keys.lease_of(self.snapshot(), appended, &key)
@@ -428,10 +411,7 @@ impl Vfs {
         if page_mark(current, root)? != mark {
             return None;
         }
-        let meta = Meta {
-            root,
-            ..*current.meta()
-        };
+        let meta = Meta { root, ..*current.meta() };
         let snapshot = current.with_state(meta, current.slot()).ok()?;
         Some(Base::new(snapshot, Arc::clone(&self.options.view)))
     }

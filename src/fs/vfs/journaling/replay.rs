@@ -62,9 +62,9 @@ impl Vfs {
         }
         match op {
             Op::Directory { at, number } => self.register_directory(at, *number, replayed),
-            Op::Create { at } => self
-                .make_key(replayed.dir(at)?, &at.key, NodeKind::File)
-                .map(drop),
+            Op::Create { at } => {
+                self.make_key(replayed.dir(at)?, &at.key, NodeKind::File).map(drop)
+            }
             Op::Mkdir { at } => self.make_directory(at, replayed).map(drop),
             Op::Unlink { at } => {
                 let EntryPath { dir, entry } = self.align_name(at, replayed)?;
@@ -79,11 +79,7 @@ impl Vfs {
                 }
             }
             Op::Rename { from, to, exchange } => {
-                let mode = if *exchange {
-                    RenameMode::Exchange
-                } else {
-                    RenameMode::Replace
-                };
+                let mode = if *exchange { RenameMode::Exchange } else { RenameMode::Replace };
                 self.replay_rename(from, to, mode, replayed)
             }
             Op::Write { at, offset, data } => {
@@ -91,12 +87,8 @@ impl Vfs {
                 self.write(ino, *offset, &self.decrypt_from_journal(ino, data)?)
             }
             Op::Resize { at, size } => {
-                let set = SetAttr {
-                    size: Some(*size),
-                    ..Default::default()
-                };
-                self.setattr(self.align_and_find(at, replayed)?, set)
-                    .map(drop)
+                let set = SetAttr { size: Some(*size), ..Default::default() };
+                self.setattr(self.align_and_find(at, replayed)?, set).map(drop)
             }
             Op::Sequence { at, sequence } => {
                 self.set_sequence(self.align_and_find(at, replayed)?, *sequence)
@@ -160,11 +152,7 @@ impl Vfs {
             Err(Error::NotFound) => false,
             Err(e) => return Err(e),
         };
-        if has_value {
-            Ok(())
-        } else {
-            Err(Error::OtherValue)
-        }
+        if has_value { Ok(()) } else { Err(Error::OtherValue) }
     }
 
     /// Returns the node at `place`. This can stage a rename: a file that has the other name of its
@@ -212,10 +200,7 @@ impl Vfs {
         let (has_file, is_inside) = {
             let staged = self.read_staged();
             let tree = self.merged(&staged);
-            (
-                tree.find(dir, file)?.is_some(),
-                tree.has_key_inside(new_dir),
-            )
+            (tree.find(dir, file)?.is_some(), tree.has_key_inside(new_dir))
         };
         if let Some(beside) = step::alias(file)
             && has_file

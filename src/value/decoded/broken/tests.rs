@@ -165,19 +165,11 @@ fn encode_gob(fields: &Fields) -> Vec<u8> {
 #[test]
 fn only_an_edit_that_leaves_the_lengths_breaks_a_value() {
     const OLD: &str = "10.0.0.12:2380";
-    const REPLACEMENTS: [&str; 5] = [
-        "10.0.0.9:2380",
-        "10.0.0.123:2380",
-        "x",
-        "10.0.0.12:2380/v1",
-        "",
-    ];
+    const REPLACEMENTS: [&str; 5] =
+        ["10.0.0.9:2380", "10.0.0.123:2380", "x", "10.0.0.12:2380/v1", ""];
     type Format = (&'static str, fn(&Fields) -> Vec<u8>);
-    let formats: [Format; 3] = [
-        ("MessagePack", encode_msgpack),
-        ("protobuf", encode_protobuf),
-        ("gob", encode_gob),
-    ];
+    let formats: [Format; 3] =
+        [("MessagePack", encode_msgpack), ("protobuf", encode_protobuf), ("gob", encode_gob)];
     for seed in 0..300 {
         let fields_with = |text| random_fields(&mut Rng::new(seed), 0, text);
         let (before, path) = fields_with(OLD);
@@ -195,20 +187,13 @@ fn only_an_edit_that_leaves_the_lengths_breaks_a_value() {
                 assert_eq!(found.format, format);
                 assert_eq!(
                     found.lengths,
-                    Some(Lengths {
-                        prefix: OLD.len(),
-                        actual: new.len()
-                    }),
+                    Some(Lengths { prefix: OLD.len(), actual: new.len() }),
                     "{found:?}"
                 );
                 if format != "protobuf" {
                     assert_eq!(found.place, path);
                 }
-                assert_eq!(
-                    broken(&value, &write(&after)),
-                    None,
-                    "{format} {seed} {new:?}"
-                );
+                assert_eq!(broken(&value, &write(&after)), None, "{format} {seed} {new:?}");
             }
         }
     }

@@ -14,11 +14,7 @@ impl Tree {
         let scalar = depth == 0 || rng.below(3) == 0;
         match rng.below(2) {
             _ if scalar => Tree::Scalar(Self::scalar(rng)),
-            0 => Tree::Array(
-                (0..rng.below(5))
-                    .map(|_| Self::random(rng, depth - 1))
-                    .collect(),
-            ),
+            0 => Tree::Array((0..rng.below(5)).map(|_| Self::random(rng, depth - 1)).collect()),
             _ => Tree::Object(
                 (0..rng.below(5))
                     .map(|_| (Self::string(rng), Self::random(rng, depth - 1)))
@@ -57,15 +53,7 @@ impl Tree {
             1 => Self::string(rng),
             2 => (rng.next() as i64 - (1 << 40)).to_string(),
             _ => rng
-                .pick(&[
-                    "0",
-                    "-0",
-                    "1.5",
-                    "1e5",
-                    "-1.25E-3",
-                    "18446744073709551615",
-                    "0.1e+1",
-                ])
+                .pick(&["0", "-0", "1.5", "1e5", "-1.25E-3", "18446744073709551615", "0.1e+1"])
                 .to_owned(),
         }
     }
@@ -134,12 +122,7 @@ fn random_documents_in_every_style() {
             let (text, found) = show(&value).expect("valid and in a known style");
             assert_eq!(String::from_utf8(text), String::from_utf8(want.clone()));
             assert!(
-                found == style
-                    || found
-                        == JsonStyle {
-                            separators: Separators::Compact,
-                            ..style
-                        }
+                found == style || found == JsonStyle { separators: Separators::Compact, ..style }
             );
             for from in [&want, &tree.printed(" ,\t", "\r\n: ", Some(3), " \n ")] {
                 assert!(collapse(from, style).is_some_and(|back| back == value));
@@ -151,10 +134,7 @@ fn random_documents_in_every_style() {
         let compact = tree.printed(",", ":", None, "");
         let parsed: serde_json::Value = serde_json::from_slice(&compact).expect("valid");
         if serde_json::to_vec(&parsed).is_ok_and(|again| again == compact) {
-            assert_eq!(
-                serde_json::to_vec_pretty(&parsed).expect("prints"),
-                want[..want.len() - 1]
-            );
+            assert_eq!(serde_json::to_vec_pretty(&parsed).expect("prints"), want[..want.len() - 1]);
         }
     }
     assert!(long_values > 500, "{long_values}");
@@ -164,11 +144,8 @@ fn random_documents_in_every_style() {
 fn parse_with_serde(text: &[u8]) -> Option<Result<serde_json::Value, serde_json::Error>> {
     let parsed = serde_json::from_slice::<serde_json::Value>(text);
     if let Err(error) = &parsed {
-        let semantic_errors = [
-            "number out of range",
-            "lone leading surrogate",
-            "unexpected end of hex escape",
-        ];
+        let semantic_errors =
+            ["number out of range", "lone leading surrogate", "unexpected end of hex escape"];
         let error = error.to_string();
         if semantic_errors.iter().any(|m| error.starts_with(m)) {
             return None;
@@ -210,11 +187,7 @@ fn every_short_text_is_judged_as_serde_json_does() {
                 valid += usize::from(ours.is_some());
             }
         }
-        assert!(
-            valid >= min_valid,
-            "{valid} of {:?}",
-            String::from_utf8_lossy(alphabet)
-        );
+        assert!(valid >= min_valid, "{valid} of {:?}", String::from_utf8_lossy(alphabet));
     }
 }
 
@@ -255,21 +228,12 @@ fn mutated_documents_are_judged_as_serde_json_does() {
         match parse_with_serde(&text) {
             None => beyond_grammar += 1,
             Some(Err(error)) => {
-                assert!(
-                    ours.is_none(),
-                    "{error}: {:?}",
-                    String::from_utf8_lossy(&text)
-                );
+                assert!(ours.is_none(), "{error}: {:?}", String::from_utf8_lossy(&text));
                 invalid += 1;
             }
             Some(Ok(value)) => {
                 let container = value.is_array() || value.is_object();
-                assert_eq!(
-                    ours.is_some(),
-                    container,
-                    "{:?}",
-                    String::from_utf8_lossy(&text)
-                );
+                assert_eq!(ours.is_some(), container, "{:?}", String::from_utf8_lossy(&text));
                 if let Some(ours) = ours {
                     let same: serde_json::Value =
                         serde_json::from_slice(&ours).expect("still valid");
@@ -280,8 +244,5 @@ fn mutated_documents_are_judged_as_serde_json_does() {
         }
     }
     let counts = format!("{valid} {invalid} {beyond_grammar}");
-    assert!(
-        valid > 10_000 && invalid > 10_000 && beyond_grammar < 1_000,
-        "{counts}"
-    );
+    assert!(valid > 10_000 && invalid > 10_000 && beyond_grammar < 1_000, "{counts}");
 }

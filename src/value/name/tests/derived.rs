@@ -8,9 +8,7 @@ use crate::value::testing::Rng;
 fn every_name_takes_a_suffix_and_no_key_gets_two_names() {
     let mut rng = Rng::new(5);
     for _ in 0..20_000 {
-        let key: Vec<u8> = (0..=rng.below(17))
-            .map(|_| rng.pick(b"aaaaaaaa0x./%\0\xff"))
-            .collect();
+        let key: Vec<u8> = (0..=rng.below(17)).map(|_| rng.pick(b"aaaaaaaa0x./%\0\xff")).collect();
         let style = rng.pick(&[NameStyle::Mostly, NameStyle::Hex, NameStyle::Text]);
         let parent = Parent::root_if(rng.below(2) == 0);
         let suffix = rng.pick(&["~", ".tmp", ".orig", ".oAb3dEf", ".bak.1", ".~1~"]);
@@ -21,11 +19,7 @@ fn every_name_takes_a_suffix_and_no_key_gets_two_names() {
         assert_eq!(style.encode(&key, parent), name);
     }
     let style = NameStyle::default();
-    assert!(
-        style
-            .decode(b"%30x00ff.bak%00boltfs", Parent::Other)
-            .is_err()
-    );
+    assert!(style.decode(b"%30x00ff.bak%00boltfs", Parent::Other).is_err());
 }
 
 // Proves N12.

@@ -8,12 +8,7 @@ fn check_round_trip(key: &[u8], parent: Parent) -> Vec<u8> {
     let name = encode(key, parent);
     assert!(!name.is_empty() && name.len() <= MAX_NAME && name != b"." && name != b"..");
     assert!(!name.contains(&b'/') && !name.contains(&0));
-    assert!(
-        !std::str::from_utf8(&name)
-            .expect("UTF-8")
-            .chars()
-            .any(char::is_control)
-    );
+    assert!(!std::str::from_utf8(&name).expect("UTF-8").chars().any(char::is_control));
     assert!(!(parent == Parent::Root && name == CONTROL_DIR));
     let mut appended = b"before".to_vec();
     NameStyle::Mostly.encode_into(&mut appended, key, parent);
@@ -90,9 +85,7 @@ fn every_short_name_is_canonical_or_refused() {
         let mut accepted = 0;
         for n in &names {
             if let Ok(decoded) = decode(n, Parent::Other) {
-                let Decoded::Key(key) = decoded else {
-                    panic!("{n:?}")
-                };
+                let Decoded::Key(key) = decoded else { panic!("{n:?}") };
                 assert_eq!(&encode(&key, Parent::Other), n);
                 accepted += 1;
             }
@@ -130,14 +123,8 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
         "\u{85}".as_bytes(),
     ];
     // The last five pieces are binary. Most keys omit them, or hardly any key would be text.
-    let usable_pieces = if rng.below(3) == 0 {
-        pieces.len()
-    } else {
-        pieces.len() - 5
-    };
-    let len = rng.pick(&[
-        1, 2, 3, 8, 84, 117, 126, 127, 234, 237, 254, 255, 256, 300, 1000,
-    ]);
+    let usable_pieces = if rng.below(3) == 0 { pieces.len() } else { pieces.len() - 5 };
+    let len = rng.pick(&[1, 2, 3, 8, 84, 117, 126, 127, 234, 237, 254, 255, 256, 300, 1000]);
     let mut key = Vec::new();
     let is_repetitive = rng.below(2) == 0;
     let repeated_piece = rng.below(usable_pieces);

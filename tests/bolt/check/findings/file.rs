@@ -45,22 +45,12 @@ fn the_other_state_is_walked_when_this_one_is_damaged() {
     let other = report.other.expect("the other meta was looked at");
     assert!(other.is_sound(), "{other:?}");
     assert_eq!(other.slot, 1);
-    assert!(matches!(
-        other.state,
-        OtherState::Walked {
-            txid: 7,
-            errors: 0,
-            warnings: 0
-        }
-    ));
+    assert!(matches!(other.state, OtherState::Walked { txid: 7, errors: 0, warnings: 0 }));
 
     Field::PAGE_ID.set(&mut s.build, s.high, 77);
     let snapshot = open(s.build.file_with(s.build.meta(8), old)).unwrap();
     let other = other_meta(&snapshot, &mut |_| {});
-    assert!(
-        matches!(other.state, OtherState::Walked { errors: 1, .. }),
-        "{other:?}"
-    );
+    assert!(matches!(other.state, OtherState::Walked { errors: 1, .. }), "{other:?}");
     let mut file = s.build.file_with(s.build.meta(8), old);
     file[PAGE_SIZE + 16] = 0;
     let other = other_meta(&open(file).unwrap(), &mut |_| {});
@@ -130,9 +120,5 @@ fn control_characters_in_names_are_escaped() {
 
 fn assert_has_path(report: &Report, path: &[&[u8]]) {
     let has_path = |f: &Finding| f.path().iter().map(Vec::as_slice).eq(path.iter().copied());
-    assert!(
-        report.findings.iter().any(has_path),
-        "{}",
-        findings_text(report)
-    );
+    assert!(report.findings.iter().any(has_path), "{}", findings_text(report));
 }

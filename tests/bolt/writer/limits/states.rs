@@ -9,12 +9,9 @@ fn freelists_of_every_length() {
     let dir = TempDir::new("freelist");
     let file = dir.join("db");
     let mut lengths = HashSet::new();
-    for (page_size, targets, rounds) in [
-        (512, 58..=74, 4),
-        (512, 122..=138, 4),
-        (1024, 120..=136, 4),
-        (512, 65_548..=65_557, 1),
-    ] {
+    for (page_size, targets, rounds) in
+        [(512, 58..=74, 4), (512, 122..=138, 4), (1024, 120..=136, 4), (512, 65_548..=65_557, 1)]
+    {
         for target in targets {
             let disk = empty_disk(page_size);
             let value = vec![b'v'; (target - 3) * page_size - 32];
@@ -40,10 +37,7 @@ fn freelists_of_every_length() {
         }
     }
     for length in [62, 63, 126, 65_533, 65_534, 65_535, 65_536, 65_537] {
-        assert!(
-            lengths.contains(&length),
-            "no list of {length}: {lengths:?}"
-        );
+        assert!(lengths.contains(&length), "no list of {length}: {lengths:?}");
     }
 }
 
@@ -53,10 +47,7 @@ fn freelists_of_every_length() {
 fn the_current_meta_is_never_overwritten() {
     let built = empty_disk(1024);
     for n in 0..3 {
-        commit_all(
-            &built,
-            vec![new_bucket(format!("b{n}"), vec![put("k", "v")])],
-        );
+        commit_all(&built, vec![new_bucket(format!("b{n}"), vec![put("k", "v")])]);
     }
     let now = built.snapshot();
     let meta = *now.meta();
@@ -85,10 +76,7 @@ fn the_current_meta_is_never_overwritten() {
         live.insert(u64::from(base.slot()));
         disk.guard(&live, 1024);
         let list = [put("new", "v")];
-        let changes = Changes {
-            edits: borrow_edits(&base, &list),
-            moved: HashSet::new(),
-        };
+        let changes = Changes { edits: borrow_edits(&base, &list), moved: HashSet::new() };
         let done = commit(&disk, &base, None, changes, &CommitOptions::default()).unwrap();
         assert_eq!(done.meta.txid, expected, "{slots:?}");
         assert_eq!(u64::from(done.slot), expected % 2);
@@ -109,21 +97,12 @@ fn a_commit_on_the_older_meta() {
     let disk = empty_disk(1024);
     for n in 0..6 {
         let value = vec![b'v'; 3000];
-        commit_all(
-            &disk,
-            vec![new_bucket(format!("b{n}"), vec![put("k", value)])],
-        );
-        commit_all(
-            &disk,
-            vec![edit_bucket(format!("b{n}"), vec![put("k", "small")])],
-        );
+        commit_all(&disk, vec![new_bucket(format!("b{n}"), vec![put("k", value)])]);
+        commit_all(&disk, vec![edit_bucket(format!("b{n}"), vec![put("k", "small")])]);
     }
     let newer = disk.snapshot();
     let meta = Some(1 - newer.slot());
-    let options = OpenOptions {
-        meta,
-        ..OpenOptions::default()
-    };
+    let options = OpenOptions { meta, ..OpenOptions::default() };
     let base = Snapshot::open(Map::from(disk.bytes()), options).unwrap();
     let tree = read(&base).tree;
     let report = findings(&base).0;
@@ -135,16 +114,10 @@ fn a_commit_on_the_older_meta() {
     let mut staged = Staged::new(&tree, vec![]);
     let add = |staged: &mut Staged, n: u8| {
         let item = crate::common::staged::Item::Value(vec![n; 700]);
-        staged
-            .bucket_mut(&[b"b1".to_vec()])
-            .nodes
-            .insert(vec![n], item);
+        staged.bucket_mut(&[b"b1".to_vec()]).nodes.insert(vec![n], item);
     };
     add(&mut staged, 1);
-    let options = CommitOptions {
-        free: report.free.as_ref(),
-        ..CommitOptions::default()
-    };
+    let options = CommitOptions { free: report.free.as_ref(), ..CommitOptions::default() };
     let first = commit(&disk, &base, None, staged.changes(&base, &tree), &options).unwrap();
     assert!(first.meta.txid > newer.meta().txid && first.slot != base.slot());
     assert_content(&disk.snapshot(), &staged.tree(), Leaks::Forbidden);
@@ -206,14 +179,7 @@ fn pages_held_by_a_reader_are_not_reused() {
 fn contradictions_are_refused() {
     let disk = empty_disk(1024);
     let inner = vec![new_bucket("sub", vec![put("k", vec![1; 600])])];
-    commit_all(
-        &disk,
-        vec![
-            new_bucket("a", inner),
-            new_bucket("b", vec![]),
-            put("key", "v"),
-        ],
-    );
+    commit_all(&disk, vec![new_bucket("a", inner), new_bucket("b", vec![]), put("key", "v")]);
     let before = disk.bytes();
     let base = disk.snapshot();
     let a = base.root().get(b"a").unwrap().unwrap();
@@ -225,16 +191,8 @@ fn contradictions_are_refused() {
         ("twice", vec![put("y", "v"), put("y", "v")], none()),
         ("absent", vec![edit_bucket("c", vec![])], none()),
         ("a key", vec![edit_bucket("key", vec![])], none()),
-        (
-            "unannounced",
-            vec![bucket("c", Origin::Moved(a.offset), vec![])],
-            none(),
-        ),
-        (
-            "moved and kept",
-            vec![bucket("c", Origin::Moved(a.offset), vec![])],
-            moved(),
-        ),
+        ("unannounced", vec![bucket("c", Origin::Moved(a.offset), vec![])], none()),
+        ("moved and kept", vec![bucket("c", Origin::Moved(a.offset), vec![])], moved()),
         ("nowhere", vec![delete("a")], moved()),
         (
             "two places",
@@ -253,10 +211,7 @@ fn contradictions_are_refused() {
     ];
     for (case, list, moved) in cases {
         let done = try_commit(&disk, list, moved);
-        let is_refused = matches!(
-            done,
-            Err(CommitError::NotCommitted(Error::Contradiction(_)))
-        );
+        let is_refused = matches!(done, Err(CommitError::NotCommitted(Error::Contradiction(_))));
         assert!(is_refused, "{case}");
         assert!(disk.bytes() == before, "{case}: the file was changed");
     }
@@ -272,22 +227,13 @@ fn the_free_pages_of_another_state_are_refused() {
     let bytes = disk.bytes();
     let list = [put("key", "v")];
     let commit_with = |free| {
-        let changes = Changes {
-            edits: borrow_edits(&base, &list),
-            moved: HashSet::new(),
-        };
-        let options = CommitOptions {
-            free,
-            ..CommitOptions::default()
-        };
+        let changes = Changes { edits: borrow_edits(&base, &list), moved: HashSet::new() };
+        let options = CommitOptions { free, ..CommitOptions::default() };
         commit(&disk, &base, None, changes, &options)
     };
     let refused = commit_with(before.as_ref());
     assert!(
-        matches!(
-            refused,
-            Err(CommitError::NotCommitted(Error::Contradiction(_)))
-        ),
+        matches!(refused, Err(CommitError::NotCommitted(Error::Contradiction(_)))),
         "{refused:?}"
     );
     assert!(disk.bytes() == bytes, "the file was changed");
@@ -308,10 +254,7 @@ fn an_externally_modified_file_is_not_written() {
     for now in [others.bytes(), cut] {
         let disk = MemDisk::new(now.clone());
         let list = [put("mine", "v")];
-        let changes = Changes {
-            edits: borrow_edits(&base, &list),
-            moved: HashSet::new(),
-        };
+        let changes = Changes { edits: borrow_edits(&base, &list), moved: HashSet::new() };
         let done = commit(&disk, &base, None, changes, &CommitOptions::default());
         assert!(matches!(done, Err(CommitError::Changed { .. })));
         assert!(disk.bytes() == now);

@@ -63,11 +63,7 @@ impl Cluster {
 
 /// Returns one field of each element of a JSON array.
 fn column(rows: &Value, field: &str) -> Value {
-    rows.as_array()
-        .expect("an array")
-        .iter()
-        .map(|row| row[field].clone())
-        .collect()
+    rows.as_array().expect("an array").iter().map(|row| row[field].clone()).collect()
 }
 
 /// Sends 30 writes to a leader without a quorum, and kills it when its WAL has them all.
@@ -120,23 +116,14 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     let (message, report) = cluster.compare("m0 m1 m2", 0);
     let indexes = column(&report["members"], "last_index");
     assert!(indexes[1].as_u64() > indexes[0].as_u64(), "{message}");
-    assert_eq!(
-        column(&report["members"], "name"),
-        json!(["m0", "m1", "m2"])
-    );
+    assert_eq!(column(&report["members"], "name"), json!(["m0", "m1", "m2"]));
     let kinds = column(&report["differences"], "kind");
     assert_eq!(kinds, json!(["uncommitted", "uncommitted"]), "{message}");
     assert_contains(&message, "m1 has uncommitted entries");
     let command = "boltfs repair m0 --force-new-cluster --include-uncommitted";
-    assert_contains(
-        report["continue_with"]["command"].as_str().unwrap(),
-        command,
-    );
+    assert_contains(report["continue_with"]["command"].as_str().unwrap(), command);
     let proved = json!({"committed": 1, "undecided": 0, "uncommitted": 0});
-    assert_eq!(
-        report["continue_with"]["last_requests"], proved,
-        "{message}"
-    );
+    assert_eq!(report["continue_with"]["last_requests"], proved, "{message}");
 
     // Without m2, the last write cannot be proved, and must be kept all the same.
     let (message, report) = cluster.compare("m1 m0", 0);
@@ -165,17 +152,11 @@ fn a_quorum_of_older_copies_is_not_started() {
     for (directories, status) in [("m0 m2", 0), ("m0 m1 m2", 1)] {
         let (message, report) = cluster.compare(directories, status);
         assert_eq!(report["has_quorum"], false, "{message}");
-        assert_contains(
-            &message,
-            "No quorum of these WALs has the committed raft index",
-        );
+        assert_contains(&message, "No quorum of these WALs has the committed raft index");
         assert!(!message.contains("start them"), "{message}");
     }
     let (message, _) = cluster.compare("m0 m1 m2", 1);
-    let repair = cluster.case.sh(&format!(
-        "boltfs {}",
-        advised_command(&message, "run: boltfs ")
-    ));
+    let repair = cluster.case.sh(&format!("boltfs {}", advised_command(&message, "run: boltfs ")));
     assert_eq!(repair.code(), Some(1), "m0 and m1 had more: {repair}");
     assert_eq!(key_names(&cluster.start(2)).len(), 8);
 }
@@ -217,14 +198,8 @@ fn assert_different_records_are_found(cluster: &Cluster) {
     cluster.sh("LC_ALL=C sed -i s/the-first-value/the-wrong-value/g rotten/member/snap/db");
     let (message, report) = cluster.compare("rotten m1 m2", 1);
     assert_eq!(report["members"][0]["verdict"], "damaged", "{message}");
-    assert_contains(
-        &message,
-        "m1 and rotten have diverged in 1 MVCC record, first at revision 2",
-    );
-    assert_eq!(
-        column(&report["differences"], "kind"),
-        json!(["mvcc", "mvcc"])
-    );
+    assert_contains(&message, "m1 and rotten have diverged in 1 MVCC record, first at revision 2");
+    assert_eq!(column(&report["differences"], "kind"), json!(["mvcc", "mvcc"]));
     assert_eq!(report["continue_with"]["directory"], "m1");
     assert_contains(&message, "rotten differs from the other members");
     assert_contains(&message, "replace the others");
@@ -248,11 +223,7 @@ fn assert_damage_hides_no_other_member(cluster: &Cluster) {
     database.lock().unwrap();
     let (message, report) = cluster.compare("m0 m1 m2", 2);
     let verdicts = column(&report["members"], "verdict");
-    assert_eq!(
-        verdicts,
-        json!(["unchecked", "sound", "sound"]),
-        "{message}"
-    );
+    assert_eq!(verdicts, json!(["unchecked", "sound", "sound"]), "{message}");
     assert_eq!(report["members"][0]["failure"], "in_use");
 }
 

@@ -90,10 +90,7 @@ fn files_dry_runs_and_repairs_are_guarded_too() {
     assert_contains(&report, "without --dry-run this is refused");
     assert_contains(&dirs.refused("boltfs rm alone.db .etcd/old/1"), REFUSAL);
     dirs.sh("boltfs alone.db -o force -- sh -c 'rm $BOLTFS_MOUNT/.etcd/old/1'");
-    assert_eq!(
-        dirs.sh("boltfs etcd get alone.db -o keys 2>/dev/null"),
-        "/old/2\n"
-    );
+    assert_eq!(dirs.sh("boltfs etcd get alone.db -o keys 2>/dev/null"), "/old/2\n");
 
     dirs.sh(": >$(ls d/member/wal/*.wal)");
     assert_contains(&dirs.refused("boltfs check d"), "storage version 4.0");

@@ -35,21 +35,9 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("mount", "boltfs d {} -- true", Refuses),
     ("mount", "boltfs d --ignore-wal {} -- true", Refuses),
     ("mount", "boltfs d --output out {} -- true", CopiesIfExact),
-    (
-        "mount",
-        "boltfs -r d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'",
-        Shows("k15"),
-    ),
-    (
-        "mount",
-        "boltfs -r --snapshot d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'",
-        Shows("k15"),
-    ),
-    (
-        "mount",
-        "boltfs -o salvage d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'",
-        Shows("k15"),
-    ),
+    ("mount", "boltfs -r d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'", Shows("k15")),
+    ("mount", "boltfs -r --snapshot d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'", Shows("k15")),
+    ("mount", "boltfs -o salvage d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'", Shows("k15")),
     ("ls", "boltfs ls d .etcd", Shows(".etcd/k15")),
     ("ls", "boltfs ls d/member/snap/db .etcd", Shows(".etcd/k15")),
     ("cat", "boltfs cat d .etcd/k15", Shows("value-15")),
@@ -68,30 +56,14 @@ const TABLE: &[(&str, &str, Expected)] = &[
          exit $dumped",
         Copies,
     ),
-    (
-        "load",
-        r#"echo '{"path":"cluster/x","text":""}' | boltfs load d {}"#,
-        Refuses,
-    ),
+    ("load", r#"echo '{"path":"cluster/x","text":""}' | boltfs load d {}"#, Refuses),
     ("stats", "boltfs stats d", Warns),
     ("put", "echo x | boltfs put d cluster/x {}", Refuses),
-    (
-        "put",
-        "echo x | boltfs put d cluster/x --output out {}",
-        CopiesIfExact,
-    ),
-    (
-        "mv",
-        "boltfs mv d cluster/clusterVersion cluster/x {}",
-        Refuses,
-    ),
+    ("put", "echo x | boltfs put d cluster/x --output out {}", CopiesIfExact),
+    ("mv", "boltfs mv d cluster/clusterVersion cluster/x {}", Refuses),
     ("rm", "boltfs rm d cluster/clusterVersion {}", Refuses),
     ("sequence", "boltfs sequence d cluster 7 {}", Refuses),
-    (
-        "export",
-        "boltfs export --etcd d files; ls files",
-        Shows("k15"),
-    ),
+    ("export", "boltfs export --etcd d files; ls files", Shows("k15")),
     (
         "apply",
         "boltfs export d files || true
@@ -109,19 +81,11 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("wipe", "boltfs wipe d {}", Refuses),
     ("wipe", "boltfs wipe d --ignore-wal {}", Refuses),
     ("redact", "boltfs redact d out /k01", Copies),
-    (
-        "etcd status",
-        "boltfs etcd status d | tr -s ' '",
-        Shows("live keys 24"),
-    ),
+    ("etcd status", "boltfs etcd status d | tr -s ' '", Shows("live keys 24")),
     ("etcd get", "boltfs etcd get d", Shows("value-15")),
     ("etcd log", "boltfs etcd log d || true", Warns),
     ("etcd undelete", "boltfs etcd undelete d /k15 {}", Refuses),
-    (
-        "etcd shell",
-        "boltfs etcd shell d -- true",
-        Shows("at revision 25"),
-    ),
+    ("etcd shell", "boltfs etcd shell d -- true", Shows("at revision 25")),
     ("etcd du", "boltfs etcd du d", Shows("24")),
     (
         "etcd put",
@@ -130,11 +94,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ),
     ("etcd compact", "boltfs etcd compact d {}", Refuses),
     ("etcd compact", "boltfs etcd compact d --output out", Copies),
-    (
-        "etcd restore",
-        "boltfs etcd restore d new --wal d --revision 25 {}",
-        Refuses,
-    ),
+    ("etcd restore", "boltfs etcd restore d new --wal d --revision 25 {}", Refuses),
     // These commands need a writable mount, which is refused.
     ("status", "", Other),
     ("commit", "", Other),
@@ -205,10 +165,7 @@ fn run_table(wal: WalSpan) {
         };
         match expected {
             Shows(words) => {
-                assert_contains(
-                    &report,
-                    "This is the state that `boltfs repair` would write",
-                );
+                assert_contains(&report, "This is the state that `boltfs repair` would write");
                 assert_contains(&report, words);
             }
             Copies => assert_copied(),
@@ -247,15 +204,9 @@ fn a_directory_without_its_database_is_shown_and_copied() {
     let dirs = killed_etcd(&[]);
     dirs.sh("rm d/member/snap/db");
     assert_contains(&dirs.sh("boltfs ls d .etcd/new"), "new/3");
-    assert_contains(
-        &dirs.sh("boltfs -r d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'"),
-        "old",
-    );
+    assert_contains(&dirs.sh("boltfs -r d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'"), "old");
     dirs.sh("boltfs snapshot d one; boltfs compact d other");
-    assert_eq!(
-        [count_keys(&dirs, "one"), count_keys(&dirs, "other")],
-        [5, 5]
-    );
+    assert_eq!([count_keys(&dirs, "one"), count_keys(&dirs, "other")], [5, 5]);
     assert_contains(&dirs.refused("boltfs rm d .etcd/new/3"), "boltfs repair");
 }
 
@@ -267,11 +218,7 @@ fn a_read_only_mount_of_a_large_directory_verifies_its_end() {
     // Only the size of the files makes a directory large.
     let grow = "head -c 17M /dev/zero | dd of=$(ls $d/member/wal/*.wal) bs=1M seek=1 conv=notrunc";
     dirs.sh(&format!("for d in intact damaged; do {grow}; done"));
-    let list = |name| {
-        dirs.sh(&format!(
-            "boltfs -r {name} -- sh -c 'ls $BOLTFS_MOUNT/.etcd'"
-        ))
-    };
+    let list = |name| dirs.sh(&format!("boltfs -r {name} -- sh -c 'ls $BOLTFS_MOUNT/.etcd'"));
     assert_contains(&list("intact"), "To verify all: boltfs check");
     let report = list("damaged");
     assert_contains(&report, "is damaged");

@@ -33,10 +33,7 @@ fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
         assert_contains(&report, "etcd will start");
         assert!(!report.contains("only with quorum"), "{report}");
         assert!(!report.contains(&format!(" or {release}")), "{report}");
-        let warning = report
-            .lines()
-            .find(|line| line.starts_with("warning"))
-            .expect("a warning");
+        let warning = report.lines().find(|line| line.starts_with("warning")).expect("a warning");
         assert_contains(warning, &format!("etcd {release} "));
         assert_contains(warning, words);
         let command = &warning[warning.find("boltfs ").expect("a command")..];
@@ -64,10 +61,7 @@ fn no_release_after_the_next_one_is_said_to_start() {
     Etcd::start_new(&dirs.case.join("d"), "one").stop();
     let found = run_json(&dirs, "check d")["data_directory"].take();
     let releases = ["oldest_release", "newest_release"].map(|key| found[key].as_str().unwrap());
-    assert!(
-        matches!(releases, ["3.4", "3.5"] | ["3.5", "3.6"]),
-        "{found}"
-    );
+    assert!(matches!(releases, ["3.4", "3.5"] | ["3.5", "3.6"]), "{found}");
     let sentence = format!("Use release {}.\n", releases.join(" or "));
     assert_contains(&dirs.sh("boltfs check d"), &sentence);
 }

@@ -97,11 +97,7 @@ config:
     - secretbox: {{keys: [{{name: key2, secret: {secret}}}]}}
 "
     );
-    for text in [
-        talos_machine_config(""),
-        secrets_bundle,
-        encryption_document,
-    ] {
+    for text in [talos_machine_config(""), secrets_bundle, encryption_document] {
         let names = parse_key_names(&text).expect(&text);
         assert_eq!(names, [r#"secretbox "key2""#], "{text}");
     }
@@ -110,10 +106,7 @@ config:
 #[test]
 fn a_talos_machine_configuration_has_the_keys_of_its_kube_apiserver() {
     let machine = talos_machine_config(TALOS_AESCBC_SECRET);
-    assert_eq!(
-        EncryptionKeys::read(machine.as_bytes()),
-        Ok(read_key_file("talos.keys.yaml"))
-    );
+    assert_eq!(EncryptionKeys::read(machine.as_bytes()), Ok(read_key_file("talos.keys.yaml")));
 }
 
 // Proves K21.
@@ -147,10 +140,7 @@ spec:
     - --v=1
 ";
     let path = "/etc/kubernetes/enc.yaml".to_owned();
-    assert_eq!(
-        EncryptionKeys::read(manifest.as_bytes()),
-        Err(KeyFileError::Manifest(path))
-    );
+    assert_eq!(EncryptionKeys::read(manifest.as_bytes()), Err(KeyFileError::Manifest(path)));
 }
 
 #[test]
@@ -158,10 +148,9 @@ fn the_flag_of_kube_apiserver_in_a_key_file_does_not_make_it_a_manifest() {
     let flag = "--encryption-provider-config=/etc/kubernetes/enc.yaml";
     let file = providers_file();
     let expected = parse_key_names(&file).unwrap();
-    for text in [
-        format!("# Used with {flag}\n{file}"),
-        format!("{file}\n---\nkind: Pod\nargs: [{flag}]\n"),
-    ] {
+    for text in
+        [format!("# Used with {flag}\n{file}"), format!("{file}\n---\nkind: Pod\nargs: [{flag}]\n")]
+    {
         assert_eq!(parse_key_names(&text).as_ref(), Ok(&expected));
     }
     let error = parse_key_names(&format!("# Used with {flag}\na: [\n")).unwrap_err();
@@ -174,19 +163,13 @@ fn a_file_without_keys_is_refused_with_the_cause() {
         ("", "not an EncryptionConfiguration"),
         ("kind: Pod\n", "not an EncryptionConfiguration"),
         ("a: [\n", "line 1: a: this is not YAML"),
-        (
-            "kind: EncryptionConfiguration\n",
-            "line 1: it lists no resources",
-        ),
+        ("kind: EncryptionConfiguration\n", "line 1: it lists no resources"),
     ] {
         let report = parse_key_names(text).unwrap_err();
         assert!(report.contains(expected), "{text:?}: {report}");
     }
     let invalid_utf8 = b"\x80\x81";
-    assert_eq!(
-        EncryptionKeys::read(invalid_utf8),
-        Err(KeyFileError::NotText)
-    );
+    assert_eq!(EncryptionKeys::read(invalid_utf8), Err(KeyFileError::NotText));
 }
 
 #[test]

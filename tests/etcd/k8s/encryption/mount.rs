@@ -30,11 +30,7 @@ fn unpack_cluster(name: &str, keys: &str) -> Cluster {
     let database = unpack(&format!("sealed/{name}.db"), &dir);
     let file = dir.join("keys");
     fs::write(&file, read_fixture(keys)).expect("a file can be written");
-    Cluster {
-        dir,
-        database,
-        keys: file,
-    }
+    Cluster { dir, database, keys: file }
 }
 
 impl Cluster {
@@ -58,10 +54,7 @@ fn encrypted_objects_are_edited_as_yaml_and_encrypted_again() {
     let before = live_values(&cluster.database);
     let mount = cluster.mount();
     let text = mount.sh(&format!("cat .etcd{SECRET}"));
-    assert!(
-        text.contains(&format!("\n  password: {PASSWORD}\n")),
-        "{text}"
-    );
+    assert!(text.contains(&format!("\n  password: {PASSWORD}\n")), "{text}");
     // Objects are saved unchanged, edited, copied and moved.
     mount.sh(&format!(
         "cd .etcd/registry
@@ -87,25 +80,18 @@ fn encrypted_objects_are_edited_as_yaml_and_encrypted_again() {
     let after = live_values(&cluster.database);
     let keys = read_key_file("providers.keys.yaml");
     let text = |key: &str| {
-        let text = keys
-            .decrypt(key.as_bytes(), &after[key])
-            .expect("the value can be decrypted");
+        let text = keys.decrypt(key.as_bytes(), &after[key]).expect("the value can be decrypted");
         String::from_utf8_lossy(&text).into_owned()
     };
     assert!(after[SECRET].starts_with(b"k8s:enc:aescbc:v1:cbc32:"));
     assert!(text(SECRET).contains("shop2"));
     for name in ["new", "moved"] {
         let key = format!("/registry/configmaps/shop/{name}");
-        assert!(
-            after[&key].starts_with(b"k8s:enc:aesgcm:v1:gcm32:"),
-            "{key}"
-        );
+        assert!(after[&key].starts_with(b"k8s:enc:aesgcm:v1:gcm32:"), "{key}");
         assert!(text(&key).contains("10.0.0.99"), "{key}");
     }
     // Of the old keys, only the Secret and the moved ConfigMap differ.
-    let same = before
-        .iter()
-        .filter(|(key, value)| after.get(*key) == Some(value));
+    let same = before.iter().filter(|(key, value)| after.get(*key) == Some(value));
     assert_eq!(same.count(), before.len() - 2);
 }
 
@@ -126,11 +112,7 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
 
     let journal = cluster.dir.join("sealed/providers.db.boltfs-journal");
     let bytes = fs::read(&journal).expect("there is a journal");
-    let contains = |text: &str| {
-        bytes
-            .windows(text.len())
-            .any(|part| part == text.as_bytes())
-    };
+    let contains = |text: &str| bytes.windows(text.len()).any(|part| part == text.as_bytes());
     assert!(contains("db-password"), "the journal lacks the key name");
     for text in [PASSWORD, NEW_VALUE, "kind: Secret", "password:"] {
         assert!(!contains(text), "{text}");
@@ -138,28 +120,16 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
 
     let refused = Mount::try_new(&cluster.database, &["--recover"]);
     let refused = refused.err().expect("recovery needs the key file");
-    assert!(
-        refused.stderr.contains("Give the same key file"),
-        "{refused}"
-    );
+    assert!(refused.stderr.contains("Give the same key file"), "{refused}");
     let other = cluster.dir.join("other");
     fs::write(&other, read_fixture("providers.wrong.keys.yaml")).expect("a file can be written");
     let option = format!("-oencryption-config={}", other.display());
     let refused = Mount::try_new(&cluster.database, &["--recover", &option]);
     let refused = refused.err().expect("recovery needs the same key file");
-    assert!(
-        refused.stderr.contains("was encrypted with keys that"),
-        "{refused}"
-    );
+    assert!(refused.stderr.contains("was encrypted with keys that"), "{refused}");
 
     let saved = cluster.dir.join("saved");
-    let save = || {
-        boltfs()
-            .arg("journal")
-            .arg(&journal)
-            .arg("--save")
-            .arg(&saved)
-    };
+    let save = || boltfs().arg("journal").arg(&journal).arg("--save").arg(&saved);
     let refused = save().run().expect_failure();
     assert!(refused.stderr.contains("--encryption-config"), "{refused}");
     save().arg(cluster.option()).run().expect_success();
@@ -169,10 +139,7 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
 
     let mount = Mount::new(&cluster.database, &["--recover", &cluster.option()]);
     let text = mount.sh(&format!("cat .etcd{SECRET}"));
-    assert!(
-        text.contains(NEW_VALUE) && text.contains(PASSWORD),
-        "{text}"
-    );
+    assert!(text.contains(NEW_VALUE) && text.contains(PASSWORD), "{text}");
     let report = mount.umount();
     assert!(report.contains("1 changed"), "{report}");
 }
@@ -223,10 +190,7 @@ fn an_edit_without_the_key_file_is_refused_and_names_the_option() {
     let mount = Mount::new(&cluster.database, &[]);
     mount.sh(&format!("echo 'kind: Secret' >.etcd{SECRET}"));
     let refused = mount.umount_with(&[]).expect_failure();
-    assert!(
-        refused.stderr.contains("--encryption-config FILE"),
-        "{refused}"
-    );
+    assert!(refused.stderr.contains("--encryption-config FILE"), "{refused}");
     mount.umount_with(&["--discard"]).expect_success();
 }
 
@@ -244,14 +208,9 @@ metadata:
   name: new
   namespace: shop
 ";
-    mount.sh(&format!(
-        "printf '{manifest}' >.etcd/registry/secrets/shop/new"
-    ));
+    mount.sh(&format!("printf '{manifest}' >.etcd/registry/secrets/shop/new"));
     let refused = mount.umount_with(&[]).expect_failure();
-    assert!(
-        refused.stderr.contains("KMS plugin \"vault-kms\""),
-        "{refused}"
-    );
+    assert!(refused.stderr.contains("KMS plugin \"vault-kms\""), "{refused}");
     mount.umount_with(&["--discard"]).expect_success();
 }
 
@@ -259,41 +218,24 @@ metadata:
 #[test]
 fn check_finds_values_that_the_server_cannot_decrypt() {
     let cluster = unpack_cluster("damaged", "providers.keys.yaml");
-    let check = |options: &[&str]| {
-        boltfs()
-            .arg("check")
-            .args(options)
-            .arg(&cluster.database)
-            .run()
-    };
+    let check = |options: &[&str]| boltfs().arg("check").args(options).arg(&cluster.database).run();
     let output = check(&[]);
-    assert!(
-        output.text().contains("--encryption-config FILE"),
-        "{output}"
-    );
+    assert!(output.text().contains("--encryption-config FILE"), "{output}");
     let output = check(&[&cluster.option(), "-v"]);
     assert_eq!(output.code(), Some(1), "{output}");
     let text = output.text();
     for (name, why) in [
-        (
-            "configmaps/shop/copied",
-            "encrypted for the key /registry/configmaps/shop/app",
-        ),
+        ("configmaps/shop/copied", "encrypted for the key /registry/configmaps/shop/app"),
         ("secrets/shop/cut16", "damaged or truncated"),
         ("secrets/shop/other", "a different secret"),
         ("secrets/shop/noname", "the aescbc key \"gone\""),
     ] {
-        let line = text
-            .lines()
-            .find(|line| line.contains(name))
-            .unwrap_or_else(|| panic!("{output}"));
+        let line =
+            text.lines().find(|line| line.contains(name)).unwrap_or_else(|| panic!("{output}"));
         assert!(line.starts_with("error: ") && line.contains(why), "{line}");
     }
     let sound = Cluster::providers();
-    let output = boltfs()
-        .args(&["check", &sound.option()])
-        .arg(&sound.database)
-        .run();
+    let output = boltfs().args(&["check", &sound.option()]).arg(&sound.database).run();
     assert_eq!(output.code(), Some(0), "{output}");
 }
 
@@ -320,10 +262,7 @@ fn a_secret_is_changed_and_compared_without_a_mount() {
         .lines()
         .filter(|line| line.starts_with(['+', '-']) && !line.contains("/registry/"))
         .collect();
-    let expected = [
-        format!("-  password: {PASSWORD}"),
-        format!("+  password: {new_password}"),
-    ];
+    let expected = [format!("-  password: {PASSWORD}"), format!("+  password: {new_password}")];
     assert_eq!(changed, expected, "{report}");
     let stored = fs::read(database).expect("the database can be read");
     assert!(!String::from_utf8_lossy(&stored).contains(new_password));

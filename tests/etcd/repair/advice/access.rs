@@ -126,10 +126,7 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
         exits_unchanged(&dirs.case, "lib", 0, "repair lib/default --dry-run");
         assert_eq!(count_keys_served_to_user(&dirs), None);
         let log = dirs.sh("cat user.log");
-        assert!(
-            quoted(&report).iter().any(|quote| log.contains(quote)),
-            "{log}"
-        );
+        assert!(quoted(&report).iter().any(|quote| log.contains(quote)), "{log}");
         dirs.sh(printed_command(&report, "boltfs repair"));
         dirs.exits(0, "check lib/default");
         assert_eq!(count_keys_served_to_user(&dirs), Some(20));

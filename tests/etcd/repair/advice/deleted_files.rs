@@ -66,10 +66,7 @@ fn a_separate_wal_is_saved_to_its_own_directory() {
     dirs.sh(printed_command(&dirs.exits(2, "check d"), "kill -STOP"));
     etcd.wait_for_exit();
     dirs.exits(0, "check d --wal-dir wal");
-    assert_exact(
-        &truth,
-        &read_keys(&Gateway::new(&dirs.start_with("d", &[&flag]))),
-    );
+    assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start_with("d", &[&flag]))));
 }
 
 // Proves K52.

@@ -33,9 +33,7 @@ const COMMANDS: [&str; 19] = [
 
 /// Lists the printed commands whose first path is the data directory, each to the end of its line.
 fn commands_on_directory(report: &str) -> impl Iterator<Item = &str> {
-    let commands = report
-        .lines()
-        .flat_map(|line| line.split("boltfs ").skip(1));
+    let commands = report.lines().flat_map(|line| line.split("boltfs ").skip(1));
     commands.filter(|command| {
         let quoted = command.split('\'').nth(1);
         quoted.is_some_and(|path| path.ends_with("the data"))
@@ -55,14 +53,10 @@ fn every_printed_command_names_the_separate_wal() {
          mkdir saved
          cp -a --sparse=always the* saved");
     let files = MemberFiles(dirs.case.join("the data"));
-    let damages: [&dyn Fn(); 4] = [
-        &|| {},
-        &|| files.zero_meta_pages(),
-        &|| files.zero_pages_with("value020-"),
-        &|| {
+    let damages: [&dyn Fn(); 4] =
+        [&|| {}, &|| files.zero_meta_pages(), &|| files.zero_pages_with("value020-"), &|| {
             dirs.sh(&format!("rm {DATA}/member/snap/db"));
-        },
-    ];
+        }];
     let mut seen = 0;
     let mut wrong = Vec::new();
     for damage in damages {

@@ -34,10 +34,7 @@ fn later_writes_are_counted_and_the_printed_command_keeps_them() {
         assert_contains(&report, "d has 7 later writes");
         let kept = dirs.sh(printed_command(&report, "boltfs etcd restore old.db"));
         assert!(!kept.contains("later write"), "{kept}");
-        assert_exact(
-            &truth,
-            &read_keys(&Gateway::new(&dirs.start_with("d", &[&wal]))),
-        );
+        assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start_with("d", &[&wal]))));
     }
 }
 

@@ -59,9 +59,7 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
         println!("{damage}");
         reset_and_damage(&cluster, damage);
         let report = cluster.sh(&format!("boltfs check {directories} || test $? = 1"));
-        let json = cluster.sh(&format!(
-            "boltfs check --json {directories} 2>/dev/null || true"
-        ));
+        let json = cluster.sh(&format!("boltfs check --json {directories} 2>/dev/null || true"));
         let json: Value = serde_json::from_str(&json).expect("JSON");
         assert!(report.lines().count() <= 12, "{report}");
         let command = json["continue_with"]["command"].as_str().unwrap();

@@ -99,11 +99,7 @@ fn the_peers_for_quorum_and_a_removed_member_are_named() {
     for etcd in [&first, &second] {
         if status(etcd)["leader"] == status(etcd)["header"]["member_id"] {
             let request = json!({"targetID": id});
-            call(
-                &Gateway::new(etcd),
-                "maintenance/transfer-leadership",
-                request,
-            );
+            call(&Gateway::new(etcd), "maintenance/transfer-leadership", request);
         }
     }
     let _ = Gateway::new(&third).call("cluster/member/remove", &json!({"ID": id}));

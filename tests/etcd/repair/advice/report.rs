@@ -31,19 +31,13 @@ fn the_first_line_distinguishes_no_loss_from_the_loss_of_most_keys() {
     );
     dirs.copy("d", "intact");
     d.corrupt_record("value048-");
-    let outcome = format!(
-        "120 keys as of revision {}; nothing is lost",
-        source.revision
-    );
+    let outcome = format!("120 keys as of revision {}; nothing is lost", source.revision);
     for (status, command) in [(1, "check d"), (0, "repair d --dry-run"), (0, "repair d")] {
         assert_first_line(&dirs.exits(status, command), &outcome);
     }
     dirs.copy("intact", "d");
     remove(&d.db());
-    assert_first_line(
-        &dirs.exits(1, "check d"),
-        "only 100 keys; most keys are lost",
-    );
+    assert_first_line(&dirs.exits(1, "check d"), "only 100 keys; most keys are lost");
 }
 
 // Proves K257.
@@ -63,10 +57,7 @@ fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
     assert_contains(&dirs.exits(1, "check d"), "--from SNAPSHOT");
     let report = dirs.exits(1, "repair d --dry-run --from first.snapshot");
     assert!(!report.contains("SNAPSHOT"), "{report}");
-    assert_contains(
-        printed_command(&report, "boltfs repair"),
-        "--from first.snapshot",
-    );
+    assert_contains(printed_command(&report, "boltfs repair"), "--from first.snapshot");
     let report = dirs.exits(1, "repair d");
     let again = printed_command(&report, "boltfs repair").replace("SNAPSHOT", "early.snapshot");
     let report = dirs.sh(&again);
@@ -82,11 +73,7 @@ fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
     let etcd = dirs.start("other");
     fill(&Gateway::new(&etcd), 100..130);
     put(&Gateway::new(&etcd), "/z\nlost: /forged\u{1b}[2J", "v");
-    put(
-        &Gateway::new(&etcd),
-        &format!("/a {}", "k".repeat(5000)),
-        "v",
-    );
+    put(&Gateway::new(&etcd), &format!("/a {}", "k".repeat(5000)), "v");
     etcd.stop();
     let etcd = dirs.start("d");
     // Authentication proves that the other database is of another cluster, so its keys are lost.
@@ -114,11 +101,7 @@ fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
     let result: Value = serde_json::from_slice(&result.stdout).expect("JSON");
     assert_eq!(result["plan"]["losses"].as_array().map(Vec::len), Some(32));
     let text = |key: &str| result[key].as_str().expect(key).to_owned();
-    dirs.sh(&format!(
-        "test -f {}; test -d {}",
-        text("report"),
-        text("old_member")
-    ));
+    dirs.sh(&format!("test -f {}; test -d {}", text("report"), text("old_member")));
     dirs.sh(&text("way_back"));
     assert_eq!(fingerprint(&dirs.case, "d/member"), before);
 }
@@ -158,11 +141,7 @@ fn many_broken_objects_in_an_undamaged_directory_are_counted() {
     assert_contains(&report, "d: 30 errors.");
     assert_contains(&report, "(and 29 more of this kind)");
     let listed = dirs.case.boltfs(&["check", "-v", "d"]).text();
-    assert_eq!(
-        listed.matches("/registry/pods/default/p").count(),
-        30,
-        "{listed}"
-    );
+    assert_eq!(listed.matches("/registry/pods/default/p").count(), 30, "{listed}");
 }
 
 #[test]
@@ -245,21 +224,11 @@ fn the_advised_snapshot_of_a_running_etcd_includes_the_separate_wal() {
     for command in ["check", "repair", "ls", "stats", "wipe", "etcd compact"] {
         let report = dirs.sh(&format!("not boltfs {command} d --wal-dir wal"));
         // A command that has --snapshot itself advises that in place of the second command.
-        let commands = if report.contains("add --snapshot") {
-            1
-        } else {
-            2
-        };
-        assert_eq!(
-            report.matches("db --wal-dir wal ").count(),
-            commands,
-            "{report}"
-        );
+        let commands = if report.contains("add --snapshot") { 1 } else { 2 };
+        assert_eq!(report.matches("db --wal-dir wal ").count(), commands, "{report}");
     }
     let report = dirs.exits(2, "check d --wal-dir wal");
-    let command = printed_command(&report, "boltfs snapshot")
-        .split_inclusive("COPY")
-        .next();
+    let command = printed_command(&report, "boltfs snapshot").split_inclusive("COPY").next();
     dirs.sh(command.expect("a command"));
     assert_eq!(dirs.sh("boltfs etcd get COPY -o keys").lines().count(), 5);
 }

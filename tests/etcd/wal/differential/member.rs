@@ -132,21 +132,13 @@ impl<'a> Traffic<'a> {
             denied.insert(clients.model.wal.len());
             clients.model.disable_auth();
         }
-        Traffic {
-            model: clients.model,
-            denied,
-            compactions,
-        }
+        Traffic { model: clients.model, denied, compactions }
     }
 }
 
 impl Member {
     pub fn random(words: &Words, rng: &mut Rng) -> Member {
-        let Traffic {
-            model,
-            denied,
-            compactions,
-        } = Traffic::random(words, rng);
+        let Traffic { model, denied, compactions } = Traffic::random(words, rng);
         // The replay knows no users, so it gets an empty entry for a request that was denied.
         let mut permitted = model.wal.clone();
         for &at in &denied {
@@ -158,10 +150,7 @@ impl Member {
         let advance = |file: &MemDisk, last: usize| {
             let base = file.snapshot();
             let index = Index::latest(&base).unwrap();
-            let limit = ReplayLimit {
-                entry: Some(last as u64),
-                revision: None,
-            };
+            let limit = ReplayLimit { entry: Some(last as u64), revision: None };
             let replayed = replay(&base, &index, &wal, limit);
             commit_to(file, &base, replayed.unwrap().edits());
         };
@@ -169,10 +158,7 @@ impl Member {
         advance(&whole, model.wal.len());
         let replayed = State::of(&whole.snapshot());
         let modeled: Vec<_> = model.keys.values().map(|kv| format!("{kv:?}")).collect();
-        assert_eq!(
-            (replayed.revision, &replayed.keys),
-            (model.revision, &modeled)
-        );
+        assert_eq!((replayed.revision, &replayed.keys), (model.revision, &modeled));
 
         // The database is written in a few batches, and lags behind the WAL in half of the cases.
         let file = write_content(&RebuiltContent::default());
@@ -237,11 +223,7 @@ impl Member {
                 (NEW_TERM, &request[..])
             };
             let content = EntryData::Request(request);
-            let entry = RaftEntry {
-                index,
-                term,
-                content,
-            };
+            let entry = RaftEntry { index, term, content };
             writer.record(RecordType::Entry, &encode::entry(&entry));
             if index == snapshot_index {
                 writer.record(RecordType::Snapshot, &encode::numbers(&[index, NEW_TERM]));
@@ -267,11 +249,8 @@ impl Member {
     /// Returns the puts of the database, each with the offset of its value in the file.
     pub fn values(&self) -> Vec<(Record<'_>, usize)> {
         let start = self.database.map().as_ptr().addr();
-        let puts = records(&self.database)
-            .into_iter()
-            .filter(|record| !record.key.is_tombstone);
-        puts.map(|record| (record, record.kv.value.as_ptr().addr() - start))
-            .collect()
+        let puts = records(&self.database).into_iter().filter(|record| !record.key.is_tombstone);
+        puts.map(|record| (record, record.kv.value.as_ptr().addr() - start)).collect()
     }
 }
 
@@ -288,22 +267,10 @@ fn records(database: &Snapshot) -> Vec<Record<'_>> {
 fn compact(file: &MemDisk, model: &Model<'_>, revision: i64, rng: &mut Rng) {
     let interrupted = rng.below(revision as usize) as i64;
     let done = *rng.pick(&[revision, revision, revision, interrupted]);
-    let kept: HashSet<_> = model
-        .compact(revision, done)
-        .iter()
-        .map(|record| record.key)
-        .collect();
+    let kept: HashSet<_> = model.compact(revision, done).iter().map(|record| record.key).collect();
     let base = file.snapshot();
-    let dropped = records(&base)
-        .into_iter()
-        .filter(|record| !kept.contains(&record.key));
-    edit_bucket(
-        file,
-        KEY_BUCKET,
-        dropped
-            .map(|record| (record.key.to_bytes(), None))
-            .collect(),
-    );
+    let dropped = records(&base).into_iter().filter(|record| !kept.contains(&record.key));
+    edit_bucket(file, KEY_BUCKET, dropped.map(|record| (record.key.to_bytes(), None)).collect());
     if done == revision {
         let finished = Revision::first_of(revision).to_bytes().to_vec();
         edit_bucket(file, META_BUCKET, vec![(FINISHED.to_vec(), Some(finished))]);
@@ -327,20 +294,13 @@ fn edit_bucket(file: &MemDisk, name: &'static [u8], changes: Vec<(Vec<u8>, Optio
 }
 
 fn commit_to<'a>(file: &'a MemDisk, base: &'a Snapshot, edits: Edits<'a>) {
-    let changes = Changes {
-        edits,
-        moved: Default::default(),
-    };
+    let changes = Changes { edits, moved: Default::default() };
     commit(file, base, None, changes, &CommitOptions::default()).unwrap();
 }
 
 pub fn write_content(content: &RebuiltContent<'_>) -> MemDisk {
     let file = MemDisk::new(Vec::new());
-    let shape = Shape {
-        page_size: PAGE as _,
-        txid: 2,
-        fill: 90,
-    };
+    let shape = Shape { page_size: PAGE as _, txid: 2, fill: 90 };
     write_whole(&file, shape, content.edits(), &mut || {}).unwrap();
     file
 }
@@ -349,11 +309,7 @@ pub fn write_content(content: &RebuiltContent<'_>) -> MemDisk {
 fn encode_wal(requests: &[(i64, Vec<u8>)], first: usize) -> Vec<u8> {
     let mut writer = WalWriter::after(0);
     for (index, (_, request)) in (1..).zip(requests).skip(first - 1) {
-        let entry = RaftEntry {
-            index,
-            term: 2,
-            content: EntryData::Request(request),
-        };
+        let entry = RaftEntry { index, term: 2, content: EntryData::Request(request) };
         writer.record(RecordType::Entry, &encode::entry(&entry));
     }
     writer.into_bytes()

@@ -88,10 +88,7 @@ fn only_a_change_that_sets_a_timestamp_has_a_manager_and_a_time() {
     ];
     assert_eq!(log_lines(&file, &[]), expected);
     assert_eq!(log_lines(&file, &["--since", "1h"]), expected[2..]);
-    assert_eq!(
-        log_lines(&file, &["--since", "1h", "-n", "2"]),
-        expected[7..]
-    );
+    assert_eq!(log_lines(&file, &["--since", "1h", "-n", "2"]), expected[7..]);
     let key = format!("{PREFIX}restored");
     assert_eq!(log_lines(&file, &["--since", "1h", &key]), expected[4..5]);
     assert_eq!(log_lines(&file, &["--since", "2m", &key]), [""; 0]);
@@ -121,14 +118,7 @@ fn a_damaged_page_is_reported() {
     let page = at.expect("the value is stored") / 4096 * 4096;
     bytes[page..page + 4096].fill(0);
     fs::write(&file, bytes).unwrap();
-    let listed = boltfs()
-        .args(&["etcd", "log"])
-        .arg(&file)
-        .run()
-        .expect_failure();
+    let listed = boltfs().args(&["etcd", "log"]).arg(&file).run().expect_failure();
     assert!(listed.stderr.contains("changes are missing"), "{listed}");
-    assert!(
-        (10..20).contains(&listed.text().lines().count()),
-        "{listed}"
-    );
+    assert!((10..20).contains(&listed.text().lines().count()), "{listed}");
 }

@@ -20,9 +20,7 @@ pub struct Words {
 impl Words {
     pub fn new() -> Words {
         let words = |prefix: &str, count| {
-            (0..count)
-                .map(|number| format!("{prefix}{number:02}").into_bytes())
-                .collect()
+            (0..count).map(|number| format!("{prefix}{number:02}").into_bytes()).collect()
         };
         Words {
             objects: words("/registry/pods/shop/", 30),
@@ -57,11 +55,7 @@ impl<'a> Clients<'a, '_> {
             with: CompareTarget::Modified(revision),
         };
         // A failed update or deletion reads the current value; a failed creation does not.
-        let failure = if revision == 0 {
-            Vec::new()
-        } else {
-            vec![Operation::Read(0)]
-        };
+        let failure = if revision == 0 { Vec::new() } else { vec![Operation::Read(0)] };
         self.send(&Request::Transaction(Txn {
             comparisons: vec![compare],
             success: vec![operation],
@@ -141,11 +135,7 @@ impl<'a> Clients<'a, '_> {
     pub fn toggle_alarm(&mut self) {
         // etcd raises an active alarm again for each refused write.
         let on = !self.model.has_no_space || self.rng.one_in(3);
-        self.model.apply(&Request::Alarm {
-            on,
-            member: ALARM_MEMBER,
-            kind: NOSPACE,
-        });
+        self.model.apply(&Request::Alarm { on, member: ALARM_MEMBER, kind: NOSPACE });
     }
 
     fn random_key(&mut self) -> &'a [u8] {
@@ -153,9 +143,7 @@ impl<'a> Clients<'a, '_> {
     }
 
     fn random_value(&mut self) -> &'a [u8] {
-        &self
-            .rng
-            .pick(&self.words.values[..self.words.random_values])[..]
+        &self.rng.pick(&self.words.values[..self.words.random_values])[..]
     }
 
     fn random_range(&mut self) -> KeyRange<'a> {
@@ -198,14 +186,8 @@ impl<'a> Clients<'a, '_> {
             self.rng.pick(&sides)(operand)
         };
         use CompareOperator::{Equal, Greater, Less, NotEqual};
-        let operator = *self
-            .rng
-            .pick(&[Equal, Equal, Equal, Greater, Less, NotEqual]);
-        Compare {
-            keys,
-            operator,
-            with,
-        }
+        let operator = *self.rng.pick(&[Equal, Equal, Equal, Greater, Less, NotEqual]);
+        Compare { keys, operator, with }
     }
 
     /// etcd crashes if a Txn deletes a key and then keeps its value, so a Txn never does both.

@@ -29,10 +29,7 @@ pub struct Model<'a> {
 
 impl<'a> Model<'a> {
     pub fn new() -> Model<'a> {
-        Model {
-            revision: 1,
-            ..Model::default()
-        }
+        Model { revision: 1, ..Model::default() }
     }
 
     pub fn mod_revision(&self, key: &[u8]) -> i64 {
@@ -86,20 +83,14 @@ impl<'a> Model<'a> {
             Request::Alarm { on, .. } => self.has_no_space = on,
             _ => unreachable!("no client sends {request:?}"),
         }
-        if !operations
-            .iter()
-            .all(|operation| self.is_allowed(operation))
-        {
+        if !operations.iter().all(|operation| self.is_allowed(operation)) {
             return false;
         }
         self.write(&operations)
     }
 
     fn choose_operations(&self, txn: &Txn<'a>, chosen: &mut Vec<Operation<'a>>) {
-        let succeeds = txn
-            .comparisons
-            .iter()
-            .all(|compare| self.is_satisfied(compare));
+        let succeeds = txn.comparisons.iter().all(|compare| self.is_satisfied(compare));
         for operation in if succeeds { &txn.success } else { &txn.failure } {
             match operation {
                 Operation::Transaction(nested) => self.choose_operations(nested, chosen),
@@ -109,12 +100,8 @@ impl<'a> Model<'a> {
     }
 
     fn is_satisfied(&self, compare: &Compare<'_>) -> bool {
-        let mut found: Vec<_> = self
-            .keys
-            .values()
-            .copied()
-            .filter(|kv| compare.keys.contains(kv.key))
-            .collect();
+        let mut found: Vec<_> =
+            self.keys.values().copied().filter(|kv| compare.keys.contains(kv.key)).collect();
         if found.is_empty() {
             if matches!(compare.with, CompareTarget::Value(_)) {
                 return false;
@@ -164,16 +151,8 @@ impl<'a> Model<'a> {
                         create_revision: old.map_or(main, |kv| kv.create_revision),
                         mod_revision: main,
                         version: kept.version + 1,
-                        value: if put.ignore_value {
-                            kept.value
-                        } else {
-                            put.value
-                        },
-                        lease: if put.ignore_lease {
-                            kept.lease
-                        } else {
-                            put.lease
-                        },
+                        value: if put.ignore_value { kept.value } else { put.value },
+                        lease: if put.ignore_lease { kept.lease } else { put.lease },
                     };
                     self.keys.insert(put.key, kv);
                     changes.push(kv);
@@ -193,10 +172,7 @@ impl<'a> Model<'a> {
         }
         self.revision = main;
         for (sub, kv) in (0..).zip(changes) {
-            let key = RecordKey {
-                revision: Revision { main, sub },
-                is_tombstone: kv.version == 0,
-            };
+            let key = RecordKey { revision: Revision { main, sub }, is_tombstone: kv.version == 0 };
             self.records.push(Record { key, kv });
         }
         true

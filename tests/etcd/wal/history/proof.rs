@@ -44,20 +44,14 @@ fn check_rebuild<'a>(
     let done = *rng.pick(&[compacted, compacted, compacted - 1, interrupted]);
     let stored = model.compact(compacted, done);
     let requests = Requests {
-        encoded: model.wal[first..]
-            .iter()
-            .map(|(_, data)| &data[..])
-            .collect(),
+        encoded: model.wal[first..].iter().map(|(_, data)| &data[..]).collect(),
         starts_empty: first == 0,
         is_complete: true,
     };
     let rebuilt = RebuiltRevisions::new(model.database(stored.clone(), compacted), &requests);
     let mut shown: BTreeMap<_, _> = rebuilt.records.clone();
     shown.extend(stored.iter().map(|record| (record.key, record.kv)));
-    let shown: Vec<_> = shown
-        .into_iter()
-        .map(|(key, kv)| Record { key, kv })
-        .collect();
+    let shown: Vec<_> = shown.into_iter().map(|(key, kv)| Record { key, kv }).collect();
     for record in shown.iter().filter(|record| !is_guess(record.key.revision)) {
         let main = record.key.revision.main;
         let sub = record.key.revision.sub;
@@ -67,13 +61,8 @@ fn check_rebuild<'a>(
                 && real.key.is_tombstone == record.key.is_tombstone
                 && is_consistent(&record.kv, &real.kv)
         };
-        let from = model
-            .records
-            .partition_point(|real| real.key.revision.main < main);
-        assert!(
-            model.records[from..].iter().any(is_original),
-            "never was: {record:?}"
-        );
+        let from = model.records.partition_point(|real| real.key.revision.main < main);
+        assert!(model.records[from..].iter().any(is_original), "never was: {record:?}");
     }
     share.all += (start + 1..compacted).count();
     for revision in rebuilt.first().unwrap_or(compacted)..compacted {
@@ -170,31 +159,23 @@ fn send_any_request(clients: &mut Clients<'_, '_>) {
 // Proves K110, K115.
 #[test]
 fn kubernetes_history_is_mostly_certain() {
-    run_cases(0x115c_3ed5_2b74, 30, 600, Recent, |clients| {
-        clients.act_as_apiserver()
-    })
-    .assert_percent_at_least(85);
+    run_cases(0x115c_3ed5_2b74, 30, 600, Recent, |clients| clients.act_as_apiserver())
+        .assert_percent_at_least(85);
 }
 
 #[test]
 fn a_whole_wal_makes_most_revisions_certain() {
-    run_cases(0xfa39_887b_f449, 10, 400, Whole, |clients| {
-        clients.act_as_apiserver()
-    })
-    .assert_percent_at_least(100);
-    run_cases(0xfa39_887b_f449, 100, 100, Whole, |clients| {
-        clients.send_random()
-    })
-    .assert_percent_at_least(80);
+    run_cases(0xfa39_887b_f449, 10, 400, Whole, |clients| clients.act_as_apiserver())
+        .assert_percent_at_least(100);
+    run_cases(0xfa39_887b_f449, 100, 100, Whole, |clients| clients.send_random())
+        .assert_percent_at_least(80);
 }
 
 // Proves K110, K115.
 #[test]
 fn random_requests_are_never_certain_and_wrong() {
-    run_cases(0xf1a6_001c_31f8, 800, 40, Recent, |clients| {
-        clients.send_random()
-    })
-    .assert_percent_at_least(55);
+    run_cases(0xf1a6_001c_31f8, 800, 40, Recent, |clients| clients.send_random())
+        .assert_percent_at_least(55);
 }
 
 // Proves K110.

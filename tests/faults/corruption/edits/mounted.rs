@@ -38,24 +38,14 @@ fn edits_next_to_corruption_in_a_mount() {
              mkdir bucket
              echo x > bucket/k");
         let report_of_commit = mount.umount();
-        assert!(
-            report_of_commit.contains("committed transaction"),
-            "{name}: {report_of_commit}"
-        );
+        assert!(report_of_commit.contains("committed transaction"), "{name}: {report_of_commit}");
         expected.remove("good/g-010");
-        for (path, value) in [
-            ("good/zz", "new\n"),
-            ("good/g-000", "changed\n"),
-            ("bucket/k", "x\n"),
-        ] {
+        for (path, value) in
+            [("good/zz", "new\n"), ("good/g-000", "changed\n"), ("bucket/k", "x\n")]
+        {
             expected.insert(path.to_owned(), value.into());
         }
-        assert_live_pages_kept(
-            &bytes,
-            &fs::read(&file).unwrap(),
-            &base,
-            report.free.as_ref(),
-        );
+        assert_live_pages_kept(&bytes, &fs::read(&file).unwrap(), &base, report.free.as_ref());
         let now = findings(&read::open(&file).unwrap()).0;
         assert!(
             error_kinds(&now).is_subset(&error_kinds(&report)),
@@ -83,16 +73,8 @@ fn a_commit_refused_for_corruption_gives_the_next_step() {
     let before = fs::read(case.db()).unwrap();
     case.sh_ok("boltfs db mnt; echo x > mnt/good/x; echo x > mnt/bad/zz");
     let output = case.boltfs(&["umount", "mnt"]);
-    assert_failed(
-        &output,
-        1,
-        "NOT COMMITTED: bucket bad: page 10 is used in two places.",
-    );
-    assert_failed(
-        &output,
-        1,
-        "Copy its readable keys to a new bucket (cp -r BUCKET/* NEW/)",
-    );
+    assert_failed(&output, 1, "NOT COMMITTED: bucket bad: page 10 is used in two places.");
+    assert_failed(&output, 1, "Copy its readable keys to a new bucket (cp -r BUCKET/* NEW/)");
     assert_failed(&output, 1, "db.boltfs-journal: mount again with --recover.");
     assert_live_pages_kept(
         &before,
@@ -107,15 +89,8 @@ fn a_commit_refused_for_corruption_gives_the_next_step() {
              boltfs umount mnt",
     );
     assert_eq!(recovered.text(), "x\nx\n");
-    assert!(
-        recovered.stderr.contains("committed transaction"),
-        "{recovered}"
-    );
-    assert_eq!(
-        case.sh("boltfs -r db mnt; cat mnt/good/x; boltfs umount mnt")
-            .text(),
-        "x\n"
-    );
+    assert!(recovered.stderr.contains("committed transaction"), "{recovered}");
+    assert_eq!(case.sh("boltfs -r db mnt; cat mnt/good/x; boltfs umount mnt").text(), "x\n");
     // The same with an intermediate commit, and with a copy of the bucket.
     case.sh_ok(
         "boltfs db mnt

@@ -49,13 +49,8 @@ impl Driver {
         let mut at = Ino::ROOT;
         let mut node = ROOT;
         for key in self.model.path(id) {
-            let found = self
-                .fs
-                .vfs
-                .lookup(at, &name::encode(&key, Parent::root_if(node == ROOT)));
-            at = found
-                .unwrap_or_else(|e| panic!("lookup of {}: {e:?}", key.escape_ascii()))
-                .ino;
+            let found = self.fs.vfs.lookup(at, &name::encode(&key, Parent::root_if(node == ROOT)));
+            at = found.unwrap_or_else(|e| panic!("lookup of {}: {e:?}", key.escape_ascii())).ino;
             node = self.model.entries(node)[&key];
             let known = *self.inos.entry(node).or_insert(at);
             assert_eq!(known, at, "a node keeps its number");
@@ -71,11 +66,7 @@ impl Driver {
     /// Returns a key for an operation in `dir`, usually an existing one.
     fn pick_key(&self, rng: &mut Rng, dir: Id) -> Vec<u8> {
         let keys: Vec<_> = self.model.entries(dir).keys().collect();
-        if keys.is_empty() || rng.one_in(3) {
-            random_key(rng)
-        } else {
-            rng.pick(&keys).to_vec()
-        }
+        if keys.is_empty() || rng.one_in(3) { random_key(rng) } else { rng.pick(&keys).to_vec() }
     }
 
     /// One random operation.
@@ -121,10 +112,8 @@ impl Driver {
         let name = name::encode(key, Parent::root_if(dir == ROOT));
         // A long key has a hashed name, which is only valid if the directory or the base has the
         // key.
-        let in_base = self
-            .model
-            .origin(dir)
-            .is_some_and(|origin| origin.tree.nodes.contains_key(key));
+        let in_base =
+            self.model.origin(dir).is_some_and(|origin| origin.tree.nodes.contains_key(key));
         let known = in_base || self.model.entries(dir).contains_key(key);
         (name, key.len() <= 255 || known)
     }
@@ -155,23 +144,13 @@ impl Driver {
         };
         if let Some(attr) = Driver::assert_same_outcome(found, expected) {
             let body = if is_dir {
-                Body::Dir {
-                    entries: BTreeMap::new(),
-                    origin: None,
-                    seq: 0,
-                }
+                Body::Dir { entries: BTreeMap::new(), origin: None, seq: 0 }
             } else {
-                Body::File {
-                    content: Some(Vec::new()),
-                    own: None,
-                }
+                Body::File { content: Some(Vec::new()), own: None }
             };
             let id = self.model.add(body);
             self.model.link(dir, key, id);
-            assert!(
-                !self.inos.values().any(|ino| *ino == attr.ino),
-                "a new number"
-            );
+            assert!(!self.inos.values().any(|ino| *ino == attr.ino), "a new number");
             self.inos.insert(id, attr.ino);
         }
     }
@@ -252,11 +231,8 @@ impl Driver {
             Some(_) => Ok(()),
         };
         let name = name::encode(key, Parent::root_if(dir == ROOT));
-        let found = if is_dir {
-            self.fs.vfs.rmdir(at, &name)
-        } else {
-            self.fs.vfs.unlink(at, &name)
-        };
+        let found =
+            if is_dir { self.fs.vfs.rmdir(at, &name) } else { self.fs.vfs.unlink(at, &name) };
         if Driver::assert_same_outcome(found, expected).is_some() {
             let id = self.model.unlink(dir, key).unwrap();
             if !is_dir {
@@ -270,12 +246,9 @@ impl Driver {
         let new_dir = self.pick_dir(rng);
         let key = self.pick_key(rng, dir);
         let new_key = self.pick_key(rng, new_dir);
-        let mode = [
-            RenameMode::Replace,
-            RenameMode::Replace,
-            RenameMode::NoReplace,
-            RenameMode::Exchange,
-        ][rng.below(4)];
+        let mode =
+            [RenameMode::Replace, RenameMode::Replace, RenameMode::NoReplace, RenameMode::Exchange]
+                [rng.below(4)];
         self.rename_at(dir, &key, new_dir, &new_key, mode);
     }
 

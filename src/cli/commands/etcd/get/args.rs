@@ -92,9 +92,7 @@ impl TypedValueParser for FormatParser {
         if KUBECTL_FORMATS.contains(&text.split('=').next().unwrap_or(text)) {
             return Ok(Format::Kubectl(text.to_owned()));
         }
-        EnumValueParser::new()
-            .parse_ref(command, arg, value)
-            .map(Format::Own)
+        EnumValueParser::new().parse_ref(command, arg, value).map(Format::Own)
     }
 
     fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
@@ -135,12 +133,7 @@ pub struct GetArgs {
     pub(super) namespace: Option<String>,
 
     /// Select all namespaces (the default)
-    #[arg(
-        short = 'A',
-        long,
-        conflicts_with = "namespace",
-        hide_short_help = true
-    )]
+    #[arg(short = 'A', long, conflicts_with = "namespace", hide_short_help = true)]
     pub(super) all_namespaces: bool,
 
     /// Print objects as manifests, for kubectl apply
@@ -195,16 +188,8 @@ pub(super) fn kubectl_referral(
         return None;
     };
 
-    let words = if is_describe {
-        get.keys.get(1..)?
-    } else {
-        &get.keys
-    };
-    let format = if is_describe {
-        None
-    } else {
-        kubectl_format(get)
-    };
+    let words = if is_describe { get.keys.get(1..)? } else { &get.keys };
+    let format = if is_describe { None } else { kubectl_format(get) };
     let mut line = shell_command(get);
     line.push_str(if is_describe { " describe" } else { " get" });
     let mut arguments = object_arguments(get, words, snapshot, index);

@@ -100,10 +100,8 @@ pub(super) fn advise(manifests: &Manifests) {
     if manifests.needs_second_pass {
         say(&"kubectl accepts custom resources only after their definitions: apply this twice");
     }
-    let volumes: Vec<_> = manifests
-        .foreign_volumes()
-        .map(|name| line(name).maybe_quote().to_string())
-        .collect();
+    let volumes: Vec<_> =
+        manifests.foreign_volumes().map(|name| line(name).maybe_quote().to_string()).collect();
     if !volumes.is_empty() {
         say(&format!(
             "a claim that is created again stays Pending while its volume is Released. To bind \

@@ -33,9 +33,7 @@ fn key(rng: &mut Rng) -> Vec<u8> {
         0 => format!("key-{n:08}").into_bytes(),
         1 => vec![b'a'; n],
         2 => [&[b'z'; 3000][..], &n.to_be_bytes()].concat(),
-        _ => (0..1 + rng.below(3))
-            .map(|_| rng.below(256) as u8)
-            .collect(),
+        _ => (0..1 + rng.below(3)).map(|_| rng.below(256) as u8).collect(),
     }
 }
 

@@ -138,11 +138,7 @@ impl<'m, 'a> Merge<'m, 'a> {
             (None, None) if is_key => SkippedEdit::RemoveKey,
             (None, None) => SkippedEdit::RemoveBucket,
         };
-        Some(Skipped {
-            path: self.database.path(at),
-            edit,
-            reason: reason.clone(),
-        })
+        Some(Skipped { path: self.database.path(at), edit, reason: reason.clone() })
     }
 
     /// Returns the new path of each bucket whose move is recovered.
@@ -275,11 +271,7 @@ impl<'m, 'a> Merge<'m, 'a> {
 
     /// Returns the value that the database has at `at`.
     fn value_at(&self, at: SlotId) -> Option<&[u8]> {
-        self.database
-            .entry(at)
-            .ok()
-            .flatten()
-            .and_then(stored_value)
+        self.database.entry(at).ok().flatten().and_then(stored_value)
     }
 
     /// Returns the value that `content` is stored as, in place of the value `previous`.
@@ -288,9 +280,8 @@ impl<'m, 'a> Merge<'m, 'a> {
         let previous = previous.map(Cow::Borrowed);
         let form = self.vfs.form(dir);
         // A copy of another binary value is not this key's value, so none is searched for.
-        let stored = form.stored_of(content, previous, &self.vfs.object_cache, &|_| {
-            Lookup::Unknown
-        });
+        let stored =
+            form.stored_of(content, previous, &self.vfs.object_cache, &|_| Lookup::Unknown);
         stored.bytes.into_owned()
     }
 
@@ -392,10 +383,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         if fingerprints.is_empty() {
             return;
         }
-        let mut originals = self
-            .originals
-            .take()
-            .unwrap_or_else(|| self.index_originals());
+        let mut originals = self.originals.take().unwrap_or_else(|| self.index_originals());
         for fingerprint in &fingerprints {
             for original in originals.remove(fingerprint).unwrap_or_default() {
                 self.skip_later(original, SkipReason::CopySkipped);
@@ -410,9 +398,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         let net = self.net;
         let mut originals = HashMap::<_, Vec<_>>::new();
         for (at, slot) in net.slots.iter().enumerate() {
-            let is_edited = slot
-                .before
-                .is_some_and(|node| !net.nodes[node].edits.is_empty());
+            let is_edited = slot.before.is_some_and(|node| !net.nodes[node].edits.is_empty());
             let survives = net.moved_to(at).is_some() && !is_edited;
             if self.decisions[at] != MergeDecision::Recover
                 || survives

@@ -199,19 +199,13 @@ impl<'a> NetResult<'a> {
         let (_, node) = self.resolve_entry(at)?;
         if at.dir == journal::ROOT && tree_name == Some(&*at.key) {
             self.tree = Some(node);
-            return Some(NumberedDir::InTree {
-                prefix: Vec::new(),
-                level: Level::Root,
-            });
+            return Some(NumberedDir::InTree { prefix: Vec::new(), level: Level::Root });
         }
         Some(NumberedDir::Bucket(node))
     }
 
     fn is_in_key_tree(&self, at: &DirKey<'_>) -> bool {
-        matches!(
-            self.dirs_by_number.get(&at.dir),
-            Some(NumberedDir::InTree { .. })
-        )
+        matches!(self.dirs_by_number.get(&at.dir), Some(NumberedDir::InTree { .. }))
     }
 
     /// Returns the slot of `at`. Both names of a key in a key tree (`p`, `p%`) have the same one.
@@ -230,13 +224,7 @@ impl<'a> NetResult<'a> {
             return Some(slot);
         }
         self.nodes[dir].slots.insert(key.clone(), self.slots.len());
-        self.slots.push(Slot {
-            dir,
-            key,
-            before: None,
-            after: None,
-            history: Vec::new(),
-        });
+        self.slots.push(Slot { dir, key, before: None, after: None, history: Vec::new() });
         Some(self.slots.len() - 1)
     }
 
@@ -247,11 +235,7 @@ impl<'a> NetResult<'a> {
         let dir = self.slots[slot].dir;
         let is_in_base = dir == ROOT || self.nodes[dir].origin.is_some();
         if is_in_base && self.slots[slot].history.is_empty() {
-            let kind = if self.tree == Some(dir) {
-                NodeKind::File
-            } else {
-                NodeKind::Directory
-            };
+            let kind = if self.tree == Some(dir) { NodeKind::File } else { NodeKind::Directory };
             let node = self.add_node(kind, Some(slot));
             self.slots[slot].before = Some(node);
             self.set_entry(slot, Some(node));

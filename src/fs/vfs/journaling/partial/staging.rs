@@ -261,11 +261,7 @@ impl<'a> Staging<'_, 'a> {
     fn directory(&self, node: NodeId) -> Result<Ino> {
         match self.merge.database.buckets[node] {
             StoredBucket::At(ino) => Ok(ino),
-            _ => self
-                .created_buckets
-                .get(&node)
-                .copied()
-                .ok_or(Error::NotFound),
+            _ => self.created_buckets.get(&node).copied().ok_or(Error::NotFound),
         }
     }
 
@@ -337,11 +333,7 @@ impl<'a> Staging<'_, 'a> {
     }
 
     fn rename(&mut self, from: DirKey<'a>, to: DirKey<'a>) -> Result<()> {
-        self.replay_and_record(Op::Rename {
-            from,
-            to,
-            exchange: false,
-        })
+        self.replay_and_record(Op::Rename { from, to, exchange: false })
     }
 
     /// Replays `op` and records it, after the fingerprints of the stored values that it touches.

@@ -19,10 +19,7 @@ impl Driver {
         let mut untouched: BTreeSet<Vec<u8>> = self.model.entries(dir).keys().cloned().collect();
         let mut seen = BTreeMap::new();
         let mut cookie = 0;
-        let in_base = self
-            .model
-            .origin(dir)
-            .map_or(0, |origin| origin.tree.nodes.len());
+        let in_base = self.model.origin(dir).map_or(0, |origin| origin.tree.nodes.len());
         let mut calls = 0;
         // At worst one call for each entry, including `.` and `..`, and one to spare.
         let max_calls = untouched.len() + in_base + 3;
@@ -105,11 +102,7 @@ impl Driver {
                 let (name, _) = self.name(above, &key);
                 if key.len() <= 255 {
                     let attr = self.fs.vfs.mkdir(at, &name, 0o755, 0, 0).unwrap();
-                    let body = Body::Dir {
-                        entries: BTreeMap::new(),
-                        origin: None,
-                        seq: 0,
-                    };
+                    let body = Body::Dir { entries: BTreeMap::new(), origin: None, seq: 0 };
                     let id = self.model.add(body);
                     self.model.link(above, key, id);
                     self.inos.insert(id, attr.ino);
@@ -168,14 +161,8 @@ impl Driver {
         let attribute = b"user.bbolt.sequence";
         let how = boltfs::fs::vfs::SetXattr::Any;
         let text = new.to_string();
-        self.fs
-            .vfs
-            .setxattr(ino, attribute, text.as_bytes(), how)
-            .unwrap();
-        assert_eq!(
-            self.fs.vfs.getxattr(ino, attribute).unwrap(),
-            text.as_bytes()
-        );
+        self.fs.vfs.setxattr(ino, attribute, text.as_bytes(), how).unwrap();
+        assert_eq!(self.fs.vfs.getxattr(ino, attribute).unwrap(), text.as_bytes());
         if let Body::Dir { seq, .. } = &mut self.model.nodes[dir] {
             *seq = new;
         }
@@ -200,11 +187,7 @@ impl Driver {
             let id = self.open.remove(rng.below(self.open.len()));
             self.fs.vfs.forget(self.inos[&id]);
         } else {
-            let kind = if rng.one_in(2) {
-                NodeKind::Directory
-            } else {
-                NodeKind::File
-            };
+            let kind = if rng.one_in(2) { NodeKind::Directory } else { NodeKind::File };
             let all = self.model.linked(kind);
             if !all.is_empty() {
                 let ino = self.ino(*rng.pick(&all));
@@ -220,18 +203,9 @@ impl Driver {
         let bad = *rng.pick(&names);
         assert!(matches!(self.fs.vfs.lookup(at, bad), Err(Error::NotFound)));
         assert!(matches!(self.fs.vfs.unlink(at, bad), Err(Error::NotFound)));
-        assert!(matches!(
-            self.fs.vfs.mkdir(at, bad, 0o755, 0, 0),
-            Err(Error::Invalid)
-        ));
+        assert!(matches!(self.fs.vfs.mkdir(at, bad, 0o755, 0, 0), Err(Error::Invalid)));
         let long = [b'x'; 256];
-        assert!(matches!(
-            self.fs.vfs.lookup(at, &long),
-            Err(Error::NameTooLong)
-        ));
-        assert!(matches!(
-            self.fs.vfs.mkdir(at, &long, 0o755, 0, 0),
-            Err(Error::NameTooLong)
-        ));
+        assert!(matches!(self.fs.vfs.lookup(at, &long), Err(Error::NameTooLong)));
+        assert!(matches!(self.fs.vfs.mkdir(at, &long, 0o755, 0, 0), Err(Error::NameTooLong)));
     }
 }

@@ -17,10 +17,8 @@ impl Driver {
             end.unwrap();
             names.sort();
             let entries = self.model.entries(dir).clone();
-            let mut expected: Vec<_> = entries
-                .keys()
-                .map(|key| name::encode(key, Parent::root_if(dir == ROOT)))
-                .collect();
+            let mut expected: Vec<_> =
+                entries.keys().map(|key| name::encode(key, Parent::root_if(dir == ROOT))).collect();
             expected.sort();
             assert_eq!(names, expected);
             for id in entries.into_values() {
@@ -56,10 +54,7 @@ impl Driver {
         }
         // The base view has not changed.
         let base = self.fs.at(".boltfs/base").unwrap();
-        assert_eq!(
-            self.fs.list(base, usize::MAX).0.len(),
-            self.base.nodes.len()
-        );
+        assert_eq!(self.fs.list(base, usize::MAX).0.len(), self.base.nodes.len());
     }
 
     /// Commits as a mount does: edits that cancel each other out write nothing.
@@ -99,16 +94,11 @@ impl Driver {
         let pending_lines = |fs: &Fs| {
             let mut changes = Vec::new();
             fs.vfs
-                .pending(Selection::All, &mut |change| {
-                    changes.push(change.pending.to_string())
-                })
+                .pending(Selection::All, &mut |change| changes.push(change.pending.to_string()))
                 .unwrap();
             changes
         };
-        let model = Model {
-            is_recovered: self.ever_committed,
-            ..self.model.clone()
-        };
+        let model = Model { is_recovered: self.ever_committed, ..self.model.clone() };
         let expected = model.tree(&self.base, ROOT);
         if expected == self.model.tree(&self.base, ROOT) {
             assert_eq!(pending_lines(&recovered), pending_lines(&self.fs));
