@@ -1,15 +1,14 @@
 //! Tests of boltfs on etcd's databases and data directories, verified by a real etcd.
 
+mod api;
 mod apiserver;
 mod check;
 mod commands;
 mod datadir;
-mod k8s;
-mod kube_api;
 mod mvcc;
 mod repair;
 mod salvage;
-mod support;
+pub mod support;
 mod tree;
 mod undelete;
 mod wal;

@@ -1,23 +1,16 @@
 //! Tests with real mounts: their content, access control, lifecycle and commands.
 
 mod access;
-mod binary_values;
 mod command_mode;
 mod commands;
-mod decoded;
-mod doc_recipes;
 mod edit_warnings;
-mod encodings;
 mod etcd_snapshot;
 mod fixtures;
 mod fstab;
-mod help;
 mod identity;
-mod installed;
 mod kernel_cache;
 mod lifecycle;
 mod lock_holder;
-mod numeric_keys;
 mod options;
 mod ordinary_user;
 mod path_names;
@@ -31,3 +24,4 @@ mod snapshot;
 mod startup;
 mod syslog;
 mod system_calls;
+mod tools;

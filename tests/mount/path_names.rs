@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 
+use crate::cli::help::listed_commands;
 use crate::common::case::Case;
-use crate::mount::help::listed_commands;
 
 /// One or more scripts for each command, and for the mount. A script runs in a directory with an
 /// unusual name, where `$db` is the sample, `$mnt` is an empty directory, `$keys` is an encryption

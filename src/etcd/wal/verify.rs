@@ -560,7 +560,7 @@ impl Match<'_> {
 
 /// Returns the changed values of `records`, in revision order. `last_foreign_revision` belongs to
 /// the last put whose key the WAL does not name. `applied` is `None` if records may be missing.
-pub fn find_changed<'a>(
+fn find_changed<'a>(
     wal: &Wal<'a>,
     records: &Records<'a>,
     last_foreign_revision: Option<i64>,

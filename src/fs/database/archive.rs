@@ -337,7 +337,7 @@ pub struct ArchiveFile<'a> {
 }
 
 /// A function that is called for each member.
-pub type Visitor<'v> = dyn FnMut(ArchiveFile<'_>) -> Result<(), Problem> + 'v;
+type Visitor<'v> = dyn FnMut(ArchiveFile<'_>) -> Result<(), Problem> + 'v;
 
 /// An archive that is open for one walk.
 pub struct Archive<'f> {
@@ -357,7 +357,7 @@ impl<'f> Archive<'f> {
     /// Calls `visit` for each regular file. Only a return without an error vouches for the content
     /// that `visit` has seen. `visit` must consume or refuse the only file of a plain stream,
     /// whose size no header limits.
-    pub fn walk(&mut self, visit: &mut Visitor<'_>) -> Result<(), Problem> {
+    fn walk(&mut self, visit: &mut Visitor<'_>) -> Result<(), Problem> {
         let mut file = self.file;
         file.rewind()?;
         let source = BufReader::with_capacity(BUFFER_LEN, file);
@@ -656,7 +656,7 @@ const HEAD_LEN: usize = 512;
 
 /// Returns the command that unpacks `archive`, which is at `path` and has `problem`, into the new
 /// directory `unpacked`.
-pub fn unpack_command(archive: &Archive<'_>, path: &Path, problem: &Problem) -> String {
+fn unpack_command(archive: &Archive<'_>, path: &Path, problem: &Problem) -> String {
     let shown = path.maybe_quote();
     // Without --long, zstd has the same limit on the window as boltfs.
     let zstd = format!("zstd -dc --long=31 {shown}");

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 
+use crate::cli::help::listed_commands;
 use crate::common::case::Case;
 use crate::common::process::Output;
-use crate::mount::help::listed_commands;
 
 /// A way to commit.
 struct Form {

@@ -1,0 +1,127 @@
+//! Snapshot tests of the exact output of commands, in `tests/messages/COMMAND.txt`.
+//!
+//! In these files, a line that starts with `== ` begins a case, in a new directory with a database
+//! `db` ([`Case::rich`]). A line that starts with `$ ` is run by bash. Below it are its stdout and
+//! stderr, and a nonzero exit status in brackets.
+//!
+//! After changing a message or adding a command line, update the snapshots:
+//! `UPDATE=1 cargo test --test suite cli::messages`
+
+use std::fs;
+use std::path::Path;
+
+use crate::common::case::Case;
+use crate::common::process::run;
+
+/// Defines one test for each snapshot file.
+macro_rules! files {
+    ($($command:ident)*) => {
+        $(#[test]
+        fn $command() {
+            assert_matches_snapshot(stringify!($command));
+        })*
+
+        #[test]
+        fn each_file_has_a_test() {
+            let mut names: Vec<_> = fs::read_dir(snapshot_dir()).unwrap()
+                .map(|file| file.unwrap().file_name().into_string().unwrap())
+                .collect();
+            names.sort();
+            assert_eq!(names, [$(concat!(stringify!($command), ".txt")),*]);
+        }
+    };
+}
+
+files!(
+    apply cat check command commit compact discard etcd export killed mount mv put repair rm salvage
+    snapshot status umount usage wipe
+);
+
+fn snapshot_dir() -> &'static Path {
+    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/messages"))
+}
+
+fn assert_matches_snapshot(command: &str) {
+    let path = snapshot_dir().join(command).with_extension("txt");
+    let expected = fs::read_to_string(&path).unwrap();
+    let found = replay(&expected);
+    if std::env::var_os("UPDATE").is_some() {
+        return fs::write(&path, found).unwrap();
+    }
+    let difference = expected.lines().zip(found.lines()).find(|(a, b)| a != b);
+    assert!(
+        expected == found,
+        "{}: the output differs. To accept it: UPDATE=1 cargo test --test suite cli::messages\n\
+         expected: {}\nfound:    {}\nfull output:\n{found}",
+        path.display(),
+        difference.map_or("(another number of lines)", |(expected, _)| expected),
+        difference.map_or("(another number of lines)", |(_, found)| found),
+    );
+}
+
+/// Runs the commands of a snapshot file, and returns the file with their current output.
+fn replay(file: &str) -> String {
+    let mut replayed = String::new();
+    let mut case = None;
+    for line in file.lines() {
+        if line.starts_with("== ") {
+            replayed += &format!("\n{line}\n");
+            case = Some(Case::rich());
+        } else if let (Some(line), Some(case)) = (line.strip_prefix("$ "), &case) {
+            replayed += &format!("$ {line}\n{}", masked_output(case, line));
+        } else if case.is_none() && !line.is_empty() {
+            // Keep the header of the file.
+            replayed += &format!("{line}\n");
+        }
+    }
+    replayed
+}
+
+/// Messages that appear only on a slow machine or an unknown kernel.
+const OPTIONAL_MESSAGES: [&str; 4] = [
+    ": still at work on ",
+    ": waiting for boltfs (pid ",
+    " is unmounted here, but another mount namespace ",
+    " since they are not read ahead: ",
+];
+
+/// Runs `line`, and returns its output and exit status. Variable parts are masked: the directory
+/// becomes `/case`, the repository `/boltfs`, a PID `pid N`, and a mount time `since 20…`.
+fn masked_output(case: &Case, line: &str) -> String {
+    let repository = env!("CARGO_MANIFEST_DIR");
+    let mut command = case.command("bash");
+    command.env("samples", format!("{repository}/examples"));
+    command.env("fixtures", format!("{repository}/tests/fixtures"));
+    command.args(["-c", &format!("exec 2>&1; {line}")]);
+    let output = run(&mut command);
+    let directory = case.dir().to_str().unwrap();
+    let text = output.text().replace(directory, "/case");
+    let text = text.replace(repository, "/boltfs");
+    // The advice depends on the user, and the list of mounts on other tests.
+    let text = text.replace("fusermount3 -u ", "umount ");
+    let text =
+        text.replace("No database is mounted by boltfs at the moment.", "Mounted by boltfs: ");
+    let text = mask(&text, "Mounted by boltfs: ", |c| c != '\n', "…");
+    let text = mask(&text, ".rescued-", |c| c.is_ascii_digit(), "N");
+    let text = mask(&text, "db.old-", |c| c != '\n', "DATE");
+    let text = mask(&text, "pid ", |c| c.is_ascii_digit(), "N");
+    let text = mask(&text, ", since 20", |c| c != ',', "…");
+    let lines = text.split_inclusive('\n');
+    let is_deterministic =
+        |line: &&str| !OPTIONAL_MESSAGES.iter().any(|words| line.contains(words));
+    let mut text: String = lines.filter(is_deterministic).collect();
+    if !text.is_empty() && !text.ends_with('\n') {
+        text += "\n";
+    }
+    match output.code() {
+        Some(0) => text,
+        code => format!("{text}[{}]\n", code.unwrap_or(-1)),
+    }
+}
+
+/// Replaces the run of characters that match `is_variable` after each `mark` by `placeholder`.
+fn mask(text: &str, mark: &str, is_variable: fn(char) -> bool, placeholder: &str) -> String {
+    let mut parts = text.split(mark);
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |text, part| text + mark + placeholder + part.trim_start_matches(is_variable))
+}

@@ -1,0 +1,22 @@
+//! Tests of the command line: arguments, help, messages, and the rules that every command follows.
+
+mod advice;
+mod check_json;
+#[cfg(feature = "mount")]
+mod doubts;
+mod fast_paths;
+#[cfg(feature = "mount")]
+mod grep;
+#[cfg(feature = "mount")]
+pub mod help;
+#[cfg(feature = "mount")]
+mod installed;
+#[cfg(feature = "mount")]
+mod messages;
+mod names;
+mod paths;
+#[path = "../released/program.rs"]
+mod released;
+#[cfg(feature = "mount")]
+mod suggestions;
+mod without_fuse;

@@ -1,0 +1,96 @@
+//! `boltfs apply --merge` when the database has deleted or moved something that the directory has
+//! changed. The advice of each refusal must resolve the conflict.
+
+use crate::common::case::Case;
+use crate::ops::assert_refused;
+
+// Proves U37.
+#[test]
+fn a_new_key_in_a_deleted_bucket_is_a_conflict() {
+    let case = Case::rich();
+    case.sh_ok(
+        "boltfs export db out
+         printf F > out/c/deep/new
+         boltfs rm -r db c",
+    );
+    assert_refused(&case, "apply --merge out", "Move out/c/ out of");
+    let output = case.sh("mv out/c saved
+         boltfs apply --merge out
+         mkdir -p out/c/deep
+         cp saved/deep/new out/c/deep
+         boltfs apply out
+         boltfs ls -R db c");
+    assert_eq!(output.expect_success().text(), "c/deep/\nc/deep/new\n");
+}
+
+// Proves U37.
+#[test]
+fn a_bucket_moved_on_both_sides_is_a_conflict() {
+    for (theirs, left) in
+        [("boltfs mv db c/deep x3", "x3/\nx3/k\n"), ("boltfs rm -r db c/deep", "")]
+    {
+        let case = Case::rich();
+        case.sh_ok(&format!("boltfs export db out; mv out/c/deep out/x2; {theirs}"));
+        assert_refused(&case, "apply --merge out", "back to out/c/deep/");
+        let output = case.sh("mv out/x2/ out/c/deep/
+             boltfs apply --merge out
+             boltfs ls -R db | grep '^[cx]'");
+        let output = output.expect_success();
+        assert_eq!(output.text(), format!("c/\n{left}"), "{theirs}");
+    }
+}
+
+/// The directory has moved another bucket to the path of the deleted one.
+// Proves U37.
+#[test]
+fn a_bucket_deleted_on_both_sides_can_be_replaced() {
+    let case = Case::rich();
+    let output = case.sh("boltfs export db out
+         rm -r out/c
+         mv out/b out/c
+         printf F > out/c/new
+         boltfs rm -r db c
+         boltfs apply --merge out
+         boltfs ls db
+         boltfs cat db c/new");
+    assert_eq!(output.expect_success().text(), "c/\nd/\nF");
+}
+
+/// The database then has the same txid and meta page as at the export.
+// Proves U4.
+#[test]
+fn a_restored_database_with_the_same_txid_is_detected() {
+    let case = Case::rich();
+    let output = case.sh("cp db copy
+         boltfs put db b/text <(printf AAAA)
+         boltfs export db out
+         cp copy db
+         boltfs put db b/text <(printf BBBB)
+         printf mine > out/b/text
+         not boltfs apply out
+         boltfs cat db b/text
+         printf AAAA > out/b/text
+         printf new > out/b/new
+         not boltfs apply out
+         boltfs apply --merge out
+         boltfs cat db b/text b/new");
+    let output = output.expect_success();
+    assert_eq!(output.text(), "BBBBBBBBnew", "{output}");
+    let printed = "was changed since the export: changed b/text";
+    assert_eq!(output.stderr.matches(printed).count(), 2, "{output}");
+}
+
+/// A message shortens a long path to `…/END`. A bucket with such a name is no conflict.
+// Proves U37.
+#[test]
+fn a_merge_does_not_depend_on_how_messages_show_a_path() {
+    let case = Case::rich();
+    case.sh_ok(
+        "printf old | boltfs put -p db …more/k
+         boltfs export db out
+         printf new >out/…more/k
+         printf theirs | boltfs put db b/text
+         boltfs apply --merge out",
+    );
+    assert_eq!(case.value("…more", "k").as_deref(), Some("new"));
+}

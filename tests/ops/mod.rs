@@ -1,0 +1,19 @@
+//! Tests of the commands that work on any bbolt file without a mount. They also run in a build
+//! without FUSE (`--no-default-features --features cli`), except for the comparisons with a mount.
+
+mod diff;
+mod direct;
+mod dump;
+mod editor;
+mod export;
+mod redact;
+
+use crate::common::case::{Case, assert_failed};
+
+/// Runs `boltfs` with the words of `command`. Asserts that it exits with 1, that its message
+/// contains `reason`, and that the database is unchanged.
+#[track_caller]
+pub fn assert_refused(case: &Case, command: &str, reason: &str) {
+    let words: Vec<_> = command.split(' ').collect();
+    assert_failed(&case.refuses(&words), 1, reason);
+}

@@ -1,0 +1,6 @@
+//! Tests of how keys are named, and of how values are shown and edited as text.
+
+mod binary_values;
+mod decoded;
+mod encodings;
+mod numeric_keys;
