@@ -11,6 +11,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::common::case::Case;
+use crate::common::masks::{deterministic, mask};
 use crate::common::process::run;
 
 /// Defines one test for each snapshot file.
@@ -77,14 +78,6 @@ fn replay(file: &str) -> String {
     replayed
 }
 
-/// Messages that appear only on a slow machine or an unknown kernel.
-const OPTIONAL_MESSAGES: [&str; 4] = [
-    ": still at work on ",
-    ": waiting for boltfs (pid ",
-    " is unmounted here, but another mount namespace ",
-    " since they are not read ahead: ",
-];
-
 /// Runs `line`, and returns its output and exit status. Variable parts are masked: the directory
 /// becomes `/case`, the repository `/boltfs`, a PID `pid N`, and a mount time `since 20…`.
 fn masked_output(case: &Case, line: &str) -> String {
@@ -97,31 +90,9 @@ fn masked_output(case: &Case, line: &str) -> String {
     let directory = case.dir().to_str().unwrap();
     let text = output.text().replace(directory, "/case");
     let text = text.replace(repository, "/boltfs");
-    // The advice depends on the user, and the list of mounts on other tests.
-    let text = text.replace("fusermount3 -u ", "umount ");
-    let text =
-        text.replace("No database is mounted by boltfs at the moment.", "Mounted by boltfs: ");
-    let text = mask(&text, "Mounted by boltfs: ", |c| c != '\n', "…");
-    let text = mask(&text, ".rescued-", |c| c.is_ascii_digit(), "N");
-    let text = mask(&text, "db.old-", |c| c != '\n', "DATE");
-    let text = mask(&text, "pid ", |c| c.is_ascii_digit(), "N");
-    let text = mask(&text, ", since 20", |c| c != ',', "…");
-    let lines = text.split_inclusive('\n');
-    let is_deterministic =
-        |line: &&str| !OPTIONAL_MESSAGES.iter().any(|words| line.contains(words));
-    let mut text: String = lines.filter(is_deterministic).collect();
-    if !text.is_empty() && !text.ends_with('\n') {
-        text += "\n";
-    }
+    let text = deterministic(&mask(&text, "db.old-", |c| c != '\n', "DATE"));
     match output.code() {
         Some(0) => text,
         code => format!("{text}[{}]\n", code.unwrap_or(-1)),
     }
-}
-
-/// Replaces the run of characters that match `is_variable` after each `mark` by `placeholder`.
-fn mask(text: &str, mark: &str, is_variable: fn(char) -> bool, placeholder: &str) -> String {
-    let mut parts = text.split(mark);
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |text, part| text + mark + placeholder + part.trim_start_matches(is_variable))
 }

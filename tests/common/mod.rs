@@ -12,6 +12,7 @@ pub mod etcd;
 pub mod fixture;
 pub mod fs;
 pub mod journal;
+pub mod masks;
 pub mod mount;
 pub mod oracle;
 pub mod process;

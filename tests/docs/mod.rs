@@ -2,6 +2,7 @@
 
 mod kubernetes;
 mod names;
+mod transcript;
 
 use std::fs;
 use std::path::Path;
