@@ -211,7 +211,7 @@ mod tests {
         id.to_be_bytes().to_vec()
     }
 
-    // Proves V45.
+    // Proves V44.
     #[test]
     fn an_id_above_the_sequence_is_found_in_each_encoding() {
         let encoders: [fn(u64) -> Vec<u8>; 5] = [
@@ -232,7 +232,7 @@ mod tests {
         assert!(check_new_key(&big(8), &[], 7).is_some(), "a drained queue");
     }
 
-    // Proves V45.
+    // Proves V44.
     #[test]
     fn keys_that_do_not_come_from_the_sequence_are_left_alone() {
         let time = 1_700_000_000;

@@ -165,7 +165,7 @@ mod tests {
         }
     }
 
-    // Proves C10.
+    // Proves C8.
     #[test]
     fn a_key_that_is_shown_in_hex_is_no_leftover() {
         for key in [

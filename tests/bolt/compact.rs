@@ -96,7 +96,7 @@ fn compaction_in_place_keeps_the_inode() {
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 }
 
-// Proves R23.
+// Proves R1.
 #[test]
 fn an_etcd_snapshot_keeps_a_valid_hash() {
     let (directory, path) = Fixture::named("etcd-snapshot.db").copy();
@@ -119,7 +119,7 @@ fn an_etcd_snapshot_keeps_a_valid_hash() {
 }
 
 /// An etcd snapshot is replaced by a new file, which gets all attributes of the old one.
-// Proves T79, T81.
+// Proves T16, T80.
 #[test]
 fn a_snapshot_that_is_replaced_keeps_its_attributes() {
     let (directory, path) = Fixture::named("etcd-snapshot.db").copy();
@@ -197,7 +197,7 @@ fn long_values_share_pages() {
     }
 }
 
-// Proves R25.
+// Proves R1.
 #[test]
 fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
@@ -243,7 +243,7 @@ fn invalid_input_is_refused_with_a_reason() {
 
 /// After a kill or an error at any system call that writes, the output is complete or absent. With
 /// `--in-place` the database has all content at every step.
-// Proves R24, R25.
+// Proves R2, R1.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_interrupted_compaction_leaves_no_partial_file() {

@@ -82,7 +82,7 @@ fn assert_bbolt_accepts(path: &Path, content: &Tree, what: &str) {
     content.assert_same(&found, what);
 }
 
-// Proves D15, D42.
+// Proves D15.
 #[test]
 fn freelists_metas_and_tree_shapes_are_repaired() {
     for name in REPAIRABLE {
@@ -105,7 +105,7 @@ fn freelists_metas_and_tree_shapes_are_repaired() {
     }
 }
 
-// Proves D45.
+// Proves D22.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn corrupted_content_is_refused_and_the_file_is_unchanged() {
@@ -141,7 +141,7 @@ fn corrupted_content_is_refused_and_the_file_is_unchanged() {
 }
 
 /// A power failure between two writes, or during one, loses no content.
-// Proves D44.
+// Proves D15.
 #[test]
 fn a_power_cut_leaves_all_content() {
     for name in REPAIRABLE {
@@ -169,7 +169,7 @@ fn a_power_cut_leaves_all_content() {
     }
 }
 
-// Proves D41.
+// Proves D15.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_sound_file_is_not_modified() {
@@ -189,7 +189,6 @@ fn a_sound_file_is_not_modified() {
     assert!(unchanged > 30, "{unchanged}");
 }
 
-// Proves D43.
 #[test]
 fn the_older_state_becomes_the_current_one() {
     for name in OLDER_IS_SOUND {
@@ -206,7 +205,6 @@ fn the_older_state_becomes_the_current_one() {
     }
 }
 
-// Proves D43.
 #[test]
 fn a_sound_file_can_be_rolled_back() {
     let (_directory, path) = Fixture::named("three-levels.db").copy();
@@ -296,7 +294,7 @@ fn a_valid_snapshot_hash_is_recomputed_after_a_rollback() {
     assert_eq!(fs::metadata(&path).unwrap().len() % 512, 32);
 }
 
-// Proves U28.
+// Proves T106.
 #[test]
 fn a_journal_or_a_lock_prevents_the_repair() {
     let (directory, path) = Fixture::named("freelist-past-hwm.db").copy();
@@ -333,7 +331,7 @@ fn a_full_disk_leaves_the_file_unchanged() {
 }
 
 /// The file is 4 GiB long, and has only a few megabytes of data.
-// Proves D18.
+// Proves T13.
 #[test]
 fn copies_of_a_sparse_file_are_sparse() {
     let directory = TempDir::new("holes");
@@ -357,7 +355,7 @@ fn copies_of_a_sparse_file_are_sparse() {
 }
 
 /// The advice must never be to remove a file that has data after zeroed meta pages.
-// Proves D16.
+// Proves R3.
 #[test]
 fn removal_is_not_advised_for_a_file_without_meta_pages() {
     for (name, zeros) in [
@@ -392,7 +390,7 @@ fn removal_is_not_advised_for_a_file_without_meta_pages() {
     }
 }
 
-// Proves D16.
+// Proves R3.
 #[test]
 fn removal_is_advised_only_for_a_file_of_zeros() {
     let directory = TempDir::new("zeros");

@@ -139,7 +139,7 @@ const LOST: &[Loss] = &[
     Loss { name: "bucket-flag-on-plain.db", missing: 1, lost_keys: 1 },
 ];
 
-// Proves R3, R14.
+// Proves R3.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn corrupted_fixtures_lose_only_the_expected_entries() {
@@ -186,7 +186,7 @@ fn corrupted_fixtures_lose_only_the_expected_entries() {
     assert_eq!(losses, LOST);
 }
 
-// Proves R13.
+// Proves R3.
 #[test]
 fn missing_key_ranges_are_reported() {
     let (directory, path) = Fixture::named("page-zeroed.db").copy();
@@ -206,7 +206,7 @@ fn missing_key_ranges_are_reported() {
     assert_eq!(missing["page"], 9);
 }
 
-// Proves R13.
+// Proves R3.
 #[test]
 fn filled_key_ranges_are_reported() {
     let (directory, path) = Fixture::named("branch-zeroed.db").copy();
@@ -287,7 +287,7 @@ fn stale_branch_pages_hide_no_leaf() {
     assert_eq!(names, ["/a-other", "/a-ruled-out", "/x-in-circle"]);
 }
 
-// Proves R25.
+// Proves R1.
 #[test]
 fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("page-zeroed.db").copy();
@@ -328,7 +328,7 @@ fn the_rest_of_a_truncated_file_is_salvaged() {
     }
 }
 
-// Proves R25.
+// Proves R1.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_interrupted_salvage_leaves_no_partial_file() {
@@ -348,7 +348,7 @@ fn an_interrupted_salvage_leaves_no_partial_file() {
     assert!(steps > 8, "{steps}");
 }
 
-// Proves R14.
+// Proves R3.
 #[test]
 fn a_leaf_with_a_damaged_header_is_saved_at_any_length() {
     const PAGE: usize = 512;

@@ -91,7 +91,7 @@ fn each_copy_holds_one_committed_state() {
 }
 
 /// Copying 30 MB takes longer than one commit, unless the writer stalls on its disk.
-// Proves R26.
+// Proves R6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn there_is_no_copy_if_commits_come_too_fast() {
@@ -150,7 +150,7 @@ impl Drop for Disk {
 }
 
 /// Btrfs and XFS clone a file atomically, whatever the rate of commits.
-// Proves R28.
+// Proves R6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_file_system_with_reflinks_clones_atomically_as_root() {
@@ -176,7 +176,7 @@ fn await_commit(path: &Path) {
 }
 
 /// With `--freeze` the writer is stopped during the copy, and resumed afterwards.
-// Proves R27.
+// Proves R6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn freeze_stops_the_writer_during_the_copy() {
@@ -194,7 +194,7 @@ fn freeze_stops_the_writer_during_the_copy() {
 }
 
 /// The writer resumes even if `boltfs` is killed while the writer is stopped.
-// Proves R27.
+// Proves R6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_writer_resumes_after_a_killed_freeze() {
@@ -239,7 +239,7 @@ fn an_unlocked_database_is_copied() {
     }
 }
 
-// Proves R29.
+// Proves R22.
 #[test]
 fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
@@ -269,7 +269,7 @@ fn invalid_input_is_refused_with_a_reason() {
 }
 
 /// The program holds the lock only briefly, so there may be no process to stop.
-// Proves R27.
+// Proves R6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn freeze_works_with_short_lived_lock_holders() {
@@ -286,7 +286,7 @@ fn freeze_works_with_short_lived_lock_holders() {
     drop(visitor);
 }
 
-// Proves D18.
+// Proves T13.
 #[test]
 fn the_copy_of_a_sparse_file_is_sparse() {
     let (directory, path) = Fixture::named("three-levels.db").copy();

@@ -80,7 +80,7 @@ fn the_counts_of_each_bucket_match_bbolt() {
 }
 
 /// The predicted size after a compaction is exact.
-// Proves R31.
+// Proves R8.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_predicted_compacted_size_is_exact() {
@@ -136,7 +136,7 @@ fn one_bucket_can_be_selected() {
     assert_output(&stats(&[&path, &"good/last"]), 2, "which is not a bucket");
 }
 
-// Proves R32.
+// Proves R8.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn counts_of_a_corrupted_file_are_reported_as_incomplete() {
@@ -160,7 +160,7 @@ fn counts_of_a_corrupted_file_are_reported_as_incomplete() {
     assert!(incomplete > 10 && refused > 3, "{incomplete} {refused}");
 }
 
-// Proves R32.
+// Proves R8.
 #[test]
 fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();

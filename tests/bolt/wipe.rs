@@ -65,7 +65,7 @@ fn assert_bbolt_accepts(path: &Path, content: &Tree, what: &str) {
 }
 
 /// The MVCC records of deleted etcd keys are live bbolt content, so a wipe keeps them.
-// Proves R37.
+// Proves R9.
 #[test]
 fn mvcc_records_of_deleted_keys_are_reported() {
     let directory = TempDir::new("wipe-etcd");
@@ -123,7 +123,7 @@ fn every_sound_fixture_keeps_its_content() {
 
 /// A power failure loses no content: between writes, during a write, or with only one of the
 /// unsynced writes on the disk.
-// Proves R34.
+// Proves R9.
 #[test]
 fn a_power_cut_leaves_all_content() {
     for name in ["three-levels.db", "nofreelistsync.db", "freelist-missing.db"] {
@@ -160,7 +160,7 @@ fn a_power_cut_leaves_all_content() {
     }
 }
 
-// Proves R34, R38.
+// Proves R9.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_kill_or_an_error_leaves_all_content() {
@@ -200,7 +200,7 @@ fn an_etcd_snapshot_keeps_a_valid_hash() {
 }
 
 /// bbolt leaves no data after the content of a page, but other tools and corruption can.
-// Proves R35.
+// Proves R9.
 #[test]
 fn stale_data_in_live_pages_is_reported() {
     let directory = TempDir::new("wipe-slack");
@@ -247,7 +247,7 @@ fn backup_and_dry_run() {
     assert_stderr(&again, 1, "exists already, and is never replaced");
 }
 
-// Proves R36.
+// Proves R22.
 #[test]
 fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
@@ -266,7 +266,7 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_stderr(&wipe(&[&foreign]), 1, "big-endian");
 }
 
-// Proves R36.
+// Proves R22.
 #[test]
 fn corrupted_fixtures_are_refused_and_unchanged() {
     let mut refused = 0;

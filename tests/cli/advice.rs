@@ -19,7 +19,6 @@ fn case_with_users() -> Case {
     case
 }
 
-// Proves U26.
 #[test]
 fn cat_reports_a_bucket_and_prints_the_later_keys() {
     let case = Case::new();
@@ -46,7 +45,6 @@ fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
     assert!(!printed.contains("rename it to"), "{printed}");
 }
 
-// Proves U53.
 #[test]
 fn sequence_shows_every_refusal_that_force_overrides() {
     let case = case_with_users();
@@ -64,7 +62,6 @@ fn sequence_shows_every_refusal_that_force_overrides() {
     assert!(forced.expect_success().to_string().contains("would destroy"));
 }
 
-// Proves U53.
 #[test]
 fn the_help_names_every_refusal_that_force_overrides() {
     let case = Case::new();

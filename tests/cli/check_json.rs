@@ -22,7 +22,6 @@ fn json_report(case: &Case) -> Value {
     report
 }
 
-// Proves D36.
 #[test]
 fn json_report_has_everything_that_the_text_report_has() {
     let healthy = json_report(&Case::new());

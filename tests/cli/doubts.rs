@@ -148,7 +148,7 @@ fn every_command_reports_a_lost_freelist() {
     assert_every_command_warns(zero_freelist, LOST_FREELIST);
 }
 
-// Proves D54.
+// Proves D33.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_large_file_is_read_in_full_only_to_be_copied_or_written() {

@@ -51,7 +51,6 @@ fn cat_prints_values_and_messages_in_order() {
     assert_failed(&case.sh("boltfs cat db a/1 > /dev/full"), 1, "No space");
 }
 
-// Proves U7.
 #[test]
 fn diff_names_exactly_the_keys_that_differ() {
     seeded(0x9c07_fe53_e97a, 10, |_, rng| {

@@ -53,7 +53,7 @@ fn assert_as_gnu(case: &Case, directory: &str, view: &[&str], args: &[&str]) {
     assert_eq!(binary(&found.stderr), binary(&expected.stderr), "{args:?}");
 }
 
-// Proves U61.
+// Proves U1.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn options_and_paths_give_the_output_of_gnu_grep() {
@@ -71,7 +71,6 @@ fn options_and_paths_give_the_output_of_gnu_grep() {
     }
 }
 
-// Proves U62.
 #[test]
 fn random_patterns_select_the_lines_of_gnu_grep() {
     const ATOMS: [&str; 22] = [
@@ -128,7 +127,6 @@ fn random_patterns_select_the_lines_of_gnu_grep() {
     }
 }
 
-// Proves U62.
 #[test]
 fn a_pattern_that_would_be_misread_is_refused() {
     let case = Case::rich();
@@ -138,7 +136,7 @@ fn a_pattern_that_would_be_misread_is_refused() {
     assert_eq!(case.boltfs(&["-v", "grep", "db", "some", "b/text"]).text(), "some text\n");
 }
 
-// Proves U61.
+// Proves U1.
 #[test]
 fn the_forms_of_cat_are_searched() {
     let case = Case::of_program("containerd");
@@ -155,7 +153,7 @@ fn the_forms_of_cat_are_searched() {
     assert_eq!(found.text(), ".etcd/registry/configmaps/shop/app\n");
 }
 
-// Proves U61.
+// Proves U1.
 #[test]
 fn damage_gives_status_2_after_all_readable_matches() {
     let case = Case::of_fixture("page-zeroed.db");
@@ -166,7 +164,7 @@ fn damage_gives_status_2_after_all_readable_matches() {
     assert!(!output.stdout.is_empty());
 }
 
-// Proves U61.
+// Proves U1.
 #[test]
 fn a_terminal_gets_the_colours_of_gnu_grep_and_no_control_character() {
     let case = varied();
@@ -182,7 +180,7 @@ fn a_terminal_gets_the_colours_of_gnu_grep_and_no_control_character() {
     );
 }
 
-// Proves U61.
+// Proves U1.
 #[test]
 fn rm_deletes_the_listed_records_of_a_real_database() {
     let case = Case::of_program("containerd");

@@ -2,7 +2,6 @@
 
 use crate::common::case::{Case, assert_failed};
 
-// Proves U8.
 #[test]
 fn name_and_key_convert_in_both_directions() {
     let case = Case::new();
@@ -21,7 +20,6 @@ fn name_and_key_convert_in_both_directions() {
     }
 }
 
-// Proves U8.
 #[test]
 fn name_and_key_refuse_invalid_input() {
     let case = Case::new();
@@ -39,7 +37,6 @@ fn name_and_key_refuse_invalid_input() {
     }
 }
 
-// Proves U8.
 #[test]
 fn paths_from_ls_become_keys() {
     let output = Case::new().sh("for id in 7 14; do
@@ -58,7 +55,7 @@ const COMPOSITE_KEYS: &str =
      done
      printf v | boltfs put db index/0x616c2f696365$(printf '00%.0s' $(seq 100))";
 
-// Proves U21.
+// Proves U63.
 #[test]
 fn patterns_match_the_bytes_of_keys() {
     let case = Case::new();
@@ -84,7 +81,7 @@ fn patterns_match_the_bytes_of_keys() {
     assert_eq!(output.expect_success().text(), expected);
 }
 
-// Proves U21.
+// Proves U63.
 #[test]
 fn patterns_match_keys_as_the_user_reads_them() {
     let alice = "0x616c696365000000000000000001";
@@ -130,7 +127,7 @@ fn patterns_match_keys_as_the_user_reads_them() {
     assert_eq!(left.expect_success().text(), format!("i/{slash}\ni/{alice}\n"));
 }
 
-// Proves U22.
+// Proves U1.
 #[test]
 fn commands_take_the_names_option_of_a_mount() {
     let case = Case::new();

@@ -105,7 +105,7 @@ fn decoded_values_are_found_by_every_form_of_a_path() {
     );
 }
 
-// Proves U64.
+// Proves U11.
 #[test]
 fn a_dump_of_paths_loads_as_those_buckets_and_keys() {
     let case = Case::rich();

@@ -88,7 +88,6 @@ fn run_suggestion(before: &str, args: &str, check: &str) {
     assert!(output.is_success(), "boltfs {args}: {output}");
 }
 
-// Proves U15.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_suggestion_runs_and_has_the_intended_effect() {
@@ -108,7 +107,6 @@ fn every_suggestion_runs_and_has_the_intended_effect() {
     }
 }
 
-// Proves U15.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn unmatched_operands_suggest_an_existing_help_page() {
@@ -131,7 +129,6 @@ fn unmatched_operands_suggest_an_existing_help_page() {
     Case::new().sh(&lines).expect_success();
 }
 
-// Proves U15.
 #[test]
 fn a_corrected_command_line_runs_as_suggested() {
     let is_help = "grep Usage: out";
@@ -153,7 +150,6 @@ fn a_corrected_command_line_runs_as_suggested() {
     }
 }
 
-// Proves U15.
 #[test]
 fn the_suggestion_for_a_missing_mount_point_mounts() {
     let lines = r#"not boltfs db 2>msgs
@@ -178,7 +174,6 @@ fn ls_h_prints_help_and_the_example_of_edit_works() {
     Case::new().sh(&lines).expect_success();
 }
 
-// Proves U27.
 #[test]
 fn cat_separates_several_values_only_on_a_terminal() {
     let case = Case::rich();

@@ -78,7 +78,7 @@ fn an_ignored_file_is_kept() {
     case.sh_ok("cat tmp/*/db/.notes");
 }
 
-// Proves U44.
+// Proves U6.
 #[test]
 fn edits_of_a_read_only_copy_are_not_dropped_silently() {
     let case = Case::rich();
@@ -115,7 +115,7 @@ fn a_failed_mount_suggests_export_and_apply() {
 }
 
 /// Otherwise the content of the database would stay in the temporary directory forever.
-// Proves U45.
+// Proves U6.
 #[test]
 fn files_of_a_killed_command_are_removed_or_reported() {
     let case = Case::rich();

@@ -228,7 +228,7 @@ sed -i -e 's/^  name: .*/  name: new/' \
     -e 's/^  password: .*/  a: Yg==/' -e '/^  empty:/d' secrets/shop/new
 ";
 
-// Proves K12, K146.
+// Proves K12, K27.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn edited_objects_are_served_patched_and_deleted() {

@@ -64,7 +64,7 @@ fn faults<'a>(key: &'a [u8], good: KeyValue<'_>) -> Vec<Fault<'a>> {
     ]
 }
 
-// Proves K6, K104.
+// Proves K6.
 #[test]
 fn each_kind_of_invalid_record_is_found() {
     let dir = TempDir::new("etcd-check");
@@ -109,7 +109,7 @@ fn each_kind_of_invalid_record_is_found() {
 }
 
 /// Revoking a lease deletes its keys, but their old records still name it.
-// Proves K104.
+// Proves K6.
 #[test]
 fn only_the_last_record_of_a_live_key_needs_its_lease() {
     let dir = TempDir::new("etcd-check-leases");

@@ -152,7 +152,7 @@ fn latest_revision(snapshot: &Snapshot) -> i64 {
     Index::latest(snapshot).unwrap().revision()
 }
 
-// Proves R10, R19.
+// Proves R10.
 #[test]
 fn salvage_restores_no_compacted_record() {
     let dir = TempDir::new("etcd-salvaged");
@@ -172,14 +172,14 @@ fn run_transaction(etcd: &Etcd, changes: &str) {
 
 /// The fixture is a snapshot that the next test saved from etcd 3.4.23. The count needs a fixed
 /// file: the stale pages that etcd leaves differ from run to run, even under the same load.
-// Proves R19.
+// Proves R10.
 #[test]
 fn likely_restores_no_record_that_other_pages_show_as_compacted() {
     let dir = TempDir::new("etcd-likely-fixed");
     assert_eq!(lose_each_branch(&unpack("compacted.snap.db", &dir)), 0);
 }
 
-// Proves R19.
+// Proves R10.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn likely_restores_the_records_that_a_compaction_kept() {
@@ -231,7 +231,7 @@ fn likely_restores_the_records_that_a_compaction_kept() {
     assert!(certain < likely && likely >= records(&sound).len());
 }
 
-// Proves R10, R20.
+// Proves R10.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn etcd_serves_a_salvaged_database() {
@@ -292,7 +292,7 @@ fn salvaged_keys(file: &Path, options: &[&str]) -> (Option<i32>, BTreeSet<String
     (output.code(), keys.lines().map(str::to_owned).collect())
 }
 
-// Proves R19.
+// Proves R10.
 #[test]
 fn likely_restores_the_keys_of_a_truncated_file_without_a_root() {
     let dir = TempDir::new("salvaged-cut");
@@ -308,7 +308,7 @@ fn likely_restores_the_keys_of_a_truncated_file_without_a_root() {
     assert!(found >= 210 && extra <= 5, "{found} found, {extra} extra");
 }
 
-// Proves R10, R21.
+// Proves R10, K45.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_stale_top_page_loses_no_key_of_a_file_or_a_data_directory() {

@@ -83,7 +83,7 @@ fn read_through(point: &Path, tree: &Tree) -> (usize, usize) {
     (correct, failed)
 }
 
-// Proves C12, D12, D30.
+// Proves C7, D12, D1.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_mount_outlives_the_truncation_of_its_database() {

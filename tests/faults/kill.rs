@@ -154,7 +154,7 @@ impl Killed {
     }
 }
 
-// Proves T6, T50.
+// Proves T6, T8.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn acknowledged_edits_survive_a_kill() {
@@ -173,7 +173,7 @@ fn acknowledged_edits_survive_a_kill() {
     println!("{kills} kills, {operations} operations that had returned, none lost");
 }
 
-// Proves T88.
+// Proves T6.
 #[test]
 fn edits_before_fsync_survive_a_power_cut() {
     let mut cuts = 0;

@@ -60,7 +60,7 @@ fn assert_salvaged(case: &Case, file: &str) {
     case.sh_ok(&lines);
 }
 
-// Proves D20, D49.
+// Proves D20.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_writer_refuses_until_it_is_forced() {
@@ -76,7 +76,7 @@ fn every_writer_refuses_until_it_is_forced() {
     }
 }
 
-// Proves D34.
+// Proves D20.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_damaged_older_meta_stops_no_writer() {
@@ -87,7 +87,7 @@ fn a_damaged_older_meta_stops_no_writer() {
     }
 }
 
-// Proves D20, D49.
+// Proves D20.
 #[test]
 fn a_backup_or_an_output_keeps_the_commit() {
     for writer in ["put db notes/new /dev/null", "repair db"] {
@@ -99,7 +99,7 @@ fn a_backup_or_an_output_keeps_the_commit() {
     }
 }
 
-// Proves D32.
+// Proves D20.
 #[test]
 fn a_mount_warns_at_once_and_keeps_its_edits() {
     let case = with_damaged_meta(MetaPage::Newer);
@@ -124,7 +124,7 @@ fn a_check_advises_salvage_before_repair() {
     assert!(salvage < repair, "{text}");
 }
 
-// Proves D33, D34.
+// Proves D33, D20.
 #[test]
 fn a_copy_warns_that_it_may_lack_the_last_commit() {
     let copiers = [

@@ -88,7 +88,7 @@ fn messages_name_lost_content_before_a_wrong_freelist() {
     }
 }
 
-// Proves R34, R38.
+// Proves R9.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_next_wipe_finishes_one_that_was_interrupted() {
@@ -107,7 +107,7 @@ fn the_next_wipe_finishes_one_that_was_interrupted() {
     assert!(steps > 8, "{steps}");
 }
 
-// Proves R11, T65.
+// Proves T65.
 #[test]
 fn a_state_with_a_lost_write_never_becomes_current() {
     // strace reports 16 bytes as written and writes none, so the first new page lacks its header.

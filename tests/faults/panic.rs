@@ -9,7 +9,7 @@ use crate::syscall_errors::inject;
 /// The first `HashSet` of each thread calls `getrandom`, and panics if that fails.
 const FAULT: &str = "error=EIO";
 
-// Proves T22, T114.
+// Proves T22.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_panic_fails_one_request_and_commits_nothing() {

@@ -19,7 +19,7 @@ const FILL: &str = "fill() {
     done
 }";
 
-// Proves T93.
+// Proves T7.
 #[test]
 fn a_file_size_limit_gives_an_error_and_no_signal() {
     let case = Case::with(create_database);
@@ -61,7 +61,7 @@ fn a_file_size_limit_gives_an_error_and_no_signal() {
     assert_eq!(dump(&case.db()).count(), (keys + 30, buckets));
 }
 
-// Proves T93.
+// Proves T7.
 #[test]
 fn a_failed_create_leaves_no_file() {
     let case = Case::with(|_| {});
@@ -71,7 +71,7 @@ fn a_failed_create_leaves_no_file() {
 }
 
 /// If the journal cannot even be created, the first edit is refused like any later one.
-// Proves T7, T95.
+// Proves T7.
 #[test]
 fn the_first_edit_on_a_full_disk_is_refused_as_root() {
     let case = Case::with(create_database);
@@ -108,7 +108,7 @@ fn the_first_edit_on_a_full_disk_is_refused_as_root() {
 
 /// Removals can free space, so a full disk accepts them and their commit, which uses free pages.
 /// They go to the journal if it exists, and otherwise stay in memory.
-// Proves T94, T95.
+// Proves T7.
 #[test]
 fn a_full_disk_accepts_removals_as_root() {
     let case = Case::with(create_database);
@@ -167,7 +167,7 @@ fn a_full_disk_accepts_removals_as_root() {
 }
 
 /// Removals cannot use up the journal's reserve for the commit record.
-// Proves T94.
+// Proves T7.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn removals_accepted_on_a_full_disk_are_committed_as_root() {
@@ -327,7 +327,7 @@ fn a_snapshot_is_unchanged_on_a_full_disk_as_root() {
 
 /// Each intermediate commit unlinks a journal from which written content is still read. That must
 /// not keep a file descriptor open: the last journal and the unmount command both need one.
-// Proves T96.
+// Proves T23.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn many_commits_with_few_open_files_lose_nothing_as_root() {
@@ -362,7 +362,6 @@ fn many_commits_with_few_open_files_lose_nothing_as_root() {
 }
 
 /// The daemon raises the soft limit to the hard one, and restores it for a command that it runs.
-// Proves T97.
 #[test]
 fn the_limit_of_open_files_is_raised() {
     let case = Case::with(create_database);

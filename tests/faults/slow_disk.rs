@@ -38,7 +38,6 @@ fn start_until_blocked(case: &Case, command: &str) -> Running {
     process
 }
 
-// Proves T64.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_slow_commit_prints_a_notice_as_root() {
@@ -102,7 +101,7 @@ const STALLS: [Stall; 3] = [
     },
 ];
 
-// Proves C14, T92.
+// Proves T92.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn readers_do_not_wait_for_a_slow_disk() {

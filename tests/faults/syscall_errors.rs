@@ -140,7 +140,7 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
 
 /// Two histories from one backup can have identical meta pages. The meta alone must therefore not
 /// mark the journal of a daemon that died after its commit as committed.
-// Proves T108.
+// Proves T20.
 #[test]
 fn a_restored_database_with_the_same_meta_keeps_the_journal_as_root() {
     needs_root!();

@@ -38,7 +38,7 @@ fn owner_mode_and_times_start_as_those_of_the_database_file() {
     }
 }
 
-// Proves A2.
+// Proves A1.
 #[test]
 fn new_nodes_belong_to_their_creator() {
     let fs = Fs::new(&sample());
@@ -79,7 +79,7 @@ fn attributes_last_as_long_as_the_mount() {
     assert_refused!(fs.vfs.setattr(fs.at(".boltfs/pending").unwrap(), all), Error::NotPermitted);
 }
 
-// Proves A4.
+// Proves A3.
 #[test]
 fn writes_and_renames_change_the_times() {
     let fs = Fs::new(&sample());
@@ -129,7 +129,7 @@ fn writes_and_renames_change_the_times() {
     assert_eq!(times("b/sub"), (start, start));
 }
 
-// Proves A7.
+// Proves A3.
 #[test]
 fn the_link_count_is_one_and_zero_after_unlink() {
     let fs = Fs::new(&tree([("b", bucket([("k", value("v")), ("l", value("w"))]))]));
@@ -149,7 +149,7 @@ fn the_link_count_is_one_and_zero_after_unlink() {
     assert_eq!(fs.stat(".boltfs/base/b/k").unwrap().nlink, 1);
 }
 
-// Proves A8.
+// Proves A3.
 #[test]
 fn a_node_keeps_its_inode_number() {
     let mut fs = Fs::new(&sample());
@@ -170,7 +170,7 @@ fn a_node_keeps_its_inode_number() {
     assert_ne!(fs.at(".boltfs/base/b").unwrap(), b, "the base view has its own inode numbers");
 }
 
-// Proves A2.
+// Proves A1.
 #[test]
 fn new_nodes_inherit_the_group_of_a_set_group_id_directory() {
     let fs = Fs::new(&tree([("b", bucket([]))]));
@@ -189,7 +189,7 @@ fn new_nodes_inherit_the_group_of_a_set_group_id_directory() {
     assert_eq!((sub.gid, sub.mode), (77, 0o2755));
 }
 
-// Proves A6.
+// Proves A1.
 #[test]
 fn set_id_bits_are_cleared_by_chown_and_writes() {
     let fs = Fs::new(&sample());
@@ -219,7 +219,7 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
     assert_eq!(current_mode(), 0o2745, "set-group-ID is kept without group execute permission");
 }
 
-// Proves N6, X6.
+// Proves X3.
 #[test]
 fn the_key_of_a_name_can_be_read_as_an_attribute() {
     let mut content = sample();
@@ -284,7 +284,7 @@ fn the_sequence_of_a_bucket_is_an_attribute() {
     assert_eq!(committed.bucket(&[b"b".to_vec(), b"sub".to_vec()]).unwrap().seq, 7);
 }
 
-// Proves X2.
+// Proves X1.
 #[test]
 fn there_are_no_other_extended_attributes() {
     let fs = Fs::new(&sample());
@@ -299,7 +299,7 @@ fn there_are_no_other_extended_attributes() {
     }
 }
 
-// Proves A9.
+// Proves A3.
 #[test]
 fn statfs_reports_the_free_space_of_the_database_disk() {
     let mut with_space = options();

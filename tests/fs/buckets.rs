@@ -19,7 +19,7 @@ fn sample() -> Tree {
     content
 }
 
-// Proves B1.
+// Proves B2.
 #[test]
 fn the_root_holds_only_buckets() {
     let mut fs = Fs::new(&sample());
@@ -51,7 +51,7 @@ fn mkdir_creates_an_empty_bucket_at_any_depth() {
     assert_eq!(fs.commit().count(), (4, 4 + 60));
 }
 
-// Proves B3.
+// Proves B2.
 #[test]
 fn rmdir_removes_only_empty_buckets() {
     let mut fs = Fs::new(&sample());
@@ -72,7 +72,7 @@ fn rmdir_removes_only_empty_buckets() {
     left.assert_same(&fs.commit(), "committed");
 }
 
-// Proves B9.
+// Proves B4.
 #[test]
 fn a_bucket_that_is_moved_and_then_removed_is_deleted() {
     let content = tree([("a", bucket([("k", value("1"))])), ("b", bucket([]))]);
@@ -105,7 +105,7 @@ fn a_bucket_moves_as_a_whole() {
     assert!(committed.bucket(&[b"a".to_vec()]).is_none());
 }
 
-// Proves B5.
+// Proves B2.
 #[test]
 fn a_bucket_cannot_be_moved_into_itself() {
     let fs = Fs::new(&sample());
@@ -120,7 +120,7 @@ fn a_bucket_cannot_be_moved_into_itself() {
     assert_eq!(fs.text("b/sub/a/k"), "1");
 }
 
-// Proves B6.
+// Proves B2.
 #[test]
 fn a_rename_replaces_only_keys_and_empty_buckets() {
     let fs = Fs::new(&sample());
@@ -138,7 +138,7 @@ fn a_rename_replaces_only_keys_and_empty_buckets() {
     assert_eq!(fs.text("b/k"), "1", "a rename onto itself has no effect");
 }
 
-// Proves B7.
+// Proves B2.
 #[test]
 fn the_flags_of_renameat2_work() {
     let mut fs = Fs::new(&sample());
@@ -158,7 +158,7 @@ fn the_flags_of_renameat2_work() {
     expected.assert_same(&fs.commit(), "committed");
 }
 
-// Proves B8.
+// Proves B4.
 #[test]
 fn a_recreated_bucket_is_new() {
     let mut fs = Fs::new(&sample());
@@ -175,7 +175,7 @@ fn a_recreated_bucket_is_new() {
     assert_eq!((a.seq, a.count()), (0, (1, 0)));
 }
 
-// Proves B11.
+// Proves B2.
 #[test]
 fn a_removed_directory_is_empty() {
     let fs = Fs::new(&sample());
@@ -226,7 +226,7 @@ fn a_listing_has_each_entry_once() {
     assert_refused!(end, Error::NotDirectory);
 }
 
-// Proves B10, B12.
+// Proves B10.
 #[test]
 fn a_listing_ends_while_entries_are_renamed() {
     let content = tree([("b", bucket([("1", value("")), ("2", value("")), ("3", value(""))]))]);

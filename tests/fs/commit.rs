@@ -17,7 +17,7 @@ fn sample() -> Tree {
     tree([("b", bucket([("k", value("v")), ("l", value("w"))])), ("c", bucket([]))])
 }
 
-// Proves T1.
+// Proves T2.
 #[test]
 fn nothing_is_written_before_the_commit() {
     let fs = Fs::new(&sample());
@@ -72,7 +72,7 @@ fn edits_continue_after_a_commit() {
 }
 
 /// The saved text differs from the stored value, but has the same length.
-// Proves V29.
+// Proves V12.
 #[test]
 fn later_commits_leave_other_keys_alone() {
     let json = r#"{"a": 1, "b": 2}"#;
@@ -120,7 +120,7 @@ fn a_commit_that_fails_leaves_the_database_and_the_edits() {
     assert_eq!(fs.commit().value(&[b"b".to_vec()], b"k"), Some(&b"edited"[..]));
 }
 
-// Proves T9.
+// Proves T67.
 #[test]
 fn edits_are_refused_after_stop_edits() {
     let mut fs = Fs::new(&sample());
@@ -156,7 +156,7 @@ fn every_edit_is_journaled_before_it_is_acknowledged() {
 
 /// Saved text and stored values differ in white space and line ends. An edit after an intermediate
 /// commit starts from the saved text.
-// Proves T6, T18.
+// Proves T6.
 #[test]
 fn after_a_commit_the_journal_starts_from_it() {
     let json = r#"{"a":1}"#;
@@ -211,7 +211,7 @@ fn after_a_commit_the_journal_starts_from_it() {
     assert_eq!(fs.recover().text("b/text"), "two\nagain\n");
 }
 
-// Proves T93, T95.
+// Proves T7.
 #[test]
 fn without_open_files_for_a_journal_edits_are_refused() {
     // These errors are transient, so the next edit tries again.
@@ -240,7 +240,7 @@ fn recover_from(fs: &Fs, storage: &MemJournal) -> Fs {
     again
 }
 
-// Proves T89, T90.
+// Proves T89.
 #[test]
 fn a_late_journal_has_all_edits() {
     let fs = Fs::new(&tree([("b", bucket([]))]));
@@ -265,7 +265,7 @@ fn a_late_journal_has_all_edits() {
 
 /// After a failed fsync the kernel may mark pages clean that never reached the disk, so a later
 /// fsync of the same file proves nothing.
-// Proves T91.
+// Proves T6.
 #[test]
 fn after_a_failed_sync_there_is_a_new_journal() {
     let fs = Fs::new(&tree([("b", bucket([]))]));

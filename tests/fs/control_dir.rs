@@ -76,7 +76,7 @@ fn pending_has_a_line_of_five_columns_for_each_change() {
     );
 }
 
-// Proves C4.
+// Proves C2.
 #[test]
 fn an_undone_change_is_not_pending() {
     let fs = Fs::new(&sample());
@@ -123,7 +123,7 @@ fn base_is_the_mounted_tree_and_read_only() {
     assert_eq!(fs.text("b/old"), "12345");
 }
 
-// Proves C5.
+// Proves C2.
 #[test]
 fn info_is_json() {
     let mut named = options();

@@ -74,7 +74,7 @@ fn the_rest_of_a_damaged_bucket_can_be_edited() {
     assert_eq!(after.ls("good"), ["k", "l", "new"]);
 }
 
-// Proves D3.
+// Proves D2.
 #[test]
 fn a_damaged_bucket_can_be_removed() {
     let mut fs = with_zeroed_leaf();
@@ -90,7 +90,7 @@ fn a_damaged_bucket_can_be_removed() {
     assert_eq!(Fs::over(after, options()).ls(""), ["good"]);
 }
 
-// Proves D3.
+// Proves D2.
 #[test]
 fn a_damaged_bucket_can_be_moved_and_replaced() {
     let mut fs = with_zeroed_leaf();
@@ -122,7 +122,7 @@ fn a_long_name_next_to_a_zeroed_page_is_found() {
     assert_refused!(fs.at(&path_of(&[b'n'; 300])), Error::Damaged(_));
 }
 
-// Proves D4.
+// Proves D1.
 #[test]
 fn unordered_keys_are_listed_once() {
     let mut build = Build::new(512);
@@ -148,7 +148,7 @@ fn unordered_keys_are_listed_once() {
     }
 }
 
-// Proves D4.
+// Proves D1.
 #[test]
 fn a_continued_listing_survives_a_shared_page() {
     let mut build = Build::new(512);
@@ -173,7 +173,7 @@ fn a_continued_listing_survives_a_shared_page() {
 
 /// The first leaf has three entries that no lookup reaches: a unique key, a duplicate of a
 /// correctly placed key, and a bucket.
-// Proves D24, D25.
+// Proves D24.
 #[test]
 fn misplaced_keys_cannot_be_edited() {
     let mut build = Build::new(512);
@@ -225,7 +225,7 @@ fn misplaced_keys_cannot_be_edited() {
 
 /// Without a listing, a misplaced key is known from a check. If the check comes late, the commit is
 /// refused.
-// Proves D24, D25.
+// Proves D24.
 #[test]
 fn a_misplaced_key_is_never_duplicated() {
     let (_directory, path) = Fixture::named("page-stale.db").copy();
@@ -296,7 +296,7 @@ fn every_damaged_fixture_can_be_walked_and_cleared() {
     assert!(opened >= 20, "only {opened} damaged fixtures were tried");
 }
 
-// Proves D7, D27.
+// Proves D7.
 #[test]
 fn each_place_is_noted_once_with_its_bucket() {
     let fs = with_zeroed_leaf();

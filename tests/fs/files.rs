@@ -19,7 +19,7 @@ fn sample() -> Tree {
     tree([("b", bucket([("k", value("0123456789")), ("sub", bucket([]))]))])
 }
 
-// Proves F1.
+// Proves F2.
 #[test]
 fn a_new_file_is_a_key_with_an_empty_value() {
     let mut fs = Fs::new(&sample());
@@ -73,7 +73,7 @@ fn a_value_has_less_than_two_gibibytes() {
     assert!(fs.pending().is_empty());
 }
 
-// Proves F4.
+// Proves X1.
 #[test]
 fn fallocate_can_only_extend_a_file() {
     let fs = Fs::new(&sample());
@@ -175,7 +175,7 @@ fn an_unknown_inode_number_is_refused() {
     assert_eq!(fs.pending(), Vec::<String>::new());
 }
 
-// Proves F10, T7.
+// Proves F2, T7.
 #[test]
 fn a_full_disk_refuses_an_edit_and_changes_nothing() {
     let content = tree([("b", bucket([("k", value("value")), ("sub", bucket([]))]))]);
@@ -222,7 +222,7 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
     assert_eq!(fs.recover().pending().len(), 2);
 }
 
-// Proves T49.
+// Proves T8.
 #[test]
 fn nothing_can_be_edited_in_a_read_only_mount() {
     let mut read_only = options();

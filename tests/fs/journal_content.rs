@@ -91,7 +91,7 @@ const DAMAGES: [(&str, Damage); 3] = [
     ("emptied", |disk, _| disk.set_len(0).unwrap()),
 ];
 
-// Proves T98, T99.
+// Proves T98.
 #[test]
 fn lost_content_is_an_error_and_not_committed() {
     for (what, damage) in DAMAGES {
@@ -159,7 +159,7 @@ fn value_at<'t>(tree: &'t Tree, bucket: &str, key: &str) -> Option<&'t [u8]> {
 }
 
 /// A key whose content is lost keeps its previous value, and all other edits are rescued.
-// Proves T86.
+// Proves T84.
 #[test]
 fn lost_content_is_left_out_of_a_rescued_file() {
     let long = vec![b'x'; 300];
@@ -241,7 +241,7 @@ fn committed_and_lost(commits: usize) -> Fs {
     fs
 }
 
-// Proves T100.
+// Proves T98.
 #[test]
 fn lost_content_is_taken_from_the_last_commit() {
     for commits in [1, 2, 3] {
@@ -287,7 +287,7 @@ fn lost_content_is_taken_from_the_last_commit() {
     }
 }
 
-// Proves T100.
+// Proves T98.
 #[test]
 fn lost_committed_content_can_be_discarded() {
     for commits in [1, 2] {
@@ -301,7 +301,7 @@ fn lost_committed_content_can_be_discarded() {
 }
 
 /// The stored value does not depend on whether an old journal is readable.
-// Proves T100.
+// Proves T98.
 #[test]
 fn stored_values_do_not_depend_on_the_old_journal() {
     let old = value(compact_json("old"));
@@ -325,7 +325,6 @@ fn stored_values_do_not_depend_on_the_old_journal() {
 }
 
 /// A discard must not wait to read the content that it drops.
-// Proves T66.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_quick_count_gives_up_on_large_content() {
@@ -342,7 +341,7 @@ fn the_quick_count_gives_up_on_large_content() {
 }
 
 /// An unlinked journal stays readable while content refers to it.
-// Proves T96.
+// Proves T23.
 #[test]
 fn committed_content_is_read_from_the_old_journal() {
     let mut fs = journaled_fs();

@@ -46,7 +46,7 @@ fn every_key_is_found_by_the_name_it_is_listed_with() {
     }
 }
 
-// Proves N4, N5.
+// Proves N3, N5.
 #[test]
 fn names_without_a_key_are_refused() {
     let fs = Fs::new(&tree_with_keys(&[b"A", b"k"]));
@@ -69,7 +69,7 @@ fn names_without_a_key_are_refused() {
     assert_eq!(fs.ls("b").len(), 3);
 }
 
-// Proves N10, N11.
+// Proves N5.
 #[test]
 fn a_hashed_name_works_for_an_existing_key() {
     let key = "long ".repeat(100).into_bytes();
@@ -106,7 +106,7 @@ fn a_hashed_name_works_for_an_existing_key() {
 }
 
 /// A hashed name has exactly one valid prefix length.
-// Proves N11.
+// Proves N5.
 #[test]
 fn a_hashed_name_with_another_prefix_is_not_found() {
     let key = [b'x'; 300];
@@ -118,7 +118,7 @@ fn a_hashed_name_with_another_prefix_is_not_found() {
 }
 
 /// Only the bucket that held a key can resolve its hashed name. Unhashed names work anywhere.
-// Proves N11.
+// Proves N5.
 #[test]
 fn a_hashed_name_cannot_be_created_in_a_new_bucket() {
     let long = [b'x'; 300];

@@ -150,7 +150,7 @@ fn edits_of_buckets_do_not_reach_what_the_application_has_added() {
     assert_eq!(skipped, 4);
 }
 
-// Proves T102.
+// Proves T101.
 #[test]
 fn a_bucket_that_was_replaced_by_an_edited_copy_is_merged_key_by_key() {
     let users = |keys: &[(&str, &str)]| {

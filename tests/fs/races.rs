@@ -22,7 +22,7 @@ fn fs_with_keys(count: usize) -> Fs {
     Fs::new(&tree([("b", Node::Bucket(keys))]))
 }
 
-// Proves C16.
+// Proves C15.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_discard_racing_with_forget_keeps_committed_content() {
@@ -76,7 +76,7 @@ fn a_discard_racing_with_forget_keeps_committed_content() {
     }
 }
 
-// Proves C16.
+// Proves C15.
 #[test]
 fn a_late_forget_keeps_discarded_nodes() {
     let mut fs = fs_with_keys(1);
@@ -95,7 +95,7 @@ fn a_late_forget_keeps_discarded_nodes() {
     assert_eq!(fs.vfs.leftover(ino), None);
 }
 
-// Proves C15, C17.
+// Proves C15.
 #[test]
 fn a_discarded_file_has_a_new_number_and_the_old_one_is_refused() {
     let mut fs = Fs::new(&tree([("b", bucket([("k", value("value"))]))]));
@@ -144,7 +144,7 @@ fn a_discarded_file_has_a_new_number_and_the_old_one_is_refused() {
     assert_eq!(k, Some(&b"edited"[..]));
 }
 
-// Proves F12.
+// Proves F2.
 #[test]
 fn fallocate_does_not_truncate_a_growing_file() {
     const PIECES: usize = 3000;
@@ -208,7 +208,7 @@ fn a_slow_reader_blocks_no_other_operation() {
     fs.commit();
 }
 
-// Proves C14.
+// Proves T92.
 #[test]
 fn readers_do_not_wait_for_a_commit() {
     let mut fs =

@@ -70,13 +70,13 @@ fn compare_with_model(first_seed: u64, view: View) {
     });
 }
 
-// Proves B10, C2, F10, T6, V13.
+// Proves B10, C2, F2, T6, V2.
 #[test]
 fn raw_operations_match_the_model() {
     compare_with_model(0xd84a_b56b_5b3d, View::Raw);
 }
 
-// Proves V12, V28.
+// Proves V12.
 #[test]
 fn formatted_operations_match_the_model() {
     compare_with_model(0x23c6_7263_e07b, View::Formatted);

@@ -69,7 +69,7 @@ fn assert_saves(key: &str, content: &str, stored: &str, warning: Option<&str>) {
     }
 }
 
-// Proves V1, V2, V3.
+// Proves V1, V2.
 #[test]
 fn json_is_shown_indented_and_other_values_unchanged() {
     let fs = Fs::new(&sample());
@@ -103,7 +103,7 @@ fn saving_what_was_read_changes_nothing() {
 }
 
 /// Editors end whatever they save with a newline, be it text or not.
-// Proves V24.
+// Proves V4.
 #[test]
 fn one_more_newline_is_no_change() {
     let values: [&[u8]; 9] = [
@@ -130,7 +130,7 @@ fn one_more_newline_is_no_change() {
     }
 }
 
-// Proves V25.
+// Proves V8.
 #[test]
 fn a_newline_alone_and_binary_content_are_stored_as_written() {
     assert_saves("text", "\n", "\n", Some("ends in a newline"));
@@ -148,7 +148,7 @@ fn a_newline_alone_and_binary_content_are_stored_as_written() {
 }
 
 /// The text gets one character shorter, so the editor's newline restores the old length.
-// Proves V8, V25.
+// Proves V8.
 #[test]
 fn the_newline_is_left_off_text_of_the_old_length_too() {
     assert_saves("text", "3.50\n", "3.50", Some("final newline left off"));
@@ -167,7 +167,7 @@ fn stored_over(before: &str, content: &str) -> String {
     String::from_utf8(stored.unwrap().to_vec()).unwrap()
 }
 
-// Proves V14, V16.
+// Proves V6, V7.
 #[test]
 fn a_newline_from_echo_has_a_warning() {
     let index = value(9u64.to_be_bytes());
@@ -187,7 +187,7 @@ fn a_newline_from_echo_has_a_warning() {
     );
 }
 
-// Proves V38.
+// Proves C2.
 #[test]
 fn json_with_rewritten_escapes_has_a_warning() {
     let go = r#"{"url":"a\u003cb","n":1}"#;
@@ -230,7 +230,7 @@ fn broken_json_is_stored_as_written() {
 }
 
 /// Notepad and PowerShell save text with a byte order mark, as UTF-16, and with `\r\n`.
-// Proves V15, V26.
+// Proves V15.
 #[test]
 fn windows_encodings_and_line_ends_are_converted_back() {
     let with_bom = |text: &str| format!("\u{feff}{text}");
@@ -273,7 +273,7 @@ fn one_newline_at_the_end_of_a_text_without_one_is_left_off() {
 }
 
 /// A new text that ends in a newline gets a warning only if its neighbours do not end in one.
-// Proves V38.
+// Proves C2.
 #[test]
 fn a_newline_that_others_have_needs_no_warning() {
     let texts = |a, b| bucket([("a", value(a)), ("z", value(b))]);
@@ -330,7 +330,7 @@ fn a_moved_value_keeps_its_bytes() {
 }
 
 /// As `cp mnt/.boltfs/base/b/KEY mnt/b` does, also after a commit.
-// Proves V27.
+// Proves V10.
 #[test]
 fn a_value_that_is_brought_back_keeps_its_bytes() {
     let content = sample();
@@ -364,7 +364,7 @@ fn a_value_that_is_brought_back_keeps_its_bytes() {
     }
 }
 
-// Proves V11.
+// Proves V5.
 #[test]
 fn a_bucket_that_is_replaced_by_its_copy_keeps_the_styles() {
     let (stored, _) = commit_edit("text", |fs| {
@@ -398,7 +398,7 @@ fn a_file_reads_back_as_written() {
     assert_eq!(fs.text("b/text"), "3.7.0\n", "after a commit too");
 }
 
-// Proves V13.
+// Proves V2.
 #[test]
 fn raw_shows_and_stores_the_bytes() {
     let mut raw = options();

@@ -79,7 +79,7 @@ fn forget_during_discard() {
     }
 }
 
-// Proves C16.
+// Proves C15.
 #[test]
 fn a_discard_racing_with_forget_keeps_committed_content() {
     assert_detects(Fault::DropInTwoSteps, forget_during_discard);
@@ -118,7 +118,7 @@ fn append_during_discard() {
     assert!(content.starts_with("value"), "{content:?}");
 }
 
-// Proves C16.
+// Proves C15.
 #[test]
 fn an_append_racing_with_a_discard_leaves_no_hole() {
     assert_detects(Fault::OldNumber, append_during_discard);

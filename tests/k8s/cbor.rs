@@ -82,7 +82,7 @@ fn stored_cbor_decodes_to_the_object_that_kube_apiserver_serves() {
     assert_eq!(canonical_json(shown), canonical_json(served));
 }
 
-// Proves K93.
+// Proves K91.
 #[test]
 fn cbor_objects_are_edited_as_yaml_and_new_ones_are_stored_as_cbor() {
     let dir = TempDir::new("cbor");
@@ -128,7 +128,7 @@ fn cbor_objects_are_edited_as_yaml_and_new_ones_are_stored_as_cbor() {
     assert_eq!(after.len(), before.len() + 2);
 }
 
-// Proves K145.
+// Proves K9.
 #[test]
 fn a_deleted_cbor_object_is_restored_byte_for_byte() {
     let dir = TempDir::new("cbor-deleted");
@@ -147,7 +147,7 @@ fn a_deleted_cbor_object_is_restored_byte_for_byte() {
 }
 
 /// An older kube-apiserver reads no CBOR.
-// Proves K93.
+// Proves K91.
 #[test]
 fn a_cbor_object_that_is_copied_among_json_objects_becomes_json() {
     let dir = TempDir::new("cbor-copied");
@@ -163,7 +163,7 @@ fn a_cbor_object_that_is_copied_among_json_objects_becomes_json() {
     assert!(text.starts_with("{\"apiVersion\":\"example.com/v1\",\"kind\":\"Gadget\""), "{text}");
 }
 
-// Proves K94, K167.
+// Proves K3, K10.
 #[test]
 fn invalid_cbor_is_found() {
     let verify = |body: &[u8]| verify(Schema::get(), &[cbor::MAGIC, body].concat());

@@ -14,7 +14,7 @@ fn yaml(stored: &[u8]) -> String {
     }
 }
 
-// Proves K92.
+// Proves K91.
 #[test]
 fn an_edit_as_yaml_changes_one_value_of_the_json() {
     let mut values = fixture_values("k136.snap.db");
@@ -40,7 +40,7 @@ fn an_edit_as_yaml_changes_one_value_of_the_json() {
     assert!(objects > 20, "{objects} objects");
 }
 
-// Proves K92.
+// Proves K91.
 #[test]
 fn json_is_accepted_in_place_of_yaml() {
     let stored = &fixture_values("k136.snap.db")[WIDGET];
@@ -54,7 +54,7 @@ fn json_is_accepted_in_place_of_yaml() {
     assert!(refusal.to_string().contains("spec.added: "), "{refusal}");
 }
 
-// Proves K150.
+// Proves K28.
 #[test]
 fn unquoted_scalars_are_read_as_kubectl_reads_them() {
     let object = "apiVersion: example.com/v1\nkind: Foo\nspec:\n";

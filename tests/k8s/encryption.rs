@@ -88,7 +88,7 @@ const READABLE: [(&str, &str); 4] = [
     ("talos", "talos.keys.yaml"),
 ];
 
-// Proves K21, K199.
+// Proves K21.
 #[test]
 fn every_value_decrypts_to_the_servers_plaintext() {
     let mut count = 0;
@@ -117,7 +117,7 @@ fn every_value_decrypts_to_the_servers_plaintext() {
     assert!(count > 20, "{count}");
 }
 
-// Proves K23.
+// Proves K21.
 #[test]
 fn each_cause_of_a_failed_decryption_has_its_own_error() {
     let keys = read_key_file("providers.keys.yaml");
@@ -149,7 +149,7 @@ fn each_cause_of_a_failed_decryption_has_its_own_error() {
     }
 }
 
-// Proves K23, K202.
+// Proves K21, K202.
 #[test]
 fn a_missing_or_wrong_key_is_named_with_its_usual_location() {
     let none = EncryptionKeys::default();
@@ -199,7 +199,7 @@ resources:
   providers: [identity: {}]
 ";
 
-// Proves K200.
+// Proves K21.
 #[test]
 fn a_new_object_is_encrypted_with_the_key_that_the_server_would_use() {
     let custom = br#"{"apiVersion":"crypt.example.com/v1","kind":"Widget","metadata":{}}"#;

@@ -55,7 +55,7 @@ const WRITE_COMMANDS: [&str; 4] = [
     "boltfs etcd encode f --key $key $force >encoded; boltfs put db --raw --force $key encoded",
 ];
 
-// Proves K38, K158, K160.
+// Proves K10, K27, K160.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_command_makes_the_same_decision() {
@@ -110,7 +110,7 @@ fn assert_misplaced(text: &str, wrong_key: &str, correct_key: &str) {
     case.sh_ok(&repair);
 }
 
-// Proves K38, K107.
+// Proves K10, K6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_object_at_the_wrong_key_is_refused_with_its_key_and_found_by_check() {
@@ -199,7 +199,7 @@ fn refused_workloads() -> Vec<(&'static str, String, &'static str)> {
     ]
 }
 
-// Proves K37, K159, K168.
+// Proves K37, K160, K10.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn objects_that_need_a_server_or_break_a_controller_are_refused() {
@@ -214,7 +214,7 @@ fn objects_that_need_a_server_or_break_a_controller_are_refused() {
     assert_refused(&case, write, "a second document");
 }
 
-// Proves K162.
+// Proves K161.
 #[test]
 fn a_new_cluster_ip_must_be_in_a_service_cidr_if_there_are_any() {
     let case = Case::cluster();
@@ -293,7 +293,7 @@ fn a_manifest_keeps_the_binding_and_finalizers_and_an_edit_may_remove_them() {
     assert!(revived["metadata"]["finalizers"].is_array(), "{revived}");
 }
 
-// Proves K153, K156.
+// Proves K153, K155.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects() {
@@ -324,7 +324,7 @@ fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects()
     assert_eq!(service["spec"]["clusterIP"], "10.0.0.1");
 }
 
-// Proves K39, K159.
+// Proves K160.
 #[test]
 fn etcd_put_derives_the_keys_of_documents_and_lists() {
     let case = Case::cluster();
@@ -368,7 +368,7 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
     assert!(again.stderr.contains("nothing to commit"), "{again}");
 }
 
-// Proves K38, K39.
+// Proves K10, K160.
 #[test]
 fn the_key_prefix_of_the_cluster_is_detected() {
     let case = Case::cluster();
@@ -386,7 +386,7 @@ fn the_key_prefix_of_the_cluster_is_detected() {
     case.sh_ok("boltfs check db");
 }
 
-// Proves K158.
+// Proves K27.
 #[test]
 fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
     let case = Case::cluster();
@@ -402,7 +402,7 @@ fn a_second_commit_of_a_mount_leaves_completed_manifests_alone() {
     assert_eq!(job["metadata"]["generation"], 1);
 }
 
-// Proves K151.
+// Proves K28.
 #[test]
 fn merge_keys_are_merged_or_refused() {
     let case = Case::cluster();

@@ -105,7 +105,7 @@ fn an_edit_changes_the_field_and_nothing_else() {
     assert_eq!(save(custom, None), Ok(Saved::Changed(json)));
 }
 
-// Proves K142.
+// Proves K9.
 #[test]
 fn comments_and_quoting_are_no_change() {
     let stored = &protobuf_objects()["/registry/configmaps/default/cm-1"];
@@ -121,7 +121,7 @@ fn comments_and_quoting_are_no_change() {
     assert_eq!(save_text(&blank).map(|saved| saved == Saved::Same), Ok(false));
 }
 
-// Proves K94.
+// Proves K3.
 #[test]
 fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
     let encrypted = fixture_values("k136-encrypted.db");
@@ -140,7 +140,7 @@ fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
 
 /// Objects of Kubernetes 1.20 have field 15 of ObjectMeta, and later releases will have fields that
 /// the schema lacks.
-// Proves K91, K103, K141.
+// Proves K91, K100, K140.
 #[test]
 fn fields_that_the_schema_lacks_are_preserved() {
     let stored = &protobuf_objects()["/registry/configmaps/default/immutable"];
@@ -167,7 +167,7 @@ fn fields_that_the_schema_lacks_are_preserved() {
     assert!(report.starts_with("leftOut: "), "{report}");
 }
 
-// Proves K95.
+// Proves K4.
 #[test]
 fn a_definition_is_applied_in_the_version_that_is_served() {
     let widgets = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";
@@ -183,7 +183,7 @@ fn a_definition_is_applied_in_the_version_that_is_served() {
 }
 
 /// Kubernetes 1.25 still stores them as v1beta1, and does not serve that any more.
-// Proves K95.
+// Proves K4.
 #[test]
 fn an_endpoint_slice_is_applied_in_the_version_that_is_served() {
     let text = r"

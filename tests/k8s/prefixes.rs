@@ -21,7 +21,6 @@ fn case_with_prefix(prefix: &str) -> Case {
     case
 }
 
-// Proves K24.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn objects_are_selected_below_any_prefix() {
@@ -51,7 +50,7 @@ fn objects_are_selected_below_any_prefix() {
     }
 }
 
-// Proves K183.
+// Proves K50.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_namespace_comes_back_with_its_content_below_any_prefix() {
@@ -69,7 +68,7 @@ fn a_namespace_comes_back_with_its_content_below_any_prefix() {
     }
 }
 
-// Proves K200.
+// Proves K21.
 #[test]
 fn a_new_secret_is_encrypted_below_any_prefix() {
     for prefix in PREFIXES {
@@ -83,7 +82,6 @@ fn a_new_secret_is_encrypted_below_any_prefix() {
     }
 }
 
-// Proves K90.
 #[test]
 fn a_second_cluster_is_neither_mixed_in_silently_nor_created_by_a_typo() {
     let case = case_with_prefix("/t/a");

@@ -29,7 +29,7 @@ fn change_key(file: &Path, key: &str, change: KeyChange<'_>) -> i64 {
     last
 }
 
-// Proves K105, K272.
+// Proves K6, K272.
 #[test]
 fn a_truncated_object_is_found() {
     let dir = TempDir::new("kubernetes-cut");
@@ -56,7 +56,6 @@ fn a_truncated_object_is_found() {
     case.sh_ok(&format!("{restore} --force"));
 }
 
-// Proves K84.
 #[test]
 fn a_deleted_object_is_shown_as_it_was_before_its_deletion_timestamp() {
     let dir = TempDir::new("kubernetes-terminating");

@@ -40,7 +40,7 @@ impl Content {
     }
 }
 
-// Proves U19.
+// Proves U9.
 #[test]
 fn a_redacted_object_stays_decodable_and_keeps_only_its_names() {
     let context = RedactionContext::default();

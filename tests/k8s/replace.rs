@@ -41,7 +41,7 @@ fn a_replacement_keeps_the_field_managers_and_the_marks_of_helm() {
     assert_eq!(get_object(&case, key), object);
 }
 
-// Proves K164.
+// Proves K161.
 #[test]
 fn two_live_objects_cannot_share_a_uid() {
     let case = Case::cluster();
@@ -117,7 +117,7 @@ fn fields_whose_absence_makes_a_controller_panic_are_required() {
     put_manifest(&case, &job("completionMode: Indexed, parallelism: 2, completions: 0"));
 }
 
-// Proves K165.
+// Proves K163.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_object_above_the_request_limit_of_etcd_needs_force() {
@@ -136,7 +136,7 @@ fn an_object_above_the_request_limit_of_etcd_needs_force() {
     put_manifest(&case, &sized(REQUEST_LIMIT + 1));
 }
 
-// Proves K38.
+// Proves K10.
 #[test]
 fn the_newest_built_in_kinds_have_their_keys_and_hide_no_custom_resource() {
     let case = Case::cluster();
@@ -180,7 +180,7 @@ fn a_manifest_keeps_the_owners_of_the_replaced_object() {
     assert_eq!(stored["metadata"]["ownerReferences"][0]["uid"], "u");
 }
 
-// Proves K157, K163.
+// Proves K154, K163.
 #[test]
 fn a_changed_selector_or_volume_is_refused_unless_the_object_is_recreated() {
     let case = Case::cluster();
@@ -205,7 +205,7 @@ fn a_changed_selector_or_volume_is_refused_unless_the_object_is_recreated() {
     assert_eq!(get_object(&case, key)["metadata"]["uid"], "recreated");
 }
 
-// Proves K158.
+// Proves K27.
 #[test]
 fn string_data_becomes_data() {
     let case = Case::cluster();
@@ -217,7 +217,7 @@ fn string_data_becomes_data() {
     assert!(stored["stringData"].is_null(), "{stored}");
 }
 
-// Proves K166.
+// Proves K161.
 #[test]
 fn an_object_without_its_namespace_is_stored_with_a_warning() {
     let case = Case::cluster();

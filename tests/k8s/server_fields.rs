@@ -72,7 +72,7 @@ data: {a: b}
     );
 }
 
-// Proves K146.
+// Proves K27.
 #[test]
 fn removing_the_last_finalizer_deletes_a_terminating_object() {
     let key = "/registry/persistentvolumes/pv-1";
@@ -102,7 +102,7 @@ metadata:
 }
 
 /// Simulates `sed` on the stored bytes. A mount shows these for kinds that are newer than boltfs.
-// Proves K167.
+// Proves K10.
 #[test]
 fn a_text_edit_that_breaks_the_lengths_is_found_in_every_kind() {
     let replace = |stored: &[u8], from: &[u8], to: &[u8]| {

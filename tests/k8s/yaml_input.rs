@@ -80,7 +80,7 @@ apiVersion: v1
     }
 }
 
-// Proves K149.
+// Proves K28.
 #[test]
 fn likely_mistakes_are_refused_with_line_and_cause() {
     let key = "/registry/configmaps/default/cm-1";

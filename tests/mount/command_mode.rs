@@ -10,7 +10,7 @@ use std::path::Path;
 use crate::common::case::{Case, assert_failed};
 use crate::common::process::script;
 
-// Proves T53.
+// Proves T29.
 #[test]
 fn edits_are_committed_only_if_the_command_succeeds() {
     let case = Case::new();
@@ -35,7 +35,6 @@ fn edits_are_committed_only_if_the_command_succeeds() {
     assert_eq!(case.value("b", "k").as_deref(), Some("one"));
 }
 
-// Proves T55.
 #[test]
 fn a_command_that_ignores_the_mount_gets_a_hint() {
     let case = Case::new();
@@ -69,7 +68,7 @@ fn signals_reach_the_command_and_not_the_mount() {
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
 }
 
-// Proves T53, T71.
+// Proves T29.
 #[test]
 fn after_an_unmount_the_command_still_decides() {
     let case = Case::new();
@@ -85,7 +84,7 @@ fn after_an_unmount_the_command_still_decides() {
     assert_eq!(case.value("b", "k").as_deref(), Some("x"));
 }
 
-// Proves T71.
+// Proves T29.
 #[test]
 fn umount_is_refused_while_the_command_runs() {
     let case = Case::new();

@@ -63,7 +63,7 @@ fn sequence(case: &Case, file: &str, path: &str) -> u64 {
     tree.bucket(&path).expect("the bucket exists").seq
 }
 
-// Proves V17, V46, V47.
+// Proves V17.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
@@ -97,7 +97,7 @@ fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
     }
 }
 
-// Proves V17, X5.
+// Proves V17, X3.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
@@ -124,7 +124,7 @@ fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
     case.sh_ok("boltfs umount from");
 }
 
-// Proves V14, V17, V39, V40, V42, V47.
+// Proves V6, V17, V42.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn strict_refuses_damage_and_accepts_harmless_edits() {
@@ -160,7 +160,7 @@ fn strict_refuses_damage_and_accepts_harmless_edits() {
     }
 }
 
-// Proves V49.
+// Proves V6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_emptied_value_is_damage_in_every_format_and_every_way_to_edit() {
@@ -219,7 +219,7 @@ fn case_with_formats() -> Case {
     case
 }
 
-// Proves V42, V43.
+// Proves V42.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn damage_is_found_in_renamed_and_copied_keys() {
@@ -268,7 +268,7 @@ fn damage_is_found_in_renamed_and_copied_keys() {
     }
 }
 
-// Proves V35.
+// Proves V21.
 #[test]
 fn the_bucket_decides_how_new_json_is_stored() {
     let case = case_with_formats();
@@ -289,7 +289,7 @@ fn the_bucket_decides_how_new_json_is_stored() {
     );
 }
 
-// Proves U40.
+// Proves U39.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn empty_buckets_that_git_drops_are_damage() {
@@ -341,7 +341,7 @@ fn empty_buckets_that_git_drops_are_damage() {
     assert!(stderr.contains("to undo this"), "{stderr}");
 }
 
-// Proves V47.
+// Proves V17.
 #[test]
 fn advice_does_not_refer_to_a_mount_that_has_ended() {
     let case = application();
@@ -362,7 +362,7 @@ fn advice_does_not_refer_to_a_mount_that_has_ended() {
     assert_eq!(sequence(&case, "db", "new"), 25);
 }
 
-// Proves V38.
+// Proves C2.
 #[test]
 fn all_notes_take_one_line() {
     let case = application();

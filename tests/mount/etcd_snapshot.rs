@@ -73,7 +73,7 @@ fn content(file: &Path) -> Tree {
     Oracle::shared().dump(file).unwrap()
 }
 
-// Proves T16, T79.
+// Proves T16.
 #[test]
 fn reading_leaves_a_snapshot_unchanged() {
     let case = Case::with(save_snapshot);
@@ -89,7 +89,7 @@ fn reading_leaves_a_snapshot_unchanged() {
     assert!(fs::read(case.db()).unwrap() == bytes);
 }
 
-// Proves T16, T79.
+// Proves T16.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_edited_snapshot_passes_the_hash_check_of_restore() {
@@ -170,7 +170,7 @@ fn output_and_backup_of_a_snapshot_are_snapshots() {
     restore(&case, &case.join("out")).kill();
 }
 
-// Proves T83.
+// Proves T16.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_commit_removes_a_wrong_hash() {
@@ -195,7 +195,7 @@ fn a_commit_removes_a_wrong_hash() {
 
 /// Kills the daemon at each writing system call of a commit. The file is the old or the new
 /// snapshot, with a valid hash, and the next mount knows which.
-// Proves T82.
+// Proves T16.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_killed_commit_leaves_the_old_or_the_new_snapshot() {

@@ -222,7 +222,7 @@ fn corruption_causes_eio_only_on_the_affected_path() {
     }
 }
 
-// Proves D6.
+// Proves D5.
 #[test]
 fn unusable_fixtures_are_refused_with_advice() {
     let unusable = Fixture::of_class("corrupt").filter(|f| !f.entry["content"].is_object());

@@ -340,7 +340,7 @@ fn forced_umount_as_root() {
     assert_eq!(case.value("b", "hung").as_deref(), Some("hung\n"));
 }
 
-// Proves T68.
+// Proves T10.
 #[test]
 fn umount_without_the_helper_commits_too_as_root() {
     needs_root!();

@@ -161,7 +161,7 @@ fn run_and_interrupt(case: &Case, args: &[&str], seconds: u64) -> Output {
 
 /// A command names the stopped daemon that it waits for, and interrupting the command has no
 /// effect.
-// Proves T32, T115.
+// Proves T32.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
@@ -208,7 +208,7 @@ fn a_stopped_daemon_is_named_and_giving_up_changes_nothing() {
 
 /// A `boltfs umount` that is stopped at any point blocks no other one, and a killed one leaves no
 /// pending request to discard.
-// Proves T70.
+// Proves T32.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_stopped_umount_blocks_nobody_and_a_cancelled_discard_is_forgotten() {
@@ -246,7 +246,7 @@ fn a_stopped_umount_blocks_nobody_and_a_cancelled_discard_is_forgotten() {
 }
 
 /// Another file system is mounted over the mount point, or over its parent.
-// Proves S9.
+// Proves T31.
 #[test]
 fn a_covered_mount_is_left_alone_as_root() {
     needs_root!();
@@ -286,7 +286,7 @@ fn a_covered_mount_is_left_alone_as_root() {
 }
 
 /// No local user can impersonate a mount daemon, or read its secret.
-// Proves S8.
+// Proves T31.
 #[test]
 fn only_the_owner_can_read_the_secret_of_a_mount_as_root() {
     needs_root!();
@@ -316,7 +316,7 @@ fn only_the_owner_can_read_the_secret_of_a_mount_as_root() {
     assert_ne!(first, read());
 }
 
-// Proves T33, T59.
+// Proves C7.
 #[test]
 fn a_path_inside_a_mount_selects_the_mount() {
     let case = Case::new();
@@ -349,7 +349,6 @@ fn a_path_inside_a_mount_selects_the_mount() {
     assert_eq!(case.value("b", "k").as_deref(), Some("newest"));
 }
 
-// Proves T60.
 #[test]
 fn discarding_a_dead_mount_removes_its_journal() {
     for (options, journal) in [("", "db.boltfs-journal"), ("--output out", "out.boltfs-journal")] {
@@ -367,7 +366,6 @@ fn discarding_a_dead_mount_removes_its_journal() {
     }
 }
 
-// Proves T61.
 #[test]
 fn the_mount_of_another_user_is_listed_without_an_error_as_root() {
     needs_root!();

@@ -43,7 +43,7 @@ fn mount_and_umount_return_when_they_are_done() {
     assert_eq!(before.modified().unwrap(), after.modified().unwrap());
 }
 
-// Proves T63.
+// Proves T2.
 #[test]
 fn umount_commits() {
     let case = Case::new();
@@ -65,7 +65,7 @@ fn umount_commits() {
     assert_eq!(case.value("c", "4913").as_deref(), Some("x\n"));
 }
 
-// Proves T4.
+// Proves T3.
 #[test]
 fn umount_discard_drops_everything() {
     let case = Case::new();
@@ -119,7 +119,7 @@ fn a_database_named_like_a_command_can_be_given_as_a_path() {
     );
 }
 
-// Proves T8, T49.
+// Proves T8.
 #[test]
 fn readers_share_the_lock() {
     let case = Case::new();
@@ -137,7 +137,7 @@ fn readers_share_the_lock() {
     assert!(!case.is_locked());
 }
 
-// Proves T63.
+// Proves T2.
 #[test]
 fn every_kind_of_unmount_commits() {
     let case = Case::new();
@@ -154,7 +154,7 @@ fn every_kind_of_unmount_commits() {
     }
 }
 
-// Proves T63.
+// Proves T2.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn signals_commit() {
@@ -177,7 +177,7 @@ fn signals_commit() {
     assert_eq!(case.value("b", "k").as_deref(), Some("background"));
 }
 
-// Proves T9.
+// Proves T67.
 #[test]
 fn a_signal_ends_a_busy_mount_too() {
     let case = Case::new();
@@ -200,7 +200,7 @@ fn a_signal_ends_a_busy_mount_too() {
     assert_eq!(case.value("b", "more").as_deref(), Some("more\n"));
 }
 
-// Proves T39.
+// Proves T69.
 #[test]
 fn a_killed_discard_leaves_the_edits_in_the_journal_as_root() {
     needs_root!();
@@ -228,7 +228,7 @@ fn a_killed_discard_leaves_the_edits_in_the_journal_as_root() {
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 }
 
-// Proves T84, T85.
+// Proves T84.
 #[test]
 fn edits_are_rescued_if_the_database_was_replaced() {
     let case = Case::new();

@@ -52,7 +52,7 @@ fn the_holder_of_the_lock_is_named() {
 }
 
 /// After a plain `umount`, the daemon still has to commit.
-// Proves T8, T50.
+// Proves T8.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_next_command_waits_for_the_commit_after_umount() {

@@ -175,7 +175,7 @@ fn an_ordinary_user_is_told_which_permission_is_missing_as_root() {
 
 /// A user unmounts through `fusermount3`, which continues if `boltfs umount` is killed. The edits
 /// must then stay in the journal.
-// Proves T39.
+// Proves T69.
 #[test]
 fn a_killed_discard_of_a_user_drops_nothing_as_root() {
     needs_root!();
@@ -216,7 +216,7 @@ fn a_killed_discard_of_a_user_drops_nothing_as_root() {
     assert!(fs::read(case.db()).unwrap() == before);
 }
 
-// Proves A10.
+// Proves A1.
 #[test]
 fn a_reader_of_the_database_can_edit_a_copy_as_root() {
     needs_root!();
@@ -281,7 +281,7 @@ fn mount_8_mounts_through_its_helper_as_root() {
     assert!(case.mount_entry().is_none() && !case.is_locked());
 }
 
-// Proves A1, A5.
+// Proves A1.
 #[test]
 fn the_file_mode_restricts_other_users_as_root() {
     needs_root!();

@@ -27,7 +27,7 @@ fn suite_path() -> PathBuf {
     suite
 }
 
-// Proves A2, A4, A5, F2, F9, X4.
+// Proves A1, A3, F2.
 #[test]
 #[ignore = "needs pjdfstest: scripts/test --all"]
 fn pjdfstest_as_root() {

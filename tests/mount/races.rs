@@ -62,7 +62,7 @@ fn an_open_file_whose_content_is_discarded_is_stale() {
     assert_eq!(case.value("b", "k").as_deref(), Some("value12345"));
 }
 
-// Proves C17.
+// Proves C15.
 #[test]
 fn an_open_file_that_was_not_edited_survives_a_discard() {
     let case = small_case();
@@ -81,7 +81,7 @@ fn an_open_file_that_was_not_edited_survives_a_discard() {
     assert_eq!(case.value("c", "k").as_deref(), Some("other"));
 }
 
-// Proves C16.
+// Proves C15.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn reads_and_appends_during_discards_see_no_zeros() {
@@ -100,7 +100,7 @@ fn reads_and_appends_during_discards_see_no_zeros() {
     assert!(is_whole && !stored.contains('\0'), "{stored:?}");
 }
 
-// Proves C16.
+// Proves C15.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_discard_during_unlinks_keeps_the_committed_values() {
@@ -153,7 +153,7 @@ fn an_open_unlinked_file_survives_memory_pressure_as_root() {
 }
 
 /// The program does not flush its mapping.
-// Proves F6.
+// Proves F5.
 #[test]
 fn a_commit_includes_writes_through_a_mapping() {
     let case = Case::rich();
@@ -173,7 +173,7 @@ end
 }
 
 /// The program requests the commit itself, right after its writes.
-// Proves F6.
+// Proves F5.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_commit_by_the_writer_includes_its_mapped_writes() {

@@ -38,7 +38,7 @@ fn a_nested_mount_must_be_unmounted_first() {
     case.sh_ok("boltfs umount mnt/b/inner; boltfs umount --discard mnt");
 }
 
-// Proves K204.
+// Proves K18.
 #[test]
 fn an_etcd_data_directory_selects_its_database() {
     let case = Case::new();
@@ -52,7 +52,7 @@ fn an_etcd_data_directory_selects_its_database() {
     }
 }
 
-// Proves T35.
+// Proves S6.
 #[test]
 fn commands_in_messages_can_be_pasted() {
     let case = Case::rich();

@@ -6,7 +6,7 @@ use std::fs;
 use crate::common::case::{Case, assert_failed};
 
 /// Bucket `bad` has a page of zeros.
-// Proves D19, D28.
+// Proves D19.
 #[test]
 fn common_tools_copy_all_salvaged_data() {
     let case = Case::of_fixture("page-zeroed.db");
@@ -53,7 +53,7 @@ fn common_tools_copy_all_salvaged_data() {
 }
 
 /// Orphaned and deleted data is kept out of the main tree.
-// Proves D29.
+// Proves D19.
 #[test]
 fn orphaned_pages_are_in_lost_and_found() {
     let case = Case::of_fixture("page-id-mismatch.db");

@@ -47,7 +47,7 @@ fn a_snapshot_mount_does_not_lock_the_database() {
     assert_eq!(editable.code(), Some(2), "{editable}");
 }
 
-// Proves R30.
+// Proves R7.
 #[test]
 fn a_snapshot_of_a_mounted_database_has_its_committed_state() {
     let case = Case::new();

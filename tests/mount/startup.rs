@@ -44,7 +44,7 @@ fn under_a_memory_limit_a_mount_works_or_fails_cleanly() {
     assert!(failed > 0 && mounted > 0, "{failed} failed, {mounted} mounted");
 }
 
-// Proves T27, T47.
+// Proves T27.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn under_a_descriptor_limit_a_mount_works_or_fails_cleanly() {
@@ -119,7 +119,7 @@ fn under_a_thread_limit_a_mount_works_or_fails_cleanly_as_root() {
     assert!(failed > 0 && mounted > 0, "{failed} failed, {mounted} mounted");
 }
 
-// Proves T48.
+// Proves T27.
 #[test]
 fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
     needs_root!();
@@ -149,7 +149,7 @@ fn a_link_in_place_of_the_mount_point_is_refused_as_root() {
     assert!(!table.contains(here), "{table}");
 }
 
-// Proves T28.
+// Proves T27.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_new_database_is_locked_until_it_is_mounted() {

@@ -76,7 +76,7 @@ fn without_pid(line: &str) -> String {
     format!("{before}[PID]{after}")
 }
 
-// Proves T72.
+// Proves T10.
 #[test]
 fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
     needs_root!();
@@ -99,7 +99,7 @@ fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
     assert!(log.iter().any(|line| line.starts_with(note)), "{log:?}");
 }
 
-// Proves T72.
+// Proves T10.
 #[test]
 fn a_line_feed_in_a_path_stays_in_one_line_as_root() {
     needs_root!();
@@ -119,7 +119,7 @@ fn a_line_feed_in_a_path_stays_in_one_line_as_root() {
     }
 }
 
-// Proves T72.
+// Proves T10.
 #[test]
 fn a_failed_commit_is_in_syslog_as_root() {
     needs_root!();
@@ -132,7 +132,7 @@ fn a_failed_commit_is_in_syslog_as_root() {
     assert!(failed, "{log:?}");
 }
 
-// Proves T72.
+// Proves T10.
 #[test]
 fn a_warning_is_in_syslog_as_root() {
     needs_root!();
@@ -199,7 +199,7 @@ fn foreground_mounts_do_not_use_syslog_as_root() {
     assert!(log.is_empty(), "{log:?}");
 }
 
-// Proves T11, T68.
+// Proves T10.
 #[test]
 fn the_report_goes_to_the_starting_terminal() {
     let case = Case::new();

@@ -39,7 +39,7 @@ fn dump(file: &Path) -> Tree {
     oracle.dump(file).unwrap()
 }
 
-// Proves C7, C12.
+// Proves C7.
 #[test]
 fn commands_to_the_control_file() {
     let (_directory, file) = create_database(&sample());
@@ -113,7 +113,7 @@ fn the_control_directory_exists_but_is_not_listed() {
     "#);
 }
 
-// Proves A11.
+// Proves A1.
 #[test]
 fn the_mount_is_nosuid_and_nodev() {
     let (_directory, file) = create_database(&sample());
@@ -128,7 +128,7 @@ fn the_mount_is_nosuid_and_nodev() {
     assert!(line.contains(" - fuse.boltfs "), "{line}");
 }
 
-// Proves B7.
+// Proves B2.
 #[test]
 fn rename_with_noreplace_and_exchange() {
     let (_directory, file) = create_database(&sample());
@@ -152,7 +152,7 @@ fn rename_with_noreplace_and_exchange() {
     expected.assert_same(&dump(&file), "committed");
 }
 
-// Proves A7, A8.
+// Proves A3.
 #[test]
 fn inode_numbers_and_link_counts() {
     let (_directory, file) = create_database(&sample());
@@ -170,7 +170,7 @@ fn inode_numbers_and_link_counts() {
     assert_eq!(open.metadata().unwrap().nlink(), 0);
 }
 
-// Proves D1, D3.
+// Proves D1, D2.
 #[test]
 fn an_unreadable_bucket_gives_eio_and_can_be_removed() {
     let (_directory, file) = Fixture::named("page-zeroed.db").copy();
@@ -258,7 +258,7 @@ impl Drop for SmallDisk {
 }
 
 /// Covers system calls that no shell tool makes.
-// Proves B1, F3, F4, X1.
+// Proves B2, F3, X1.
 #[test]
 fn errors_of_system_calls() {
     let (_directory, file) = create_database(&sample());

@@ -2,7 +2,6 @@
 
 use crate::common::case::Case;
 
-// Proves U7.
 #[test]
 fn diff_shows_changed_keys_and_buckets_of_two_databases() {
     let case = Case::rich();
@@ -32,7 +31,6 @@ fn diff_shows_changed_keys_and_buckets_of_two_databases() {
 }
 
 /// Raw MVCC records would be unreadable in a diff.
-// Proves U7.
 #[test]
 fn diff_compares_etcd_databases_by_key() {
     let case = Case::cluster();

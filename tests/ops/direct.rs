@@ -9,7 +9,7 @@ use crate::common::steps::at_each_step;
 use crate::ops::assert_refused;
 
 /// The fixtures cover every kind of name and value.
-// Proves U1, U23.
+// Proves U1, U63.
 #[cfg(feature = "mount")]
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -34,7 +34,7 @@ fn ls_and_cat_show_what_a_mount_shows() {
 }
 
 /// Each JSON line holds the exact bytes of a value, whether text or binary.
-// Proves U23.
+// Proves U63.
 #[test]
 fn ls_json_prints_exact_values() {
     let case = Case::rich();
@@ -45,7 +45,7 @@ fn ls_json_prints_exact_values() {
     assert_eq!(output.expect_success().text(), "b/text\nsome text\n");
 }
 
-// Proves U1, U2.
+// Proves U1.
 #[test]
 fn each_edit_command_commits_one_transaction() {
     let case = Case::rich();
@@ -79,7 +79,7 @@ fn each_edit_command_commits_one_transaction() {
     assert!(new_value("b", "json").is_some());
 }
 
-// Proves U2.
+// Proves U1.
 #[test]
 fn a_command_that_fails_changes_nothing() {
     let case = Case::rich();
@@ -110,7 +110,7 @@ fn a_command_that_fails_changes_nothing() {
     assert!(fs::read(case.db()).unwrap() == before);
 }
 
-// Proves U29.
+// Proves T14.
 #[test]
 fn a_dry_run_changes_nothing() {
     let case = Case::rich();
@@ -120,7 +120,7 @@ fn a_dry_run_changes_nothing() {
     assert!(fs::read(case.db()).unwrap() == before);
 }
 
-// Proves U2.
+// Proves U1.
 #[test]
 fn output_and_backup_preserve_the_original() {
     let case = Case::rich();
@@ -134,7 +134,7 @@ fn output_and_backup_preserve_the_original() {
 }
 
 /// After a kill or a disk failure at any point, either both deletions are committed or neither is.
-// Proves U2.
+// Proves U1.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_interrupted_command_is_atomic() {
@@ -157,7 +157,7 @@ fn an_interrupted_command_is_atomic() {
 }
 
 /// The journaled edits would not apply to a changed database.
-// Proves U28.
+// Proves T106.
 #[cfg(feature = "mount")]
 #[test]
 fn edits_are_refused_while_a_journal_exists() {
@@ -223,7 +223,7 @@ fn commands_wait_for_each_other() {
     }
 }
 
-// Proves U24.
+// Proves U1.
 #[test]
 fn a_bucket_is_moved_to_the_root() {
     for root in ["/", ".", "deep", "/deep"] {
@@ -243,7 +243,7 @@ fn a_path_cannot_forge_a_report() {
     assert_eq!(stderr.lines().count(), 1, "{stderr}");
 }
 
-// Proves U25.
+// Proves U63.
 #[test]
 fn etcd_keys_can_be_given_without_the_etcd_directory() {
     let case = Case::cluster();
@@ -267,7 +267,7 @@ fn etcd_keys_can_be_given_without_the_etcd_directory() {
 }
 
 /// `ulimit -d` limits anonymous memory, not mapped files.
-// Proves U30.
+// Proves U1.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_large_value_is_held_in_memory_only_once() {

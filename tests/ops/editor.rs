@@ -22,7 +22,7 @@ fn edit_at_a_terminal(case: &Case, editor: &str, args: &str, typed: &str) -> Out
     output
 }
 
-// Proves U65.
+// Proves U51.
 #[test]
 fn a_typo_can_be_corrected_in_the_editor() {
     for (options, typed) in [("", r"\n"), ("--strict", r"e\n")] {
@@ -35,7 +35,7 @@ fn a_typo_can_be_corrected_in_the_editor() {
     }
 }
 
-// Proves U65.
+// Proves U51.
 #[test]
 fn a_typo_can_be_discarded_or_kept_for_later() {
     let case = Case::rich();
@@ -87,7 +87,7 @@ fn a_failed_editor_and_an_unsaved_key_change_nothing() {
     assert_eq!(case.value("cluster", "new").as_deref(), Some("v"));
 }
 
-// Proves U65.
+// Proves U51.
 #[test]
 fn a_closed_terminal_keeps_the_saved_text() {
     let case = Case::rich();
@@ -97,7 +97,7 @@ fn a_closed_terminal_keeps_the_saved_text() {
     assert_eq!(case.value("b", "line").as_deref(), Some("new\n"));
 }
 
-// Proves U66.
+// Proves U51.
 #[test]
 fn the_plaintext_of_an_encrypted_object_stays_in_memory() {
     let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");

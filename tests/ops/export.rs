@@ -79,7 +79,7 @@ fn apply_commits_the_same_as_a_mount() {
     case.content().assert_same(&other, "the directory and the mount");
 }
 
-// Proves U4, U29.
+// Proves U4, T14.
 #[test]
 fn invalid_exports_and_applies_are_refused() {
     let case = Case::rich();
@@ -92,7 +92,7 @@ fn invalid_exports_and_applies_are_refused() {
     assert_refused(&case, "apply out", "only buckets");
 }
 
-// Proves U29.
+// Proves T14.
 #[test]
 fn a_dry_run_of_apply_changes_nothing() {
     let case = Case::rich();
@@ -114,7 +114,7 @@ fn apply_is_refused_if_the_database_has_other_changes() {
     case.sh_ok("boltfs rm db b/text; rm out/b/line; boltfs apply out");
 }
 
-// Proves U38.
+// Proves U4.
 #[test]
 fn apply_refuses_another_users_directory_as_root() {
     needs_root!();
@@ -134,7 +134,7 @@ fn apply_refuses_another_users_directory_as_root() {
 }
 
 /// Following the link would modify another database.
-// Proves U38.
+// Proves U4.
 #[test]
 fn a_symlink_in_place_of_the_base_copy_is_refused() {
     let case = Case::rich();
@@ -148,7 +148,6 @@ fn a_symlink_in_place_of_the_base_copy_is_refused() {
     case.sh_ok("cmp db other");
 }
 
-// Proves U42.
 #[test]
 fn the_database_can_be_renamed() {
     let case = Case::rich();
@@ -200,7 +199,7 @@ fn a_planted_link_is_not_followed() {
     assert_eq!(case.value("b", "text"), None);
 }
 
-// Proves U3, U31.
+// Proves U3.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_interrupted_export_or_apply_is_atomic() {
@@ -240,7 +239,7 @@ fn an_interrupted_export_or_apply_is_atomic() {
 }
 
 /// Changes of different keys are merged. A conflict is refused, and loses nothing.
-// Proves U4, U37.
+// Proves U4.
 #[test]
 fn merge_combines_changes_that_do_not_conflict() {
     let case = Case::rich();

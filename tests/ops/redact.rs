@@ -56,7 +56,7 @@ fn etcd_serves_the_same_keys_without_their_secrets() {
     assert!(changed_values > 0);
 }
 
-// Proves U18.
+// Proves U9.
 #[test]
 fn redacted_values_leave_no_trace_in_the_file() {
     let case = Case::rich();
@@ -72,7 +72,7 @@ fn redacted_values_leave_no_trace_in_the_file() {
     assert_eq!(redacted.expect_success().text(), masked + "one\ntwo\nthree\n");
 }
 
-// Proves U18.
+// Proves U9.
 #[test]
 fn redacting_all_values_keeps_their_names_and_lengths() {
     let case = Case::rich();
@@ -83,7 +83,7 @@ fn redacting_all_values_keeps_their_names_and_lengths() {
 }
 
 /// The fixtures are objects that a real kube-apiserver encrypted, and its key file.
-// Proves U20.
+// Proves U9.
 #[test]
 fn encrypted_objects_are_redacted_with_and_without_the_key() {
     let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/sealed");
@@ -134,7 +134,7 @@ fn etcd_snapshot_after(lines: &str) -> Case {
     case
 }
 
-// Proves U16.
+// Proves U9.
 #[test]
 fn a_secret_is_redacted_under_any_key() {
     // "aGlkZGVu" is "hidden".
@@ -157,7 +157,7 @@ fn a_secret_is_redacted_under_any_key() {
     output.expect_success();
 }
 
-// Proves U9, U16.
+// Proves U9.
 #[test]
 #[cfg(feature = "mount")]
 fn salvaged_records_and_users_are_redacted() {
@@ -176,7 +176,7 @@ fn salvaged_records_and_users_are_redacted() {
     output.expect_success();
 }
 
-// Proves U17, U18.
+// Proves U9.
 #[test]
 fn the_report_names_the_paths_that_redact_the_rest() {
     let case = etcd_snapshot_after(

@@ -19,7 +19,7 @@ fn export_of(version: &str) -> Case {
     case
 }
 
-// Proves U43.
+// Proves T37.
 #[test]
 fn a_released_export_is_applied() {
     for version in VERSIONS {
@@ -48,7 +48,7 @@ fn assert_applies(case: &Case) {
     assert_eq!(case.content().bucket(&jobs).map(|jobs| jobs.seq), Some(42));
 }
 
-// Proves U5, U43.
+// Proves U5, T37.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_interrupted_apply_of_a_released_export_is_completed() {

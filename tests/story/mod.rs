@@ -168,7 +168,7 @@ fn a_database_is_refused_while_etcd_runs_and_left_unchanged_afterwards() {
 
 /// Users, roles and leases are binary values. Opening one in an editor and leaving with `:wq` must
 /// not corrupt it.
-// Proves V4, V24.
+// Proves V4.
 #[test]
 fn etcd_starts_after_vim_has_saved_each_of_its_values() {
     let broken = BrokenCluster::new();

@@ -53,7 +53,7 @@ fn values_of_consul_can_be_read_and_searched() {
     );
 }
 
-// Proves C19.
+// Proves C9.
 /// The fixture is from Vault 2.0.1, after `vault kv put kv/db host=10.0.0.7` and two `vault token
 /// create`.
 #[test]
@@ -130,7 +130,7 @@ can be gob, Go type User:
 }
 
 /// Consul fails to start if the length prefix of a string is wrong.
-// Proves V39.
+// Proves V6.
 #[test]
 fn an_edit_that_breaks_an_encoding_is_reported() {
     for (program, edit, message) in [
@@ -170,7 +170,7 @@ fn an_edit_that_breaks_an_encoding_is_reported() {
     }
 }
 
-// Proves C18.
+// Proves C9.
 #[test]
 fn the_decoded_tree_is_read_only() {
     let case = Case::rich();
@@ -196,7 +196,7 @@ fn the_decoded_tree_is_read_only() {
     assert_eq!(output.expect_success().text(), "74657874some text");
 }
 
-// Proves C18.
+// Proves C9.
 #[test]
 fn the_decoded_tree_reflects_edits() {
     let case = Case::rich();

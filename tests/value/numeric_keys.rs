@@ -49,7 +49,7 @@ fn strict_refusal(case: &Case, lines: &str) -> String {
     output.to_string()
 }
 
-// Proves U10, V45.
+// Proves V44.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
@@ -78,7 +78,6 @@ fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
     );
 }
 
-// Proves U52.
 #[test]
 fn a_sequence_that_repeats_ids_needs_force() {
     let case = application();
@@ -89,7 +88,7 @@ fn a_sequence_that_repeats_ids_needs_force() {
     assert_failed(&case.boltfs(&["sequence", "db", "users", "2"]), 1, "Give 3");
 }
 
-// Proves U8, V16, V44.
+// Proves V7, V44.
 #[test]
 fn text_in_place_of_a_binary_number_is_refused_by_strict() {
     let case = application();
@@ -114,7 +113,7 @@ fn text_in_place_of_a_binary_number_is_refused_by_strict() {
     assert_failed(&too_long, 1, "from -128 to 255");
 }
 
-// Proves C10, N7.
+// Proves C8, N7.
 #[test]
 fn tools_make_temporary_files_and_backups_beside_a_binary_key() {
     for edit in [
@@ -142,7 +141,7 @@ fn tools_make_temporary_files_and_backups_beside_a_binary_key() {
     }
 }
 
-// Proves N12.
+// Proves N7.
 #[test]
 fn a_committed_backup_keeps_its_name() {
     application()
@@ -157,7 +156,7 @@ fn a_committed_backup_keeps_its_name() {
         .expect_success();
 }
 
-// Proves C20.
+// Proves C9.
 #[test]
 fn floats_and_binary_keys_are_decoded() {
     let case = application();

@@ -100,7 +100,7 @@ mod tests {
         *meta.to_page(0)[HEADER..].first_chunk().unwrap()
     }
 
-    // Proves D35.
+    // Proves D20.
     #[test]
     fn one_flipped_bit_never_hides_which_meta_was_newer() {
         for txid in 1..10 {

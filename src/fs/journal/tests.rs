@@ -218,7 +218,7 @@ fn all_records_after_a_damaged_one_are_found() {
     }
 }
 
-// Proves T109.
+// Proves T36.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_torn_write_is_not_damage() {

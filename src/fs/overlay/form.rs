@@ -183,7 +183,7 @@ fn stored_of_json<'a>(
 mod tests {
     use super::*;
 
-    // Proves V13.
+    // Proves V2.
     #[test]
     fn raw_json_is_not_indented() {
         let compact: &[u8] = br#"{"id":10501334649042878790,"isLearner":true}"#;

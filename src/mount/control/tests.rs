@@ -209,7 +209,7 @@ fn a_refused_unmount_decides_nothing() {
 }
 
 /// The user types Ctrl-C while the unmount takes long, or right after it.
-// Proves T39.
+// Proves T69.
 #[test]
 fn a_cancelled_unmount_keeps_the_edits() {
     for discard in [true, false] {

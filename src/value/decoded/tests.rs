@@ -80,7 +80,7 @@ fn floats() {
     assert_eq!(first(&(-0.1f64).to_le_bytes()), expected);
 }
 
-// Proves C20.
+// Proves C9.
 #[test]
 fn keys() {
     for id in 0..100_000u64 {
@@ -190,7 +190,7 @@ fn compressed_values_are_decompressed() {
     }
 }
 
-// Proves C19.
+// Proves C9.
 #[test]
 fn vault_ciphertext_is_recognized() {
     let secret: Vec<u8> = (0..40u8).map(|n| n.wrapping_mul(151) | 0x80).collect();

@@ -59,7 +59,7 @@ fn table_of_names() {
     ]);
 }
 
-// Proves N2, N8.
+// Proves N2.
 #[test]
 fn table_of_names_of_keys_that_are_not_all_text() {
     check_table(&[
@@ -235,7 +235,7 @@ fn binary_keys_list_in_key_order() {
     assert!(keys.is_sorted_by_key(hex));
 }
 
-// Proves C11.
+// Proves C2.
 #[test]
 fn an_overlong_path_is_shown_by_its_end() {
     let shown = |keys: &[&[u8]]| path(keys.iter().copied());

@@ -24,7 +24,7 @@ fn an_added_final_newline_is_reported() {
     assert!(!warns(Some(b"ABC\n"), b"\n"));
 }
 
-// Proves V40.
+// Proves V6.
 #[test]
 fn normalized_line_endings_are_reported() {
     let old = b"\xff\r\x01\n\x02";
@@ -55,7 +55,7 @@ fn broken_json_is_reported_with_its_cause() {
     assert_eq!(warnings(Some(b"[1,"), b"[2,"), [""; 0]);
 }
 
-// Proves V26, V40.
+// Proves V15, V6.
 #[test]
 fn text_in_another_encoding_is_reported() {
     let marked = b"\xef\xbb\xbfa";

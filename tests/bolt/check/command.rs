@@ -24,7 +24,6 @@ fn assert_status(output: &Output, status: i32) {
     assert_eq!(output.code(), Some(status), "{output}");
 }
 
-// Proves D14.
 #[test]
 fn sound_files_pass_and_are_not_modified() {
     for name in ["three-levels.db", "nofreelistsync.db", "etcd-snapshot.db"] {
@@ -42,7 +41,6 @@ fn sound_files_pass_and_are_not_modified() {
     }
 }
 
-// Proves D14.
 #[test]
 fn corruption_is_reported_with_the_next_step() {
     let (_directory, path) = Fixture::named("page-zeroed.db").copy();
@@ -58,7 +56,6 @@ fn corruption_is_reported_with_the_next_step() {
     assert!(output.text().contains("new database: boltfs salvage "), "{output}");
 }
 
-// Proves D52.
 #[test]
 fn repeated_errors_are_counted_after_their_cause() {
     for repeats in [600, 1500] {
@@ -87,7 +84,6 @@ fn repeated_errors_are_counted_after_their_cause() {
     }
 }
 
-// Proves D14.
 #[test]
 fn a_wrong_freelist_is_reported_with_the_next_step() {
     let (_directory, path) = Fixture::named("freelist-live-page.db").copy();
@@ -96,7 +92,6 @@ fn a_wrong_freelist_is_reported_with_the_next_step() {
     assert!(output.text().contains("no change of content: boltfs repair "), "{output}");
 }
 
-// Proves D14.
 #[test]
 fn leaked_pages_are_only_a_warning() {
     let (_directory, path) = Fixture::named("freelist-missing.db").copy();
@@ -148,7 +143,6 @@ fn the_state_of_the_other_meta_page_can_be_checked() {
     assert!(output.text().contains("Transaction 3 (meta 1)"), "{output}");
 }
 
-// Proves D14.
 #[test]
 fn files_that_are_not_databases_exit_with_2() {
     let directory = TempDir::new("check");
@@ -184,7 +178,6 @@ fn a_truncated_file_is_checked_up_to_its_end() {
     );
 }
 
-// Proves D14.
 #[test]
 fn a_locked_database_fails_without_waiting() {
     let (_directory, path) = Fixture::named("one-bucket.db").copy();

@@ -18,7 +18,7 @@ fn pages_that_a_stale_page_cuts_off_are_an_error() {
     assert!(!checked.text().contains("All content"), "{checked}");
 }
 
-// Proves D39.
+// Proves R22.
 #[test]
 fn commands_that_drop_unused_pages_refuse_a_stale_page() {
     for command in ["wipe db", "compact --in-place db", "compact db copy"] {
@@ -44,7 +44,7 @@ fn a_commit_keeps_the_pages_that_a_stale_page_cuts_off() {
     assert!(db.bytes()[2 * PAGE..damaged.len()] == damaged[2 * PAGE..]);
 }
 
-// Proves D38.
+// Proves D21.
 #[test]
 fn a_top_level_key_that_bbolt_has_written_is_a_warning() {
     // Turns the last top-level bucket of each state into a key, as `tx.Cursor().Bucket().Put` does.
@@ -141,7 +141,7 @@ fn an_overflow_page_of_another_run_is_an_error() {
     assert_output(&db.boltfs("check db"), 1, "error: bucket b: page ");
 }
 
-// Proves D37, R12.
+// Proves D21, R12.
 #[test]
 fn zeros_in_text_are_a_warning() {
     let (db, first) = with_large_value();
@@ -150,7 +150,7 @@ fn zeros_in_text_are_a_warning() {
     assert_output(&db.boltfs("salvage db out"), 1, "not verified");
 }
 
-// Proves D37.
+// Proves D21.
 #[test]
 fn a_gap_between_the_transaction_ids_is_a_warning() {
     let db = Database::new();
@@ -167,7 +167,7 @@ fn a_gap_between_the_transaction_ids_is_a_warning() {
     assert_output(&db.boltfs("check db"), 0, "the disk has lost a write");
 }
 
-// Proves D38.
+// Proves D21.
 #[test]
 fn a_rollback_leaves_a_sound_file() {
     let db = Database::new();
@@ -187,7 +187,7 @@ fn a_rollback_leaves_a_sound_file() {
     assert_output(&db.boltfs("check db"), 0, ": sound.");
 }
 
-// Proves D37.
+// Proves D21.
 #[test]
 fn an_old_leak_is_only_a_warning() {
     let db = Database::new();
@@ -202,7 +202,7 @@ fn an_old_leak_is_only_a_warning() {
     assert_output(&db.boltfs("check db"), 0, ": 1 warning.");
 }
 
-// Proves D37.
+// Proves D21.
 #[test]
 fn a_mass_deletion_is_at_most_a_warning() {
     let db = Database::without_freelist();

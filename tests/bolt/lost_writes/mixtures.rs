@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Database, PAGE, assert_output, bucket, put, split_path, users};
 use crate::common::Edit;
 
-// Proves R12, R15.
+// Proves R12.
 #[test]
 fn a_hole_is_filled_from_the_previous_state_and_reported() {
     let db = Database::new();
@@ -38,7 +38,7 @@ fn a_stale_top_page_of_a_bucket_is_replaced() {
     before.assert_same(&db.content("out"), "the mixture");
 }
 
-// Proves R5.
+// Proves R12.
 #[test]
 fn a_nested_bucket_is_not_taken_for_the_root() {
     for db in [Database::new(), Database::without_freelist()] {
@@ -62,7 +62,7 @@ fn a_nested_bucket_is_not_taken_for_the_root() {
 
 /// containerd keeps a plain key next to its namespaces, so that no root page refers directly to
 /// another page with only buckets.
-// Proves R5.
+// Proves R12.
 #[test]
 fn the_root_is_found_above_a_bucket_with_plain_keys() {
     let db = Database::without_freelist();
@@ -92,7 +92,7 @@ fn the_root_is_found_above_a_bucket_with_plain_keys() {
     whole.assert_same(&db.content("out"), "without meta pages");
 }
 
-// Proves R15.
+// Proves R12.
 #[test]
 fn a_hole_in_consecutive_ids_is_reported() {
     let db = Database::new();

@@ -19,7 +19,6 @@ fn application() -> Database {
     db
 }
 
-// Proves D23, D40.
 #[test]
 fn each_bbolt_file_gets_a_line_and_the_damaged_one_is_named() {
     let db = application();
@@ -37,7 +36,6 @@ fn each_bbolt_file_gets_a_line_and_the_damaged_one_is_named() {
     assert_eq!(json["files"][1]["keys"], 300);
 }
 
-// Proves D40.
 #[test]
 fn a_file_without_meta_pages_is_found() {
     let db = application();
@@ -49,7 +47,6 @@ fn a_file_without_meta_pages_is_found() {
     assert_output(&db.boltfs("check lib"), 1, "lib/zeros.db: not checked");
 }
 
-// Proves D23.
 #[test]
 fn a_file_that_cannot_be_checked_exits_with_2() {
     let db = application();
@@ -60,7 +57,6 @@ fn a_file_that_cannot_be_checked_exits_with_2() {
     assert_output(&db.boltfs("check lib/volumes/empty"), 2, "is a directory");
 }
 
-// Proves D40.
 #[test]
 fn links_and_kept_originals_are_left_out() {
     let db = application();

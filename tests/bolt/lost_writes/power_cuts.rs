@@ -134,7 +134,7 @@ fn no_advice_vouches_for_a_state_that_never_existed() {
 }
 
 /// A disk that honours flushes may have any page of an interrupted commit, except the meta page.
-// Proves D38.
+// Proves D21.
 #[test]
 fn healthy_files_and_interrupted_commits_are_sound() {
     seeded(0x27db_8590_6950, 1, |_, rng| {

@@ -17,7 +17,7 @@ fn with_stale_page() -> (Database, Tree) {
     (db, before)
 }
 
-// Proves D22, D46.
+// Proves D22.
 #[test]
 fn the_advised_repair_restores_the_previous_state_and_keeps_the_original() {
     let (db, before) = with_stale_page();
@@ -56,7 +56,7 @@ fn a_state_that_no_meta_page_names_is_found() {
     before.assert_same(&db.content("db"), "after the rollback");
 }
 
-// Proves D42.
+// Proves D15.
 #[test]
 fn an_old_tree_under_a_new_meta_page_is_not_called_complete() {
     let db = Database::new();
@@ -109,7 +109,6 @@ fn a_stale_nested_page_under_the_last_meta_page_is_not_taken_for_the_root() {
     before.assert_same(&db.content("db"), "after the rollback");
 }
 
-// Proves D43.
 #[test]
 fn a_chosen_state_with_a_lost_freelist_gets_a_warning() {
     let db = Database::new();
@@ -136,7 +135,7 @@ fn a_truncated_file_is_rolled_back_to_the_state_that_it_still_has() {
     before.assert_same(&db.content("db"), "after the rollback");
 }
 
-// Proves D47.
+// Proves D22.
 #[test]
 fn a_rollback_that_loses_more_than_the_damage_needs_force() {
     let db = Database::new();
@@ -158,7 +157,7 @@ fn a_rollback_that_loses_more_than_the_damage_needs_force() {
     assert!(db.kept_originals() == [damaged]);
 }
 
-// Proves D42.
+// Proves D15.
 #[test]
 fn content_is_kept_and_called_unverified_after_a_lost_freelist() {
     let db = Database::new();
@@ -172,7 +171,7 @@ fn content_is_kept_and_called_unverified_after_a_lost_freelist() {
     last.assert_same(&db.content("db"), "after the repair");
 }
 
-// Proves D46.
+// Proves D22.
 #[test]
 fn without_disk_space_for_the_original_a_repair_needs_force_as_root() {
     let (db, before) = with_stale_page();
@@ -195,7 +194,6 @@ fn without_disk_space_for_the_original_a_repair_needs_force_as_root() {
     before.assert_same(&db.content("forced"), "after the forced repair");
 }
 
-// Proves D53.
 #[test]
 fn a_salvage_that_keeps_many_more_keys_than_the_rollback_is_mentioned() {
     for (added, is_mentioned) in [(3, false), (50, true)] {

@@ -12,7 +12,7 @@ use crate::common::{Fixture, TempDir};
 
 /// Without meta pages, the page size and the root candidates are inferred from the other pages.
 /// They do not show which of the last two states is the newer one.
-// Proves R5.
+// Proves R12.
 #[test]
 fn without_meta_pages_the_root_is_found_or_chosen() {
     for name in ["three-levels.db", "many-buckets.db", "ps-512.db", "ps-16384.db", "json.db"] {
@@ -46,7 +46,7 @@ fn without_meta_pages_the_root_is_found_or_chosen() {
 
 /// The root pages of both states are lost. bbolt rewrites the root page in each commit, so an
 /// earlier copy is likely to exist.
-// Proves R16, R18.
+// Proves R12.
 #[test]
 fn an_earlier_root_page_takes_the_place_of_a_lost_one() {
     let directory = TempDir::new("lost-root");
@@ -72,7 +72,7 @@ fn an_earlier_root_page_takes_the_place_of_a_lost_one() {
 }
 
 /// After a truncation, for example, only the previous state may be complete.
-// Proves R18.
+// Proves R12.
 #[test]
 fn a_fallback_to_an_older_state_is_reported() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
@@ -93,7 +93,7 @@ fn a_fallback_to_an_older_state_is_reported() {
     assert_output(&salvage(&[&path, &directory.join("b")]), 1, &expected);
 }
 
-// Proves R17.
+// Proves R12.
 #[test]
 fn the_older_state_can_be_salvaged() {
     let (directory, path) = Fixture::named("three-levels.db").copy();

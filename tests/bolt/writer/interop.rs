@@ -24,7 +24,7 @@ fn random_options(rng: &mut Rng) -> Options {
     }
 }
 
-// Proves D31.
+// Proves D10.
 #[test]
 fn our_writer_and_bbolt_commit_in_turn() {
     let oracle = Oracle::shared();

@@ -59,7 +59,7 @@ fn a_request_without_the_secret_of_this_run_is_unauthorized() {
     assert!(!exit.stderr.contains(&secret));
 }
 
-// Proves K124.
+// Proves K47.
 #[test]
 fn requests_are_limited_in_size_and_a_stalled_client_blocks_no_other() {
     let dir = TempDir::new("shell-limits");
@@ -82,7 +82,7 @@ fn requests_are_limited_in_size_and_a_stalled_client_blocks_no_other() {
     shell.get("/version");
 }
 
-// Proves K119.
+// Proves K46.
 #[test]
 fn every_write_is_refused_and_the_database_stays_as_it_was() {
     let dir = TempDir::new("shell-writes");
@@ -114,7 +114,7 @@ fn every_write_is_refused_and_the_database_stays_as_it_was() {
     assert!(fs::read(&file).unwrap() == before);
 }
 
-// Proves K125.
+// Proves K47.
 #[test]
 fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
     let dir = TempDir::new("shell-end");
@@ -140,7 +140,6 @@ fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
     }
 }
 
-// Proves K117.
 #[test]
 fn the_exit_status_is_that_of_the_command_or_125() {
     let case = Case::cluster();
@@ -180,7 +179,7 @@ fn neither_bashrc_nor_helms_variables_lead_to_the_real_cluster() {
     assert!(output.stderr.contains("read revision"), "{output}");
 }
 
-// Proves K120.
+// Proves K46.
 #[test]
 fn a_cluster_is_found_under_any_prefix_and_several_need_a_choice() {
     let case = Case::with(|_| {});
@@ -200,7 +199,7 @@ fn a_cluster_is_found_under_any_prefix_and_several_need_a_choice() {
     }
 }
 
-// Proves K120.
+// Proves K46.
 #[test]
 fn a_cluster_below_a_usual_prefix_is_not_served_as_an_empty_one() {
     let case = Case::cluster();
@@ -211,7 +210,7 @@ fn a_cluster_below_a_usual_prefix_is_not_served_as_an_empty_one() {
     assert_failed(&above, 125, "/kubernetes.io/one/");
 }
 
-// Proves K119.
+// Proves K46.
 #[test]
 fn impersonation_is_refused() {
     let dir = TempDir::new("shell-impersonation");
@@ -224,7 +223,6 @@ fn impersonation_is_refused() {
     }
 }
 
-// Proves K121.
 #[test]
 fn without_the_key_file_the_error_has_the_command_that_lists_the_names() {
     let case = Case::cluster();

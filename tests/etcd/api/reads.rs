@@ -11,7 +11,7 @@ use crate::etcd::support::keys::{live_values, served_revision, unpack};
 
 const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 
-// Proves K118.
+// Proves K46.
 #[test]
 fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
     let dir = TempDir::new("shell-all");
@@ -51,7 +51,7 @@ fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
     }
 }
 
-// Proves K118.
+// Proves K46.
 #[test]
 fn pages_add_up_to_the_list() {
     let dir = TempDir::new("shell-pages");
@@ -80,7 +80,7 @@ fn pages_add_up_to_the_list() {
     assert!(shell.names("/api/v1/namespaces/sho/configmaps").is_empty());
 }
 
-// Proves K118.
+// Proves K46.
 #[test]
 fn bad_parameters_and_paths_are_refused_with_the_cause() {
     let dir = TempDir::new("shell-parameters");
@@ -104,7 +104,7 @@ fn bad_parameters_and_paths_are_refused_with_the_cause() {
     shell.request(MAPS, &["Accept: application/vnd.kubernetes.protobuf"]).message(406);
 }
 
-// Proves K118.
+// Proves K46.
 #[test]
 fn a_watch_sends_the_existing_objects_unless_it_continues_a_list() {
     let dir = TempDir::new("shell-watch");
@@ -176,7 +176,7 @@ fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
     assert!(shell.end().stderr.contains("a list was cut off: /registry/configmaps/shop/z"));
 }
 
-// Proves K122.
+// Proves K48.
 #[test]
 fn a_file_that_is_truncated_while_served_gives_errors_and_no_empty_lists() {
     let dir = TempDir::new("shell-truncated");

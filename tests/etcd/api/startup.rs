@@ -151,7 +151,7 @@ function f2; $ARRAY $argv; end
 function f3; set -lx KUBECONFIG ~/live; tool $argv; end
 ";
 
-// Proves K126.
+// Proves K73.
 #[test]
 fn definitions_that_name_a_cluster_or_hold_a_client_in_a_variable_are_removed() {
     let case = case_with_startup_files();
@@ -192,7 +192,7 @@ fn a_wrapper_with_its_own_kubeconfig_is_overruled() {
     assert_eq!(run_shell(&case, "-- bash -i <lines").used, "a boltfs\n");
 }
 
-// Proves K127.
+// Proves K73.
 #[test]
 fn a_command_that_cannot_be_guarded_gets_a_warning() {
     let case = case_with_startup_files();

@@ -116,7 +116,7 @@ conditions: [{{type: Synced, status: 'False'}}, {{type: Ready, status: 'True'}}]
     ))
 }
 
-// Proves K49, K123.
+// Proves K49, K46.
 #[test]
 fn custom_resources_have_the_names_versions_and_columns_of_their_crd() {
     let dir = TempDir::new("shell-custom");

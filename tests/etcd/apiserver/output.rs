@@ -41,7 +41,6 @@ const STORAGE: &str = "
  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}
 ";
 
-// Proves K88, K89, K99.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn tables_match_the_server_and_the_printed_advice_works() {

@@ -37,7 +37,7 @@ fn save_cluster(dir: &TempDir) -> BTreeMap<String, Value> {
     lost
 }
 
-// Proves K4, K26, K98, K140.
+// Proves K4, K3, K140.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn the_recipes_apply_a_lost_cluster_to_a_running_one() {

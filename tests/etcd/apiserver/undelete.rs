@@ -225,7 +225,7 @@ fn make_three_mistakes(server: &ApiServer, dir: &TempDir) -> BTreeMap<String, Va
     expected
 }
 
-// Proves K50, K183.
+// Proves K50.
 #[test]
 #[ignore = "needs a recent kube-apiserver and Helm: scripts/test-kubernetes"]
 fn incidents_are_undone_with_the_listed_commands_and_stay_undone() {

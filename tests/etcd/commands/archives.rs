@@ -126,7 +126,7 @@ const TABLE: &[(&str, Use)] = &[
     ("value", TakesNoDatabase),
 ];
 
-// Proves K74, K75, K128, K131.
+// Proves K74, K128.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_command_reads_a_backup_and_none_changes_it() {
@@ -228,7 +228,7 @@ fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
     });
 }
 
-// Proves K129.
+// Proves K128.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
@@ -321,7 +321,7 @@ fn the_member_that_is_read_is_named_if_another_may_hold_a_database() {
     assert_eq!(case.boltfs(&["ls", "rke1.zip"]).expect_success().stderr, "");
 }
 
-// Proves K131.
+// Proves K74.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_dry_run_predicts_the_refusal_and_an_output_is_never_an_archive() {
@@ -349,7 +349,7 @@ fn a_dry_run_predicts_the_refusal_and_an_output_is_never_an_archive() {
     assert!(!run("db.gz", "boltfs etcd undelete $b").contains("is refused"));
 }
 
-// Proves K130.
+// Proves K128.
 #[test]
 fn a_declared_size_above_the_limit_is_refused_before_anything_is_unpacked() {
     let output = case_with_backups().sh(r#"python3 -c "import sys, tarfile
@@ -359,7 +359,7 @@ sys.stdout.buffer.write(member.tobuf(tarfile.GNU_FORMAT))" | gzip >huge.tgz
     assert_failed(&output, 1, "more than 16 GiB");
 }
 
-// Proves K130.
+// Proves K128.
 #[test]
 fn too_little_space_is_refused_with_the_numbers_as_root() {
     let output = case_with_backups().sh_in_namespace(
@@ -370,7 +370,7 @@ fn too_little_space_is_refused_with_the_numbers_as_root() {
     assert_failed(&output, 1, "needs 1 MiB, and small has 0 MiB free");
 }
 
-// Proves K75.
+// Proves K74.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_archive_of_an_openshift_backup_supplies_the_keys() {

@@ -79,7 +79,7 @@ fn the_advice_for_an_altered_snapshot_restores_the_original() {
     assert!(output.text().contains("Unpack the database"), "{output}");
 }
 
-// Proves K279.
+// Proves K278.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn bytes_after_a_snapshot_do_not_switch_off_its_hash() {
@@ -125,7 +125,7 @@ fn bytes_after_a_snapshot_do_not_switch_off_its_hash() {
     );
 }
 
-// Proves K280.
+// Proves K272.
 #[test]
 fn the_advice_for_a_truncated_snapshot_saves_its_keys() {
     let case = case_with_snapshot();

@@ -78,7 +78,6 @@ fn printed_names(output: &Output, format: &str) -> Vec<String> {
     names
 }
 
-// Proves K87, K97.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_namespace_narrows_every_selection_in_every_format() {
@@ -123,7 +122,7 @@ fn a_namespace_narrows_every_selection_in_every_format() {
     assert!(table.stderr.contains("left out of the table"), "{table}");
 }
 
-// Proves K102.
+// Proves K100.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_custom_kind_with_a_built_in_name_is_not_treated_as_built_in() {
@@ -169,7 +168,7 @@ fn a_custom_kind_with_a_built_in_name_is_not_treated_as_built_in() {
     assert_eq!(headers[..3], ["NAMESPACE", "NAME", "AGE"]);
 }
 
-// Proves K101, K141.
+// Proves K100, K140.
 #[test]
 fn finished_jobs_and_pods_are_omitted_or_printed_with_a_warning() {
     let job = |name: &str, condition: &str, status: &str| {
@@ -211,7 +210,6 @@ fn finished_jobs_and_pods_are_omitted_or_printed_with_a_warning() {
     assert_eq!(files.expect_success().text(), expected);
 }
 
-// Proves K88.
 #[test]
 fn a_table_survives_a_long_cell_and_an_unreadable_first_row() {
     let message = "m".repeat(70_000);
@@ -225,7 +223,6 @@ fn a_table_survives_a_long_cell_and_an_unreadable_first_row() {
     assert_eq!(rows[0].find("MESSAGE"), rows[2].find(&message));
 }
 
-// Proves K89.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_request_for_kubectl_prints_the_command_that_answers_it() {
@@ -268,7 +265,7 @@ fn a_request_for_kubectl_prints_the_command_that_answers_it() {
     assert!(unknown.stderr.contains("possible values: yaml"), "{unknown}");
 }
 
-// Proves K96.
+// Proves K4.
 #[test]
 fn namespaces_and_definitions_come_first_and_webhooks_last() {
     let text = get(&Case::cluster(), "--apply").text();
@@ -278,7 +275,7 @@ fn namespaces_and_definitions_come_first_and_webhooks_last() {
     assert_eq!(kinds.last(), Some(&"ValidatingWebhookConfiguration"));
 }
 
-// Proves K103.
+// Proves K100.
 #[test]
 fn objects_that_cannot_be_applied_are_omitted_with_exit_status_1() {
     // The only Secret of the sample is encrypted.

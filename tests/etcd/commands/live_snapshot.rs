@@ -35,7 +35,7 @@ fn verified_revision(copy: &Path) -> u64 {
     last
 }
 
-// Proves R6, R27.
+// Proves R6.
 #[test]
 fn each_copy_of_a_busy_etcd_is_one_state() {
     let directory = TempDir::new("live-etcd");

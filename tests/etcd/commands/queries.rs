@@ -27,7 +27,6 @@ fn run_piped(words: &[&str], input: &[u8]) -> Output {
     run_with_input(&mut boltfs().args(words).command(), input)
 }
 
-// Proves K24.
 #[test]
 fn objects_are_selected_as_with_kubectl() {
     let dir = TempDir::new("asked");
@@ -61,7 +60,6 @@ fn objects_are_selected_as_with_kubectl() {
 }
 
 /// Deleted objects are the most common reason to search a database.
-// Proves K84.
 #[test]
 fn a_deleted_object_is_selected_by_kind_and_name() {
     let dir = TempDir::new("asked-deleted");
@@ -83,7 +81,6 @@ fn a_deleted_object_is_selected_by_kind_and_name() {
     assert!(never.contains("there is no pod/pod-none at"), "{never}");
 }
 
-// Proves K88.
 #[test]
 fn a_table_has_a_row_for_each_object() {
     let dir = TempDir::new("asked-table");
@@ -100,7 +97,6 @@ fn a_table_has_a_row_for_each_object() {
     assert_eq!(all.matches("NAMESPACE").count(), 2, "{all}");
 }
 
-// Proves K25.
 #[test]
 fn du_reports_usage_by_resource_and_by_key() {
     let dir = TempDir::new("asked-du");
@@ -131,7 +127,7 @@ fn du_reports_usage_by_resource_and_by_key() {
     assert!(stats.contains(&format!("  {largest} at revision ")), "{stats}");
 }
 
-// Proves K26.
+// Proves K3.
 #[test]
 fn etcdctl_output_is_decoded_and_encoded_again() {
     let dir = TempDir::new("asked-decode");
@@ -169,7 +165,7 @@ fn etcdctl_output_is_decoded_and_encoded_again() {
     assert!(refused.stdout.is_empty(), "{refused}");
 }
 
-// Proves K26.
+// Proves K3.
 #[test]
 fn encrypted_values_are_decoded_and_encoded_with_the_keys() {
     let dir = TempDir::new("asked-sealed");

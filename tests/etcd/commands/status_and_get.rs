@@ -38,7 +38,6 @@ print(json.dumps(list(documents)))
     serde_json::from_str(&output.text()).expect("json.dumps prints JSON")
 }
 
-// Proves K1.
 #[test]
 fn status_matches_the_running_etcd() {
     let dir = TempDir::new("etcd-status");
@@ -69,7 +68,7 @@ fn status_matches_the_running_etcd() {
     assert!(text.contains(&format!("live keys         {}\n", keys.len())), "{text}");
 }
 
-// Proves K2, K82.
+// Proves K2.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn get_prints_one_value_as_it_is_shown_and_several_with_their_keys() {
@@ -95,7 +94,6 @@ fn get_prints_one_value_as_it_is_shown_and_several_with_their_keys() {
     assert!(refused.stderr.contains("-o raw prints one value"), "{refused}");
 }
 
-// Proves K83.
 #[test]
 fn get_explains_why_a_key_is_missing() {
     let dir = TempDir::new("etcd-get-missing");
@@ -139,7 +137,7 @@ fn get_explains_why_a_key_is_missing() {
     assert_eq!(compacted.code(), Some(1));
 }
 
-// Proves K94.
+// Proves K3.
 #[test]
 fn get_describes_binary_values_instead_of_printing_them() {
     let dir = TempDir::new("etcd-get-binary");
@@ -149,7 +147,7 @@ fn get_describes_binary_values_instead_of_printing_them() {
     assert!(!many.contains('\0') && !many.contains('\u{fffd}'), "{many}");
 }
 
-// Proves K6, K104.
+// Proves K6.
 #[test]
 fn check_reports_invalid_mvcc_records() {
     let dir = TempDir::new("etcd-check-command");
@@ -238,7 +236,7 @@ fn get_namespace_prints_manifests_for_kubectl_apply() {
     assert!(report.to_string().contains("encrypted"), "{report}");
 }
 
-// Proves K81.
+// Proves K2.
 #[test]
 fn other_databases_are_refused_with_a_message() {
     let (_dir, file) = Fixture::named("all-bytes.db").copy();
@@ -249,7 +247,7 @@ fn other_databases_are_refused_with_a_message() {
 }
 
 /// The check applies to every command that edits.
-// Proves K17, K170.
+// Proves K17.
 #[test]
 fn edits_that_keep_etcd_from_starting_are_refused() {
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/etcd-sample.db");

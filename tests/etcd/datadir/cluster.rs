@@ -110,7 +110,7 @@ pub fn run_under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> V
 }
 
 /// Follows the procedure in docs/etcd.md.
-// Proves K19, K216.
+// Proves K19, K36.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
@@ -167,7 +167,7 @@ fn an_edit_of_a_lagging_follower_repeats_no_revision() {
     assert_contains(&stale.expect_failure().stderr, "compacted");
 }
 
-// Proves K207.
+// Proves K18.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_database_received_from_the_leader_is_the_database() {
@@ -201,7 +201,7 @@ fn a_database_received_from_the_leader_is_the_database() {
 }
 
 /// An alarm is replicated state: a member without it would apply writes that the others refuse.
-// Proves K175.
+// Proves K5.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {

@@ -149,7 +149,7 @@ fn all_commands(dirs: &DataDirs) -> BTreeSet<String> {
     help.lines().chain(["mount"]).map(str::to_owned).collect()
 }
 
-// Proves K18, K205, K235.
+// Proves K18, K205.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_command_includes_the_wal_or_counts_the_omitted_writes() {
@@ -235,7 +235,7 @@ fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
     assert!(key_names(&dirs.start("d")).is_empty());
 }
 
-// Proves K210.
+// Proves K206.
 #[test]
 fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
     let dirs = killed_etcd(&[]);
@@ -249,7 +249,7 @@ fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
     assert_eq!(key_names(&dirs.start("d")), ["/old/2"]);
 }
 
-// Proves T40, T104.
+// Proves T40, T103.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_journal_of_a_partial_recovery_is_still_there_after_the_commit() {

@@ -29,7 +29,7 @@ fn assert_backup_is_whole(dirs: &DataDirs) {
     assert_eq!(key_names(&dirs.start("back")), ALL_KEYS);
 }
 
-// Proves K32, K220.
+// Proves K32.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_etcd_that_waits_for_a_mount_exits_and_then_gets_the_commit() {
@@ -48,7 +48,7 @@ fn an_etcd_that_waits_for_a_mount_exits_and_then_gets_the_commit() {
     assert_backup_is_whole(&dirs);
 }
 
-// Proves K32, K220.
+// Proves K32.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
@@ -71,7 +71,7 @@ fn an_etcd_that_waits_for_a_restore_exits_and_then_gets_the_snapshot() {
     assert_backup_is_whole(&dirs);
 }
 
-// Proves K221.
+// Proves K32.
 #[test]
 fn a_commit_that_cannot_invalidate_a_waiting_etcd_is_refused_with_its_pid() {
     let dirs = killed_etcd(&[]);
@@ -87,7 +87,7 @@ fn a_commit_that_cannot_invalidate_a_waiting_etcd_is_refused_with_its_pid() {
     assert_eq!(key_names(&dirs.start("d")).len(), 4);
 }
 
-// Proves K220.
+// Proves K32.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn without_a_waiting_process_the_old_database_is_not_copied() {

@@ -24,7 +24,7 @@ pub fn ids(etcd: &Etcd) -> Ids {
     Ids { cluster: id("cluster_id"), member: id("member_id") }
 }
 
-// Proves K19, K267, K269.
+// Proves K19, K20.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn ids_are_new_and_revisions_rise_in_every_generation() {
@@ -49,7 +49,7 @@ fn ids_are_new_and_revisions_rise_in_every_generation() {
     assert_contains(&report, "the revision goes back");
 }
 
-// Proves K267, K269.
+// Proves K20.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
@@ -90,7 +90,7 @@ fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
     }
 }
 
-// Proves K268.
+// Proves K20.
 #[test]
 fn a_token_that_brings_back_an_old_id_needs_force() {
     let dirs = killed_etcd(&[]);

@@ -6,7 +6,7 @@ use crate::etcd::support::assert_contains;
 
 const WAL_DIR: &[&str] = &["--wal-dir={}/wal"];
 
-// Proves K34, K223.
+// Proves K34.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
@@ -50,7 +50,7 @@ fn a_restore_to_another_path_also_replaces_the_wal_dir() {
 
 /// Two directories cannot be exchanged in one step. Wherever boltfs is killed, etcd serves the old
 /// state or the new one, or does not start until the printed command is run.
-// Proves K222.
+// Proves K34.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_kill_between_member_and_wal_dir_never_mixes_them() {
@@ -110,7 +110,7 @@ fn linked_directories_stay_on_their_disks_with_their_modes() {
     assert_eq!(key_names(&dirs.start("d")), ["/new/1", "/new/2", "/new/3", "/old/2"]);
 }
 
-// Proves K225.
+// Proves K224.
 #[test]
 fn a_linked_database_is_read_with_its_wal_and_not_edited() {
     let dirs = killed_etcd(&[]);
@@ -121,7 +121,7 @@ fn a_linked_database_is_read_with_its_wal_and_not_edited() {
     }
 }
 
-// Proves K225.
+// Proves K224.
 #[test]
 fn a_mount_point_is_refused_before_any_edit_as_root() {
     needs_root!();
@@ -139,7 +139,7 @@ fn a_mount_point_is_refused_before_any_edit_as_root() {
     assert!(dirs.backups().is_empty());
 }
 
-// Proves K34, K215.
+// Proves K34, K19.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_printed_command_goes_back_to_the_previous_state() {
@@ -166,7 +166,7 @@ fn status_locates_the_wal_of_a_member_that_was_put_back_without_it() {
     assert_eq!(key_names(&dirs.start("d")), ALL_KEYS);
 }
 
-// Proves K223.
+// Proves K34.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_edit_of_a_copy_leaves_the_linked_wal_of_the_original_alone() {

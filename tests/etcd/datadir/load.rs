@@ -4,7 +4,7 @@ use super::{advised_command, key_names, put_keys};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
 
-// Proves U67.
+// Proves K11.
 #[test]
 fn the_dump_of_another_cluster_is_refused_and_the_advice_merges_the_keys() {
     let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/a", 2));

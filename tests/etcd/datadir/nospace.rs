@@ -20,7 +20,7 @@ pub fn fill_to_quota(etcd: &Etcd) {
     assert!(is_full && etcd.ask(&["alarm", "list"]).contains("NOSPACE"));
 }
 
-// Proves K174.
+// Proves K5.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_documented_command_clears_the_nospace_alarm() {
@@ -50,7 +50,7 @@ fn the_documented_command_clears_the_nospace_alarm() {
     }
 }
 
-// Proves K176.
+// Proves K5.
 #[test]
 fn compaction_needs_space_only_for_the_result_and_reports_how_much_as_root() {
     needs_root!();
@@ -77,7 +77,7 @@ fn compaction_needs_space_only_for_the_result_and_reports_how_much_as_root() {
     assert_contains(&report, &format!(" before, {needed} after"));
 }
 
-// Proves K218.
+// Proves K36.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_alarm_that_a_new_cluster_inherits_is_reported() {

@@ -30,7 +30,7 @@ fn count_keys(node: &Value) -> u64 {
     below.map(count_keys).sum::<u64>() + u64::from(node["dir"] != true)
 }
 
-// Proves K35, K214.
+// Proves K35.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn v2_keys_are_counted_as_in_etcd_and_only_dropped_with_force() {
@@ -138,7 +138,7 @@ fn every_way_to_split_a_cluster_gives_the_same_warning_first() {
     assert!(!dirs.sh("boltfs ls d").contains("warning"));
 }
 
-// Proves K271.
+// Proves K270.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
@@ -175,7 +175,7 @@ fn the_documented_command_restores_quorum_without_an_edit() {
 }
 
 /// A commit writes a new WAL, which does not belong to the database's older state.
-// Proves K277.
+// Proves K205.
 #[test]
 fn a_rollback_to_a_state_of_another_wal_needs_force() {
     let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 2));
@@ -195,7 +195,7 @@ fn a_rollback_to_a_state_of_another_wal_needs_force() {
     assert_eq!(key_names(&dirs.start("d")), ["/old/1", "/old/2"]);
 }
 
-// Proves K277.
+// Proves K205.
 #[test]
 fn a_rollback_of_a_commit_by_etcd_needs_no_force() {
     let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 2));
@@ -204,7 +204,7 @@ fn a_rollback_of_a_commit_by_etcd_needs_no_force() {
     assert_eq!(key_names(&dirs.start("d")), ["/old/1", "/old/2"]);
 }
 
-// Proves K277.
+// Proves K205.
 #[test]
 fn a_rollback_needs_force_with_a_separate_wal_directory_too() {
     let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 2));

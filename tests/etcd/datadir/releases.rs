@@ -95,7 +95,7 @@ fn assert_new_member(dirs: &DataDirs, release: &str, keys: &Keys) {
     assert_eq!(&served_keys(&dirs.start("d")), keys);
 }
 
-// Proves K69, K82, K263, K264.
+// Proves K69, K71.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn readers_show_what_each_release_served() {
@@ -135,7 +135,7 @@ fn readers_show_what_each_release_served() {
     }
 }
 
-// Proves K69, K262.
+// Proves K69.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn edits_and_restores_make_a_member_for_each_release() {
@@ -152,7 +152,7 @@ fn edits_and_restores_make_a_member_for_each_release() {
     }
 }
 
-// Proves K69, K262.
+// Proves K69.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_lost_or_outdated_database_is_repaired_exactly() {
@@ -172,7 +172,7 @@ fn a_lost_or_outdated_database_is_repaired_exactly() {
     }
 }
 
-// Proves K70, K265.
+// Proves K69.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn only_releases_before_3_7_need_snap_files() {
@@ -218,7 +218,6 @@ fn a_cluster_of_each_release_continues_with_every_acknowledged_write() {
     }
 }
 
-// Proves K265.
 #[test]
 fn a_restored_database_is_intact_although_its_wal_repeats_its_writes() {
     let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 3));
@@ -230,7 +229,7 @@ fn a_restored_database_is_intact_although_its_wal_repeats_its_writes() {
     assert_eq!(key_names(&dirs.start("d")), ["/old/1", "/old/2", "/old/3"]);
 }
 
-// Proves K263.
+// Proves K69.
 #[test]
 fn an_updated_learner_does_not_count_for_quorum() {
     let dirs = DataDirs::stopped_after(&[], |etcd| put_keys(etcd, "/old", 1));

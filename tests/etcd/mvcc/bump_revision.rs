@@ -55,7 +55,7 @@ fn a_mount_raises_the_revision_once() {
     }
 }
 
-// Proves K172.
+// Proves K14.
 #[test]
 fn a_bump_needs_both_options_an_etcd_database_and_unedited_records() {
     let dir = TempDir::new("etcd-mount-bump-refused");
@@ -77,7 +77,7 @@ fn a_bump_needs_both_options_an_etcd_database_and_unedited_records() {
     }
 }
 
-// Proves K171.
+// Proves K14.
 #[test]
 fn the_bump_of_a_killed_mount_is_recovered_once() {
     let dir = TempDir::new("etcd-mount-bump-killed");

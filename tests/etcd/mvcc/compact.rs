@@ -67,7 +67,7 @@ fn compaction_keeps_the_visible_records_and_drops_the_rest() {
 }
 
 /// Watchers get the deletion, as after etcd's own compaction.
-// Proves K173.
+// Proves K5.
 #[test]
 fn a_deletion_at_the_revision_itself_is_still_seen_by_a_watch() {
     let dir = TempDir::new("etcd-compact-watch");
@@ -105,7 +105,7 @@ fn a_compacted_or_future_revision_is_refused() {
     assert!(matches!(plan(&snapshot, Some(9)), Err(CompactError::Index(_))));
 }
 
-// Proves K174.
+// Proves K5.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn compacting_a_snapshot_clears_the_nospace_alarm() {
@@ -137,7 +137,7 @@ fn compacting_a_snapshot_clears_the_nospace_alarm() {
     assert_eq!(etcd.ask(&["alarm", "list"]).trim(), "");
 }
 
-// Proves K177.
+// Proves K5.
 #[test]
 fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
     let dir = TempDir::new("etcd-compact-command");
@@ -181,7 +181,7 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
     assert!(later.stderr.contains("the latest is"), "{later}");
 }
 
-// Proves K178.
+// Proves K5.
 #[test]
 fn a_damaged_database_is_not_compacted() {
     let dir = TempDir::new("etcd-compact-damaged");

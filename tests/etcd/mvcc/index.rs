@@ -88,7 +88,6 @@ fn the_index_matches_etcd_at_every_revision() {
     assert!(matches!(error, IndexError::Future { .. }), "{error}");
 }
 
-// Proves K1.
 #[test]
 fn cluster_metadata_is_read_from_the_other_buckets() {
     let dir = TempDir::new("etcd-meta");

@@ -34,7 +34,7 @@ fn write_and_kill(
     Source::killed(directory, etcd)
 }
 
-// Proves K62, K241.
+// Proves K62.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_wal_that_etcd_has_started_beside_the_database_does_not_replace_it() {
@@ -68,7 +68,7 @@ fn keys_from_before_a_new_wal_are_missed_if_their_page_is_lost() {
     assert!(wrong.iter().all(|key| key.starts_with("/app/k1")), "{wrong:?}");
 }
 
-// Proves K241.
+// Proves K62.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_wal_is_not_applied_twice_to_a_restored_database() {
@@ -108,7 +108,7 @@ fn the_database_of_another_cluster_never_turns_authentication_off() {
     assert_eq!(read_keys(&root.expect("root logs in")).len(), 40);
 }
 
-// Proves K64, K247.
+// Proves K64, K63.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_snapshot_that_is_newer_than_the_directory_is_used() {
@@ -129,7 +129,7 @@ fn a_snapshot_that_is_newer_than_the_directory_is_used() {
     assert!(revision > source.revision);
 }
 
-// Proves K241.
+// Proves K62.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_snapshot_shows_a_value_that_has_changed_before_the_wal() {
@@ -166,7 +166,6 @@ fn a_second_repair_exceeds_the_revisions_served_after_the_first() {
     }
 }
 
-// Proves K66, K260.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn check_repair_and_salvage_report_one_plan() {
@@ -202,7 +201,7 @@ fn check_repair_and_salvage_report_one_plan() {
     assert_eq!(result["plan"]["refusals"][0]["reason"], "lost_database");
 }
 
-// Proves K248, K251.
+// Proves K45, K249.
 #[test]
 fn restore_salvage_and_repair_agree_that_a_deleted_wal_may_lose_writes() {
     let (dirs, _, d) = small_etcd(Whole);
@@ -213,7 +212,7 @@ fn restore_salvage_and_repair_agree_that_a_deleted_wal_may_lose_writes() {
     assert_eq!(dirs.keys_served("new").len(), 100);
 }
 
-// Proves K64, K229, K239.
+// Proves K64, K41, K239.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn other_members_prove_a_repair_and_supply_its_last_writes() {

@@ -21,7 +21,7 @@ fn assert_all_healthy(cluster: &Cluster) {
     }
 }
 
-// Proves K41, K284.
+// Proves K41, K281.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
@@ -62,7 +62,7 @@ fn killed_members_and_members_with_a_leader_snapshot_are_healthy() {
     exits_unchanged(&cluster.case, "m2", 1, "repair m2 --force-new-cluster");
 }
 
-// Proves K244.
+// Proves K243.
 #[test]
 fn a_learner_does_not_count_for_quorum() {
     let cluster = Cluster::new(&[]);
@@ -91,7 +91,7 @@ fn a_learner_does_not_count_for_quorum() {
     put(&Gateway::new(&cluster.start(1)), "/written", "x");
 }
 
-// Proves K239, K244.
+// Proves K239, K243.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
@@ -131,7 +131,7 @@ fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
     }
 }
 
-// Proves K227.
+// Proves K40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn quorum_that_was_lost_to_a_member_that_never_started_is_restored() {

@@ -318,7 +318,7 @@ fn a_directory_with_a_separate_wal_is_healthy() {
 }
 
 /// etcd repairs these faults itself, and loses no acknowledged write.
-// Proves K229.
+// Proves K41.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn check_accepts_a_torn_last_record_and_an_unreadable_raft_snapshot() {

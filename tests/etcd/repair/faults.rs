@@ -27,7 +27,7 @@ fn assert_repaired_exactly(dirs: &DataDirs, source: &Source) {
     assert_eq!(revision, source.revision);
 }
 
-// Proves K40, K228.
+// Proves K40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn check_covers_the_directory_unless_it_is_asked_for_the_file() {
@@ -96,7 +96,7 @@ fn the_empty_database_that_a_failed_start_leaves_is_no_source() {
     }
 }
 
-// Proves K226.
+// Proves K40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_lost_database_that_etcd_would_not_notice_is_reported() {
@@ -155,7 +155,7 @@ fn a_database_from_the_leader_is_used_with_the_wal() {
     assert_repaired_exactly(&dirs, &source);
 }
 
-// Proves K250.
+// Proves K249.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
@@ -182,7 +182,7 @@ fn damage_to_applied_wal_entries_loses_nothing() {
     assert_repaired_exactly(&dirs, &source);
 }
 
-// Proves K248.
+// Proves K45.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
@@ -239,7 +239,7 @@ fn salvage_a_salvage_mount_and_get_show_the_state_that_repair_writes() {
     }
 }
 
-// Proves K43, K250.
+// Proves K43, K249.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
@@ -259,7 +259,7 @@ fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
     assert_contains(&old.expect_failure().stderr, "compacted");
 }
 
-// Proves K233.
+// Proves K42.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn one_damaged_meta_page_is_repaired_in_the_file() {

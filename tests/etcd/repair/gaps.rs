@@ -133,7 +133,7 @@ fn assert_only_permitted_keys(dirs: &DataDirs) {
     assert_eq!(keys, [&b"/app/own"[..], b"/marker", b"/secret/1"]);
 }
 
-// Proves K289.
+// Proves K288.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn requests_that_etcd_has_denied_stay_denied_after_a_gap() {
@@ -142,7 +142,7 @@ fn requests_that_etcd_has_denied_stay_denied_after_a_gap() {
     assert_only_permitted_keys(&dirs);
 }
 
-// Proves K289.
+// Proves K288.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn permissions_that_have_changed_in_a_gap_are_unknown() {
@@ -156,7 +156,7 @@ fn permissions_that_have_changed_in_a_gap_are_unknown() {
     assert_only_permitted_keys(&dirs);
 }
 
-// Proves K290, K291.
+// Proves K288.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_old_database_is_offered_and_no_estimated_revision_is_named() {

@@ -47,7 +47,7 @@ fn keys_up_to(keys: &Keys, revision: i64) -> Keys {
     keys
 }
 
-// Proves K78, K242.
+// Proves K78.
 #[test]
 fn a_repair_stops_before_the_first_hole_unless_later_writes_are_asked_for() {
     let dirs = DataDirs::new();
@@ -108,7 +108,7 @@ fn a_repair_stops_before_a_gap_in_the_wal_that_no_page_fills() {
     assert_exact(&keys_up_to(&truth, before_gap), &dirs.keys_served("d"));
 }
 
-// Proves K79.
+// Proves K78.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_supplies_old_keys_although_the_end_of_the_wal_is_lost() {
@@ -131,7 +131,7 @@ fn a_backup_supplies_old_keys_although_the_end_of_the_wal_is_lost() {
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
-// Proves K79.
+// Proves K78.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_that_the_wal_does_not_reach_gets_the_newer_values_on_top() {
@@ -164,7 +164,7 @@ fn a_backup_that_the_wal_does_not_reach_gets_the_newer_values_on_top() {
     assert_eq!(wrong, [""; 0]);
 }
 
-// Proves K80.
+// Proves K238.
 #[test]
 fn a_last_leaf_in_place_of_the_top_page_loses_no_key() {
     let dirs = DataDirs::new();
@@ -181,7 +181,7 @@ fn a_last_leaf_in_place_of_the_top_page_loses_no_key() {
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
-// Proves K80.
+// Proves K238.
 #[test]
 fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditional() {
     let dirs = DataDirs::new();
@@ -209,7 +209,7 @@ fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditio
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
-// Proves K237.
+// Proves K238.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
@@ -236,7 +236,7 @@ fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
-// Proves K58.
+// Proves K40.
 #[test]
 fn a_changed_value_is_found_if_the_wal_has_it_before_a_gap() {
     let dirs = DataDirs::new();

@@ -36,7 +36,6 @@ enum Kept {
     Nothing,
 }
 
-// Proves K77.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_member_identity_is_recovered_from_any_one_file() {
@@ -74,7 +73,6 @@ fn the_member_identity_is_recovered_from_any_one_file() {
     }
 }
 
-// Proves K77.
 #[test]
 fn the_other_members_in_a_snap_file_still_prevent_a_split() {
     let cluster = Cluster::new(&["--snapshot-count=20"]);

@@ -25,7 +25,7 @@ pub fn enable_authentication(gateway: &Gateway) {
     call(gateway, "auth/enable", json!({}));
 }
 
-// Proves K234.
+// Proves K42.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn dry_run_and_output_leave_the_directory_unchanged() {
@@ -63,7 +63,7 @@ fn the_old_member_is_kept_and_a_second_repair_changes_nothing() {
     assert_eq!(fingerprint(&dirs.case, "d/member"), before);
 }
 
-// Proves K44.
+// Proves K42.
 #[test]
 fn the_directory_of_a_running_etcd_is_refused() {
     let (dirs, source, d) = small_etcd(Whole);
@@ -78,7 +78,7 @@ fn the_directory_of_a_running_etcd_is_refused() {
     assert_exact(&source.keys, &read_keys(&Gateway::new(&etcd)));
 }
 
-// Proves K240, K246.
+// Proves K238, K63.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_lost_database_with_a_recent_wal_needs_a_snapshot_or_force() {
@@ -98,7 +98,7 @@ fn a_lost_database_with_a_recent_wal_needs_a_snapshot_or_force() {
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
-// Proves K42, K240.
+// Proves K42, K238.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_snapshot_that_the_wal_continues_fills_the_gaps_exactly() {
@@ -233,7 +233,7 @@ fn a_snapshot_after_an_inexact_repair_leads_to_the_old_member() {
     assert_exact(&source.keys, &dirs.keys_served("NEWDIR"));
 }
 
-// Proves K246.
+// Proves K63.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_database_that_has_lost_only_its_roots_needs_no_force() {
@@ -243,7 +243,7 @@ fn a_database_that_has_lost_only_its_roots_needs_no_force() {
     assert_eq!(wrong_values(&source.keys, &dirs.keys_served("d")), [""; 0]);
 }
 
-// Proves K245.
+// Proves K63.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_missing_wal_directory_needs_force() {

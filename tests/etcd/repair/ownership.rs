@@ -37,7 +37,7 @@ fn a_backup_from_before_a_repair_supplies_its_records() {
     assert_exact(&truth, &dirs.keys_served("d"));
 }
 
-// Proves K236, K292.
+// Proves K236.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_of_an_abandoned_history_never_replaces_newer_writes() {
@@ -75,7 +75,7 @@ fn a_backup_of_an_abandoned_history_never_replaces_newer_writes() {
     }
 }
 
-// Proves K192, K236.
+// Proves K236.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_cluster_with_the_same_member_id_supplies_nothing() {
@@ -111,7 +111,7 @@ fn a_cluster_with_the_same_member_id_supplies_nothing() {
     assert_contains(&dirs.exits(0, "ls d authUsers"), "first-user-17");
 }
 
-// Proves K293.
+// Proves K236.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_that_nothing_ties_to_the_directory_needs_force() {
@@ -135,7 +135,7 @@ fn a_backup_that_nothing_ties_to_the_directory_needs_force() {
     }
 }
 
-// Proves K294.
+// Proves K31.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_restore_with_a_wal_that_has_lost_its_end_never_exits_with_0() {

@@ -37,7 +37,7 @@ fn zero_wal_from(d: &MemberFiles, text: &str) {
     overwrite(&d.wal(), d.record_with(text).offset, &vec![0; 100_000]);
 }
 
-// Proves K226.
+// Proves K40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_lost_write_is_found_with_authentication_and_after_an_alarm() {
@@ -78,7 +78,7 @@ fn start_restored(dirs: &DataDirs) -> crate::common::Etcd {
     dirs.start("d")
 }
 
-// Proves K226.
+// Proves K40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_earlier_version_of_the_bucket_lease_is_found_and_repaired() {
@@ -111,7 +111,7 @@ fn an_earlier_version_of_the_bucket_lease_is_found_and_repaired() {
     }
 }
 
-// Proves K226.
+// Proves K40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_key_that_returns_from_before_the_compaction_is_found() {
@@ -190,7 +190,7 @@ fn a_raft_snapshot_or_a_truncated_record_reveals_a_lost_wal_end() {
     assert_contains(&dirs.exits(1, "repair d"), "the end of the WAL is lost");
 }
 
-// Proves K246.
+// Proves K63.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_restored_cluster_with_damaged_first_records_is_not_mistaken_for_a_new_one() {
@@ -241,7 +241,7 @@ fn repair_is_not_exact_if_the_wal_ends_before_the_database() {
     assert_contains(&dirs.exits(1, "repair d"), "the end of the WAL is lost");
 }
 
-// Proves K226, K265.
+// Proves K40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_database_that_etcd_has_recreated_is_repaired_from_a_repeated_restore() {
@@ -285,7 +285,7 @@ fn the_entries_that_etcd_has_discarded_can_be_put_back() {
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
-// Proves K226.
+// Proves K40.
 #[test]
 fn a_zeroed_overflow_page_of_a_value_that_is_older_than_the_wal_is_found() {
     let dirs = DataDirs::new();

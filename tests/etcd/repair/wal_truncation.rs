@@ -56,7 +56,7 @@ fn advised_command(dirs: &DataDirs, before: &str) -> String {
     command.to_owned()
 }
 
-// Proves K51, K275.
+// Proves K51.
 #[test]
 fn discarded_entries_that_the_database_has_are_put_back_without_loss() {
     let (dirs, source) = with_truncated_wal(Database::Current, |_| {});
@@ -66,7 +66,7 @@ fn discarded_entries_that_the_database_has_are_put_back_without_loss() {
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
-// Proves K51, K251, K252.
+// Proves K51, K249.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
@@ -92,7 +92,7 @@ fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
     assert_eq!(wrong, ["/app/k030", "/app/k031"]);
 }
 
-// Proves K51, K275.
+// Proves K51.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn after_new_writes_the_discarded_keys_can_be_read_and_are_not_put_back() {

@@ -62,7 +62,7 @@ fn an_object_under_another_name_or_without_a_uid_has_a_warning() {
     assert!(!found[0].is_fatal());
 }
 
-// Proves K167, K168.
+// Proves K10.
 #[test]
 fn an_edit_that_breaks_an_object_or_removes_its_identity_has_a_warning() {
     let dir = TempDir::new("reviewed-changed");
@@ -133,7 +133,7 @@ fn a_pod_that_is_being_deleted_and_loses_a_finalizer_has_a_warning() {
     assert_eq!(found, [Concern::Finalizer]);
 }
 
-// Proves K168, K169.
+// Proves K10.
 #[test]
 fn values_that_kube_apiserver_could_not_read_are_fatal() {
     let dir = TempDir::new("reviewed-encrypted");

@@ -30,7 +30,7 @@ fn mount_cluster(dir: &TempDir) -> (PathBuf, Mount) {
 
 pub const CONFIG: &str = "/registry/configmaps/default/cm-1";
 
-// Proves K142.
+// Proves K9.
 #[test]
 fn objects_are_edited_with_ordinary_tools() {
     let dir = TempDir::new("etcd-mount-tools");
@@ -68,7 +68,7 @@ fn objects_are_edited_with_ordinary_tools() {
 }
 
 /// `boltfs put` and `rm` do to the database what the tools do in a mount.
-// Proves U1, U32.
+// Proves U1, U3.
 #[test]
 fn objects_are_edited_without_a_mount_too() {
     let dir = TempDir::new("etcd-direct");
@@ -216,7 +216,7 @@ fn a_failed_forced_unmount_does_not_force_a_later_commit() {
     assert_eq!(fs::read(&file).unwrap(), before);
 }
 
-// Proves K169.
+// Proves K10.
 #[test]
 fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
     let dir = TempDir::new("etcd-mount-encrypted");
@@ -265,7 +265,7 @@ fn a_later_commit_keeps_the_revisions_of_an_earlier_one() {
     assert_eq!(version(first + 2), (3, false));
 }
 
-// Proves K143.
+// Proves K9.
 #[test]
 fn edits_of_a_killed_mount_are_recovered() {
     let dir = TempDir::new("etcd-mount-killed");
@@ -315,7 +315,7 @@ fn records_and_the_tree_are_not_edited_in_one_mount() {
 
 /// The kernel writes the page back when the records are already read-only, and the program ignores
 /// the result of `close`.
-// Proves F13.
+// Proves F5.
 #[test]
 fn a_refused_change_of_a_mapped_file_is_reported() {
     let dir = TempDir::new("etcd-mount-mapped");

@@ -47,7 +47,7 @@ fn key_map(expected: &[(&str, &str)]) -> BTreeMap<String, String> {
     expected.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-// Proves K135.
+// Proves K8.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_prefix_is_restored_over_a_live_key() {
@@ -86,7 +86,7 @@ fn a_prefix_is_restored_over_a_live_key() {
     }
 }
 
-// Proves K136.
+// Proves K8.
 #[test]
 fn the_last_write_to_either_name_wins() {
     let dir = TempDir::new("etcd-twins-latest");
@@ -113,7 +113,7 @@ fn the_last_write_to_either_name_wins() {
     }
 }
 
-// Proves K136.
+// Proves K8.
 #[test]
 fn discard_restores_the_original_name() {
     let dir = TempDir::new("etcd-twins-discard");
@@ -130,7 +130,7 @@ fn discard_restores_the_original_name() {
 }
 
 /// A journal that begins after a commit is replayed over a newly built tree.
-// Proves K136.
+// Proves K8.
 #[test]
 fn a_killed_mount_finds_the_key_under_either_name() {
     let dir = TempDir::new("etcd-twins-killed");
@@ -161,7 +161,7 @@ fn a_killed_mount_finds_the_key_under_either_name() {
     }
 }
 
-// Proves K137.
+// Proves K8.
 #[test]
 fn an_open_file_is_stale_once_the_other_name_replaces_it() {
     let dir = TempDir::new("etcd-twins-stale");
@@ -174,7 +174,7 @@ fn an_open_file_is_stale_once_the_other_name_replaces_it() {
 }
 
 /// A key has one file name next to a directory of the same name, and another once that is gone.
-// Proves K136, K138.
+// Proves K8, K144.
 #[test]
 fn a_file_takes_the_place_of_a_directory() {
     let dir = TempDir::new("etcd-mount-place");

@@ -11,7 +11,7 @@ use crate::etcd::support::keys::{
     save_snapshot, send_random_changes, served_keys, served_state, start_restored, unpack,
 };
 
-// Proves K15, K139.
+// Proves K7.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_mount_point_has_the_keys_that_etcd_serves() {
@@ -56,7 +56,7 @@ fn the_mount_point_has_the_keys_that_etcd_serves() {
     assert!(found.eq(expected), "{keys:?}");
 }
 
-// Proves K15, K139.
+// Proves K7.
 #[test]
 fn tools_status_and_recovery_work_as_in_any_mount() {
     let dir = TempDir::new("etcd-alone-tools");
@@ -93,7 +93,7 @@ fn tools_status_and_recovery_work_as_in_any_mount() {
     mount.umount();
 }
 
-// Proves K15.
+// Proves K7.
 #[test]
 fn the_option_is_refused_for_other_databases() {
     let dir = TempDir::new("etcd-alone-refused");

@@ -55,7 +55,7 @@ pub fn mounted_keys(root: &Path) -> Keys {
     keys
 }
 
-// Proves K7, K132.
+// Proves K7.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_mounted_tree_matches_etcd_at_every_revision() {
@@ -103,7 +103,7 @@ fn the_apply_form_shows_read_only_manifests() {
     assert_eq!(error.kind(), ErrorKind::ReadOnlyFilesystem);
 }
 
-// Proves K134.
+// Proves K7.
 #[test]
 fn the_root_of_the_tree_cannot_be_moved_or_removed() {
     let dir = TempDir::new("etcd-mounted-root");
@@ -122,7 +122,7 @@ fn the_root_of_the_tree_cannot_be_moved_or_removed() {
     mount.umount_with(&["--discard"]).expect_success();
 }
 
-// Proves K133.
+// Proves K7.
 #[test]
 fn a_compacted_or_future_revision_gives_erange() {
     let dir = TempDir::new("etcd-mounted-revision");
@@ -142,7 +142,7 @@ fn a_compacted_or_future_revision_gives_erange() {
 }
 
 /// Page 53 of the fixture, which belongs to the bucket `key`, is zeroed.
-// Proves K86.
+// Proves K2.
 #[test]
 fn listing_a_damaged_database_fails_instead_of_omitting_keys() {
     let dir = TempDir::new("etcd-mount-damaged");
@@ -159,7 +159,7 @@ fn listing_a_damaged_database_fails_instead_of_omitting_keys() {
     mount.umount_with(&[]).expect_success();
 }
 
-// Proves K147.
+// Proves K11.
 #[test]
 fn editing_one_member_of_several_gives_a_warning() {
     let dir = TempDir::new("etcd-mount-members");
@@ -176,7 +176,7 @@ fn editing_one_member_of_several_gives_a_warning() {
     }
 }
 
-// Proves K13.
+// Proves K7.
 #[test]
 fn objects_are_shown_as_json_or_as_stored() {
     let dir = TempDir::new("etcd-mounted-formats");
@@ -191,7 +191,7 @@ fn objects_are_shown_as_json_or_as_stored() {
     assert_eq!(shown("k8s=raw"), live_values(&file)[key]);
 }
 
-// Proves K132.
+// Proves K7.
 #[test]
 fn earlier_states_of_the_tree_are_read_only() {
     let dir = TempDir::new("etcd-mounted-earlier");

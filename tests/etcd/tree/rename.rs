@@ -13,7 +13,7 @@ use crate::common::{Etcd, Mount, TempDir};
 use crate::etcd::support::keys::{live_values, save_snapshot, start_restored, unpack};
 
 /// Undoes an accidental `etcdctl del --prefix` with `cp`, `tar` and `rsync`.
-// Proves K135.
+// Proves K8.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn keys_that_are_also_prefixes_are_restored_in_any_order() {
@@ -67,7 +67,7 @@ fn keys_that_are_also_prefixes_are_restored_in_any_order() {
 }
 
 /// Values with different bytes can be shown as the same text.
-// Proves K145.
+// Proves K9.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn moved_and_restored_keys_keep_their_bytes() {
@@ -114,7 +114,7 @@ fn moved_and_restored_keys_keep_their_bytes() {
 }
 
 /// A key would never expire without its lease, nor with a lease that has ended.
-// Proves K16, K148.
+// Proves K16.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_moved_key_keeps_its_lease_if_that_still_exists() {

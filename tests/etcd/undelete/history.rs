@@ -8,7 +8,7 @@ use super::{Cluster, assert_contains_all};
 use crate::etcd::support::keys::from_base64;
 use crate::etcd::wal::history::purge_wal_before;
 
-// Proves K109.
+// Proves K21.
 #[test]
 fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
     let mut cluster = Cluster::new();
@@ -30,7 +30,6 @@ fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
     assert!(!diff.contains("k8s:enc") && !diff.contains("@@"), "{diff}");
 }
 
-// Proves K108.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn changes_are_selected_by_kind_name_and_namespace() {
@@ -60,7 +59,6 @@ fn changes_are_selected_by_kind_name_and_namespace() {
     }
 }
 
-// Proves K85.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
@@ -103,7 +101,7 @@ fn unapplied_writes(cluster: &mut Cluster) -> Vec<String> {
     changes.map(describe).collect()
 }
 
-// Proves K112.
+// Proves K29.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {

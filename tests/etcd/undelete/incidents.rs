@@ -64,7 +64,7 @@ const FOUR_INCIDENTS: &str = r#"
     compact
 "#;
 
-// Proves K50, K179, K183, K184.
+// Proves K50.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
@@ -114,7 +114,7 @@ fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
     assert_eq!(after, expected);
 }
 
-// Proves K185, K195.
+// Proves K50, K194.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_name_selects_from_its_incident_with_its_dependents() {
@@ -178,7 +178,7 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
     cluster.run_offline(line);
 }
 
-// Proves K183, K187.
+// Proves K50, K187.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_helm_release_comes_back_as_deployed() {
@@ -222,7 +222,7 @@ fn a_helm_release_comes_back_as_deployed() {
     }
 }
 
-// Proves K189, K190.
+// Proves K187, K186.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_supplies_only_the_values_that_the_history_lacks() {
@@ -269,7 +269,7 @@ fn a_backup_supplies_only_the_values_that_the_history_lacks() {
     }
 }
 
-// Proves K190.
+// Proves K186.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
@@ -298,7 +298,7 @@ fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
     assert!(!report.contains("shop/revoked"), "{report}");
 }
 
-// Proves K189.
+// Proves K187.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_names_the_keys_of_a_deleted_range() {
@@ -324,7 +324,7 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K191, K198.
+// Proves K186, K194.
 #[test]
 fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
     let mut cluster = Cluster::new();
@@ -352,7 +352,7 @@ fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
     cluster.run_offline(line);
 }
 
-// Proves K189.
+// Proves K187.
 #[test]
 fn the_member_that_a_restore_has_replaced_is_no_part_of_the_history() {
     let mut cluster = Cluster::new();

@@ -34,7 +34,7 @@ fn keys_and_directories_come_back_byte_for_byte() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K191.
+// Proves K186.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_key_keeps_a_lease_that_exists_and_an_expired_key_stays_away() {
@@ -55,7 +55,7 @@ fn a_key_keeps_a_lease_that_exists_and_an_expired_key_stays_away() {
     assert!(cluster.values().keys().eq(["/app/plain"]));
 }
 
-// Proves K185, K194.
+// Proves K50, K194.
 #[test]
 fn the_last_of_several_deletions_is_undone_and_the_previous_one_is_named() {
     let mut cluster = Cluster::new();

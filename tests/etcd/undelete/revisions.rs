@@ -12,7 +12,7 @@ fn keys_after<'r>(report: &'r str, words: &str) -> Vec<&'r str> {
     keys.map(|key| key.trim_start_matches("/registry/")).collect()
 }
 
-// Proves K50, K182.
+// Proves K50.
 #[test]
 fn one_listed_command_undoes_a_prune_across_namespaces() {
     let mut cluster = Cluster::new();
@@ -49,7 +49,7 @@ fn one_listed_command_undoes_a_prune_across_namespaces() {
     assert_eq!(cluster.values(), before);
 }
 
-// Proves K182.
+// Proves K50.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_key_that_was_created_and_deleted_since_the_revision_is_counted() {
@@ -61,7 +61,7 @@ fn a_key_that_was_created_and_deleted_since_the_revision_is_counted() {
     assert!(cluster.values().keys().eq(["/a", "/b"]));
 }
 
-// Proves K194, K285, K286.
+// Proves K194, K285.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_bad_apply_is_named_and_overwritten_on_request() {
@@ -197,7 +197,7 @@ fn an_overwritten_value_that_is_older_than_the_history_is_named() {
     assert_eq!(cluster.values()["/app/a"], b"good");
 }
 
-// Proves K287.
+// Proves K153.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_stored_object_is_not_judged_as_a_manifest() {

@@ -80,7 +80,7 @@ fn assert_same_state(found: &Path, expected: &Path) {
     assert!(expected.iter().all(|(key, kv)| found.get(key) == Some(kv)));
 }
 
-// Proves K30, K211.
+// Proves K18.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn replay_enforces_the_permissions_of_changing_roles() {
@@ -140,7 +140,7 @@ fn replay_enforces_the_permissions_of_changing_roles() {
     });
 }
 
-// Proves K30.
+// Proves K18.
 #[test]
 fn a_lease_needs_permission_for_its_keys() {
     let dir = TempDir::new("etcd-wal-auth-lease");

@@ -36,7 +36,7 @@ fn list_keys(path: &Path) -> String {
 }
 
 /// A restore by etcdctl with the same peer URL has the old member ID, cluster ID and term.
-// Proves K274.
+// Proves K31.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_wal_of_another_generation_is_refused() {
@@ -124,7 +124,7 @@ fn every_backup_is_continued_by_its_own_wal() {
 }
 
 /// The backup has one member, and the second one joins in the replayed range.
-// Proves K206, K273.
+// Proves K206, K31.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {

@@ -34,7 +34,7 @@ fn with_zeroed_pages(member: &Member, rng: &mut Rng) -> Map {
     Map::from(file)
 }
 
-// Proves K57.
+// Proves K43.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_exact_rebuild_equals_the_replay() {
@@ -83,7 +83,7 @@ fn entries_before_a_leader_snapshot_do_not_prove_an_empty_start() {
     });
 }
 
-// Proves K58.
+// Proves K40.
 #[test]
 fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
     let mut changed = 0;

@@ -36,7 +36,7 @@ fn backups(data: &Path) -> Vec<PathBuf> {
     entries.filter(|path| !path.ends_with("member")).collect()
 }
 
-// Proves K19, K215.
+// Proves K19.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn etcd_serves_the_edits_of_a_mounted_data_directory() {
@@ -70,7 +70,7 @@ fn etcd_serves_the_edits_of_a_mounted_data_directory() {
     });
 }
 
-// Proves K204.
+// Proves K18.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn commands_without_a_mount_accept_a_data_directory() {
@@ -98,7 +98,7 @@ fn commands_without_a_mount_accept_a_data_directory() {
     assert_eq!(backups(&data), kept);
 }
 
-// Proves K215.
+// Proves K19.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_kill_leaves_the_old_directory_or_the_new_one() {
@@ -132,7 +132,7 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
     });
 }
 
-// Proves K217, K223.
+// Proves K217, K34.
 #[test]
 fn a_missing_or_damaged_wal_is_not_ignored() {
     let dir = TempDir::new("etcd-wal-cut");

@@ -30,7 +30,7 @@ fn txn_reading_at(revision: i64) -> Value {
     json!({"success": [read, put_operation(&format!("read {revision}"))]})
 }
 
-// Proves K30, K212.
+// Proves K18, K212.
 #[test]
 fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
     let dir = TempDir::new("etcd-wal-refused-read");
@@ -108,7 +108,7 @@ fn a_nested_put_without_space_is_not_guessed() {
     }
 }
 
-// Proves K30.
+// Proves K18.
 #[test]
 fn membership_changes_are_validated() {
     let dir = TempDir::new("etcd-wal-refused-members");
@@ -141,7 +141,7 @@ fn membership_changes_are_validated() {
     assert_eq!(read_status(&data)["members"], read_status(&expected)["members"]);
 }
 
-// Proves K213.
+// Proves K18.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_members_from_before_a_restore_are_not_counted() {
@@ -175,7 +175,7 @@ fn the_members_from_before_a_restore_are_not_counted() {
     restore.arg(dir.join("third")).run().expect_success();
 }
 
-// Proves K211.
+// Proves K18.
 #[test]
 fn lease_checkpoints_are_kept() {
     let dir = TempDir::new("etcd-wal-checkpoint");

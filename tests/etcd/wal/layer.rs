@@ -51,7 +51,7 @@ fn truncate(path: &Path, len: u64) {
     file.set_len(len).unwrap();
 }
 
-// Proves K208.
+// Proves K18.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_mount_replays_the_wal_without_copying_the_database() {
@@ -101,7 +101,7 @@ fn backups_and_outputs_include_the_replayed_writes() {
     }
 }
 
-// Proves K209.
+// Proves D1.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn truncating_the_database_under_a_replayed_wal_gives_eio() {

@@ -88,7 +88,7 @@ fn assert_get_and_ls_refuse(data: &Path, revision: i64) {
     }
 }
 
-// Proves K29, K110, K114.
+// Proves K29, K114.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn log_lists_correct_revisions_wherever_the_wal_begins() {
@@ -145,7 +145,7 @@ fn log_lists_correct_revisions_wherever_the_wal_begins() {
     });
 }
 
-// Proves K83, K114.
+// Proves K114.
 #[test]
 fn get_finds_keys_that_were_deleted_before_a_compaction() {
     let dir = TempDir::new("etcd-wal-deleted");
@@ -186,7 +186,7 @@ fn certain_changes(data: &Path) -> Vec<String> {
     certain.map(|change| words(change).replace('"', "")).collect()
 }
 
-// Proves K110.
+// Proves K29.
 #[test]
 fn deleting_a_missing_key_is_no_certain_change() {
     let dir = TempDir::new("etcd-wal-missing");
@@ -212,7 +212,7 @@ fn deleting_a_missing_key_is_no_certain_change() {
     assert_eq!(certain_changes(&data), expected);
 }
 
-// Proves K115.
+// Proves K114.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn only_a_lease_that_is_older_than_the_wal_can_hide_keys() {

@@ -19,7 +19,7 @@ fn replay_of_random_requests_matches_etcd() {
     });
 }
 
-// Proves K18, K273.
+// Proves K18, K31.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn no_confirmed_write_is_missing_after_a_kill() {

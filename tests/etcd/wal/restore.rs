@@ -20,7 +20,7 @@ fn restore(arguments: &[&str], source: &Path, directory: &Path) -> Output {
     restore.args(arguments).run()
 }
 
-// Proves K20, K269.
+// Proves K20.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_snapshot_becomes_a_cluster_that_others_can_join() {
@@ -200,7 +200,7 @@ fn a_snapshot_and_the_wal_are_restored_to_a_given_revision() {
     }
 }
 
-// Proves K271.
+// Proves K270.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_kill_leaves_the_old_directory_or_the_restored_one() {

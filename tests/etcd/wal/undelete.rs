@@ -44,7 +44,7 @@ fn killed_etcd(dir: &TempDir) -> (PathBuf, String, i64) {
     (data, peer, before)
 }
 
-// Proves K116.
+// Proves K114.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
@@ -85,7 +85,7 @@ fn a_deleted_namespace_is_copied_back_from_a_compacted_revision() {
     assert_eq!(found.len(), VALUES.len() + 3);
 }
 
-// Proves K209.
+// Proves D1.
 #[test]
 fn an_old_revision_of_a_truncated_database_gives_eio() {
     let dir = TempDir::new("etcd-wal-back-cut");

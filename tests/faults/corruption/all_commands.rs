@@ -67,7 +67,7 @@ fn assert_all_commands_end(name: &str, database: &[u8]) {
     }
 }
 
-// Proves D51.
+// Proves D5.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_command_ends_on_each_damaged_fixture() {
@@ -77,7 +77,7 @@ fn every_command_ends_on_each_damaged_fixture() {
     }
 }
 
-// Proves D51.
+// Proves D5.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_command_ends_on_a_damaged_etcd_database() {
@@ -136,7 +136,7 @@ fn shared_inline_buckets() -> Vec<u8> {
     nested(1, |_| vec![bucket.clone()])
 }
 
-// Proves D51.
+// Proves D5.
 #[test]
 fn every_command_ends_on_buckets_that_contain_themselves_or_have_several_parents() {
     for (name, database, reason) in [
@@ -158,7 +158,7 @@ fn every_command_ends_on_buckets_that_contain_themselves_or_have_several_parents
 /// A depth at which a path for each level takes more than the limit on memory.
 const DEPTH: usize = 5000;
 
-// Proves D51.
+// Proves D5.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn deep_nesting_is_no_damage_and_takes_little_memory() {
@@ -177,7 +177,7 @@ fn deep_nesting_is_no_damage_and_takes_little_memory() {
     ));
 }
 
-// Proves D51.
+// Proves D5.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn damage_at_each_level_of_deep_nesting_takes_little_memory() {

@@ -264,7 +264,7 @@ fn follow_advice(fs: &Fs, original: &View, expected: &mut View, advice: Advice) 
     }
 }
 
-// Proves D11.
+// Proves D2.
 #[test]
 fn a_refused_commit_succeeds_after_following_the_advice() {
     for name in ["cycle-branch-self.db", "cycle-branch-ancestor.db", "leaf-key-past-next.db"] {

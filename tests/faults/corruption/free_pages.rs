@@ -23,7 +23,7 @@ fn with_a_zeroed_leaf() -> (Case, u64) {
     (case, zeroed)
 }
 
-// Proves D17.
+// Proves D10.
 #[test]
 fn replaced_pages_are_added_to_the_freelist() {
     let (case, zeroed) = with_a_zeroed_leaf();
@@ -56,7 +56,7 @@ fn replaced_pages_are_added_to_the_freelist() {
 }
 
 /// Programs that use boltdb/bolt cannot open a file without a freelist.
-// Proves D31.
+// Proves D10.
 #[test]
 fn a_commit_rebuilds_a_wrong_freelist() {
     for name in [
@@ -78,7 +78,7 @@ fn a_commit_rebuilds_a_wrong_freelist() {
     }
 }
 
-// Proves D31.
+// Proves D10.
 #[test]
 fn a_commit_from_the_older_state_stores_a_freelist() {
     let case = Case::new();

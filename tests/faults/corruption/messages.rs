@@ -16,7 +16,7 @@ fn case_with_zeroed_page() -> Case {
     Case::of_fixture("page-zeroed.db")
 }
 
-// Proves D7, D26, D27.
+// Proves D7.
 #[test]
 fn a_small_database_is_checked_before_the_mount() {
     let case = case_with_zeroed_page();
@@ -34,7 +34,7 @@ fn a_small_database_is_checked_before_the_mount() {
     case.boltfs(&["umount", "mnt"]).expect_success();
 }
 
-// Proves D7, D26, D27, D50.
+// Proves D7.
 #[test]
 fn a_sound_database_gets_no_warning() {
     let sound = Case::new();
@@ -69,7 +69,7 @@ fn large_case_with_zeroed_leaf(keys: u32) -> (Case, u64) {
     (case, zeroed)
 }
 
-// Proves D7, D26.
+// Proves D7.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_large_database_is_checked_in_the_background() {
@@ -99,7 +99,7 @@ fn a_large_database_is_checked_in_the_background() {
 }
 
 /// A read can reach corruption that no check has reported.
-// Proves D7, D26, D27, D50.
+// Proves D7.
 #[test]
 fn each_damaged_place_is_reported_once() {
     // Only the size decides whether the check is skipped, so a sparse file is sufficient.
@@ -139,7 +139,7 @@ fn each_damaged_place_is_reported_once() {
 }
 
 /// A page that the disk cannot read gives EIO. The rest can be read, edited and committed.
-// Proves D9.
+// Proves D1.
 #[test]
 fn an_unreadable_page_affects_only_its_keys() {
     // Two buckets with many leaves each.
@@ -203,7 +203,7 @@ fn assert_copy_fails_and_keeps_edits(case: &Case, bad: u64) {
 }
 
 /// A journal with an unreadable page is not mistaken for an empty or a shorter one.
-// Proves T113.
+// Proves T24.
 #[test]
 fn an_unreadable_journal_is_neither_recovered_nor_discarded() {
     let case = case_with_zeroed_page();

@@ -32,7 +32,7 @@ fn a_misplaced_key_can_only_be_read() {
 }
 
 /// A refused commit advises these steps.
-// Proves D3.
+// Proves D2.
 #[test]
 fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
     let case = case_with_stale_page();
@@ -57,7 +57,7 @@ fn a_bucket_with_a_misplaced_key_can_be_copied_and_removed() {
 }
 
 /// The removal of the bucket survives a kill.
-// Proves D3.
+// Proves D2.
 #[test]
 fn the_removal_of_such_a_bucket_is_recovered() {
     let case = case_with_stale_page();

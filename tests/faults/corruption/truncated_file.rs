@@ -35,7 +35,7 @@ fn truncate(case: &Case, len: u64) {
     file.set_len(len).unwrap();
 }
 
-// Proves D8.
+// Proves D2.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_rest_of_the_file_can_be_read() {
@@ -96,7 +96,7 @@ fn a_file_with_only_meta_pages_mounts_read_only() {
 }
 
 /// Only the newer state extends past the end of the file.
-// Proves D8.
+// Proves D2.
 #[test]
 fn the_message_names_a_complete_older_state() {
     let case = Case::new();
@@ -131,7 +131,7 @@ fn the_message_names_a_complete_older_state() {
 }
 
 /// Like the previous test, but with the current state in meta page 0.
-// Proves D8.
+// Proves D2.
 #[test]
 fn the_message_names_a_complete_older_state_in_slot_1() {
     let case = Case::new();

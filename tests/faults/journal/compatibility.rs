@@ -41,7 +41,7 @@ fn a_journal_of_format_1_is_recovered_and_upgraded() {
 }
 
 /// Both states have the same transaction ID and identical meta pages.
-// Proves T38.
+// Proves T40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn edits_are_not_replayed_over_a_restored_and_changed_value() {

@@ -59,7 +59,7 @@ fn assert_file(case: &Case, file: &str, content: &[u8]) {
 }
 
 /// No record can be replayed, but the journal must not be mistaken for an empty one.
-// Proves T24, T110, T111.
+// Proves T24.
 #[test]
 fn a_journal_whose_first_record_is_damaged_is_kept() {
     let (case, mut journal) = case_with_journal();
@@ -107,7 +107,7 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
     }
 }
 
-// Proves T110, T111.
+// Proves T24.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn edits_before_the_damage_are_recovered() {
@@ -145,7 +145,7 @@ fn edits_before_the_damage_are_recovered() {
 }
 
 /// A torn last record was never acknowledged, so it is dropped and the journal is not kept.
-// Proves T109.
+// Proves T36.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_incomplete_end_is_not_damage() {
@@ -174,7 +174,7 @@ fn an_incomplete_end_is_not_damage() {
 }
 
 /// The commit record follows the corruption, and still shows that the edits are committed.
-// Proves T112.
+// Proves T24.
 #[test]
 fn a_commit_after_the_damage_is_found() {
     let case = Case::with(create_database);
@@ -218,7 +218,7 @@ fn a_damaged_journal_can_be_discarded() {
     assert!(output.stderr.contains(expected), "{output}");
 }
 
-// Proves T111, T113.
+// Proves T24.
 #[test]
 fn a_journal_with_a_damaged_header_is_left_alone() {
     let (case, mut journal) = case_with_journal();
@@ -238,7 +238,7 @@ fn a_journal_with_a_damaged_header_is_left_alone() {
 }
 
 /// If no copy of the corrupted journal can be kept, the journal is not modified.
-// Proves T110.
+// Proves T24.
 #[test]
 fn without_disk_space_for_a_copy_nothing_changes_as_root() {
     let (case, mut journal) = case_with_journal();

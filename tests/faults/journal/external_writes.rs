@@ -17,7 +17,7 @@ const DAMAGES: [(&str, &str); 2] = [
 /// Drops the page cache, so that reads of written files reach the journal.
 const DROP_CACHES: &str = "$as_root sh -c 'echo 1 > /proc/sys/vm/drop_caches'";
 
-// Proves T98, T99.
+// Proves T98.
 #[test]
 fn lost_content_stops_the_commit_as_root() {
     for (damage, cause) in DAMAGES {
@@ -56,7 +56,7 @@ fn lost_content_stops_the_commit_as_root() {
     }
 }
 
-// Proves T86, T99.
+// Proves T84, T98.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_journal_damaged_at_the_end_is_kept() {
@@ -144,7 +144,7 @@ fn edits_after_lost_content_are_not_safe() {
 }
 
 /// Neither repeated reads nor reads of `pending` repeat the warning.
-// Proves T99.
+// Proves T98.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn each_lost_key_is_named_once_as_root() {
@@ -191,7 +191,7 @@ fn each_lost_key_is_named_once_as_root() {
     }
 }
 
-// Proves T99.
+// Proves T98.
 #[test]
 fn lost_content_can_be_discarded() {
     for (damage, _) in DAMAGES {

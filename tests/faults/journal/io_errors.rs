@@ -36,7 +36,7 @@ fn unmount_on_failing_disk(case: &Case, calls: &str) -> Output {
     case.boltfs(&["umount", "mnt"])
 }
 
-// Proves T87.
+// Proves T84.
 #[test]
 fn edits_in_a_journal_that_cannot_be_read_are_not_called_lost_as_root() {
     needs_root!();
@@ -70,7 +70,7 @@ fn edits_are_rescued_to_another_disk_if_their_own_fails_as_root() {
     assert_eq!(case.value("b", "k").as_deref(), Some("synced"));
 }
 
-// Proves T90.
+// Proves T89.
 #[test]
 fn a_journal_that_could_not_be_locked_is_recreated_as_root() {
     needs_root!();
@@ -91,7 +91,7 @@ fn a_journal_that_could_not_be_locked_is_recreated_as_root() {
 }
 
 /// The sync of the journal fails, and so does the directory sync for its replacement.
-// Proves T91.
+// Proves T6.
 #[test]
 fn edits_after_two_failed_syncs_are_in_the_journal_as_root() {
     needs_root!();
@@ -110,7 +110,7 @@ fn edits_after_two_failed_syncs_are_in_the_journal_as_root() {
     assert_eq!(case.value("b", "two").as_deref(), Some("two\n"));
 }
 
-// Proves F10.
+// Proves F2.
 #[test]
 fn a_failed_truncation_is_not_journaled() {
     const PAGE: u64 = 4096;

@@ -19,7 +19,7 @@ with open(sys.argv[1], 'w') as f:
 " "$1"; }
 "#;
 
-// Proves T89, T90.
+// Proves T89.
 #[test]
 fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
     let case = Case::with(create_database);
@@ -92,7 +92,7 @@ fn the_journal_of_another_name_is_found() {
     }
 }
 
-// Proves T107.
+// Proves T106.
 #[test]
 fn the_edits_of_a_killed_mount_can_be_put_into_a_copy() {
     let case = Case::with(create_database);

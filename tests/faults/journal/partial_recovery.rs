@@ -21,7 +21,7 @@ const APPLICATION: &str = "mv db.boltfs-journal away
     done
     mv away db.boltfs-journal";
 
-// Proves T40, T104.
+// Proves T40, T103.
 #[test]
 fn the_edits_that_fit_are_recovered_and_the_journal_is_kept() {
     let case = killed_after(
@@ -52,7 +52,7 @@ fn the_edits_that_fit_are_recovered_and_the_journal_is_kept() {
     assert_eq!(case.value("b", "key001"), None);
 }
 
-// Proves T40, T107.
+// Proves T40, T106.
 #[test]
 fn a_partial_recovery_into_a_copy_changes_neither_database_nor_journal() {
     let case = killed_after("printf mine > mnt/b/k; printf new > mnt/b/n");
@@ -106,7 +106,7 @@ fn a_recovery_after_a_change_explains_its_choices() {
     assert!(output.stderr.contains("the edits still fit"), "{output}");
 }
 
-// Proves T104.
+// Proves T103.
 #[test]
 fn a_long_list_of_skipped_edits_is_complete_in_a_file() {
     let case = killed_after(
@@ -129,7 +129,7 @@ fn a_long_list_of_skipped_edits_is_complete_in_a_file() {
     assert!(!output.stderr.contains(".boltfs/pending"), "{output}");
 }
 
-// Proves T105.
+// Proves T37.
 #[test]
 fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
     let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/0.1.0/killed-1.db");
@@ -171,7 +171,6 @@ fn recovering_edits_for_a_copy_into_the_original_warns() {
     assert_ne!(case.value("b", "k").as_deref(), Some("mine"));
 }
 
-// Proves T41.
 #[test]
 fn saved_files_have_their_last_path_and_content() {
     let case = killed_after(
@@ -198,7 +197,7 @@ fn saved_files_have_their_last_path_and_content() {
 }
 
 /// A write under any name of the database would make the edits unrecoverable.
-// Proves U28.
+// Proves T106.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn commands_find_the_journal_of_another_name() {

@@ -111,7 +111,7 @@ const EDITS: [EditPair; 8] = [
 
 /// A save is compared with the last committed value, so the result is the same in a live mount and
 /// in a recovered one.
-// Proves V29, V30.
+// Proves V12.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_save_is_compared_with_the_last_commit() {
@@ -154,7 +154,7 @@ fn a_save_is_compared_with_the_last_commit() {
 }
 
 /// The mounted state decides how these edits are stored, although a commit has superseded it.
-// Proves V27, V30.
+// Proves V10, V12.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_recovery_stores_copies_of_mounted_values_as_the_mount_does() {
@@ -210,7 +210,7 @@ fn a_recovery_stores_copies_of_mounted_values_as_the_mount_does() {
 }
 
 /// A second commit keeps the stored bytes of unedited keys, even if a new save would change them.
-// Proves V29.
+// Proves V12.
 #[test]
 fn a_second_commit_leaves_other_keys_alone() {
     let case = Case::with(crate::create_database);
@@ -229,7 +229,7 @@ fn a_second_commit_leaves_other_keys_alone() {
 }
 
 /// The commit deletes an object whose last finalizer was removed. Its file must go, too.
-// Proves T6, K146.
+// Proves T6, K27.
 #[test]
 fn an_object_that_a_commit_has_deleted_leaves_the_mount() {
     let case = Case::with(|db| {

@@ -9,7 +9,7 @@ use crate::common::disk::{Fail, MemDisk};
 use crate::common::rng::{runs_all_cases, seeded};
 use crate::common::{Oracle, TempDir};
 
-// Proves R24.
+// Proves R2.
 #[test]
 fn a_compaction_in_place_has_all_content_at_any_moment() {
     let directory = TempDir::new("power-cut-compacted");

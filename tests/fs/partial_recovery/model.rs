@@ -205,7 +205,7 @@ impl Merge {
     }
 }
 
-// Proves T40, T103, T104.
+// Proves T40, T103.
 #[test]
 fn nothing_disappears_and_all_that_is_skipped_is_listed() {
     seeded(0x089c_9f75_ea71, 150, |_, rng| {

@@ -218,7 +218,7 @@ fn a_key_stays_if_its_copy_is_not_recovered() {
     assert_eq!(now.text(".etcd/b/plain"), "/b/plain");
 }
 
-// Proves T6, V30, K143.
+// Proves T6, V12, K9.
 #[test]
 fn a_recovered_mount_matches_the_live_one() {
     let mut removed_objects = 0;

@@ -47,7 +47,7 @@ impl Cluster {
     }
 }
 
-// Proves K21, K199.
+// Proves K21.
 #[test]
 fn encrypted_objects_are_edited_as_yaml_and_encrypted_again() {
     let cluster = Cluster::providers();
@@ -144,7 +144,7 @@ fn the_journal_has_no_plaintext_and_is_recovered_with_the_key_file() {
     assert!(report.contains("1 changed"), "{report}");
 }
 
-// Proves K21, K201.
+// Proves K21, K22.
 #[test]
 fn commands_without_a_mount_accept_the_key_file() {
     let cluster = Cluster::providers();
@@ -183,7 +183,7 @@ fn commands_without_a_mount_accept_the_key_file() {
     assert!(live_values(database)[SECRET].starts_with(b"k8s:enc:aescbc:v1:cbc32:"));
 }
 
-// Proves K203.
+// Proves K10.
 #[test]
 fn an_edit_without_the_key_file_is_refused_and_names_the_option() {
     let cluster = Cluster::providers();
@@ -214,7 +214,7 @@ metadata:
     mount.umount_with(&["--discard"]).expect_success();
 }
 
-// Proves K106.
+// Proves K6.
 #[test]
 fn check_finds_values_that_the_server_cannot_decrypt() {
     let cluster = unpack_cluster("damaged", "providers.keys.yaml");

@@ -95,7 +95,7 @@ fn keys_by_level(dir: &Path, depth: usize) -> Vec<BTreeSet<String>> {
     found
 }
 
-// Proves S5.
+// Proves S6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn no_name_leads_out_of_the_mount() {

@@ -68,7 +68,7 @@ fn by_default_only_the_owner_has_access_as_root() {
     }
 }
 
-// Proves A5.
+// Proves A1.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn allow_root_admits_only_the_owner_and_root_as_root() {
@@ -81,7 +81,7 @@ fn allow_root_admits_only_the_owner_and_root_as_root() {
     }
 }
 
-// Proves A5.
+// Proves A1.
 #[test]
 fn allow_other_admits_users_by_their_permissions_as_root() {
     needs_root!();

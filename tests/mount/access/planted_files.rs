@@ -86,7 +86,7 @@ fn a_planted_journal_is_left_alone_as_root() {
 }
 
 /// Otherwise another user could have root commit arbitrary edits.
-// Proves S7.
+// Proves S4.
 #[test]
 fn a_journal_of_another_user_is_refused_as_root() {
     needs_root!();

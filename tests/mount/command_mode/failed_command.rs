@@ -60,7 +60,7 @@ fn the_prompt_on_a_terminal_can_keep_the_edits() {
     assert_eq!(case.value("b", "k"), None);
 }
 
-// Proves T54.
+// Proves T29.
 #[test]
 fn a_closed_terminal_keeps_the_edits() {
     let case = Case::new();

@@ -17,7 +17,7 @@ fn journal_listing(case: &Case) -> String {
     case.boltfs(&["journal", "db.boltfs-journal"]).expect_success().text()
 }
 
-// Proves T25.
+// Proves T29.
 #[test]
 fn a_failed_command_keeps_the_recovered_edits() {
     let case = case_with_journal();
@@ -51,7 +51,7 @@ fn a_failed_command_keeps_the_recovered_edits() {
     assert!(!case.join("db.boltfs-journal").exists());
 }
 
-// Proves T25.
+// Proves T29.
 #[test]
 fn a_commit_or_discard_by_the_command_settles_the_recovered_edits() {
     let case = case_with_journal();
@@ -89,7 +89,7 @@ fn assert_warns(output: Output, parts: &[&str]) {
     }
 }
 
-// Proves T62.
+// Proves T106.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn commands_report_an_existing_journal() {

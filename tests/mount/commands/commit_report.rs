@@ -35,7 +35,6 @@ fn normalized(case: &Case, message: &str) -> String {
     report.replace(&case.db().display().to_string(), "DB")
 }
 
-// Proves T26.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn each_commit_reports_only_its_own_changes() {
@@ -63,7 +62,6 @@ fn each_commit_reports_only_its_own_changes() {
 }
 
 /// Simulates `rm -rf` of a forgotten mount point.
-// Proves T73.
 #[test]
 fn emptying_a_database_can_be_undone() {
     let case = Case::rich();

@@ -12,7 +12,6 @@ fn pending_diff(case: &Case) -> String {
     output.text()
 }
 
-// Proves T57.
 #[test]
 fn diff_is_empty_without_pending_changes() {
     let case = Case::rich();
@@ -24,7 +23,7 @@ fn diff_is_empty_without_pending_changes() {
     }
 }
 
-// Proves T12, T57, V14, V38.
+// Proves V6, C2.
 #[test]
 fn each_kind_of_change_is_shown() {
     let case = Case::rich();
@@ -98,7 +97,6 @@ Note on b/n/two words: ends in a newline
 }
 
 /// `patch` turns the base into the edited tree, so the diff is complete and accurate.
-// Proves T56.
 #[test]
 fn patch_applies_the_diff() {
     let case = Case::rich();
@@ -133,7 +131,6 @@ fn patch_applies_the_diff() {
     case.boltfs(&["umount", "--discard", "mnt"]).expect_success();
 }
 
-// Proves T12.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn large_binary_values_are_shown_by_hash() {
@@ -155,7 +152,7 @@ fn large_binary_values_are_shown_by_hash() {
 }
 
 /// The values of a hostile database can contain escape sequences.
-// Proves T58.
+// Proves S6.
 #[test]
 fn control_characters_are_escaped() {
     let case = Case::rich();
@@ -222,7 +219,6 @@ fn a_closed_or_stalled_pipe_blocks_nothing() {
     assert_eq!(full.text(), "2\n");
 }
 
-// Proves T57.
 #[test]
 fn a_failed_diff_exits_with_2() {
     let output = Case::new().boltfs(&["diff", "mnt"]);

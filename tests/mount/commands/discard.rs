@@ -5,7 +5,7 @@ use std::fs;
 use crate::common::case::{Case, assert_failed};
 use crate::common::{Oracle, Tree};
 
-// Proves T4.
+// Proves T3.
 #[test]
 fn a_discard_leaves_the_database_unchanged_and_no_journal() {
     let case = Case::rich();
@@ -37,7 +37,7 @@ fn a_discard_leaves_the_database_unchanged_and_no_journal() {
     assert_eq!(output.expect_success().text(), "");
 }
 
-// Proves T4.
+// Proves T3.
 #[test]
 fn a_discard_keeps_earlier_commits() {
     let case = Case::rich();
@@ -171,7 +171,7 @@ fn parse_unmounts(text: &str) -> [Unmount<'_>; 2] {
 
 /// The first process to unmount decides. The other one gets the same report or, if the daemon has
 /// exited, an error that nothing is mounted.
-// Proves T66, T69.
+// Proves T69.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_first_of_two_unmounts_decides() {
@@ -245,7 +245,6 @@ fn failed_unmounts_do_not_block_others() {
 }
 
 /// Users of Git expect a discard with a path to affect only that file.
-// Proves T33.
 #[test]
 fn a_discard_of_one_file_does_not_drop_the_others() {
     let case = Case::rich();

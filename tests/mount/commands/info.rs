@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::common::case::Case;
 
-// Proves C5.
+// Proves C2.
 #[test]
 fn info_is_complete() {
     let case = Case::rich();

@@ -5,7 +5,6 @@ use serde_json::Value;
 use crate::common::case::Case;
 
 /// A file system shows only the sizes of values, not those of keys and pages.
-// Proves R33.
 #[test]
 fn du_in_a_mount_agrees() {
     let case = Case::rich();

@@ -51,7 +51,6 @@ fn assert_warning_in_a_read_only_directory() {
 }
 
 /// Root cannot enter a user's mount, but gets its status. Other users do not.
-// Proves T12.
 #[test]
 fn status_of_a_users_mount_is_available_only_as_root() {
     let case = Case::new();
@@ -99,7 +98,7 @@ fn status_reports_a_dead_mount() {
     assert!(output.text().contains(&printed), "{output}");
 }
 
-// Proves T58.
+// Proves S6.
 #[test]
 fn invisible_characters_are_escaped() {
     let case = Case::new();

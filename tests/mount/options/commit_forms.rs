@@ -212,7 +212,7 @@ impl Sample {
 const EXACT: &str = r#"{"id":1234567890123456789}"#;
 const ROUNDED: &str = r#"{"id":1234567890123456800}"#;
 
-// Proves C13, T34, T44.
+// Proves C7, T34.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn strict_refuses_damage_and_commits_notes() {
@@ -247,7 +247,7 @@ fn strict_refuses_an_object_that_loses_its_uid() {
     sample.assert_undone_by(form, &sample.run(form, NO_OPTIONS, key, ""));
 }
 
-// Proves C13, T42.
+// Proves C7, T43.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn force_commits_what_is_refused() {
@@ -265,7 +265,7 @@ fn force_commits_what_is_refused() {
     }
 }
 
-// Proves T46.
+// Proves T43.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_script_commits_damage_and_gets_the_undo_command() {
@@ -278,7 +278,7 @@ fn a_script_commits_damage_and_gets_the_undo_command() {
 }
 
 /// The sample is an etcd snapshot, which a commit replaces. These are the other destinations.
-// Proves T46.
+// Proves T43.
 #[test]
 fn the_undo_command_works_for_every_destination() {
     let sample = Sample::new();

@@ -109,7 +109,7 @@ fn an_invalid_meta_option_is_a_usage_error() {
     assert!(case.mount_entry().is_none() && !case.join("none").exists());
 }
 
-// Proves T51.
+// Proves T19.
 #[test]
 fn a_commit_keeps_the_older_state_and_the_edits() {
     let case = case_with_two_states();
@@ -127,7 +127,7 @@ fn a_commit_keeps_the_older_state_and_the_edits() {
     assert_eq!((probe.before, probe.write, probe.after), (vec![], Ok(()), vec![]));
 }
 
-// Proves T51.
+// Proves T19.
 #[test]
 fn the_older_state_works_with_dry_run_output_and_backup() {
     let case = case_with_two_states();
@@ -147,7 +147,7 @@ fn the_older_state_works_with_dry_run_output_and_backup() {
     case.boltfs(&["--meta", "0", "db", "--", "true"]).expect_success();
 }
 
-// Proves T51.
+// Proves T19.
 #[test]
 fn later_commits_build_on_the_first_one() {
     let case = case_with_two_states();
@@ -182,7 +182,7 @@ fn later_commits_build_on_the_first_one() {
     older_with("two", "2\n").assert_same(&case.content(), "after the second");
 }
 
-// Proves T52.
+// Proves T19.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_killed_mount_is_recovered_with_the_same_meta_page() {

@@ -13,7 +13,7 @@ fn list_names(case: &Case, option: &str) -> String {
     output.expect_success().text()
 }
 
-// Proves N8, N9.
+// Proves N2.
 #[test]
 fn keys_that_are_mostly_text_can_be_typed() {
     let case = Case::with(|db| {

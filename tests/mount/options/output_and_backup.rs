@@ -73,7 +73,7 @@ fn only_a_commit_makes_a_backup() {
     assert!(case.join("cmd").exists() && !case.join("failed").exists());
 }
 
-// Proves T74.
+// Proves T13.
 #[test]
 fn an_existing_file_is_never_replaced() {
     let case = Case::rich();
@@ -128,7 +128,7 @@ fn an_existing_file_is_never_replaced() {
     assert!(!case.join("nowhere").exists());
 }
 
-// Proves T14, T75.
+// Proves T14.
 #[test]
 fn output_leaves_the_database_unchanged() {
     let case = Case::rich();
@@ -185,7 +185,7 @@ fn output_leaves_the_database_unchanged() {
 }
 
 /// A script can rely on the output, even if nothing was changed.
-// Proves T75.
+// Proves T14.
 #[test]
 fn an_output_is_made_without_changes() {
     let case = Case::rich();
@@ -236,7 +236,7 @@ fn backup_and_output_work_together() {
     );
 }
 
-// Proves T15.
+// Proves T14.
 #[test]
 fn a_dry_run_writes_nothing() {
     let case = Case::rich();
@@ -331,7 +331,7 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
 }
 
 /// The disk of the database is full, both for a commit in the live mount and at the unmount.
-// Proves T5, T17.
+// Proves T5.
 #[test]
 fn a_commit_on_a_full_disk_can_be_retried_as_root() {
     let case = Case::rich();
@@ -386,7 +386,7 @@ fn a_commit_on_a_full_disk_can_be_retried_as_root() {
     assert_eq!(content.value(&[b"b".to_vec()], b"large").map(<[u8]>::len), Some(600 << 10));
 }
 
-// Proves T78.
+// Proves T13.
 #[test]
 fn unchanged_copies_have_the_modification_time_of_the_database() {
     let output = Case::new().sh("touch -d @1000000000 db

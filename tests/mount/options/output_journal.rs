@@ -4,7 +4,7 @@
 use super::output_and_backup::value;
 use crate::common::case::{Case, assert_failed, signal};
 
-// Proves T77.
+// Proves T14.
 #[test]
 fn a_killed_mount_with_output_is_recovered() {
     let case = Case::rich();
@@ -28,7 +28,7 @@ fn a_killed_mount_with_output_is_recovered() {
 }
 
 /// The output is reserved even before it or its journal exists.
-// Proves T76.
+// Proves T14.
 #[test]
 fn an_output_file_has_one_mount() {
     let case = Case::rich();
@@ -112,7 +112,7 @@ fn a_missing_journal_is_reported_with_output() {
 
 /// After a kill, `umount` names no journal of another database or of a live mount. For a journal
 /// elsewhere, it explains where to look.
-// Proves T77.
+// Proves T14.
 #[test]
 fn journals_of_other_databases_are_left_alone() {
     let case = Case::rich();
@@ -159,7 +159,7 @@ fn journals_of_other_databases_are_left_alone() {
     assert_eq!(value(&case.join("far/out"), "new").as_deref(), Some("2\n"));
 }
 
-// Proves T77.
+// Proves T14.
 #[test]
 fn an_existing_output_with_a_journal_is_refused() {
     let case = Case::rich();
@@ -197,7 +197,7 @@ fn an_existing_output_with_a_journal_is_refused() {
     assert_eq!(value(&case.join("out"), "new").as_deref(), Some("2\n"));
 }
 
-// Proves T77.
+// Proves T14.
 #[test]
 fn the_journal_of_a_live_mount_is_not_reported_as_abandoned() {
     let case = Case::rich();

@@ -17,7 +17,7 @@ fn case_with_warning() -> Case {
     case
 }
 
-// Proves T44.
+// Proves T34.
 #[test]
 fn umount_is_refused_and_the_mount_stays() {
     let case = case_with_warning();
@@ -36,7 +36,7 @@ fn umount_is_refused_and_the_mount_stays() {
     assert_eq!(case.value("b", "4913"), None);
 }
 
-// Proves T44.
+// Proves T34.
 #[test]
 fn a_discard_is_not_refused() {
     let case = case_with_warning();
@@ -46,7 +46,7 @@ fn a_discard_is_not_refused() {
 }
 
 /// A plain unmount cannot be refused: the edits are kept for a mount without the option.
-// Proves T45.
+// Proves T34.
 #[test]
 fn a_plain_unmount_keeps_the_edits_in_the_journal() {
     let case = case_with_warning();

@@ -100,7 +100,7 @@ pub fn read_mapped(path: &Path) -> Vec<u8> {
 pub fn read_by_sendfile(path: &Path) -> Vec<u8> {
     let from = File::open(path).unwrap();
     // FUSE unlocks a page before it sends the WRITE, so a concurrent reader can refill the page
-    // with the previous content. read(2) and fstat(2) revalidate it; sendfile(2) does not (F7).
+    // with the previous content. read(2) and fstat(2) revalidate it; sendfile(2) does not.
     from.metadata().unwrap();
     let to = memfd_create("copy", MemfdFlags::empty()).unwrap();
     while sendfile(&to, &from, None, 1 << 16).unwrap() > 0 {}

@@ -5,7 +5,7 @@ use crate::common::Node;
 use crate::mount::tools::harness::{MEMBER_A, MEMBER_B, PATH_A, PATH_B, TestMount};
 
 as_everybody! {
-    // Proves F6.
+    // Proves F5.
     fn mmap_writes_are_committed(user) {
         let mut mount = TestMount::new(user);
         mount.python(include_str!("concurrency/mmap_writes.py"));
@@ -29,7 +29,7 @@ as_everybody! {
     }
 
     /// Four processes append at the same time. No line is lost or torn.
-    // Proves F7.
+    // Proves F2.
     fn concurrent_appends_lose_no_line(user) {
         let mut mount = TestMount::new(user);
         mount.sh(r#"
@@ -62,7 +62,7 @@ as_everybody! {
     }
 
     /// Two processes write keys of one bucket, and two replace the same key by renaming.
-    // Proves F7.
+    // Proves F2.
     fn concurrent_writes_and_renames(user) {
         let mut mount = TestMount::new(user);
         mount.sh("
@@ -116,7 +116,7 @@ as_everybody! {
     }
 
     /// Many processes edit disjoint keys.
-    // Proves F7.
+    // Proves F2.
     fn xargs_in_parallel(user) {
         let mut mount = TestMount::new(user);
         mount
@@ -148,7 +148,7 @@ as_everybody! {
     }
 
     /// An unlinked file stays readable and writable, and is not committed.
-    // Proves B11, F5.
+    // Proves B2, F5.
     fn unlinked_open_files_stay_usable(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(
@@ -191,7 +191,7 @@ as_everybody! {
         mount.commit();
     }
 
-    // Proves F8.
+    // Proves F2.
     fn flock_and_lockf(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!(

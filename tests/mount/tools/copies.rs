@@ -104,7 +104,7 @@ as_everybody! {
         mount.commit();
     }
 
-    // Proves V11.
+    // Proves V5.
     fn cp_out_and_back_changes_nothing(user) {
         let mount = TestMount::new(user);
         mount.sh(r#"cp -a . "$OUT"/all; diff -r . "$OUT"/all"#);
@@ -141,7 +141,7 @@ as_everybody! {
         mount.commit();
     }
 
-    // Proves F9.
+    // Proves F2.
     fn install(user) {
         let mut mount = TestMount::new(user);
         mount.sh(r#"
@@ -156,7 +156,7 @@ as_everybody! {
         mount.commit();
     }
 
-    // Proves V11.
+    // Proves V5.
     fn tar_out_and_in(user) {
         let mut mount = TestMount::new(user);
         mount.sh(r#"tar c . | tar x -C "$OUT"; diff -r . "$OUT""#);
@@ -176,7 +176,7 @@ as_everybody! {
     }
 
     /// With extended attributes, the sequence is restored too.
-    // Proves X5.
+    // Proves X3.
     fn tar_with_attributes(user) {
         let mount = TestMount::new(user);
         mount.sh(r#"

@@ -141,7 +141,7 @@ as_everybody! {
     }
 
     /// An editor's final newline would corrupt a binary value.
-    // Proves V4, V24.
+    // Proves V4.
     fn vim_and_nano_preserve_binary_values(user) {
         let mut content = sample();
         let mut bucket = Tree::default();

@@ -177,7 +177,7 @@ as_everybody! {
 
     /// The commit's report and `pending` both name values that were stripped, converted, or gained
     /// a newline. A value of unchanged length, or a lone newline, is stored as written.
-    // Proves V38.
+    // Proves C2.
     fn conversions_of_values_are_reported(user) {
         let mut mount = TestMount::new(user);
         mount.sh(r"
@@ -226,7 +226,7 @@ as_everybody! {
     }
 
     /// jq unescapes the characters that Go escapes.
-    // Proves V38.
+    // Proves C2.
     fn jq_that_rewrites_escapes(user) {
         let mut mount = TestMount::new(user);
         mount

@@ -8,7 +8,7 @@ const KEYS: u32 = 100_000;
 /// The length of each value of [`TestMount::large`].
 const VALUE_LEN: u32 = 100;
 
-// Proves B3.
+// Proves B2.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn rm_of_a_bucket_with_100_000_keys() {

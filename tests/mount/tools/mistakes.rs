@@ -5,7 +5,7 @@ use crate::mount::tools::harness::{MEMBER_A, PATH_A, TestMount};
 use crate::mount::tools::terminal::Terminal;
 
 as_everybody! {
-    // Proves B1, N4, X1.
+    // Proves B2, N3, X1.
     fn unsupported_file_types_and_names_are_refused(user) {
         let mut mount = TestMount::new(user);
         mount.assert_fails("ln -s lines config/link", "Operation not permitted");
@@ -99,7 +99,7 @@ as_everybody! {
         mount.commit();
     }
 
-    // Proves F1.
+    // Proves F2.
     fn empty_values(user) {
         let mut mount = TestMount::new(user);
         mount.sh("
@@ -148,7 +148,7 @@ as_everybody! {
         mount.commit();
     }
 
-    // Proves C4.
+    // Proves C2.
     fn restoring_a_backup_copy_changes_nothing(user) {
         let mount = TestMount::new(user);
         mount.sh(&format!(

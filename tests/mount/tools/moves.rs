@@ -42,7 +42,7 @@ as_everybody! {
     }
 
     /// Three moves swap two values. Moves that return to the start change nothing.
-    // Proves C4.
+    // Proves C2.
     fn mv_in_a_circle(user) {
         let mut mount = TestMount::new(user);
         mount.sh(&format!("mv {PATH_A} members/t
@@ -139,7 +139,7 @@ as_everybody! {
         mount.commit();
     }
 
-    // Proves B5.
+    // Proves B2.
     fn mv_of_a_bucket_into_itself(user) {
         let mount = TestMount::new(user);
         mount.assert_fails("mv config config/nested", "subdirectory of itself");
@@ -152,7 +152,7 @@ as_everybody! {
     }
 
     /// mv moves a bucket into an existing one. It replaces only an empty one, so nothing is lost.
-    // Proves B6.
+    // Proves B2.
     fn mv_of_a_bucket_over_another(user) {
         let mut mount = TestMount::new(user);
         mount.assert_fails("mv -T rows config", "Directory not empty");
@@ -176,7 +176,7 @@ as_everybody! {
         mount.commit();
     }
 
-    // Proves B3.
+    // Proves B2.
     fn rm_and_rmdir(user) {
         let mut mount = TestMount::new(user);
         mount.assert_fails("rm rows", "Is a directory");
@@ -232,7 +232,7 @@ as_everybody! {
     }
 
     /// An empty database is valid, and can be filled again.
-    // Proves B3, T1.
+    // Proves B2, T2.
     fn rm_of_everything(user) {
         let mut mount = TestMount::new(user);
         mount.sh("rm -rf -- *");
@@ -252,7 +252,7 @@ as_everybody! {
     }
 
     /// A bucket that is emptied and refilled keeps its sequence.
-    // Proves V11.
+    // Proves V5.
     fn refilling_a_bucket(user) {
         let mut mount = TestMount::new(user);
         mount.sh("
@@ -269,7 +269,7 @@ as_everybody! {
     }
 
     /// The sequence of a bucket is an extended attribute.
-    // Proves X3, X6.
+    // Proves X3.
     fn sequences(user) {
         let mut mount = TestMount::new(user);
         let sequence = mount.sh("getfattr --only-values -n user.bbolt.sequence config/nested");
@@ -318,7 +318,7 @@ as_everybody! {
 
     /// If a bucket is deleted and recreated with some of its keys, `pending` shows that the others
     /// are gone.
-    // Proves B8.
+    // Proves B4.
     fn recreating_a_bucket(user) {
         let mut mount = TestMount::new(user);
         mount.sh(r#"

@@ -29,7 +29,7 @@ fn with_long_keys() -> Tree {
 }
 
 as_everybody! {
-    // Proves N10.
+    // Proves N5.
     fn long_names(user) {
         let mut mount = TestMount::of(user, with_long_keys());
         assert_eq!(mount.sh("ls long | wc -l"), "4\n");
@@ -88,7 +88,7 @@ as_everybody! {
     }
 
     /// With `--raw`, values are shown and stored without conversion.
-    // Proves V13.
+    // Proves V2.
     fn raw(user) {
         let mut mount = TestMount::new(user);
         mount.commit_and_mount(&["--raw"]);
@@ -106,7 +106,7 @@ as_everybody! {
     }
 
     /// With `-r`, every edit fails with EROFS.
-    // Proves T49.
+    // Proves T8.
     fn read_only(user) {
         let mut mount = TestMount::new(user);
         mount.commit_and_mount(&["-r"]);

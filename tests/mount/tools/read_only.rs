@@ -37,7 +37,7 @@ as_everybody! {
         mount.commit_nothing();
     }
 
-    // Proves A9, V3.
+    // Proves A3, V2.
     fn ls_stat_du_df_file(user) {
         let mount = TestMount::new(user);
         assert_eq!(
@@ -206,7 +206,7 @@ as_everybody! {
 
     /// `pending` changes without a write, so the kernel must not serve it from the cache, even if
     /// its length is unchanged.
-    // Proves C3.
+    // Proves C2.
     fn pending_is_never_stale(user) {
         let mut mount = TestMount::new(user);
         for digit in 1..=9 {

@@ -104,7 +104,7 @@ as_everybody! {
     }
 
     /// With `-X`, rsync sets the attributes while the file still has its temporary name.
-    // Proves X5.
+    // Proves X3.
     fn rsync_with_extended_attributes(user) {
         let mut mount = TestMount::new(user);
         mount.sh(r#"

@@ -77,7 +77,7 @@ as_everybody! {
     }
 
     /// A binary key can end in the byte of `~` by chance.
-    // Proves C10.
+    // Proves C8.
     fn a_key_shown_in_hex_is_no_leftover(user) {
         let mut mount = TestMount::new(user);
         let number = 126u64.to_be_bytes();

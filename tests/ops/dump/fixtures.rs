@@ -6,7 +6,7 @@ use super::{load, read_content};
 use crate::common::case::{Case, assert_failed, while_in_use};
 use crate::common::{Fixture, Oracle, read};
 
-// Proves U11, U12, U46.
+// Proves U11.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn dump_and_load_give_equal_content_for_every_readable_fixture() {
@@ -41,7 +41,7 @@ fn dump_and_load_give_equal_content_for_every_readable_fixture() {
     }
 }
 
-// Proves U12.
+// Proves U11.
 #[test]
 fn the_databases_of_real_programs_survive_dump_and_load() {
     let root = env!("CARGO_MANIFEST_DIR");
@@ -59,7 +59,7 @@ fn the_databases_of_real_programs_survive_dump_and_load() {
     }
 }
 
-// Proves U46.
+// Proves U11.
 #[test]
 fn a_corrupted_fixture_is_never_dumped_with_exit_status_0() {
     let case = Case::new();
@@ -76,7 +76,7 @@ fn a_corrupted_fixture_is_never_dumped_with_exit_status_0() {
     assert!(!case.join("new").exists());
 }
 
-// Proves U46.
+// Proves U11.
 #[test]
 fn a_dump_that_may_lack_the_last_commit_or_cannot_be_written_fails() {
     let case = Case::new();
@@ -86,7 +86,7 @@ fn a_dump_that_may_lack_the_last_commit_or_cannot_be_written_fails() {
     assert_failed(&case.sh("boltfs dump db >/dev/full"), 1, "incomplete");
 }
 
-// Proves U11, U23.
+// Proves U11, U63.
 #[test]
 fn both_json_listings_have_the_sequence_and_can_be_loaded() {
     let case = Case::rich();
@@ -99,7 +99,7 @@ fn both_json_listings_have_the_sequence_and_can_be_loaded() {
     case.content().assert_same(&read_content(&case, "new"), "ls");
 }
 
-// Proves U14.
+// Proves R7.
 #[test]
 fn read_commands_suggest_snapshot_for_a_locked_database() {
     let case = Case::rich();

@@ -15,7 +15,7 @@ const FIXTURE: &str = r#"{"path": "users/bob", "text": "away\n"}
 {"path":"users/n","value":7}
 "#;
 
-// Proves U12.
+// Proves U11.
 #[test]
 fn line_endings_and_blank_lines_do_not_affect_a_load() {
     let users = bucket([
@@ -39,7 +39,7 @@ fn line_endings_and_blank_lines_do_not_affect_a_load() {
     }
 }
 
-// Proves U12.
+// Proves U11.
 #[test]
 fn the_order_of_the_lines_does_not_matter() {
     let case = Case::rich();
@@ -96,7 +96,7 @@ fn load_is_one_commit_that_keeps_other_keys_and_higher_sequences() {
     before.assert_same(&read_content(&case, "old"), "the backup");
 }
 
-// Proves U49.
+// Proves V17.
 #[test]
 fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
     let case = Case::rich();
@@ -117,7 +117,7 @@ fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
     assert_eq!(new.bucket(&[b"jobs".to_vec()]).unwrap().seq, 3);
 }
 
-// Proves U49.
+// Proves V17.
 #[test]
 fn ids_above_the_sequence_are_reported_and_the_advice_fixes_them() {
     for keys in
@@ -145,7 +145,7 @@ fn ids_above_the_sequence_are_reported_and_the_advice_fixes_them() {
     }
 }
 
-// Proves U50.
+// Proves U48.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn dump_and_load_need_less_memory_than_the_data() {
@@ -165,7 +165,7 @@ fn dump_and_load_need_less_memory_than_the_data() {
     assert_eq!(case.sh_ok(limited).text(), "24000\n");
 }
 
-// Proves U47.
+// Proves U48.
 #[test]
 fn only_the_owner_can_read_a_new_database() {
     let output = Case::new().sh("umask 0; boltfs dump db | boltfs load new; stat -c %a new");

@@ -49,7 +49,7 @@ fn assert_refused(case: &Case, database: &str, lines: &[u8], words: &[&str]) {
     assert!(fs::read(case.join(database)).ok() == before, "{output}");
 }
 
-// Proves U13, U47.
+// Proves U48.
 #[test]
 fn a_bad_line_is_refused_with_its_number() {
     let case = Case::new();
@@ -65,7 +65,7 @@ fn a_bad_line_is_refused_with_its_number() {
     assert_failed(&endless, 1, "line 1 of /dev/zero");
 }
 
-// Proves U13.
+// Proves U48.
 #[test]
 fn a_contradiction_is_found_between_distant_lines_and_with_the_database() {
     let case = Case::rich();
@@ -87,7 +87,7 @@ fn a_contradiction_is_found_between_distant_lines_and_with_the_database() {
     assert_refused(&case, "db", view, &["line 1 of in: ", "etcd's keys"]);
 }
 
-// Proves U54.
+// Proves U48.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_truncated_dump_is_refused() {
@@ -101,7 +101,7 @@ fn a_truncated_dump_is_refused() {
     case.sh_ok(part);
 }
 
-// Proves U13.
+// Proves U48.
 #[test]
 fn the_advised_conversion_of_utf_16_gives_text_that_loads() {
     let lines = r#"for encoding in UTF-16 UTF-16LE UTF-16BE; do

@@ -14,7 +14,7 @@ struct Save {
 
 /// Stops `boltfs apply` at each `openat2` in turn, and saves the file meanwhile. Whichever value
 /// that apply commits, the next one must commit the final content.
-// Proves U34.
+// Proves U3.
 #[test]
 fn a_file_saved_during_an_apply_is_seen_by_the_next_one() {
     for save in [

@@ -86,7 +86,7 @@ fn a_replaced_directory_is_detected_without_birth_times() {
 }
 
 /// In the etcd tree, directories are key prefixes instead of buckets.
-// Proves U32.
+// Proves U3.
 #[test]
 fn a_replaced_etcd_directory_is_detected() {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");

@@ -26,7 +26,7 @@ fn syncs_and_renames(case: &Case, args: &str) -> Vec<String> {
     steps
 }
 
-// Proves U56.
+// Proves U3.
 #[test]
 fn each_step_is_on_disk_before_the_next_one() {
     let case = Case::rich();

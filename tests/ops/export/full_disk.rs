@@ -28,7 +28,7 @@ fn a_partial_export_on_a_full_disk_must_be_repeated_as_root() {
     assert!(!blames_others, "{refusal}");
 }
 
-// Proves U41.
+// Proves U3.
 #[test]
 fn a_commit_is_reported_even_if_the_directory_is_full_as_root() {
     needs_root!();

@@ -9,7 +9,7 @@ use crate::common::steps::{at_each_step, stopped_at};
 use crate::common::tree::{Node, Tree};
 
 /// A partial directory would hold the content of the database without the user's knowledge.
-// Proves U31.
+// Proves U3.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_interrupted_export_leaves_nothing() {

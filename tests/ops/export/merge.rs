@@ -4,7 +4,7 @@
 use crate::common::case::Case;
 use crate::ops::assert_refused;
 
-// Proves U37.
+// Proves U4.
 #[test]
 fn a_new_key_in_a_deleted_bucket_is_a_conflict() {
     let case = Case::rich();
@@ -23,7 +23,7 @@ fn a_new_key_in_a_deleted_bucket_is_a_conflict() {
     assert_eq!(output.expect_success().text(), "c/deep/\nc/deep/new\n");
 }
 
-// Proves U37.
+// Proves U4.
 #[test]
 fn a_bucket_moved_on_both_sides_is_a_conflict() {
     for (theirs, left) in
@@ -41,7 +41,7 @@ fn a_bucket_moved_on_both_sides_is_a_conflict() {
 }
 
 /// The directory has moved another bucket to the path of the deleted one.
-// Proves U37.
+// Proves U4.
 #[test]
 fn a_bucket_deleted_on_both_sides_can_be_replaced() {
     let case = Case::rich();
@@ -81,7 +81,7 @@ fn a_restored_database_with_the_same_txid_is_detected() {
 }
 
 /// A message shortens a long path to `…/END`. A bucket with such a name is no conflict.
-// Proves U37.
+// Proves U4.
 #[test]
 fn a_merge_does_not_depend_on_how_messages_show_a_path() {
     let case = Case::rich();

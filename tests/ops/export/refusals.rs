@@ -21,7 +21,7 @@ fn export_with_broken_json(options: &str) -> Case {
     case
 }
 
-// Proves U55.
+// Proves U4.
 #[test]
 fn a_refused_apply_changes_no_file_of_the_export() {
     for (options, refused_apply) in [
@@ -40,7 +40,7 @@ fn a_refused_apply_changes_no_file_of_the_export() {
     }
 }
 
-// Proves U55.
+// Proves U4.
 #[test]
 fn an_apply_that_cannot_write_the_database_does_not_count_as_interrupted() {
     let case = export_with_broken_json("");

@@ -41,7 +41,7 @@ fn sequences(case: &Case) -> String {
         .join(" ")
 }
 
-// Proves U35, U36.
+// Proves U35.
 #[test]
 fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
     for (edits, expected) in [
@@ -71,7 +71,7 @@ fn a_bucket_keeps_its_sequence_when_its_directory_moves() {
 }
 
 /// A sequence that the application has advanced meanwhile is not reset.
-// Proves U37.
+// Proves U4.
 #[test]
 fn a_sequence_changed_on_both_sides_is_a_conflict() {
     let case = case_with_sequences();

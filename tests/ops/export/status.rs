@@ -2,7 +2,7 @@
 
 use crate::common::case::Case;
 
-// Proves U33.
+// Proves U3.
 #[cfg(feature = "mount")]
 #[test]
 fn diff_of_a_directory_equals_diff_of_a_mount() {
@@ -25,7 +25,7 @@ fn diff_of_a_directory_equals_diff_of_a_mount() {
     ));
 }
 
-// Proves U33.
+// Proves U3.
 #[test]
 fn status_and_diff_show_what_was_changed() {
     let case = Case::rich();

@@ -15,7 +15,7 @@ fn config_value(case: &Case, key: &str) -> Option<Vec<u8>> {
     value.map(<[u8]>::to_vec)
 }
 
-// Proves U43, V19, V37.
+// Proves T37, V19, V22.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_way_to_edit_stores_protobuf() {
@@ -50,7 +50,7 @@ fn every_way_to_edit_stores_protobuf() {
     }
 }
 
-// Proves V18, V21, V31.
+// Proves V18, V21.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn rewriting_and_copying_all_values_changes_no_byte() {
@@ -83,7 +83,7 @@ fn rewriting_and_copying_all_values_changes_no_byte() {
     }
 }
 
-// Proves V21, V35.
+// Proves V21.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_copied_or_moved_file_stays_binary() {
@@ -107,7 +107,7 @@ fn a_copied_or_moved_file_stays_binary() {
     }
 }
 
-// Proves V21, V35.
+// Proves V21.
 #[test]
 fn a_copy_keeps_its_own_encoding_and_plain_json_stays_plain() {
     let case = Case::of_program("vault");
@@ -129,7 +129,7 @@ fn a_copy_keeps_its_own_encoding_and_plain_json_stays_plain() {
     assert_eq!(config_value(&case, "new").unwrap(), b"{\"b\":2}");
 }
 
-// Proves V20, V36.
+// Proves V20, V21.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn json_that_cannot_be_encoded_is_not_committed() {
@@ -164,7 +164,7 @@ fn json_that_cannot_be_encoded_is_not_committed() {
     }
 }
 
-// Proves V20, V36.
+// Proves V20, V21.
 #[test]
 fn put_stores_json_that_cannot_be_encoded_only_with_force() {
     let case = Case::of_program("vault");
@@ -177,7 +177,7 @@ fn put_stores_json_that_cannot_be_encoded_only_with_force() {
     assert_eq!(config_value(&case, "latest_config").unwrap(), b"{\"1\":[[]]}");
 }
 
-// Proves V48.
+// Proves V20.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_guessed_encoding_is_stored_only_with_force_and_a_warning() {
@@ -240,7 +240,7 @@ fn recovery_needs_the_same_values_option() {
 }
 
 /// Earlier versions read an export only if its origin has `raw`.
-// Proves V37.
+// Proves V22.
 #[test]
 fn only_an_export_with_the_option_has_the_new_format() {
     Case::of_program("vault")
@@ -274,7 +274,6 @@ fn the_keys_of_etcd_are_shown_and_edited_too() {
     );
 }
 
-// Proves V23.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn diff_shows_the_fields_that_changed() {

@@ -24,7 +24,7 @@ fn assert_edit(stored: &[u8], from: &str, to: &str, expected: &[u8]) {
     assert_eq!(outcome, SaveOutcome::Encoded(expected.to_vec()), "{text}");
 }
 
-// Proves V18, V32.
+// Proves V18.
 #[test]
 fn each_format_has_its_json() {
     let rows: [(&[u8], &str); 8] = [
@@ -43,7 +43,7 @@ fn each_format_has_its_json() {
     }
 }
 
-// Proves V31.
+// Proves V18.
 #[test]
 fn values_that_json_cannot_restore_are_not_shown() {
     let many = [&b"\x81\xa1k\xdd\0\x04\0\0"[..], &[0; 1 << 18]].concat();
@@ -91,7 +91,7 @@ fn unchanged_fields_keep_their_bytes_and_changed_ones_their_type() {
     assert_eq!(compact_json(in_zone), r#""2026-01-31T14:00:00.000000005+02:00""#);
 }
 
-// Proves V33.
+// Proves V19.
 #[test]
 fn protobuf_fields_can_be_added_and_repeated() {
     let voter = b"\x08\x01\x12\x0e\x08\x01\x12\x03one\x1a\x05a:820";
@@ -103,7 +103,7 @@ fn protobuf_fields_can_be_added_and_repeated() {
     assert_eq!(save_over(r#"{"1":2}"#, b"\x08\x01"), SaveOutcome::Encoded(b"\x08\x02".to_vec()));
 }
 
-// Proves V34.
+// Proves V19.
 #[test]
 fn line_endings_and_text_encodings_do_not_change_the_bytes() {
     let text = String::from_utf8(shown(MEMBER).unwrap()).unwrap().replace("one", "two");
@@ -153,7 +153,7 @@ fn an_edit_that_cannot_be_encoded_is_refused_with_the_field() {
     }
 }
 
-// Proves V48.
+// Proves V20.
 #[test]
 fn a_guess_names_the_field_and_has_the_likely_bytes() {
     let path = "/usr/bin/nvidia-container-runtime";

@@ -216,7 +216,7 @@ fn field_name(number: u64, format: Format) -> String {
     }
 }
 
-// Proves V19, V32, V33.
+// Proves V19.
 #[test]
 fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
     seeded(0x174a_d45e_cb28, 1000, |_, rng| {
@@ -235,7 +235,7 @@ fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
     });
 }
 
-// Proves V31.
+// Proves V18.
 #[test]
 fn random_bytes_are_almost_never_taken_for_a_structure() {
     let mut count = 0;

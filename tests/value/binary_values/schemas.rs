@@ -23,7 +23,7 @@ fn answer(request: &Value) -> Value {
     }
 }
 
-// Proves V33, V48.
+// Proves V19, V20.
 #[test]
 fn the_application_reads_what_was_typed_or_the_edit_is_refused() {
     seeded(0x768a_bf5c_1e40, 1, |_, rng| {

@@ -27,7 +27,7 @@ fn table_of_paths() {
     }
 }
 
-// Proves K135.
+// Proves K8.
 #[test]
 fn a_key_that_is_also_a_directory_is_next_to_it() {
     assert_eq!(path(b"/a", KeyKind::Prefix), b"a%");

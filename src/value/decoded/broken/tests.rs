@@ -161,7 +161,7 @@ fn encode_gob(fields: &Fields) -> Vec<u8> {
     out
 }
 
-// Proves V39.
+// Proves V6.
 #[test]
 fn only_an_edit_that_leaves_the_lengths_breaks_a_value() {
     const OLD: &str = "10.0.0.12:2380";

@@ -3,7 +3,7 @@
 use crate::value::name::{Decoded, NameStyle, Parent};
 use crate::value::testing::Rng;
 
-// Proves N3, N7, N12.
+// Proves N3, N7.
 #[test]
 fn every_name_takes_a_suffix_and_no_key_gets_two_names() {
     let mut rng = Rng::new(5);
@@ -22,7 +22,7 @@ fn every_name_takes_a_suffix_and_no_key_gets_two_names() {
     assert!(style.decode(b"%30x00ff.bak%00boltfs", Parent::Other).is_err());
 }
 
-// Proves N12.
+// Proves N7.
 #[test]
 fn similar_keys_keep_their_names() {
     let name = |key: &[u8]| NameStyle::default().encode(key, Parent::Other);

@@ -38,7 +38,7 @@ fn every_short_key_has_a_name_of_its_own() {
     }
 }
 
-// Proves N9.
+// Proves N2.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn names_round_trip_in_each_style() {

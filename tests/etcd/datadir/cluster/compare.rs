@@ -83,7 +83,6 @@ fn write_without_quorum(cluster: &Cluster, leader: Etcd) {
     });
 }
 
-// Proves K261.
 #[test]
 fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     let mut cluster = Cluster::new(&[]);
@@ -131,7 +130,7 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     assert_eq!(report["continue_with"]["last_requests"]["undecided"], 1);
 }
 
-// Proves K281, K282.
+// Proves K281.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_quorum_of_older_copies_is_not_started() {
@@ -178,7 +177,7 @@ fn cluster_with_lagging_member() -> Cluster {
     cluster
 }
 
-// Proves K231.
+// Proves K281.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn check_accepts_lag_and_reports_divergence_and_damage() {

@@ -55,7 +55,7 @@ fn with_storage_version(version: &str) -> DataDirs {
     dirs
 }
 
-// Proves K72, K276.
+// Proves K72.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_command_warns_and_only_a_forced_one_writes() {
@@ -82,7 +82,7 @@ fn every_command_warns_and_only_a_forced_one_writes() {
     }
 }
 
-// Proves K72, K276.
+// Proves K72.
 #[test]
 fn files_dry_runs_and_repairs_are_guarded_too() {
     let dirs = with_storage_version("4.0.0");

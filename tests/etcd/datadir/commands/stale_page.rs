@@ -184,21 +184,21 @@ fn run_table(wal: WalSpan) {
     }
 }
 
-// Proves K59, K60, K249.
+// Proves K45, K249.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn every_command_takes_the_exact_recovered_state_or_refuses() {
     run_table(WalSpan::Whole);
 }
 
-// Proves K59, K60, K249.
+// Proves K45, K249.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn no_command_presents_an_inexact_state_as_complete_or_destroys_its_pages() {
     run_table(WalSpan::Recent);
 }
 
-// Proves K59, K249.
+// Proves K45, K249.
 #[test]
 fn a_directory_without_its_database_is_shown_and_copied() {
     let dirs = killed_etcd(&[]);

@@ -17,7 +17,7 @@ fn blockers(dirs: &DataDirs, directory: &str) -> Vec<Value> {
     blockers.unwrap().clone()
 }
 
-// Proves K71, K266.
+// Proves K71.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
@@ -53,7 +53,7 @@ fn each_upgrade_blocker_is_reported_and_the_printed_command_removes_it() {
     }
 }
 
-// Proves K264.
+// Proves K71.
 #[test]
 fn no_release_after_the_next_one_is_said_to_start() {
     // 3.7 panics on the v2 requests that 3.4 and 3.5 write at every start.
@@ -66,7 +66,6 @@ fn no_release_after_the_next_one_is_said_to_start() {
     assert_contains(&dirs.sh("boltfs check d"), &sentence);
 }
 
-// Proves K266.
 #[test]
 fn etcd_itself_removes_the_blockers_of_a_multi_member_cluster() {
     let v2 = |etcd: &Etcd, arguments: &str| {

@@ -67,7 +67,6 @@ const COMMANDS: [&str; 8] = [
     "etcd restore {} out",
 ];
 
-// Proves K53.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn commands_on_the_parent_of_a_data_directory_suggest_the_right_path() {
@@ -80,7 +79,6 @@ fn commands_on_the_parent_of_a_data_directory_suggest_the_right_path() {
     dirs.exits(0, "etcd restore old.db lib --force");
 }
 
-// Proves K254.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn an_unreadable_directory_is_reported_as_permission_denied() {
@@ -100,7 +98,7 @@ fn an_unreadable_directory_is_reported_as_permission_denied() {
     }
 }
 
-// Proves K54, K255.
+// Proves K54.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
@@ -133,7 +131,7 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
     }
 }
 
-// Proves K256.
+// Proves K54.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_new_member_belongs_to_etcds_user_as_root() {
@@ -160,7 +158,7 @@ fn a_new_member_belongs_to_etcds_user_as_root() {
     }
 }
 
-// Proves K255.
+// Proves K54.
 #[test]
 fn repair_does_not_change_the_owner_of_a_link_target_as_root() {
     needs_root!();

@@ -23,7 +23,7 @@ fn start_restored(dirs: &DataDirs, flags: &[&str]) -> Etcd {
     etcd
 }
 
-// Proves K253.
+// Proves K52.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_printed_command_saves_every_write() {
@@ -54,7 +54,7 @@ fn the_printed_command_saves_every_write() {
     }
 }
 
-// Proves K253.
+// Proves K52.
 #[test]
 fn a_separate_wal_is_saved_to_its_own_directory() {
     let dirs = DataDirs::new();

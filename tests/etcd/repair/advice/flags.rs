@@ -40,7 +40,6 @@ fn commands_on_directory(report: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-// Proves K68.
 #[test]
 fn every_printed_command_names_the_separate_wal() {
     let dirs = DataDirs::new();

@@ -6,7 +6,7 @@ use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
 use crate::etcd::support::gateway::Gateway;
 
-// Proves K56.
+// Proves K270.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn later_writes_are_counted_and_the_printed_command_keeps_them() {
@@ -38,7 +38,7 @@ fn later_writes_are_counted_and_the_printed_command_keeps_them() {
     }
 }
 
-// Proves K56.
+// Proves K270.
 #[test]
 fn later_writes_are_counted_if_the_wal_does_not_continue_the_snapshot() {
     let dirs = DataDirs::new();

@@ -44,7 +44,7 @@ fn run_printed_repair(cluster: &Cluster, report: &str) -> (i32, Keys) {
     (output.code().unwrap(), read_keys(&Gateway::new(&etcd)))
 }
 
-// Proves K67, K231, K232.
+// Proves K281.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn check_chooses_the_member_with_the_latest_recoverable_state() {
@@ -97,7 +97,6 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
     }
 }
 
-// Proves K261.
 #[test]
 fn the_command_for_the_last_directory_keeps_the_last_acknowledged_write() {
     let cluster = Cluster::new(&[]);

@@ -17,7 +17,7 @@ fn set_alarm(gateway: &Gateway, action: &str, kind: &str) {
     call(gateway, "maintenance/alarm", request);
 }
 
-// Proves K55.
+// Proves K41.
 #[test]
 fn an_alarm_is_named_even_if_only_the_wal_has_it() {
     let dirs = DataDirs::new();
@@ -45,7 +45,7 @@ fn an_alarm_is_named_even_if_only_the_wal_has_it() {
     assert!(!dirs.exits(0, "check d").contains("alarm"));
 }
 
-// Proves K283.
+// Proves K40.
 #[test]
 fn a_full_disk_is_named_and_the_advised_space_is_enough_as_root() {
     needs_root!();
@@ -74,7 +74,7 @@ fn a_full_disk_is_named_and_the_advised_space_is_enough_as_root() {
     output.expect_success();
 }
 
-// Proves K230.
+// Proves K40.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_peers_for_quorum_and_a_removed_member_are_named() {

@@ -19,7 +19,6 @@ fn assert_first_line(report: &str, words: &str) {
     assert_contains(report.lines().next().unwrap_or_default(), words);
 }
 
-// Proves K76.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_first_line_distinguishes_no_loss_from_the_loss_of_most_keys() {
@@ -40,7 +39,6 @@ fn the_first_line_distinguishes_no_loss_from_the_loss_of_most_keys() {
     assert_first_line(&dirs.exits(1, "check d"), "only 100 keys; most keys are lost");
 }
 
-// Proves K257.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
@@ -65,7 +63,6 @@ fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
     assert_exact(&source.keys, &dirs.keys_served("NEWDIR"));
 }
 
-// Proves K258, K259.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
@@ -106,7 +103,7 @@ fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
     assert_eq!(fingerprint(&dirs.case, "d/member"), before);
 }
 
-// Proves K78, K242.
+// Proves K78.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_state_that_stops_at_a_lost_write_counts_and_lists_the_later_ones() {
@@ -127,7 +124,6 @@ fn a_state_that_stops_at_a_lost_write_counts_and_lists_the_later_ones() {
     assert_eq!(dirs.keys_served("NEWDIR").len(), 99);
 }
 
-// Proves K76.
 #[test]
 fn many_broken_objects_in_an_undamaged_directory_are_counted() {
     let dirs = DataDirs::new();
@@ -213,7 +209,6 @@ fn repair_on_a_full_disk_reports_the_needed_space_and_two_remedies_as_root() {
     }
 }
 
-// Proves K68.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_advised_snapshot_of_a_running_etcd_includes_the_separate_wal() {

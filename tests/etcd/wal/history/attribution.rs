@@ -50,7 +50,7 @@ fn log_lines(database: &Path, arguments: &[&str]) -> Vec<String> {
         .collect()
 }
 
-// Proves K111.
+// Proves K29.
 #[test]
 fn only_a_change_that_sets_a_timestamp_has_a_manager_and_a_time() {
     let dir = TempDir::new("etcd-wal-authors");
@@ -99,7 +99,7 @@ fn only_a_change_that_sets_a_timestamp_has_a_manager_and_a_time() {
     assert_eq!(compacted, [format!("new after {latest} kubectl-edit?")]);
 }
 
-// Proves K113.
+// Proves K29.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn a_damaged_page_is_reported() {

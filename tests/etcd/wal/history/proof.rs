@@ -156,7 +156,7 @@ fn send_any_request(clients: &mut Clients<'_, '_>) {
     }
 }
 
-// Proves K110, K115.
+// Proves K29, K114.
 #[test]
 fn kubernetes_history_is_mostly_certain() {
     run_cases(0x115c_3ed5_2b74, 30, 600, Recent, |clients| clients.act_as_apiserver())
@@ -171,21 +171,21 @@ fn a_whole_wal_makes_most_revisions_certain() {
         .assert_percent_at_least(80);
 }
 
-// Proves K110, K115.
+// Proves K29, K114.
 #[test]
 fn random_requests_are_never_certain_and_wrong() {
     run_cases(0xf1a6_001c_31f8, 800, 40, Recent, |clients| clients.send_random())
         .assert_percent_at_least(55);
 }
 
-// Proves K110.
+// Proves K29.
 #[test]
 fn alarms_and_denied_requests_are_never_certain_and_wrong() {
     run_cases(0x4188_fdce_db6f, 60, 300, Recent, send_any_request).assert_percent_at_least(50);
     run_cases(0x4188_fdce_db6f, 40, 300, Whole, send_any_request).assert_percent_at_least(55);
 }
 
-// Proves K110.
+// Proves K29.
 #[test]
 fn a_deleted_namespace_is_rebuilt_from_a_wal_that_begins_later() {
     let words = Words::new();

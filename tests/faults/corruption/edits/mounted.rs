@@ -66,7 +66,7 @@ fn edits_next_to_corruption_in_a_mount() {
     }
 }
 
-// Proves D11.
+// Proves D2.
 #[test]
 fn a_commit_refused_for_corruption_gives_the_next_step() {
     let case = Case::of_fixture("cycle-branch-self.db");
