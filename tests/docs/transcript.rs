@@ -51,7 +51,6 @@ const ELLIPSIS: &str = "…";
 ///     a_first_edit: "A first edit",
 /// }
 /// ```
-#[allow(unused_macros)]
 macro_rules! transcripts {
     (
         page: $page:expr,
@@ -69,7 +68,6 @@ macro_rules! transcripts {
         }
     };
 }
-#[allow(unused_imports)]
 pub(crate) use transcripts;
 
 /// Runs the transcripts under `heading`. `page` is relative to the repository.
@@ -256,7 +254,7 @@ fn quoted(word: &str) -> String {
 const PRELUDE: &str = r#"
 umask 022
 mask() { printf '%s\t%s\n' "$1" "$2" >>"$scratch/.masks"; }
-bbolt_accepts() { "$oracle" check "$1" | tee -a /dev/stderr | grep -x OK; }
+bbolt_accepts() { "$oracle" check "$1" | jq -en 'input | ., .errors == []'; }
 "#;
 
 /// Runs the steps in one bash, after the file `functions` if it exists. Returns the outcome of each
