@@ -1,7 +1,8 @@
 //! Extracts the commands from README.md and docs/, and runs them with real mounts.
 
+mod guide;
 mod kubernetes;
-mod names;
+mod readme;
 mod transcript;
 
 use std::fs;
@@ -12,14 +13,8 @@ use crate::common::case::Case;
 const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
 
 /// The pages whose indented blocks must all be listed in [`BLOCKS`].
-const PAGES: [&str; 6] = [
-    "README.md",
-    "docs/use.md",
-    "docs/damage.md",
-    "docs/troubleshooting.md",
-    "docs/etcd.md",
-    "docs/kubernetes.md",
-];
+const PAGES: [&str; 4] =
+    ["docs/damage.md", "docs/troubleshooting.md", "docs/etcd.md", "docs/kubernetes.md"];
 
 /// Where a block of commands is run.
 enum Place {
@@ -44,24 +39,6 @@ struct Block {
 }
 
 const BLOCKS: &[Block] = &[
-    // This command builds and installs boltfs.
-    Block { page: "README.md", start: "cargo install --path .", place: Elsewhere, check: "" },
-    Block {
-        page: "README.md",
-        start: "cp examples/cluster.db db",
-        place: After("rm db; rmdir mnt; mkdir examples; cp \"$SAMPLE\" examples/cluster.db"),
-        check: "test \"$(boltfs ls db members | wc -l)\" = 1
-         boltfs cat db 'members/*' | grep control-plane-1",
-    },
-    Block {
-        page: "README.md",
-        start: "boltfs db mnt",
-        place: Sample,
-        check: "boltfs etcd get db /registry/configmaps/shop/app | grep 'database: 10.0.0.11'
-         not boltfs etcd get db /registry/validatingwebhookconfigurations/broken",
-    },
-    // scripts/test-bare runs these scripts.
-    Block { page: "README.md", start: "scripts/demo", place: Elsewhere, check: "" },
     Block {
         page: "docs/troubleshooting.md",
         start: "boltfs repair DIR",
@@ -108,70 +85,6 @@ const BLOCKS: &[Block] = &[
              not boltfs umount mnt",
         ),
         check: "test -d mnt/new; boltfs umount mnt",
-    },
-    Block {
-        page: "docs/use.md",
-        start: "boltfs cat db 'members/*'",
-        place: Sample,
-        check: "test \"$(boltfs ls db members | wc -l)\" = 2",
-    },
-    Block {
-        page: "docs/use.md",
-        start: "boltfs grep db",
-        place: Sample,
-        check: "test \"$(boltfs ls db members | wc -l)\" = 1; not boltfs grep db 10.0.0.12 members",
-    },
-    Block {
-        page: "docs/use.md",
-        start: "boltfs ls db members",
-        place: Sample,
-        check: "not boltfs cat db members/dd212e7b59732e04",
-    },
-    Block {
-        page: "docs/use.md",
-        start: "boltfs db mnt\nsed -i",
-        place: Sample,
-        check: "boltfs cat db 'members/*' | grep -c ':12380' | grep -x 2",
-    },
-    Block {
-        page: "docs/use.md",
-        start: "mkdir from",
-        place: After("boltfs sequence db members 7"),
-        check: "test \"$(boltfs sequence other.db members)\" = 7
-         cmp <(boltfs cat --raw db 'members/*') <(boltfs cat --raw other.db 'members/*')",
-    },
-    Block {
-        page: "docs/use.md",
-        start: "boltfs --values json vault.db mnt",
-        place: After("gzip -dc \"${SAMPLE%/*}/../tests/fixtures/programs/vault.db.gz\" >vault.db"),
-        check: "boltfs cat vault.db config/latest_config |
-         cmp - <(printf '\\b\\1\\22\\31\\22\\7vault-1\\32\\016127.0.0.1:8201')",
-    },
-    Block {
-        page: "docs/use.md",
-        start: "boltfs export db files",
-        place: Sample,
-        check: "boltfs cat db 'members/*' | grep 10.0.0.13",
-    },
-    Block {
-        page: "docs/use.md",
-        start: "boltfs db -- sh -c 'sed",
-        place: Sample,
-        check: "boltfs cat db 'members/*' | grep 10.0.0.13",
-    },
-    Block {
-        page: "docs/use.md",
-        start: "boltfs load fixture.db",
-        place: Sample,
-        check: "test \"$(boltfs cat fixture.db config/greeting)\" = hello
-         boltfs cat --raw fixture.db 'users/*' | grep -Fx '{\"name\":\"alice\",\"admin\":true}'
-         test \"$(boltfs sequence fixture.db users)\" = 1",
-    },
-    Block {
-        page: "docs/use.md",
-        start: "boltfs dump db",
-        place: Sample,
-        check: "boltfs diff db copy.db; test \"$(boltfs ls -R members.db | wc -l)\" = 3",
     },
     Block {
         page: "docs/damage.md",
