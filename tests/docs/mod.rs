@@ -1,9 +1,12 @@
 //! Extracts the commands from README.md and docs/, and runs them with real mounts.
 
+mod etcd;
+mod etcd_recovery;
 mod guide;
 mod kubernetes;
 mod readme;
 mod transcript;
+mod troubleshooting;
 
 use std::fs;
 use std::path::Path;
@@ -13,8 +16,7 @@ use crate::common::case::Case;
 const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
 
 /// The pages whose indented blocks must all be listed in [`BLOCKS`].
-const PAGES: [&str; 4] =
-    ["docs/damage.md", "docs/troubleshooting.md", "docs/etcd.md", "docs/kubernetes.md"];
+const PAGES: [&str; 2] = ["docs/damage.md", "docs/kubernetes.md"];
 
 /// Where a block of commands is run.
 enum Place {
@@ -40,53 +42,6 @@ struct Block {
 
 const BLOCKS: &[Block] = &[
     Block {
-        page: "docs/troubleshooting.md",
-        start: "boltfs repair DIR",
-        place: After(
-            r#"boltfs etcd restore db DIR --name control-plane-1
-               : >"$(ls DIR/member/wal/*.wal)"
-               set +e"#,
-        ),
-        check: "set -e; boltfs check DIR; boltfs etcd get DIR cm/app -n shop | grep 10.0.0.99",
-    },
-    Block {
-        page: "docs/troubleshooting.md",
-        start: "boltfs repair DIR --from SNAPSHOT",
-        place: After(
-            "boltfs etcd restore db DIR --name control-plane-1
-             boltfs snapshot DIR SNAPSHOT
-             rm DIR/member/snap/db
-             set +e",
-        ),
-        check: "[ $? = 1 ] && boltfs check DIR && boltfs etcd get DIR cm/app -n shop | grep \
-            10.0.0.99",
-    },
-    Block {
-        page: "docs/troubleshooting.md",
-        start: "boltfs repair DB",
-        place: After("cp \"${SAMPLE%/*}/../tests/fixtures/freelist-zeroed.db\" DB; set +e"),
-        check: "[ $? = 1 ] && boltfs check DB && not boltfs check DB.old-*",
-    },
-    Block {
-        page: "docs/troubleshooting.md",
-        start: "boltfs etcd compact DIR",
-        place: After("boltfs etcd restore db DIR --name control-plane-1"),
-        check: "test \"$(stat -c %s DIR/member/snap/db)\" -lt \"$(stat -c %s db)\"",
-    },
-    Block {
-        page: "docs/troubleshooting.md",
-        start: "boltfs --recover DB mnt",
-        place: After(
-            "mv db DB
-             boltfs DB mnt
-             mkdir mnt/new
-             kill -9 $(jq .pid mnt/.boltfs/info)
-             flock DB true
-             not boltfs umount mnt",
-        ),
-        check: "test -d mnt/new; boltfs umount mnt",
-    },
-    Block {
         page: "docs/damage.md",
         start: "boltfs -o salvage db mnt",
         place: Sample,
@@ -98,54 +53,6 @@ const BLOCKS: &[Block] = &[
         // The root page is near the end of the file.
         place: After("head -c 81920 db >DB; set +e"),
         check: "[ $? = 1 ] && boltfs etcd get SAVED /registry/configmaps/shop/app | grep 10.0.0.99",
-    },
-    Block {
-        page: "docs/etcd.md",
-        start: "boltfs repair /var/lib/etcd",
-        // tests/etcd/repair/trials.rs runs it on each kind of damage.
-        place: Elsewhere,
-        check: "",
-    },
-    Block {
-        page: "docs/etcd.md",
-        start: "boltfs /var/lib/etcd mnt",
-        // tests/etcd/datadir/cluster.rs runs it on a cluster of three that was killed.
-        place: Elsewhere,
-        check: "",
-    },
-    Block {
-        page: "docs/etcd.md",
-        start: "boltfs etcd restore /var/lib/etcd",
-        // tests/etcd/datadir/refusals.rs runs it on an etcd without quorum.
-        place: Elsewhere,
-        check: "",
-    },
-    Block {
-        page: "docs/etcd.md",
-        start: "boltfs db mnt",
-        place: Sample,
-        check: "test \"$(boltfs ls db members | wc -l)\" = 1
-         boltfs cat db 'members/*' | grep control-plane-1",
-    },
-    Block {
-        page: "docs/etcd.md",
-        start: "boltfs etcd restore snapshot.db",
-        // tests/etcd/wal/restore.rs has etcd start from such a directory.
-        place: Elsewhere,
-        check: "",
-    },
-    Block {
-        page: "docs/etcd.md",
-        start: "boltfs etcd compact /var/lib/etcd",
-        // tests/etcd/datadir/nospace.rs runs it on an etcd with the NOSPACE alarm.
-        place: Elsewhere,
-        check: "",
-    },
-    Block {
-        page: "docs/etcd.md",
-        start: "boltfs db -- sh -c 'rm -f \"$BOLTFS_MOUNT\"/auth",
-        place: Sample,
-        check: "boltfs etcd status db | grep -E 'auth +off'",
     },
 ];
 
@@ -216,14 +123,4 @@ fn table_rows(name: &str, heading: &str) -> Vec<(String, Vec<String>)> {
             (task.to_owned(), commands.collect())
         })
         .collect()
-}
-
-/// Runs the command that docs/etcd.md uses to find the member that never started.
-#[test]
-fn the_dead_member_is_the_one_without_a_name() {
-    let case = sample();
-    let grep = "grep -L '\"name\"' mnt/members/*";
-    assert!(include_str!("../../docs/etcd.md").contains(grep));
-    let dead = case.sh_ok(&format!("boltfs db mnt; {grep}"));
-    assert_eq!(dead.text(), "mnt/members/dd212e7b59732e04\n");
 }

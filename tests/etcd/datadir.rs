@@ -48,15 +48,16 @@ fn key_names(etcd: &Etcd) -> Vec<String> {
     keys.map(|key| String::from_utf8(key).expect("a text key")).collect()
 }
 
-/// Returns the first block of commands under a heading of docs/etcd.md, for the directory `d`.
-fn recipe(heading: &str) -> String {
-    let page = include_str!("../../docs/etcd.md");
-    let (_, section) = page.split_once(&format!("\n## {heading}\n")).expect("the section");
-    section
-        .split("\n\n")
-        .find(|block| block.starts_with("    "))
-        .expect("a recipe")
-        .replace("/var/lib/etcd", "d")
+/// Returns the commands of the last transcript under a heading of docs/etcd-recovery.md or
+/// docs/etcd.md, for the data directory `directory`.
+fn recipe(heading: &str, directory: &str) -> Vec<String> {
+    let pages =
+        concat!(include_str!("../../docs/etcd-recovery.md"), include_str!("../../docs/etcd.md"));
+    let (_, rest) = pages.split_once(&format!("\n## {heading}\n")).expect("the section");
+    let section = rest.split("\n## ").next().unwrap_or_default();
+    let (_, transcript) = section.rsplit_once("```console\n").expect("a transcript");
+    let commands = transcript.lines().filter_map(|line| line.strip_prefix("$ "));
+    commands.map(|command| command.replace("DIR", directory)).collect()
 }
 
 /// Returns the command that a report prints after `words`, up to the end of the line.

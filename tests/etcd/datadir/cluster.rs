@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::generations::ids;
 use super::nospace::{QUOTA, fill_to_quota, large_value};
-use super::{key_names, put_keys};
+use super::{key_names, put_keys, recipe};
 use crate::common::Etcd;
 use crate::common::case::Case;
 use crate::common::process::{free_url, wait_until};
@@ -121,9 +121,7 @@ fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
     // A member has a write in its WAL before it acknowledges it.
     let acknowledged = run_under_load(&Gateway::new(&members[0]), 500, || drop(members));
 
-    let page = include_str!("../../../docs/etcd.md");
-    let recipe = page.split("\n\n").find(|block| block.starts_with("    boltfs /var/lib/etcd"));
-    let report = cluster.sh(&recipe.expect("the recipe").replace("/var/lib/etcd", "m0"));
+    let report = cluster.sh(&recipe("Edit a stopped cluster", "m0").join("\n"));
     assert_contains(&report, "the only member of a new cluster");
     let first = cluster.start(0);
     assert_ne!(ids(&first).cluster, old_ids.cluster);
@@ -145,6 +143,26 @@ fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
         assert!(missing.is_empty(), "{} lacks {missing:?}", member.name());
         let others: Vec<_> = found.into_iter().filter(|k| !k.starts_with("/load/")).collect();
         assert_eq!(others, ["/after"], "{}", member.name());
+    }
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_runbook_for_lost_quorum_keeps_every_write_of_the_last_member() {
+    let cluster = Cluster::new(&["--snapshot-count=100"]);
+    let members = cluster.grow(cluster.start(0));
+    let acknowledged = run_under_load(&Gateway::new(&members[0]), 200, || drop(members));
+    cluster.sh("rm -r m1 m2");
+
+    let [copy, check, repair] = recipe("2. Lost quorum", "m0").try_into().unwrap();
+    cluster.sh(&format!("{copy}; {check}"));
+    // The lost members may have had later writes.
+    let repaired = cluster.case.sh(&repair);
+    assert_eq!(repaired.code(), Some(1), "{repaired}");
+    for member in &cluster.grow(cluster.start(0)) {
+        let found = key_names(member);
+        let missing: Vec<_> = acknowledged.iter().filter(|key| !found.contains(key)).collect();
+        assert!(missing.is_empty(), "{} lacks {missing:?}", member.name());
     }
 }
 

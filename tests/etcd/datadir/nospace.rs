@@ -24,7 +24,7 @@ pub fn fill_to_quota(etcd: &Etcd) {
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_documented_command_clears_the_nospace_alarm() {
-    let recipe = recipe("etcd is full");
+    let recipe = recipe("6. etcd is full", "d").join("\n");
     let dirs = DataDirs::stopped_after(&[QUOTA], |_| {});
     for is_killed in [false, true] {
         let etcd = dirs.start("d");

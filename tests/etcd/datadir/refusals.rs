@@ -166,9 +166,22 @@ fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
 
 // Proves K20.
 #[test]
-fn the_documented_command_restores_quorum_without_an_edit() {
+fn a_restore_in_place_restores_quorum_without_an_edit() {
     let dirs = etcd_without_quorum();
-    dirs.sh(&recipe("Lost quorum"));
+    dirs.sh("boltfs etcd restore d d --include-uncommitted");
+    let etcd = dirs.start("d");
+    etcd.ask(&["put", "/after", "1"]);
+    assert_eq!(key_names(&etcd), ["/a/1", "/a/2", "/after"]);
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_runbook_restores_a_quorum_lost_to_a_member_that_never_started() {
+    let dirs = etcd_without_quorum();
+    let [copy, check, repair] = recipe("2. Lost quorum", "d").try_into().unwrap();
+    dirs.sh(&copy);
+    assert_contains(&dirs.refused(&check), "boltfs repair d");
+    dirs.sh(&repair);
     let etcd = dirs.start("d");
     etcd.ask(&["put", "/after", "1"]);
     assert_eq!(key_names(&etcd), ["/a/1", "/a/2", "/after"]);

@@ -1,0 +1,22 @@
+//! Runs the transcripts of docs/etcd.md.
+
+use super::transcript::transcripts;
+
+transcripts! {
+    page: "docs/etcd.md",
+    not_run: [],
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    a_repair_after_a_power_failure: "How a repair chooses its data",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    members_are_compared: "Choose a member",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    a_stopped_cluster_is_edited: "Edit a stopped cluster",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    a_restore_stops_at_a_revision: "Restore options",
+    #[test]
+    an_obstacle_to_an_upgrade: "Releases and upgrades",
+}

@@ -1,0 +1,43 @@
+//! Runs the runbooks of docs/etcd-recovery.md. A real etcd starts from each result.
+//!
+//! tests/etcd/datadir runs the same commands on live clusters, and adds the other members.
+
+use super::transcript::transcripts;
+
+transcripts! {
+    page: "docs/etcd-recovery.md",
+    // talosctl needs a Talos cluster.
+    not_run: ["# On each control plane node"],
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    etcd_does_not_start: "1. etcd does not start",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    lost_quorum: "2. Lost quorum",
+    #[test]
+    a_member_is_removed_from_a_copy: "3. Remove a member from a copied database",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    a_snapshot_is_restored: "4. Restore a snapshot",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    deleted_files_are_saved: "5. Files were deleted while etcd runs",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    etcd_is_full: "6. etcd is full",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    the_root_password_is_lost: "7. The root password is lost",
+}
+
+#[test]
+fn the_repair_that_check_prints_is_the_next_command() {
+    let page = super::read_page("docs/etcd-recovery.md");
+    let advice: Vec<_> = page.match_indices("un: boltfs repair ").collect();
+    assert_eq!(advice.len(), 2);
+    for (start, _) in advice {
+        let rest = &page[start + "un: ".len()..];
+        let next_command = rest.lines().find_map(|line| line.strip_prefix("$ "));
+        assert_eq!(next_command, rest.lines().next());
+    }
+}

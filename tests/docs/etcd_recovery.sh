@@ -1,0 +1,148 @@
+# shellcheck shell=bash disable=SC2154
+# The data directories of etcd-recovery.md, etcd.md and troubleshooting.md, and the real etcd that
+# judges them. Each situation is made from recorded files, so that the output is always the same.
+
+# A new cluster gets random IDs.
+mask 'member ID [0-9a-f]+, cluster ID [0-9a-f]+' 'member ID …, cluster ID …'
+
+export ETCDCTL_API=3 ETCDCTL_ENDPOINTS=http://127.0.0.1:${ports[0]} ETCDCTL_COMMAND_TIMEOUT=60s
+
+# usage: unpack ARCHIVE MEMBER NAME
+unpack() {
+    tar -C "$scratch" --no-same-owner -xSf "$fixtures/etcd/$1" "$2"
+    mv "$scratch/$2" "$3"
+}
+
+# Starts etcd from the directory $1, whose member must have no peers, and waits until it serves.
+start_etcd() {
+    boltfs check --json "$1" | jq -e '.data_directory.voting_peers == []'
+    local log=$scratch/etcd.log
+    : >"$log"
+    etcd --data-dir "$PWD/$1" --heartbeat-interval=10 --election-timeout=100 \
+        --listen-client-urls "$ETCDCTL_ENDPOINTS" --advertise-client-urls "$ETCDCTL_ENDPOINTS" \
+        --listen-peer-urls "http://127.0.0.1:${ports[1]}" >>"$log" 2>&1 &
+    etcd_pid=$!
+    disown
+    local deadline=$((SECONDS + 120))
+    until grep -q 'ready to serve client requests' "$log"; do
+        if ! kill -0 "$etcd_pid" || ((SECONDS > deadline)); then
+            tail "$log"
+            return 1
+        fi
+        sleep 0.05
+    done
+}
+
+await_etcd_exit() {
+    timeout 120 tail --pid="$etcd_pid" -s 0.05 -f /dev/null
+}
+
+kill_etcd() {
+    kill -KILL "$etcd_pid"
+    await_etcd_exit
+}
+
+# Asserts that etcd starts from DIR as the only member, has KEY, has COUNT keys, and takes a write.
+# The keys are counted at the revision of the start, since leases expire later.
+# usage: etcd_serves DIR KEY COUNT
+etcd_serves() {
+    local revision
+    revision=$(boltfs etcd status "$1" | sed -n 's/^revision  *//p')
+    start_etcd "$1"
+    etcdctl get "$2" --keys-only | grep -Fx "$2"
+    etcdctl get '' --from-key --keys-only --rev "$revision" | grep -c . | tee -a /dev/stderr |
+        grep -x "$3"
+    test "$(etcdctl member list | wc -l)" = 1
+    etcdctl put /new 1
+    kill_etcd
+}
+
+# Makes cp1 to cp$1, the members of a cluster with the keys of examples/cluster.db.
+members() {
+    local n cluster=()
+    for n in $(seq "$1"); do cluster+=("cp$n=https://10.0.0.1$n:2380"); done
+    rm -rf cp?
+    for n in 1 2; do
+        boltfs etcd restore examples/cluster.db "cp$n" --name "cp$n" --keep-revisions \
+            --token example --initial-cluster "$(IFS=,; echo "${cluster[*]}")"
+    done
+}
+
+member_and_snapshot() {
+    unpack load-3.4.tar.xz recent DIR
+    unpack load-3.4.tar.xz recent.db-900 snapshot.db
+}
+
+member_with_old_database() {
+    member_and_snapshot
+    mv snapshot.db DIR/member/snap/db
+}
+
+member_after_power_failure() {
+    unpack power-cuts/cuts.tar.xz cuts/1/dir DIR
+}
+
+member_with_v2_keys() {
+    unpack releases/upgrades.tar.xz ./v2-keys DIR
+}
+
+three_killed_members() {
+    unpack releases/3.6.tar.xz ./three three
+    mv three/m? .
+}
+
+running_member_without_database() {
+    mask '(-STOP |-KILL |/proc/)[0-9]+' '${1}PID'
+    mask '/fd/[0-9]+' /fd/FD
+    mask 'pid N' 'pid PID'
+    boltfs etcd restore examples/cluster.db DIR
+    start_etcd DIR
+    rm DIR/member/snap/db
+    etcdctl put /written-after-the-deletion 1
+}
+
+run_printed_rescue() {
+    not boltfs check DIR 2>"$scratch/advice"
+    bash -ec "$(tail -n 1 "$scratch/advice")"
+    await_etcd_exit
+}
+
+# Runs the shell line $2 in a mount of the database file of the directory $1, without the WAL.
+edit_database() {
+    cp "$1/member/snap/db" "$scratch/db"
+    boltfs --force --raw "$scratch/db" -- bash -ec "cd \"\$BOLTFS_MOUNT\"; $2"
+    cp "$scratch/db" "$1/member/snap/db"
+}
+
+# Asserts that etcd, on a copy of DIR, refuses a write with the message $1.
+etcd_refuses() {
+    cp -a DIR before
+    start_etcd before
+    not etcdctl put /new 1 2>"$scratch/refusal"
+    grep "$1" "$scratch/refusal"
+    kill_etcd
+    rm -r before
+}
+
+full_member() {
+    unpack load-3.4.tar.xz recent DIR
+    # The key is the protobuf message of a NOSPACE alarm for member 86108bcdac4561c8.
+    edit_database DIR ': >alarm/0x08c8c395e2daf9a28886011001'
+    etcd_refuses 'database space exceeded'
+}
+
+locked_member() {
+    boltfs etcd restore examples/cluster.db DIR
+    # The protobuf messages of the user root, with a password that nothing matches, and of its role.
+    edit_database DIR 'printf "\n\4root\22\1x\32\4root" >authUsers/root
+        printf "\n\4root" >authRoles/root
+        printf "\1" >auth/authEnabled'
+    etcd_refuses 'user name is empty'
+}
+
+# usage: needs_password PASSWORD KEY
+needs_password() {
+    not etcdctl get "$2"
+    etcdctl --user "root:$1" get "$2" --keys-only | grep -Fx "$2"
+    kill_etcd
+}

@@ -1,0 +1,15 @@
+//! Runs the transcripts of docs/troubleshooting.md.
+
+use super::transcript::transcripts;
+
+transcripts! {
+    page: "docs/troubleshooting.md",
+    not_run: [],
+    #[test]
+    a_lost_freelist: "Errors of bbolt",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    snapshots_that_etcd_refuses: "Errors of etcd snapshots",
+    #[test]
+    a_killed_mount: "Errors of boltfs and its mounts",
+}
