@@ -121,7 +121,7 @@ pub struct Cli {
     #[command(flatten)]
     pub view: ViewArgs,
 
-    /// Commit nothing if an edit is damage, such as broken JSON or a lost sequence
+    /// Commit nothing if an edit is unsafe, such as broken JSON or a lost sequence
     #[arg(long, hide_short_help = true)]
     pub strict: bool,
 

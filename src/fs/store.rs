@@ -47,8 +47,8 @@ pub struct Store {
     pub(super) base_check: OnceLock<check::Report>,
     /// The doubts about the database. The check adds to them.
     pub(super) doubts: Doubts,
-    /// Warnings about damage that the staged edits alone do not show.
-    pub(super) known_damage: Mutex<Vec<String>>,
+    /// Warnings about unsafe edits that the staged edits alone do not show.
+    pub(super) known_unsafe: Mutex<Vec<String>>,
     /// Reserves the output file for this mount.
     claim: Mutex<Option<OutputLock>>,
     /// The cached result of [`snapshot_hash::of`] for the mounted state.
@@ -152,7 +152,7 @@ impl Store {
             }),
             base_check: OnceLock::new(),
             doubts,
-            known_damage: Mutex::default(),
+            known_unsafe: Mutex::default(),
             is_load: AtomicBool::default(),
             trailer: OnceLock::new(),
             progress: Progress::default(),

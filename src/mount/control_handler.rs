@@ -128,9 +128,9 @@ impl Respond for ControlHandler {
         Some(UnmountRefusal::Strict(refusal.to_string()))
     }
 
-    fn damage_to_confirm(&self) -> Option<String> {
+    fn unsafe_edits_to_confirm(&self) -> Option<String> {
         self.write_back_mappings();
-        self.store.damage_to_confirm()
+        self.store.unsafe_edits_to_confirm()
     }
 
     fn is_alive(&self) -> bool {

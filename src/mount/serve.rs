@@ -99,7 +99,7 @@ pub fn serve(mode: &ServeMode, plan: &MountPlan, store: &Arc<Store>) -> Result<E
     // Prompt only after the command has exited, or after Ctrl-C. A user who has unmounted from
     // elsewhere is not at this terminal.
     if chosen_action.is_none() && can_prompt && (exit.is_some() || interrupted) {
-        chosen_action = confirm_damage(store, &live.event_rx);
+        chosen_action = confirm_unsafe_edits(store, &live.event_rx);
     }
     let report = conclude(session, live, store, chosen_action, in_background);
     Ok(Ended { report, command: exit.map(|exit| exit.status) })
@@ -327,16 +327,16 @@ pub fn decide_on_command_exit(
         exit.status,
         finish::list_pending(store)
     );
-    if let Some(damage) = store.damage_to_confirm_at_end() {
-        situation.push_str(&format!("\n{damage}"));
+    if let Some(edits) = store.unsafe_edits_to_confirm_at_end() {
+        situation.push_str(&format!("\n{edits}"));
     }
     Some(prompt_for_action(&situation, FinalAction::CommandFailed, event_rx))
 }
 
-/// Prompts the user if the edits have damage warnings. Returns `None` for an ordinary commit.
-pub fn confirm_damage(store: &Store, event_rx: &Receiver<Event>) -> Option<FinalAction> {
-    let damage = store.damage_to_confirm_at_end()?;
-    Some(prompt_for_action(&damage, FinalAction::Declined, event_rx))
+/// Prompts the user if an edit is unsafe. Returns `None` for an ordinary commit.
+pub fn confirm_unsafe_edits(store: &Store, event_rx: &Receiver<Event>) -> Option<FinalAction> {
+    let edits = store.unsafe_edits_to_confirm_at_end()?;
+    Some(prompt_for_action(&edits, FinalAction::Declined, event_rx))
 }
 
 /// Describes the `situation` on the terminal, and prompts. Returns `on_discard` if the user

@@ -102,12 +102,12 @@ impl Load {
             ));
         }
         if let Some(low) = &spool.summary.low_sequence {
-            let damage = low_sequence_failure(low);
+            let failure = low_sequence_failure(low);
             if self.policy.strict {
                 say(&"--strict: nothing was written");
-                return Err(damage);
+                return Err(failure);
             }
-            log::warn!("{damage}");
+            log::warn!("{failure}");
         }
         if self.destination != Destination::DryRun {
             create(&self.database, spool)?;

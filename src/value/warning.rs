@@ -1,4 +1,4 @@
-//! Warnings on an edit: damage that it does, or a note on how its value is stored.
+//! Warnings on an edit: why it is unsafe, or a note on how its value is stored.
 //!
 //! Each has a [`Class`] and two forms: a few words for `.boltfs/pending`, and a sentence for the
 //! report of a commit that also says what to do.
@@ -118,7 +118,7 @@ pub struct IntendedKey {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
     /// The application would misread the edit. `--strict` refuses it, and a user is asked.
-    Damage,
+    Unsafe,
     /// The edit is valid, but has an effect that the user may not expect. The report lists it.
     Caution,
     /// The warning says how a value is stored. All such warnings share one line of the report.
@@ -132,8 +132,8 @@ impl Warning {
     }
 
     /// Returns true if the application would misread the edit.
-    pub fn is_damage(&self) -> bool {
-        self.class() == Class::Damage
+    pub fn is_unsafe(&self) -> bool {
+        self.class() == Class::Unsafe
     }
 
     /// Returns true if the key or bucket should not be in the database at all.
@@ -141,7 +141,7 @@ impl Warning {
         matches!(self, Warning::Leftover | Warning::ToolFile)
     }
 
-    /// Returns the class. This is the only definition of damage.
+    /// Returns the class. This is the only definition of an unsafe edit.
     pub fn class(&self) -> Class {
         match self {
             Warning::Leftover
@@ -159,7 +159,7 @@ impl Warning {
             | Warning::UnlikeIds { .. }
             | Warning::NoLongerNumber { .. }
             | Warning::Refused(_)
-            | Warning::Misread(_) => Class::Damage,
+            | Warning::Misread(_) => Class::Unsafe,
             Warning::LeaseLeftOff | Warning::LeaseEnded | Warning::Doubtful(_) => Class::Caution,
             Warning::NewlineLeftOff
             | Warning::EncodingKept
@@ -422,8 +422,8 @@ pub fn on_numbers(old: &[u8], new: &[u8]) -> Option<Warning> {
 }
 
 /// Returns true if `new` has a number that may be rounded, or looks like broken JSON. Only a
-/// comparison with its original can confirm the damage.
-pub fn could_be_damaged_text(new: &[u8]) -> bool {
+/// comparison with its original can confirm that.
+pub fn could_be_broken_text(new: &[u8]) -> bool {
     number::could_be_rounded(new) || (looks_like_json(new) && !json::is_json(new))
 }
 

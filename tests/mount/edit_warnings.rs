@@ -1,5 +1,5 @@
-//! The classification of edits by common tools: damage, which `--strict` refuses, or a harmless
-//! note.
+//! The classification of edits by common tools: an unsafe edit, which `--strict` refuses, or a
+//! harmless note.
 
 use crate::common::case::Case;
 use crate::common::process::Output;
@@ -66,7 +66,7 @@ fn sequence(case: &Case, file: &str, path: &str) -> u64 {
 // Proves V17.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
+fn a_lost_sequence_is_unsafe_and_the_advice_restores_it() {
     let case = application();
     // These files stand for the bucket of another database.
     case.sh_ok(
@@ -127,7 +127,7 @@ fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
 // Proves V6, V17, V42.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn strict_refuses_damage_and_accepts_harmless_edits() {
+fn strict_refuses_unsafe_edits_and_accepts_harmless_edits() {
     let case = application();
     let round = "sed -i s/456789}/456800}/\\;s/123456789$/123456800/";
     let replace = "rm -r users; mv new users";
@@ -163,7 +163,7 @@ fn strict_refuses_damage_and_accepts_harmless_edits() {
 // Proves V6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn an_emptied_value_is_damage_in_every_format_and_every_way_to_edit() {
+fn an_emptied_value_is_unsafe_in_every_format_and_every_way_to_edit() {
     let case = Case::cluster();
     case.sh_ok(
         r#"printf https://example.org/ | boltfs put -p db b/text
@@ -222,7 +222,7 @@ fn case_with_formats() -> Case {
 // Proves V42.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn damage_is_found_in_renamed_and_copied_keys() {
+fn unsafe_edits_are_found_in_renamed_and_copied_keys() {
     let case = case_with_formats();
     let protobuf = "no longer valid protobuf";
     let json = "was JSON";
@@ -292,7 +292,7 @@ fn the_bucket_decides_how_new_json_is_stored() {
 // Proves U39.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn empty_buckets_that_git_drops_are_damage() {
+fn empty_buckets_that_git_drops_are_unsafe_edits() {
     let case = application();
     case.sh_ok(
         "

@@ -165,7 +165,7 @@ fn an_edit_that_breaks_an_encoding_is_reported() {
                  boltfs umount mnt"
         ));
         assert_eq!(output.stderr.matches(message).count(), 2, "{output}");
-        assert!(output.stderr.contains("--strict commits no damage"), "{output}");
+        assert!(output.stderr.contains("--strict refuses "), "{output}");
         assert!(output.stderr.contains("to undo this commit, before any"), "{output}");
     }
 }

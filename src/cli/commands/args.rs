@@ -155,9 +155,9 @@ pub struct ForceArgs {
 // For every command that commits edits.
 #[derive(Debug, Args)]
 pub struct StrictArgs {
-    /// Commit nothing if an edit is damage, such as broken JSON
+    /// Commit nothing if an edit is unsafe, such as broken JSON
     ///
-    /// Damage is an edit that the application would misread: a rounded number, an emptied value,
+    /// The application would misread an unsafe edit: a rounded number, an emptied value,
     /// broken JSON or binary data, a lost sequence, or a leftover such as .git. Without this
     /// option boltfs asks at a terminal, and otherwise commits and prints the undo command. Not
     /// even --force overrides it.
@@ -182,7 +182,7 @@ pub struct PolicyArgs {
     ///
     /// Commits edits that etcd or kube-apiserver could not read, and gives up a newer commit whose
     /// meta page is damaged. In an etcd data directory it also drops the keys of the v2 store, and
-    /// ignores edits of cluster members. It does not ask about damage.
+    /// ignores edits of cluster members. It does not ask about unsafe edits.
     #[arg(long)]
     force: bool,
 }

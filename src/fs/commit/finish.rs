@@ -33,7 +33,7 @@ pub enum FinalAction {
     /// Drop the edits of the mount's command, which failed. Edits that were recovered from an
     /// earlier mount stay in the journal.
     CommandFailed,
-    /// Drop the edits as for a failed command, because the user has declined their damage.
+    /// Drop the edits as for a failed command, because the user has declined an unsafe edit.
     Declined,
 }
 
@@ -285,7 +285,7 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
     };
     let refused = store.vfs().take_refused_mappings();
     report.message.notes.extend(refused);
-    // A report of damage ends with the undo command.
+    // A report of unsafe edits ends with the undo command.
     if let Some(undo) = undo {
         report.message.notes.push(undo);
     }

@@ -4,7 +4,7 @@
 //! | --- | --- | --- | --- | --- |
 //! | destroys other data | refused | committed | refused | committed |
 //! | the application cannot use an edit | refused | committed | refused | refused |
-//! | other damage | committed; a terminal asks first | committed | refused | refused |
+//! | another unsafe edit | committed; a terminal asks first | committed | refused | refused |
 //! | only notes | committed | committed | committed | committed |
 
 use std::sync::atomic::Ordering;
@@ -23,9 +23,9 @@ use crate::host::text::plural;
 use crate::value::warning::Warning;
 
 impl Store {
-    /// Adds `warnings` about damage that only the origin of the staged edits reveals.
-    pub fn add_damage(&self, warnings: Vec<String>) {
-        self.known_damage.lock().extend(warnings);
+    /// Adds `warnings` about unsafe edits that only the origin of the staged edits reveals.
+    pub fn add_unsafe(&self, warnings: Vec<String>) {
+        self.known_unsafe.lock().extend(warnings);
     }
 
     /// Returns the reason not to commit the `staged` edits, if one is known in advance.
@@ -40,32 +40,32 @@ impl Store {
         if policy.strict { self.strict_refusal(staged) } else { None }
     }
 
-    /// Returns the description of the damage that a user at a terminal must confirm. Returns `None`
-    /// if there is none, if an option of the mount decides, or if nothing would be written anyway.
-    pub fn damage_to_confirm(&self) -> Option<String> {
-        self.describe_damage(self.live_mount_point())
+    /// Describes the unsafe edits that a user at a terminal must confirm. Returns `None` if there
+    /// are none, if an option of the mount decides, or if nothing would be written anyway.
+    pub fn unsafe_edits_to_confirm(&self) -> Option<String> {
+        self.describe_unsafe(self.live_mount_point())
     }
 
-    /// Like [`damage_to_confirm`](Self::damage_to_confirm), for a mount that ends after any answer.
-    pub fn damage_to_confirm_at_end(&self) -> Option<String> {
-        self.describe_damage(None)
+    /// Like [`Self::unsafe_edits_to_confirm`], for a mount that ends after any answer.
+    pub fn unsafe_edits_to_confirm_at_end(&self) -> Option<String> {
+        self.describe_unsafe(None)
     }
 
-    fn describe_damage(&self, mount_point: Option<&str>) -> Option<String> {
+    fn describe_unsafe(&self, mount_point: Option<&str>) -> Option<String> {
         if !self.policy.needs_confirmation() || self.destination == Destination::DryRun {
             return None;
         }
         let staged = self.vfs.staged_snapshot();
         // The commit reports edits that cannot be inspected.
-        let collected = self.collect_damage(&staged).ok()?;
-        if collected.damage_count() == 0 || self.refusal(&staged, self.policy).is_some() {
+        let collected = self.collect_unsafe(&staged).ok()?;
+        if collected.unsafe_count() == 0 || self.refusal(&staged, self.policy).is_some() {
             return None;
         }
         Some(format!(
-            "{} would damage {}:{}",
-            plural::count(collected.damage_count(), "change"),
+            "{} to {}:{}",
+            plural::count(collected.unsafe_count(), "unsafe edit"),
             self.target().maybe_quote(),
-            self.damage_list(&collected, mount_point)
+            self.unsafe_list(&collected, mount_point)
         ))
     }
 
@@ -74,7 +74,7 @@ impl Store {
         self.is_load.store(true, Ordering::Relaxed);
     }
 
-    fn damage_list(&self, collected: &NoteCollector, mount_point: Option<&str>) -> String {
+    fn unsafe_list(&self, collected: &NoteCollector, mount_point: Option<&str>) -> String {
         let info = &self.vfs.options().about;
         let origin = if self.is_load.load(Ordering::Relaxed) {
             EditOrigin::Load
@@ -85,7 +85,7 @@ impl Store {
         } else {
             EditOrigin::EndingMount
         };
-        collected.damage_list(info, origin)
+        collected.unsafe_list(info, origin)
     }
 
     fn refusal_without_force(&self, staged: &StagedSnapshot) -> Option<Failure> {
@@ -108,10 +108,10 @@ impl Store {
         // After an error, the commit reports the corruption and its location.
         let collected =
             self.collect_matching(staged, Warning::is_refusal, NoteCollector::default()).ok()?;
-        if collected.damage_count() == 0 {
+        if collected.unsafe_count() == 0 {
             return None;
         }
-        let list = self.damage_list(&collected, self.live_mount_point());
+        let list = self.unsafe_list(&collected, self.live_mount_point());
         Some(Failure::with_lines(
             format!("the application could not use these edits:{list}"),
             ["Fix them.", "Or store them anyway with --force."],
@@ -121,13 +121,13 @@ impl Store {
     fn strict_refusal(&self, staged: &StagedSnapshot) -> Option<Failure> {
         let database = &self.vfs.options().about.database;
         let place = if self.policy.strict { " in a mount" } else { "" };
-        match self.collect_damage(staged) {
-            Ok(collected) if collected.damage_count() == 0 => None,
+        match self.collect_unsafe(staged) {
+            Ok(collected) if collected.unsafe_count() == 0 => None,
             Ok(collected) => Some(Failure::with_lines(
                 format!(
-                    "--strict commits no damage, and found it in {}:{}",
-                    plural::count(collected.damage_count(), "change"),
-                    self.damage_list(&collected, self.live_mount_point())
+                    "--strict refuses {}:{}",
+                    plural::count(collected.unsafe_count(), "unsafe edit"),
+                    self.unsafe_list(&collected, self.live_mount_point())
                 ),
                 ["Fix the edits.".to_owned(), format!("Or commit them{place} without --strict.")],
             )),
@@ -141,9 +141,9 @@ impl Store {
         }
     }
 
-    fn collect_damage(&self, staged: &StagedSnapshot) -> Result<NoteCollector, bolt::Error> {
-        let known = NoteCollector::with_damage(&self.known_damage.lock());
-        self.collect_matching(staged, Warning::is_damage, known)
+    fn collect_unsafe(&self, staged: &StagedSnapshot) -> Result<NoteCollector, bolt::Error> {
+        let known = NoteCollector::with_unsafe(&self.known_unsafe.lock());
+        self.collect_matching(staged, Warning::is_unsafe, known)
     }
 
     /// Adds to `collected` the `staged` changes that have a warning for which `is_match` is true.

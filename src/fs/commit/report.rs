@@ -66,8 +66,8 @@ pub enum EditOrigin<'a> {
 /// Collects the warnings on staged changes.
 #[derive(Default)]
 pub struct NoteCollector {
-    damage: CappedList,
-    /// Leftovers are damage too. They are listed last, so that they hide no damaged value.
+    unsafe_edits: CappedList,
+    /// Leftovers are unsafe too. They are listed last, so that they hide no broken value.
     leftovers: CappedList,
     cautions: CappedList,
     notes: CappedList,
@@ -104,16 +104,16 @@ pub struct CommitNotes {
     /// The lines for the user.
     pub notes: Vec<String>,
     /// The application would misread an edit.
-    pub has_damage: bool,
+    pub has_unsafe_edit: bool,
     /// The counts since the previous commit of this mount, which the writer does not know.
     pub stats_since_last_commit: Option<Stats>,
 }
 
 impl NoteCollector {
-    /// Starts with `warnings`, each about one change that is damage.
-    pub fn with_damage(warnings: &[String]) -> NoteCollector {
+    /// Starts with `warnings`, each about one unsafe edit.
+    pub fn with_unsafe(warnings: &[String]) -> NoteCollector {
         NoteCollector {
-            damage: CappedList {
+            unsafe_edits: CappedList {
                 lines: warnings.iter().take(MAX_SHOWN).cloned().collect(),
                 count: warnings.len() as u64,
             },
@@ -125,11 +125,11 @@ impl NoteCollector {
     pub fn add(&mut self, pending: &Pending<'_>) {
         match pending.class() {
             None => {}
-            Some(Class::Damage) if pending.warnings.iter().any(Warning::is_leftover) => {
+            Some(Class::Unsafe) if pending.warnings.iter().any(Warning::is_leftover) => {
                 self.leftovers.add(pending);
             }
-            Some(Class::Damage) => {
-                self.damage.add(pending);
+            Some(Class::Unsafe) => {
+                self.unsafe_edits.add(pending);
                 self.add_sequences(pending);
             }
             Some(Class::Caution) => self.cautions.add(pending),
@@ -158,14 +158,14 @@ impl NoteCollector {
         }
     }
 
-    /// Returns the number of changes that are damage.
-    pub fn damage_count(&self) -> u64 {
-        self.damage.count + self.leftovers.count
+    /// Returns the number of unsafe edits.
+    pub fn unsafe_count(&self) -> u64 {
+        self.unsafe_edits.count + self.leftovers.count
     }
 
-    /// Returns the damage of a commit that has not happened yet, as an indented list. Each of its
-    /// lines starts with a line feed.
-    pub fn damage_list(&self, info: &MountInfo, origin: EditOrigin<'_>) -> String {
+    /// Returns the unsafe edits of a commit that has not happened yet, as an indented list. Each of
+    /// its lines starts with a line feed.
+    pub fn unsafe_list(&self, info: &MountInfo, origin: EditOrigin<'_>) -> String {
         let mut lines = self.warnings();
         lines.extend(
             self.sequence_advice(|bucket, id| sequence_fix_before_commit(info, origin, bucket, id)),
@@ -186,13 +186,17 @@ impl NoteCollector {
         if let Some(note) = self.storage_note() {
             notes.push(note);
         }
-        CommitNotes { notes, has_damage: self.damage_count() > 0, stats_since_last_commit: None }
+        CommitNotes {
+            notes,
+            has_unsafe_edit: self.unsafe_count() > 0,
+            stats_since_last_commit: None,
+        }
     }
 
     fn warnings(&self) -> Vec<String> {
-        let lines = self.damage.lines.iter().chain(&self.leftovers.lines);
+        let lines = self.unsafe_edits.lines.iter().chain(&self.leftovers.lines);
         let shown = lines.take(MAX_SHOWN).cloned().collect();
-        append_omitted_count(shown, self.damage_count(), "a warning")
+        append_omitted_count(shown, self.unsafe_count(), "a warning")
     }
 
     /// Returns one line for each bucket whose sequence is too low. `command_for` gives the
@@ -285,8 +289,8 @@ fn setfattr_command(directory: &Path, id: u64) -> String {
 
 /// Returns the note for a commit that succeeded although its changes could not be inspected.
 pub fn inspection_failed(why: &str) -> CommitNotes {
-    let note = format!("the edits could not be checked for damage ({why})");
-    CommitNotes { notes: vec![note], has_damage: false, stats_since_last_commit: None }
+    let note = format!("the check for unsafe edits failed ({why})");
+    CommitNotes { notes: vec![note], has_unsafe_edit: false, stats_since_last_commit: None }
 }
 
 /// Returns the note for edits to the key space of a cluster with several `members`. Some of them
@@ -382,7 +386,7 @@ impl Store {
     /// Collects the warnings for the report. After the first commit of a mount, also counts the
     /// changes since the last one.
     pub(super) fn survey(&self, staged: &StagedSnapshot) -> CommitNotes {
-        let mut collector = NoteCollector::with_damage(&self.known_damage.lock());
+        let mut collector = NoteCollector::with_unsafe(&self.known_unsafe.lock());
         let survey_result =
             self.vfs.survey_at(staged, &mut |change| collector.add(&change.pending));
         let mut commit_notes = collector.finish(&self.vfs.options().about, self.live_mount_point());

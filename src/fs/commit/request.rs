@@ -61,9 +61,9 @@ impl fmt::Display for ControlRequest {
 /// The options that decide which edits a commit refuses. Every form of commit takes both.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct CommitPolicy {
-    /// Override every refusal but that of `strict`, and do not ask about damage.
+    /// Override every refusal but that of `strict`, and do not ask about unsafe edits.
     pub force: bool,
-    /// Refuse damage: edits that the application would misread.
+    /// Refuse unsafe edits, which the application would misread.
     pub strict: bool,
 }
 
@@ -76,7 +76,7 @@ impl CommitPolicy {
         CommitPolicy { force: self.force || other.force, strict: self.strict || other.strict }
     }
 
-    /// Returns true if neither option decides about damage, so that a user at a terminal is asked.
+    /// Returns true if neither option decides about unsafe edits, so that the user is asked.
     pub fn needs_confirmation(self) -> bool {
         !self.force && !self.strict
     }

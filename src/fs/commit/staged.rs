@@ -58,7 +58,7 @@ pub struct CommitOutcome {
     pub keys: Option<KeyStats>,
     /// Warnings and notes for the user, such as leftovers of editors.
     pub notes: Vec<String>,
-    /// The note with the command that undoes the commit, if the commit has done damage.
+    /// The note with the command that undoes the commit, if the commit has an unsafe edit.
     pub undo: Option<String>,
     /// True for a dry run: nothing was written.
     pub dry: bool,
@@ -127,7 +127,7 @@ impl Store {
         thread::scope(|scope| {
             let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
             let outcome = self.write(committing);
-            let CommitNotes { notes, has_damage, stats_since_last_commit } = match surveyor {
+            let CommitNotes { notes, has_unsafe_edit, stats_since_last_commit } = match surveyor {
                 Ok(surveyor) => surveyor
                     .join()
                     .unwrap_or_else(|panic| report::inspection_failed(panic_message::of(&*panic))),
@@ -136,7 +136,7 @@ impl Store {
 
             let mut outcome = outcome?;
             outcome.notes.splice(..0, notes);
-            if has_damage {
+            if has_unsafe_edit {
                 outcome.undo = self.how_to_undo();
             }
             if let Some(since_last_commit) = stats_since_last_commit {

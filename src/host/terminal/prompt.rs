@@ -34,13 +34,13 @@ pub fn reattach_stdin() {
     }
 }
 
-/// Shows `damage`, and returns true if the user wants to commit it. No answer means no.
-pub fn confirm_damage(damage: &str) -> bool {
+/// Shows `edits`, and returns true if the user wants to commit them. No answer means no.
+pub fn confirm_unsafe_edits(edits: &str) -> bool {
     let Ok(mut terminal) = OpenOptions::new().read(true).write(true).open(TERMINAL) else {
         return false;
     };
     let _no_progress = progress::erase();
-    let question = format!("boltfs: {}\nCommit anyway [y/N]? ", visible(damage));
+    let question = format!("boltfs: {}\nCommit anyway [y/N]? ", visible(edits));
     let mut answer = String::new();
     terminal.write_all(question.as_bytes()).is_ok()
         && BufReader::new(terminal).read_line(&mut answer).is_ok()

@@ -199,14 +199,14 @@ impl Client {
         }
     }
 
-    /// Returns the damage that a user at a terminal must confirm before a commit, if any.
+    /// Returns the unsafe edits that a user at a terminal must confirm before a commit, if any.
     ///
     /// # Errors
     /// The connection, or the mount, has ended; or the daemon is too old for this request.
-    pub fn damage_to_confirm(&mut self) -> io::Result<Option<String>> {
-        self.send(&Request::Damage)?;
+    pub fn unsafe_edits_to_confirm(&mut self) -> io::Result<Option<String>> {
+        self.send(&Request::UnsafeEdits)?;
         match self.read_answer()? {
-            Reply::Damage(damage) => Ok(damage),
+            Reply::UnsafeEdits(edits) => Ok(edits),
             _ => Ok(None),
         }
     }

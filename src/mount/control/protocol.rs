@@ -12,7 +12,7 @@
 //! {"request": "unmounted", "itself": true}
 //!     no reply; "itself" is false if the command found the mount already gone
 //! {"request": "damage"}
-//!     {"damage": "..."}   the damage to confirm before a commit, or null
+//!     {"damage": "..."}   the unsafe edits to confirm before a commit, or null
 //! {"request": "commit"}, {"request": "commit --force --strict"}, {"request": "discard"}
 //!     {"phase": "copying", "percent": 7} while it is at work, {"report": {...}} at the end
 //! {"request": "status", "most": 20}
@@ -52,13 +52,14 @@ pub const MAX_ANSWER_LEN: u64 = 1 << 30;
 pub(crate) enum Request {
     Unmount(UnmountFields),
     /// A name of its own, because the daemon of an earlier release refuses an unknown name, but
-    /// would ignore an unknown field and commit the damage.
+    /// would ignore an unknown field and commit unsafe edits.
     #[serde(rename = "unmount --strict")]
     StrictUnmount(UnmountFields),
     Unmounted {
         itself: bool,
     },
-    Damage,
+    #[serde(rename = "damage")]
+    UnsafeEdits,
     Status {
         most: usize,
     },
@@ -84,7 +85,8 @@ pub(crate) struct UnmountFields {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Reply {
-    Damage(Option<String>),
+    #[serde(rename = "damage")]
+    UnsafeEdits(Option<String>),
     Report {
         failed: bool,
         message: String,

@@ -47,8 +47,8 @@ pub trait Respond: Send + Sync {
     /// Returns the reason why a commit would be refused, if known in advance.
     fn refusal(&self, policy: CommitPolicy) -> Option<UnmountRefusal>;
 
-    /// Returns the damage that a user at a terminal must confirm before a commit, if any.
-    fn damage_to_confirm(&self) -> Option<String>;
+    /// Returns the unsafe edits that a user at a terminal must confirm before a commit, if any.
+    fn unsafe_edits_to_confirm(&self) -> Option<String>;
 
     /// Unmounts; `point` is the mount point in the client's namespace. With `lazy` a busy mount is
     /// detached.
@@ -270,7 +270,9 @@ impl Connection<'_> {
             }
             // The other requests need a live mount.
             _ if !respond.is_alive() => self.reply(&Reply::Error("it was unmounted".to_owned())),
-            Request::Damage => self.reply(&Reply::Damage(respond.damage_to_confirm())),
+            Request::UnsafeEdits => {
+                self.reply(&Reply::UnsafeEdits(respond.unsafe_edits_to_confirm()))
+            }
             Request::Status { most } => {
                 self.reply(&respond.status(most).map_or_else(Reply::Error, Reply::Status))
             }

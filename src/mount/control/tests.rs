@@ -43,7 +43,7 @@ impl Respond for Arc<FakeMount> {
     fn refusal(&self, _policy: CommitPolicy) -> Option<UnmountRefusal> {
         None
     }
-    fn damage_to_confirm(&self) -> Option<String> {
+    fn unsafe_edits_to_confirm(&self) -> Option<String> {
         None
     }
     fn unmount(&self, _point: &str, _lazy: bool) -> UnmountAttempt {

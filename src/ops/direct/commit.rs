@@ -34,7 +34,7 @@ pub fn edit_and_commit(
     commit(&store, policy)
 }
 
-/// Commits the staged edits. At a terminal, asks first if they would damage the data.
+/// Commits the staged edits. At a terminal, asks first if one is unsafe.
 ///
 /// # Errors
 /// The changes of a dry run cannot be listed or printed.
@@ -57,11 +57,13 @@ pub fn refused(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
     }
 }
 
-/// At a terminal, asks whether to commit damage. Returns the report if the answer is no.
+/// At a terminal, asks whether to commit unsafe edits. Returns the report if the answer is no.
 fn declined(store: &Store, policy: CommitPolicy) -> Option<CommitReport> {
     let is_declined = policy.needs_confirmation()
         && prompt::is_possible()
-        && store.damage_to_confirm().is_some_and(|damage| !prompt::confirm_damage(&damage));
+        && store
+            .unsafe_edits_to_confirm()
+            .is_some_and(|edits| !prompt::confirm_unsafe_edits(&edits));
     is_declined.then(|| CommitReport::failed("NOT COMMITTED. Nothing was changed.".to_owned()))
 }
 

@@ -182,7 +182,7 @@ impl<'a> Editor<'a> {
         }
         reasons.extend(match &refusal {
             Some(refusal) => Some(refusal.what().to_owned()),
-            None => store.damage_to_confirm_at_end(),
+            None => store.unsafe_edits_to_confirm_at_end(),
         });
         if reasons.is_empty() {
             return Next::Finish(commit);

@@ -69,7 +69,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
         for step in &staged.steps {
             step.perform(&store, &exported.base)?;
         }
-        store.add_damage(git::lost_bucket_warnings(&exported, &staged.steps)?);
+        store.add_unsafe(git::lost_bucket_warnings(&exported, &staged.steps)?);
     }
 
     let report = if !writes_database {

@@ -73,7 +73,7 @@ fn emptying_a_database_can_be_undone() {
 }
 
 #[test]
-fn a_damage_warning_is_shown_before_editor_leftovers() {
+fn a_broken_value_is_shown_before_editor_leftovers() {
     let case = Case::rich();
     let output = case.sh("
         boltfs db mnt

@@ -14,7 +14,7 @@ struct Form {
     prompt: Prompt,
 }
 
-/// The question that a form asks at a terminal before it commits damage.
+/// The question that a form asks at a terminal before it commits an unsafe edit.
 #[derive(Clone, Copy)]
 enum Prompt {
     YesOrNo,
@@ -108,7 +108,7 @@ fn form_scripts() -> impl Iterator<Item = &'static str> {
 const NO_OPTIONS: &str = "";
 
 /// Commands that make edits of their own, each with an edit that only `--force` commits. All of
-/// these edits are damage.
+/// these edits are unsafe.
 const FORCED: &[&str] = &[
     "boltfs rm $OPTIONS -r db meta",
     "boltfs mv $OPTIONS db app/text members/1234",
@@ -215,7 +215,7 @@ const ROUNDED: &str = r#"{"id":1234567890123456800}"#;
 // Proves C7, T34.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn strict_refuses_damage_and_commits_notes() {
+fn strict_refuses_unsafe_edits_and_commits_notes() {
     let sample = Sample::new();
     for form in form_scripts() {
         for options in ["--strict", "--strict --force"] {
@@ -230,7 +230,7 @@ fn strict_refuses_damage_and_commits_notes() {
     for form in FORCED {
         let output = sample.run_own_edit(form, "--strict --force");
         sample.assert_refused(form, &output);
-        assert!(output.stderr.contains("no damage"), "{form}: {output}");
+        assert!(output.stderr.contains("--strict refuses "), "{form}: {output}");
     }
 }
 
@@ -268,7 +268,7 @@ fn force_commits_what_is_refused() {
 // Proves T43.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_script_commits_damage_and_gets_the_undo_command() {
+fn a_script_commits_an_unsafe_edit_and_gets_the_undo_command() {
     let sample = Sample::new();
     for form in form_scripts() {
         let output = sample.run(form, NO_OPTIONS, "app/json", ROUNDED);
@@ -284,7 +284,7 @@ fn the_undo_command_works_for_every_destination() {
     let sample = Sample::new();
     let plain = "boltfs compact start plain; mv plain db";
     let two_commits = "boltfs db mnt; printf new >mnt/app/text; boltfs commit mnt";
-    for (before, damage, file) in [
+    for (before, edit, file) in [
         (plain, "boltfs put db app/json value", "db"),
         (plain, "boltfs put --output out db app/json value", "out"),
         (two_commits, "cp value mnt/app/json; boltfs commit mnt", "db"),
@@ -294,7 +294,7 @@ fn the_undo_command_works_for_every_destination() {
             "dir",
         ),
     ] {
-        let form = format!("{before}; {damage}");
+        let form = format!("{before}; {edit}");
         let output = sample.run(&form, NO_OPTIONS, "app/json", ROUNDED).expect_success();
         let (_, undo) = output.stderr.trim_end().rsplit_once(": ").unwrap();
         let after = sample.case.sh(&format!("{undo}; boltfs cat --raw {file} app/json"));
@@ -305,7 +305,7 @@ fn the_undo_command_works_for_every_destination() {
 // Proves T43.
 #[test]
 #[ignore = "slow: scripts/test --all"]
-fn a_terminal_gets_a_prompt_only_for_damage() {
+fn a_terminal_gets_a_prompt_only_for_an_unsafe_edit() {
     let sample = Sample::new();
     for &Form { script: form, prompt } in FORMS {
         let (yes, no) = match prompt {
@@ -316,7 +316,7 @@ fn a_terminal_gets_a_prompt_only_for_damage() {
         sample.prepare(form, NO_OPTIONS, "app/json", ROUNDED);
         let output = sample.run_at_a_terminal(no);
         sample.assert_refused(form, &output);
-        assert!(output.text().contains("1 change would damage"), "{output}");
+        assert!(output.text().contains("1 unsafe edit to "), "{output}");
         assert!(output.text().contains("was rounded"), "{output}");
 
         sample.prepare(form, NO_OPTIONS, "app/json", ROUNDED);

@@ -69,7 +69,7 @@ fn a_plain_unmount_keeps_the_edits_in_the_journal() {
 
 // Proves T34.
 #[test]
-fn a_command_fails_if_its_edits_are_damage() {
+fn a_command_fails_if_its_edits_are_unsafe() {
     let case = Case::new();
     let before = fs::read(case.db()).unwrap();
     let run = |option: &str, key: &str| {

@@ -204,7 +204,7 @@ fn a_guessed_encoding_is_stored_only_with_force_and_a_warning() {
 
 // Proves V7.
 #[test]
-fn a_number_that_is_rounded_inside_a_binary_value_is_damage() {
+fn a_number_that_is_rounded_inside_a_binary_value_is_unsafe() {
     Case::new()
         .sh(r#"
             printf '\001{"id":9007199254740993}' | boltfs put db b/k

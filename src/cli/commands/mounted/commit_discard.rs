@@ -29,7 +29,7 @@ pub fn send_request(path: &Path, request: ControlRequest) -> Result<CommitReport
     };
     let mut client = connect::connect(&mount, &fallback_advice)?;
     if let ControlRequest::Commit(policy) = request {
-        confirm::ask_if_damage(&mut client, &mount, policy)?;
+        confirm::ask_if_unsafe(&mut client, &mount, policy)?;
     }
     let slow_notice = SlowNotice::new();
     if request != ControlRequest::Discard {

@@ -1,4 +1,4 @@
-//! Asks the user at a terminal before a mount commits edits that would damage the data.
+//! Asks the user at a terminal before a mount commits unsafe edits.
 
 use os_display::Quotable;
 
@@ -9,11 +9,11 @@ use crate::host::process::timeout::{SlowNotice, unanswered};
 use crate::host::terminal::prompt;
 use crate::mount::control::client::Client;
 
-/// Asks whether to commit, if the edits of `mount` would damage the data and a user can answer.
+/// Asks whether to commit, if `mount` has unsafe edits and a user can answer.
 ///
 /// # Errors
 /// The user has declined.
-pub fn ask_if_damage(client: &mut Client, mount: &Mount, policy: CommitPolicy) -> Result<()> {
+pub fn ask_if_unsafe(client: &mut Client, mount: &Mount, policy: CommitPolicy) -> Result<()> {
     if !policy.needs_confirmation() || !prompt::is_possible() {
         return Ok(());
     }
@@ -24,9 +24,9 @@ pub fn ask_if_damage(client: &mut Client, mount: &Mount, policy: CommitPolicy) -
         Some(unanswered(&owned_mount, cancel_hint))
     });
     // The next request reports a connection or a mount that has ended.
-    let damage = client.damage_to_confirm().unwrap_or_default();
+    let edits = client.unsafe_edits_to_confirm().unwrap_or_default();
     drop(slow_notice);
-    if damage.is_none_or(|damage| prompt::confirm_damage(&damage)) {
+    if edits.is_none_or(|edits| prompt::confirm_unsafe_edits(&edits)) {
         return Ok(());
     }
     let point = mount.point.maybe_quote();

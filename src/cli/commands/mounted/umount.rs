@@ -65,7 +65,7 @@ pub fn umount(path: &Path, how: Unmount) -> Result<CommitReport> {
     };
     client.give_up_after(timeout).map_err(|e| connection_lost(&mount, &e))?;
     if !how.discard && !how.force {
-        confirm::ask_if_damage(&mut client, &mount, how.policy)?;
+        confirm::ask_if_unsafe(&mut client, &mount, how.policy)?;
     }
     let notice = SlowNotice::new();
     let owned_mount = mount.clone();
@@ -178,7 +178,7 @@ fn explain_refusal(mount: &Mount, refusal: UnmountRefusal) -> Failure {
 }
 
 /// Returns the failure for a commit that the daemon refuses in advance, for example because of
-/// damage under `--strict`. A plain `umount` cannot be refused, and keeps the edits in the
+/// an unsafe edit under `--strict`. A plain `umount` cannot be refused, and keeps the edits in the
 /// journal.
 fn commit_refusal(mount: &Mount, why: &str) -> Failure {
     let point = mount.point.maybe_quote();

@@ -217,7 +217,7 @@ pub(super) struct DirPair<'a> {
     is_leftover: bool,
     /// Read for the first new key.
     ids: OnceCell<KnownIds>,
-    /// Read for the first new value that could be damaged.
+    /// Read for the first new value that could be a broken copy.
     neighbors: OnceCell<Pool<'a>>,
     pub entries: Peekable<Box<dyn Iterator<Item = EntryPair<'a>> + 'a>>,
 }
@@ -411,11 +411,12 @@ impl<'b> KeyPair<'_, 'b> {
         let mut warnings = warnings(None, new);
         if matches!(self.in_original, StoredEntry::Value(_)) {
             // The original may have the same oddity.
-            warnings.retain(|warning| !warning.is_damage() || warning.is_refusal());
+            warnings.retain(|warning| !warning.is_unsafe() || warning.is_refusal());
         }
-        let mut damage = self.find_source(new).map_or(Vec::new(), |source| source.damage(new));
-        damage.retain(|warning| !warnings.contains(warning));
-        warnings.extend(damage);
+        let source = self.find_source(new);
+        let mut of_copy = source.map_or(Vec::new(), |source| source.unsafe_warnings(new));
+        of_copy.retain(|warning| !warnings.contains(warning));
+        warnings.extend(of_copy);
         warnings
     }
 

@@ -54,7 +54,7 @@ pub struct Pending<'a> {
     pub old_len: Option<u64>,
     /// Length of the value to be stored, in bytes.
     pub new_len: Option<u64>,
-    /// Warnings on damage, and on content that is not stored as written.
+    /// Warnings on an unsafe edit, and on content that is not stored as written.
     pub warnings: Vec<Warning>,
     /// The old path of a moved bucket.
     pub from: Option<Vec<Vec<u8>>>,

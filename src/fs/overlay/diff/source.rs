@@ -4,7 +4,7 @@
 //! But `cp` and `sed -i` create new files, and an export records no renamed files. The source is
 //! then the most similar value among those that have the same key, that the commit deletes, or that
 //! are in the same bucket. Each of these sets has a limited size, and is read only for a value that
-//! could be damaged.
+//! could be broken.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -58,23 +58,23 @@ impl<'a> SourceValue<'a> {
         SourceValue { value, link: Link::Certain }
     }
 
-    /// Returns the damage that the edit from this source to `new` has done.
-    pub fn damage(&self, new: &Stored<'_>) -> Vec<Warning> {
+    /// Returns the reasons why the edit from this source to `new` is unsafe.
+    pub fn unsafe_warnings(&self, new: &Stored<'_>) -> Vec<Warning> {
         if *self.value == *new.bytes {
             return Vec::new();
         }
-        let mut damage = warnings(Some(&self.value), new);
-        // A certain source justifies any damage warning. A guessed source may be unrelated, so only
+        let mut found = warnings(Some(&self.value), new);
+        // A certain source justifies any such warning. A guessed source may be unrelated, so only
         // malformed data and rounded numbers count. A neighbor has two more exceptions: the new
         // value is well-formed in another format, or it has the next ID.
-        damage.retain(|warning| match (self.link, warning) {
-            (Link::Certain, _) => warning.is_damage() && !warning.is_refusal(),
+        found.retain(|warning| match (self.link, warning) {
+            (Link::Certain, _) => warning.is_unsafe() && !warning.is_refusal(),
             (Link::Neighbor, Warning::NoLonger { .. }) => !is_structure(&new.bytes),
             (Link::Neighbor, Warning::Rounded(id)) => !has_next_id(&new.bytes, id),
             (_, Warning::BrokenJson(_) | Warning::NoLonger { .. } | Warning::Rounded(_)) => true,
             _ => false,
         });
-        damage
+        found
     }
 }
 
@@ -186,12 +186,12 @@ impl<'a> SourceSearch<'a> {
         }
     }
 
-    /// Returns the most similar value, if the value of `new` could be a damaged copy of it.
+    /// Returns the most similar value, if the value of `new` could be a broken copy of it.
     pub fn by_content<'k>(&'k self, new: &NewKey<'k, 'a>) -> Option<SourceValue<'k>> {
-        let could_be_damaged = !is_text(new.value)
+        let could_be_broken = !is_text(new.value)
             || new.value.starts_with(b"\n") // protobuf can consist of text
-            || warning::could_be_damaged_text(new.value);
-        if new.in_original == Some(new.value) || !could_be_damaged {
+            || warning::could_be_broken_text(new.value);
+        if new.in_original == Some(new.value) || !could_be_broken {
             return None;
         }
 
@@ -276,8 +276,8 @@ impl<'a> SourceSearch<'a> {
 
 // Finds the bucket from which a new bucket was copied.
 //
-// A file system sees a copy only as new directories and files. But the damage that a copy can do,
-// such as a lost sequence or a rounded number, is found only by comparing it with the original.
+// A file system sees a copy only as new directories and files. But an unsafe edit in a copy, such
+// as a lost sequence or a rounded number, is found only by comparing the copy with the original.
 
 /// The bucket of the old tree that a new bucket stands for.
 #[derive(Clone, Copy)]
