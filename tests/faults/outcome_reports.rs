@@ -57,6 +57,26 @@ fn a_failed_sync_of_a_copy_is_no_commit() {
     }
 }
 
+/// The last write is that of the meta page, and the last sync makes the meta page durable.
+#[test]
+fn a_disk_error_at_the_meta_page_is_reported_as_an_unknown_outcome() {
+    for command in ["put db b/k /dev/null", "rm db b/k", "db mnt -- rm mnt/b/k"] {
+        for call in ["pwrite64", "fdatasync"] {
+            let output = Case::new().sh(&format!(
+                "cp db before
+                 strace -f -o trace -e trace={call} -P db boltfs {command} 2>/dev/null
+                 last=$(grep -c '{call}(' trace)
+                 cp before db
+                 strace -f -o trace -e inject={call}:error=EIO:when=$last -P db boltfs {command}"
+            ));
+            assert_failed(&output, 1, "boltfs: OUTCOME UNKNOWN: ");
+            for untrue in ["NOT COMMITTED", "Nothing was changed"] {
+                assert!(!output.stderr.contains(untrue), "{command}, {call}: {output}");
+            }
+        }
+    }
+}
+
 #[test]
 fn a_failed_sync_of_a_repaired_copy_is_no_commit() {
     let case = Case::of_fixture("freelist-zeroed.db");

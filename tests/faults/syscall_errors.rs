@@ -64,10 +64,15 @@ impl States {
     /// only possible if the message says that the outcome is unknown.
     #[track_caller]
     fn assert_old_unless_unknown(&self, found: &Tree, message: &str, what: &str) {
+        let outcome = message.rsplit("boltfs: ").next().unwrap();
         if !message.contains("it is not known whether the commit of transaction ") {
+            assert!(outcome.starts_with("NOT COMMITTED: "), "{what}: {message}");
             assert!(message.contains(" is as it was."), "{what}: {message}");
             self.old.assert_same(found, what);
-        } else if message.contains("The file shows transaction 4;") {
+            return;
+        }
+        assert!(outcome.starts_with("OUTCOME UNKNOWN: "), "{what}: {message}");
+        if message.contains("The file shows transaction 4;") {
             self.old.assert_same(found, what);
         } else {
             self.new.assert_same(found, what);
@@ -240,7 +245,6 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
                     let message = verify_failed_commit(&case, reason, &states, &found, &what);
                     unknown += u32::from(message.contains("it is not known whether"));
                 } else {
-                    assert_failed(&output, 1, "boltfs: NOT COMMITTED: ");
                     assert_failed(&output, 1, reason);
                     assert_failed(&output, 1, "/db.boltfs-journal: mount again with --recover.");
                     states.assert_old_unless_unknown(&found, &output.stderr, &what);
@@ -265,7 +269,6 @@ fn verify_failed_commit(
     what: &str,
 ) -> String {
     let text = case.sh_ok("cat mnt/.boltfs/control").text();
-    assert!(text.starts_with("NOT COMMITTED: "), "{what}: {text}");
     assert!(text.contains(reason), "{what}: {text}");
     // If the last step failed, the commit can neither be undone nor serve as a base.
     let is_visible = text.contains("The file shows transaction 5;");

@@ -93,6 +93,9 @@ const AVOID_DAMAGE: &str = "That bucket is damaged, and it or a nested bucket wa
 /// The operation that the error for a panic names: "cannot finish the write: internal error …".
 pub(in crate::fs) const FINISH_WRITE: &str = "finish the write";
 
+/// The first words of the message about a commit that may or may not be in the database.
+pub(super) const OUTCOME_UNKNOWN: &str = "OUTCOME UNKNOWN";
+
 /// Explains `e`, after which the file at `path` has the transaction, or may have it.
 pub fn may_be_written(path: &Path, e: &CommitError) -> Failure {
     let shown = path.maybe_quote();
@@ -102,15 +105,19 @@ pub fn may_be_written(path: &Path, e: &CommitError) -> Failure {
         }
         _ => (false, None),
     };
-    let (first, kind) = if e.is_committed() || is_panic {
-        (space, FailureKind::AfterCommit)
+    let first = if e.is_committed() || is_panic {
+        space
     } else {
-        let disk_fails = "Its disk fails: copy the file to another one.";
-        (space.or(Some(disk_fails)), FailureKind::Other)
+        space.or(Some("Its disk fails: copy the file to another one."))
     };
     let first = first.map_or(String::new(), |advice| format!("{advice} "));
     let next = format!("{first}See what it holds now: `boltfs check {shown}`.");
-    Failure::new(format!("{shown}: {e}"), next).with_kind(kind)
+    let what = if e.is_committed() {
+        format!("{shown}: {e}")
+    } else {
+        format!("{OUTCOME_UNKNOWN}: {shown}: {e}")
+    };
+    Failure::new(what, next).with_kind(FailureKind::AfterCommit)
 }
 
 /// Returns the error for a database that is no longer at its path.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use super::destination::Destination;
+use super::errors::OUTCOME_UNKNOWN;
 use super::report::CommitReport;
 use super::request::CommitPolicy;
 use super::staged::{CommitOutcome, EditsInCopy};
@@ -52,7 +53,9 @@ pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
         FinalAction::Once(policy) => {
             let mut report = commit_or_copy(store, policy);
             // Promised only if certain: a rerun of the command must not apply its edits twice.
-            if report.failed && !is_outcome_unknown(store) {
+            let may_be_written =
+                is_outcome_unknown(store) || report.message.text.starts_with(OUTCOME_UNKNOWN);
+            if report.failed && !may_be_written {
                 report.message.text.push_str(" Nothing was changed.");
             }
             report
@@ -92,8 +95,16 @@ fn copy_unchanged(store: &Store) -> CommitReport {
             "nothing to commit; {target} is a copy of {} as it was mounted",
             store.path().maybe_quote()
         )),
-        Err(failure) => CommitReport::failed(format!("{target} WAS NOT CREATED: {failure}")),
+        Err(failure) => failure_report(&format!("{target} WAS NOT CREATED"), &failure),
     }
+}
+
+/// Returns the report of `failure`. It starts with `outcome`, unless the file may be written.
+fn failure_report(outcome: &str, failure: &Failure) -> CommitReport {
+    if failure.kind() == FailureKind::AfterCommit {
+        return CommitReport::failed(failure.to_string());
+    }
+    CommitReport::failed(format!("{outcome}: {failure}"))
 }
 
 /// Keeps the edits in the journal.
@@ -278,10 +289,7 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
             notes.retain(|note| Some(note) != undo.as_ref());
             CommitReport::done(Message { text, notes })
         }
-        Err(failure) if failure.kind() == FailureKind::AfterCommit => {
-            return CommitReport::failed(failure.to_string());
-        }
-        Err(failure) => return CommitReport::failed(format!("NOT COMMITTED: {failure}")),
+        Err(failure) => return failure_report("NOT COMMITTED", &failure),
     };
     let refused = store.vfs().take_refused_mappings();
     report.message.notes.extend(refused);

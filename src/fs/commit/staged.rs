@@ -30,6 +30,7 @@ use std::{io, thread};
 use os_display::Quotable;
 
 use super::destination::{Destination, NewFileOption};
+use super::errors::OUTCOME_UNKNOWN;
 use super::errors::replaced_failure;
 use super::proof::VerifyingDisk;
 use super::report::{self, CommitNotes};
@@ -112,7 +113,7 @@ impl Store {
         }
         let shown = self.target().maybe_quote();
         let failure = Failure::new(
-            format!("it is not known whether {shown} has the commit: {panic}"),
+            format!("{OUTCOME_UNKNOWN}: it is not known whether {shown} has the commit: {panic}"),
             format!("See what it holds now: `boltfs check {shown}`."),
         )
         .with_kind(FailureKind::AfterCommit);
@@ -489,7 +490,7 @@ mod tests {
         assert!(open().snapshot.root().get(b"new").unwrap().is_some());
         let text = report.message.text;
         assert!(report.failed, "{text}");
-        assert!(text.starts_with("it is not known whether"), "{text}");
+        assert!(text.starts_with("OUTCOME UNKNOWN: "), "{text}");
         assert!(!text.contains("Nothing was changed"), "{text}");
     }
 }
