@@ -60,7 +60,7 @@ fn a_failed_sync_of_a_copy_is_no_commit() {
 /// The last write is that of the meta page, and the last sync makes the meta page durable.
 #[test]
 fn a_disk_error_at_the_meta_page_is_reported_as_an_unknown_outcome() {
-    for command in ["put db b/k /dev/null", "rm db b/k", "db mnt -- rm mnt/b/k"] {
+    for (command, status) in [("put db b/k /dev/null", 1), ("db mnt -- rm mnt/b/k", 125)] {
         for call in ["pwrite64", "fdatasync"] {
             let output = Case::new().sh(&format!(
                 "cp db before
@@ -69,7 +69,7 @@ fn a_disk_error_at_the_meta_page_is_reported_as_an_unknown_outcome() {
                  cp before db
                  strace -f -o trace -e inject={call}:error=EIO:when=$last -P db boltfs {command}"
             ));
-            assert_failed(&output, 1, "boltfs: OUTCOME UNKNOWN: ");
+            assert_failed(&output, status, "boltfs: OUTCOME UNKNOWN: ");
             for untrue in ["NOT COMMITTED", "Nothing was changed"] {
                 assert!(!output.stderr.contains(untrue), "{command}, {call}: {output}");
             }

@@ -140,7 +140,7 @@ fn strict_refuses_unsafe_edits_and_accepts_harmless_edits() {
         ("echo { >other/spaced".into(), "was JSON"),
         (": >other/message".into(), "is empty now"),
         ("sed -i \"s/\\r/\\n/\" other/binary".into(), "line endings"),
-        ("git init -q".into(), "1 change:\n  .git/: looks like a tool"),
+        ("git init -q".into(), "1 unsafe edit:\n  .git/: looks like a tool"),
     ] {
         let output = edit_copy(&case, WORKFLOWS[0], "--strict", &edit);
         assert_eq!(output.code(), Some(1), "{edit}: {output}");

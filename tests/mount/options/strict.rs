@@ -28,7 +28,7 @@ fn umount_is_refused_and_the_mount_stays() {
     let output = case.sh_ok(
         "not sh -c 'echo commit > mnt/.boltfs/control' 2> /dev/null; cat mnt/.boltfs/control",
     );
-    assert!(output.text().contains("--strict commits"), "{output}");
+    assert!(output.text().contains("--strict refuses 1 unsafe edit"), "{output}");
     assert!(fs::read(case.db()).unwrap() == before);
     // Follow the advice of the message.
     case.sh_ok("rm mnt/b/4913; boltfs umount mnt");
