@@ -1,40 +1,20 @@
-//! etcd's storage: the MVCC store in its bbolt database, the raft WAL, and cluster membership.
-//!
-//! This module reads a [`Snapshot`] and returns values or edits. It does not depend on FUSE, staged
-//! edits or mounts. Kubernetes objects are decoded by [`crate::k8s`].
+//! etcd's keys, WAL, members and data directories, their repair and restore, and the objects of a
+//! Kubernetes cluster. [`crate::k8s`] has the formats of single objects.
 //!
 //! | module | content |
 //! | --- | --- |
-//! | [`buckets`], [`meta`] | the root buckets; consistent index, compaction, members, alarms |
-//! | `proto` | etcd's protobuf messages |
-//! | [`directory`] | the layout of a data directory |
+//! | `proto`, [`buckets`], [`meta`] | etcd's protobuf messages; the root buckets and their content |
 //! | [`mvcc`] | bucket `key`: records, key index, history, appends, compaction |
 //! | [`wal`] | the WAL: parsing, replay, and rebuilding compacted revisions |
-//! | [`membership`] | member IDs, the v2 store, and the files of a new cluster |
-//! | [`cluster`] | a Kubernetes cluster's objects: discovery, validation, manifests, redaction |
-//! | [`tree`] | the keys as the directory tree `.etcd/` |
-//! | [`check`] | consistency checks of etcd's data |
-//! | [`startup`] | the faults that keep etcd from starting |
+//! | [`membership`] | member IDs, the quorum rule, and the files of a new cluster |
+//! | [`cluster`] | a Kubernetes cluster's objects: discovery, validation, manifests |
+//! | [`tree`], [`program`] | the keys as `.etcd/`; the traits of [`crate::fs::program`] |
+//! | [`check`], [`startup`] | inconsistent data; the faults that keep etcd from starting |
 //! | [`release`], [`upgrade`] | the release that the files belong to; what a later one rejects |
-//! | [`rebuild`] | etcd's state from all pages and the WAL |
-//! | [`audit`] | whether an input contradicts a recovered state |
-//! | [`salvage`] | the revisions that a salvaged database lacks |
-//! | [`program`] | the implementation of the [`crate::fs::program`] traits |
-//!
-//! The module keeps no state. A mount keeps one [`Index`](mvcc::index::Index) for the latest
-//! revision, built at the first lookup, and one for each older revision that is accessed:
-//!
-//! 1. [`is_etcd`] decides whether a database gets the tree.
-//! 2. A [`Directory`](tree::directories::Directory) is a position in the index and a prefix length;
-//!    an inode number can carry both. A file is a position in the index.
-//!    [`tree::directories::children`] lists a directory, [`tree::directories::find`] looks up a
-//!    name.
-//! 3. [`ShownValue::of`](crate::k8s::display::ShownValue::of) renders a value as file content.
-//! 4. [`save`](crate::k8s::display::save) converts saved content back. It returns no change, a new
-//!    value, or the reason why kube-apiserver would reject the object.
-//! 5. A commit passes the staged puts and deletions to [`cluster::validation::review`] and, if no
-//!    finding is fatal, to [`mvcc::append::append`], which returns the edits of the buckets `key`
-//!    and `meta`.
+//! | [`directory`], `datadir` | the layout of a data directory; its files, and a new `member` |
+//! | `open` | opens the database of any command, with the WAL if there is one |
+//! | [`repair`], `restore`, [`salvage`] | the recovery of a damaged directory or database |
+//! | `compact`, [`redact`], [`undelete`], `api` | the commands of those names, and `etcd shell` |
 
 pub(crate) mod api;
 pub mod buckets;

@@ -1,5 +1,16 @@
-//! An open, locked database with its staged edits: commits ([`commit`]), new files and copies
-//! ([`copy`]), damage warnings, and the recovery of a killed mount's edits ([`recovery`]).
+//! The staged file system over a bbolt database, with its journal and its commit. The module needs no
+//! FUSE, and knows an application only as a [`program::Program`].
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | [`program`] | the traits that an application implements, to show its own keys as a tree |
+//! | [`journal`] | the format of uncommitted edits on disk |
+//! | [`overlay`] | staged edits over a snapshot, and the change set of a commit |
+//! | [`vfs`] | the file operations, by inode number; the lock order |
+//! | `database` | finds, unpacks, opens and locks a database file; doubts and advice |
+//! | `store`, `damage` | an open database with its file system; when it is checked for damage |
+//! | `commit`, `copy` | writes a transaction; creates a new database file atomically |
+//! | `recovery` | the edits of a killed mount |
 
 pub(crate) mod commit;
 pub(crate) mod copy;

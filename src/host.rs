@@ -1,5 +1,5 @@
-//! The operating system: files, processes, mount points and the terminal. A database is only a file
-//! here.
+//! The operating system: files, processes, mount points and the terminal, with the error type and the
+//! text helpers of all messages. A database is only a file here.
 
 pub mod failure;
 pub mod file;

@@ -1,9 +1,9 @@
-//! Kubernetes objects: their storage encodings, an object model, JSON and YAML.
+//! Kubernetes' formats: one object in its storage encodings, and as YAML. The object model is
+//! [`crate::value::object`].
 //!
 //! | module | contents |
 //! | --- | --- |
-//! | [`node`], [`validation_error`] | the object model; errors in an edited object |
-//! | [`mod@format`], [`text_encoding`] | protobuf, CBOR, JSON and YAML; UTF-8 and UTF-16 |
+//! | [`mod@format`] | protobuf, CBOR and YAML |
 //! | [`schema`] | the protobuf schema of the Kubernetes API types |
 //! | [`well_known_types`], [`scalar`] | times, durations and quantities; typed scalars |
 //! | [`object`] | the `runtime.Unknown` envelope; an object in any storage encoding |

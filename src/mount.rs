@@ -1,6 +1,5 @@
-//! The lifecycle of one mount: lock, mount, daemonize, handle signals, unmount, commit, report.
-//!
-//! The order matters:
+//! A mount: FUSE, the mount daemon, and its control socket. The daemon locks, mounts, detaches,
+//! handles signals, unmounts, commits and reports. The order matters:
 //!
 //! 1. All checks that can refuse the mount run before anything is mounted.
 //! 2. The commit starts when no more edits can arrive: the FUSE session has ended, or the store

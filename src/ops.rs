@@ -1,5 +1,5 @@
-//! Operations on whole databases and data directories. A command parses its arguments, calls one
-//! of these, and prints the result.
+//! Operations on any bbolt file, without a mount. A command parses its arguments, opens the database,
+//! calls one of these modules, and prints the result.
 
 pub mod compact;
 pub mod diff;

@@ -1,6 +1,5 @@
 //! Converts keys and values to file names and file content, and back. All functions are pure. The
-//! bytes may be hostile, so nothing here recurses or panics, and no result is longer than a bounded
-//! multiple of the input.
+//! bytes may be hostile, so nothing here panics, and nesting and output have limits.
 //!
 //! - [`name`]: a key as a file name, and back.
 //! - [`json`]: a JSON value as indented text, and back.
@@ -9,11 +8,10 @@
 //!   [rewritten escapes](escapes), [broken JSON](broken), [binary numbers](binary_number) and
 //!   [IDs](ids).
 //! - [`dump`]: keys and values as JSON Lines, and back.
-//! - [`table`]: text tables with aligned columns.
-//! - [`visible`]: text that is safe for a terminal.
-//! - [`side_file`]: names of files next to the database.
-//! - [`info`]: the fixed properties of a mount.
-//! - [`plural`]: counts and lists in messages.
+//! - [`decoded`]: a best guess at a binary value, as read-only text.
+//! - [`editable`]: a binary value as JSON, and back.
+//! - [`object`]: the tree of values that JSON and YAML describe.
+//! - [`codec`]: hex, varints and the protobuf wire format.
 
 pub mod binary_number;
 pub mod broken;

@@ -5,8 +5,7 @@
 //! | [`kubeconfig`] | the secret of a run, and the private directory that hands it to clients |
 //! | [`launch`] | the environment and the startup files that keep clients off the live cluster |
 //! | [`http`] | the listener on loopback: authentication, limits, streamed bodies |
-//! | [`handler`], `request`, `status` | the answer to one request; its URL; errors as `Status` |
-//! | `listing` | lists, tables and watch events, in chunks |
+//! | [`handler`], `request` | the answer to one request; its URL, and errors as `Status` |
 //! | `catalog`, `discovery` | the resources and their versions; the discovery documents |
 //! | [`objects`] | the stored objects, decrypted and decoded |
 //!

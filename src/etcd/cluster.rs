@@ -1,5 +1,5 @@
-//! The Kubernetes objects of one database as a whole: API discovery, selection, validation, export
-//! and redaction.
+//! The Kubernetes objects of one database as a whole: API discovery, selection, validation and
+//! manifests.
 
 mod concern;
 pub mod discovery;

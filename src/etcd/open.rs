@@ -1,5 +1,5 @@
-//! Opens the database of a command. No module above this one opens a database file by itself;
-//! `tests/project/architecture/entry_points.rs` checks that.
+//! Opens the database of a command, whether or not it is etcd's. No command opens a database file
+//! by itself; `tests/project/architecture/entry_points.rs` checks that.
 //!
 //! After a crash, the last acknowledged writes of etcd are only in its WAL, and a command that read
 //! the file alone would lose them. So most commands call [`open`], and say what becomes of the WAL.

@@ -1,5 +1,14 @@
 //! Repairs a database. A damaged etcd data directory gets a plan, and a new `member` that is
-//! restored from the recovered state; anything else is repaired as a file.
+//! restored from the recovered state; anything else is repaired as a file, by `ops::repair`.
+//!
+//! | module | content |
+//! | --- | --- |
+//! | `planner` | builds a candidate from each source, and chooses one |
+//! | `rebuild` | the source of last resort: the records of all pages, joined with the WAL |
+//! | `input`, `ownership` | backups and other members; whether a backup belongs to the cluster |
+//! | `audit` | whether any input contradicts a candidate |
+//! | `plan` | the outcome as a value and as text, and the command that runs it |
+//! | `state`, `report`, `full_disk` | writes and verifies the result; the messages |
 
 pub mod audit;
 mod full_disk;

@@ -9,14 +9,12 @@
 //! | [`frame`] | framing and CRC of `walpb.Record` |
 //! | [`entry`], [`request`] | `raftpb.Entry`, `raftpb.HardState`; `InternalRaftRequest` |
 //! | [`snap`] | the raft snapshot in a `.snap` file |
-//! | `resync` | finds the next valid record after damage |
 //! | [`read`] | all segments as runs of consecutive entries, without the damaged parts |
-//! | `answer`, `timeline`, `key_state` | answers, revisions and keys that are only partly known |
+//! | `answer`, `timeline` | answers and revisions that are only partly known |
 //! | `evaluate` | the operations of a request that etcd executes, for all modules below |
 //! | `buckets`, `keys`, `alarms` | the state of the database during a replay |
 //! | `apply` | etcd's state machine, with permissions and the differences between releases |
 //! | `verdicts` | the requests that etcd has refused, if the WAL cannot be replayed |
-//! | `touched_keys` | the keys that a replay needs from the database |
 //! | [`replay`] | applies the entries that the database lacks |
 //! | [`continuity`] | checks that a WAL continues a snapshot |
 //! | `verify` | checks that a database reflects the entries that it has applied |

@@ -1,13 +1,12 @@
 //! Traits through which the file system uses application-specific knowledge (today: etcd).
 //!
 //! An application can store its own keys in the records of a bucket, as etcd does with its MVCC
-//! records. A mount shows these keys as directories and files. The layers above know an application
-//! only through this module: a database is handed to them with its [`Program`].
+//! records. A mount shows these keys as directories and files. `fs`, `ops` and `mount` know an
+//! application only through this module: `cli` hands them a database with its [`Program`].
 //!
 //! - [`Program`]: recognizes the application's database, opens its keys, and finds data that would
 //!   keep it from starting.
 //! - [`tree`]: the application's keys, as a mount shows and edits them.
-//! - [`objects`], [`keyring`]: objects that are stored in a binary encoding, or encrypted.
 //! - [`HistorySource`], [`wal`]: compacted revisions, and options for replaying the WAL.
 //! - [`names`]: keys as paths, and back; each key has one path.
 //! - [`step`]: the path segments that identify directory entries.

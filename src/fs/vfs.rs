@@ -4,7 +4,8 @@
 //! Every method of [`Vfs`] is one operation. Several threads may call them at the same time. A
 //! method that returns an error has changed nothing.
 //!
-//! - [`ops`]: the system calls. `edit` and `copy_up` have the steps that all edits share.
+//! - [`dir`], [`mod@file`], [`create`], [`rename`], [`attr`], [`xattr`]: the system calls.
+//! - `edit`: the steps that all edits share.
 //! - [`journaling`]: writes edits to the journal and replays them.
 //! - `commit`, `discard`: end a series of edits.
 //! - [`control_dir`]: the `.boltfs` directory.
@@ -20,19 +21,18 @@
 //! 1. `edit_lock`: the right to change the staged tree, and whether edits are accepted. Held while
 //!    one edit is planned, which reads pages of the database, appended to the journal (a write
 //!    without a sync) and applied. A FUSE worker waits for it only briefly. An operation that syncs
-//!    holds it through a flag, without the mutex: see `edit_lock.rs`.
+//!    holds it through a flag, without the mutex: see `EditLock`.
 //! 2. `journal`: the journal that is being written, and its directory numbers. Held while records
 //!    are appended; never while the journal is started, synced or removed. The file is created,
 //!    replaced and removed under a lock of its own: see `journaling/journal_file.rs`.
 //! 3. `staged`: the tree that readers see. Held to clone its `Arc`, and to change the tree once the
-//!    edit is recorded: see `shared_tree.rs`.
+//!    edit is recorded: see `SharedTree`.
 //! 4. `committed`: the result of the last commit. Held to clone or replace its `Arc`.
 //! 5. `texts`, `findings`, `text_cache`, `object_cache`, `key_stats`, `removed_by_commit`: rendered
 //!    text, reported damage, encoded objects, and the changes of a commit. Held only for work in
 //!    memory; no thread holds two of them.
-//! 6. The locks inside [`Base`](crate::fs::overlay::Base), [`LastCommit`](crate::fs::overlay::LastCommit)
-//!    and the journal's [`ContentReader`](crate::fs::journal::ContentReader): cached lookups in the
-//!    base, and the offsets of written bytes in the journal. Held only for work in memory.
+//! 6. The locks inside `Base`, `LastCommit` and the journal's `ContentReader`: cached lookups in
+//!    the base, and the offsets of written bytes in the journal. Held only for work in memory.
 //!
 //! A long operation works on a [`StagedSnapshot`]: references to 3 and 4, which later edits do not
 //! modify.

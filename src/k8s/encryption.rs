@@ -7,10 +7,8 @@
 //! | module | contents |
 //! | --- | --- |
 //! | [`cipher`] | the providers aescbc, aesgcm and secretbox |
-//! | [`keyring`] | chooses the key that decrypts or encrypts a value |
-//! | [`provider_config`] | the content of an `EncryptionConfiguration` |
+//! | [`keyring`] | chooses the key that decrypts or encrypts a value, or an edit in a journal |
 //! | [`config`] | parses kube-apiserver's key file, or a Talos machine configuration |
-//! | [`journal_edits`] | encrypts edits of encrypted objects in the journal of a mount |
 //! | [`error`] | decryption errors, with advice on where to find the key file |
 //!
 //! The plaintext is the value that would be stored without encryption. An unchanged value is never

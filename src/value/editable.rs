@@ -8,7 +8,7 @@
 //!
 //! - `part`: a value as a tree of byte ranges; `read` builds it
 //! - `encode`: lays JSON over that tree; `align` finds the patterns of new items and members;
-//!   `pack` and `time` write scalars
+//!   `time` converts times
 //! - `usage`: the proof that a stored message gives of its fields' types; the rest is a guess
 //! - `catalog`: finds a pattern for JSON that has none at its key, such as a copy
 //! - `fields`: the tree as one line for each field, for `boltfs diff`

@@ -1,4 +1,4 @@
-//! File names in directory operations. The unit tests of `view::name` cover the encoding itself.
+//! File names in directory operations. The unit tests of `value::name` cover the encoding itself.
 
 use boltfs::fs::vfs::Error;
 use boltfs::value::name::{self, Parent};

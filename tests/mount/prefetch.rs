@@ -1,5 +1,5 @@
 //! A stress test of prefetching, which stores small files in the page cache before they are read
-//! (src/fuse/prefetch.rs). Under concurrent writes, no read may return data older than the last
+//! (src/mount/fuse/prefetch.rs). Under concurrent writes, no read may return data older than the last
 //! completed write, no write may be lost, and nothing may hang.
 
 mod file_io;

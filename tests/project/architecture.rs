@@ -12,28 +12,9 @@ use std::path::{Path, PathBuf};
 
 use syn::visit::{self, Visit};
 
-/// The top-level modules, from the lowest to the highest. Modules in one line are independent.
-const LAYERS: &[&[&str]] = &[
-    &["codec", "panic_message", "sync"],
-    &["bolt"],
-    &["view"],
-    &["keyspace"],
-    &["k8s"],
-    &["etcd"],
-    &["programs"],
-    &["decoded"],
-    &["journal"],
-    &["overlay"],
-    &["vfs"],
-    &["host"],
-    &["store"],
-    &["datadir"],
-    &["open"],
-    &["ops"],
-    &["control", "fuse"],
-    &["mount", "commands"],
-    &["cli"],
-];
+/// The top-level modules, from the lowest to the highest. So nothing below `k8s` knows Kubernetes
+/// or etcd.
+const LAYERS: [&str; 9] = ["bolt", "host", "value", "fs", "ops", "mount", "k8s", "etcd", "cli"];
 
 /// Segments of a path, from the root of the crate.
 type Module = Vec<String>;
@@ -287,7 +268,7 @@ fn top_module(file: &str) -> &str {
 }
 
 fn layer_of(file: &str) -> Option<usize> {
-    LAYERS.iter().position(|modules| modules.contains(&top_module(file)))
+    LAYERS.iter().position(|&module| module == top_module(file))
 }
 
 #[test]
@@ -344,21 +325,4 @@ fn no_files_import_each_other_in_a_cycle() {
     });
     let report: Vec<_> = report.collect();
     assert!(report.is_empty(), "files that import each other:\n{}", report.join("\n"));
-}
-
-/// The modules that edit a database know its application through `keyspace` and `programs` alone.
-const WITHOUT_PROGRAMS: [&str; 4] = ["keyspace", "overlay", "vfs", "store"];
-
-#[test]
-fn the_editing_modules_import_no_application() {
-    let sources = Crate::read();
-    let mut violations = Vec::new();
-    for (file, imports) in sources.imports() {
-        let of_program =
-            imports.iter().filter(|import| ["etcd", "k8s"].contains(&top_module(import)));
-        if WITHOUT_PROGRAMS.contains(&top_module(file)) {
-            violations.extend(of_program.map(|import| format!("{file} imports from {import}")));
-        }
-    }
-    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }

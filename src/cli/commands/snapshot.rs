@@ -10,11 +10,10 @@ use os_display::Quotable;
 use super::args::{WalArgs, parse_seconds};
 use crate::cli::exit::finish_copy;
 use crate::etcd::open::{self, Idle};
-use crate::etcd::repair::state::save;
+use crate::etcd::salvage::directory::save_opened;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
-use crate::host::terminal::progress::Progress;
 use crate::host::text::size::size;
 use crate::ops::snapshot::Output;
 
@@ -60,8 +59,7 @@ impl SnapshotArgs {
         let target = &output.path;
         let is_inexact = match open::diagnose_if_idle(&path, &options)? {
             Idle::Recovered(opened) => {
-                let model = opened.original.as_ref().unwrap_or(&opened.file);
-                save(&opened.file, None, model, target, &Progress::shown(target))?;
+                save_opened(&opened, target)?;
                 say(&format!("{} has the recovered state", target.maybe_quote()));
                 return Ok(finish_copy(opened.exactness().may_lack_writes()));
             }

@@ -11,8 +11,8 @@
 //!    `member` exists at all times, and the old one has its final name as soon as it is replaced.
 //! 3. A WAL outside of `member` takes a second exchange. From before the first exchange until the
 //!    second, the old WAL directory holds a durable [`GUARD`], with which etcd does not start.
-//! 4. A process that has the old database open would pair it with the new WAL. [`waiters`] makes
-//!    the file that it holds invalid, before the exchange and again after it.
+//! 4. A process that has the old database open would pair it with the new WAL. The file that it
+//!    holds is invalidated before the exchange, and again after it.
 //!
 //! Before the first exchange, a failure removes the new directories. After it they are needed, and
 //! a failure to sync or to put the WAL in place is reported as [`CommitError::Unknown`]. So is

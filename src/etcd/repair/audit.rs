@@ -9,9 +9,7 @@
 //! | --- | --- |
 //! | `pages` | the newest record of each key, on any page of the database files |
 //! | `requests` | the puts and deletions that the WAL requests |
-//! | `evidence` | the comparison of a state with these, and with other databases |
 //! | [`history`] | whether a database and a WAL share one history |
-//! | [`ownership`] | whether a backup belongs to a cluster |
 
 pub mod history;
 pub(crate) mod pages;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use crate::etcd::mvcc::record::Revision;
-use crate::etcd::open::{self, Diagnosed};
+use crate::etcd::open::{self, Diagnosed, Opened};
 use crate::etcd::repair::plan::{Exactness, Plan};
 use crate::etcd::repair::rebuild::report::RevisionRange;
 use crate::etcd::repair::state::{Recovered, save};
@@ -96,4 +96,13 @@ fn report_on(recovered: &Recovered, database: &Path, output: &Path) -> Value {
         "older": plan.describe(usize::MAX),
         "plan": plan.json(),
     })
+}
+
+/// Saves the recovered state that a reader was given as the new file `target`.
+///
+/// # Errors
+/// The copy cannot be written, or differs from the state.
+pub fn save_opened(opened: &Opened, target: &Path) -> Result<()> {
+    let model = opened.original.as_ref().unwrap_or(&opened.file);
+    save(&opened.file, None, model, target, &Progress::shown(target))
 }

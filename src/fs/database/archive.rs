@@ -1,13 +1,5 @@
 //! Reads backups that are compressed, in an archive, or in OpenShift's backup folder.
 //!
-//! | module | contents |
-//! | --- | --- |
-//! | `stream` | gzip and Zstandard, with their checksums |
-//! | `members` | the files of a tar or zip archive, within the size limit |
-//! | `by_hand` | the command that unpacks an archive which boltfs cannot read |
-//! | `unpack` | the one database of an archive, written to an unnamed file |
-//! | [`openshift`] | the snapshot and the key file of a backup folder |
-//!
 //! The name of a member is only compared and shown, and never opened. An archive is always read to
 //! its end, so that no byte of it is used before every checksum has been verified.
 

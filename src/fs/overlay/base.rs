@@ -14,8 +14,8 @@ use super::options::ViewOptions;
 use crate::bolt::meta::fnv1a;
 use crate::bolt::nesting::Visits;
 use crate::bolt::{Bucket, BucketRef, Cursor, Damage, Element, Error, Result, Snapshot};
-use crate::fs::program::tree::Entries;
 use crate::fs::program::HistorySource;
+use crate::fs::program::tree::Entries;
 use crate::value::name::{NameStyle, Parent};
 
 /// A key that sorts after the keys of all MVCC records.

@@ -1,6 +1,6 @@
 //! Converts between stored values and file content.
 //!
-//! [`view::text`](crate::value::text) has the rules for the values of buckets. In a key tree, the
+//! [`value::text`](crate::value::text) has the rules for the values of buckets. In a key tree, the
 //! application's objects are also rendered as text. With `--values json`, binary values are
 //! rendered by [`editable`].
 

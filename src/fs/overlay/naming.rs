@@ -1,4 +1,4 @@
-//! File names of directory entries. Keys follow the rules of `view::name`; the steps of a key tree
+//! File names of directory entries. Keys follow the rules of `value::name`; the steps of a key tree
 //! follow the rules of [`crate::fs::program::step`](crate::fs::program::step).
 
 use super::options::ViewOptions;

@@ -35,7 +35,7 @@
 //! 5. a store extends an inode that is shorter. Only SETATTR shortens one, and its caller holds no
 //!    folio: so that, and that alone, waits until the store is over.
 //!
-//! All this was verified for the kernels in `kernel_allowlist.rs`. A read-only mount has no
+//! All this was verified for the kernels in `RELEASES`. A read-only mount has no
 //! writers, so it is safe on every kernel.
 //!
 //! # Why it cannot deadlock

@@ -1,4 +1,4 @@
-//! Databases are opened only through `open`, and written only through `ops`.
+//! Databases are opened only through `etcd::open`, and commands write none by themselves.
 
 use std::collections::BTreeSet;
 
@@ -17,15 +17,15 @@ const RAW_OPENERS: [&str; 9] = [
     "salvaged::salvage",
 ];
 
-/// The files outside of `open` that may call them: those that define them, and those that only
+/// The files outside of `etcd::open` that may call them: those that define them, and those that only
 /// compare meta pages with a journal.
 const MAY_OPEN: [&str; 6] = [
-    "store/database.rs",
-    "store/copy/in_use.rs",
-    "store/copy/salvaged.rs",
-    "store/open_store.rs",
-    "store/recovery/uncommitted.rs",
-    "store/recovery/journal_state.rs",
+    "fs/database.rs",
+    "fs/copy/in_use.rs",
+    "fs/copy/salvaged.rs",
+    "fs/store.rs",
+    "fs/recovery/uncommitted.rs",
+    "fs/recovery/journal_state.rs",
 ];
 
 /// A command that opened its database by itself would lose the writes in etcd's WAL.
@@ -39,17 +39,14 @@ fn databases_are_opened_in_one_place() {
             let Some(opener) = RAW_OPENERS.into_iter().find(is_opener) else {
                 continue;
             };
-            match top_module(&source.file) {
-                "open" => {
-                    used.insert(opener);
-                }
-                "bolt" => {}
-                _ if MAY_OPEN.contains(&&*source.file) => {}
-                _ => callers.push(format!("{} calls {opener}", source.file)),
+            if source.file.starts_with("etcd/open") {
+                used.insert(opener);
+            } else if top_module(&source.file) != "bolt" && !MAY_OPEN.contains(&&*source.file) {
+                callers.push(format!("{} calls {opener}", source.file));
             }
         }
     }
-    assert!(callers.is_empty(), "use open::open:\n{}", callers.join("\n"));
+    assert!(callers.is_empty(), "use etcd::open::open:\n{}", callers.join("\n"));
     // The list names functions that exist, and the search finds them.
     assert!(used.into_iter().eq(RAW_OPENERS.into_iter().skip(2)));
 }
@@ -60,17 +57,16 @@ const WRITING_FILES: [&str; 8] = [
     "bolt/wipe.rs",
     "bolt/writer.rs",
     "host/file/new_file.rs",
-    "store/commit/output_lock.rs",
-    "store/copy.rs",
-    "store/proof.rs",
-    "store/write.rs",
+    "fs/commit/output_lock.rs",
+    "fs/copy.rs",
+    "fs/commit/proof.rs",
+    "fs/commit/write.rs",
 ];
 
 /// The functions that write, in files that also serve readers.
-const WRITING_FUNCTIONS: [&str; 4] =
-    ["datadir::recovered::save", "open::salvage", "open::snapshot", "open::transaction"];
+const WRITING_FUNCTIONS: [&str; 1] = ["etcd::repair::state::save"];
 
-/// A command parses, calls and prints. The order of the steps that write belongs in `ops`.
+/// A command parses, opens, calls and prints. The steps that write belong in `ops` or `etcd`.
 #[test]
 fn commands_name_no_writing_primitive() {
     let sources = Crate::read();
@@ -87,9 +83,9 @@ fn commands_name_no_writing_primitive() {
             let Some(primitive) = primitive else {
                 continue;
             };
-            if top_module(&source.file) == "commands" {
+            if source.file.starts_with("cli/commands") {
                 in_commands.insert(format!("{} names {name}", source.file));
-            } else if top_module(&source.file) == "ops" {
+            } else if ["ops", "etcd"].contains(&top_module(&source.file)) {
                 in_ops.insert(primitive);
             }
         }

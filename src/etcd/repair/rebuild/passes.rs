@@ -1,7 +1,7 @@
 //! Joins the pages with the WAL, in up to three passes:
 //!
 //! 1. The files as they are. Only this pass is expected to give an exact state.
-//! 2. With lost branch pages replaced (`graft`), and with the records of a snapshot (`base`).
+//! 2. With lost branch pages replaced (`tree`), and with the records of a snapshot (`base`).
 //! 3. If revisions are lost in between (`holes`), only up to the first of them.
 //!
 //! Each pass is a whole join with its own report, so no guess of one becomes a fact of the next.

@@ -5,14 +5,14 @@
 //!    even if the file was moved.
 //! 2. Content that equals what the mount showed after the last commit keeps that value too. Content
 //!    copied back from `.boltfs/base` to its original path after a commit gets the original value.
-//! 3. The rules of `view::text` convert any other content, following the style of an earlier value:
+//! 3. The rules of `value::text` convert any other content, following the style of an earlier value:
 //!    the database's value at this key; or the one at the same path, if the bucket was removed and
 //!    recreated; or the file's value before it was moved. JSON that stands for a binary value is
 //!    encoded over that earlier value, or over the value that it was copied from (`patterns`).
 //!
 //! "The database" is the state after this mount's last commit, or the mounted state before the
 //! first commit. A recovery applies the same rules to the same two states
-//! (`vfs/journaling/mounted_state.rs`).
+//! (`vfs/journaling/lifecycle.rs`).
 
 use std::borrow::Cow;
 use std::cell::OnceCell;

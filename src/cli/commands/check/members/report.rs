@@ -1,0 +1,516 @@
+//! The result of comparing data directories, the advice that follows from it, and the repair that
+//! continues the cluster from the chosen member.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::etcd::datadir::diagnosis::DirectoryFiles;
+use crate::etcd::membership::compare::{Choice, MemberComparison, MemberState};
+use crate::etcd::membership::quorum::Reach;
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::open::{self, Options};
+use crate::etcd::repair::plan::{Overrides, Plan, Refusal};
+use crate::etcd::repair::planner::{PlannerOptions, recover};
+use crate::etcd::repair::rebuild::report::Unproved;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::Progress;
+use crate::host::text::plural::{count, subject};
+
+/// The result of checking one directory by itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MemberVerdict {
+    /// The directory has all its data.
+    Sound {
+        /// The reason why etcd cannot serve from it all the same, with the next step.
+        obstacle: Option<String>,
+    },
+    /// The directory is damaged. Holds the causes, as sentences.
+    Damaged(Vec<String>),
+    /// The directory is in use or unreadable.
+    Unchecked(Failure),
+}
+
+impl MemberVerdict {
+    /// Returns the verdict in one word.
+    pub fn word(&self) -> &'static str {
+        match self {
+            MemberVerdict::Sound { .. } => "sound",
+            MemberVerdict::Damaged(_) => "damaged",
+            MemberVerdict::Unchecked(_) => "unchecked",
+        }
+    }
+
+    /// Returns the reasons for the verdict, as sentences.
+    pub fn reasons(&self) -> Vec<String> {
+        match self {
+            MemberVerdict::Sound { .. } => Vec::new(),
+            MemberVerdict::Damaged(causes) => causes.clone(),
+            MemberVerdict::Unchecked(failure) => vec![failure.to_string()],
+        }
+    }
+}
+
+/// The facts about one directory. A field is `None` if the file that has it is unreadable.
+pub struct MemberDirectory<'a> {
+    pub path: &'a Path,
+    pub id: Option<u64>,
+    pub name: Option<String>,
+    /// The highest committed raft index, according to this directory alone.
+    pub committed_index: u64,
+    /// The revision of the database file, without the WAL.
+    pub revision: Option<i64>,
+    pub verdict: MemberVerdict,
+}
+
+impl<'a> MemberDirectory<'a> {
+    /// Describes `members[number]`. Its name may be known only to another member.
+    pub fn new(
+        path: &'a Path,
+        members: &[MemberState<'_>],
+        number: usize,
+        verdict: MemberVerdict,
+    ) -> Self {
+        let state = &members[number];
+        let named_member = members
+            .iter()
+            .flat_map(MemberState::members)
+            .find(|member| Some(member.id) == state.id() && !member.name.is_empty());
+        MemberDirectory {
+            path,
+            id: state.id(),
+            name: named_member.map(|member| member.name),
+            committed_index: state.committed(),
+            revision: state.database.and_then(|database| last_revision(database).ok()),
+            verdict,
+        }
+    }
+}
+
+/// The directories in the order of the command line, and their comparison.
+pub struct MembersReport<'a> {
+    pub cluster_id: Option<u64>,
+    pub directories: Vec<MemberDirectory<'a>>,
+    pub comparison: MemberComparison,
+    /// The repair of the chosen member, if there is one.
+    pub repair: Option<RepairCommand>,
+}
+
+impl MembersReport<'_> {
+    /// Returns the path of a directory as it is typed in a shell.
+    pub fn quoted_path(&self, number: usize) -> String {
+        self.directories[number].path.maybe_quote().to_string()
+    }
+
+    /// Returns the voting members that have no readable WAL among the directories.
+    pub fn missing_voters(&self, choice: &Choice) -> Vec<u64> {
+        let is_missing =
+            |&id: &u64| self.directories.iter().all(|directory| directory.id != Some(id));
+        choice.voters.iter().copied().filter(is_missing).collect()
+    }
+
+    /// Returns true if the sound members are a quorum, and can simply be started: whichever of
+    /// them is elected has every committed entry.
+    pub fn has_quorum(&self, choice: &Choice) -> bool {
+        let healthy_voters = (0..self.directories.len())
+            .filter(|&number| self.is_healthy(number))
+            .filter_map(|number| self.directories[number].id)
+            .filter(|id| choice.voters.contains(id))
+            .count();
+        healthy_voters > choice.voters.len() / 2 && choice.reach == Reach::Quorum
+    }
+
+    /// Returns true if a member is sound, and does not differ from the majority.
+    fn is_healthy(&self, number: usize) -> bool {
+        matches!(self.directories[number].verdict, MemberVerdict::Sound { .. })
+            && !self.comparison.is_outvoted(number)
+    }
+
+    /// Returns two members that have diverged, if neither is outvoted by a majority.
+    fn undecided_pair(&self) -> Option<[usize; 2]> {
+        self.comparison
+            .diverged_pairs()
+            .find(|pair| !pair.iter().any(|&member| self.comparison.is_outvoted(member)))
+    }
+
+    /// Returns the next steps, one per line.
+    pub fn advice(&self) -> Vec<String> {
+        let (Some(choice), Some(repair)) = (&self.comparison.choice, &self.repair) else {
+            let none = "No directory has a readable raft index. Run boltfs check on each alone.";
+            return vec![none.to_owned()];
+        };
+        let can_start = self.has_quorum(choice) && self.undecided_pair().is_none();
+        let obstacles = self.directories.iter().filter_map(|directory| match &directory.verdict {
+            MemberVerdict::Sound { obstacle } if can_start => obstacle.clone(),
+            _ => None,
+        });
+        let mut lines: Vec<_> = obstacles.collect();
+        if can_start && (0..self.directories.len()).all(|number| self.is_healthy(number)) {
+            let action = if lines.is_empty() {
+                "Start the members; no repair is needed."
+            } else {
+                "Then start the members; their data needs no repair."
+            };
+            lines.push(action.to_owned());
+            return lines;
+        }
+        lines.push(self.explain_choice(choice));
+        lines.extend(self.explain_reach(choice));
+        lines.extend(self.doubts(choice));
+        if let Some(tail) = self.describe_tail(choice) {
+            lines.push(tail);
+        }
+        if repair.directory != choice.member {
+            lines.push(format!(
+                "{} has lost its member ID with its WAL, so the command writes its state to {1}. \
+                 Start the member of {1} afterwards.",
+                self.quoted_path(choice.member),
+                self.quoted_path(repair.directory)
+            ));
+        }
+        if let Some(caveat) = &repair.caveat {
+            lines.push(caveat.clone());
+        }
+        let command = &repair.command;
+        if can_start {
+            lines.push(
+                "The sound members are a quorum. If they can reach each other, start them, and \
+                 replace the others with etcdctl member remove and member add."
+                    .to_owned(),
+            );
+            lines.push(format!("Otherwise stop all members, and run: {command}"));
+        } else {
+            lines.push(format!("Stop all members, and run: {command}"));
+        }
+        lines
+    }
+
+    fn explain_choice(&self, choice: &Choice) -> String {
+        let shown = self.quoted_path(choice.member);
+        let positions = &self.comparison.positions;
+        if !choice.passed_over.is_empty() {
+            let others: Vec<_> = choice.passed_over.iter().map(|&n| self.quoted_path(n)).collect();
+            return format!(
+                "Continue with {shown}. Further ahead, but too damaged or different from the \
+                 majority: {}. The latest writes may be only there.",
+                others.join(", ")
+            );
+        }
+        let is_level = |&n: &usize| n != choice.member && positions[n] == positions[choice.member];
+        let level_paths: Vec<_> =
+            (0..positions.len()).filter(is_level).map(|n| self.quoted_path(n)).collect();
+        let tie = if level_paths.is_empty() {
+            String::new()
+        } else {
+            format!(", level with {}", level_paths.join(", "))
+        };
+        format!("Continue with {shown}: it is furthest ahead by last term and index{tie}.")
+    }
+
+    /// Warns of members that could elect a leader without some committed entries.
+    fn explain_reach(&self, choice: &Choice) -> Option<String> {
+        let behind: Vec<_> = choice.behind.iter().map(|&n| self.quoted_path(n)).collect();
+        let consequence = match choice.reach {
+            Reach::Minority => "These are older copies, and starting them would lose writes",
+            Reach::Unknown if !behind.is_empty() => {
+                "If other members are behind too, starting them would lose writes"
+            }
+            Reach::Unknown | Reach::Quorum => return None,
+        };
+        Some(format!(
+            "No quorum of these WALs has the committed raft index {}; behind it: {}. {consequence}.",
+            choice.commit_index,
+            behind.join(", ")
+        ))
+    }
+
+    /// Lists the reasons why the choice may be wrong.
+    fn doubts(&self, choice: &Choice) -> Vec<String> {
+        let mut lines = Vec::new();
+        for number in 0..self.directories.len() {
+            if self.comparison.is_outvoted(number) {
+                let shown = self.quoted_path(number);
+                lines.push(format!(
+                    "{shown} differs from the other members, which agree: do not start it."
+                ));
+            }
+        }
+        if let Some(pair) = self.undecided_pair() {
+            let [one, other] = pair.map(|n| self.quoted_path(n));
+            lines.push(format!(
+                "The members have different data, and boltfs cannot prove which is right. Keep \
+                 all directories, and compare them first: boltfs diff {one} {other}"
+            ));
+        }
+        let paths_without_term: Vec<_> = self
+            .comparison
+            .positions
+            .iter()
+            .enumerate()
+            .filter(|(_, position)| position.is_some_and(|p| p.term.is_none()))
+            .map(|(number, _)| self.quoted_path(number))
+            .collect();
+        if !paths_without_term.is_empty() {
+            lines.push(format!(
+                "Ranked by the committed index, because the last term is unknown: {}.",
+                paths_without_term.join(", ")
+            ));
+        }
+        // An acknowledged write is on a quorum, so any other quorum of WALs would include it.
+        let missing = self.missing_voters(choice).len();
+        let largest_minority = choice.voters.len().saturating_sub(1) / 2;
+        if missing > largest_minority {
+            lines.push(format!(
+                "No WAL was read of {missing} of the {}. Those may have acknowledged later writes.",
+                count(choice.voters.len() as u64, "voting member")
+            ));
+        }
+        lines
+    }
+
+    /// Describes the requests after the chosen member's committed index.
+    fn describe_tail(&self, choice: &Choice) -> Option<String> {
+        let tail = choice.tail;
+        let parts = [
+            (tail.committed, "committed, as the other WALs prove"),
+            (tail.undecided, "possibly committed, which the given WALs cannot decide"),
+        ];
+        let parts: Vec<_> = parts
+            .iter()
+            .filter(|(requests, _)| *requests > 0)
+            .map(|(n, what)| format!("{} {what}", subject(*n, "request")))
+            .collect();
+        if parts.is_empty() {
+            return None;
+        }
+        let shown = self.quoted_path(choice.member);
+        Some(format!(
+            "After the committed index of {shown}, {}. Without --include-uncommitted, \
+             acknowledged writes can be lost.",
+            parts.join("; ")
+        ))
+    }
+}
+
+// The repair that continues the cluster from the chosen member, with the others as inputs.
+
+/// The command that creates a new cluster with the state of the chosen member.
+pub struct RepairCommand {
+    /// The number of the directory that the command replaces. If the chosen member has lost its
+    /// WAL, and with it its member ID, this can be the directory of another member.
+    pub directory: usize,
+    /// The command line.
+    pub command: String,
+    /// Sentences to print before the command: its outcome, and any data loss or missing input.
+    pub caveat: Option<String>,
+}
+
+/// The directories of the members, in the order of the command line.
+pub struct RepairPlanner<'a> {
+    pub paths: &'a [PathBuf],
+    /// `None` for a directory that could not be checked.
+    pub files: Vec<Option<&'a DirectoryFiles>>,
+    pub options: &'a Options,
+}
+
+impl RepairPlanner<'_> {
+    /// Returns the raft index that a repair of `member` reaches, less the writes that it may lose
+    /// before that index. `plan_alone` is its plan without inputs.
+    pub fn recoverable_index(&self, member: usize, plan_alone: &Plan) -> u64 {
+        if plan_alone.is_true_state() {
+            return plan_alone.index;
+        }
+        // The WAL may reach back to the state of another member, which then fills the holes.
+        let index_with_others = match self.plan(member, &self.other_members(member), self.options) {
+            Ok(Some(plan)) => intact_index(&plan),
+            Ok(None) | Err(_) => 0,
+        };
+        index_with_others.max(intact_index(plan_alone))
+    }
+
+    /// Returns the repair for `choice`. `plans` are those of the damaged members, without inputs.
+    ///
+    /// # Errors
+    /// A directory cannot be read any more.
+    pub fn repair(
+        &self,
+        comparison: &MemberComparison,
+        choice: &Choice,
+        plans: &[Option<Plan>],
+    ) -> Result<RepairCommand> {
+        let mut options = self.options.clone();
+        options.wal.include_uncommitted = !choice.tail.is_empty();
+        let mut agreeing_members = self.other_members(choice.member);
+        agreeing_members.retain(|&other| !comparison.have_conflict(choice.member, other));
+        let is_damaged = |&member: &usize| plans[member].is_some();
+        let joint_plan = if is_damaged(&choice.member) || agreeing_members.iter().any(is_damaged) {
+            self.plan(choice.member, &agreeing_members, &options)?
+        } else {
+            None
+        };
+        let Some(plan) = &joint_plan else {
+            return self.repair_of_sound(choice.member, &agreeing_members, &options);
+        };
+        if !plan.lacks_member_name() {
+            return Ok(self.repair_from_plan(choice.member, &agreeing_members, plan, &options));
+        }
+        // Only the WAL records the member ID, so a member that has its WAL takes over the state.
+        for &host in &agreeing_members {
+            let mut from = vec![choice.member];
+            from.extend(agreeing_members.iter().filter(|&&other| other != host));
+            if let Some(host_plan) = self.plan(host, &from, &options)?
+                && !host_plan.lacks_member_name()
+                && intact_index(&host_plan) >= intact_index(plan)
+            {
+                return Ok(self.repair_from_plan(host, &from, &host_plan, &options));
+            }
+        }
+        let path = &self.paths[choice.member];
+        Ok(RepairCommand {
+            directory: choice.member,
+            command: plans[choice.member]
+                .as_ref()
+                .unwrap_or(plan)
+                .restore_with_name_command(path, &options.wal),
+            caveat: Some(format!(
+                "Replace NAME by the --name of the etcd that ran on {}.",
+                path.maybe_quote()
+            )),
+        })
+    }
+
+    /// Returns the repair of a sound member. Skips planning, which would read all directories
+    /// again.
+    fn repair_of_sound(
+        &self,
+        member: usize,
+        from: &[usize],
+        options: &Options,
+    ) -> Result<RepairCommand> {
+        let mut refusals = Vec::new();
+        if let Some(files) = self.files[member]
+            && files.directory.count_v2_keys(&files.read_wal()?) > 0
+        {
+            refusals.push(Refusal::V2Keys);
+        }
+        Ok(self.build_command(member, from, &refusals, options))
+    }
+
+    fn repair_from_plan(
+        &self,
+        member: usize,
+        from: &[usize],
+        plan: &Plan,
+        options: &Options,
+    ) -> RepairCommand {
+        let mut repair = self.build_command(member, from, &plan.refusals, options);
+        let outcome = format!("The repair gives {}", plan.outcome());
+        repair.caveat = Some(match repair.caveat {
+            Some(caveat) => format!("{outcome} {caveat}"),
+            None => outcome,
+        });
+        repair
+    }
+
+    fn build_command(
+        &self,
+        member: usize,
+        from: &[usize],
+        refusals: &[Refusal],
+        options: &Options,
+    ) -> RepairCommand {
+        let quoted_path = |number: usize| self.paths[number].maybe_quote();
+        let mut command = format!("boltfs repair {} --force-new-cluster", quoted_path(member));
+        if options.wal.include_uncommitted {
+            command.push_str(" --include-uncommitted");
+        }
+        for &other in from {
+            command.push_str(&format!(" --from {}", quoted_path(other)));
+        }
+        let needs_backup =
+            |refusal: &Refusal| matches!(refusal, Refusal::LostUsers | Refusal::LostDatabase);
+        let overrides = Overrides { force: false, force_new_cluster: true };
+        let needs_force =
+            |refusal: &Refusal| refusal.applies_despite(overrides) && !needs_backup(refusal);
+        if refusals.iter().any(needs_backup) {
+            command.push_str(" --from SNAPSHOT");
+        }
+        if refusals.iter().any(needs_force) {
+            command.push_str(" --force");
+        }
+        RepairCommand {
+            directory: member,
+            command,
+            caveat: refusals.iter().find_map(caveat).map(str::to_owned),
+        }
+    }
+
+    fn other_members(&self, member: usize) -> Vec<usize> {
+        (0..self.files.len())
+            .filter(|&other| other != member && self.files[other].is_some())
+            .collect()
+    }
+
+    /// Plans `boltfs repair` of `member` with the inputs `from`; `None` if it was not checked.
+    fn plan(&self, member: usize, from: &[usize], options: &Options) -> Result<Option<Plan>> {
+        let Some(files) = self.files[member] else {
+            return Ok(None);
+        };
+        let from: Vec<_> = from.iter().map(|&other| self.paths[other].clone()).collect();
+        let progress = Progress::shown(&self.paths[member]);
+        let diagnosis = files.diagnose(&files.read_wal()?, &progress);
+        let recovery = PlannerOptions {
+            keep_later: false,
+            inputs: &open::inputs(&from, options)?,
+            include_uncommitted: options.wal.include_uncommitted,
+            place: None,
+        };
+        Ok(Some(recover(files, &diagnosis, recovery, &progress)?.plan))
+    }
+}
+
+fn caveat(refusal: &Refusal) -> Option<&'static str> {
+    match refusal {
+        Refusal::LostUsers | Refusal::LostDatabase => {
+            Some("A backup is needed, in place of SNAPSHOT.")
+        }
+        Refusal::DiscardedEntries(_) => Some(
+            "--force gives up the entries that etcd has cut from the WAL. Check that directory \
+             alone first: they can often be put back.",
+        ),
+        Refusal::DivergedInput(_) => Some("--force leaves out a directory of another history."),
+        Refusal::UnprovedInput(_) => {
+            Some("--force uses a directory that no record ties to the chosen one.")
+        }
+        Refusal::UnknownPermissions => Some("--force may apply writes that etcd has denied."),
+        Refusal::MostKeysDropped => Some("--force drops most of the keys that were found."),
+        Refusal::V2Keys => Some("--force drops the keys of the v2 store."),
+        Refusal::OtherMembers | Refusal::NoWalDirectory | Refusal::NoMemberName => None,
+    }
+}
+
+/// Returns the raft index of `plan`, less one for each earlier write that may be lost.
+fn intact_index(plan: &Plan) -> u64 {
+    let report = &plan.report;
+    if plan.is_true_state() {
+        return plan.index;
+    }
+    if report.lacks_database || report.has_lost_auth || plan.audit.lacks_users {
+        return 0;
+    }
+    let missing_counts = report.missing.iter().map(|range| range.count());
+    let gap_lengths = report.unproved.iter().map(|doubt| match doubt {
+        Unproved::WalGap { first, last } => last.abs_diff(*first).saturating_add(1),
+        _ => 0,
+    });
+    // One lost write can appear in several counts, so take the largest, not the sum. Doubtful
+    // keys are not counted, because most of them are right.
+    let counts = [
+        missing_counts.fold(0, u64::saturating_add),
+        gap_lengths.fold(0, u64::saturating_add),
+        plan.dropped_keys().max(plan.audit.contradictions()),
+    ];
+    let lost_writes = counts.into_iter().max().unwrap_or(0);
+    // The state is unproved, so assume at least one lost write.
+    plan.index.saturating_sub(lost_writes.max(1))
+}
