@@ -149,7 +149,9 @@ impl Plan {
     pub fn backup_advice(&self) -> String {
         match self.report.missing.first() {
             Some(RevisionRange { first, .. }) => {
-                format!("A backup of revision {first} or later can fill the gaps")
+                format!(
+                    "A backup of revision {first} or later can fill the gaps up to its revision"
+                )
             }
             None => "A backup can fill the gaps".to_owned(),
         }
