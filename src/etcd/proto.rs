@@ -115,6 +115,7 @@ macro_rules! messages {
             }
 
             /// Encodes the message as etcd does.
+            #[allow(clippy::wrong_self_convention, reason = "only some messages are Copy")]
             pub fn to_bytes(&self) -> Vec<u8> {
                 let mut out = Vec::with_capacity(0 $(+ FieldType::capacity(&self.$field))*);
                 $(if $writes_defaults || self.$field != <$type as Default>::default() {
