@@ -12,14 +12,24 @@ use crate::common::case::Case;
 const PAGE: &str = include_str!("../../../docs/kubernetes.md");
 const APP: &str = "/registry/configmaps/shop/app";
 
-/// Returns the inline code of the page that begins with `start`.
+/// Returns the first inline code, or line of a code block, that begins with `start`.
+#[track_caller]
+fn command_in(page: &str, start: &str) -> String {
+    let mut commands = Vec::new();
+    for (index, part) in page.split("```").enumerate() {
+        if index % 2 == 1 {
+            commands.extend(part.lines().map(|line| line.trim_start_matches("$ ").to_owned()));
+        } else {
+            commands.extend(part.split('`').skip(1).step_by(2).map(|code| code.replace('\n', " ")));
+        }
+    }
+    let command = commands.into_iter().find(|command| command.starts_with(start));
+    command.unwrap_or_else(|| panic!("the page has no {start}"))
+}
+
 #[track_caller]
 fn recipe(start: &str) -> String {
-    let page = PAGE.replace("\\|", "|").replace('\n', " ");
-    page.split('`')
-        .find(|code| code.starts_with(start))
-        .unwrap_or_else(|| panic!("the page has no {start}"))
-        .to_owned()
+    command_in(PAGE, start)
 }
 
 /// Saves the database of a cluster with many objects as `db`.
@@ -83,8 +93,7 @@ fn the_recipes_apply_a_lost_cluster_to_a_running_one() {
 fn the_first_kubectl_example_of_each_page_shows_an_object_of_the_sample() {
     let case = Case::cluster();
     for page in [include_str!("../../../README.md"), PAGE] {
-        let is_example = |code: &&str| code.starts_with("boltfs etcd shell db -- kubectl");
-        let example = page.split('`').find(is_example).expect("an example");
+        let example = command_in(page, "boltfs etcd shell db -- kubectl");
         let output = case.sh_ok(&format!("HOME=$PWD {example}"));
         assert!(output.text().contains("web"), "{output}");
     }

@@ -132,9 +132,8 @@ fn the_last_of_several_edits_is_stored_whatever_was_listed_between_them() {
 /// Returns the command of docs/kubernetes.md that removes an object's finalizers, for `key`.
 fn remove_finalizers_command(key: &str) -> String {
     let page = include_str!("../../../docs/kubernetes.md");
-    let mut rows = page.lines().filter(|row| row.contains("take the finalizer"));
-    let row = rows.next().expect("the page has the recipe");
-    let command = row.split('`').nth(1).expect("a command");
+    let mut commands = page.lines().filter_map(|line| line.strip_prefix("$ "));
+    let command = commands.find(|line| line.contains("finalizers:")).expect("the recipe");
     let (command, _) = command.split_once("mnt/.etcd/").expect("a key");
     format!("{command}.etcd{key}")
 }

@@ -1,0 +1,11 @@
+# The hidden steps of docs/damage.md.
+
+. "$repository/tests/docs/judges.sh"
+
+# Copies the sample to db, with zeros in one page, as after a lost write. Page 3 is the root, and
+# page 2 the bucket `comments`. Do not give db to bbolt: its check can run for minutes on such a page.
+copy_without_page() { # NUMBER
+    cp examples/app.db db
+    dd if=/dev/zero of=db bs=4096 seek="$1" count=1 conv=notrunc
+    cp db "$scratch/damaged"
+}

@@ -1,0 +1,21 @@
+//! Runs the transcripts of docs/recipes.md. The real bbolt, SQLite and etcd judge the results.
+
+use super::transcript::transcripts;
+
+transcripts! {
+    page: "docs/recipes.md",
+    not_run: [],
+    #[test]
+    shrink_a_file: "Shrink a file",
+    #[test]
+    delete_records_by_a_condition: "Delete records by a condition",
+    #[test]
+    rewrite_urls: "Rewrite URLs",
+    #[test]
+    move_the_data_to_sqlite: "Move the data to SQLite",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    merge_or_split_etcd_key_spaces: "Merge or split etcd key spaces",
+    #[test]
+    reset_a_login: "Reset a login",
+}
