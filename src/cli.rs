@@ -70,7 +70,7 @@ pub fn run_as_typed(args: &[OsString]) -> u8 {
 }
 
 fn parse(args: &[OsString]) -> clap::error::Result<Cli> {
-    Cli::from_arg_matches(&mount_options::parse(definition(), args)?)
+    Cli::from_arg_matches(&mount_options::parse(help::definition_for(args), args)?)
 }
 
 /// Runs `boltfs` with these arguments. Returns its exit status.

@@ -34,12 +34,9 @@ const AFTER_HELP: &str = "More: boltfs --help, boltfs COMMAND --help, man boltfs
 
 const AFTER_LONG_HELP: &str = "\
 Examples:
-    boltfs db --shell                    edit in a shell; exit 0 commits
-    boltfs edit db members/dd212e7b59732e04
-    boltfs cat db members/dd212e7b59732e04
-    boltfs diff db1 db2                  compare two databases
-    boltfs check db; boltfs salvage db saved.db
-    boltfs db -- sh -c 'sed -i s/a/b/ $BOLTFS_MOUNT/members/*'
+    boltfs db --shell
+    boltfs edit db users/alice
+    boltfs db -- sh -c 'sed -i s/example.org/example.com/ $BOLTFS_MOUNT/users/*'
 
 Exit status: 0 success; 1 failure or errors found; 2 wrong usage; or COMMAND's";
 

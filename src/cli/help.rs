@@ -1,9 +1,12 @@
 //! The top-level help: an example and the commands by task, on one screen (`-h`) or in full
 //! (`--help`).
 
-use clap::{Command, CommandFactory};
+use std::ffi::OsString;
+
+use clap::{Arg, Command, CommandFactory};
 
 use super::args::Cli;
+use super::version::VERSION;
 use super::{commands, mount_options};
 
 /// The introduction of `-h`, which must fit on one screen.
@@ -23,7 +26,27 @@ Buckets are directories, keys are files, and JSON values are indented:
     cat mnt/users/alice
     grep -r example.org mnt/
     rm mnt/users/bob
-    boltfs umount mnt";
+    boltfs umount mnt
+
+Open:
+  DB MOUNTPOINT  Mount a database, to edit it with any tool
+  edit           Edit one value in $EDITOR";
+
+/// A heading of the help, and the names of the options below it, separated by spaces.
+type Section = (&'static str, &'static str);
+
+const VIEW: Section = ("View options", "raw values names");
+const COMMIT: Section = ("Commit options", "backup output dry-run strict force");
+const RECOVERY: Section = ("Recovery options", "meta salvage recover recover-partial discard");
+const ACCESS: Section = ("Access options", "allow-other allow-root uid gid umask noexec");
+const WAL: Section = ("WAL options", "wal-dir include-uncommitted keep-later ignore-wal");
+
+/// The options of a general command that apply only to etcd. Its `-h` leaves them out.
+const ETCD: Section = (
+    "etcd options",
+    "etcd k8s bump-revision mark-compacted from force-new-cluster encryption-config wal-dir \
+     include-uncommitted keep-later ignore-wal",
+);
 
 /// The name of a command and its one-line description.
 struct Entry {
@@ -47,15 +70,75 @@ pub fn definition() -> Command {
             long_list.push_str(&format!("\n  {name:13}  {about}"));
         }
     }
-    let options_help = format!(
-        "Mount options, comma-separated\n\n{}. Each is the same as its flag. See MOUNT OPTIONS in \
-         the man page.",
-        mount_options::list(&boltfs)
-    );
+    let options_help = format!("Flags as words, comma-separated: {}", mount_options::list(&boltfs));
     boltfs
-        .mut_arg("options", |options| options.long_help(options_help))
+        .mut_arg("options", |options| options.help(options_help))
+        .mut_subcommands(with_sections)
         .before_help(format!("{SHORT_INTRO}\n{short_list}"))
         .before_long_help(format!("{LONG_INTRO}{long_list}"))
+}
+
+/// Returns the definition for parsing `args`. With `--help`, it lists the options of a mount under
+/// headings, and leaves their details to the man page.
+pub fn definition_for(args: &[OsString]) -> Command {
+    let boltfs = definition();
+    if !args.iter().any(|arg| arg == "--help") {
+        return boltfs;
+    }
+    // clap's long help takes three lines for each option, so this is the short help of a copy.
+    let options = boltfs.get_arguments().map(|arg| arg.clone().hide_short_help(false));
+    let copy = Command::new("boltfs")
+        .version(VERSION)
+        .max_term_width(100)
+        .help_template("{all-args}")
+        .args(options.map(|arg| arg.long_help(None)));
+    let options = under_headings(copy, &[VIEW, COMMIT, RECOVERY, ACCESS, ETCD]).render_help();
+    let examples = boltfs.get_after_long_help().cloned().unwrap_or_default();
+    boltfs
+        .help_template("{about}.\n{before-help}{usage-heading} {usage}{after-help}")
+        .after_long_help(format!("{options}\n{examples}"))
+}
+
+/// Puts the options that `command` shares with other commands under headings.
+fn with_sections(command: Command) -> Command {
+    if command.has_subcommands() {
+        return command.mut_subcommands(|of_etcd| {
+            let sections = [commit_section(&of_etcd), Some(WAL)];
+            under_headings(of_etcd, sections.iter().flatten())
+        });
+    }
+    let has_view = command.get_arguments().any(|arg| long_name(arg) == Some("raw"));
+    let sections = [has_view.then_some(VIEW), commit_section(&command), Some(ETCD)];
+    under_headings(command, sections.iter().flatten()).mut_args(|arg| {
+        if arg.get_help_heading() == Some(ETCD.0) { arg.hide_short_help(true) } else { arg }
+    })
+}
+
+/// Returns [`COMMIT`] if `command` has all of its options. Elsewhere their names mean other things.
+fn commit_section(command: &Command) -> Option<Section> {
+    let has = |name| command.get_arguments().any(|arg| long_name(arg) == Some(name));
+    COMMIT.1.split(' ').all(has).then_some(COMMIT)
+}
+
+fn under_headings<'a>(
+    mut command: Command,
+    sections: impl IntoIterator<Item = &'a Section>,
+) -> Command {
+    for &(heading, names) in sections {
+        for name in names.split(' ') {
+            let arg = command.get_arguments().find(|arg| long_name(arg) == Some(name));
+            if let Some(id) = arg.map(|arg| arg.get_id().clone()) {
+                // clap orders the headings by their first argument, and this moves one to the end.
+                command = command.mut_arg(id, |arg| arg.help_heading(heading));
+            }
+        }
+    }
+    command
+}
+
+/// Returns the name of an option. `-o names=` stands for `--names`.
+fn long_name(arg: &Arg) -> Option<&str> {
+    if arg.get_id() == "name_style" { Some("names") } else { arg.get_long() }
 }
 
 /// Returns the commands, grouped by task.

@@ -203,9 +203,9 @@ fn build_definition(boltfs: Command) -> Command {
     boltfs
 }
 
-/// Includes the options that the short help hides.
+/// Includes the options that the short help hides, and puts all into the section OPTIONS.
 fn with_all_options(command: Command) -> Command {
-    command.mut_args(|arg| arg.hide_short_help(false))
+    command.mut_args(|arg| arg.hide_short_help(false).help_heading(None))
 }
 
 /// Returns the one-line description of `command`, without Markdown.

@@ -1,4 +1,4 @@
-//! Tests that the example in each command's help works exactly as printed.
+//! The help groups its options, and its examples work exactly as printed.
 
 use std::collections::BTreeSet;
 
@@ -54,23 +54,91 @@ fn the_example_of_each_command_succeeds() {
     }
 }
 
+fn application() -> Case {
+    Case::copy_of(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/app.db").as_ref())
+}
+
+/// Returns the commands of `text`, which are indented by four spaces.
+fn examples_in(text: &str) -> String {
+    text.lines().filter_map(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n")
+}
+
 #[test]
 fn the_opening_example_reads_and_edits_an_ordinary_database() {
-    let case = Case::new();
-    let fill = r#"
-        rm db
-        boltfs --create db mnt
-        mkdir mnt/users
-        printf '{"mail":"alice@example.org"}' > mnt/users/alice
-        printf '{}' > mnt/users/bob
-        boltfs umount mnt"#;
-    case.sh_ok(fill);
+    let case = application();
+    assert!(case.value("users", "bob").is_some());
     let help = case.boltfs(&["--help"]).expect_success().text();
     let (intro, _) = help.split_once("\nLook:\n").unwrap();
-    let example =
-        intro.lines().filter_map(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n");
-    let mail = r#"  "mail": "alice@example.org""#;
-    assert_eq!(case.sh_ok(&example).text(), format!("{{\n{mail}\n}}\nmnt/users/alice:{mail}\n"));
+    let output = case.sh_ok(&examples_in(intro)).text();
+    assert!(output.starts_with("{\n  \""), "{output}");
+    assert!(output.contains("\nmnt/users/alice:  \""), "{output}");
     assert!(case.value("users", "alice").is_some());
     assert_eq!(case.value("users", "bob"), None);
+}
+
+#[test]
+fn the_closing_examples_edit_an_ordinary_database() {
+    let case = application();
+    let help = case.boltfs(&["--help"]).expect_success().text();
+    let (_, examples) = help.split_once("\nExamples:\n").unwrap();
+    let programs = "export SHELL=/bin/true EDITOR='sed -i s/alice@/edited@/'";
+    case.sh_ok(&format!("{programs}\n{}", examples_in(examples)));
+    let alice = case.value("users", "alice").unwrap();
+    assert!(alice.contains("edited@example.com"), "{alice}");
+}
+
+#[test]
+fn both_helps_list_edit_and_grep() {
+    for (flag, names) in
+        [("-h", ["boltfs edit ", " grep, "]), ("--help", ["\n  edit ", "\n  grep "])]
+    {
+        let help = boltfs().arg(flag).run().expect_success().text();
+        assert!(names.iter().all(|name| help.contains(name)), "{help}");
+    }
+}
+
+/// Returns the headings of the options in a help, each with the lines that name its options.
+fn option_sections(command: &str, flag: &str) -> Vec<(String, Vec<String>)> {
+    let words: Vec<_> = command.split_whitespace().collect();
+    let help = boltfs().args(&words).arg(flag).run().expect_success().text();
+    let mut sections = vec![(String::new(), Vec::new())];
+    for line in help.lines().skip_while(|line| !line.starts_with("Usage:")) {
+        if line.starts_with("  -") || line.starts_with("      --") {
+            sections.last_mut().unwrap().1.push(line.trim().to_owned());
+        } else if let Some(heading) = line.strip_suffix(':').filter(|_| !line.starts_with(' ')) {
+            sections.push((heading.to_owned(), Vec::new()));
+        }
+    }
+    sections.retain(|(_, options)| !options.is_empty());
+    sections
+}
+
+#[test]
+fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
+    const FOR_ETCD: &str = "--etcd --k8s --bump-revision --mark-compacted --from \
+        --force-new-cluster --encryption-config --wal-dir --include-uncommitted --keep-later \
+        --ignore-wal";
+    let is_for_etcd =
+        |line: &String| FOR_ETCD.split(' ').any(|name| line.split(' ').next() == Some(name));
+    let mut with_section = 0;
+    // The empty name stands for a mount.
+    for command in listed_commands().into_iter().chain([String::new()]) {
+        let mut long = option_sections(&command, "--help");
+        let has_wal = long.iter().flat_map(|(_, lines)| lines).any(|line| line == "--ignore-wal");
+        if command.starts_with("etcd ") {
+            assert_eq!(long.last().unwrap().0 == "WAL options", has_wal, "{command}");
+            continue;
+        }
+        if let Some((_, lines)) = long.pop_if(|(heading, _)| heading == "etcd options") {
+            assert!(lines.iter().all(is_for_etcd), "{command}: {lines:?}");
+            with_section += 1;
+        }
+        // In `ls`, -h is --human-readable.
+        let short = if command == "ls" { Vec::new() } else { option_sections(&command, "-h") };
+        for (heading, lines) in long.iter().chain(&short) {
+            assert!(!lines.iter().any(is_for_etcd), "{command}, {heading}: {lines:?}");
+            assert!(lines.len() <= 12, "{command}, {heading}: {lines:?}");
+        }
+    }
+    assert!(with_section >= 20, "{with_section}");
 }
