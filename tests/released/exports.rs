@@ -6,8 +6,8 @@ use super::RELEASED;
 use crate::common::case::Case;
 use crate::common::steps::at_each_step;
 
-/// The releases, which wrote export formats 1 and 2.
-const VERSIONS: [&str; 2] = ["0.1.0", "0.2.0"];
+/// The releases, which wrote export formats 1, 2 and 3.
+const VERSIONS: [&str; 3] = ["0.1.0", "0.2.0", "0.3.0"];
 
 /// Returns a copy of a database and of its export `out`, as `version` left them after one `apply`
 /// and two more edits.
@@ -25,6 +25,16 @@ fn a_released_export_is_applied() {
     for version in VERSIONS {
         assert_applies(&export_of(version));
     }
+}
+
+/// Format 3 records `--values json`, so `apply` must encode the JSON as protobuf again.
+#[test]
+fn an_export_of_0_3_0_keeps_its_view() {
+    let case = export_of("0.3.0");
+    case.sh_ok("sed -i s/hello/bye/ out/binary/0x00ff; boltfs apply out");
+    let content = case.content();
+    let stored = content.value(&[b"binary".to_vec()], b"\x00\xff");
+    assert_eq!(stored, Some(&b"\x08\x96\x01\x12\x03bye\x1a\x05world"[..]));
 }
 
 fn assert_applies(case: &Case) {

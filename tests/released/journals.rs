@@ -7,10 +7,10 @@ use std::fs;
 use super::RELEASED;
 use crate::common::case::Case;
 
-/// Returns a database and its journal, as a killed mount of 0.2.0 left them. That mount had
+/// Returns a database and its journal, as a killed mount of `version` left them. That mount had
 /// committed `b/committed`, and had then edited buckets and an etcd key.
-fn killed_mount() -> Case {
-    let directory = format!("{RELEASED}/0.2.0/killed");
+fn killed_mount(version: &str) -> Case {
+    let directory = format!("{RELEASED}/{version}/killed");
     let case = Case::with(|db| {
         fs::copy(format!("{directory}/db"), db).unwrap();
     });
@@ -21,8 +21,8 @@ fn killed_mount() -> Case {
 }
 
 /// Recovers and commits the edits, and lets bbolt read the result.
-fn assert_recovers_all_edits(option: &str) {
-    let case = killed_mount();
+fn assert_recovers_all_edits(version: &str, option: &str) {
+    let case = killed_mount(version);
     case.boltfs(&[option, "db", "mnt"]).expect_success();
     case.boltfs(&["umount", "mnt"]).expect_success();
 
@@ -52,10 +52,20 @@ fn assert_recovers_all_edits(option: &str) {
 
 #[test]
 fn a_journal_of_0_2_0_is_recovered() {
-    assert_recovers_all_edits("--recover");
+    assert_recovers_all_edits("0.2.0", "--recover");
 }
 
 #[test]
 fn a_partial_recovery_of_a_journal_of_0_2_0_skips_nothing() {
-    assert_recovers_all_edits("--recover-partial");
+    assert_recovers_all_edits("0.2.0", "--recover-partial");
+}
+
+#[test]
+fn a_journal_of_0_3_0_is_recovered() {
+    assert_recovers_all_edits("0.3.0", "--recover");
+}
+
+#[test]
+fn a_partial_recovery_of_a_journal_of_0_3_0_skips_nothing() {
+    assert_recovers_all_edits("0.3.0", "--recover-partial");
 }

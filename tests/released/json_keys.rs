@@ -5,14 +5,23 @@ use std::collections::HashSet;
 use super::RELEASED;
 use crate::common::case::Case;
 
-#[test]
-fn the_json_keys_of_0_2_0_are_printed() {
+/// Runs the script of `version`, whose output with that version was `released`.
+fn assert_keys_are_printed(version: &str, released: &str) {
     let root = env!("CARGO_MANIFEST_DIR");
-    let script = format!("root='{root}'; source '{RELEASED}/0.2.0/json-keys.sh'");
+    let script = format!("root='{root}'; source '{RELEASED}/{version}/json-keys.sh'");
     let printed = Case::new().sh(&script).expect_success().text();
     let printed: HashSet<_> = printed.lines().collect();
 
-    let released = include_str!("0.2.0/json-keys.txt").lines();
-    let missing: Vec<_> = released.filter(|key| !printed.contains(key)).collect();
+    let missing: Vec<_> = released.lines().filter(|key| !printed.contains(key)).collect();
     assert!(missing.is_empty(), "missing:\n{}", missing.join("\n"));
+}
+
+#[test]
+fn the_json_keys_of_0_2_0_are_printed() {
+    assert_keys_are_printed("0.2.0", include_str!("0.2.0/json-keys.txt"));
+}
+
+#[test]
+fn the_json_keys_of_0_3_0_are_printed() {
+    assert_keys_are_printed("0.3.0", include_str!("0.3.0/json-keys.txt"));
 }
