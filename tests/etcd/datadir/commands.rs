@@ -90,9 +90,9 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ),
     ("check", "boltfs check d/member/snap/db", OmitsWal),
     ("check", "boltfs check d --ignore-wal", OmitsWal),
-    ("check", "boltfs check d >out 2>&1; not grep WAL out", Serves("d")),
+    ("check", "boltfs check d >said 2>&1; not grep WAL said", Serves("d")),
     ("repair", "boltfs repair d/member/snap/db", OmitsWal),
-    ("repair", "boltfs repair d >out 2>&1; not grep WAL out", Serves("d")),
+    ("repair", "boltfs repair d >said 2>&1; not grep WAL said", Serves("d")),
     ("repair", "boltfs repair d --output out --force", OmitsWal),
     (
         "repair",
