@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use super::destination::Destination;
-use super::errors::OUTCOME_UNKNOWN;
 use super::report::CommitReport;
 use super::request::CommitPolicy;
 use super::staged::{CommitOutcome, EditsInCopy};
@@ -42,24 +41,17 @@ pub enum FinalAction {
 pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
     store.stop_edits();
     let report = match action {
-        FinalAction::Commit(policy) => {
-            let mut report = commit_or_copy(store, policy);
-            if report.failed {
-                report.message.text.push(' ');
-                report.message.text.push_str(&locate_edits(store));
-            }
-            report
-        }
-        FinalAction::Once(policy) => {
-            let mut report = commit_or_copy(store, policy);
+        FinalAction::Commit(policy) => commit_or_copy(store, policy).unwrap_or_else(|failed| {
+            CommitReport::failed(format!("{} {}", failed.text, locate_edits(store)))
+        }),
+        FinalAction::Once(policy) => commit_or_copy(store, policy).unwrap_or_else(|failed| {
             // Promised only if certain: a rerun of the command must not apply its edits twice.
-            let may_be_written =
-                is_outcome_unknown(store) || report.message.text.starts_with(OUTCOME_UNKNOWN);
-            if report.failed && !may_be_written {
-                report.message.text.push_str(" Nothing was changed.");
+            if failed.may_be_written || is_outcome_unknown(store) {
+                CommitReport::failed(failed.text)
+            } else {
+                CommitReport::failed(format!("{} Nothing was changed.", failed.text))
             }
-            report
-        }
+        }),
         FinalAction::Keep => keep_edits(store),
         FinalAction::Discard => discard(store),
         FinalAction::CommandFailed => {
@@ -79,32 +71,35 @@ pub fn is_outcome_unknown(store: &Store) -> bool {
 }
 
 /// Commits the staged edits. The file of `--output` is created even if there are none.
-fn commit_or_copy(store: &Store, policy: CommitPolicy) -> CommitReport {
-    let report = commit(store, policy);
-    if !report.failed && store.lacks_output() {
-        return copy_unchanged(store);
+fn commit_or_copy(store: &Store, policy: CommitPolicy) -> Result<CommitReport, FailedCommit> {
+    let report = try_commit(store, policy)?;
+    if !store.lacks_output() {
+        return Ok(report);
     }
-    report
-}
-
-/// Creates the file of `--output` when there was nothing to commit: the user expects it.
-fn copy_unchanged(store: &Store) -> CommitReport {
     let target = store.target().maybe_quote();
-    match store.copy_unchanged() {
-        Ok(()) => CommitReport::done(format!(
-            "nothing to commit; {target} is a copy of {} as it was mounted",
-            store.path().maybe_quote()
-        )),
-        Err(failure) => failure_report(&format!("{target} WAS NOT CREATED"), &failure),
-    }
+    store
+        .copy_unchanged()
+        .map_err(|failure| FailedCommit::new(&format!("{target} WAS NOT CREATED"), &failure))?;
+    Ok(CommitReport::done(format!(
+        "nothing to commit; {target} is a copy of {} as it was mounted",
+        store.path().maybe_quote()
+    )))
 }
 
-/// Returns the report of `failure`. It starts with `outcome`, unless the file may be written.
-fn failure_report(outcome: &str, failure: &Failure) -> CommitReport {
-    if failure.kind() == FailureKind::AfterCommit {
-        return CommitReport::failed(failure.to_string());
+/// A commit that has failed, with its message.
+struct FailedCommit {
+    text: String,
+    may_be_written: bool,
+}
+
+impl FailedCommit {
+    /// Describes `failure`. The text starts with `outcome`, unless the file may be written.
+    fn new(outcome: &str, failure: &Failure) -> FailedCommit {
+        let may_be_written = failure.kind() == FailureKind::AfterCommit;
+        let text =
+            if may_be_written { failure.to_string() } else { format!("{outcome}: {failure}") };
+        FailedCommit { text, may_be_written }
     }
-    CommitReport::failed(format!("{outcome}: {failure}"))
 }
 
 /// Keeps the edits in the journal.
@@ -270,6 +265,10 @@ fn discard(store: &Store) -> CommitReport {
 
 /// Commits the staged edits, and reports.
 pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
+    try_commit(store, policy).unwrap_or_else(|failed| CommitReport::failed(failed.text))
+}
+
+fn try_commit(store: &Store, policy: CommitPolicy) -> Result<CommitReport, FailedCommit> {
     // `Store::commit` handles a panic itself once it has begun to write.
     let result = catch_panic(|| store.commit(policy))
         .unwrap_or_else(|panic| Err(Failure::new(panic, "The state before the commit is intact.")));
@@ -289,7 +288,7 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
             notes.retain(|note| Some(note) != undo.as_ref());
             CommitReport::done(Message { text, notes })
         }
-        Err(failure) => return failure_report("NOT COMMITTED", &failure),
+        Err(failure) => return Err(FailedCommit::new("NOT COMMITTED", &failure)),
     };
     let refused = store.vfs().take_refused_mappings();
     report.message.notes.extend(refused);
@@ -297,7 +296,7 @@ pub fn commit(store: &Store, policy: CommitPolicy) -> CommitReport {
     if let Some(undo) = undo {
         report.message.notes.push(undo);
     }
-    report
+    Ok(report)
 }
 
 /// Lists the counts that are not zero: "2 keys added, 1 deleted". Only the first has the `noun`.
