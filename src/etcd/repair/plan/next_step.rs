@@ -137,12 +137,18 @@ impl Plan {
         format!("A backup is needed. Run: {command} --from SNAPSHOT")
     }
 
-    /// Returns true if a backup can improve the state, and no input was given.
+    /// Returns true if a backup can improve the state, and no input of this history was given.
     ///
     /// A backup is older than the directory. So it has no write that was lost with the end of the
     /// WAL, and nothing that an undamaged database lacks.
     pub fn would_backup_help(&self) -> bool {
-        self.inputs.is_empty() && self.source != StateSource::Database && self.lacks_old_data()
+        let is_of_other_history = |input: &PathBuf| {
+            let mut reasons = self.not_replayed.iter();
+            reasons.any(|(path, why)| path == input && matches!(why, NotReplayed::OtherHistory(_)))
+        };
+        self.inputs.iter().all(is_of_other_history)
+            && self.source != StateSource::Database
+            && self.lacks_old_data()
     }
 
     /// Says that a backup helps, and how recent it must be.

@@ -65,6 +65,22 @@ fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
 
 #[test]
 #[ignore = "slow: scripts/test --all"]
+fn after_a_snapshot_of_another_cluster_the_right_one_is_asked_for() {
+    let (dirs, source, d) = small_etcd(Recent);
+    let etcd = dirs.start("other");
+    fill(&Gateway::new(&etcd), 500..600);
+    etcd.stop();
+    d.zero_pages_with("value110-");
+
+    let report = dirs.exits(1, "repair d --from other/member/snap/db");
+    assert_contains(&report, "can fill the gaps up to its revision");
+    let again = printed_command(&report, "boltfs repair").replace("SNAPSHOT", "early.snapshot");
+    dirs.sh(&again);
+    assert_exact(&source.keys, &dirs.keys_served("NEWDIR"));
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
 fn the_report_file_quotes_every_lost_key_and_has_the_rollback_command() {
     let dirs = DataDirs::new();
     let etcd = dirs.start("other");
