@@ -121,6 +121,10 @@ pub fn dump(state: &Snapshot, selected: &Selected, out: &mut impl Write) -> Dump
         }
         previous = Some(keys);
     }
+    // A truncation inside a page raises no signal, so only the file's length shows that loss.
+    if state.map().has_lost_any() {
+        return Err(bolt::Error::lost().into());
+    }
     write::end(out)?;
     Ok(out.flush()?)
 }
@@ -163,7 +167,7 @@ fn write_entry<'a>(
         write::key(out, path, element.value)?;
     }
     // Bytes that another program has cut off read as zeros.
-    if state.map().has_lost_any() {
+    if state.map().losses() > 0 {
         return Err(bolt::Error::lost().into());
     }
     Ok(nested)

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use crate::common::case::Case;
 
 /// The command as `--help` lists it (`mount` for none), and a line that opens `db` once.
-const TABLE: &[(&str, &str)] = &[
+pub const TABLE: &[(&str, &str)] = &[
     ("mount", "boltfs -r db -- true"),
     ("mount", "boltfs -r --snapshot db -- true"),
     ("mount", "boltfs -o salvage db -- true"),

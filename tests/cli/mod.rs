@@ -19,4 +19,6 @@ mod paths;
 mod released;
 #[cfg(feature = "mount")]
 mod suggestions;
+#[cfg(feature = "mount")]
+mod system_calls;
 mod without_fuse;

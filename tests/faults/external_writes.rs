@@ -157,6 +157,22 @@ fn a_mount_outlives_the_truncation_of_its_database() {
 
 #[test]
 #[ignore = "slow: scripts/test --all"]
+fn a_dump_of_a_file_that_shrinks_lacks_its_last_line() {
+    // The full pipe holds the dump at its start. The loss of a single byte raises no signal.
+    for lost_bytes in [1, 1_000_000] {
+        let case = Case::with(|db| drop(create_large(db, 4, 5_000)));
+        let output = case.sh(&format!(
+            "set -o pipefail
+             boltfs dump db | {{ read -r; truncate -s -{lost_bytes} db; tail -1; }}"
+        ));
+        assert_eq!(output.code(), Some(1), "{output}");
+        assert!(output.stderr.contains("a dump would be incomplete"), "{output}");
+        assert!(!output.text().contains(r#""end":true"#), "{output}");
+    }
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_check_terminates_while_the_file_shrinks() {
     let dir = TempDir::new("check-shrinks");
     let file = dir.join("db");

@@ -88,6 +88,7 @@ impl LsArgs {
             args: &self,
             vfs: &vfs,
             out: BufWriter::new(io::stdout().lock()),
+            is_terminal: io::stdout().is_terminal(),
             colours: wants_colours(),
             write_result: Ok(()),
         };
@@ -119,6 +120,7 @@ struct List<'a> {
     args: &'a LsArgs,
     vfs: &'a Vfs,
     out: BufWriter<io::StdoutLock<'a>>,
+    is_terminal: bool,
     colours: bool,
     /// The first write error. Nothing more is printed after it.
     write_result: io::Result<()>,
@@ -160,7 +162,7 @@ impl List<'_> {
     fn print_entry(&mut self, entry: &PathEntry) {
         let path = entry.display_path();
         // Escape for a terminal only: another command needs the exact path.
-        let shown = if !self.out.get_ref().is_terminal() {
+        let shown = if !self.is_terminal {
             Cow::Borrowed(&*path)
         } else if self.colours && entry.is_bucket() {
             // The colour that ls(1) gives directories.

@@ -194,7 +194,8 @@ impl<'a> Iterator for SpoolRecords<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         let unreadable = || Error::other("the temporary copy of the input cannot be read");
-        if self.map.has_lost_any() {
+        // No other program truncates this file, and a failed read is recorded without a system call.
+        if self.map.losses() > 0 {
             return Some(Err(unreadable()));
         }
         if self.rest.is_empty() {
