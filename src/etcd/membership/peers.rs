@@ -37,9 +37,9 @@ impl Peers {
         quorum - own_vote
     }
 
-    /// Returns the number of other members that may have later writes: voters that have started.
-    pub fn possibly_ahead(&self) -> usize {
-        self.others.iter().filter(|m| is_started_voter(m)).count()
+    /// Iterates over the other members that may have later writes: voters that have started.
+    pub fn possibly_ahead(&self) -> impl Iterator<Item = &Member> {
+        self.others.iter().filter(|member| is_started_voter(member))
     }
 }
 

@@ -21,6 +21,8 @@
 mod related;
 mod sources;
 
+use std::num::NonZero;
+
 use super::audit::AuditEvidence;
 use super::input::{Input, OtherMember};
 use super::plan::{Plan, Refusal, StateSource};
@@ -127,13 +129,17 @@ fn recover_from(
     let quorum = Quorum::new(logs, &Cluster::read(&best.snapshot).members);
     let members = files.members(&best.snapshot, &wal, &inputs);
     let member_id = infer_member_id(&wal, &quorum.voters, &peers);
-    let other_members = Peers::of(&members, member_id).possibly_ahead();
+    let others = Peers::of(&members, member_id);
+    let other_members = others.possibly_ahead().count();
     let doubts = &mut best.report.unproved;
     if quorum.has_every_write(source_log, index) {
         doubts.retain(|doubt| !matches!(doubt, Unproved::LostWalEnd { .. }));
     } else if other_members > 0 {
-        let members = other_members as u64;
-        doubts.push(Unproved::OtherMembers { members });
+        let ahead = others.possibly_ahead();
+        let ahead = ahead.filter(|other| !quorum.has_writes_of(other.id, source_log, index));
+        // If all WALs were read and still prove nothing, any of them may be an older copy.
+        let members = NonZero::new(ahead.count()).map_or(other_members, NonZero::get);
+        doubts.push(Unproved::OtherMembers { members: members as u64 });
     }
 
     let served = files.directory.served_revision_after(best.revision);
