@@ -221,11 +221,13 @@ fn notes_on_revision(
 }
 
 fn next_step(layout: &Layout, kept: &Kept) -> String {
-    let flags = match (&layout.separate_wal, &kept.member) {
-        (None, None) => "without --wal-dir (or restore again, with that option)",
-        _ => "with its usual flags",
-    };
-    format!("start etcd {flags}, then restart kube-apiserver: its watch cache is stale")
+    let then = "then restart kube-apiserver: its watch cache is stale";
+    match (&layout.separate_wal, &kept.member) {
+        (None, None) => format!(
+            "start etcd, {then}. If etcd runs with --wal-dir, first restore again with that option"
+        ),
+        _ => format!("start etcd with its usual flags, {then}"),
+    }
 }
 
 // Chooses the state to restore: the source as it is, or the state that is recovered from a damaged
