@@ -308,6 +308,9 @@ pub struct IncidentList {
     pub oldest: i64,
     /// Some records cannot be read, so deletions may be missing.
     pub is_damaged: bool,
+    /// The first key of each deleted range that may have held keys which no source names, as text
+    /// for a terminal.
+    pub incomplete_ranges: Vec<String>,
 }
 
 /// The description of one incident.
@@ -337,9 +340,12 @@ impl IncidentList {
     pub fn new(history: &History<'_>, namespace: Option<&str>) -> IncidentList {
         let incidents = Incidents::find(history);
         let deletions = &incidents.deletions.all;
+        let uncertainty = history.oldest_uncertainty().into_iter();
+        let ranges = uncertainty.flat_map(|uncertainty| uncertainty.incomplete_ranges(0));
         let mut listing = IncidentList {
             oldest: history.oldest,
             is_damaged: history.is_damaged,
+            incomplete_ranges: ranges.map(|(first, _)| visible::key(first)).collect(),
             ..IncidentList::default()
         };
         let mut newest_time: Option<Timestamp> = None;

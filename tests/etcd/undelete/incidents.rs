@@ -312,7 +312,12 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     cluster.start_new_wal().run_online("put /app/new 2");
     cluster.run_offline("rm -r d/member.old-*");
     let before = cluster.values();
-    cluster.run_online("etcdctl del --prefix /app/; compact");
+    // Until the compaction, the database has a tombstone for each key.
+    cluster.run_online("etcdctl del --prefix /app/");
+    let notes = cluster.undelete(0, "");
+    assert!(!notes.contains("not listed"), "{notes}");
+    cluster.run_online("compact");
+    assert_contains_all(&cluster.undelete(0, ""), &["not listed", "removed them: /app/."]);
     let entry = cluster.incidents("").remove(0);
     let report =
         cluster.run_offline_with_status(1, &format!("{} --dry-run", undo_command(&entry))).stderr;

@@ -209,6 +209,13 @@ impl UndeleteArgs {
             };
             say(&format!("the history has no deletion to undo{scope}"));
         }
+        if !listing.incomplete_ranges.is_empty() {
+            log::warn!(
+                "keys that are older than the WAL are not listed if a range deletion removed them: \
+                 {}. To list them, add --from SNAPSHOT",
+                plural::names(&listing.incomplete_ranges)
+            );
+        }
         if listing.omitted == 0 && listing.oldest > FIRST_WRITE_REVISION {
             say(&format!(
                 "the history begins at revision {}. To undo an older deletion, name what was \
