@@ -189,7 +189,7 @@ fn in_use_failure(file: &dyn Lockable, waited: Duration) -> Failure {
         return Failure::new(what, next);
     }
     let next = if processes.iter().any(|process| process.name == "etcd") {
-        format!("Stop etcd first, or edit a copy: boltfs snapshot {shown} COPY. {wait_note}")
+        format!("Stop etcd first, or work on a copy: boltfs snapshot {shown} COPY. {wait_note}")
     } else {
         format!("Stop that process first. {wait_note}")
     };

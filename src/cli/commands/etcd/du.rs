@@ -27,6 +27,8 @@ const TOP_KEYS: usize = 10;
 /// Lists the live keys and old revisions of each resource and namespace with their sizes, largest
 /// first; then the largest keys, and the keys with the most revisions. Exit status: 0 done; 1 some
 /// records are unreadable and were not counted; 2 no key matches, or the database cannot be read.
+///
+/// A running etcd locks its database: give a file from `etcdctl snapshot save`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd du db /registry/")]
 pub struct DuArgs {
