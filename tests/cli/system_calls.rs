@@ -8,18 +8,8 @@ use crate::common::case::Case;
 
 const KEYS: usize = 20_000;
 
-/// Lines that go through all keys, in addition to those of [`TABLE`].
-const BULK_LINES: [&str; 5] = [
-    "boltfs ls -R db",
-    "boltfs cat db 'many/*'",
-    "boltfs rm -r db many",
-    "boltfs load out many.jsonl",
-    "boltfs redact db out many",
-];
-
-#[test]
-#[ignore = "slow: scripts/test --all"]
-fn commands_make_no_system_call_for_each_key() {
+/// Asserts that each of the `lines` makes far fewer system calls than `db` has keys.
+fn assert_few_calls<'a>(lines: impl IntoIterator<Item = &'a str>) {
     let case = Case::cluster();
     case.sh_ok(&format!(
         r#"seq -f '{{"path":"many/key-%06g","text":"v"}}' {KEYS} >many.jsonl
@@ -28,7 +18,7 @@ fn commands_make_no_system_call_for_each_key() {
         boltfs load sound many.jsonl"#
     ));
     let mut failures = Vec::new();
-    for line in TABLE.iter().map(|(_, line)| *line).chain(BULK_LINES) {
+    for line in lines {
         fs::write(case.join("line"), line).unwrap();
         let script = "rm -rf db out; cp sound db
             strace -qq -f -o trace -e trace=%file,%desc bash line >/dev/null
@@ -39,4 +29,22 @@ fn commands_make_no_system_call_for_each_key() {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn bulk_commands_make_no_system_call_for_each_key() {
+    assert_few_calls([
+        "boltfs ls -R db",
+        "boltfs cat db 'many/*'",
+        "boltfs dump db many",
+        "boltfs load out many.jsonl",
+        "boltfs rm -r db many",
+        "boltfs redact db out many",
+    ]);
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn no_command_of_the_table_makes_a_system_call_for_each_key() {
+    assert_few_calls(TABLE.iter().map(|(_, line)| *line));
 }
