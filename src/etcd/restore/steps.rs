@@ -221,13 +221,13 @@ fn notes_on_revision(
 }
 
 fn next_step(layout: &Layout, kept: &Kept) -> String {
-    let then = "then restart kube-apiserver: its watch cache is stale";
-    match (&layout.separate_wal, &kept.member) {
-        (None, None) => format!(
-            "start etcd, {then}. If etcd runs with --wal-dir, first restore again with that option"
-        ),
-        _ => format!("start etcd with its usual flags, {then}"),
-    }
+    let start = match (&layout.separate_wal, &kept.member) {
+        (None, None) => {
+            "if etcd runs with --wal-dir, restore again with that option. Otherwise start etcd"
+        }
+        _ => "start etcd with its usual flags",
+    };
+    format!("{start}, then restart kube-apiserver: its watch cache is stale")
 }
 
 // Chooses the state to restore: the source as it is, or the state that is recovered from a damaged
