@@ -242,10 +242,11 @@ impl<'a> Quorum<'a> {
     }
 
     /// Returns true if the state that has applied `source` up to `index` has the writes of the
-    /// voter `member_id`, whose WAL is whole.
+    /// voter `member_id`: its WAL is whole, and no WAL is known to be an older copy.
     pub fn has_writes_of(&self, member_id: u64, source: &RaftLog, index: u64) -> bool {
         let log = self.voter_logs().find(|log| log.metadata.member == member_id);
-        log.is_some_and(|log| log.has_end && log.is_covered_by(source, index))
+        self.reach() != Reach::Minority
+            && log.is_some_and(|log| log.has_end && log.is_covered_by(source, index))
     }
 
     /// Returns true if the state that has applied `source` up to `index` has every acknowledged

@@ -21,8 +21,6 @@
 mod related;
 mod sources;
 
-use std::num::NonZero;
-
 use super::audit::AuditEvidence;
 use super::input::{Input, OtherMember};
 use super::plan::{Plan, Refusal, StateSource};
@@ -137,8 +135,11 @@ fn recover_from(
     } else if other_members > 0 {
         let ahead = others.possibly_ahead();
         let ahead = ahead.filter(|other| !quorum.has_writes_of(other.id, source_log, index));
-        // If all WALs were read and still prove nothing, any of them may be an older copy.
-        let members = NonZero::new(ahead.count()).map_or(other_members, NonZero::get);
+        let members = match ahead.count() {
+            // The proof has failed on this member's own WAL, so no other member is ruled out.
+            0 => other_members,
+            count => count,
+        };
         doubts.push(Unproved::OtherMembers { members: members as u64 });
     }
 
