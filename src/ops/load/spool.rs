@@ -194,7 +194,7 @@ impl<'a> Iterator for SpoolRecords<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         let unreadable = || Error::other("the temporary copy of the input cannot be read");
-        // No other program truncates this file, and a failed read is recorded without a system call.
+        // No other program truncates this file, so the SIGBUS handler records every loss.
         if self.map.losses() > 0 {
             return Some(Err(unreadable()));
         }

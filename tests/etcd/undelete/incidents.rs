@@ -317,7 +317,7 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     let notes = cluster.undelete(0, "");
     assert!(!notes.contains("not listed"), "{notes}");
     cluster.run_online("compact");
-    assert_contains_all(&cluster.undelete(0, ""), &["not listed", "removed them: /app/."]);
+    assert_contains_all(&cluster.undelete(0, ""), &["not listed", "range deletion of /app/ may"]);
     let entry = cluster.incidents("").remove(0);
     let report =
         cluster.run_offline_with_status(1, &format!("{} --dry-run", undo_command(&entry))).stderr;

@@ -211,8 +211,8 @@ impl UndeleteArgs {
         }
         if !listing.incomplete_ranges.is_empty() {
             log::warn!(
-                "keys that are older than the WAL are not listed if a range deletion removed them: \
-                 {}. To list them, add --from SNAPSHOT",
+                "a range deletion of {} may have removed keys that are older than the WAL. They are \
+                 not listed. To list them, add --from SNAPSHOT",
                 plural::names(&listing.incomplete_ranges)
             );
         }
