@@ -79,7 +79,7 @@ impl CompactArgs {
             None => Destination::Database { backup: None },
         };
         let (access, wal, scope) = if in_place {
-            (Access::Rewrite, WalMode::Leave, Scope::DataDir(&options.wal))
+            (Access::Rewrite, WalMode::Leave, Scope::DataDir)
         } else {
             (Access::Copy, WalMode::Replay, Scope::Database)
         };
@@ -88,7 +88,7 @@ impl CompactArgs {
         compact::prepare(&job, options.force)?;
 
         // These notes read the old file, which a compaction in place overwrites or replaces.
-        let remaining_notes = remaining_values::notes(&path, job.base(), scope);
+        let remaining_notes = remaining_values::notes(&path, job.base(), &options.wal, scope);
         let Written { size, mut notes, .. } = compact::write(&job, self.fill)?;
         notes.extend(opened.note_on_copy());
         notes.extend(remaining_notes);

@@ -67,7 +67,7 @@ impl WipeArgs {
         let (path, opened, destination) = open::transaction(&request, wal.clone(), false)?;
         let job = Job::start(&path, opened.locked(program_of(&opened.snapshot)), destination)?;
         let mut wiped = wipe(&job, request.force)?;
-        wiped.notes.extend(remaining_values::notes(job.target(), job.base(), Scope::DataDir(&wal)));
+        wiped.notes.extend(remaining_values::notes(job.target(), job.base(), &wal, Scope::DataDir));
         // The progress line must be gone before the report.
         drop(job);
         print_report(&wiped);

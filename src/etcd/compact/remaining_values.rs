@@ -13,29 +13,32 @@ use crate::host::text::plural;
 
 /// The files that the notes cover.
 #[derive(Clone, Copy)]
-pub enum Scope<'a> {
+pub enum Scope {
     /// The database alone.
     Database,
     /// The database, and the other files of its data directory.
-    DataDir(&'a WalOptions),
+    DataDir,
 }
 
 /// Names the old MVCC records in the database at `path`, and the other files in `scope` that have
 /// deleted values. Returns nothing for a database that is not etcd's.
-pub fn notes(path: &Path, snapshot: &Snapshot, scope: Scope<'_>) -> Vec<String> {
+pub fn notes(path: &Path, snapshot: &Snapshot, wal: &WalOptions, scope: Scope) -> Vec<String> {
     let Ok(plan) = plan(snapshot, None) else {
         return Vec::new();
     };
     let mut notes = Vec::new();
     if plan.dropped > 0 {
+        // A copy outside the data directory has no WAL.
+        let dir = DataDir::of_database(path).and(wal.dir.clone());
+        let compact = WalOptions { dir, ..WalOptions::default() }.command("etcd compact", path);
         let shown = path.maybe_quote();
         notes.push(format!(
             "etcd keeps {} of deleted keys and earlier values in {shown}. To be rid of them: \
-             boltfs etcd compact {shown}",
+             {compact}",
             plural::count(plan.dropped, "old record")
         ));
     }
-    if let Scope::DataDir(wal) = scope
+    if let Scope::DataDir = scope
         && let Some(note) = data_dir_note(path, wal)
     {
         notes.push(note);

@@ -31,12 +31,13 @@ const COMMANDS: [&str; 19] = [
     "etcd restore {} 'the data'",
 ];
 
-/// Lists the printed commands whose first path is the data directory, each to the end of its line.
+/// Lists the printed commands whose first path is the data directory or its database, each to the
+/// end of its line.
 fn commands_on_directory(report: &str) -> impl Iterator<Item = &str> {
     let commands = report.lines().flat_map(|line| line.split("boltfs ").skip(1));
     commands.filter(|command| {
         let quoted = command.split('\'').nth(1);
-        quoted.is_some_and(|path| path.ends_with("the data"))
+        quoted.is_some_and(|path| path.trim_end_matches("/member/snap/db").ends_with("the data"))
     })
 }
 
