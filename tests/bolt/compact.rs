@@ -3,10 +3,10 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
-use std::process::Command;
 
 use crate::bolt::assertions::assert_stderr;
 use crate::common::case::while_in_use;
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::oracle::Page;
 use crate::common::process::{Output, run};
@@ -15,7 +15,7 @@ use crate::common::steps::{Step, at_each_step};
 use crate::common::{Bulk, Fixture, Options, Oracle, TempDir};
 
 fn compact(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
-    run(Command::new(BOLTFS).arg("compact").args(arguments))
+    run(new_command(BOLTFS).arg("compact").args(arguments))
 }
 
 /// Returns the number of free pages, as bbolt counts them.
@@ -104,7 +104,7 @@ fn an_etcd_snapshot_keeps_a_valid_hash() {
     compact(&[&path, &copy]).expect_success();
     compact(&[&path, &"--in-place"]).expect_success();
     for file in [&copy, &path] {
-        let check = run(Command::new(BOLTFS).arg("check").arg(file)).expect_success();
+        let check = run(new_command(BOLTFS).arg("check").arg(file)).expect_success();
         assert!(check.text().contains("SHA-256 that matches"), "{check}");
         assert_eq!(fs::metadata(file).unwrap().len() % 512, 32);
     }
@@ -124,7 +124,7 @@ fn an_etcd_snapshot_keeps_a_valid_hash() {
 fn a_snapshot_that_is_replaced_keeps_its_attributes() {
     let (directory, path) = Fixture::named("etcd-snapshot.db").copy();
     let shell = |line: &str| {
-        let mut bash = Command::new("bash");
+        let mut bash = new_command("bash");
         run(bash.args(["-ec", line]).current_dir(directory.path())).expect_success()
     };
     shell("setfattr -n user.origin -v talos *.db; chmod 640 *.db; ln *.db other");
@@ -134,10 +134,10 @@ fn a_snapshot_that_is_replaced_keeps_its_attributes() {
     assert_eq!(kept.stdout, b"talos 640 1\n");
     // A wipe is refused, because the other hard link would keep the deleted data.
     shell("rm other; ln *.db other");
-    run(Command::new(BOLTFS).args(["rm", path.to_str().unwrap(), "cluster/clusterVersion"]))
+    run(new_command(BOLTFS).args(["rm", path.to_str().unwrap(), "cluster/clusterVersion"]))
         .expect_success();
     shell("ln -f *.db other");
-    let wipe = run(Command::new(BOLTFS).arg("wipe").arg(&path));
+    let wipe = run(new_command(BOLTFS).arg("wipe").arg(&path));
     assert_stderr(&wipe, 1, "has 1 other name (hard links), which would keep the deleted data");
 }
 
@@ -231,9 +231,8 @@ fn invalid_input_is_refused_with_a_reason() {
     fs::remove_file(&journal).unwrap();
 
     let original = fs::read(&path).unwrap();
-    let limited =
-        format!("ulimit -f 8; exec {BOLTFS} compact {} {}", path.display(), copy.display());
-    let output = run(Command::new("bash").args(["-c", &limited]));
+    let limited = format!("ulimit -f 8; exec boltfs compact {} {}", path.display(), copy.display());
+    let output = run(new_command("bash").args(["-c", &limited]));
     assert_stderr(&output, 1, "Try again with a higher limit (ulimit -f).");
     assert!(original == fs::read(&path).unwrap());
     fs::write(&path, &original[..original.len() / 2]).unwrap();

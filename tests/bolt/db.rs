@@ -2,11 +2,11 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::Command;
 
 use boltfs::bolt::{Bucket, BucketMut, CommitError, Db, Error, empty_database};
 use rustix::process::{Resource, Rlimit, setrlimit};
 
+use crate::common::environment::new_command;
 use crate::common::process::run;
 use crate::common::rng::{Rng, seeded};
 use crate::common::tree::{Edit, Node, Tree};
@@ -245,7 +245,7 @@ fn a_failed_remap_reports_that_the_commit_is_durable() {
     let file = File::options().write(true).open(&path).unwrap();
     file.set_len(4 << 30).unwrap();
     let test = std::thread::current().name().unwrap().to_owned();
-    let mut child = Command::new(std::env::current_exe().unwrap());
+    let mut child = new_command(std::env::current_exe().unwrap());
     run(child.args([&test, "--exact", "--nocapture"]).env(FILE, &path)).expect_success();
     let content = Oracle::shared().dump(&path).unwrap();
     assert_eq!(content.nodes.len(), 1);

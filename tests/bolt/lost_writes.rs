@@ -9,11 +9,11 @@ mod rollbacks;
 mod workloads;
 
 use std::fs;
-use std::process::Command;
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
 use crate::bolt::assertions::assert_output;
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::{Edit, Options, Oracle, TempDir, Tree};
@@ -21,7 +21,7 @@ use workloads::PAGE;
 
 fn boltfs(directory: &TempDir, words: &[impl AsRef<str>]) -> Output {
     let words = words.iter().map(AsRef::as_ref);
-    run(Command::new(BOLTFS).current_dir(directory.path()).args(words))
+    run(new_command(BOLTFS).current_dir(directory.path()).args(words))
 }
 
 /// Returns the arguments of the `repair` or `salvage` command that ends the output of a check.

@@ -4,7 +4,6 @@
 use std::fs::{self, File};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
-use std::process::Command;
 
 use boltfs::bolt::check::check;
 use boltfs::bolt::repair::Plan;
@@ -13,6 +12,7 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use crate::bolt::assertions::{assert_holds, assert_stderr};
 use crate::common::case::while_in_use;
 use crate::common::disk::{MemDisk, Op, apply};
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::read::read;
@@ -57,7 +57,7 @@ const OLDER_IS_SOUND: &[&str] = &[
 ];
 
 fn repair(path: &Path, options: &[&str]) -> Output {
-    run(Command::new(BOLTFS).arg("repair").arg(path).args(options))
+    run(new_command(BOLTFS).arg("repair").arg(path).args(options))
 }
 
 /// Returns the content of one state, which our reader must read without errors.
@@ -96,7 +96,7 @@ fn freelists_metas_and_tree_shapes_are_repaired() {
         let status = i32::from(UNVERIFIED.contains(name));
         assert_stderr(&repair(&path, &options), status, "boltfs: repaired ");
         assert_bbolt_accepts(&path, &before, name);
-        let check = run(Command::new(BOLTFS).arg("check").arg(&path)).expect_success();
+        let check = run(new_command(BOLTFS).arg("check").arg(&path)).expect_success();
         assert!(check.text().contains(": sound. Transaction "), "{check}");
         // A second repair changes nothing.
         let bytes = fs::read(&path).unwrap();
@@ -118,7 +118,7 @@ fn corrupted_content_is_refused_and_the_file_is_unchanged() {
         let (directory, path) = fixture.copy();
         let bytes = fs::read(&path).unwrap();
         for options in [&[][..], &["--dry-run"], &["--output", "made"]] {
-            let output = run(Command::new(BOLTFS)
+            let output = run(new_command(BOLTFS)
                 .current_dir(directory.path())
                 .args(["repair", name])
                 .args(options));
@@ -217,12 +217,12 @@ fn a_sound_file_can_be_rolled_back() {
 fn check_advises_a_repair_only_if_it_helps() {
     for name in ["freelist-live-page.db", "freelist-missing.db", "meta-stale-bad.db"] {
         let (_directory, path) = Fixture::named(name).copy();
-        let check = run(Command::new(BOLTFS).arg("check").arg(&path));
+        let check = run(new_command(BOLTFS).arg("check").arg(&path));
         let next = format!("with no change of content: boltfs repair {}\n", path.display());
         assert!(check.text().contains(&next), "{check}");
     }
     let (_directory, path) = Fixture::named("page-zeroed.db").copy();
-    let check = run(Command::new(BOLTFS).arg("check").arg(&path));
+    let check = run(new_command(BOLTFS).arg("check").arg(&path));
     assert!(!check.text().contains("boltfs repair"), "{check}");
 }
 
@@ -289,7 +289,7 @@ fn an_etcd_snapshot_is_replaced_and_gets_no_wrong_hash() {
 fn a_valid_snapshot_hash_is_recomputed_after_a_rollback() {
     let (_directory, path) = Fixture::named("etcd-snapshot.db").copy();
     repair(&path, &["--meta", "1"]).expect_success();
-    let check = run(Command::new(BOLTFS).arg("check").arg(&path)).expect_success();
+    let check = run(new_command(BOLTFS).arg("check").arg(&path)).expect_success();
     assert!(check.text().contains("SHA-256 that matches"), "{check}");
     assert_eq!(fs::metadata(&path).unwrap().len() % 512, 32);
 }
@@ -317,8 +317,8 @@ fn a_full_disk_leaves_the_file_unchanged() {
     let bytes = fs::read(&path).unwrap();
     let made = directory.join("made");
     let repair_with_size_limit = |options: &str| {
-        let line = format!("ulimit -f 8; exec {BOLTFS} repair {} {options}", path.display());
-        run(Command::new("bash").args(["-c", &line]))
+        let line = format!("ulimit -f 8; exec boltfs repair {} {options}", path.display());
+        run(new_command("bash").args(["-c", &line]))
     };
     let output = repair_with_size_limit(&format!("--output {}", made.display()));
     assert_stderr(&output, 1, "nothing was committed");
@@ -378,7 +378,7 @@ fn removal_is_not_advised_for_a_file_without_meta_pages() {
             &[&db, &mount_point],
             &["-r", &db, &mount_point],
         ] {
-            let output = run(Command::new(BOLTFS).args(args));
+            let output = run(new_command(BOLTFS).args(args));
             let expected = format!(
                 "the file starts with {leading_zeros} zero bytes, where the two meta pages"
             );
@@ -397,12 +397,12 @@ fn removal_is_advised_only_for_a_file_of_zeros() {
     let path = directory.join("zeros");
     for len in [4096, 1 << 20] {
         fs::write(&path, vec![0; len]).unwrap();
-        let output = run(Command::new(BOLTFS).arg("check").arg(&path));
+        let output = run(new_command(BOLTFS).arg("check").arg(&path));
         assert_stderr(&output, 2, "remove the file and use --create");
         let mut bytes = vec![0; len];
         bytes[len - 1] = 1;
         fs::write(&path, bytes).unwrap();
-        let output = run(Command::new(BOLTFS).arg("check").arg(&path));
+        let output = run(new_command(BOLTFS).arg("check").arg(&path));
         assert_stderr(&output, 2, "Keep this file as it is");
     }
 }

@@ -6,7 +6,6 @@ mod root;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::Value;
 
@@ -14,6 +13,7 @@ use crate::bolt::assertions::assert_output;
 use crate::bolt::repair::UNVERIFIED;
 use crate::common::build::{Build, paged, plain};
 use crate::common::case::while_in_use;
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::read::{open, read_all, show};
@@ -21,7 +21,7 @@ use crate::common::steps::at_each_step;
 use crate::common::{Edit, Fixture, Node, Options, Oracle, TempDir, Tree};
 
 fn salvage(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
-    run(Command::new(BOLTFS).arg("salvage").args(arguments))
+    run(new_command(BOLTFS).arg("salvage").args(arguments))
 }
 
 /// The result of a salvage.
@@ -248,7 +248,7 @@ fn deleted_keys_are_recovered_from_free_pages() {
     assert_eq!(orphans, [(Some(b"gone".to_vec()), value)]);
 
     let compacted = directory.join("compacted");
-    run(Command::new(BOLTFS).arg("compact").args([&path, &compacted])).expect_success();
+    run(new_command(BOLTFS).arg("compact").args([&path, &compacted])).expect_success();
     let bytes = fs::read(&compacted).unwrap();
     assert!(!bytes.windows(12).any(|bytes| bytes == b"value of gon"), "the deleted value survived");
 }
@@ -309,9 +309,8 @@ fn invalid_input_is_refused_with_a_reason() {
 
     let refused = while_in_use(&path, || salvage(&[&path, &out]));
     assert_output(&refused, 2, "is in use by ");
-    let limited =
-        format!("ulimit -f 8; exec {BOLTFS} salvage {} {}", path.display(), out.display());
-    let output = run(Command::new("bash").args(["-c", &limited]));
+    let limited = format!("ulimit -f 8; exec boltfs salvage {} {}", path.display(), out.display());
+    let output = run(new_command("bash").args(["-c", &limited]));
     assert_output(&output, 2, "Try again with a higher limit (ulimit -f).");
 }
 

@@ -5,10 +5,11 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use crate::bolt::assertions::assert_stderr;
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::oracle;
 use crate::common::process::{Output, is_root, run, sh, wait_until};
@@ -20,7 +21,7 @@ use crate::common::{Fixture, Node, Oracle, TempDir};
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
 fn snapshot(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
-    run(Command::new(BOLTFS).arg("snapshot").args(arguments))
+    run(new_command(BOLTFS).arg("snapshot").args(arguments))
 }
 
 /// A bbolt process that commits continuously. It ends on drop, or with the test process.
@@ -29,7 +30,7 @@ struct Writer(Child);
 impl Writer {
     /// Creates a database with `keys` values of 1,000 bytes, and starts to commit.
     fn start(path: &Path, keys: usize) -> Writer {
-        let mut command = Command::new(oracle::program());
+        let mut command = new_command(oracle::program());
         command.arg("churn").arg(path).arg(keys.to_string());
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
@@ -233,7 +234,7 @@ fn an_unlocked_database_is_copied() {
         assert!(bytes == fs::read(&path).unwrap(), "{name} was changed");
         Oracle::shared().assert_sound(&copy);
         read_all(&path).assert_same(&read_all(&copy), name);
-        let check = run(Command::new(BOLTFS).arg("check").arg(&copy)).expect_success();
+        let check = run(new_command(BOLTFS).arg("check").arg(&copy)).expect_success();
         let is_snapshot = check.text().contains("SHA-256 that matches");
         assert_eq!(is_snapshot, name == "etcd-snapshot.db", "{check}");
     }
@@ -261,8 +262,8 @@ fn invalid_input_is_refused_with_a_reason() {
     assert_stderr(&again, 1, "exists already, and is never replaced");
     let from = path.display();
     let to = copy.display();
-    let limited = format!("ulimit -f 8; exec {BOLTFS} snapshot {from} {to}");
-    let output = run(Command::new("bash").args(["-c", &limited]));
+    let limited = format!("ulimit -f 8; exec boltfs snapshot {from} {to}");
+    let output = run(new_command("bash").args(["-c", &limited]));
     assert_stderr(&output, 1, "Try again with a higher limit (ulimit -f).");
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     assert!(File::open(&path).unwrap().try_lock().is_ok());
@@ -275,7 +276,7 @@ fn invalid_input_is_refused_with_a_reason() {
 fn freeze_works_with_short_lived_lock_holders() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
     let copy = directory.join("copy");
-    let mut visitor = Command::new("bash");
+    let mut visitor = new_command("bash");
     visitor.args(["-c", "while flock \"$0\" true; do :; done"]).arg(&path);
     let visitor = Writer(visitor.spawn().unwrap());
     for _ in 0..20 {

@@ -2,26 +2,26 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use boltfs::value::name::{Decoded, Parent, decode};
 use serde_json::Value;
 
 use crate::bolt::assertions::assert_output;
 use crate::common::case::while_in_use;
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::tree::to_hex;
 use crate::common::{Bulk, Fixture, Options, Oracle, TempDir};
 
 fn stats(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
-    run(Command::new(BOLTFS).arg("stats").args(arguments))
+    run(new_command(BOLTFS).arg("stats").args(arguments))
 }
 
 /// Runs `boltfs stats --json`, and returns the parsed output.
 #[track_caller]
 fn stats_json(file: &Path, more: &[&str]) -> Value {
-    let output = run(Command::new(BOLTFS).args(["stats", "--json"]).arg(file).args(more));
+    let output = run(new_command(BOLTFS).args(["stats", "--json"]).arg(file).args(more));
     assert!(matches!(output.code(), Some(0 | 1)), "{output}");
     let value: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(output.is_success(), value["whole"] == true, "{output}");
@@ -96,7 +96,7 @@ fn the_predicted_compacted_size_is_exact() {
     for path in files {
         let predicted = stats_json(&path, &[])["file"]["compacted_bytes"].as_u64();
         let compacted = directory.join("made");
-        let compact = run(Command::new(BOLTFS).arg("compact").arg(&path).arg(&compacted));
+        let compact = run(new_command(BOLTFS).arg("compact").arg(&path).arg(&compacted));
         let name = path.display();
         assert!(compact.is_success(), "{name}: {compact}");
         let len = fs::metadata(&compacted).unwrap().len();

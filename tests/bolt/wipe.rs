@@ -3,7 +3,6 @@
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::process::Command;
 
 use boltfs::bolt::check::check;
 use boltfs::bolt::wipe::{overwrite, renew};
@@ -11,6 +10,7 @@ use boltfs::bolt::wipe::{overwrite, renew};
 use crate::bolt::assertions::{assert_holds, assert_stderr};
 use crate::common::case::while_in_use;
 use crate::common::disk::{MemDisk, Op, apply};
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::read::{open, read_all};
@@ -21,7 +21,7 @@ use crate::common::{Fixture, Options, Oracle, TempDir};
 const SECRET: &[u8] = b"correct horse battery staple";
 
 fn wipe(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
-    run(Command::new(BOLTFS).arg("wipe").args(arguments))
+    run(new_command(BOLTFS).arg("wipe").args(arguments))
 }
 
 /// Counts the occurrences of the secret in `file`.
@@ -188,7 +188,7 @@ fn an_etcd_snapshot_keeps_a_valid_hash() {
     let (directory, path) = Fixture::named("etcd-snapshot.db").copy();
     let content = read_all(&path);
     let is_snapshot = || {
-        let check = run(Command::new(BOLTFS).arg("check").arg(&path)).expect_success();
+        let check = run(new_command(BOLTFS).arg("check").arg(&path)).expect_success();
         check.text().contains("SHA-256 that matches")
     };
     assert!(is_snapshot());
@@ -224,7 +224,7 @@ fn stale_data_in_live_pages_is_reported() {
     let next = format!("boltfs compact --in-place {}", path.display());
     assert_stderr(&output, 1, &next);
     assert_eq!(count_secrets(&path), 1);
-    run(Command::new(BOLTFS).args(["compact", "--in-place"]).arg(&path)).expect_success();
+    run(new_command(BOLTFS).args(["compact", "--in-place"]).arg(&path)).expect_success();
     assert_eq!(count_secrets(&path), 0);
     content.assert_same(&read_all(&path), "compacted");
 }

@@ -1,8 +1,7 @@
 //! `boltfs grep`, judged by GNU grep in a mount.
 
-use std::process::Command;
-
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::new_command;
 use crate::common::fs::{bucket, tree, value};
 use crate::common::mount::BOLTFS;
 use crate::common::process::run;
@@ -40,7 +39,7 @@ fn varied() -> Case {
 /// and output, and name the same binary files.
 #[track_caller]
 fn assert_as_gnu(case: &Case, directory: &str, view: &[&str], args: &[&str]) {
-    let mut gnu = Command::new("grep");
+    let mut gnu = new_command("grep");
     gnu.env("LC_ALL", "C.UTF-8").current_dir(case.join(directory));
     let expected = run(gnu.arg("-r").args(args));
     let found = run(case.command(BOLTFS).arg("grep").args(view).arg("db").args(args));

@@ -5,16 +5,16 @@ mod install;
 mod manual;
 
 use std::os::unix::fs::symlink;
-use std::process::Command;
 
 use crate::common::TempDir;
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::run;
 
 /// Returns the standard output of `boltfs`, which must succeed.
 #[track_caller]
 fn stdout_of(args: &[&str]) -> String {
-    run(Command::new(BOLTFS).args(args)).expect_success().text()
+    run(new_command(BOLTFS).args(args)).expect_success().text()
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn the_scripts_have_a_help() {
     for script in ["demo", "test"] {
         let path = format!("{}/scripts/{script}", env!("CARGO_MANIFEST_DIR"));
         for help in ["-h", "--help"] {
-            let output = run(Command::new(&path).arg(help)).expect_success();
+            let output = run(new_command(&path).arg(help)).expect_success();
             let usage = format!("\nusage: scripts/{script}");
             assert!(output.text().contains(&usage), "{output}");
         }
@@ -54,7 +54,7 @@ fn the_test_script_lists_its_changes() {
         symlink(format!("/usr/bin/{program}"), dir.join(program)).unwrap();
     }
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/test");
-    let output = run(Command::new(script).arg("--plan").env("PATH", dir.path()));
+    let output = run(new_command(script).arg("--plan").env("PATH", dir.path()));
     let plan = output.expect_success().text();
     let line = plan.lines().find(|line| line.contains("apt-get"));
     assert!(line.is_some_and(|line| line.contains(" golang-go ")), "{plan}");
@@ -77,7 +77,7 @@ fn generate_rejects_unknown_arguments() {
         &["generate", "man", "bash"],
         &["generate", "helpers", "--dir", "."],
     ] {
-        let output = run(Command::new(BOLTFS).args(args));
+        let output = run(new_command(BOLTFS).args(args));
         assert_eq!(output.code(), Some(2), "{output}");
         assert!(output.stderr.starts_with("error: "), "{output}");
         assert_eq!(output.text(), "");

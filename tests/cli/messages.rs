@@ -10,9 +10,14 @@
 use std::fs;
 use std::path::Path;
 
+use crate::common::TempDir;
 use crate::common::case::Case;
+use crate::common::fixture::copy_content;
 use crate::common::masks::{deterministic, mask};
 use crate::common::process::run;
+
+/// The variables with which a command line names the files of the repository.
+const INPUTS: [(&str, &str); 2] = [("samples", "examples"), ("fixtures", "tests/fixtures")];
 
 /// Defines one test for each snapshot file.
 macro_rules! files {
@@ -81,10 +86,10 @@ fn replay(file: &str) -> String {
 /// Runs `line`, and returns its output and exit status. Variable parts are masked: the directory
 /// becomes `/case`, the repository `/boltfs`, a PID `pid N`, and a mount time `since 20…`.
 fn masked_output(case: &Case, line: &str) -> String {
-    let repository = env!("CARGO_MANIFEST_DIR");
+    let inputs = copy_inputs(line);
+    let repository = inputs.path().to_str().unwrap();
     let mut command = case.command("bash");
-    command.env("samples", format!("{repository}/examples"));
-    command.env("fixtures", format!("{repository}/tests/fixtures"));
+    command.envs(INPUTS.map(|(variable, directory)| (variable, inputs.join(directory))));
     command.args(["-c", &format!("exec 2>&1; {line}")]);
     let output = run(&mut command);
     let directory = case.dir().to_str().unwrap();
@@ -95,4 +100,19 @@ fn masked_output(case: &Case, line: &str) -> String {
         Some(0) => text,
         code => format!("{text}[{}]\n", code.unwrap_or(-1)),
     }
+}
+
+/// Copies the files of the repository that `line` names. In the checkout, their path may need
+/// quotes, and their mode depends on the umask.
+fn copy_inputs(line: &str) -> TempDir {
+    let copy = TempDir::new("inputs");
+    for (variable, directory) in INPUTS {
+        for rest in line.split(&format!("${variable}/")).skip(1) {
+            let file = format!("{directory}/{}", rest.split([' ', ';']).next().unwrap());
+            let target = copy.join(&file);
+            fs::create_dir_all(target.parent().unwrap()).unwrap();
+            copy_content(&Path::new(env!("CARGO_MANIFEST_DIR")).join(&file), &target);
+        }
+    }
+    copy
 }

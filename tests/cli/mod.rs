@@ -7,6 +7,7 @@ mod doubts;
 mod fast_paths;
 #[cfg(feature = "mount")]
 mod grep;
+mod harness;
 #[cfg(feature = "mount")]
 pub mod help;
 #[cfg(feature = "mount")]

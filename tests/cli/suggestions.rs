@@ -65,7 +65,7 @@ const FORMS: &[(&str, &str, &str)] = &[
 
 /// Defines `suggested ARGS`, which prints the command that `boltfs ARGS` suggests, if any.
 const SUGGESTED: &str = r#"suggested() {
-    not boltfs "$@" 2>msgs
+    not 2 boltfs "$@" 2>msgs
     sed -n 's/.*\. \(To [^:]*\|Try\|See\): //p' msgs
 }"#;
 
@@ -152,7 +152,7 @@ fn a_corrected_command_line_runs_as_suggested() {
 
 #[test]
 fn the_suggestion_for_a_missing_mount_point_mounts() {
-    let lines = r#"not boltfs db 2>msgs
+    let lines = r#"not 2 boltfs db 2>msgs
         sh -c "$(sed 's/.*missing: //; s/\. Or .*//' msgs)"
         cat mnt/b/k"#;
     Case::new().sh(lines).expect_success();
@@ -170,7 +170,7 @@ fn ls_h_prints_help_and_the_example_of_edit_works() {
         EDITOR='sed -i s/10.0.0.12/10.0.0.13/' $example
         boltfs cat db 'members/*' | grep 10.0.0.13"#;
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
-    let lines = format!("SAMPLE={sample}; {lines}");
+    let lines = format!("SAMPLE='{sample}'; {lines}");
     Case::new().sh(&lines).expect_success();
 }
 

@@ -93,12 +93,13 @@ fn edits_of_a_read_only_copy_are_not_dropped_silently() {
     let as_user = as_ordinary_user();
     let output = case.sh(&format!(
         r#"chmod 755 .
+           cp "$boltfs" .
            chmod 644 db
            chmod 777 tmp
            export TMPDIR=$PWD/tmp
            unprivileged='{as_user} setpriv --no-new-privs'
            for edit in 'printf 9 > b/text' 'rm b/text' 'mkdir b/new' 'echo > top'; do
-               not $unprivileged $boltfs -r db -- sh -c "cd \$BOLTFS_MOUNT; $edit"
+               not $unprivileged ./boltfs -r db -- bash -c "cd \$BOLTFS_MOUNT; $edit"
            done"#
     ));
     let output = output.expect_success();
@@ -119,12 +120,15 @@ fn a_failed_mount_suggests_export_and_apply() {
 #[test]
 fn files_of_a_killed_command_are_removed_or_reported() {
     let case = Case::rich();
-    run_unmounted(&case, "", "cat b/text; kill -9 $PPID").expect_failure();
+    assert_eq!(run_unmounted(&case, "", "cat b/text; kill -9 $PPID").code(), Some(128 + 9));
     assert_eq!(count_leftovers(&case), 1);
     run_unmounted(&case, "", "true").expect_success();
     assert_eq!(count_leftovers(&case), 0);
 
-    run_unmounted(&case, "", "printf kept > b/text; kill -9 $PPID").expect_failure();
+    assert_eq!(
+        run_unmounted(&case, "", "printf kept > b/text; kill -9 $PPID").code(),
+        Some(128 + 9)
+    );
     assert_eq!(count_leftovers(&case), 1);
     let output = run_unmounted(&case, "", "true").expect_success();
     assert_eq!(count_leftovers(&case), 1);

@@ -8,9 +8,10 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use super::fixture::Fixture;
+use super::environment::new_command;
+use super::fixture::{Fixture, copy_content};
 use super::fs::{bucket, tree, value};
-use super::mount::{BOLTFS, mount_table, need_fuse};
+use super::mount::{BOLTFS, mount_table};
 use super::oracle::{Options, Oracle};
 use super::process::{
     Output, WAIT_LIMIT, as_root, assert_says_as_root, is_root, processes_with, run, script,
@@ -54,20 +55,17 @@ impl Case {
     pub fn of_program(name: &str) -> Case {
         let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/programs");
         let packed = fixtures.join(format!("{name}.db.gz"));
-        let unpacked = run(Command::new("gzip").arg("-dc").arg(packed)).expect_success();
+        let unpacked = run(new_command("gzip").arg("-dc").arg(packed)).expect_success();
         Case::with(|db| fs::write(db, unpacked.stdout).unwrap())
     }
 
     /// Creates a case with a copy of the database `source`.
     pub fn copy_of(source: &Path) -> Case {
-        Case::with(|db| {
-            fs::copy(source, db).expect("failed to copy the database");
-        })
+        Case::with(|db| copy_content(source, db))
     }
 
     /// Creates a case whose database is written by `make`.
     pub fn with(make: impl FnOnce(&Path)) -> Case {
-        need_fuse();
         let dir = TempDir::new("case");
         fs::create_dir(dir.join("mnt")).unwrap();
         let case = Case { dir };
@@ -88,14 +86,10 @@ impl Case {
         self.join("db")
     }
 
-    /// Returns a command that runs in the directory, with `boltfs` in its `PATH`.
+    /// Returns a command that runs in the directory.
     pub fn command(&self, program: &str) -> Command {
-        let mut path = Path::new(BOLTFS).parent().unwrap().as_os_str().to_owned();
-        path.push(":");
-        path.push(std::env::var_os("PATH").unwrap_or_default());
-        let mut command = Command::new(program);
-        command.current_dir(self.dir()).env("PATH", path);
-        command.env("boltfs", BOLTFS);
+        let mut command = new_command(program);
+        command.current_dir(self.dir()).env("boltfs", BOLTFS);
         // Scripts put `$as_root` before a command that needs root.
         command.env("as_root", if is_root() { "" } else { "sudo -n" });
         command
@@ -151,9 +145,7 @@ impl Case {
     /// Starts a bash command line in the directory, in a new process group.
     pub fn start(&self, line: &str) -> Running {
         let mut command = self.command("bash");
-        // A shell ignores SIGINT in background jobs, and their children inherit that.
-        let line = format!("exec env --default-signal=INT,QUIT {line}");
-        command.args(["-c", &line]).process_group(0);
+        command.args(["-c", &format!("exec {line}")]).process_group(0);
         Running::start(&mut command)
     }
 
@@ -259,12 +251,12 @@ impl Drop for Case {
     fn drop(&mut self) {
         // Kill the daemons before unmounting, so that a failed test does not commit.
         for pid in self.daemons() {
-            let _ = run(Command::new("kill").args(["-9", &pid.to_string()]));
+            let _ = run(new_command("kill").args(["-9", &pid.to_string()]));
         }
         let table = mount_table();
         for point in table.lines().filter_map(|line| line.split(' ').nth(4)) {
             if Path::new(point).starts_with(self.dir()) {
-                let unmounted = run(Command::new("fusermount3").args(["-u", "-z", "-q", point]));
+                let unmounted = run(new_command("fusermount3").args(["-u", "-z", "-q", point]));
                 if !unmounted.is_success() {
                     let _ = run(as_root("umount").args(["-i", "-l", point]));
                 }
@@ -364,7 +356,7 @@ impl Drop for Running {
 /// Sends the signal `name` to `pid`.
 #[track_caller]
 pub fn signal(name: &str, pid: &str) {
-    run(Command::new("kill").args(["-s", name, "--", pid])).expect_success();
+    run(new_command("kill").args(["-s", name, "--", pid])).expect_success();
 }
 
 /// Runs `act` while the database is locked, as if by another program. The lock is released

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use super::environment::new_command;
 use super::process::{KillOnDrop, Output, WAIT_LIMIT, free_url, run, wait_until};
 
 const NEEDS: &str =
@@ -78,7 +79,7 @@ impl Etcd {
         let log = data.with_extension("log");
         let out =
             File::create(&log).unwrap_or_else(|e| panic!("cannot create {}: {e}", log.display()));
-        let mut command = Command::new("etcd");
+        let mut command = new_command("etcd");
         command
             .args(["--name", name, "--data-dir"])
             .arg(data)
@@ -184,7 +185,7 @@ impl Etcd {
     /// Shuts the process down gracefully.
     #[track_caller]
     pub fn stop(self) {
-        run(Command::new("kill").arg(self.pid().to_string())).expect_success();
+        run(new_command("kill").arg(self.pid().to_string())).expect_success();
         self.wait_for_exit();
     }
 
@@ -258,7 +259,7 @@ impl Drop for Etcd {
 
 /// Returns an etcdctl command that uses the v3 API.
 pub fn etcdctl() -> Command {
-    let mut command = Command::new("etcdctl");
+    let mut command = new_command("etcdctl");
     command.env("ETCDCTL_API", "3");
     command
 }

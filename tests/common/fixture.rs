@@ -2,11 +2,12 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::OnceLock;
 
 use serde_json::Value;
 
+use super::environment::new_command;
 use super::temp::TempDir;
 
 /// One database of the manifest.
@@ -63,7 +64,7 @@ impl Fixture {
         if self.entry["gzip"] == true {
             let out = File::create(&target)
                 .unwrap_or_else(|e| panic!("cannot create {}: {e}", target.display()));
-            let status = Command::new("gzip")
+            let status = new_command("gzip")
                 .arg("-dc")
                 .arg(&source)
                 .stdin(Stdio::null())
@@ -72,8 +73,7 @@ impl Fixture {
                 .expect("gzip runs");
             assert!(status.success(), "gzip -dc {} failed", source.display());
         } else {
-            fs::copy(&source, &target)
-                .unwrap_or_else(|e| panic!("cannot copy {}: {e}", source.display()));
+            copy_content(&source, &target);
         }
         target
     }
@@ -84,6 +84,13 @@ impl Fixture {
         let file = self.copy_to(directory.path());
         (directory, file)
     }
+}
+
+/// Copies a file without its mode, which in the repository depends on the umask of the checkout.
+pub fn copy_content(source: &Path, target: &Path) {
+    File::open(source)
+        .and_then(|mut from| std::io::copy(&mut from, &mut File::create(target)?))
+        .unwrap_or_else(|e| panic!("cannot copy {}: {e}", source.display()));
 }
 
 /// Returns the parsed tests/fixtures/MANIFEST.json.

@@ -8,6 +8,7 @@ pub mod build;
 pub mod case;
 pub mod commits;
 pub mod disk;
+pub mod environment;
 pub mod etcd;
 pub mod fixture;
 pub mod fs;

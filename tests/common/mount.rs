@@ -1,12 +1,13 @@
 //! A database mounted by the real `boltfs`.
 
 use std::ffi::OsStr;
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use super::environment::new_command;
 use super::process::{Output, processes_with, run, wait_until};
 use super::temp::TempDir;
 
@@ -111,16 +112,16 @@ impl Drop for Mount {
         if is_mounted(&self.point) {
             // Kill the daemon before unmounting, so that a failed test does not commit.
             for pid in self.processes() {
-                let _ = run(Command::new("kill").args(["-9", &pid.to_string()]));
+                let _ = run(new_command("kill").args(["-9", &pid.to_string()]));
             }
             let unmounted =
-                run(Command::new("fusermount3").args(["-u", "-z", "-q"]).arg(&self.point));
+                run(new_command("fusermount3").args(["-u", "-z", "-q"]).arg(&self.point));
             if !unmounted.is_success() {
-                let _ = run(Command::new("umount").args(["-i", "-l"]).arg(&self.point));
+                let _ = run(new_command("umount").args(["-i", "-l"]).arg(&self.point));
             }
         }
         for pid in self.processes() {
-            let _ = run(Command::new("kill").args(["-9", &pid.to_string()]));
+            let _ = run(new_command("kill").args(["-9", &pid.to_string()]));
         }
     }
 }
@@ -130,8 +131,7 @@ pub struct Boltfs(Command);
 
 /// Returns an empty `boltfs` command line.
 pub fn boltfs() -> Boltfs {
-    need_fuse();
-    Boltfs(Command::new(BOLTFS))
+    Boltfs(new_command(BOLTFS))
 }
 
 impl Boltfs {
@@ -162,21 +162,6 @@ pub fn is_mounted(point: &Path) -> bool {
     let table = mount_table();
     // Temporary directories have no character that the table escapes.
     table.lines().any(|line| line.split(' ').nth(4) == point.to_str())
-}
-
-/// Panics with instructions if FUSE is unavailable. Tests are never skipped silently.
-#[track_caller]
-pub fn need_fuse() {
-    if cfg!(not(feature = "mount")) {
-        return;
-    }
-    if let Err(e) = File::options().read(true).write(true).open("/dev/fuse") {
-        panic!(
-            "/dev/fuse cannot be opened ({e}), so nothing can be mounted. As root: modprobe fuse; \
-             chmod 666 /dev/fuse. In a container: run it with --device /dev/fuse --cap-add \
-             SYS_ADMIN. scripts/test does what it can of this."
-        );
-    }
 }
 
 /// Returns the mount table. Other tests may have mount points that are not UTF-8.

@@ -5,13 +5,14 @@ use std::fmt;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
+use super::environment::new_command;
 use super::process::WAIT_LIMIT;
 use super::tree::{Edit, Node, Tree, from_hex, to_hex};
 
@@ -140,12 +141,6 @@ impl Oracle {
     pub fn dump(&self, file: &Path) -> Result<Tree, Failure> {
         let response = self.request(json!({"op": "dump", "file": path_text(file)}))?;
         Ok(tree_from_json(&response))
-    }
-
-    /// Returns the content in the format of the fixtures' manifest, with the length and SHA-256 of
-    /// each value.
-    pub fn dump_hashed(&self, file: &Path) -> Result<Value, Failure> {
-        self.request(json!({"op": "dump", "file": path_text(file), "hash": true}))
     }
 
     /// Returns the errors of bbolt's check, and of a traversal by cursor, lookup and seek. Opens
@@ -289,7 +284,7 @@ impl Default for Oracle {
 
 impl Process {
     fn start() -> Process {
-        let mut child = Command::new(program())
+        let mut child = new_command(program())
             .arg("serve")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -410,13 +405,12 @@ fn build_program() -> PathBuf {
     }
     // Two test binaries may build at once, so each writes to its own file and then renames it.
     let fresh = directory.join(format!("oracle.{}", std::process::id()));
-    let output = Command::new("go")
+    let output = new_command("go")
         .args([OsStr::new("build"), OsStr::new("-o"), fresh.as_os_str()])
         .args(&sources)
         .env("GO111MODULE", "off")
         .env("GOPATH", GOPATH)
         .env("CGO_ENABLED", "0")
-        .env("GOFLAGS", "")
         .env("GOCACHE", directory.join("go-cache"))
         .output()
         .unwrap_or_else(|e| panic!("cannot run go: {e}. {install_hint}"));

@@ -9,6 +9,8 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use super::environment::new_command;
+
 /// The time limit that ends a hanging test. It is far above the duration of any working step, even
 /// on a busy machine.
 pub const WAIT_LIMIT: Duration = Duration::from_secs(600);
@@ -52,10 +54,10 @@ impl Output {
         self
     }
 
-    /// Asserts that the program failed without timing out or panicking.
+    /// Asserts that the program failed, and was not missing, timed out, killed or in a panic.
     #[track_caller]
     pub fn expect_failure(self) -> Output {
-        assert!(self.status.is_some_and(|status| !status.success()), "{self}");
+        assert!(matches!(self.code(), Some(1..=125)), "{self}");
         assert_ne!(self.code(), Some(PANIC_STATUS), "{self}");
         self
     }
@@ -159,18 +161,17 @@ fn capture_output(timeout: Duration, command: &mut Command, input: &[u8]) -> Out
     Output { command: line, status, stdout, stderr }
 }
 
-/// Returns `lines` as a bash script, in which `not COMMAND` asserts that the command fails. A panic
-/// (101) and a missing command (127) do not count as the expected failure.
+/// Returns `lines` as a bash script, in which `not COMMAND` asserts that the command exits with 1,
+/// and `not STATUS COMMAND` that it exits with STATUS.
 ///
 /// `! COMMAND` is rejected: `set -e` ignores its status, so it would assert nothing.
 #[track_caller]
 pub fn script(lines: &str) -> String {
     const NOT: &str = r#"not() {
-        local status=0
+        local expected=1 status=0
+        if [[ $1 == [1-9]* ]]; then expected=$1; shift; fi
         "$@" || status=$?
-        case $status in
-            0 | 101 | 127) echo "unexpected exit status $status: $*" >&2; exit 1 ;;
-        esac
+        [[ $status == "$expected" ]] || { echo "exit status $status, not $expected: $*" >&2; exit 99; }
     }
 "#;
     let commands = lines.split(['\n', ';']).flat_map(|part| part.split("&&"));
@@ -180,10 +181,16 @@ pub fn script(lines: &str) -> String {
     [NOT, lines].concat()
 }
 
+/// Returns the exit status with which `boltfs ARGUMENTS` fails: 2 if 1 is an answer of the command.
+pub fn failure_status(arguments: &str) -> i32 {
+    let commands = ["check", "diff", "grep", "salvage", "stats", "etcd get"];
+    if commands.iter().any(|command| arguments.starts_with(command)) { 2 } else { 1 }
+}
+
 /// Runs a [`script`] in `directory`, stopping at the first command that fails.
 #[track_caller]
 pub fn sh(directory: &Path, line: &str) -> Output {
-    run(Command::new("bash").args(["-euo", "pipefail", "-c", &script(line)]).current_dir(directory))
+    run(new_command("bash").args(["-euo", "pipefail", "-c", &script(line)]).current_dir(directory))
 }
 
 /// Starts a test that needs root. For an ordinary user, reruns the test with `sudo -n` and returns.
@@ -206,9 +213,9 @@ pub fn is_root() -> bool {
 /// Returns a command that runs as root, through `sudo -n` if necessary.
 pub fn as_root(program: impl AsRef<OsStr>) -> Command {
     if is_root() {
-        return Command::new(program);
+        return new_command(program);
     }
-    let mut command = Command::new("sudo");
+    let mut command = new_command("sudo");
     command.arg("-n").arg(program.as_ref());
     command
 }

@@ -5,10 +5,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 
 use super::case::Case;
-use super::mount::BOLTFS;
+use super::environment::new_command;
 use super::process::run;
 use super::tree::{Edit, Node, Tree};
 use super::{Options, Oracle, Rng};
@@ -178,7 +177,7 @@ impl RoundTrip<'_> {
             }
             (Some(Node::Bucket(mut bucket)), _) => {
                 self.history.push(format!("number {} {number}", display_path(&path)));
-                let mut set = Command::new("setfattr");
+                let mut set = new_command("setfattr");
                 let digits = number.to_string();
                 set.args(["-n", "user.bbolt.sequence", "-v", &digits]).arg(&file);
                 run(&mut set).expect_success();
@@ -245,7 +244,7 @@ impl RoundTrip<'_> {
         let number = self.rng.range(1, 10);
         let output = self.case.sh(&format!(
             "strace -qq -f -o trace -e trace={call} -e inject={call}:signal=KILL:when={number} \
-             {BOLTFS} apply --merge out"
+             boltfs apply --merge out"
         ));
         let trace = fs::read_to_string(self.case.join("trace")).unwrap();
         let is_killed = trace.contains("killed by SIGKILL");

@@ -1,8 +1,7 @@
 //! Fault injection with strace: kills, stops or fails a command at its system calls.
 
-use std::process::Command;
-
 use super::case::{Case, Running};
+use super::environment::new_command;
 use super::process::{WAIT_LIMIT, run, wait_until};
 use super::temp::TempDir;
 
@@ -42,7 +41,7 @@ pub fn at_each_step(command: &[&str], mut after: impl FnMut(&Step)) -> usize {
             for number in 1.. {
                 assert!(number < 200, "too many calls of {call}");
                 let what = format!("{how} at {call} {number}");
-                let output = run(Command::new("strace")
+                let output = run(new_command("strace")
                     .args(["-f", "-o"])
                     .arg(&trace)
                     .args(["-e", &format!("trace={call}")])

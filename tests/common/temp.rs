@@ -4,6 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use super::environment::reset_process;
 use super::process::{as_root, is_root, run};
 
 /// A temporary directory. Dropping it removes the directory, unless the thread is panicking.
@@ -14,6 +15,7 @@ pub struct TempDir {
 impl TempDir {
     /// Creates `boltfs-NAME-RANDOM` in the system's temporary directory.
     pub fn new(name: &str) -> Self {
+        reset_process();
         let directory = tempfile::Builder::new()
             .prefix(&format!("boltfs-{name}-"))
             // Some tests run programs as other users.

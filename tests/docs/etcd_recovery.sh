@@ -102,7 +102,7 @@ running_member_without_database() {
 }
 
 run_printed_rescue() {
-    not boltfs check DIR 2>"$scratch/advice"
+    not 2 boltfs check DIR 2>"$scratch/advice"
     bash -ec "$(tail -n 1 "$scratch/advice")"
     await_etcd_exit
 }

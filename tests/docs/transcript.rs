@@ -12,7 +12,7 @@
 //! | name | meaning |
 //! | --- | --- |
 //! | the functions of `tests/docs/PAGE.sh` | PAGE is the page's name in lower case, with `_` for `-` |
-//! | `not COMMAND` | asserts that COMMAND fails |
+//! | `not [STATUS] COMMAND` | asserts that COMMAND exits with STATUS, by default 1 |
 //! | `bbolt_accepts FILE` | asserts that the check of the real bbolt finds nothing |
 //! | `mask REGEX TEXT` | shows each match in the section's output as TEXT |
 //! | `$oracle`, `$repository`, `$fixtures` | the paths of tests/oracle's program, of the repository and of tests/fixtures |
@@ -242,7 +242,8 @@ impl Outcome {
 /// Returns a directory that has only a copy of examples/. Dropping it removes its mounts.
 fn new_directory() -> Case {
     let case = Case::with(|_| {});
-    case.sh_ok(&format!("rmdir mnt; cp -r {} .", quoted(&format!("{REPOSITORY}/examples"))));
+    let examples = quoted(&format!("{REPOSITORY}/examples"));
+    case.sh_ok(&format!("rmdir mnt; cp -r --no-preserve=mode {examples} ."));
     case
 }
 
@@ -252,7 +253,6 @@ fn quoted(word: &str) -> String {
 
 /// The start of each section's script.
 const PRELUDE: &str = r#"
-umask 022
 mask() { printf '%s\t%s\n' "$1" "$2" >>"$scratch/.masks"; }
 bbolt_accepts() { "$oracle" check "$1" | jq -en 'input | ., .errors == []'; }
 "#;
@@ -277,12 +277,9 @@ fn execute(directory: &Case, steps: &[Step], functions: &Path) -> Vec<Outcome> {
     // A new session has no terminal at which boltfs could ask. `kill 0` ends its background jobs.
     let mut command = directory.command("setsid");
     command.args(["--wait", "bash", "-c", r#"bash "$scratch/.script"; kill -KILL 0"#]);
-    command.envs([("LC_ALL", "C.UTF-8"), ("TZ", "UTC"), ("repository", REPOSITORY)]);
+    command.env("repository", REPOSITORY);
     command.env("fixtures", format!("{REPOSITORY}/tests/fixtures"));
     command.env("oracle", oracle::program()).env("scratch", scratch.path());
-    for name in ["COLUMNS", "EDITOR", "VISUAL", "UPDATE"] {
-        command.env_remove(name);
-    }
     let started = current_minute();
     let shell = run(&mut command);
     let minutes = [started, current_minute()];

@@ -4,13 +4,13 @@ mod operation;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::mpsc;
 use std::time::Duration;
 
 use rustix::io::Errno;
 
 use crate::common::case::Case;
+use crate::common::environment::new_command;
 use crate::common::mount::boltfs;
 use crate::common::process::{WAIT_LIMIT, needs_root, run, wait_until};
 use crate::common::rng::seeded;
@@ -127,7 +127,7 @@ fn run_until_killed(seed: u64, rng: &mut Rng, fsync: Fsync, after: KillAfter) ->
     }
     std::thread::sleep(Duration::from_micros(rng.below(60_000) as u64));
     for pid in mount.processes() {
-        run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
+        run(new_command("kill").args(["-9", &pid.to_string()])).expect_success();
     }
     let script = script
         .recv_timeout(Duration::from_secs(60))

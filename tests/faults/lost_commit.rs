@@ -157,11 +157,3 @@ fn a_dry_run_reports_the_refusal() {
         }
     }
 }
-
-#[test]
-fn a_check_does_not_call_pages_of_a_lost_commit_harmless() {
-    let case = with_damaged_meta(MetaPage::Newer);
-    let text = case.sh("printf %4096s x >> db; boltfs check db").text();
-    assert!(text.contains("commit of the damaged meta page"), "{text}");
-    assert!(!text.contains("harmless"), "{text}");
-}

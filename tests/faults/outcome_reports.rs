@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use boltfs::bolt::meta::Metas;
 use sha2::{Digest, Sha256};
 
 use crate::common::Oracle;
 use crate::common::case::{Case, assert_failed};
 use crate::common::fs::{bucket, database, tree, value};
+use crate::common::process::failure_status;
 use crate::common::steps::at_each_step;
 
 /// Makes the database an etcd snapshot: a file that ends in its SHA-256.
@@ -88,26 +88,6 @@ fn a_failed_sync_of_a_repaired_copy_is_no_commit() {
     assert!(!case.join("out").exists());
 }
 
-#[test]
-fn messages_name_lost_content_before_a_wrong_freelist() {
-    let case = Case::new();
-    let mut bytes = fs::read(case.db()).unwrap();
-    let metas = Metas::find(&bytes).unwrap();
-    let meta = metas.get(metas.current().unwrap()).unwrap();
-    let size = meta.page_size as usize;
-    for page in [meta.root, meta.freelist] {
-        bytes[page as usize * size..][..size].fill(0);
-    }
-    fs::write(case.db(), bytes).unwrap();
-    let mount = "-r db mnt -- true";
-    for command in [mount, "compact db out", "repair db", "wipe db"] {
-        let stderr = case.sh(&format!("boltfs {command}")).stderr;
-        assert!(stderr.contains("root bucket: page"), "{command}: {stderr}");
-        assert!(!stderr.contains("No content is lost"), "{command}: {stderr}");
-        assert!(command != mount || stderr.contains("No bucket can"), "{stderr}");
-    }
-}
-
 // Proves R9.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -141,11 +121,12 @@ fn a_state_with_a_lost_write_never_becomes_current() {
         (EDIT, "compact small out"),
         (EDIT, "salvage small out"),
     ] {
+        let status = failure_status(command);
         let output = Case::new().sh(&format!(
             r#"echo '{{"path":"b/k","text":"v"}}' | boltfs load small
                {prepare}
                boltfs dump small >before
-               not {LOSE_A_WRITE} boltfs {command}
+               not {status} {LOSE_A_WRITE} boltfs {command}
                boltfs dump small | cmp - before
                [ ! -e out ]"#
         ));

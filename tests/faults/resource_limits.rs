@@ -114,7 +114,7 @@ fn a_full_disk_accepts_removals_as_root() {
     let case = Case::with(create_database);
     let output = case.sh(&format!(
         r#"{FILL}
-           refused() {{ not sh -c "cat db > mnt/b/$1"; }}
+           refused() {{ not bash -c "cat db > mnt/b/$1"; }}
            mkdir full
            $as_root mount -t tmpfs -o size=512k,mode=777 tmpfs full
            cp db full/db

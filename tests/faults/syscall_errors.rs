@@ -282,8 +282,8 @@ fn verify_failed_commit(
     assert_eq!(pending.lines().count(), CHANGES, "{what}: {pending}");
     states.assert_old_unless_unknown(found, &text, what);
     if is_visible {
-        let refused = case.sh("not sh -c 'echo x > mnt/b/k'
-             not sh -c 'echo commit > mnt/.boltfs/control'
+        let refused = case.sh("not bash -c 'echo x > mnt/b/k'
+             not bash -c 'echo commit > mnt/.boltfs/control'
              cat mnt/.boltfs/control");
         assert!(refused.stderr.contains("Read-only file system"), "{what}: {refused}");
         assert_eq!(refused.text(), text, "{what}");

@@ -30,7 +30,21 @@ fn visit_all(fs: &Fs, root: Ino) -> (u32, Result<(), Error>) {
     (visited, Ok(()))
 }
 
+/// The inode number of a key contains the slot of its directory.
 #[test]
+fn a_second_visit_takes_no_new_slot() {
+    let mut build = Build::new(4096);
+    build.root = build.leaf(&[b"a", b"b"].map(|name| inline(name, &[plain(b"k", b"v")])));
+    let fs = Fs::over(build.file(), options());
+    let first = fs.at("a/k").unwrap();
+    for bucket in ["b", "a"] {
+        assert!(matches!(visit_all(&fs, fs.at(bucket).unwrap()), (1, Ok(()))));
+    }
+    assert_eq!(fs.at("a/k").unwrap(), first);
+}
+
+#[test]
+#[ignore = "slow: scripts/test --all"]
 fn a_bucket_past_the_limit_is_neither_damaged_nor_empty() {
     let mut build = Build::new(4096);
     let name = |number: u32| format!("{number:04}").into_bytes();

@@ -13,7 +13,6 @@ mod server_fields;
 mod yaml_input;
 
 use std::collections::BTreeMap;
-use std::process::Command;
 
 use boltfs::k8s::display::{ObjectForm, Saved, ShownValue, read, save};
 use boltfs::k8s::format::protobuf_decode::DecodeError;
@@ -23,6 +22,7 @@ use boltfs::k8s::{apply_form, object};
 use boltfs::value::object::json;
 use boltfs::value::object::{MapMember, Node, Value};
 
+use crate::common::environment::new_command;
 use crate::common::process::run;
 use crate::common::{Rng, TempDir};
 use crate::etcd::support::keys::{live_values, unpack};
@@ -286,7 +286,7 @@ def text(name):
     return open(sys.argv[1] + name, encoding='utf-8', newline='')
 assert yaml.safe_load(text('/texts.yaml')) == json.load(text('/texts.json'))
 ";
-    let output = run(Command::new("python3").args(["-c", script]).arg(dir.path()));
+    let output = run(new_command("/usr/bin/python3").args(["-c", script]).arg(dir.path()));
     assert!(output.is_success(), "apt-get install python3-yaml? {output}");
 }
 

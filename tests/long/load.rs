@@ -5,8 +5,8 @@ use std::fs::{self, File, OpenOptions};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::process::Command;
 
+use crate::common::environment::new_command;
 use crate::common::process::{WAIT_LIMIT, run, wait_until};
 use crate::common::rng::seeded;
 use crate::common::{Bulk, Mount, Node, Options, Oracle, Rng, TempDir, Tree};
@@ -133,7 +133,7 @@ fn sixteen_processes_in_the_same_buckets() {
                 std::thread::spawn(move || {
                     let name = format!("w{number}");
                     let seed = (seed + number).to_string();
-                    let mut python = Command::new("python3");
+                    let mut python = new_command("python3");
                     python.args(["-c", WORKER, &name]).arg(&root).args(["8", &seed]);
                     run(&mut python).expect_success()
                 })
@@ -167,7 +167,7 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
     Oracle::shared().create_bulk(&database, &bulk, Options::default()).unwrap();
     let mount = Mount::new(&database, &[]);
     let sh = |line: &str| {
-        let mut bash = Command::new("bash");
+        let mut bash = new_command("bash");
         bash.args(["-c", line]).current_dir(mount.path());
         run(&mut bash).expect_success().text()
     };

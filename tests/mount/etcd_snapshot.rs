@@ -3,12 +3,12 @@
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::process::Command;
 use std::sync::OnceLock;
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::new_command;
 use crate::common::etcd::{Etcd, etcdctl};
 use crate::common::mount::BOLTFS;
 use crate::common::process::{WAIT_LIMIT, free_url, run, wait_until};
@@ -44,7 +44,7 @@ fn assert_valid_hash(file: &Path) {
     // `check` refuses a mounted database, so check a copy.
     let copy = file.with_extension("checked");
     fs::copy(file, &copy).unwrap();
-    let check = run(Command::new(BOLTFS).arg("check").arg(&copy)).expect_success();
+    let check = run(new_command(BOLTFS).arg("check").arg(&copy)).expect_success();
     fs::remove_file(&copy).unwrap();
     assert!(check.text().contains("SHA-256 that matches"), "{check}");
     let in_use = snapshot.meta().bytes_in_use().unwrap();

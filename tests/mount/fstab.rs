@@ -1,9 +1,8 @@
 //! mount(8), umount(8) and /etc/fstab, as root and as a user whom fstab permits. Each script runs
 //! in its own mount namespace, with or without the boltfs helpers in /sbin.
 
-use std::process::Command;
-
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::new_command;
 use crate::common::process::{Output, needs_root, run};
 
 /// The content of /sbin.
@@ -32,7 +31,7 @@ fn sh(case: &Case, sbin: Sbin, lines: &str) -> Output {
         cp -as $PWD/original/. $sbin/
         rm -f $sbin/mount.fuse.boltfs $sbin/umount.fuse.boltfs
         mount -t tmpfs none /usr/local/bin
-        cp $boltfs /usr/local/bin/boltfs
+        cp "$boltfs" /usr/local/bin/boltfs
         chmod 755 /usr/local/bin/boltfs
 
         mounted_type() { findmnt -n -o FSTYPE mnt || true; }
@@ -229,7 +228,7 @@ fn uid_gid_and_umask_options_set_owner_and_mode() {
 }
 
 fn id(which: &str) -> String {
-    run(Command::new("id").arg(which)).text().trim().to_owned()
+    run(new_command("id").arg(which)).text().trim().to_owned()
 }
 
 #[test]

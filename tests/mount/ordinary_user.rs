@@ -38,7 +38,7 @@ fn a_daemon_outside_the_user_namespace_is_recognised_as_root() {
             chmod 755 . boltfs
             ./boltfs db mnt
             nobody="setpriv --reuid=nobody --regid=nogroup --clear-groups"
-            not $nobody unshare --user --map-root-user ./boltfs diff $PWD/mnt
+            not 2 $nobody unshare --user --map-root-user ./boltfs diff $PWD/mnt
             ./boltfs umount --discard mnt 2> /dev/null
         "#,
     );
@@ -101,7 +101,7 @@ fn an_ordinary_user_mounts_through_fusermount3_as_root() {
         grep -o "fuse.boltfs $PWD.*" /proc/self/mountinfo
         user cat user/mnt/b/k
         echo
-        not ls user/mnt/b 2> /dev/null
+        not 2 ls user/mnt/b 2> /dev/null
 
         # A busy mount is not unmounted.
         $user sh -c 'cd user/mnt; exec sleep 600' &
@@ -238,7 +238,7 @@ fn a_reader_of_the_database_can_edit_a_copy_as_root() {
         user ./boltfs umount user/mnt
         user ./boltfs --dry-run -o umask=277 user/db user/mnt
         user stat -c 'with umask: %u %a' user/mnt/b/k
-        not user sh -c 'echo new > user/mnt/b/k' 2> /dev/null
+        not 2 user sh -c 'echo new > user/mnt/b/k' 2> /dev/null
         user ./boltfs umount user/mnt
         "#,
     );
@@ -298,7 +298,7 @@ fn the_file_mode_restricts_other_users_as_root() {
             chmod 644 db
             boltfs -o allow_other db mnt
             setpriv --reuid=65534 --regid=65534 --clear-groups cat mnt/b/k
-            not setpriv --reuid=65534 --regid=65534 --clear-groups sh \
+            not 2 setpriv --reuid=65534 --regid=65534 --clear-groups sh \
                 -c 'echo x > mnt/b/k' 2> /dev/null
             boltfs umount mnt
             ",

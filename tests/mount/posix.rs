@@ -3,9 +3,9 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
+use crate::common::environment::new_command;
 use crate::common::fs::{bucket, tree};
 use crate::common::process::{needs_root, run_within};
 use crate::common::{Mount, Oracle, TempDir};
@@ -44,7 +44,7 @@ fn pjdfstest_as_root() {
     }
     let configuration = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/pjdfstest.toml");
     let run = |configuration: &Path, tests: &[String]| {
-        let mut suite = Command::new(&suite);
+        let mut suite = new_command(&suite);
         suite.env("NO_COLOR", "1");
         suite.arg("--configuration-file").arg(configuration);
         suite.arg("--path").arg(&test_dir);

@@ -60,7 +60,7 @@ fn orphaned_pages_are_in_lost_and_found() {
     case.boltfs(&["-o", "salvage", "db", "mnt"]).expect_success();
     case.sh_ok(
         r"
-        not ls mnt/lost+found
+        not 2 ls mnt/lost+found
         ls mnt mnt/.boltfs/base | not grep lost
         ls mnt/.boltfs | grep -qx lost+found
         find mnt/.boltfs/lost+found -type f | wc -l | grep -qx 11

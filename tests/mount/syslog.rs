@@ -14,7 +14,6 @@ use crate::common::process::{Output, needs_root, run};
 #[track_caller]
 fn sh(case: &Case, lines: &str) -> Output {
     let prelude = "
-        export PATH=$(dirname $boltfs):$PATH
         mkdir devices
         mount --rbind /dev devices
         mount -t tmpfs none /dev

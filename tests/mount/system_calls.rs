@@ -4,7 +4,6 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use rustix::fs::{
     CWD, FallocateFlags, FileType, Mode, RenameFlags, fallocate, ftruncate, mknodat, renameat_with,
@@ -13,6 +12,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use crate::common::case::Case;
+use crate::common::environment::new_command;
 use crate::common::fs::{bucket, database, tree, value};
 use crate::common::process::{needs_root, run, sh};
 use crate::common::{Fixture, Mount, Oracle, TempDir, Tree, read};
@@ -243,7 +243,7 @@ struct SmallDisk {
 impl SmallDisk {
     fn new(point: PathBuf) -> SmallDisk {
         fs::create_dir(&point).unwrap();
-        run(Command::new("mount")
+        run(new_command("mount")
             .args(["-t", "tmpfs", "-o", "size=256k", "boltfs-test"])
             .arg(&point))
         .expect_success();
@@ -253,7 +253,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        let _ = run(Command::new("umount").arg("-l").arg(&self.point));
+        let _ = run(new_command("umount").arg("-l").arg(&self.point));
     }
 }
 

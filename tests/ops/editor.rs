@@ -103,6 +103,6 @@ fn the_plaintext_of_an_encrypted_object_stays_in_memory() {
     let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
     let edit = "EDITOR='stat -f -c %T' boltfs edit db /registry/configmaps/shop/app";
     let output =
-        Case::cluster().sh_ok(&format!("TMPDIR=$PWD/none {edit} --encryption-config {keys}"));
+        Case::cluster().sh_ok(&format!("TMPDIR=$PWD/none {edit} --encryption-config '{keys}'"));
     assert_eq!(output.text(), "tmpfs\n");
 }

@@ -169,7 +169,7 @@ fn an_unreadable_directory_is_reported_as_root() {
     let output = case.sh(&format!(
         "chmod 755 .
          boltfs export db out
-         {as_user} $boltfs apply out"
+         {as_user} \"$boltfs\" apply out"
     ));
     assert_failed(&output, 1, "out cannot be read: Permission denied");
 }

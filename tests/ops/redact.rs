@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use crate::common::case::{Case, assert_failed};
+use crate::common::environment::new_command;
 use crate::common::etcd::{Etcd, restore};
 use crate::common::process::{free_url, run};
 
@@ -89,13 +89,13 @@ fn encrypted_objects_are_redacted_with_and_without_the_key() {
     let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/sealed");
     let case = Case::with(|db| {
         let unpacked =
-            run(Command::new("gzip").args(["-dc", &format!("{fixtures}/providers.db.gz")]));
+            run(new_command("gzip").args(["-dc", &format!("{fixtures}/providers.db.gz")]));
         fs::write(db, unpacked.expect_success().stdout).unwrap();
     });
     let output = case.sh(&format!(
         "boltfs redact db without 2>&1
          boltfs check without >/dev/null
-         boltfs redact --encryption-config={fixtures}/providers.keys.yaml db with 2>&1
+         boltfs redact --encryption-config='{fixtures}/providers.keys.yaml' db with 2>&1
          boltfs check with >/dev/null
          for copy in without with; do
              boltfs etcd get $copy -o json secret/db-password -n shop | grep -v Timestamp

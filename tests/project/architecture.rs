@@ -9,6 +9,7 @@ mod entry_points;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use syn::visit::{self, Visit};
 
@@ -33,6 +34,8 @@ struct Source {
 
 /// All of `src`, by module.
 struct Crate(BTreeMap<Module, Source>);
+
+static SOURCES: LazyLock<Crate> = LazyLock::new(Crate::read);
 
 fn source_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src")
@@ -273,7 +276,7 @@ fn layer_of(file: &str) -> Option<usize> {
 
 #[test]
 fn imports_run_downward() {
-    let sources = Crate::read();
+    let sources = &*SOURCES;
     let mut upward = Vec::new();
     for (file, imports) in sources.imports() {
         if file == "lib.rs" {
@@ -293,7 +296,7 @@ fn imports_run_downward() {
 
 #[test]
 fn no_files_import_each_other_in_a_cycle() {
-    let sources = Crate::read();
+    let sources = &*SOURCES;
     let imports = sources.imports();
     let reach = |from: &str| {
         let mut seen = BTreeSet::new();

@@ -1,14 +1,13 @@
 //! Every released option of every command is still accepted.
 
-use std::process::Command;
-
+use crate::common::environment::new_command;
 use crate::common::process::run;
 
 /// Returns the lines of `flags` that boltfs rejects. A line is a command, an option and its value.
 fn rejected_flags(flags: &str) -> Vec<&str> {
     let is_rejected = |line: &&str| {
         // An unknown option or a wrong value is an error before the help is shown.
-        let mut command = Command::new(env!("CARGO_BIN_EXE_boltfs"));
+        let mut command = new_command(env!("CARGO_BIN_EXE_boltfs"));
         !run(command.args(line.split(' ')).arg("--help")).is_success()
     };
     flags.lines().filter(is_rejected).collect()

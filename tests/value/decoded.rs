@@ -187,7 +187,7 @@ fn the_decoded_tree_is_read_only() {
         not setfattr -n user.bbolt.sequence -v 1 b
         not mv b/text ../../b/other
         not mv ../../b/text b/other
-        not sh -c 'echo x > b/text' 2> /dev/null
+        not bash -c 'echo x > b/text' 2> /dev/null
         getfattr --only-values -n user.bbolt.key b/text
         cat b/text ../pending
         cd ../../..

@@ -295,16 +295,17 @@ fn the_search_for_later_records_is_bounded() {
 
 #[test]
 fn a_full_disk_leaves_whole_records() {
+    let ops = ops();
     let len = journal_bytes().len();
     for limit in HEADER + 1..1024.min(len) {
         let memory = Memory::with_limit(limit);
         let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();
         let done =
-            ops().iter().take_while(|op| journal.append(std::slice::from_ref(op)).is_ok()).count();
-        assert!(done < ops().len());
+            ops.iter().take_while(|op| journal.append(std::slice::from_ref(op)).is_ok()).count();
+        assert!(done < ops.len());
         let bytes = memory.bytes.lock().clone();
         assert_eq!(bytes.len() as u64, journal.end(), "a part of a record was left");
-        assert_eq!(Reader::new(&bytes).unwrap().collect::<Vec<_>>(), ops()[..done]);
+        assert_eq!(Reader::new(&bytes).unwrap().collect::<Vec<_>>(), ops[..done]);
     }
 }
 

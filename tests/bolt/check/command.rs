@@ -7,12 +7,13 @@ use std::process::Command;
 
 use super::fields::Field;
 use crate::common::build::{Build, paged, plain};
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::{Fixture, TempDir};
 
 fn boltfs() -> Command {
-    Command::new(BOLTFS)
+    new_command(BOLTFS)
 }
 
 fn check(path: &Path) -> Output {

@@ -6,7 +6,6 @@ use boltfs::bolt::Meta;
 
 use super::{Database, PAGE, advised_command, assert_output, boltfs, bucket, put, users};
 use crate::common::Tree;
-use crate::common::mount::BOLTFS;
 use crate::common::process::sh;
 
 /// Returns a database with a stale page, and its content one transaction earlier.
@@ -181,8 +180,8 @@ fn without_disk_space_for_the_original_a_repair_needs_force_as_root() {
         "mkdir small
          mount -t tmpfs -o size={disk_size} none small
          cp db small
-         {BOLTFS} repair small/db 2>refusal || cmp db small/db
-         {BOLTFS} repair small/db --force || cp small/db forced"
+         boltfs repair small/db 2>refusal || cmp db small/db
+         boltfs repair small/db --force || cp small/db forced"
     );
     fs::write(db.directory.join("script"), lines).unwrap();
     let sudo = if crate::common::process::is_root() { "" } else { "sudo -n" };

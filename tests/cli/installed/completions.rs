@@ -2,10 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use super::stdout_of;
 use crate::common::TempDir;
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{run, sh};
 
@@ -21,33 +21,25 @@ fn prepare_home(shell: &str, file: &str) -> TempDir {
     fs::copy(cluster, dir.join("files/cluster.db")).unwrap();
     fs::copy(sample, dir.join("files/with space.db")).unwrap();
     let restore = ["etcd", "restore", cluster, "data", "--name", "control-plane-1"];
-    run(Command::new(BOLTFS).args(restore).current_dir(dir.path())).expect_success();
+    run(new_command(BOLTFS).args(restore).current_dir(dir.path())).expect_success();
     dir
 }
 
 /// Ways to type a database that has the bucket `lease`. `~` is from [`prepare_home`].
 const DATABASES: [&str; 4] = ["~/files/real.db", "with\\ space.db", "\"with space.db\"", "../data"];
 
-/// Returns a `PATH` with `boltfs`, which the shell runs to list the paths in a database.
-fn path_with_boltfs() -> String {
-    let directory = Path::new(BOLTFS).parent().expect("it lies in a directory");
-    format!("{}:{}", directory.display(), std::env::var("PATH").unwrap())
-}
-
 /// Returns the completions that bash offers for the last of the words.
 fn bash_completions(dir: &Path, words: &[&str]) -> Vec<String> {
     let quoted: Vec<_> = words.iter().map(|word| format!("'{word}'")).collect();
     let last = words.len() - 1;
     let script = format!(
-        r#"PATH={path}
-           HOME=$PWD/..
+        r#"HOME=$PWD/..
            source ../boltfs
            COMP_WORDS=({quoted})
            COMP_CWORD={last}
            _boltfs_paths boltfs '{current}' '{previous}'
            printf '%s\n' "${{COMPREPLY[@]}}"
            complete -p boltfs"#,
-        path = path_with_boltfs(),
         quoted = quoted.join(" "),
         current = words[last],
         previous = words[last - 1],
@@ -88,10 +80,9 @@ fn fish_completes() {
     let dir = prepare_home("fish", "boltfs.fish");
     let offers = |line: &str| {
         let script = format!("source ../boltfs.fish; complete -C '{line}'");
-        let output = run(Command::new("fish")
+        let output = run(new_command("fish")
             .args(["--no-config", "-c", &script])
             .env("HOME", dir.path())
-            .env("PATH", path_with_boltfs())
             .current_dir(dir.join("files")));
         output.expect_success().text()
     };
@@ -144,13 +135,12 @@ fn zsh_completes() {
     let dir = prepare_home("zsh", "_boltfs");
     fs::write(dir.join(".zshrc"), ZSHRC).unwrap();
     let assert_completes = |line: &str, expected: &str| {
-        let output = run(Command::new("bash")
+        let output = run(new_command("bash")
             .args(["-ec", TYPE_LINE])
             .env("LINE", line)
             .env("ZDOTDIR", dir.path())
             .env("HOME", dir.path())
             .env("TERM", "dumb")
-            .env("PATH", path_with_boltfs())
             .current_dir(dir.join("files")));
         let arguments = fs::read_to_string(dir.join("out")).unwrap_or_default();
         assert_eq!(arguments.trim(), expected, "{line}: {output}");

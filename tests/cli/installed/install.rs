@@ -3,10 +3,10 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::cli::help::listed_commands;
 use crate::common::TempDir;
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 
@@ -14,12 +14,9 @@ use crate::common::process::{Output, run};
 #[track_caller]
 fn install(destdir: Option<&Path>, args: &[&str]) -> Output {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/install");
-    let mut command = Command::new(script);
+    let mut command = new_command(script);
     command.args(args).env("BINARY", BOLTFS).current_dir("/");
-    match destdir {
-        Some(destdir) => command.env("DESTDIR", destdir),
-        None => command.env_remove("DESTDIR"),
-    };
+    command.envs(destdir.map(|destdir| ("DESTDIR", destdir)));
     run(&mut command)
 }
 
@@ -86,7 +83,7 @@ fn a_system_installation_has_the_mount_helpers() {
         assert_eq!(binary.permissions().mode() & 0o7777, 0o755);
         let again = install(Some(dir.path()), args).expect_success();
         assert_eq!(again.text(), output.text());
-        let man = run(Command::new("man")
+        let man = run(new_command("man")
             .args(["-M"])
             .arg(dir.join(&in_prefix("share/man")))
             .args(["8", "umount.fuse.boltfs"]));
@@ -110,7 +107,7 @@ fn a_user_installation_has_no_mount_helpers() {
         assert!(output.text().contains(note), "{output}");
     }
     let program = Path::new(prefix).join("bin/boltfs");
-    let version = run(Command::new(program).arg("--version")).expect_success();
+    let version = run(new_command(program).arg("--version")).expect_success();
     assert!(version.text().starts_with("boltfs "));
     // A second uninstall succeeds, too.
     install(None, &["--uninstall", prefix]).expect_success();

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use std::sync::LazyLock;
 
 use super::stdout_of;
 use crate::cli::help::listed_commands;
 use crate::common::TempDir;
+use crate::common::environment::new_command;
 use crate::common::process::run;
 
 /// The rendered text of each page that `boltfs generate man --dir` writes, by file name.
@@ -29,13 +29,12 @@ static PAGES: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
 /// Renders a man page for an 80-column terminal, without the overstrikes for bold and underline.
 /// Panics if man(1) has a warning.
 fn render(file: &Path) -> String {
-    let output = run(Command::new("man")
+    let output = run(new_command("man")
         .args(["--warnings=w", "--no-hyphenation", "-l"])
         .arg(file)
         .env("MANWIDTH", "80")
         .env("MAN_KEEP_FORMATTING", "")
-        .env("MANROFFOPT", "-c")
-        .env("LC_ALL", "C.UTF-8"))
+        .env("MANROFFOPT", "-c"))
     .expect_success();
     assert_eq!(output.stderr, "", "{}", file.display());
     let mut text = String::new();

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdout, Stdio};
 use std::sync::mpsc;
 use std::thread;
 
@@ -12,6 +12,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
 
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{KillOnDrop, WAIT_LIMIT, wait_until};
 
@@ -46,9 +47,7 @@ impl Shell {
     /// Starts `boltfs etcd shell`, and reads its kubeconfig.
     #[track_caller]
     pub fn start(database: &Path, options: &[&str]) -> Shell {
-        // Under nohup, the command would inherit an ignored SIGHUP.
-        let child = Command::new("env")
-            .args(["--default-signal=HUP", BOLTFS])
+        let child = new_command(BOLTFS)
             .args(["etcd", "shell"])
             .arg(database)
             .args(options)

@@ -87,8 +87,7 @@ struct ShellRun {
 #[track_caller]
 fn run_shell(case: &Case, line: &str) -> ShellRun {
     let output = case.sh(&format!(
-        "unset ZDOTDIR XDG_CONFIG_HOME XDG_DATA_HOME XDG_CACHE_HOME
-        export HOME=$PWD ENV=$PWD/env; : >used
+        "export HOME=$PWD ENV=$PWD/env; : >used
         setsid -w boltfs etcd shell db {line} >&2; cat used"
     ));
     let output = output.expect_success();

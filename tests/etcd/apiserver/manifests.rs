@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::server::{ApiServer, start_new};
 use super::{KINDS, Resource, adapt_to_server, served_resources};
 use crate::common::TempDir;
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, WAIT_LIMIT, run, wait_until};
 use crate::etcd::support::keys::start_restored;
@@ -45,7 +46,7 @@ impl ControllerManager {
         let program = PathBuf::from(std::env::var_os("KUBE_APISERVER").unwrap());
         let log = directory.join("controllers.log");
         let file = File::create(&log).unwrap();
-        let child = Command::new(program.with_file_name("kube-controller-manager"))
+        let child = new_command(program.with_file_name("kube-controller-manager"))
             .current_dir(directory)
             .args(["--kubeconfig=config", "--service-account-private-key-file=key"])
             .args(["--leader-elect=false", "--secure-port=0"])
@@ -152,7 +153,7 @@ fn await_endpoints(server: &ApiServer, controllers: &mut ControllerManager, name
 fn put_manifests(file: &Path, stream: &str) -> Output {
     let manifests = file.with_extension("yaml");
     fs::write(&manifests, stream).unwrap();
-    run(Command::new(BOLTFS).args(["etcd", "put"]).args([file, &manifests]))
+    run(new_command(BOLTFS).args(["etcd", "put"]).args([file, &manifests]))
 }
 
 /// Stores the manifests of `streams` that are not in [`REFUSED`], and returns them.
@@ -167,7 +168,7 @@ fn put_or_refuse(file: &Path, streams: &[String]) -> String {
         let output = put_manifests(file, manifest).expect_failure();
         assert!(output.stderr.contains("with kubectl"), "{output}");
     }
-    run(Command::new(BOLTFS).arg("check").arg(file)).expect_success();
+    run(new_command(BOLTFS).arg("check").arg(file)).expect_success();
     accepted
 }
 

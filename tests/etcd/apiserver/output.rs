@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use boltfs::k8s::object;
 use boltfs::k8s::schema::Schema;
@@ -13,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::server::{ApiServer, start_new};
 use crate::common::case::Running;
+use crate::common::environment::new_command;
 use crate::common::process::{WAIT_LIMIT, wait_until};
 use crate::common::{Rng, TempDir};
 
@@ -62,7 +62,7 @@ fn bash(server: &ApiServer, dir: &Path, line: &str) -> String {
 /// Starts the controllers that bind volumes. kube-controller-manager is next to kube-apiserver.
 fn start_volume_controllers(minor: u32, dir: &Path) -> Running {
     let server = PathBuf::from(std::env::var_os("KUBE_APISERVER").expect("KUBE_APISERVER is set"));
-    let mut command = Command::new("bash");
+    let mut command = new_command("bash");
     command.args(["-c", "exec \"$0\" \"$@\" 2>controllers.log"]);
     command.arg(server.with_file_name("kube-controller-manager"));
     command.current_dir(dir).args([

@@ -4,12 +4,12 @@ use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::common::mount::BOLTFS;
+use crate::common::environment::new_command;
 use crate::common::process::{Output, WAIT_LIMIT, free_port, run, wait_until};
 use crate::common::{Etcd, TempDir};
 use crate::etcd::support::keys::start_restored;
@@ -34,11 +34,8 @@ impl ApiServer {
             .expect("KUBE_APISERVER names the program: run scripts/test-kubernetes");
         let minor = minor_version(&program);
         fs::create_dir_all(directory).unwrap();
-        run(Command::new("openssl")
-            .args(["genrsa", "-out"])
-            .arg(directory.join("key"))
-            .arg("2048"))
-        .expect_success();
+        run(new_command("openssl").args(["genrsa", "-out"]).arg(directory.join("key")).arg("2048"))
+            .expect_success();
         let tokens = format!("{TOKEN},admin,1,system:masters\n");
         fs::write(directory.join("tokens"), tokens).unwrap();
         // The server exits if another process has taken its port, or if its startup times out on a
@@ -64,14 +61,9 @@ impl ApiServer {
     /// for this cluster.
     #[track_caller]
     pub fn bash(&self, cwd: &Path, line: &str) -> Output {
-        let boltfs_dir = Path::new(BOLTFS).parent().expect("a directory");
-        let inherited = std::env::var_os("PATH").unwrap_or_default();
-        let path = std::env::split_paths(&inherited);
-        let path = std::env::join_paths([boltfs_dir.to_owned()].into_iter().chain(path));
-        run(Command::new("bash")
+        run(new_command("bash")
             .args(["-c", line])
             .current_dir(cwd)
-            .env("PATH", path.expect("a path"))
             .env("HOME", &self.directory)
             .env("KUBECONFIG", self.directory.join("config"))
             .env("ETCDCTL_ENDPOINTS", self.etcd.client()))
@@ -147,7 +139,7 @@ contexts: [{{name: it, context: {{cluster: it, user: it}}}}]
         // Custom resources are stored as CBOR, and not as JSON.
         _ => vec!["--feature-gates=AllAlpha=true,AllBeta=true"],
     };
-    Command::new(program)
+    new_command(program)
         .args(options.map(|(name, value)| format!("--{name}={value}")))
         .args(version_flags)
         .stdin(Stdio::null())
@@ -177,7 +169,7 @@ fn wait_until_ready(mut child: Child, directory: &Path) -> Option<Child> {
 /// Runs kubectl against the server whose files are in `directory`.
 #[track_caller]
 fn kubectl(directory: &Path, arguments: &[&str]) -> Output {
-    run(Command::new("kubectl")
+    run(new_command("kubectl")
         .env("HOME", directory)
         .env("KUBECONFIG", directory.join("config"))
         .arg("--request-timeout=120s")
@@ -186,7 +178,7 @@ fn kubectl(directory: &Path, arguments: &[&str]) -> Output {
 
 /// Returns the minor version from `--version`.
 fn minor_version(program: &OsStr) -> u32 {
-    let output = run(Command::new(program).arg("--version")).expect_success();
+    let output = run(new_command(program).arg("--version")).expect_success();
     let output = output.text();
     output
         .split('.')

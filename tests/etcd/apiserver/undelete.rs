@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
 
 use super::server::ApiServer;
+use crate::common::environment::new_command;
 use crate::common::mount::boltfs;
 use crate::common::process::{WAIT_LIMIT, wait_until};
 use crate::common::{Etcd, TempDir};
@@ -47,7 +48,7 @@ impl ControllerManager {
         let log = File::create(directory.join("controller-log")).unwrap();
         let controllers = "deployment,replicaset,namespace,garbagecollector,serviceaccount,\
             persistentvolume-binder,pvc-protection,pv-protection,statefulset";
-        let child = Command::new(program.with_file_name("kube-controller-manager"))
+        let child = new_command(program.with_file_name("kube-controller-manager"))
             .arg("--kubeconfig")
             .arg(directory.join("config"))
             .args(["--leader-elect=false", "--secure-port=0", "--kube-api-qps=200"])

@@ -2,8 +2,8 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{KillOnDrop, WAIT_LIMIT, run, wait_until};
 use crate::common::read::read_all;
@@ -13,7 +13,7 @@ use crate::common::{Etcd, Node, Oracle, TempDir};
 /// Starts clients that write to `etcd` until the result is dropped.
 fn start_clients(etcd: &Etcd) -> KillOnDrop {
     let address = etcd.client().trim_start_matches("http://");
-    let python = Command::new("python3")
+    let python = new_command("python3")
         .args(["-c", include_str!("live_snapshot_clients.py"), address])
         .spawn();
     KillOnDrop(python.expect("python3 runs"))
@@ -46,7 +46,7 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
     let _clients = start_clients(&etcd);
     let mut last = 0;
     for round in 0..3 * scaled(4) {
-        let mut command = Command::new(BOLTFS);
+        let mut command = new_command(BOLTFS);
         command.arg("snapshot").arg(etcd.database()).arg(&copy);
         let is_frozen = round % 3 == 2;
         let expected = if is_frozen {
@@ -65,7 +65,7 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
     }
     // `--freeze` has not left etcd stopped.
     wait_until("etcd takes writes again", WAIT_LIMIT, || {
-        run(Command::new(BOLTFS)
+        run(new_command(BOLTFS)
             .args(["snapshot", "--wait", "300"])
             .arg(etcd.database())
             .arg(&copy))

@@ -1,8 +1,7 @@
 //! The recipe for a cluster whose root password is lost.
 
-use std::process::Command;
-
 use super::status_and_get::run_etcd_command;
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::run;
 use crate::common::{Etcd, TempDir};
@@ -23,7 +22,7 @@ fn removing_auth_enabled_unlocks_a_cluster_without_its_root_password() {
     let report = run_etcd_command(&["status"], &file).expect_success().text();
     assert!(report.contains("auth              on: clients must authenticate"), "{report}");
 
-    run(Command::new(BOLTFS).arg(&file).args([
+    run(new_command(BOLTFS).arg(&file).args([
         "--",
         "sh",
         "-c",

@@ -2,12 +2,12 @@
 //! kube-apiserver.
 
 use std::path::Path;
-use std::process::Command;
 
 use boltfs::etcd::mvcc::record::{KeyValue, Revision};
 use serde_json::{Value, json};
 
 use crate::common::case::Case;
+use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::{Etcd, Fixture, Rng, TempDir};
@@ -19,7 +19,7 @@ use crate::etcd::support::keys::{
 
 /// Runs `boltfs etcd COMMAND DATABASE`, with the other arguments after them.
 pub fn run_etcd_command(arguments: &[&str], database: &Path) -> Output {
-    let mut command = Command::new(BOLTFS);
+    let mut command = new_command(BOLTFS);
     command.args(["etcd", arguments[0]]).arg(database);
     run(command.args(&arguments[1..]))
 }
@@ -33,8 +33,9 @@ import json, sys, yaml
 documents = yaml.safe_load_all(open(sys.argv[1], encoding='utf-8'))
 print(json.dumps(list(documents)))
 ";
-    let output = run(Command::new("python3").args(["-c", script]).arg(dir.join("stream.yaml")))
-        .expect_success();
+    let output =
+        run(new_command("/usr/bin/python3").args(["-c", script]).arg(dir.join("stream.yaml")))
+            .expect_success();
     serde_json::from_str(&output.text()).expect("json.dumps prints JSON")
 }
 
@@ -156,7 +157,7 @@ fn check_reports_invalid_mvcc_records() {
     let revision = served_revision(&etcd);
     let file = dir.join("snapshot.db");
     save_snapshot(&etcd, &file);
-    let check = || run(Command::new(BOLTFS).arg("check").arg(&file));
+    let check = || run(new_command(BOLTFS).arg("check").arg(&file));
     check().expect_success();
     let wrong = KeyValue {
         key: b"/known",

@@ -117,7 +117,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("etcd get", "boltfs etcd get d -o keys", Prints("/new/3")),
     ("etcd log", "boltfs etcd log d", Prints("/new/3")),
     ("etcd undelete", "boltfs rm d .etcd/new/3; boltfs etcd undelete d /new/3", Serves("d")),
-    ("etcd shell", "not boltfs etcd shell d -- true", Prints("at revision 6")),
+    ("etcd shell", "not 125 boltfs etcd shell d -- true", Prints("at revision 6")),
     ("etcd du", "boltfs etcd du d", Prints("/new")),
     (
         "etcd put",

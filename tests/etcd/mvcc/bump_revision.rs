@@ -2,8 +2,8 @@
 //! sees an older one.
 
 use std::fs;
-use std::process::Command;
 
+use crate::common::environment::new_command;
 use crate::common::fixture::Fixture;
 use crate::common::mount::{BOLTFS, boltfs};
 use crate::common::process::{run, sh};
@@ -87,7 +87,7 @@ fn the_bump_of_a_killed_mount_is_recovered_once() {
     assert_eq!(mount.sh("cat .boltfs/pending"), raised);
     mount.sh("rm .etcd/registry/configmaps/default/cm-1 && sync .");
     for pid in mount.processes() {
-        run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
+        run(new_command("kill").args(["-9", &pid.to_string()])).expect_success();
     }
     drop(mount);
     let mount = Mount::new(&file, &["--recover"]);
@@ -100,7 +100,7 @@ fn the_bump_of_a_killed_mount_is_recovered_once() {
     // The bump is committed, so a later journal does not repeat it.
     mount.sh("rm .etcd/registry/configmaps/default/immutable && sync .");
     let journal =
-        run(Command::new(BOLTFS).arg("journal").arg(dir.join("k136.snap.db.boltfs-journal")));
+        run(new_command(BOLTFS).arg("journal").arg(dir.join("k136.snap.db.boltfs-journal")));
     assert!(!journal.expect_success().text().contains("--bump-revision"));
     mount.umount();
 }

@@ -1,12 +1,12 @@
 //! Offline compaction, compared with the keys that etcd serves before and after.
 
 use std::os::unix::fs::FileExt;
-use std::process::Command;
 
 use boltfs::etcd::check::check;
 use boltfs::etcd::mvcc::compact::{CompactError, plan};
 use boltfs::etcd::mvcc::index::Index;
 
+use crate::common::environment::new_command;
 use crate::common::etcd::restore;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{free_url, run};
@@ -165,7 +165,7 @@ fn the_command_compacts_in_place_into_a_copy_or_as_a_dry_run() {
     run_etcd_command(&arguments, &file).expect_success();
     assert!(std::fs::read(path("backup.db")).unwrap() == before);
     // The hash is valid again, so a restore needs no --skip-hash-check.
-    let checked = run(Command::new(BOLTFS).arg("check").arg(&file)).expect_success();
+    let checked = run(new_command(BOLTFS).arg("check").arg(&file)).expect_success();
     assert!(checked.text().contains("SHA-256 that matches"), "{checked}");
     for name in ["copy.db", "snapshot.db"] {
         let snapshot = open(&dir.join(name));

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -13,6 +12,7 @@ use boltfs::etcd::mvcc::record::KeyValue;
 use serde_json::{Value, json};
 
 use super::gateway::{Gateway, text};
+use crate::common::environment::new_command;
 use crate::common::etcd::restore;
 use crate::common::process::free_url;
 use crate::common::{Etcd, Rng, TempDir};
@@ -190,7 +190,7 @@ pub fn unpack(name: &str, dir: &TempDir) -> PathBuf {
         .join(format!("{name}.gz"));
     let target = dir.join(name);
     let out = File::create(&target).expect("the file can be created");
-    let status = Command::new("gzip").arg("-dc").arg(&packed).stdout(out).status();
+    let status = new_command("gzip").arg("-dc").arg(&packed).stdout(out).status();
     assert!(status.expect("gzip runs").success(), "{}", packed.display());
     target
 }

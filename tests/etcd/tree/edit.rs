@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{ObjectForm, ShownValue};
 
 use crate::common::case::Running;
-use crate::common::mount::{BOLTFS, boltfs};
+use crate::common::environment::new_command;
+use crate::common::mount::boltfs;
 use crate::common::process::run;
 use crate::common::{Mount, TempDir};
 use crate::etcd::support::keys::{live_values, open, unpack};
@@ -81,8 +81,8 @@ fn objects_are_edited_without_a_mount_too() {
 
     let path = format!(".etcd{CONFIG}");
     let run_script = |line: &str| {
-        let script = format!("set -euo pipefail; boltfs() {{ {BOLTFS} \"$@\"; }}; {line}");
-        let mut bash = Command::new("bash");
+        let script = format!("set -euo pipefail; {line}");
+        let mut bash = new_command("bash");
         run(bash.args(["-c", &script]).current_dir(dir.path()))
     };
     run_script(&format!(
@@ -205,7 +205,7 @@ fn a_failed_forced_unmount_does_not_force_a_later_commit() {
     let (file, mount) = mount_cluster(&dir);
     let before = fs::read(&file).unwrap();
     mount.sh("sed -i 's/^data:/dota:/' .etcd/registry/configmaps/default/cm-1");
-    let user = Running::start(Command::new("sleep").arg("1000").current_dir(mount.path()));
+    let user = Running::start(new_command("sleep").arg("1000").current_dir(mount.path()));
     let refused = mount.umount_with(&["--force"]).expect_failure();
     assert!(refused.stderr.contains("in use"), "{refused}");
     drop(user);
@@ -275,7 +275,7 @@ fn edits_of_a_killed_mount_are_recovered() {
          mkdir .etcd/registry/new
          sync .");
     for pid in mount.processes() {
-        run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
+        run(new_command("kill").args(["-9", &pid.to_string()])).expect_success();
     }
     drop(mount);
     let refused = Mount::try_new(&file, &["--recover", "-o", "k8s=json"])

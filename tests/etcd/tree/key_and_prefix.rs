@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
+use crate::common::environment::new_command;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
@@ -153,7 +153,7 @@ fn a_killed_mount_finds_the_key_under_either_name() {
              printf new > .etcd/p/c");
         mount.sh("printf new > .etcd/empty/x; sync .");
         for pid in mount.processes() {
-            run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
+            run(new_command("kill").args(["-9", &pid.to_string()])).expect_success();
         }
         drop(mount);
         Mount::new(&copy, &["--recover"]).umount();

@@ -3,6 +3,7 @@
 use std::fs;
 
 use super::read::mounted_keys;
+use crate::common::environment::new_command;
 use crate::common::fixture::Fixture;
 use crate::common::mount::boltfs;
 use crate::common::process::{run, sh};
@@ -85,7 +86,7 @@ fn tools_status_and_recovery_work_as_in_any_mount() {
     // A mount without `--etcd` recovers the same journal.
     mount.sh("sed -i 's/^dota:/data:/' registry/configmaps/default/cm-1 && sync .");
     for pid in mount.processes() {
-        run(std::process::Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
+        run(new_command("kill").args(["-9", &pid.to_string()])).expect_success();
     }
     drop(mount);
     let mount = Mount::new(&file, &["--recover"]);

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::io::ErrorKind;
-use std::process::Command;
 
 use boltfs::etcd::mvcc::index::Index;
 
 use super::edit::CONFIG;
+use crate::common::environment::new_command;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
@@ -145,7 +145,7 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
          cp c plain");
     mount.sh("cp -a e/x e/y && sync .");
     for pid in mount.processes() {
-        run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
+        run(new_command("kill").args(["-9", &pid.to_string()])).expect_success();
     }
     drop(mount);
     let mount = Mount::new(&file, &["--etcd", "--recover"]);

@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use super::kills;
+use crate::common::environment::new_command;
 use crate::common::etcd::DEFAULT_ELECTION;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
@@ -84,7 +84,7 @@ fn commands_without_a_mount_accept_a_data_directory() {
     let listed = boltfs().arg("ls").arg(&data).run().expect_success().text();
     assert!(listed.contains("members"), "{listed}");
     // Read-only commands change nothing.
-    run(Command::new("diff").arg("-r").args([&before, &data])).expect_success();
+    run(new_command("diff").arg("-r").args([&before, &data])).expect_success();
 
     boltfs().arg("rm").arg(&data).arg(".etcd/registry/a/wrong").run().expect_success();
     let etcd = Etcd::start_existing(&data, "one", &peer);

@@ -2,8 +2,8 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
+use crate::common::environment::new_command;
 use crate::common::process::run;
 use crate::etcd::support::data_dirs::copy_directory;
 
@@ -19,7 +19,7 @@ pub fn at_each_call(data: &Path, work: &Path, args: &[&str], mut check: impl FnM
         for number in 1.. {
             assert!(number < 200, "too many calls of {call}");
             copy_directory(data, work);
-            let output = run(Command::new("strace")
+            let output = run(new_command("strace")
                 .args(["-f", "-e", &format!("trace={call}")])
                 .args(["-e", &format!("inject={call}:signal=KILL:when={number}")])
                 .arg(env!("CARGO_BIN_EXE_boltfs"))

@@ -34,7 +34,6 @@ struct State {
 impl FailingDisk {
     /// Mounts a file with these bytes. Reads that overlap `bad` fail.
     pub fn new(bytes: Vec<u8>, bad: Range<u64>) -> FailingDisk {
-        crate::common::mount::need_fuse();
         let directory = TempDir::new("failing");
         let state = Arc::new(Mutex::new(State { bytes, bad, failed: 0 }));
         let config = fuser::Config::default();

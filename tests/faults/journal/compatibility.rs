@@ -52,7 +52,7 @@ fn edits_are_not_replayed_over_a_restored_and_changed_value() {
         "printf mine > mnt/b/new; mv mnt/b/new mnt/b/k",
     ] {
         let case = Case::new();
-        case.sh_ok("cp db copy; printf AAAA | $boltfs put db b/k");
+        case.sh_ok("cp db copy; printf AAAA | boltfs put db b/k");
         case.boltfs(&["db", "mnt"]).expect_success();
         case.sh_ok(edit);
         case.kill();
@@ -60,7 +60,7 @@ fn edits_are_not_replayed_over_a_restored_and_changed_value() {
             "cp db killed
              cp copy db
              mv db.boltfs-journal journal
-             printf BBBB | $boltfs put db b/k
+             printf BBBB | boltfs put db b/k
              mv journal db.boltfs-journal",
         );
         let metas = |name| fs::read(case.join(name)).unwrap()[..8192].to_vec();

@@ -54,7 +54,7 @@ fn new_files_get_the_owner_and_mode_as_root() {
                     &format!(
                         "{EVERY_FILE}
                          rm -rf db* bak* out*
-                         cp {from} db
+                         cp '{from}' db
                          chown 65534:12 db
                          chmod {mode:o} db
                          umask {umask}

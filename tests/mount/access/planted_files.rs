@@ -30,7 +30,7 @@ untouched() {
 cp orig orig-for-all; chmod 644 orig-for-all
 fresh() {
     rm -rf open/* open/.db*
-    cp ${1:-orig} open/db
+    cp "${1:-orig}" open/db
     chmod 600 open/db
 }
 "#;
@@ -188,8 +188,9 @@ fn a_planted_temporary_name_is_not_followed_as_root() {
                 stat -c %a open/db
                 boltfs check open/db > /dev/null
             ";
-            let output = run_with_plant(kind, &format!("fresh {SNAPSHOT}; {first}; {then}{lines}"))
-                .expect_success();
+            let output =
+                run_with_plant(kind, &format!("fresh '{SNAPSHOT}'; {first}; {then}{lines}"))
+                    .expect_success();
             let text = output.text();
             assert!(text.ends_with("\ndb\n600\n"), "{kind}: {output}");
             if kind == "directory" {

@@ -64,9 +64,7 @@ fn the_prompt_on_a_terminal_can_keep_the_edits() {
 #[test]
 fn a_closed_terminal_keeps_the_edits() {
     let case = Case::new();
-    let running = case.start(
-        "env --default-signal=HUP boltfs db mnt -- sh -c 'echo new > mnt/b/k; exec sleep 600'",
-    );
+    let running = case.start("boltfs db mnt -- sh -c 'echo new > mnt/b/k; exec sleep 600'");
     case.await_mounted();
     case.sh_ok("until grep -q new mnt/b/k; do sleep 0.05; done");
     // The kernel sends SIGHUP to the process group when its terminal closes.
@@ -82,7 +80,7 @@ fn a_closed_terminal_keeps_the_edits() {
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 
     // Without edits, no journal is kept.
-    let running = case.start("env --default-signal=HUP boltfs db mnt -- sleep 600");
+    let running = case.start("boltfs db mnt -- sleep 600");
     running.await_program("sleep");
     running.signal_group("HUP");
     let (_, stderr) = running.end();

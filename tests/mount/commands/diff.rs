@@ -166,8 +166,7 @@ fn control_characters_are_escaped() {
     ",
     );
     // On a terminal, the diff has colours.
-    let output =
-        case.sh_ok("TERM=xterm script -qec 'boltfs diff mnt; boltfs status mnt' /dev/null");
+    let output = case.sh_ok("script -qec 'boltfs diff mnt; boltfs status mnt' /dev/null");
     let text = output.text();
     let mut rest = text.clone();
     for colour in ["\x1b[1m", "\x1b[31m", "\x1b[32m", "\x1b[36m", "\x1b[m"] {

@@ -17,7 +17,7 @@ const COMMANDS: [&str; 9] = [
 fn case() -> Case {
     let case = Case::rich();
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");
-    case.sh_ok(&format!("cp {sample} sample; boltfs db mnt; echo new > mnt/b/k"));
+    case.sh_ok(&format!("cp '{sample}' sample; boltfs db mnt; echo new > mnt/b/k"));
     case
 }
 

@@ -19,7 +19,7 @@ fn status_warns_of_edits_without_a_journal() {
          mv db dir/db
          chown 65534 dir/db mnt
          chmod 755 . dir
-         cp $(which boltfs) .
+         cp \"$boltfs\" .
          PATH=.:$PATH
          {user} boltfs dir/db mnt
          {user} sh -c 'echo x > mnt/b/k'
@@ -55,9 +55,9 @@ fn assert_warning_in_a_read_only_directory() {
 fn status_of_a_users_mount_is_available_only_as_root() {
     let case = Case::new();
     let user = as_ordinary_user();
-    let root = if is_root() { "" } else { "sudo -n env PATH=$PATH" };
+    let root = if is_root() { "" } else { "sudo -n env PATH=\"$PATH\"" };
     case.sh_ok(&format!(
-        r"cp $(which boltfs) .
+        r#"cp "$boltfs" .
           PATH=$PWD:$PATH
           chmod 755 .
           $as_root chown -R 65534 db mnt
@@ -71,7 +71,7 @@ fn status_of_a_users_mount_is_available_only_as_root() {
           {root} boltfs diff mnt > shown || [ $? = 1 ]
           $as_root setpriv --reuid=1 --regid=1 --clear-groups $(which boltfs) status $PWD/mnt \
               > other 2>&1 || echo $? >> other
-          {user} boltfs umount mnt"
+          {user} boltfs umount mnt"#
     ));
     let read = |name| fs::read_to_string(case.join(name)).unwrap();
     assert!(read("listed").contains("Permission denied"), "{}", read("listed"));

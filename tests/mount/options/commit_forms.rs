@@ -61,7 +61,7 @@ const FORMS: &[Form] = &[
                 cp value mnt/$KEY
                 kill -INT $(jq .pid mnt/.boltfs/info)
             ) &
-            env --default-signal=INT boltfs -f $OPTIONS db mnt",
+            boltfs -f $OPTIONS db mnt",
         prompt: Prompt::CommitDiscardOrKeep,
     },
     Form {

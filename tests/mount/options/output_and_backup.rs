@@ -267,7 +267,7 @@ fn a_dry_run_writes_nothing() {
         boltfs --dry-run --output out --backup bak db -- sh -c 'rm $BOLTFS_MOUNT/b/text'
         boltfs --dry-run db -- sh -c 'rm -r $BOLTFS_MOUNT/b; exit 4' || [ $? = 4 ]
         boltfs --dry-run -o backup=bak db -- true
-        not ls out bak 2> /dev/null
+        not 2 ls out bak 2> /dev/null
     ",
     );
     assert!(fs::read(case.db()).unwrap() == before);

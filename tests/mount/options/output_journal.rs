@@ -16,7 +16,7 @@ fn a_killed_mount_with_output_is_recovered() {
         "
         not boltfs umount mnt
         boltfs --output other --recover db mnt
-        not ls mnt/b/new
+        not 2 ls mnt/b/new
         boltfs umount mnt
         not boltfs --output out db mnt
         boltfs --output out --recover db mnt

@@ -9,7 +9,8 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 
-use crate::common::mount::{BOLTFS, is_mounted, need_fuse};
+use crate::common::environment::new_command;
+use crate::common::mount::{BOLTFS, is_mounted};
 use crate::common::process::{
     Output, WAIT_LIMIT, is_root, processes_with, run, run_within, script, wait_until,
 };
@@ -79,7 +80,6 @@ impl TestMount {
         content: Tree,
         create: impl FnOnce(&Path, &Tree) -> Result<(), E>,
     ) -> TestMount {
-        need_fuse();
         let directory = TempDir::new("tools");
         let mount = TestMount { user, directory, expected: content.clone(), before: content };
         // If vim cannot put a swap file next to the file, it tries ~/tmp and then /var/tmp, which
@@ -126,18 +126,13 @@ impl TestMount {
     /// directory in `$OUT`, and its own home directory.
     pub fn command(&self, program: &str) -> Command {
         let mut command =
-            if self.switches_user() { as_nobody(program) } else { Command::new(program) };
+            if self.switches_user() { as_nobody(program) } else { new_command(program) };
         command
             .env("MNT", self.mount_point())
             .env("OUT", self.out())
             .env("HOME", self.directory.join("home"));
-        command.envs([
-            ("TERM", "xterm"),
-            ("LC_ALL", "C.UTF-8"),
-            ("GIT_PAGER", "cat"),
-            ("EDITOR", "false"),
-        ]);
-        command.env_remove("TMPDIR").current_dir("/");
+        command.envs([("GIT_PAGER", "cat"), ("EDITOR", "false")]);
+        command.current_dir("/");
         command
     }
 
@@ -321,11 +316,11 @@ impl Drop for TestMount {
         if is_mounted(&point) {
             // Kill the daemon before unmounting, so that a failed test does not commit.
             for pid in processes() {
-                let _ = run(Command::new("kill").args(["-9", &pid.to_string()]));
+                let _ = run(new_command("kill").args(["-9", &pid.to_string()]));
             }
-            let unmounted = run(Command::new("fusermount3").args(["-u", "-z", "-q"]).arg(&point));
+            let unmounted = run(new_command("fusermount3").args(["-u", "-z", "-q"]).arg(&point));
             if !unmounted.is_success() {
-                let _ = run(Command::new("umount").args(["-i", "-l"]).arg(&point));
+                let _ = run(new_command("umount").args(["-i", "-l"]).arg(&point));
             }
         }
     }
@@ -345,7 +340,7 @@ fn without_fsync() -> Options {
 
 fn as_nobody(program: &str) -> Command {
     let id = NOBODY.to_string();
-    let mut command = Command::new("setpriv");
+    let mut command = new_command("setpriv");
     command.args(["--reuid", &id, "--regid", &id]);
     command.args(["--clear-groups", "--inh-caps=-all", program]);
     command

@@ -315,7 +315,7 @@ as_everybody! {
             "touch -d '2001-02-03 04:05:06 UTC' config/lines; touch -r config/lines config/new",
         );
         assert_eq!(
-            mount.sh("TZ=UTC stat -c %y config/lines config/new"),
+            mount.sh("stat -c %y config/lines config/new"),
             "2001-02-03 04:05:06.000000000 +0000\n".repeat(2)
         );
         mount.assert_pending(&["added config/new 0"]);

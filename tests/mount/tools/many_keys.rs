@@ -1,6 +1,7 @@
 //! Tools on buckets with up to 100,000 keys.
 
 use crate::common::Node;
+use crate::common::tier::scaled;
 use crate::mount::tools::harness::{TestMount, User};
 
 const KEYS: u32 = 100_000;
@@ -81,8 +82,8 @@ fn with_x_before_each_line(value: &[u8]) -> Vec<u8> {
 
 /// Each copied key is a separate create request.
 #[test]
-fn cp_of_a_bucket_with_20_000_keys() {
-    let mut mount = TestMount::large(User::Caller, 20_000);
+fn cp_of_a_bucket_with_many_keys() {
+    let mut mount = TestMount::large(User::Caller, scaled(20_000) as u32);
     mount.sh("cp -r bucket-000000 copy");
     let content = mount.expected("bucket-000000").clone();
     mount.expect_bucket("copy");

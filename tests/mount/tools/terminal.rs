@@ -31,18 +31,9 @@ impl Terminal {
     pub fn start(mount: &TestMount, line: &str) -> Terminal {
         let pty = Pty::open().expect("failed to open a pseudo-terminal");
         let slave = || Stdio::from(pty.slave.try_clone().unwrap());
-        // setsid makes this the controlling terminal, because editors open /dev/tty. env restores
-        // SIGINT for ^C, which is ignored if the tests run as a background job.
+        // setsid makes this the controlling terminal, because editors open /dev/tty.
         let mut command = mount.command("setsid");
-        command.args([
-            "--ctty",
-            "--wait",
-            "env",
-            "--default-signal=INT,QUIT",
-            "bash",
-            "-c",
-            &format!("cd \"$MNT\"\n{line}"),
-        ]);
+        command.args(["--ctty", "--wait", "bash", "-c", &format!("cd \"$MNT\"\n{line}")]);
         command.stdin(slave()).stdout(slave()).stderr(slave());
         let child = spawn(&mut command);
         drop(command);

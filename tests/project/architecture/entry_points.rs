@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Crate, top_module};
+use super::{SOURCES, top_module};
 
 /// The functions that open a database file without regard to a WAL next to it.
 const RAW_OPENERS: [&str; 9] = [
@@ -33,7 +33,7 @@ const MAY_OPEN: [&str; 6] = [
 fn databases_are_opened_in_one_place() {
     let mut callers = Vec::new();
     let mut used = BTreeSet::new();
-    for source in Crate::read().0.values() {
+    for source in SOURCES.0.values() {
         for path in source.paths.iter().map(|path| path.join("::")) {
             let is_opener = |opener: &&str| path.ends_with(&format!("::{opener}"));
             let Some(opener) = RAW_OPENERS.into_iter().find(is_opener) else {
@@ -69,7 +69,7 @@ const WRITING_FUNCTIONS: [&str; 1] = ["etcd::repair::state::save"];
 /// A command parses, opens, calls and prints. The steps that write belong in `ops` or `etcd`.
 #[test]
 fn commands_name_no_writing_primitive() {
-    let sources = Crate::read();
+    let sources = &*SOURCES;
     let mut in_commands = BTreeSet::new();
     let mut in_ops = BTreeSet::new();
     for source in sources.0.values() {

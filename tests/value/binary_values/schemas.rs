@@ -1,12 +1,13 @@
 //! Edits of protobuf messages with random schemas, judged by Google's library in `schemas.py`.
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use boltfs::value::codec::hex;
 use boltfs::value::editable::{Lookup, SaveOutcome, save, shown};
 use serde_json::{Value, json};
 
+use crate::common::environment::new_command;
 use crate::common::rng::seeded;
 
 /// Shows a stored value as JSON, or saves edited JSON over it.
@@ -27,7 +28,7 @@ fn answer(request: &Value) -> Value {
 #[test]
 fn the_application_reads_what_was_typed_or_the_edit_is_refused() {
     seeded(0x768a_bf5c_1e40, 1, |_, rng| {
-        let mut judge = Command::new("/usr/bin/python3")
+        let mut judge = new_command("/usr/bin/python3")
             .args(["-c", include_str!("schemas.py"), &rng.next().to_string(), "1000"])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

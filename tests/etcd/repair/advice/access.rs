@@ -2,7 +2,7 @@
 
 use super::printed_command;
 use crate::common::etcd::QUICK_ELECTION;
-use crate::common::process::{as_ordinary_user, needs_root};
+use crate::common::process::{as_ordinary_user, failure_status, needs_root};
 use crate::etcd::repair::{exits_unchanged, fill, quoted, save};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::DataDirs;
@@ -18,7 +18,7 @@ fn debian_layout() -> DataDirs {
     etcd.stop();
     dirs.sh("mkdir lib
          mv d lib/default
-         cp $(type -p boltfs) .
+         cp \"$boltfs\" .
          chmod 755 . lib boltfs");
     dirs
 }
@@ -30,7 +30,7 @@ fn count_keys_served_to_user(dirs: &DataDirs) -> Option<usize> {
     let report = dirs.sh(&format!(
         r"export ETCD_UNSUPPORTED_ARCH=$(dpkg --print-architecture) ETCDCTL_API=3
          rm -f user.log
-         {as_user} $(type -p etcd) --name one --data-dir lib/default {election} \
+         {as_user} etcd --name one --data-dir lib/default {election} \
              --listen-peer-urls {peer} --listen-client-urls {client} \
              --advertise-client-urls {client} >user.log 2>&1 &
          etcd=$!
@@ -72,7 +72,8 @@ const COMMANDS: [&str; 8] = [
 fn commands_on_the_parent_of_a_data_directory_suggest_the_right_path() {
     let dirs = debian_layout();
     for command in COMMANDS.into_iter().chain(["etcd restore old.db {}"]) {
-        let report = dirs.sh(&format!("not boltfs {}", command.replace("{}", "lib")));
+        let status = failure_status(command);
+        let report = dirs.sh(&format!("not {status} boltfs {}", command.replace("{}", "lib")));
         assert_contains(&report, "lib/default\n");
     }
     assert_eq!(dirs.sh("ls lib"), "default\n");
@@ -85,13 +86,13 @@ fn an_unreadable_directory_is_reported_as_permission_denied() {
     let dirs = debian_layout();
     for closed in ["lib", "lib/default", "lib/default/member"] {
         for command in COMMANDS {
-            let user = as_ordinary_user();
+            let (user, status) = (as_ordinary_user(), failure_status(command));
             let command = command.replace("{}", "lib/default");
             let report = dirs.sh(&format!(
                 "chmod -R a+rX lib
                  chmod 0 {closed}
                  trap 'chmod 755 {closed}' EXIT
-                 not {user} ./boltfs {command}"
+                 not {status} {user} ./boltfs {command}"
             ));
             assert_contains(&report, "permission denied");
         }

@@ -38,7 +38,7 @@ fn the_printed_command_saves_every_write() {
         let dirs = DataDirs::new();
         let etcd = start_restored(&dirs, &[]);
         dirs.sh(&format!("cd {QUOTED}; {deletion}"));
-        let report = dirs.sh(&format!("not boltfs check {QUOTED}"));
+        let report = dirs.sh(&format!("not 2 boltfs check {QUOTED}"));
         // etcd goes on while the operator reads.
         fill(&Gateway::new(&etcd), 30..40);
         let truth = read_keys(&Gateway::new(&etcd));

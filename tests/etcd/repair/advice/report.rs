@@ -4,6 +4,7 @@
 use serde_json::Value;
 
 use super::printed_command;
+use crate::common::process::failure_status;
 use crate::common::process::needs_root;
 use crate::etcd::repair::damage::{MemberFiles, remove};
 use crate::etcd::repair::load::{Source, small_etcd};
@@ -233,7 +234,8 @@ fn the_advised_snapshot_of_a_running_etcd_includes_the_separate_wal() {
     let etcd = dirs.start_with("d", &[&flag, "--backend-batch-interval=1h"]);
     fill(&Gateway::new(&etcd), 0..5);
     for command in ["check", "repair", "ls", "stats", "wipe", "etcd compact"] {
-        let report = dirs.sh(&format!("not boltfs {command} d --wal-dir wal"));
+        let status = failure_status(command);
+        let report = dirs.sh(&format!("not {status} boltfs {command} d --wal-dir wal"));
         // A command that has --snapshot itself advises that in place of the second command.
         let commands = if report.contains("add --snapshot") { 1 } else { 2 };
         assert_eq!(report.matches("db --wal-dir wal ").count(), commands, "{report}");

@@ -1,0 +1,81 @@
+//! The environment of every child process of a test, which is the same whoever runs the tests.
+
+use std::ffi::{OsStr, OsString, c_int};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Once;
+use std::{env, fs};
+
+use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
+use rustix::fs::Mode;
+
+use super::mount::BOLTFS;
+
+/// The variables that every child has, besides `HOME` and `PATH`.
+const FIXED: [(&str, &str); 5] = [
+    ("GIT_CONFIG_NOSYSTEM", "1"),
+    ("LANG", "C.UTF-8"),
+    ("SHELL", "/bin/bash"),
+    ("TERM", "xterm"),
+    ("TZ", "UTC"),
+];
+
+thread_local! {
+    /// Each test has a thread, and so a home directory of its own.
+    static HOME: tempfile::TempDir =
+        tempfile::TempDir::with_prefix("boltfs-home-").expect("failed to create a home directory");
+}
+
+/// Returns a command with an empty home directory, a fixed locale, time zone and umask, and default
+/// signal dispositions. The child inherits only `PATH`, in which the `boltfs` under test is first.
+pub fn new_command(program: impl AsRef<OsStr>) -> Command {
+    reset_process();
+    let (program, path) = (program.as_ref(), search_path());
+    // To search a changed `PATH` itself, std would fork the whole test process, which is slow.
+    let found = env::split_paths(&path).map(|dir| dir.join(program)).find(|file| file.is_file());
+    let is_name = !program.as_encoded_bytes().contains(&b'/');
+    let mut command = Command::new(found.filter(|_| is_name).unwrap_or_else(|| program.into()));
+    command.arg0(program).env_clear().envs(FIXED).env("PATH", path);
+    command.env("HOME", HOME.with(|home| home.path().to_owned()));
+    command
+}
+
+/// Returns the `PATH` of a child.
+fn search_path() -> OsString {
+    let mut path = Path::new(BOLTFS).parent().unwrap().as_os_str().to_owned();
+    path.push(":");
+    path.push(env::var_os("PATH").unwrap_or_default());
+    path
+}
+
+/// Resets the umask and the signal dispositions that children inherit from this process. The umask
+/// also applies to the files that a test creates itself.
+pub fn reset_process() {
+    static RESET: Once = Once::new();
+    RESET.call_once(|| {
+        rustix::process::umask(Mode::from_raw_mode(0o022));
+        // Some tests run the program as another user, which the umask of the build may forbid.
+        let _ = rustix::fs::chmod(BOLTFS, Mode::from_raw_mode(0o755));
+        // Rust's runtime ignores SIGPIPE, and restores the default for each child.
+        ignored_signals().filter(|&signal| signal != Signal::SIGPIPE).for_each(catch);
+    });
+}
+
+/// Returns the signals that this process ignores, such as SIGHUP under `nohup`.
+fn ignored_signals() -> impl Iterator<Item = Signal> {
+    let status = fs::read_to_string("/proc/self/status").unwrap();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
+    let mask = u64::from_str_radix(mask.trim(), 16).unwrap();
+    Signal::iterator().filter(move |&signal| mask & (1 << (signal as i32 - 1)) != 0)
+}
+
+/// Installs an empty handler. `exec` keeps an ignored signal ignored, but resets a caught one to
+/// its default. So children get the default, and the signal still does not end the tests.
+#[allow(unsafe_code)]
+fn catch(signal: Signal) {
+    extern "C" fn discard(_: c_int) {}
+    let action = SigAction::new(SigHandler::Handler(discard), SaFlags::SA_RESTART, SigSet::empty());
+    // SAFETY: an empty function is async-signal-safe, and the former action is not used.
+    unsafe { sigaction(signal, &action) }.unwrap();
+}
