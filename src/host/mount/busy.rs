@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn a_process_uses_the_mount_that_it_works_in() {
         let user = user_of_proc("sleep", |command| {
-            command.current_dir("/proc/sys");
+            command.current_dir("/proc/tty");
         });
         let user = user.unwrap();
         assert_eq!(
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn boltfs_does_not_use_a_mount_that_it_only_inspects() {
         let is_user = |program, flags| {
-            let open = rustix::fs::open("/proc/sys", flags | OFlags::CLOEXEC, Mode::empty());
+            let open = rustix::fs::open("/proc/tty", flags | OFlags::CLOEXEC, Mode::empty());
             let user = user_of_proc(program, |command| {
                 command.stdin(open.unwrap());
             });

@@ -253,10 +253,10 @@ mod tests {
         assert!(refusal_for("/etc/passwd").starts_with("/etc/passwd is not a directory. Give"));
         assert!(refusal_for("/etc/passwd/x").starts_with("a component of /etc/passwd/x is not"));
         assert!(
-            check(Path::new("/proc/sys"), Path::new("/proc/sys/db"))
+            check(Path::new("/proc/tty"), Path::new("/proc/tty/db"))
                 .unwrap_err()
                 .to_string()
-                .starts_with("/proc/sys holds the database itself (/proc/sys/db)")
+                .starts_with("/proc/tty holds the database itself (/proc/tty/db)")
         );
     }
 }
