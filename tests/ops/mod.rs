@@ -2,6 +2,8 @@
 //! without FUSE (`--no-default-features --features cli`), except for the comparisons with a mount.
 
 mod diff;
+#[cfg(feature = "mount")]
+mod differential;
 mod direct;
 mod dump;
 mod editor;
