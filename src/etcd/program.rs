@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use super::buckets::{KEY_BUCKET, bucket};
 use super::check::{self, Finding};
 use super::is_etcd;
 use super::meta::Cluster;
 use super::mvcc::append::last_revision;
 use super::mvcc::index::{Index, IndexError};
+use super::mvcc::record::Record;
 use super::tree::mounted::EtcdTree;
 use crate::bolt::{Element, Snapshot};
 use crate::fs::program::tree::Tree;
@@ -65,6 +67,17 @@ impl Program for Etcd {
 
     fn latest_revision(&self, snapshot: &Snapshot) -> Option<i64> {
         last_revision(snapshot).ok()
+    }
+
+    fn may_have_keys_at(&self, snapshot: &Snapshot, segment: &[u8]) -> bool {
+        let is_elsewhere = |element: Element<'_>| {
+            Record::read(&element).is_ok_and(|record| {
+                !record.kv.key.split(|&byte| byte == b'/').take(2).eq([&[][..], segment])
+            })
+        };
+        !bucket(snapshot, KEY_BUCKET).is_ok_and(|records| {
+            records.is_none_or(|records| records.iter().all(|e| e.is_ok_and(is_elsewhere)))
+        })
     }
 
     fn open(

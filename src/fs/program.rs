@@ -42,6 +42,10 @@ pub trait Program: Sync {
     /// Returns the latest revision, without reading all records.
     fn latest_revision(&self, snapshot: &Snapshot) -> Option<i64>;
 
+    /// Returns true if any revision has the key `/segment` or one below it, or if damage may hide
+    /// such a key. Reads all records.
+    fn may_have_keys_at(&self, snapshot: &Snapshot, segment: &[u8]) -> bool;
+
     /// Opens the keys at `revision`, or at the latest revision, with file names in `style`. Reads
     /// all records, which takes up to a second per million.
     ///
