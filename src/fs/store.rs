@@ -1,5 +1,6 @@
 //! [`Store`]: the open, locked database of a mount or command, and the state of its commits.
 
+use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -53,6 +54,8 @@ pub struct Store {
     claim: Mutex<Option<OutputLock>>,
     /// The cached result of [`snapshot_hash::of`] for the mounted state.
     trailer: OnceLock<SnapshotHash>,
+    /// The cached results of [`Store::may_have_keys_at`].
+    first_segments: Mutex<HashMap<Vec<u8>, bool>>,
     /// The progress of a commit.
     pub progress: Progress,
 }
@@ -155,6 +158,7 @@ impl Store {
             known_unsafe: Mutex::default(),
             is_load: AtomicBool::default(),
             trailer: OnceLock::new(),
+            first_segments: Mutex::default(),
             progress: Progress::default(),
         };
 
@@ -194,6 +198,20 @@ impl Store {
                 format!("Look for damage: boltfs check {shown}"),
             ),
         })
+    }
+
+    /// Calls [`may_have_keys_at`](super::program::Program::may_have_keys_at) for the mounted state,
+    /// once for each `segment`.
+    pub fn may_have_keys_at(&self, segment: &[u8]) -> bool {
+        *self.first_segments.lock().entry(segment.to_vec()).or_insert_with(|| {
+            let program = self.vfs.program();
+            program.is_some_and(|program| program.may_have_keys_at(self.vfs.snapshot(), segment))
+        })
+    }
+
+    /// Returns true if the mounted state was checked, and has errors.
+    pub fn has_failed_check(&self) -> bool {
+        self.doubts.has_failed_check()
     }
 
     /// Returns the state of the snapshot hash. The first call reads all of an etcd snapshot.

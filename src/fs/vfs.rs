@@ -55,6 +55,7 @@ pub mod journaling;
 mod key_tree;
 pub mod options;
 pub mod rename;
+mod seek;
 mod state;
 pub mod xattr;
 

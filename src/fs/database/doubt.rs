@@ -8,6 +8,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use os_display::Quotable;
 use parking_lot::Mutex;
@@ -72,12 +73,18 @@ pub struct Doubts {
     path: PathBuf,
     gives_advice: bool,
     found: Arc<Mutex<Vec<Doubt>>>,
+    has_failed_check: Arc<AtomicBool>,
 }
 
 impl Doubts {
     /// Starts without a doubt about the database at `path`.
     pub fn about(path: &Path) -> Doubts {
-        Doubts { path: path.to_owned(), gives_advice: true, found: Arc::default() }
+        Doubts {
+            path: path.to_owned(),
+            gives_advice: true,
+            found: Arc::default(),
+            has_failed_check: Arc::default(),
+        }
     }
 
     /// Like [`about`](Self::about), for a command that salvages or writes the database. Such a
@@ -89,6 +96,11 @@ impl Doubts {
     /// Returns the doubt that was found first.
     pub fn first(&self) -> Option<Doubt> {
         self.found.lock().first().copied()
+    }
+
+    /// Returns true if the database was checked, and has errors.
+    pub fn has_failed_check(&self) -> bool {
+        self.has_failed_check.load(Ordering::Relaxed)
     }
 
     /// Adds the doubt that the meta pages of `state` raise.
@@ -117,6 +129,8 @@ impl Doubts {
 
     /// Adds the doubts that `report`, the check of `state`, raises.
     pub fn add_from_check(&self, state: &Snapshot, report: &Report) {
+        let has_errors = report.findings.count(Severity::Error) > 0;
+        self.has_failed_check.fetch_or(has_errors, Ordering::Relaxed);
         if has(report, Kind::SnapshotHash) {
             self.add_wrong_hash();
         }

@@ -1,0 +1,90 @@
+//! Lists the keys of a bucket that have a given prefix, without reading the others.
+
+use std::ops::ControlFlow;
+
+use super::dir::DirEntry;
+use super::{Result, Vfs};
+use crate::fs::overlay::Ino;
+
+/// Consecutive entries of a bucket. The cookie of a stored entry is the offset of its element.
+struct Run {
+    first: Ino,
+    first_name: Vec<u8>,
+    first_cookie: u64,
+    last_cookie: u64,
+}
+
+impl Vfs {
+    /// Like [`readdir`](Self::readdir) from the start, but may leave out the entries whose keys
+    /// start with none of `prefixes`. These are sorted, and none starts with another.
+    ///
+    /// # Errors
+    /// As [`readdir`](Self::readdir).
+    pub fn readdir_prefixes(
+        &self,
+        dir: Ino,
+        prefixes: &[Vec<u8>],
+        each: &mut dyn FnMut(DirEntry<'_>) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let stored_dir = dir.undecoded().unwrap_or(dir);
+        let Some(runs) = self.steady(|| self.seek(stored_dir, prefixes)) else {
+            return self.readdir(dir, 0, each);
+        };
+        for Run { first, first_name, first_cookie, last_cookie } in runs {
+            let attr = self.getattr(if dir == stored_dir { first } else { first.decoded() })?;
+            let mut flow = each(DirEntry { name: &first_name, cookie: first_cookie, attr });
+            if flow.is_continue() && first_cookie != last_cookie {
+                self.readdir(dir, first_cookie, &mut |entry| {
+                    let is_last = entry.cookie == last_cookie;
+                    flow = each(entry);
+                    if is_last { ControlFlow::Break(()) } else { flow }
+                })?;
+            }
+            if flow.is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the entries with each prefix. Returns `None` if `dir` has to be listed in full: it
+    /// does not show a stored bucket as it is, or the search meets damage.
+    fn seek(&self, dir: Ino, prefixes: &[Vec<u8>]) -> Option<Vec<Run>> {
+        let staged = self.read_staged();
+        if !staged.is_empty() || self.root_shown(dir).is_in_key_tree() {
+            return None;
+        }
+        let base_dir = self.base.dir(dir).ok()??;
+        let mut runs = Vec::new();
+        for prefix in prefixes {
+            let mut cursor = base_dir.bucket.iter_from(prefix);
+            let mut first = None;
+            let mut last_cookie = 0;
+            while let Some(element) = cursor.next().transpose().ok()?
+                && element.key.starts_with(prefix)
+            {
+                if self.is_lost_and_found(dir, element.key) {
+                    return None;
+                }
+                first.get_or_insert(element);
+                last_cookie = element.offset;
+            }
+            // A corrupted key can mislead the search on the first page, or end the run on the last.
+            base_dir.bucket.verify_path(prefix, |_| false).ok()?;
+            let is_last_page_sorted =
+                cursor.position().is_none_or(|(page, _)| page.verify_order().is_ok());
+            if cursor.is_disordered() || !is_last_page_sorted {
+                return None;
+            }
+            if let Some(first) = first {
+                runs.push(Run {
+                    first: base_dir.ino(&first).ok()?,
+                    first_name: self.merged(&staged).naming(dir).name(first.key),
+                    first_cookie: first.offset,
+                    last_cookie,
+                });
+            }
+        }
+        Some(runs)
+    }
+}
