@@ -2,6 +2,7 @@
 //! bytes may be hostile, so nothing here panics, and nesting and output have limits.
 //!
 //! - [`name`]: a key as a file name, and back.
+//! - [`pattern`], [`path_list`]: wildcards in a name, and lists of literal paths.
 //! - [`json`]: a JSON value as indented text, and back.
 //! - [`text`]: the value to store for saved content, in any [encoding](encoding).
 //! - [`warning`]: warnings on an edit: [leftover files](leftover), [rounded numbers](number),
@@ -28,6 +29,8 @@ pub mod likeness;
 pub mod name;
 pub mod number;
 pub mod object;
+pub mod path_list;
+pub mod pattern;
 pub mod text;
 pub mod warning;
 

@@ -30,7 +30,7 @@ const DIFFERENCES: &[Difference] = &[
     ("the empty path is the root, as in a dump, but no edit takes it", |t| {
         t.ours.content.is_none() && t.has_operand(|o| o.typed.is_empty())
     }),
-    ("rm deletes an entry once that several operands select", |t| {
+    ("rm accepts operands that overlap", |t| {
         t.line.command == "rm" && t.selects_twice && t.ours.status == 0 && t.has_same_content()
     }),
     ("a move of an entry to its own place succeeds", |t| {
@@ -40,7 +40,7 @@ const DIFFERENCES: &[Difference] = &[
         t.agrees_after_mkdir
     }),
     ("a pattern also matches the bytes of a key whose name is encoded", |t| {
-        t.content.has_encoded_names && t.has_operand(|o| o.patterns.iter().any(|p| p != "*"))
+        t.has_operand(|o| o.patterns.iter().any(|pattern| t.content.depends_on_bytes(pattern)))
     }),
     ("each bucket decides whether `a*` is the name of its entry, or a pattern", |t| {
         t.has_operand(|o| t.content.has_name_after_pattern(o))
@@ -169,7 +169,8 @@ const VALUE: &str = "new\n";
 impl<'a> Bench<'a> {
     fn new(content: &'a Content, etcd_buckets: &Tree) -> Bench<'a> {
         let stored = content.stored(etcd_buckets);
-        let case = Case::with(|db| Oracle::shared().create(db, &stored, Options::default()).unwrap());
+        let case =
+            Case::with(|db| Oracle::shared().create(db, &stored, Options::default()).unwrap());
         let bench = Bench { content, start: fs::read(case.db()).unwrap(), case };
         bench.case.sh_ok("cp db copy; boltfs copy mnt");
         bench
@@ -190,7 +191,16 @@ impl<'a> Bench<'a> {
             && matches!(line.command, "put" | "mv")
             && [with_mkdir, with_parent].iter().any(|job| self.run_gnu(line, job).0 == ours);
         let content = self.content;
-        Trial { content, line, ours, our_output, gnu, gnu_output, selects_twice, agrees_after_mkdir }
+        Trial {
+            content,
+            line,
+            ours,
+            our_output,
+            gnu,
+            gnu_output,
+            selects_twice,
+            agrees_after_mkdir,
+        }
     }
 
     fn run_boltfs(&self, line: &Line) -> (Effect, Output) {
@@ -206,7 +216,10 @@ impl<'a> Bench<'a> {
         let content = self.take_change("db");
         assert!(matches!(output.code(), Some(0..=2)), "{output}");
         assert!(output.is_success() || content.is_none(), "the database has changed: {output}");
-        (Effect { status: output.code().unwrap(), printed: printed(line, &output), content }, output)
+        (
+            Effect { status: output.code().unwrap(), printed: printed(line, &output), content },
+            output,
+        )
     }
 
     fn run_gnu(&self, line: &Line, job: &str) -> (Effect, Output) {
@@ -218,7 +231,8 @@ impl<'a> Bench<'a> {
         let mut content = None;
         // An empty directory of etcd's keys is not a pending change.
         let may_have_directory = self.content.is_etcd && job.contains("mkdir");
-        if may_have_directory || !fs::read(self.case.join("mnt/.boltfs/pending")).unwrap().is_empty()
+        if may_have_directory
+            || !fs::read(self.case.join("mnt/.boltfs/pending")).unwrap().is_empty()
         {
             self.case.boltfs(&["umount", "mnt"]).expect_success();
             content = self.take_change("copy");

@@ -93,7 +93,16 @@ fn a_command_that_fails_changes_nothing() {
         ("put db b one", "a bucket, not a key"),
         ("put db no/k one", "no bucket no"),
         ("put db b/k missing", "cannot read missing"),
-        ("mv db b/* c", "matches 5 entries"),
+        ("mv db b/* c/deep/k", "not a bucket"),
+        ("mv db b/text b/line none", "no bucket none"),
+        ("mv db b/text b/none/", "no bucket b/none"),
+        ("mv db b/text b/t* c", "moved twice"),
+        ("mv db c c/deep/k d", "moved twice"),
+        ("mv db c/deep ", "destination is empty"),
+        ("mv db c/. d", "ends in a dot"),
+        ("rm -r db c/.", "ends in a dot"),
+        ("rm -f db c/../b/text", "cannot contain"),
+        ("rm -f db b/[[:alpha:]]*", "named classes"),
         ("mv db b b/b", "into itself"),
         ("mv db b/text none/text", "no bucket none"),
         ("mv db c c/deep/c", "into itself"),
@@ -231,6 +240,42 @@ fn a_bucket_is_moved_to_the_root() {
         case.boltfs(&["mv", "db", "c/deep", root]).expect_success();
         assert_eq!(case.value("deep", "k").as_deref(), Some("v"), "{root}");
     }
+}
+
+// Proves U65.
+#[test]
+fn several_sources_are_moved_unless_one_would_replace_another() {
+    let case = Case::rich();
+    case.sh_ok("boltfs mv db b/text --strict 'b/[el]*' --wait 1 d; printf 2 | boltfs put db b/k");
+    assert_eq!(case.content().bucket(&["d".into()]).unwrap().count(), (3, 0));
+    assert_refused(&case, "mv db b/k c/deep/k d", "would overwrite");
+
+    let case = Case::cluster();
+    case.sh_ok("for key in /x/a/below /x/a% /y/a; do printf v | boltfs put db $key; done");
+    assert_refused(&case, "mv db /x/a% /y/a /z/", "would overwrite");
+    let moved = case.sh_ok("boltfs mv db '/x/*' /z/; boltfs etcd get -o keys db /z/");
+    assert_eq!(moved.text(), "/z/a\n/z/a/below\n");
+}
+
+// Proves U64.
+#[test]
+fn a_leading_slash_means_a_bucket_only_if_etcd_has_no_such_keys() {
+    let case = Case::cluster();
+    let before = case.content();
+    case.sh_ok(
+        "for key in auth/session cluster members2/k; do printf old | boltfs put db .etcd/$key; done
+         printf new | boltfs put db /cluster
+         EDITOR='sed -i s/old/new/' boltfs edit db /auth/session
+         test $(boltfs cat db .etcd/cluster .etcd/auth/session) = newnew
+         boltfs rm -r db /auth /cluster
+         boltfs rm -rf db /auth /cluster
+         boltfs rm db /members/dd212e7b59732e04",
+    );
+    assert_refused(&case, "rm -r db /auth", "leading slash");
+    for bucket in ["auth", "cluster"].map(str::as_bytes) {
+        assert_eq!(case.content().nodes[bucket], before.nodes[bucket]);
+    }
+    assert_eq!(case.value("members", "dd212e7b59732e04"), None);
 }
 
 #[test]

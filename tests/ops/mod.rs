@@ -8,6 +8,8 @@ mod direct;
 mod dump;
 mod editor;
 mod export;
+mod path_list;
+mod pattern;
 mod redact;
 
 use crate::common::case::{Case, assert_failed};

@@ -1,4 +1,4 @@
-//! `boltfs mv`: renames a key or bucket in one transaction.
+//! `boltfs mv`: renames or moves keys and buckets in one transaction.
 
 use std::ffi::OsString;
 
@@ -10,32 +10,37 @@ use crate::ops::direct::edit::rename;
 
 /// Rename or move a key or bucket
 ///
-/// Needs no mount, and uses one transaction. An existing key TO is overwritten. Exit status: 0
-/// done; 1 nothing was changed.
+/// Needs no mount, and uses one transaction. An existing key is overwritten. With several sources,
+/// or with a key and a final slash, TO must be a bucket. Exit status: 0 done; 1 nothing was changed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs mv db cluster/note cluster/old-note")]
+#[command(override_usage = "boltfs mv [OPTIONS] <DB> <FROM>... <TO>")]
 pub struct MvArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// The key or bucket, as a mount names it
+    /// Keys and buckets, as a mount names them; '*', '?' and '[…]' match names and key bytes
     #[arg(value_name = "FROM")]
     from: OsString,
 
-    /// The new path, or an existing bucket to move it into
-    #[arg(value_name = "TO")]
-    to: OsString,
+    // Also has all sources but the first. If `from` were the list, clap would reject an option
+    // between the paths.
+    /// The last path: the new path, or an existing bucket to move the others into
+    #[arg(value_name = "TO", required = true)]
+    rest: Vec<OsString>,
 
     #[command(flatten)]
     edit: EditArgs,
 }
 
 impl MvArgs {
-    /// Moves the key or bucket and prints the report. Returns the exit status.
+    /// Moves the keys and buckets and prints the report. Returns the exit status.
     ///
     /// # Errors
     /// The database cannot be opened, or the move is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
-        self.edit.run(&self.source, |store| rename(store, &self.from, &self.to))
+        let mut sources = [vec![self.from], self.rest].concat();
+        let to = sources.pop().unwrap_or_default();
+        self.edit.run(&self.source, |store| rename(store, &sources, &to))
     }
 }

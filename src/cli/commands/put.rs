@@ -88,7 +88,7 @@ fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
 
 /// Returns true if standard input was closed at startup. Rust's runtime then opens `/dev/null` for
 /// reading and writing, which a shell does not do for `< /dev/null`.
-fn is_closed(input: &io::Stdin) -> bool {
+pub(super) fn is_closed(input: &io::Stdin) -> bool {
     let null = rustix::fs::stat("/dev/null").map(|null| null.st_rdev);
     let is_null = rustix::fs::fstat(input).is_ok_and(|stat| Ok(stat.st_rdev) == null);
     let mode = rustix::fs::fcntl_getfl(input).map(|flags| flags & OFlags::RWMODE);

@@ -1,12 +1,20 @@
 //! `boltfs rm`: deletes keys and buckets in one transaction.
 
 use std::ffi::OsString;
+use std::fs;
+use std::io::{self, IsTerminal, Read};
+use std::path::{Path, PathBuf};
 
 use clap::Args;
+use os_display::Quotable;
 
 use super::args::{EditArgs, SourceArgs};
-use crate::host::failure::Result;
+use super::put::is_closed;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
+use crate::host::terminal::prompt;
 use crate::ops::direct::edit::{RemoveOptions, remove};
+use crate::value::path_list;
 
 /// Delete keys
 ///
@@ -19,8 +27,16 @@ pub struct RmArgs {
     source: SourceArgs,
 
     /// Keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
-    #[arg(value_name = "PATH", required = true)]
+    #[arg(value_name = "PATH", required_unless_present = "files_from")]
     paths: Vec<OsString>,
+
+    /// Delete the literal paths in FILE, one per line (- for standard input)
+    #[arg(long, value_name = "FILE")]
+    files_from: Option<PathBuf>,
+
+    /// The paths in FILE end in zero bytes, as from grep -lZ
+    #[arg(short = '0', long, requires = "files_from")]
+    null: bool,
 
     /// Also delete buckets and their contents
     #[arg(short, long)]
@@ -41,6 +57,28 @@ impl RmArgs {
     /// The database cannot be opened, or a deletion is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
         let options = RemoveOptions { recursive: self.recursive, ignore_missing: self.missing };
-        self.edit.run(&self.source, |store| remove(store, &self.paths, options))
+        // Read before locking: the list may come from a command that holds the database's lock.
+        let list = self.files_from.as_deref().map(read_list).transpose()?.unwrap_or_default();
+        let listed = path_list::parse(&list, if self.null { 0 } else { b'\n' })?;
+        self.edit.run(&self.source, |store| remove(store, &self.paths, &listed, options))
     }
+}
+
+fn read_list(file: &Path) -> Result<Vec<u8>> {
+    let next = "Give --files-from a file, or - and a pipe.";
+    let failure = |e| Failure::new(format!("cannot read {}: {e}", file.maybe_quote()), next);
+    if file != Path::new("-") {
+        return fs::read(file).map_err(failure);
+    }
+    let mut input = io::stdin();
+    if is_closed(&input) {
+        return Err(Failure::new("the standard input is closed", next));
+    }
+    if input.is_terminal() {
+        say(&"type the paths, and end them with Ctrl-D");
+    }
+    let mut list = Vec::new();
+    input.read_to_end(&mut list).map_err(failure)?;
+    prompt::reattach_stdin();
+    Ok(list)
 }

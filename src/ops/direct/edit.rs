@@ -1,11 +1,13 @@
 //! Stages the edits of `boltfs put`, `mv` and `rm`.
 
+use std::collections::{HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
 use std::sync::Arc;
 
 use super::path::{
-    PathEntry, creation_failure, encoded_name_advice, find, find_matches, find_one, list_advice,
-    lookup_child, path_components, resolve_etcd_key, root, tree_name,
+    PathEntry, creation_failure, encoded_name_advice, ends_in_dot, find_exact, find_literal,
+    find_to_edit, list_advice, lookup_child, not_found_failure, path_components, requires_bucket,
+    resolve_etcd_key, root, tree_name,
 };
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
 use super::vfs_failure;
@@ -13,6 +15,7 @@ use crate::fs::store::Store;
 use crate::fs::vfs::{Error, RenameMode};
 use crate::host::failure::{Failure, Result};
 use crate::host::text::visible::line;
+use crate::value::path_list::BYTE_ORDER_MARK;
 
 /// The treatment of a missing bucket on the way to a new key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +51,10 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucke
     let Some((name, parents)) = names.split_last() else {
         return Err(to_failure(Error::IsDirectory));
     };
+    if requires_bucket(&path) {
+        let what = format!("{} can only name a bucket", line(&shown));
+        return Err(Failure::new(what, "Give the key as BUCKET/KEY, without a final slash."));
+    }
     let with_name_advice = |failure: Failure| match encoded_name_advice(store, &path) {
         Some(next) => Failure::new(failure.what(), next),
         None => failure,
@@ -96,34 +103,102 @@ fn walk_to_bucket(store: &Store, names: &[&[u8]], if_missing: MissingBucket) -> 
     Ok(bucket)
 }
 
-/// Stages the move of a key or bucket, with the rules of mv(1): an existing key `to` is replaced.
+/// Returns `matches`, the entries that `typed` names, if they can be moved or deleted by that path.
+fn verify_operand(store: &Store, typed: &OsStr, matches: Vec<PathEntry>) -> Result<Vec<PathEntry>> {
+    match matches.first() {
+        None => Err(not_found_failure(store, typed)),
+        // The root has messages of its own.
+        Some(entry) if ends_in_dot(typed) && !entry.name.is_empty() => Err(Failure::new(
+            format!("{} ends in a dot", line(&typed.to_string_lossy())),
+            "Give BUCKET for the bucket itself, or 'BUCKET/*' for its contents.",
+        )),
+        Some(_) => Ok(matches),
+    }
+}
+
+/// Stages the move of keys and buckets, with the rules of mv(1): an existing key is replaced, but
+/// not one that this command has moved there.
 ///
 /// # Errors
-/// `from` does not match exactly one entry, or that entry cannot be moved to `to`.
-pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
-    let vfs = store.vfs();
-    let entry = find_one(store, from)?;
+/// A path of `from` matches nothing, or an entry cannot be moved to `to`.
+pub fn rename(store: &Store, from: &[OsString], to: &OsStr) -> Result<()> {
+    let mut sources = Vec::new();
+    for path in from {
+        sources.extend(verify_operand(store, path, find_to_edit(store, path)?)?);
+    }
     let to = resolve_etcd_key(store, to);
-    let names = path_components(&to);
-    let to_failure = |e: Error| creation_failure(store, &to.to_string_lossy(), &e);
-    // Move into an existing bucket, as mv(1) does.
-    let (bucket, name) = match names.split_last() {
-        None => (root(store)?, entry.name.clone()),
-        Some((name, parents)) => {
-            let if_missing = if is_in_key_tree(store, &names) {
-                MissingBucket::Create
-            } else {
-                MissingBucket::Refuse
-            };
-            let parent = walk_to_bucket(store, parents, if_missing)?;
-            match lookup_child(&vfs, &parent, name) {
-                Ok(existing) if existing.is_bucket() => (existing, entry.name.clone()),
-                Ok(existing) => (parent, existing.name),
-                Err(Error::NotFound) => (parent, name.to_vec()),
-                Err(e) => return Err(to_failure(e)),
-            }
-        }
+    let (bucket, new_name) = find_destination(store, &to, &sources)?;
+    refuse_conflicts(&sources)?;
+    for entry in sources {
+        let name = new_name.as_ref().unwrap_or(&entry.name).clone();
+        move_entry(store, entry, &bucket, &name, &to)?;
+    }
+    Ok(())
+}
+
+/// Returns the bucket that `sources` move to, and the new name of a single source that gets one.
+fn find_destination(
+    store: &Store,
+    to: &OsStr,
+    sources: &[PathEntry],
+) -> Result<(PathEntry, Option<Vec<u8>>)> {
+    if to.is_empty() {
+        return Err(Failure::new("the destination is empty", "Give / for the top level."));
+    }
+    let names = path_components(to);
+    let if_missing =
+        if is_in_key_tree(store, &names) { MissingBucket::Create } else { MissingBucket::Refuse };
+    let can_rename = match sources {
+        [source] if source.is_bucket() => !ends_in_dot(to),
+        [_] => !requires_bucket(to),
+        _ => false,
     };
+    let Some((name, parents)) = names.split_last().filter(|_| can_rename) else {
+        // Without a final slash, a new directory of etcd's keys may be a mistyped source.
+        let if_missing = if requires_bucket(to) { if_missing } else { MissingBucket::Refuse };
+        return Ok((walk_to_bucket(store, &names, if_missing)?, None));
+    };
+    let parent = walk_to_bucket(store, parents, if_missing)?;
+    match lookup_child(&store.vfs(), &parent, name) {
+        Ok(existing) if existing.is_bucket() => Ok((existing, None)),
+        Ok(existing) => Ok((parent, Some(existing.name))),
+        Err(Error::NotFound) => Ok((parent, Some(name.to_vec()))),
+        Err(e) => Err(creation_failure(store, &to.to_string_lossy(), &e)),
+    }
+}
+
+/// Refuses a source that would replace an earlier one, or that has moved with an earlier one.
+fn refuse_conflicts(sources: &[PathEntry]) -> Result<()> {
+    let mut paths = HashSet::new();
+    let mut names = HashMap::new();
+    for source in sources {
+        let path = source.path.as_str();
+        let ancestors = path.match_indices('/').map(|(end, _)| &path[..end]);
+        if ancestors.chain([path]).any(|moved| paths.contains(moved)) {
+            let what = format!("{} would be moved twice", line(&source.display_path()));
+            return Err(Failure::new(what, "Give sources that do not overlap."));
+        }
+        paths.insert(path);
+        // `a` and `a%` are two names of one etcd key.
+        let name = path.rsplit('/').next().unwrap_or(path).trim_end_matches('%');
+        if let Some(earlier) = names.insert((name, source.is_bucket()), path) {
+            let what = format!("{} would overwrite the moved {}", line(path), line(earlier));
+            return Err(Failure::new(what, "Rename one of them first."));
+        }
+    }
+    Ok(())
+}
+
+/// Moves `entry` to `name` in `bucket`. `to` is the destination for a message.
+fn move_entry(
+    store: &Store,
+    entry: PathEntry,
+    bucket: &PathEntry,
+    name: &[u8],
+    to: &OsStr,
+) -> Result<()> {
+    let vfs = store.vfs();
+    let to_failure = |e: Error| creation_failure(store, &to.to_string_lossy(), &e);
     let is_root = entry.name.is_empty();
     if is_root || (entry.is_bucket() && bucket.display_path().starts_with(&entry.display_path())) {
         let shown = entry.display_path();
@@ -131,27 +206,47 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
         return Err(Failure::new(what, "Give another destination."));
     }
     let dir = bucket.attr.ino;
-    match vfs.rename(entry.dir, &entry.name, dir, &name, RenameMode::Replace) {
+    match vfs.rename(entry.dir, &entry.name, dir, name, RenameMode::Replace) {
         // Copy and delete, as mv(1) does between file systems.
-        Err(Error::OtherTree) => copy_all(&vfs, &entry, dir, &name)
+        Err(Error::OtherTree) => copy_all(&vfs, &entry, dir, name)
             .and_then(|()| remove_all(store, entry))
             .map_err(to_failure),
         renamed => renamed.map_err(to_failure),
     }
 }
 
-/// Stages the deletion of all entries that `paths` match.
+/// Returns a listed `path` without the byte order mark of an editor. The mark stays if it belongs to
+/// the name of a bucket.
+fn without_byte_order_mark<'p>(store: &Store, path: &'p str) -> &'p str {
+    let bucket = path.split('/').next().unwrap_or(path);
+    let is_missing = || matches!(find_exact(store, bucket.as_ref()), Ok(None));
+    path.strip_prefix(BYTE_ORDER_MARK).filter(|_| is_missing()).unwrap_or(path)
+}
+
+/// Stages the deletion of all entries that `paths` match, and of the `listed` paths, which have no
+/// wildcards.
 ///
 /// # Errors
 /// A path matches nothing, the root, damaged content, or a bucket without `recursive`.
-pub fn remove(store: &Store, paths: &[OsString], options: RemoveOptions) -> Result<()> {
-    let mut entries: Vec<PathEntry> = Vec::new();
+pub fn remove(
+    store: &Store,
+    paths: &[OsString],
+    listed: &[String],
+    options: RemoveOptions,
+) -> Result<()> {
+    let mut entries = Vec::new();
+    let mut select = |path: &OsStr, matches: Vec<PathEntry>| -> Result<()> {
+        if !(matches.is_empty() && options.ignore_missing) {
+            entries.extend(verify_operand(store, path, matches)?);
+        }
+        Ok(())
+    };
     for path in paths {
-        entries.extend(if options.ignore_missing {
-            find_matches(store, path)?
-        } else {
-            find(store, path)?
-        });
+        select(path, find_to_edit(store, path)?)?;
+    }
+    for path in listed {
+        let path = without_byte_order_mark(store, path).as_ref();
+        select(path, Vec::from_iter(find_literal(store, path)?))?;
     }
     for entry in entries {
         let shown = entry.display_path();

@@ -1,27 +1,30 @@
 //! Resolves the paths and glob patterns that commands take. Every command uses this module.
 //!
-//! A path has the names that `ls` or `dump` prints. Empty components and `.` are ignored. A leading
-//! slash marks one of etcd's keys, unless the database has no such keys or has that bucket.
+//! A path has the names that `ls` or `dump` prints. Empty components and `.` are skipped, but a path
+//! that ends in one names only buckets. `..` is refused. [`resolve_etcd_key`] gives a leading slash
+//! its meaning.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::ops::ControlFlow;
 
-use glob::Pattern;
 use os_display::Quotable;
 
 use super::vfs_failure;
-use crate::bolt::text::is_text;
 use crate::fs::overlay::{Ino, NodeKind};
 use crate::fs::program::TREE;
 use crate::fs::store::Store;
+use crate::fs::vfs::dir::DirEntry;
 use crate::fs::vfs::{self, Attr, Error, Vfs};
 use crate::host::failure::{Failure, Result};
+use crate::host::text::plural::count;
 use crate::host::text::visible::line;
 use crate::value::codec::hex;
 use crate::value::dump::path::printed_key;
 use crate::value::ids;
 use crate::value::name::{NameStyle, Parent};
+use crate::value::pattern::{KeyPattern, MatchedBy, WILDCARDS};
 
 /// A key or bucket that a path leads to.
 #[derive(Debug, Clone)]
@@ -91,23 +94,45 @@ pub fn path_components(path: &OsStr) -> Vec<&[u8]> {
         .collect()
 }
 
+/// Returns true if the last name in `path` is `.`, which cannot be created, moved or deleted.
+pub fn ends_in_dot(path: &OsStr) -> bool {
+    path.as_encoded_bytes().rsplit(|&byte| byte == b'/').find(|name| !name.is_empty()) == Some(b".")
+}
+
+/// Returns true if `path` can name only a bucket.
+pub fn requires_bucket(path: &OsStr) -> bool {
+    path.as_encoded_bytes().ends_with(b"/") || ends_in_dot(path)
+}
+
+/// Refuses a path with `..`. It must not count as missing: `rm -f` would succeed and leave the key.
+fn refuse_dot_dot(store: &Store, typed: &OsStr) -> Result<()> {
+    if !path_components(typed).contains(&&b".."[..]) {
+        return Ok(());
+    }
+    Err(not_found_failure(store, typed))
+}
+
 /// Returns the name of the application's key tree (`.etcd`), if the database has one.
 pub fn tree_name(store: &Store) -> Option<&'static str> {
     store.vfs().program().map(|_| TREE)
 }
 
 /// Returns `typed`, prefixed with the key tree if it is an etcd key such as `/registry/…`.
+///
+/// A leading slash leads to a bucket, as in `/members/…`, only if etcd has no key at or below that
+/// name. Deleted keys count, so that a second `rm -r /auth` does not delete the bucket `auth`.
 pub fn resolve_etcd_key<'a>(store: &Store, typed: &'a OsStr) -> Cow<'a, OsStr> {
     let vfs = store.vfs();
-    let is_in_root = |name: &[u8]| {
-        let root = PathEntry::root(&vfs, Ino::ROOT);
-        root.and_then(|root| lookup_child(&vfs, &root, name)).is_ok()
+    let in_root = |name: &[u8]| lookup_child(&vfs, &PathEntry::root(&vfs, Ino::ROOT)?, name);
+    let is_key = |first: &[u8], tree: &str| match in_root(first) {
+        Ok(entry) => {
+            stored_keys(&vfs, &entry).is_some_and(|keys| store.may_have_keys_at(&keys.concat()))
+        }
+        Err(_) => in_root(tree.as_bytes()).is_ok(),
     };
     let has_slash = typed.as_encoded_bytes().starts_with(b"/");
     match (path_components(typed).first(), tree_name(store)) {
-        (Some(first), Some(tree))
-            if has_slash && !is_in_root(first) && is_in_root(tree.as_bytes()) =>
-        {
+        (Some(first), Some(tree)) if has_slash && is_key(first, tree) => {
             let mut path = OsString::from(tree);
             path.push(typed);
             Cow::Owned(path)
@@ -168,7 +193,7 @@ pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<PathEntry>> {
             Err(e) => return Err(e),
         };
     }
-    Ok(Some(entry))
+    Ok((entry.is_bucket() || !requires_bucket(path)).then_some(entry))
 }
 
 /// Like [`lookup`], with an error message for the user.
@@ -177,6 +202,15 @@ pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<PathEntry>> {
 /// A bucket on the path is damaged.
 pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<PathEntry>> {
     lookup(&store.vfs(), path).map_err(|e| vfs_failure(store, &path.to_string_lossy(), &e))
+}
+
+/// Like [`find_matches`], without wildcards.
+///
+/// # Errors
+/// The path has `..`, or a bucket on it is damaged.
+pub fn find_literal(store: &Store, typed: &OsStr) -> Result<Option<PathEntry>> {
+    refuse_dot_dot(store, typed)?;
+    find_exact(store, &resolve_etcd_key(store, typed))
 }
 
 /// Returns the entries that `typed` matches. `*`, `?` and `[…]` are wildcards, unless an entry has
@@ -195,10 +229,64 @@ pub fn find(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
 /// Like [`find`], but the result may be empty.
 ///
 /// # Errors
-/// A bucket on the path is damaged.
+/// The path is invalid, or a bucket on it is damaged.
 pub fn find_matches(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
+    collect_matches(store, typed, &mut |_, _, _| {})
+}
+
+/// Like [`find_matches`], for entries that will be edited. The edit is unsafe if a pattern selects
+/// some keys by their bytes and others only by hex digits: the user has meant one of the two.
+///
+/// # Errors
+/// As [`find_matches`].
+pub fn find_to_edit(store: &Store, typed: &OsStr) -> Result<Vec<PathEntry>> {
+    #[derive(Default)]
+    struct Tally {
+        by_bytes: u64,
+        by_digits: u64,
+        example: Option<String>,
+    }
+    let vfs = store.vfs();
+    let shown = typed.to_string_lossy();
+    if shown.contains(WILDCARDS) {
+        // The check tells whether a seek finds all keys. The commit reuses its result.
+        store.check();
+    }
+    let mut tallies = BTreeMap::<usize, Tally>::new();
+    let matches = collect_matches(store, typed, &mut |depth, pattern, entry| {
+        let tally = tallies.entry(depth).or_default();
+        match vfs.key_of(entry.attr.ino).and_then(|key| pattern.matched_by(&entry.name, &key)) {
+            Some(MatchedBy::Bytes) => tally.by_bytes += 1,
+            Some(MatchedBy::HexDigits) => {
+                tally.by_digits += 1;
+                tally.example.get_or_insert_with(|| entry.display_path());
+            }
+            None => {}
+        }
+    })?;
+    for Tally { by_bytes, by_digits, example } in tallies.into_values() {
+        if let Some(example) = example.filter(|_| by_bytes > 0 && !matches.is_empty()) {
+            store.add_unsafe(vec![format!(
+                "{}: matches the bytes of {}, but only hex digits of {by_digits} more, such as {}",
+                line(&shown),
+                count(by_bytes, "key"),
+                line(&example)
+            )]);
+        }
+    }
+    Ok(matches)
+}
+
+/// Receives each entry that a pattern selects, with the index of the pattern in the path.
+type OnPatternMatch<'a> = &'a mut dyn FnMut(usize, &KeyPattern, &PathEntry);
+
+fn collect_matches(
+    store: &Store,
+    typed: &OsStr,
+    on_pattern_match: OnPatternMatch<'_>,
+) -> Result<Vec<PathEntry>> {
     let mut matches = Vec::new();
-    for_each_match(store, root(store)?, typed, &mut |entry| {
+    for_each_match(store, root(store)?, typed, on_pattern_match, &mut |entry| {
         matches.push(entry);
         ControlFlow::Continue(())
     })?;
@@ -217,7 +305,7 @@ pub fn find_each(
     each: &mut dyn FnMut(PathEntry) -> ControlFlow<()>,
 ) -> Result<()> {
     let mut has_match = false;
-    for_each_match(store, root, typed, &mut |entry| {
+    for_each_match(store, root, typed, &mut |_, _, _| {}, &mut |entry| {
         has_match = true;
         each(entry)
     })?;
@@ -231,9 +319,10 @@ fn for_each_match(
     store: &Store,
     root: PathEntry,
     typed: &OsStr,
+    on_pattern_match: OnPatternMatch<'_>,
     each: &mut dyn FnMut(PathEntry) -> ControlFlow<()>,
 ) -> Result<()> {
-    let vfs = store.vfs();
+    refuse_dot_dot(store, typed)?;
     let path = resolve_etcd_key(store, typed);
     let names = path_components(&path);
     if names.is_empty() {
@@ -246,17 +335,22 @@ fn for_each_match(
     let mut flow = ControlFlow::Continue(());
     for (depth, name) in names.iter().enumerate() {
         let is_last_component = depth + 1 == names.len();
+        let accepts_keys = is_last_component && !requires_bucket(&path);
         for parent in std::mem::take(&mut buckets) {
-            let search_result = match_component(&vfs, &parent, name, &mut |entry| {
+            result = result.and(match_component(store, &parent, name, &mut |entry, pattern| {
+                if !accepts_keys && !entry.is_bucket() {
+                    return flow;
+                }
+                if let Some(pattern) = pattern {
+                    on_pattern_match(depth, pattern, &entry);
+                }
                 if is_last_component {
                     flow = each(entry);
-                } else if entry.is_bucket() {
+                } else {
                     buckets.push(entry);
                 }
                 flow
-            });
-            result = result
-                .and(search_result.map_err(|e| vfs_failure(store, &parent.display_path(), &e)));
+            }));
             if flow.is_break() {
                 return result;
             }
@@ -280,29 +374,39 @@ pub fn find_one(store: &Store, typed: &OsStr) -> Result<PathEntry> {
     Err(Failure::new(format!("{} matches {} entries", line(&shown), matches.len()), "Name one."))
 }
 
-/// Calls `each` with the entries of `parent` that `name` matches, until it breaks.
+/// Calls `each` with the entries of `parent` that `name` matches, until it breaks. `each` also gets
+/// the pattern, unless the entry has exactly this name.
 fn match_component(
-    vfs: &Vfs,
+    store: &Store,
     parent: &PathEntry,
     name: &[u8],
-    each: &mut dyn FnMut(PathEntry) -> ControlFlow<()>,
-) -> vfs::Result<()> {
-    match lookup_child(vfs, parent, name) {
+    each: &mut dyn FnMut(PathEntry, Option<&KeyPattern>) -> ControlFlow<()>,
+) -> Result<()> {
+    let vfs = store.vfs();
+    let to_failure = |e| vfs_failure(store, &parent.display_path(), &e);
+    match lookup_child(&vfs, parent, name) {
         Ok(child) => {
-            let _ = each(child);
+            let _ = each(child, None);
+            return Ok(());
         }
-        Err(Error::NotFound) => {
-            let Some(pattern) = KeyPattern::new(name, vfs.options().view.names) else {
-                return Ok(());
-            };
-            for_each_child(vfs, parent, &mut |entry| {
-                let is_match = pattern.matches(&entry.name, || vfs.key_of(entry.attr.ino));
-                if is_match { each(entry) } else { ControlFlow::Continue(()) }
-            })?;
-        }
-        Err(e) => return Err(e),
+        Err(Error::NotFound) => {}
+        Err(e) => return Err(to_failure(e)),
     }
-    Ok(())
+    let Some(pattern) = KeyPattern::new(name, vfs.options().view.names)? else {
+        return Ok(());
+    };
+    let mut select = |DirEntry { name, attr, .. }: DirEntry<'_>| {
+        if matches!(name, b"." | b"..") || !pattern.matches(name, || vfs.key_of(attr.ino)) {
+            return ControlFlow::Continue(());
+        }
+        each(parent.child(name, attr), Some(&pattern))
+    };
+    // Corruption can put a key where a seek misses it.
+    match pattern.key_prefixes().filter(|_| !store.has_failed_check()) {
+        Some(prefixes) => vfs.readdir_prefixes(parent.attr.ino, &prefixes, &mut select),
+        None => vfs.readdir(parent.attr.ino, 0, &mut select),
+    }
+    .map_err(to_failure)
 }
 
 /// Calls `each` with the entries of a bucket, until it breaks.
@@ -330,6 +434,13 @@ pub fn not_found_failure(store: &Store, typed: &OsStr) -> Failure {
     let shown = path.maybe_quote().force(path.ends_with('.'));
     let what = format!("{database} has no {shown}");
     let relative_path = path.trim_start_matches('/');
+    let exists = |path: &str| matches!(find_exact(store, path.as_ref()), Ok(Some(_)));
+    if exists(resolve_etcd_key(store, typed).to_string_lossy().trim_end_matches('/')) {
+        return Failure::new(what, "That is a key, and a final slash means a bucket.");
+    }
+    if exists(relative_path) {
+        return Failure::new(what, "A leading slash means etcd's key, not its raw bucket.");
+    }
     if let Some(tree) = tree_name(store)
         && !relative_path.starts_with(tree)
         && let in_tree = format!("{tree}/{relative_path}")
@@ -372,171 +483,6 @@ pub fn encoded_name_advice(store: &Store, typed: &OsStr) -> Option<String> {
 /// Returns the advice for a path that does not exist.
 pub fn list_advice(store: &Store) -> String {
     format!("List the database: boltfs ls {}", store.path().maybe_quote())
-}
-
-// Matches a glob pattern against an entry: against the bytes of its key, or against its name.
-//
-// The name alone is not enough. In a series of keys with a text prefix and a binary suffix, the
-// suffix decides by chance whether a key is named as text or in hex. A character class must not be
-// tried on both: `[!a]*` would match the name `0x616c…` of the key `alice…`. The form of the
-// pattern and the start of the key then decide which of the two is matched.
-
-/// A pattern for one component of a path.
-pub struct KeyPattern {
-    /// The pattern as typed, for names.
-    name: Pattern,
-    form: Form,
-    style: NameStyle,
-    /// With `%XX` resolved, for a key that is text: `?` is one character.
-    text: Option<Pattern>,
-    /// Likewise for any other key: `?` is one byte. Bytes are matched as Latin-1 characters.
-    bytes: Option<Pattern>,
-}
-
-/// The kind of a pattern, by its spelling.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Form {
-    /// Matches names only. Examples: `0x*`, and `*%~*`, whose `%` is not an escape.
-    Name,
-    /// Starts with `0x` and a whole byte: matches names, and the hex digits of any binary key.
-    Hex,
-    /// Has no class: matches names and the bytes of keys alike.
-    Either,
-    /// Only wildcards and hex digits, such as `*0[12]`: matches the name of a key that does not
-    /// start with text, and the bytes of any other.
-    Digits,
-    /// Matches the bytes of keys only.
-    Key,
-}
-
-impl Form {
-    fn of(typed: &str) -> Form {
-        let starts_with_byte = |digits: &str| {
-            digits.get(..2).map(str::to_ascii_lowercase).and_then(hex::decode).is_some()
-        };
-        let is_hex_or_wildcard = |c| matches!(c, '0'..='9' | 'a'..='f') || "*?[]!-".contains(c);
-        match typed.strip_prefix("0x") {
-            Some(digits) if starts_with_byte(digits) => Form::Hex,
-            Some(_) => Form::Name,
-            // The first rule that applies decides. A `%` that is no escape occurs only in a name.
-            None if !typed.split('%').skip(1).all(starts_with_byte) => Form::Name,
-            None if !typed.contains('[') => Form::Either,
-            None if typed.chars().all(is_hex_or_wildcard) && !has_dash_outside_class(typed) => {
-                Form::Digits
-            }
-            None => Form::Key,
-        }
-    }
-}
-
-impl KeyPattern {
-    /// Parses `typed`, for names in `style`. Returns `None` if it has no wildcard, or is not a
-    /// valid pattern.
-    pub fn new(typed: &[u8], style: NameStyle) -> Option<KeyPattern> {
-        let typed = str::from_utf8(typed).ok()?;
-        if !typed.contains(['*', '?', '[']) {
-            return None;
-        }
-        let unescaped = unescape(typed.as_bytes());
-        let text = str::from_utf8(&unescaped).ok();
-        // As bytes, `[é]` would match half of many other characters.
-        let is_bytewise =
-            typed.split('[').skip(1).all(|s| s.split(']').next().is_some_and(str::is_ascii));
-        let bytes = is_bytewise.then(|| as_characters(&unescaped));
-        Some(KeyPattern {
-            name: Pattern::new(typed).ok()?,
-            form: Form::of(typed),
-            style,
-            text: text.and_then(|text| Pattern::new(text).ok()),
-            bytes: bytes.and_then(|bytes| Pattern::new(&bytes).ok()),
-        })
-    }
-
-    /// Returns true if the pattern selects the entry `name`. `key` supplies the entry's key,
-    /// and is called only if the name does not decide.
-    pub fn matches(&self, name: &[u8], key: impl FnOnce() -> Option<Vec<u8>>) -> bool {
-        let typed = self.name.as_str();
-        if typed == "*" {
-            return true;
-        }
-        let by_name = self.name.matches(&String::from_utf8_lossy(name));
-        let name_is_unescaped = !name.starts_with(b"0x") && !name.contains(&b'%');
-        if name_is_unescaped && !typed.contains('%') {
-            return by_name;
-        }
-        key().map_or(by_name, |key| self.selects(name, &key, by_name))
-    }
-
-    /// Returns true if the pattern selects `key`. `by_name` is true if it matches `name`.
-    fn selects(&self, name: &[u8], key: &[u8], by_name: bool) -> bool {
-        let matches_hex = || !is_text(key) && self.name.matches(&format!("0x{}", hex::encode(key)));
-        let has_negated_class = self.name.as_str().contains("[!");
-        match self.form {
-            Form::Name => by_name,
-            Form::Hex => by_name || matches_hex(),
-            Form::Either => by_name || self.matches_key(key),
-            Form::Digits | Form::Key if self.has_suffix(name, key) => {
-                by_name || (!has_negated_class && self.matches_key(key))
-            }
-            Form::Digits if !starts_with_text(key) => {
-                // With a negated class, both the name and the bytes must match.
-                by_name && (!has_negated_class || self.matches_key(key))
-            }
-            Form::Digits | Form::Key => self.matches_key(key),
-        }
-    }
-
-    /// Returns true if `name` is more than a spelling of `key`, as `0x00ff.bak` is.
-    fn has_suffix(&self, name: &[u8], key: &[u8]) -> bool {
-        let is_name = |parent| self.style.encode(key, parent) == name;
-        let is_spelling =
-            name.starts_with(b"0x") || is_name(Parent::Other) || is_name(Parent::Root);
-        self.style.is_derived(key) || !is_spelling
-    }
-
-    fn matches_key(&self, key: &[u8]) -> bool {
-        match (&self.bytes, &self.text) {
-            (Some(bytes), _) if !is_text(key) => bytes.matches(&as_characters(key)),
-            (_, Some(text)) => text.matches(&String::from_utf8_lossy(key)),
-            (_, None) => false,
-        }
-    }
-}
-
-fn starts_with_text(key: &[u8]) -> bool {
-    key.utf8_chunks()
-        .next()
-        .and_then(|chunk| chunk.valid().chars().next())
-        .is_some_and(|c| !c.is_control())
-}
-
-fn has_dash_outside_class(typed: &str) -> bool {
-    typed.split(']').filter_map(|part| part.split('[').next()).any(|part| part.contains('-'))
-}
-
-/// Replaces each `%XX` in a pattern by its byte, which never becomes a wildcard.
-fn unescape(mut typed: &[u8]) -> Vec<u8> {
-    let mut pattern = Vec::new();
-    while let [first, rest @ ..] = typed {
-        if *first == b'%'
-            && let Some((digits, after)) = rest.split_at_checked(2)
-            && let Some(decoded) = hex::decode(digits.to_ascii_lowercase())
-        {
-            match decoded[..] {
-                [byte @ (b'*' | b'?' | b'[' | b']')] => pattern.extend([b'[', byte, b']']),
-                _ => pattern.extend(decoded),
-            }
-            typed = after;
-        } else {
-            pattern.push(*first);
-            typed = rest;
-        }
-    }
-    pattern
-}
-
-fn as_characters(bytes: &[u8]) -> String {
-    bytes.iter().copied().map(char::from).collect()
 }
 
 // Finds the encoded name of a key that a user typed as the application sees it: with its slashes,

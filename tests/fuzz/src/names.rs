@@ -1,10 +1,12 @@
 //! File names: each key has exactly one name, and each name stands for at most one key.
 //!
-//! The rest of the input is tried as a key, as two keys and as a name. The first byte selects the
-//! parent directory, and whether the key is repeated.
+//! The rest of the input is tried as a key, as two keys, as a name, as a pattern and as a list of
+//! paths. The first byte selects the parent directory, and whether the key is repeated.
 
 use boltfs::bolt::meta::fnv1a;
 use boltfs::value::name::{Decoded, MAX_NAME, NameError, NameStyle, Parent, decode, encode, path};
+use boltfs::value::path_list;
+use boltfs::value::pattern::KeyPattern;
 
 use super::input::Input;
 
@@ -23,6 +25,10 @@ pub fn run(input: &[u8]) {
     key.truncate(MAX_KEY);
     verify_as_key(&key, parent);
     verify_as_name(bytes, parent);
+    verify_as_pattern(bytes, parent);
+    for path in path_list::parse(bytes, b'\n').unwrap_or_default() {
+        assert!(!path.is_empty() && !path.contains(char::is_control), "{path:?}");
+    }
     // Different keys have different names, unless their hashes collide.
     let (one, other) = key.split_at(key.len() / 2);
     let same = encode(one, parent) == encode(other, parent);
@@ -33,6 +39,17 @@ pub fn run(input: &[u8]) {
     if let Some(last) = key.last_mut() {
         *last ^= 1 << (mode >> 5);
         assert_ne!(name, encode(&key, parent), "{key:?}");
+    }
+}
+
+/// Splits `bytes` into a pattern and a key, and verifies that a seek cannot miss the key.
+fn verify_as_pattern(bytes: &[u8], parent: Parent) {
+    let (typed, key) = bytes.split_at((bytes.len() / 2).min(16));
+    if let Ok(Some(pattern)) = KeyPattern::new(typed, NameStyle::default())
+        && let Some(prefixes) = pattern.key_prefixes()
+        && pattern.matches(&encode(key, parent), || Some(key.to_vec()))
+    {
+        assert!(prefixes.iter().any(|prefix| key.starts_with(prefix)), "{typed:?} {key:?}");
     }
 }
 

@@ -12,8 +12,23 @@ const ENCODED: &[(&[u8], &str)] =
 
 /// None starts with a dot: an old shell would match `..`, and leave the mount.
 const PATTERNS: &[&str] = &[
-    "*", "*", "*", "a*", "*b", "?", "a?", "[a]", "[a-c]*", "[!a]*", "[^a]*", "a**", "[*", "[*]",
-    "[]a]", "[[:digit:]]", "z*",
+    "*",
+    "*",
+    "*",
+    "a*",
+    "*b",
+    "?",
+    "a?",
+    "[a]",
+    "[a-c]*",
+    "[!a]*",
+    "[^a]*",
+    "a**",
+    "[*",
+    "[*]",
+    "[]a]",
+    "[[:digit:]]",
+    "z*",
 ];
 
 /// The options of a command, and the same job in a shell.
@@ -46,7 +61,7 @@ pub struct Content {
     pub tree: Tree,
     /// The tree is stored as etcd's keys, not as buckets.
     pub is_etcd: bool,
-    pub has_encoded_names: bool,
+    has_encoded_names: bool,
 }
 
 impl Content {
@@ -87,13 +102,17 @@ impl Content {
         stored
     }
 
+    /// Returns true if `pattern` can select other keys by their bytes than by their names.
+    pub fn depends_on_bytes(&self, pattern: &str) -> bool {
+        self.has_encoded_names && pattern.contains('a') && pattern.contains(['*', '?'])
+    }
+
     /// Returns true if a pattern in `operand` is followed by a name with a wildcard that some
     /// bucket has. No quoting tells a shell to expand that name only in the other buckets.
     pub fn has_name_after_pattern(&self, operand: &Operand) -> bool {
         let exists = |name: &str| {
-            let has_name = |path: &Vec<_>| {
-                self.tree.bucket(path).unwrap().nodes.contains_key(name.as_bytes())
-            };
+            let has_name =
+                |path: &Vec<_>| self.tree.bucket(path).unwrap().nodes.contains_key(name.as_bytes());
             self.tree.bucket_paths().iter().any(has_name)
         };
         operand.patterns.first().is_some_and(|pattern| {
@@ -121,6 +140,16 @@ impl Content {
     }
 }
 
+/// The way in which a path is typed.
+#[derive(Clone, Copy)]
+struct Habits {
+    has_patterns: bool,
+    /// Names may be missing, and keys may be treated as buckets.
+    has_mistakes: bool,
+    /// The path ends at one in so many buckets.
+    stop: usize,
+}
+
 /// One path of a command line.
 #[derive(Clone, Default)]
 pub struct Operand {
@@ -133,14 +162,15 @@ pub struct Operand {
 }
 
 impl Operand {
-    /// Walks down the content, with mistakes. The walk ends early at one in `stop` buckets.
-    fn random(rng: &mut Rng, content: &Content, expands: bool, stop: usize) -> Operand {
+    /// Walks down the content from its root.
+    fn random(rng: &mut Rng, content: &Content, habits: Habits) -> Operand {
+        let Habits { has_mistakes, stop, .. } = habits;
         let new = |typed: &str, word: &str| Operand {
             typed: typed.into(),
             word: word.into(),
             patterns: Vec::new(),
         };
-        if !content.is_etcd && rng.one_in(20) {
+        if !content.is_etcd && has_mistakes && rng.one_in(15) {
             return rng.pick(&[new("", "''"), new(".", "./."), new("/", "./")]).clone();
         }
         let mut operand = if content.is_etcd {
@@ -150,14 +180,17 @@ impl Operand {
         };
         let mut bucket = Some(&content.tree);
         loop {
-            bucket = operand.push_component(rng, bucket, expands);
-            let ends = if bucket.is_some() { rng.one_in(stop) } else { !rng.one_in(12) };
+            bucket = operand.push_component(rng, bucket, habits);
+            let ends =
+                if bucket.is_some() { rng.one_in(stop) } else { !has_mistakes || !rng.one_in(12) };
             if ends {
                 break;
             }
             operand.push_literal(rng.pick::<&str>(&["/", "/", "/", "/", "//", "/./"]));
         }
-        if rng.one_in(3) {
+        if !has_mistakes && bucket.is_some() && rng.one_in(2) {
+            operand.push_literal("/");
+        } else if has_mistakes && rng.one_in(2) {
             operand.push_literal(rng.pick::<&str>(&["/", "/", "/", "/", "//", "/.", "/./", "/.."]));
         }
         operand
@@ -168,15 +201,17 @@ impl Operand {
         &mut self,
         rng: &mut Rng,
         bucket: Option<&'t Tree>,
-        expands: bool,
+        habits: Habits,
     ) -> Option<&'t Tree> {
         let nodes: Vec<_> = bucket.iter().flat_map(|bucket| &bucket.nodes).collect();
-        if nodes.is_empty() || rng.one_in(if expands { 15 } else { 5 }) {
+        if nodes.is_empty()
+            || (habits.has_mistakes && rng.one_in(if habits.has_patterns { 15 } else { 4 }))
+        {
             self.push_literal("new");
             return None;
         }
         let (mut key, mut node) = *rng.pick(&nodes);
-        let mut pattern = (expands && rng.one_in(4)).then(|| *rng.pick(PATTERNS));
+        let mut pattern = (habits.has_patterns && rng.one_in(5)).then(|| *rng.pick(PATTERNS));
         if let Some(exact) = nodes.iter().find(|(key, _)| pattern.map(str::as_bytes) == Some(key)) {
             (key, node) = *exact;
             pattern = None;
@@ -187,7 +222,7 @@ impl Operand {
             self.typed += pattern;
             self.word += pattern;
             self.patterns.push(pattern.into());
-        } else if rng.one_in(30) {
+        } else if habits.has_mistakes && rng.one_in(30) {
             self.push_literal(&format!("{name}/../{name}"));
         } else {
             self.push_literal(name);
@@ -215,17 +250,21 @@ impl Line {
     pub fn random(rng: &mut Rng, content: &Content, command: &'static str) -> Line {
         let forms: Vec<_> = FORMS.iter().filter(|form| form.boltfs.starts_with(command)).collect();
         let mut line = Line { command, form: *rng.pick(&forms), operands: Vec::new() };
-        let expands = command != "put" && !line.reads_list();
+        let has_patterns = command != "put" && !line.reads_list();
         let count = if command == "put" { 1 } else { *rng.pick(&[1, 1, 1, 2, 2, 3]) };
-        for _ in 0..count {
+        // At most one operand has mistakes: a second would hide the handling of the first.
+        let mistaken = rng.below(count + 1 + usize::from(command == "mv"));
+        for index in 0..count {
+            let habits = Habits { has_patterns, has_mistakes: index == mistaken, stop: 5 };
             let operand = match line.operands.last() {
                 Some(last) if rng.one_in(6) => last.clone(),
-                _ => Operand::random(rng, content, expands, 5),
+                _ => Operand::random(rng, content, habits),
             };
             line.operands.push(operand);
         }
         if command == "mv" {
-            line.operands.push(Operand::random(rng, content, false, 2));
+            let habits = Habits { has_patterns: false, has_mistakes: count == mistaken, stop: 2 };
+            line.operands.push(Operand::random(rng, content, habits));
         }
         line
     }

@@ -1,0 +1,147 @@
+//! Patterns in paths: their syntax, the seek for a literal prefix, and matches of hex digits.
+
+use std::fs;
+use std::ops::ControlFlow;
+
+use boltfs::value::name::{NameStyle, Parent};
+use boltfs::value::pattern::KeyPattern;
+
+use crate::common::case::Case;
+use crate::common::fs::{options, tree, value};
+use crate::common::rng::seeded;
+use crate::common::{Fs, Node, Options, Oracle, Rng, Tree};
+use crate::ops::assert_refused;
+
+/// Returns a database with `keys` in the bucket `b`.
+fn with_keys(keys: impl IntoIterator<Item = Vec<u8>>) -> Tree {
+    let nodes = keys.into_iter().map(|key| (key, value("v"))).collect();
+    tree([("b", Node::Bucket(Tree { seq: 0, nodes }))])
+}
+
+fn case_of(content: &Tree) -> Case {
+    Case::with(|db| Oracle::shared().create(db, content, Options::default()).unwrap())
+}
+
+#[test]
+fn random_patterns_match_as_in_bash() {
+    let case = Case::new();
+    let names = ["a", "b", "ab", "é", "^", "!", "[", "]", "[a", "a]", "*", "[]", "-"];
+    let parts = ["a", "é", "*", "*", "?", "[", "[", "]", "]", "^", "!", "[a-c]", "[^a]"];
+    seeded(0xba54, 30, |_, rng| {
+        let mut script = format!(
+            "LC_ALL=C.UTF-8; try() {{ for n in '{}'; do
+                 if [[ $n == $1 ]]; then echo \"$1 $n\"; fi
+             done; }}\n",
+            names.join("' '")
+        );
+        let mut expected = String::new();
+        for _ in 0..300 {
+            let typed: String = (0..rng.range(1, 5)).map(|_| *rng.pick(&parts)).collect();
+            if let Some(pattern) = KeyPattern::new(typed.as_bytes(), NameStyle::Mostly).unwrap() {
+                script += &format!("try '{typed}'\n");
+                let matches = names.iter().filter(|name| pattern.matches(name.as_bytes(), || None));
+                expected.extend(matches.map(|name| format!("{typed} {name}\n")));
+            }
+        }
+        fs::write(case.join("expected"), expected).unwrap();
+        case.sh_ok(&format!("({script}) | diff - expected"));
+    });
+}
+
+fn random_key(rng: &mut Rng) -> Vec<u8> {
+    let parts: [&[u8]; 12] =
+        [b"a", b"user", b"0", b"0x", b"61", b"\0", b"\xff", b"/", b"%", b".", b"*", "é".as_bytes()];
+    let key: Vec<u8> = (0..rng.range(1, 4)).flat_map(|_| rng.pick(&parts).to_vec()).collect();
+    match rng.below(15) {
+        0 => key.repeat(260 / key.len()),
+        1 => [&NameStyle::Hex.encode(&key, Parent::Other)[..], b".bak\0boltfs"].concat(),
+        _ => key,
+    }
+}
+
+// Proves U67.
+#[test]
+fn a_seek_selects_the_keys_of_a_scan_and_reads_few_others() {
+    let styles = [NameStyle::Mostly, NameStyle::Hex, NameStyle::Text];
+    seeded(0x5eec, 60, |seed, rng| {
+        let style = styles[seed as usize % styles.len()];
+        let keys: Vec<_> = (0..150).map(|_| random_key(rng)).collect();
+        let mut options = options();
+        std::sync::Arc::make_mut(&mut options.view).names = style;
+        let fs = Fs::with(&with_keys(keys.clone()), options);
+        let dir = fs.at(rng.pick::<&str>(&["b", ".boltfs/decoded/b"])).unwrap();
+        let mut all = Vec::new();
+        let scan = fs.vfs.readdir(dir, 0, &mut |entry| {
+            all.push((entry.name.to_vec(), entry.attr.ino));
+            ControlFlow::Continue(())
+        });
+        scan.unwrap();
+        let (mut read, mut selected) = (0, 0);
+        for key in &keys {
+            let name = String::from_utf8(rng.pick(&styles).encode(key, Parent::Other)).unwrap();
+            let start: String = name.chars().take(rng.range(1, name.len())).collect();
+            let typed = start + *rng.pick(&["*", "*", "?*", "[!a]*", "*[0-9]", "[é%]*"]);
+            let pattern = KeyPattern::new(typed.as_bytes(), style).unwrap().unwrap();
+            let Some(prefixes) = pattern.key_prefixes() else { continue };
+            let mut found = Vec::new();
+            let seek = fs.vfs.readdir_prefixes(dir, &prefixes, &mut |entry| {
+                found.push((entry.name.to_vec(), entry.attr.ino));
+                ControlFlow::Continue(())
+            });
+            seek.unwrap();
+            read += found.len();
+            // The scan starts with `.` and `..`.
+            let mut scanned = all[2..].to_vec();
+            for entries in [&mut found, &mut scanned] {
+                entries.retain(|(name, ino)| pattern.matches(name, || fs.vfs.key_of(*ino)));
+            }
+            assert_eq!(found, scanned, "{typed}");
+            selected += found.len();
+        }
+        assert!(selected > 100 && read < 5 * selected, "read {read} keys for {selected}");
+    });
+}
+
+/// A key on a wrong page shows whether the command has read that page.
+// Proves U67.
+#[test]
+fn commands_seek_unless_a_check_has_found_damage() {
+    for is_checked in [true, false] {
+        let mut content = with_keys((0..2000).map(|n| format!("key-{n:04}").into()));
+        if !is_checked {
+            let nodes = [("large".into(), value(vec![0; 17 << 20]))].into();
+            content.nodes.insert("z".into(), Node::Bucket(Tree { seq: 0, nodes }));
+        }
+        let case = case_of(&content);
+        let listed = case.sh_ok(
+            "at=$(grep -abo -m1 key-1501v db | cut -d: -f1)
+             printf key-001x | dd of=db bs=1 seek=$at conv=notrunc status=none
+             boltfs ls db 'b/key-001*'",
+        );
+        assert_eq!(listed.text().lines().count(), 10 + usize::from(is_checked));
+        // An edit always checks, and cannot delete the misplaced key.
+        case.refuses(&["rm", "db", "b/key-001*"]);
+        // The corrupted key must not end the run of its neighbours.
+        assert_eq!(case.sh_ok("boltfs ls db 'b/key-1*'").text().lines().count(), 999);
+    }
+}
+
+// Proves U68.
+#[test]
+fn a_pattern_that_matches_bytes_and_hex_digits_is_unsafe() {
+    let entry = |user: &str, id: u64| [user.as_bytes(), b"\0", &id.to_be_bytes()].concat();
+    let keys =
+        [entry("0042", 1), entry("alice", 0x42), entry("alice", 1), "a/b".into(), "2F".into()];
+    let mut content = with_keys(keys);
+    content.nodes.insert("to".into(), Node::Bucket(Tree::default()));
+    let case = case_of(&content);
+    for line in ["rm db b/*42*", "rm db b/0*", "rm db b/*2F*", "mv db b/*42* to"] {
+        assert_refused(&case, &format!("{line} --strict"), "hex digits");
+    }
+    for pattern in ["b/*", "b/0042*", "b/0x*42", "b/*01", "b/*%342*", "b/a*"] {
+        case.boltfs(&["rm", "-n", "--strict", "db", pattern]).expect_success();
+    }
+    let output = case.boltfs(&["rm", "db", "b/*42*"]).expect_success();
+    assert!(output.stderr.contains("hex digits") && output.stderr.contains("undo"), "{output}");
+    assert_eq!(case.content().count(), (3, 2));
+}
