@@ -9,6 +9,7 @@ use os_display::Quotable;
 
 use super::aliases::{self, is_database, see_help};
 use super::help::definition;
+use crate::ops::direct::path::requires_bucket;
 
 /// The interpretation of a command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -120,7 +121,10 @@ fn detect_joined_path(command: &Command, rest: &[OsString]) -> Option<Meaning> {
     let database = path.ancestors().skip(1).find(|above| above.is_file())?;
     let mut corrected = rest.to_owned();
     for at in operands {
-        if let Ok(inside) = Path::new(rest.get(at)?).strip_prefix(database) {
+        let typed = rest.get(at)?;
+        if let Ok(inside) = Path::new(typed).strip_prefix(database) {
+            // `strip_prefix` drops a trailing slash, which `join` restores.
+            let inside = if requires_bucket(typed) { inside.join("") } else { inside.into() };
             *corrected.get_mut(at)? = inside.into();
         }
     }

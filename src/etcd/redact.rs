@@ -190,10 +190,8 @@ struct PathMatch<'a> {
 
 impl<'a> Place<'a> {
     fn root(paths: &'a [String]) -> Place<'a> {
-        let paths = paths
-            .iter()
-            .enumerate()
-            .map(|(index, path)| PathMatch { index, rest: Some(path.trim_end_matches('/')) });
+        let paths =
+            paths.iter().enumerate().map(|(index, path)| PathMatch { index, rest: Some(path) });
         Place { depth: 0, top_level: None, paths: paths.collect() }
     }
 

@@ -69,6 +69,22 @@ fn the_names_of_every_style_are_accepted() {
     assert_all_accept("b", "mostly-text%00", &listed("-o names=hex"));
 }
 
+// Proves U64.
+#[test]
+fn no_command_takes_a_key_with_a_final_slash() {
+    let case = Case::new();
+    case.sh_ok(
+        "printf secret | boltfs put db b/k; printf v | boltfs put -p db other/k; cp db start",
+    );
+    for (command, script) in COMMANDS {
+        let output = case.sh(&format!("K=b/k/ B=b/k/\n{script}")).expect_failure();
+        assert!(output.stderr.contains("b/k"), "{command}: {output}");
+        case.sh_ok("cmp db start; test ! -e out");
+    }
+    let joined = case.boltfs(&["mv", "db/b/k", "db/b/new/"]);
+    assert!(joined.stderr.contains("mv db b/k b/new/"), "{joined}");
+}
+
 /// A user who types `a%20b` may mean these five characters, so it must not delete the key `a b`.
 // Proves U63.
 #[test]
