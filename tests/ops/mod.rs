@@ -2,10 +2,14 @@
 //! without FUSE (`--no-default-features --features cli`), except for the comparisons with a mount.
 
 mod diff;
+#[cfg(feature = "mount")]
+mod differential;
 mod direct;
 mod dump;
 mod editor;
 mod export;
+mod path_list;
+mod pattern;
 mod redact;
 
 use crate::common::case::{Case, assert_failed};
