@@ -10,6 +10,7 @@
 //! | [`cluster`] | a Kubernetes cluster's objects: discovery, validation, manifests |
 //! | [`tree`], [`program`] | the keys as `.etcd/`; the traits of [`crate::fs::program`] |
 //! | [`check`], [`startup`] | inconsistent data; the faults that keep etcd from starting |
+//! | `raw_edits` | the edits of buckets that change what clients see of their keys |
 //! | [`release`], [`upgrade`] | the release that the files belong to; what a later one rejects |
 //! | [`directory`], `datadir` | the layout of a data directory; its files, and a new `member` |
 //! | `open` | opens the database of any command, with the WAL if there is one |
@@ -29,6 +30,7 @@ pub mod mvcc;
 pub(crate) mod open;
 pub mod program;
 mod proto;
+mod raw_edits;
 pub mod redact;
 pub mod release;
 pub mod repair;

@@ -9,11 +9,13 @@ use super::is_etcd;
 use super::meta::Cluster;
 use super::mvcc::append::last_revision;
 use super::mvcc::index::{Index, IndexError};
+use super::raw_edits::EtcdRawEdits;
 use super::tree::mounted::EtcdTree;
 use crate::bolt::{Element, Snapshot};
 use crate::fs::program::tree::Tree;
 use crate::fs::program::{
-    Keyring, ObjectFormat, OpenError, Program, Saved, StartupError, TreeInfo, WellKnownNames,
+    Keyring, ObjectFormat, OpenError, Program, RawEdits, Saved, StartupError, TreeInfo,
+    WellKnownNames,
 };
 use crate::k8s::apply_form;
 use crate::k8s::display::{self, ObjectForm, ShownValue};
@@ -136,6 +138,10 @@ impl Program for Etcd {
 
     fn needs_bucket(&self, bucket: &[u8]) -> bool {
         check::is_needed(bucket)
+    }
+
+    fn raw_edits<'a>(&self, snapshot: &'a Snapshot) -> Box<dyn RawEdits + 'a> {
+        Box::new(EtcdRawEdits::new(snapshot))
     }
 
     fn find_startup_error(&self, snapshot: &Snapshot) -> Option<StartupError> {

@@ -80,8 +80,18 @@ pub trait Program: Sync {
     /// Returns true if the application does not start without this top-level bucket.
     fn needs_bucket(&self, bucket: &[u8]) -> bool;
 
+    /// Returns the judge of edits to the buckets of `snapshot`.
+    fn raw_edits<'a>(&self, snapshot: &'a Snapshot) -> Box<dyn RawEdits + 'a>;
+
     /// Returns the first problem outside the key records that keeps the application from starting.
     fn find_startup_error(&self, snapshot: &Snapshot) -> Option<StartupError>;
+}
+
+/// The judge of edits to an application's buckets, which bypass its key tree.
+pub trait RawEdits {
+    /// Returns the effect on the application's keys of adding, replacing or removing the entry at
+    /// `path`; `None` if its clients would see their keys as before.
+    fn effect(&self, path: &[Vec<u8>]) -> Option<&'static str>;
 }
 
 /// Programs are compared by their titles.

@@ -5,5 +5,6 @@ mod conflicts;
 pub mod edit;
 mod key_and_prefix;
 mod keys_only_mount;
+mod raw_edits;
 mod read;
 mod rename;

@@ -23,7 +23,7 @@ use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::key_tree::key_changes::compare_keys;
 use crate::fs::overlay::merged::{Merged, Position};
 use crate::fs::overlay::staged::{self, Entry, NodeKind, Staged};
-use crate::fs::program::Program;
+use crate::fs::program::{Program, RawEdits};
 use crate::value::ids::{self, check_new_key};
 use crate::value::text::{Note, Stored};
 use crate::value::warning::{IntendedKey, Warning};
@@ -48,7 +48,10 @@ pub fn compare(
     selection: Selection,
     each: &mut ChangeVisitor<'_>,
 ) -> Result<()> {
-    let program = new.base.program();
+    let program_checks = new.base.program().map(|program| ProgramChecks {
+        program,
+        raw_edits: program.raw_edits(new.base.snapshot()),
+    });
     let open_dir = |subdir, depth| -> Result<OpenDir<'_>> {
         let pair = Box::new(DirPair::new(old, new, subdir, rules)?);
         Ok(OpenDir { pair, depth })
@@ -68,15 +71,17 @@ pub fn compare(
         path.truncate(*depth);
         path.push(entries.key.to_vec());
         let is_deletion = entries.new == Some(Entry::Whiteout);
-        if is_deletion && !is_deletion_reported(selection, program, &path) {
+        if is_deletion
+            && selection == Selection::WithoutDeletions
+            && !program_checks.as_ref().is_some_and(|checks| checks.warns_of_deletion(&path))
+        {
             continue;
         }
 
         let mut report_change = |mut change: Change<'_>| {
-            if let Some(program) = program
-                && let Some(startup_refusal) = startup_refusal(program, &change, new)
-            {
-                change.pending.warnings.push(startup_refusal);
+            if let Some(checks) = &program_checks {
+                let warning = checks.warning(&change, new);
+                change.pending.warnings.extend(warning);
             }
             each(change)
         };
@@ -102,15 +107,32 @@ pub fn compare(
     Ok(())
 }
 
-/// Returns true if the deletion of the entry at `path` is reported. A deletion that keeps `program`
-/// from starting is reported with any `selection`.
-fn is_deletion_reported(
-    selection: Selection,
-    program: Option<&dyn Program>,
-    path: &[Vec<u8>],
-) -> bool {
-    selection == Selection::All
-        || program.is_some_and(|program| refusal_of_deletion(program, path).is_some())
+/// The checks of an application on changes to its own buckets.
+struct ProgramChecks<'a> {
+    program: &'a dyn Program,
+    raw_edits: Box<dyn RawEdits + 'a>,
+}
+
+impl ProgramChecks<'_> {
+    /// Returns true if the deletion of the entry at `path` gets a warning.
+    fn warns_of_deletion(&self, path: &[Vec<u8>]) -> bool {
+        refusal_of_deletion(self.program, path).is_some() || self.raw_edits.effect(path).is_some()
+    }
+
+    /// Returns the gravest warning on this change to the tree `new`.
+    fn warning(&self, change: &Change<'_>, new: Merged<'_>) -> Option<Warning> {
+        if let Some(refusal) = startup_refusal(self.program, change, new) {
+            return Some(refusal);
+        }
+        let pending = &change.pending;
+        // A sequence has no effect, and the entries of a new bucket are changes of their own.
+        if pending.bucket && matches!(pending.kind, ChangeKind::Added | ChangeKind::Changed) {
+            return None;
+        }
+        let mut paths = pending.from.as_deref().into_iter().chain([&*pending.path]);
+        let effect = paths.find_map(|path| self.raw_edits.effect(path))?;
+        Some(Warning::Misread(effect.to_owned()))
+    }
 }
 
 /// Returns the reason why `program` would not start after this change to the tree `new`.
