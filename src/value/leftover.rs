@@ -13,6 +13,9 @@ use super::warning::Warning;
 /// Suffixes of backup and temporary files.
 const BACKUP_SUFFIXES: [&[u8]; 7] = [b"~", b".bak", b".old", b".orig", b".rej", b".save", b".tmp"];
 
+/// The name of vim's test file.
+const VIM_PROBE: &[u8] = b"4913";
+
 /// Files and directories that version control systems, IDEs, file managers and shells create in a
 /// working directory.
 const TOOL_FILES: [&str; 14] = [
@@ -40,9 +43,15 @@ pub fn check(key: &[u8], names: NameStyle) -> Option<Warning> {
     is_editor_file(key, names).then_some(Warning::Leftover)
 }
 
-/// Returns true if `key`, named in the style `names`, looks like a leftover.
+/// Returns true if a leftover can have the name of `key` in the style `names`.
 pub fn is_leftover(key: &[u8], names: NameStyle) -> bool {
-    check(key, names).is_some()
+    check(key, names).is_some() || key == VIM_PROBE
+}
+
+/// Returns true for the empty file with which vim tests whether a directory is writable. Its name is
+/// a number, so it counts as a record if `has_key` finds an adjacent number in the same bucket.
+pub fn is_vim_probe(key: &[u8], value: &[u8], has_key: impl Fn(&[u8]) -> bool) -> bool {
+    key == VIM_PROBE && value.is_empty() && !has_key(b"4912") && !has_key(b"4914")
 }
 
 /// Returns true if `key` is the name of a tool's own file or directory.
@@ -60,9 +69,7 @@ fn is_editor_file(key: &[u8], names: NameStyle) -> bool {
         return false;
     }
     let has_suffix = |suffix: &&[u8]| key.len() > suffix.len() && key.ends_with(suffix);
-    // vim's test of whether a directory is writable
-    key == b"4913"
-        || BACKUP_SUFFIXES.iter().any(has_suffix)
+    BACKUP_SUFFIXES.iter().any(has_suffix)
         || is_swap_file(key)
         // emacs: lock file and auto-save file
         || (key.starts_with(b".#") && key.len() > 2)

@@ -86,7 +86,7 @@ fn the_report_of_a_plain_unmount_is_in_syslog_as_root() {
     let log = syslog.log_of(
         "boltfs db mnt 2> /dev/null
          echo new > mnt/b/k
-         echo x > mnt/b/4913
+         : > mnt/b/4913
          umount -i mnt
          await_free",
     );

@@ -246,7 +246,7 @@ fn a_dry_run_writes_nothing() {
         chmod 440 db
         boltfs --dry-run db mnt
         rm mnt/b/text
-        echo x > mnt/b/4913
+        : > mnt/b/4913
         mkdir mnt/new
     ",
     );
@@ -276,7 +276,7 @@ fn a_dry_run_writes_nothing() {
         chmod 640 db
         boltfs db -- sh -c '
             rm $BOLTFS_MOUNT/b/text
-            echo x > $BOLTFS_MOUNT/b/4913
+            : > $BOLTFS_MOUNT/b/4913
             mkdir $BOLTFS_MOUNT/new'
     ");
     assert!(

@@ -10,7 +10,7 @@ fn case_with_warning() -> Case {
     case.sh_ok(
         "
         boltfs --strict db mnt
-        echo x > mnt/b/4913
+        : > mnt/b/4913
         printf fine > mnt/b/k
     ",
     );
@@ -64,7 +64,7 @@ fn a_plain_unmount_keeps_the_edits_in_the_journal() {
     case.await_end();
     case.sh_ok("boltfs --recover db mnt; boltfs umount mnt");
     assert_eq!(case.value("b", "k").as_deref(), Some("fine"));
-    assert_eq!(case.value("b", "4913").as_deref(), Some("x\n"));
+    assert_eq!(case.value("b", "4913").as_deref(), Some(""));
 }
 
 // Proves T34.
@@ -82,4 +82,19 @@ fn a_command_fails_if_its_edits_are_unsafe() {
     case.sh_ok("rm db.boltfs-journal");
     run("-o strict", "new").expect_success();
     assert_eq!(case.value("b", "new").as_deref(), Some("v3"));
+}
+
+// Proves C8.
+#[test]
+fn record_4913_is_not_taken_for_the_test_file_of_vim() {
+    Case::cluster().sh_ok(
+        "printf x | boltfs put --strict -p db records/4913
+         printf x | boltfs put --strict -p db buckets/4913/name
+         printf x | boltfs put --strict -p db /records/4913
+         : >empty
+         boltfs put --strict -p db set/4912 empty
+         boltfs put --strict db set/4913 empty
+         not boltfs put --strict -p db other/4913 empty
+         not boltfs put --strict -p db /other/4913 empty",
+    );
 }

@@ -16,7 +16,6 @@ as_everybody! {
             ".lines.swo",
             ".lines.swp",
             ".nfs000000000123abcd00000001",
-            "4913",
             "lines.bak",
             "lines~",
             "sedAb3dEf",

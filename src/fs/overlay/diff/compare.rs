@@ -373,11 +373,8 @@ impl<'b> KeyPair<'_, 'b> {
     fn pending(&self, kind: ChangeKind, node: NodeKind) -> Pending<'b> {
         let view = self.new_tree.base.view();
         let is_new = matches!(kind, ChangeKind::Added | ChangeKind::Moved);
-        // A name needs no check if the old tree has it, here or in the bucket that was copied.
-        let is_named_by_user =
-            matches!((self.old, self.in_original), (StoredEntry::Nothing, StoredEntry::Nothing));
         let key = self.path.last().map_or(&[][..], |key| key);
-        let warning = if is_new && is_named_by_user && !self.dirs.is_leftover {
+        let warning = if is_new && self.is_named_by_user() {
             leftover::check(key, view.names).or_else(|| self.dirs.check_new_key(self.path, node))
         } else {
             None
@@ -393,6 +390,13 @@ impl<'b> KeyPair<'_, 'b> {
             sequence: None,
             view,
         }
+    }
+
+    /// Returns true if the name needs a check: the old tree lacks it, here and in the bucket that
+    /// was copied, and it is not inside a tool's leftover.
+    fn is_named_by_user(&self) -> bool {
+        matches!((self.old, self.in_original), (StoredEntry::Nothing, StoredEntry::Nothing))
+            && !self.dirs.is_leftover
     }
 
     fn is_leftover(&self, pending: &Pending<'_>) -> bool {
@@ -487,13 +491,17 @@ impl<'b> KeyPair<'_, 'b> {
         };
         let mut pending =
             Pending { new_len: Some(new.bytes.len() as u64), ..self.pending(kind, NodeKind::File) };
+        let key = self.path.last().map_or(&[][..], |key| key);
+        let has_key = |key: &[u8]| matches!(self.new_tree.find(self.dirs.dir, key), Ok(Some(_)));
+        if self.is_named_by_user() && leftover::is_vim_probe(key, &new.bytes, has_key) {
+            pending.warnings = vec![Warning::Leftover];
+        }
         // A leftover file should be deleted, so its content needs no warning.
         if !self.is_leftover(&pending) {
             pending.warnings.extend(match old {
                 Some(_) => warnings(old, new),
                 None => self.warnings_on_added(new),
             });
-            let key = self.path.last().map_or(&[][..], |key| key);
             if old.is_none()
                 && pending.warnings.contains(&Warning::EndsInNewline)
                 && !self.dirs.new.is_newline_odd(key, &new.bytes)

@@ -173,11 +173,14 @@ fn value_after<'v>(
 }
 
 /// Returns the warning on a new key whose file, or a directory above it, is a tool's leftover.
-fn leftover_warning(key: &[u8], view: &ViewOptions) -> Option<Warning> {
+fn leftover_warning(key: &[u8], value: &[u8], view: &ViewOptions) -> Option<Warning> {
     let mut segments = key.rsplit(|&byte| byte == b'/');
     let file_name = segments.next().unwrap_or_default();
     if let Some(warning) = leftover::check(file_name, view.names) {
         return Some(warning);
+    }
+    if leftover::is_vim_probe(file_name, value, |_| false) {
+        return Some(Warning::Leftover);
     }
     segments.any(leftover::is_tool_file).then_some(Warning::ToolFile)
 }
@@ -225,7 +228,7 @@ impl KeyChange<'_> {
             return reviewed.to_vec();
         }
         if self.old.is_none()
-            && let Some(warning) = leftover_warning(self.key, view)
+            && let Some(warning) = leftover_warning(self.key, &value.stored.bytes, view)
         {
             return [&[warning], reviewed].concat();
         }
