@@ -324,6 +324,9 @@ impl<'a> Stager<'a> {
             None => None,
         };
         let base = match (record.kind, old) {
+            (_, None) if level.ino.is_root() && self.is_key_tree(key) => {
+                return Err(Refusal::Conflict("is a view of etcd's keys, not a bucket"));
+            }
             (SpoolKind::Value, Some(old)) if old.is_bucket() => {
                 return Err(Refusal::Conflict("is a bucket in the database, not a key"));
             }
@@ -337,9 +340,6 @@ impl<'a> Stager<'a> {
                 return Err(Refusal::Conflict("is a key in the database, not a bucket"));
             }
             (_, Some(old)) => Some(vfs.snapshot().bucket(vfs.snapshot().bucket_ref(&old)?)),
-            (_, None) if level.ino.is_root() && self.is_key_tree(key) => {
-                return Err(Refusal::Conflict("is a view of etcd's keys, not a bucket"));
-            }
             (_, None) if key.len() > MAX_KEY => {
                 return Err(Refusal::Conflict("has a name so long that it needs a new database"));
             }

@@ -57,7 +57,8 @@ impl Vfs {
             return Err(Error::Exists);
         }
         self.require_editable(dir)?;
-        if dir == Ino::ROOT && kind == NodeKind::File {
+        // A dump can have a key at the top level, but no user creates one by its name.
+        if dir == Ino::ROOT && kind == NodeKind::File && matches!(entry_ref, EntryRef::Name(_)) {
             return Err(Error::NotPermitted);
         }
         let plan = self.plan()?;
@@ -175,7 +176,7 @@ impl Vfs {
         }
     }
 
-    /// Sets the content of the new or existing `key` in `dir`.
+    /// Sets the content of the new or existing `key` in `dir`, which may be the root.
     ///
     /// # Errors
     /// As [`create`](Self::create) and [`fill`](Self::fill).

@@ -28,6 +28,8 @@ pub fn read(input: impl BufRead, name: &str, near: &Path) -> Result<Spool> {
         line_number: 0,
         is_empty: true,
         unfinished_dumps: 0,
+        is_dump: false,
+        top_level_key_line: None,
     };
     let mut writer = SpoolWriter::new(name, near)?;
     while let Some(next) = lines.next_entry()? {
@@ -47,6 +49,7 @@ pub fn read(input: impl BufRead, name: &str, near: &Path) -> Result<Spool> {
         break;
     }
     lines.verify_complete()?;
+    lines.verify_top_level()?;
     writer.finish()
 }
 
@@ -92,6 +95,10 @@ struct Lines<'a, R> {
     /// The number of [`Line::Start`] lines minus that of [`Line::End`] lines. It is a signed count,
     /// because several dumps may be concatenated and sorted.
     unfinished_dumps: i64,
+    /// The input has a [`Line::Start`].
+    is_dump: bool,
+    /// The number of the first line with a key outside any bucket.
+    top_level_key_line: Option<u64>,
 }
 
 impl<R: BufRead> Lines<'_, R> {
@@ -102,10 +109,16 @@ impl<R: BufRead> Lines<'_, R> {
             self.is_empty &= parsed == Line::Blank;
             match parsed {
                 Line::Blank => {}
-                Line::Start => self.unfinished_dumps += 1,
+                Line::Start => {
+                    self.unfinished_dumps += 1;
+                    self.is_dump = true;
+                }
                 Line::End => self.unfinished_dumps -= 1,
                 Line::Entry(entry) => {
                     let line = self.line_number;
+                    if entry.path.len() == 1 && matches!(entry.content, DumpContent::Value(_)) {
+                        self.top_level_key_line.get_or_insert(line);
+                    }
                     return Ok(Some(Numbered { line, entry }));
                 }
             }
@@ -159,6 +172,15 @@ impl<R: BufRead> Lines<'_, R> {
             "Nothing was written. Dump again; or, to load a part on purpose, remove the line with \
              \"format\".",
         )
+    }
+
+    /// Refuses a key at the top level, except in a dump. bbolt can store such a key, but in a
+    /// handwritten line the bucket was probably forgotten.
+    fn verify_top_level(&self) -> Result<()> {
+        match self.top_level_key_line {
+            Some(line) if !self.is_dump => Err(bad_line(self.name, line, &LineError::KeyInRoot)),
+            _ => Ok(()),
+        }
     }
 
     /// Refuses an input that a failed command or a full disk has left incomplete.

@@ -279,9 +279,6 @@ impl<'a> Members<'a> {
             DumpContent::Bucket { sequence }
         } else {
             let value = self.take_value()?;
-            if path.len() == 1 {
-                return Err(LineError::KeyInRoot);
-            }
             if path.last().is_some_and(|key| key.len() > MAX_KEY) {
                 return Err(LineError::KeyTooLong);
             }

@@ -171,3 +171,28 @@ fn only_the_owner_can_read_a_new_database() {
     let output = Case::new().sh("umask 0; boltfs dump db | boltfs load new; stat -c %a new");
     assert_eq!(output.expect_success().text(), "600\n");
 }
+
+// Proves U11.
+#[test]
+fn a_dump_with_a_top_level_key_is_loaded() {
+    let dump = r#"{"path":"","format":1}
+{"path":"a","text":"top"}
+{"path":"b","bucket":true,"sequence":0}
+{"path":"b/k","text":"value"}
+{"path":"","end":true}
+"#;
+    let reversed: String = dump.split_inclusive('\n').rev().collect();
+    let changed = dump.replace("top", "changed");
+    let case = Case::new();
+    for (database, lines, top) in [
+        ("new", dump, "top"),
+        ("reversed", &reversed, "top"),
+        ("db", dump, "top"),
+        ("db", &changed, "changed"),
+    ] {
+        load(&case, &[database], lines).expect_success();
+        let expected = tree([("a", value(top)), ("b", bucket([("k", value("value"))]))]);
+        expected.assert_same(&read_content(&case, database), lines);
+    }
+    case.sh_ok("boltfs dump db | boltfs load copy; boltfs diff db copy");
+}
