@@ -8,6 +8,8 @@ pub mod mountpoint;
 #[cfg(mounts)]
 pub mod own_mount;
 #[cfg(mounts)]
+pub mod stuck;
+#[cfg(mounts)]
 pub mod syscall;
 
 /// The extended attribute of the root that holds the secret of a mount. It is not listed. The

@@ -18,6 +18,7 @@ use crate::fs::store::Store;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::Mount;
 use crate::host::mount::own_mount::OwnMount;
+use crate::host::mount::stuck;
 use crate::host::mount::syscall::{self, Allow, MountPlan};
 use crate::host::process::limits;
 use crate::mount::watch::{Event, SessionEnd};
@@ -155,7 +156,7 @@ fn start(
         return Err(StartError::Failed(failure));
     }
     Ok(Session {
-        no_prefetch: start_prefetch(plan, &prefetch, connection),
+        no_prefetch: start_prefetch(plan, mount, &prefetch, connection),
         own_mount,
         commits,
         socket,
@@ -168,6 +169,7 @@ fn start(
 /// Starts prefetching small files, or returns the reason why it is off.
 fn start_prefetch(
     plan: &MountPlan,
+    mount: &Mount,
     prefetch: &Arc<Prefetch>,
     connection: Arc<OwnedFd>,
 ) -> Option<String> {
@@ -175,6 +177,9 @@ fn start_prefetch(
         "-o noprefetch".to_owned()
     } else if limits::is_open_file_limit_low() {
         "few open files are allowed (ulimit -n)".to_owned()
+    } else if !stuck::can_abort(mount) {
+        // After a kill during a store, only root could unlock the database.
+        format!("fusectl is not mounted on {}", stuck::FUSECTL)
     } else if let Err(e) = prefetch.start(connection, !plan.read_only) {
         e.to_string()
     } else {

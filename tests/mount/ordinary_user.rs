@@ -26,6 +26,55 @@ fn run_with_user(case: &Case, lines: &str) -> Output {
     case.sh_in_namespace(&[WITH_USER, lines].concat()).expect_success()
 }
 
+/// Defines `kill_and_recover [RUNNER...]`, which leaves a killed daemon stuck in the kernel, and
+/// frees the database. Another mount of the same user must not be affected.
+const KILL_AND_RECOVER: &str = r#"
+kill_and_recover() {
+    seq 100 | sed 's,.*,{"path":"d/k&"\,"text":"v"},' | "$@" ./boltfs load user/db
+    "$@" mkdir user/other
+    "$@" ./boltfs --create user/other.db user/other
+    "$@" ./boltfs user/db user/mnt
+    trap 'umount -f user/mnt user/other || true' EXIT
+    "$@" rm user/mnt/b/k
+    python3 kill_during_prefetch.py user/mnt "$@"
+    not flock -n user/db true
+    not timeout 60 "$@" ./boltfs commit user/mnt 2>message
+    grep -q 'has died' message
+    not timeout 60 "$@" ./boltfs umount user/mnt
+    flock -n user/db true
+    "$@" ./boltfs --recover user/db user/mnt -- test ! -e user/mnt/b/k
+    "$@" ./boltfs umount user/other
+}
+"#;
+
+// Proves T123.
+#[test]
+fn umount_frees_the_database_of_a_stuck_daemon_as_root() {
+    needs_root!();
+    for lines in [
+        "mount -t tmpfs none /sys/fs/fuse; chown -R 0:0 user; kill_and_recover",
+        "mountpoint -q /sys/fs/fuse/connections || mount -t fusectl none /sys/fs/fuse/connections
+         kill_and_recover $user",
+    ] {
+        let case = Case::new();
+        let script = include_str!("ordinary_user/kill_during_prefetch.py");
+        fs::write(case.join("kill_during_prefetch.py"), script).unwrap();
+        run_with_user(&case, &[KILL_AND_RECOVER, lines].concat());
+    }
+}
+
+// Proves T123.
+#[test]
+fn a_user_who_cannot_abort_the_mount_gets_no_prefetching_as_root() {
+    needs_root!();
+    let output = run_with_user(
+        &Case::new(),
+        "mount -t tmpfs none /sys/fs/fuse
+         user ./boltfs -r user/db user/mnt -- ./boltfs status user/mnt",
+    );
+    assert!(output.text().contains("fusectl"), "{output}");
+}
+
 /// All unmapped users of a user namespace have the same ID there. Such a daemon must not be
 /// reported as an impostor.
 #[test]

@@ -15,7 +15,7 @@ use os_display::Quotable;
 use parking_lot::Mutex;
 use rustix::fs::{AtFlags, Mode, OFlags, StatxFlags};
 
-use super::{busy, mountinfo, mountpoint, syscall};
+use super::{busy, mountinfo, mountpoint, stuck, syscall};
 use crate::host::mount::mountinfo::{Device, Mount};
 use crate::host::mount::syscall::{Refused, UnmountMode};
 use crate::host::process::procfs;
@@ -24,6 +24,8 @@ use crate::host::process::procfs;
 pub struct OwnMount {
     /// `None` once this process has closed the connection.
     connection: Mutex<Option<Arc<OwnedFd>>>,
+    /// The [`stuck::marker`], which is open as long as the connection.
+    marker: Mutex<Option<OwnedFd>>,
     device: Device,
 }
 
@@ -41,7 +43,11 @@ pub enum Hidden {
 impl OwnMount {
     /// Describes `mount`, which is served over `connection`.
     pub fn new(connection: Arc<OwnedFd>, mount: &Mount) -> OwnMount {
-        OwnMount { connection: Mutex::new(Some(connection)), device: mount.device }
+        OwnMount {
+            connection: Mutex::new(Some(connection)),
+            marker: Mutex::new(stuck::marker(mount.device)),
+            device: mount.device,
+        }
     }
 
     /// Returns true if the kernel still has the file system, attached or detached.
@@ -53,6 +59,7 @@ impl OwnMount {
     /// Closes our descriptor of the connection, so that the kernel can end it.
     pub fn close_connection(&self) {
         *self.connection.lock() = None;
+        *self.marker.lock() = None;
     }
 
     /// Lists the mount's entries in this mount namespace, the newest first.

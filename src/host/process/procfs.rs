@@ -65,6 +65,12 @@ pub fn is_ending(pid: u32) -> bool {
         .any(|signals| signals & SIGKILL_BIT != 0)
 }
 
+/// Returns true if the thread with this directory in `/proc` has not finished its exit.
+#[cfg(mounts)]
+pub(in crate::host) fn is_running(thread: &Path) -> bool {
+    !matches!(read_state(thread.join("stat")), None | Some('Z' | 'X'))
+}
+
 /// Reads the state from the `stat` file of a process or thread; `None` if it has exited.
 fn read_state(path: impl AsRef<Path>) -> Option<char> {
     read_stat(path)?.chars().next()

@@ -14,7 +14,7 @@ use std::os::unix::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
@@ -27,8 +27,8 @@ use rustix::rand::{GetRandomFlags, getrandom};
 use serde_json::Value;
 use sha2::Sha256;
 
-use crate::host::mount::SECRET_XATTR;
 use crate::host::mount::mountinfo::{self, Mount};
+use crate::host::mount::{SECRET_XATTR, stuck};
 use crate::host::process::procfs::{self, LEARN};
 use crate::value::codec::hex;
 
@@ -36,6 +36,9 @@ use crate::value::codec::hex;
 const EXIT_CHECKS: u32 = 50;
 /// The interval between these checks.
 const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The interval between the checks whether a silent daemon was killed.
+const KILL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The maximum length of the helper's answer, in bytes.
 const MAX_ANSWER_LEN: u64 = 4096;
@@ -190,16 +193,12 @@ pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreach
     };
     thread::Builder::new().name("learn".to_owned()).spawn(read_answer).map_err(Unreachable::Io)?;
 
-    let answer = match timeout {
-        Some(timeout) => receiver.recv_timeout(timeout),
-        None => receiver.recv().map_err(|_| RecvTimeoutError::Disconnected),
-    };
-    match answer {
+    match wait_for_answer(&receiver, mount, timeout) {
         Ok(answer) => {
             let _ = child.wait();
             parse_answer(&answer.map_err(Unreachable::Io)?)
         }
-        Err(_) => {
+        Err(reason) => {
             let _ = child.kill();
             // The helper keeps the mount busy until it is gone, which the kernel may delay.
             for _ in 0..EXIT_CHECKS {
@@ -208,9 +207,28 @@ pub fn learn(mount: &Mount, timeout: Option<Duration>) -> Result<Secret, Unreach
                 }
                 thread::sleep(EXIT_CHECK_INTERVAL);
             }
-            Err(Unreachable::Silent)
+            Err(reason)
         }
     }
+}
+
+/// Waits for the helper's answer, until `timeout` or until the daemon turns out to be killed.
+fn wait_for_answer<T>(
+    receiver: &Receiver<T>,
+    mount: &Mount,
+    timeout: Option<Duration>,
+) -> Result<T, Unreachable> {
+    let mut time_left = timeout.unwrap_or(Duration::MAX);
+    while !time_left.is_zero() {
+        let interval = time_left.min(KILL_CHECK_INTERVAL);
+        match receiver.recv_timeout(interval) {
+            Ok(answer) => return Ok(answer),
+            Err(_) if stuck::remaining_thread(mount).is_some() => return Err(Unreachable::Dead),
+            Err(RecvTimeoutError::Timeout) => time_left -= interval,
+            Err(RecvTimeoutError::Disconnected) => break,
+        }
+    }
+    Err(Unreachable::Silent)
 }
 
 fn format_id(id: Option<u32>) -> String {

@@ -44,7 +44,8 @@
 //! wait for a READ or WRITE of the same file, and these never wait for the store: a resize (5)
 //! waits on a thread of its own. The READ of another file waits as a
 //! [reader](super::workers) waits for a disk, which leaves event loops free, and at most for
-//! [`MAX_WAIT`].
+//! [`MAX_WAIT`]. After SIGKILL, a waiting store keeps the process from exiting, until
+//! [`stuck`](crate::host::mount::stuck) frees it.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fs::{self, File};

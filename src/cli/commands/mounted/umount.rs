@@ -18,7 +18,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint::unmount_command;
 use crate::host::mount::syscall::{self, Refused, UnmountMode};
-use crate::host::mount::{busy, own_mount};
+use crate::host::mount::{busy, own_mount, stuck};
 use crate::host::process::timeout::{self, SlowNotice, unanswered};
 use crate::host::text::visible::visible;
 use crate::mount::control::client::{Client, Unmount};
@@ -295,6 +295,18 @@ fn abort_connection(mount: &Mount) -> Failure {
 /// Removes a stale mount, whose daemon has died. With `discard`, also removes its journal.
 fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
     let DeadMount { what, next } = connect::describe_dead_mount(mount);
+    if let Err(e) = stuck::free(mount) {
+        return Err(Failure::with_lines(
+            what,
+            [
+                format!("The FUSE connection cannot be aborted: {}.", connect::describe_error(&e)),
+                format!(
+                    "To unlock the database, run as root: umount -f {}",
+                    mount.point.maybe_quote()
+                ),
+            ],
+        ));
+    }
     let journal_to_discard = discard.then(|| {
         let default_journal = journal::path_of(&mount.source);
         match connect::output_of(mount) {
