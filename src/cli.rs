@@ -4,6 +4,7 @@ pub mod aliases;
 mod args;
 mod command_fallback;
 mod commands;
+mod completions;
 mod edit;
 mod exit;
 mod generate;
@@ -51,6 +52,9 @@ pub fn run() -> ExitCode {
     let args: Vec<OsString> = args.collect();
     ExitCode::from(match args.split_first() {
         Some((first, command)) if first == EXECUTE => execute(command),
+        Some((first, words)) if first == completions::COMPLETE => {
+            completions::listing(words, &definition()).map_or(FAILURE, |ls| run_as_typed(&ls))
+        }
         _ => mounted::run_special(&name, &args).unwrap_or_else(|| run_as_typed(&args)),
     })
 }

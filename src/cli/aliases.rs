@@ -15,6 +15,9 @@ use crate::ops::direct::path::find_one;
 use crate::value::dump::parse::verify_start;
 use crate::value::name::{self, Parent};
 
+/// The spellings of the alias `edit`.
+pub const EDIT_WORDS: [&str; 3] = ["edit", "vi", "vim"];
+
 /// The help of the alias `edit`.
 pub const EDIT_HELP: &str = "\
 Edit one value in $EDITOR (default: vi)
@@ -58,7 +61,7 @@ pub fn expand(word: &str, args: &[OsString], operands: &[usize]) -> Option<Vec<O
         ("mount" | "open", _) => surround(&[], &[]),
         ("sh" | "shell", [_]) if is_database => surround(&[], &["--shell"]),
         ("backup", [_, _]) if is_database => surround(&["snapshot"], &[]),
-        ("edit" | "vi" | "vim", &[_, key]) if is_database => {
+        (_, &[_, key]) if is_database && EDIT_WORDS.contains(&word) => {
             let mut line = args.to_vec();
             line[key] = "--edit=".into();
             line[key].push(&args[key]);

@@ -191,25 +191,9 @@ fn add_file_completion(script: &str) -> String {
 
 /// Makes zsh complete paths inside the database for the operands that take such a path.
 fn add_path_completion(script: &str) -> String {
-    const COMMANDS: [&str; 8] = ["ls", "cat", "put", "mv", "rm", "sequence", "export", "get"];
-    let (head, rest) = script.split_once("\n_boltfs() {").unwrap_or((script, ""));
-    let mut text = format!("{head}\n{}_boltfs() {{", include_str!("completions/paths.zsh"));
-    let mut command = "";
-    for line in rest.split_inclusive('\n') {
-        // Each command is a `(NAME)` branch of a `case`, with one line for each argument.
-        if let Some(branch) = line.trim().strip_prefix('(')
-            && let Some(name) = branch.strip_suffix(')')
-        {
-            command = name;
-        }
-        let is_operand = line.starts_with("':") || line.starts_with("'*:");
-        if COMMANDS.contains(&command) && is_operand && !line.starts_with("'::number ") {
-            text.push_str(&line.replace(":_default'", ":_boltfs_paths'"));
-        } else {
-            text.push_str(line);
-        }
-    }
-    text
+    let function = include_str!("completions/paths.zsh");
+    let start = format!("\n{function}_boltfs() {{\n    _boltfs_paths && return");
+    script.replacen("\n_boltfs() {", &start, 1)
 }
 
 #[cfg(test)]

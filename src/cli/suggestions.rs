@@ -159,7 +159,7 @@ fn describe_as_get(command: &Command, rest: &[OsString]) -> Option<Meaning> {
 }
 
 /// Returns the indices of the operands among `args`, up to a `--`.
-fn operand_indices(args: &[OsString], command: &Command) -> Vec<usize> {
+pub fn operand_indices(args: &[OsString], command: &Command) -> Vec<usize> {
     let mut operands = Vec::new();
     let mut args = args.iter().enumerate();
     while let Some((index, arg)) = args.next() {

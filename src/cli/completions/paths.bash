@@ -18,9 +18,34 @@ _boltfs_unquote() {
     printf %s "$word"
 }
 
+# Completes paths inside a database. Fails if there is none for this word.
+_boltfs_keys() {
+    local word words=() joins= kept=
+    # bash also splits words at = and :, and replaces only the text after these.
+    for word in "${COMP_WORDS[@]:0:COMP_CWORD+1}"; do
+        word=$(_boltfs_unquote "$word")
+        if [[ $word =~ ^[=:]+$ ]]; then
+            words[${#words[@]}-1]+=$word
+            joins=yes kept=${words[${#words[@]}-1]}
+        elif [[ $joins ]]; then
+            words[${#words[@]}-1]+=$word
+            joins=
+        else
+            words+=("$word")
+            kept=
+        fi
+    done
+    mapfile -t COMPREPLY < <(command boltfs --complete "${words[@]:1}" 2>/dev/null)
+    (( ${#COMPREPLY[@]} )) || return 1
+    [[ $kept$word == .* ]] || COMPREPLY=("${COMPREPLY[@]/#.etcd\///}")
+    COMPREPLY=("${COMPREPLY[@]#"$kept"}")
+    compopt -o filenames -o nospace 2>/dev/null || true
+}
+
 # Completes files for the database operand, and paths inside the database after it.
 _boltfs_paths() {
-    local word operands=() current=${COMP_WORDS[COMP_CWORD]} tree=
+    local word operands=() current=${COMP_WORDS[COMP_CWORD]}
+    _boltfs_keys && return
     _boltfs "$@" || true
     [[ $current != -* ]] || return 0
     for word in "${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
@@ -35,19 +60,6 @@ _boltfs_paths() {
     if [[ $(declare -f _boltfs) != *"boltfs,${operands[0]})"* ]]; then
         # After a database there is no command.
         COMPREPLY=()
-        return 0
     fi
-    case ${operands[*]:0:2} in
-        "etcd get") operands=("${operands[@]:1}") tree=.etcd ;;
-        put*) (( ${#operands[@]} < 3 )) || return 0 ;; # the value is in a file
-        ls*|cat*|mv*|rm*|sequence*) ;;
-        *) return 0 ;;
-    esac
-    local database
-    database=$(_boltfs_unquote "${operands[1]-}") current=$(_boltfs_unquote "$current")
-    [[ -e $database ]] || return 0
-    mapfile -t COMPREPLY < <(command boltfs ls -d -- "$database" "$tree$current*" 2>/dev/null)
-    COMPREPLY=("${COMPREPLY[@]#"$tree"}")
-    compopt -o filenames -o nospace 2>/dev/null || true
 }
 complete -F _boltfs_paths -o bashdefault -o default boltfs

@@ -1,16 +1,13 @@
-# Completes paths inside a database.
+# Completes paths inside a database. Fails if there is none for this word.
 _boltfs_paths() {
-    local -a typed operands paths
-    local tree database
-    typed=( ${(z)LBUFFER} )
-    operands=( ${typed[3,-1]:#-*} )
-    [[ $typed[2] == etcd ]] && tree=.etcd && shift operands
-    database=$operands[1]
-    [[ $database == '~/'* ]] && database=${(q)HOME}${database#'~'}
-    database=${(Q)database}
-    [[ -e $database ]] || return 1
-    paths=( ${(f)"$(command boltfs ls -d -- $database "$tree${(Q)PREFIX}*" 2>/dev/null)"} )
-    paths=( ${paths#$tree} )
+    local -a typed paths
+    local word
+    for word in "${(@)words[2,CURRENT-1]}"; do
+        [[ $word == '~/'* ]] && word=${(q)HOME}${word#'~'}
+        typed+=( "${(Q)word}" )
+    done
+    paths=( ${(f)"$(command boltfs --complete "${typed[@]}" "${(Q)PREFIX}" 2>/dev/null)"} )
+    [[ $PREFIX == .* ]] || paths=( ${paths/#.etcd\///} )
     compadd -S '' -a paths
 }
 

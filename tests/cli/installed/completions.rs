@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::stdout_of;
+use crate::cli::help::listed_commands;
 use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{run, sh};
@@ -27,6 +28,49 @@ fn prepare_home(shell: &str, file: &str) -> TempDir {
 
 /// Ways to type a database that has the bucket `lease`. `~` is from [`prepare_home`].
 const DATABASES: [&str; 4] = ["~/files/real.db", "with\\ space.db", "\"with space.db\"", "../data"];
+
+/// A command line that ends in the start of a path, and whether the operand there takes a path.
+struct Typed {
+    line: String,
+    path: &'static str,
+    is_path: bool,
+}
+
+/// Returns a line for each operand after the database, from the usage of every command.
+fn operands_of_all_commands() -> Vec<Typed> {
+    const OTHERS: [&str; 7] =
+        ["PATTERN", "FILE", "OUT", "DIRECTORY", "NUMBER", "TRANSACTION", "DB"];
+    let typed = |before: &str, path: &'static str, is_path| Typed {
+        line: format!("boltfs {before} {}", &path[..4]),
+        path,
+        is_path,
+    };
+    let mut lines = vec![
+        typed("cat --wait 1 cluster.db", "lease/", true),
+        typed("cat -- cluster.db", "lease/", true),
+        typed("--raw edit --values json cluster.db", "lease/", true),
+        typed("rm cluster.db", "/registry/", true),
+        typed("rm cluster.db --backup", "lease/", false),
+    ];
+    let mut commands = listed_commands();
+    commands.insert("edit".to_owned());
+    for command in commands {
+        let help = stdout_of(&command.split(' ').chain(["--help"]).collect::<Vec<_>>());
+        let usage = help.lines().find(|line| line.starts_with("Usage:")).unwrap();
+        let operands = usage.split(' ').skip_while(|word| *word != "<DB>").skip(1);
+        let path = if command.starts_with("etcd ") { "/registry/" } else { "lease/" };
+        let mut before = format!("{command} cluster.db");
+        for operand in operands.take_while(|word| !word.contains("--")) {
+            let name = operand.trim_matches(|c: char| !c.is_ascii_uppercase());
+            for _ in 0..if operand.ends_with("...") { 2 } else { 1 } {
+                lines.push(typed(&before, path, !OTHERS.contains(&name)));
+                before.push_str(" x");
+            }
+        }
+    }
+    assert!(lines.len() > 30);
+    lines
+}
 
 /// Returns a `PATH` with `boltfs`, which the shell runs to list the paths in a database.
 fn path_with_boltfs() -> String {
@@ -75,6 +119,12 @@ fn bash_completes() {
         let paths = offers(&["boltfs", "cat", database, "lea"]);
         assert_eq!(paths[0], "lease/", "{database}");
     }
+    for Typed { line, path, is_path } in operands_of_all_commands() {
+        let words: Vec<_> = line.split(' ').collect();
+        assert_eq!(offers(&words)[0] == path, is_path, "{line}");
+    }
+    assert_eq!(offers(&["boltfs", "cat", "--wait", "=", "1", "real.db", "lea"])[0], "lease/");
+    assert_eq!(offers(&["boltfs", "cat", "cluster.db", ".etcd/r"])[0], ".etcd/registry/");
     // The first word can be a database instead of a command. No command follows a database.
     assert!(offers(&["boltfs", "my"]).contains(&"my-db".to_owned()));
     assert!(!offers(&["boltfs", "my-db", "m"]).contains(&"mv".to_owned()));
@@ -106,6 +156,9 @@ fn fish_completes() {
     for database in DATABASES {
         let paths = offers(&format!("boltfs cat {database} lea"));
         assert!(paths.contains("lease/"), "{database}");
+    }
+    for Typed { line, path, is_path } in operands_of_all_commands() {
+        assert_eq!(offers(&line).lines().any(|offer| offer == path), is_path, "{line}");
     }
     let keys = offers("boltfs etcd get cluster.db /registry/conf");
     assert!(keys.contains("/registry/configmaps/"), "{keys}");
@@ -160,6 +213,11 @@ fn zsh_completes() {
     assert_completes("boltfs --read\t my-d\t my-m\t", "<--read-only my-db my-mnt>");
     assert_completes("boltfs umount --dis\t my-m\t", "<umount --discard my-mnt>");
     assert_completes("boltfs cat real.db members/8\t", "<cat real.db members/80020537c70f3495>");
+    for Typed { line, path, is_path } in operands_of_all_commands() {
+        let (before, start) = line.strip_prefix("boltfs ").unwrap().rsplit_once(' ').unwrap();
+        let word = if is_path { path } else { start };
+        assert_completes(&format!("{line}\t"), &format!("<{before} {word}>"));
+    }
     let home = format!("{}/files/real.db", dir.path().display());
     let expanded = [&home, "with space.db", "with space.db", "../data"];
     for (typed, database) in DATABASES.iter().zip(expanded) {

@@ -1,0 +1,85 @@
+//! Decides for all shells whether the word at the cursor is a path in a database.
+//!
+//! The scripts in `completions/` run `boltfs --complete WORD...`, with the unquoted words up to the
+//! cursor. For such a path, that lists the candidates as `ls` does, and the script removes `.etcd`
+//! from them unless the word starts with a dot. For any other word it prints nothing.
+
+use std::any::TypeId;
+use std::ffi::OsString;
+
+use clap::{Arg, ArgAction, Command};
+
+use super::aliases::EDIT_WORDS;
+use super::suggestions::operand_indices;
+use crate::fs::program::TREE;
+
+/// The hidden first argument of a request for completions.
+pub const COMPLETE: &str = "--complete";
+
+/// Returns the arguments of the `ls` that completes the last of `words`, if that is a path.
+pub fn listing(words: &[OsString], boltfs: &Command) -> Option<Vec<OsString>> {
+    let (current, _) = words.split_last()?;
+    let (name, mut args) = split_command(words, boltfs)?;
+    let is_edit = EDIT_WORDS.iter().any(|word| name == word);
+    let mut command = if is_edit { boltfs } else { boltfs.find_subcommand(name)? };
+    let is_etcd = name == "etcd";
+    if is_etcd {
+        let (name, rest) = split_command(args, command)?;
+        (command, args) = (command.find_subcommand(name)?, rest);
+    }
+
+    let mut operands = operand_indices(args, command);
+    if let Some(dashes) = args.iter().position(|arg| arg == "--") {
+        operands.extend(dashes + 1..args.len());
+    }
+    let &[database, .., last] = operands.as_slice() else {
+        return None;
+    };
+    let position = operands.len() - 1;
+    let is_path = if is_edit { position == 1 } else { takes_path(command, args, position) };
+    if !is_path || last + 1 != args.len() {
+        return None;
+    }
+
+    let mut pattern = match current.as_encoded_bytes() {
+        [b'/', ..] => OsString::from(TREE),
+        [] if is_etcd => format!("{TREE}/").into(),
+        _ if is_etcd => return None,
+        _ => OsString::new(),
+    };
+    pattern.push(current);
+    pattern.push("*");
+    Some(vec!["ls".into(), "-d".into(), "--".into(), args.get(database)?.clone(), pattern])
+}
+
+/// Returns the first operand of `parent`, and the words after it.
+fn split_command<'a>(
+    words: &'a [OsString],
+    parent: &Command,
+) -> Option<(&'a OsString, &'a [OsString])> {
+    words.get(*operand_indices(words, parent).first()?..)?.split_first()
+}
+
+/// Returns true if the operand of `command` at `position`, from 0, is a path in its database.
+fn takes_path(command: &Command, args: &[OsString], position: usize) -> bool {
+    let is_named =
+        |arg: &Arg, name: &str| arg.get_value_names().is_some_and(|names| names == [name]);
+    let operands: Vec<_> = command.get_positionals().filter(|arg| !arg.is_last_set()).collect();
+    let is_list = |arg: &&&Arg| matches!(arg.get_action(), ArgAction::Append);
+    let Some(operand) = operands.get(position).or_else(|| operands.iter().find(is_list)) else {
+        return false;
+    };
+    if is_named(operand, "PATTERN") {
+        // An option can give the pattern instead.
+        let lenient = command.clone().no_binary_name(true).ignore_errors(true);
+        let option = command.get_arguments().find(|arg| arg.get_short() == Some('e'));
+        let typed = lenient.try_get_matches_from(args).ok();
+        return option
+            .zip(typed)
+            .is_some_and(|(arg, typed)| typed.contains_id(arg.get_id().as_str()));
+    }
+    // Files and numbers have other types.
+    let kind = operand.get_value_parser().type_id();
+    operands.first().is_some_and(|first| is_named(first, "DB"))
+        && (kind == TypeId::of::<OsString>() || kind == TypeId::of::<String>())
+}
