@@ -34,15 +34,16 @@ kill_and_recover() {
     "$@" mkdir user/other
     "$@" ./boltfs --create user/other.db user/other
     "$@" ./boltfs user/db user/mnt
-    trap 'umount -f user/mnt user/other || true' EXIT
-    "$@" rm user/mnt/b/k
-    python3 kill_during_prefetch.py user/mnt "$@"
+    trap 'umount -cf $PWD/user/mnt $PWD/user/other || true' EXIT
+    timeout 60 python3 kill_during_prefetch.py user/mnt "$@"
     not flock -n user/db true
     not timeout 60 "$@" ./boltfs commit user/mnt 2>message
     grep -q 'has died' message
+    not timeout 60 "$@" ./boltfs --recover user/db user/mnt 2>message
+    grep -q 'boltfs umount' message
     not timeout 60 "$@" ./boltfs umount user/mnt
     flock -n user/db true
-    "$@" ./boltfs --recover user/db user/mnt -- test ! -e user/mnt/b/k
+    "$@" ./boltfs user/db user/mnt -- rm user/mnt/b/k
     "$@" ./boltfs umount user/other
 }
 "#;

@@ -268,6 +268,8 @@ pub fn abandoned_output(database: &Path, directories: &[&Path]) -> Option<PathBu
         .flatten()
         .filter_map(Result::ok)
         .map(|entry| entry.path())
+        // The name is tested first, since a stat of a mount point may hang.
+        .filter(|path| database_of(path).is_some())
         .filter(|path| path.symlink_metadata().is_ok_and(|m| m.is_file()))
         .find_map(|path| {
             let output = database_of(&path)?;

@@ -16,7 +16,7 @@ import sys
 import time
 from pathlib import Path
 
-PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
+PTRACE_DETACH, PTRACE_SYSCALL, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 24, 0x4206, 0x4207
 WAIT_ALL = 0x40000000
 
 point, *runner = sys.argv[1:]
@@ -63,10 +63,14 @@ daemon = json.loads(run("cat", f"{point}/.boltfs/info"))["pid"]
 [prefetch] = threads("prefetch")
 event_loops = threads("fuser-")
 
-# The first READ queues a job for its neighbours, which cannot start yet.
+# The first READ queues a job for its neighbours, which runs until it has written its memory file.
 pause(prefetch)
 run("ls", "-l", f"{point}/d")
-run("cat", f"{point}/d/k1")
+first = subprocess.Popen([*runner, "cat", f"{point}/d/k1"])
+while "wchar: 0\n" in read(daemon, f"task/{prefetch}/io"):
+    ptrace(PTRACE_SYSCALL, prefetch)
+    os.waitpid(prefetch, WAIT_ALL)
+first.wait()
 
 # The READ of a neighbour locks its page, and gets no answer.
 script = 'exec 3<"$0"; echo; read -r go; read -r value <&3'

@@ -294,8 +294,10 @@ fn abort_connection(mount: &Mount) -> Failure {
 
 /// Removes a stale mount, whose daemon has died. With `discard`, also removes its journal.
 fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
+    // This comes first, since a stuck daemon also keeps its journal locked.
+    let freed = stuck::free(mount);
     let DeadMount { what, next } = connect::describe_dead_mount(mount);
-    if let Err(e) = stuck::free(mount) {
+    if let Err(e) = freed {
         return Err(Failure::with_lines(
             what,
             [
