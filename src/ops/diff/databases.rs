@@ -69,11 +69,11 @@ pub fn print_differences(
     let mut names: BTreeSet<_> = old_buckets.keys().cloned().collect();
     names.extend(new_buckets.keys().cloned());
     if let Some(name) = skipped_bucket {
-        names.remove(name);
+        names.remove(&(name.to_vec(), true));
     }
     for name in names {
         let pair = [old_buckets.remove(&name), new_buckets.remove(&name)];
-        print_bucket([&old, &new], pair, &mut on_compared, &mut printer).map_err(to_failure)?;
+        print_top_level([&old, &new], pair, &mut on_compared, &mut printer).map_err(to_failure)?;
     }
 
     // Clear the progress line before the rest of the output is flushed. The guard only holds back
@@ -82,10 +82,14 @@ pub fn print_differences(
     printer.finish()
 }
 
-fn children_by_name(vfs: &Vfs, parent: &PathEntry) -> vfs::Result<BTreeMap<Vec<u8>, PathEntry>> {
+/// Returns the entries by name and kind: a key and a bucket of the same name are not a pair.
+fn children_by_name(
+    vfs: &Vfs,
+    parent: &PathEntry,
+) -> vfs::Result<BTreeMap<(Vec<u8>, bool), PathEntry>> {
     let mut children = BTreeMap::new();
     for_each_child(vfs, parent, &mut |entry| {
-        children.insert(entry.name.clone(), entry);
+        children.insert((entry.name.clone(), entry.is_bucket()), entry);
         ControlFlow::Continue(())
     })?;
     Ok(children)
@@ -141,8 +145,8 @@ fn print_keys(
     Ok(())
 }
 
-/// Prints the differences of a top-level bucket and its contents.
-fn print_bucket(
+/// Prints the differences of a top-level entry and its contents.
+fn print_top_level(
     trees: [&Vfs; 2],
     pair: [Option<PathEntry>; 2],
     on_compared: &mut dyn FnMut(u64),
@@ -153,7 +157,7 @@ fn print_bucket(
         return Ok(());
     }
     // The content of a deleted bucket is not listed.
-    if b.is_none() {
+    if !b.is_some_and(PathEntry::is_bucket) {
         return Ok(());
     }
     for_each_difference_with_progress(trees, pair, on_compared, &mut |a, b| {

@@ -195,4 +195,9 @@ fn a_dump_with_a_top_level_key_is_loaded() {
         expected.assert_same(&read_content(&case, database), lines);
     }
     case.sh_ok("boltfs dump db | boltfs load copy; boltfs diff db copy");
+    load(&case, &["nested"], r#"{"path":"a/k","text":"v"}"#).expect_success();
+    for [old, new] in [["new", "db"], ["nested", "db"], ["db", "nested"]] {
+        let output = case.boltfs(&["diff", old, new]);
+        assert!(output.code() == Some(1) && output.text().contains("changed"), "{output}");
+    }
 }
