@@ -47,12 +47,15 @@ fn operands_of_all_commands() -> Vec<Typed> {
     };
     let mut lines = vec![
         typed("cat --wait 1 cluster.db", "lease/", true),
+        typed("check cluster.db", "lease/", false),
         typed("cat -- cluster.db", "lease/", true),
         typed("--raw edit --values json cluster.db", "lease/", true),
         typed("rm cluster.db", "/registry/", true),
         typed("rm cluster.db --backup", "lease/", false),
     ];
     let mut commands = listed_commands();
+    // Its further operands are databases.
+    commands.remove("check");
     commands.insert("edit".to_owned());
     for command in commands {
         let help = stdout_of(&command.split(' ').chain(["--help"]).collect::<Vec<_>>());
