@@ -25,7 +25,7 @@ use crate::fs::recovery::refusals::Decision;
 use crate::fs::{damage, recovery};
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::mount::syscall::{self, Allow, MountPlan, UnmountMode};
-use crate::host::mount::{mountinfo, mountpoint};
+use crate::host::mount::{mountinfo, mountpoint, stuck};
 use crate::host::process::timeout::SlowNotice;
 use crate::host::process::{background, root_fs, signals};
 use crate::host::terminal::logging::say;
@@ -224,6 +224,7 @@ fn remove_stale_mount(requested_point: &Path) {
         && let Ok(Some(dead)) = mountinfo::at(&point)
         && dead.is_ours()
         && mountpoint::is_dead(&point)
+        && stuck::free(&dead).is_ok()
         && syscall::unmount(&point, UnmountMode::Lazy).is_ok()
     {
         let shown = requested_point.maybe_quote();

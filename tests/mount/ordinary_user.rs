@@ -39,11 +39,13 @@ kill_and_recover() {
     not flock -n user/db true
     not timeout 60 "$@" ./boltfs commit user/mnt 2>message
     grep -q 'has died' message
-    not timeout 60 "$@" ./boltfs --recover user/db user/mnt 2>message
-    grep -q 'boltfs umount' message
     not timeout 60 "$@" ./boltfs umount user/mnt
     flock -n user/db true
-    "$@" ./boltfs user/db user/mnt -- rm user/mnt/b/k
+
+    "$@" ./boltfs user/db user/mnt
+    "$@" rm user/mnt/b/k
+    timeout 60 python3 kill_during_prefetch.py user/mnt "$@"
+    timeout 60 "$@" ./boltfs --recover user/db user/mnt -- test ! -e user/mnt/b/k
     "$@" ./boltfs umount user/other
 }
 "#;

@@ -10,7 +10,7 @@ use os_display::Quotable;
 use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
-use super::mountinfo;
+use super::{mountinfo, stuck};
 use crate::host::failure::{Failure, Result};
 use crate::host::process::procfs::path_of_descriptor;
 
@@ -231,6 +231,12 @@ pub fn unmount_command(point: &Path) -> String {
 /// Returns true if the daemon of the mount at `point` is gone. The kernel then fails requests with
 /// ENOTCONN (ECONNREFUSED before `INIT`), but still answers from its caches.
 pub fn is_dead(point: &Path) -> bool {
+    // A request to a stuck daemon would hang.
+    if let Ok(Some(mount)) = mountinfo::at(point)
+        && stuck::remaining_thread(&mount).is_some()
+    {
+        return true;
+    }
     let disconnect_errors = [Errno::NOTCONN, Errno::CONNREFUSED, Errno::CONNABORTED];
     rustix::fs::statvfs(point).is_err_and(|e| disconnect_errors.contains(&e))
 }
