@@ -2,6 +2,7 @@
 //! refuses the mount because they do not fit the database.
 
 pub mod content;
+pub mod discard;
 pub mod journal_file;
 pub mod journal_state;
 mod journal_xattr;

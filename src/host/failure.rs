@@ -33,6 +33,8 @@ pub enum FailureKind {
     DiskFull,
     /// A commit is durable, or boltfs has lost track of it, and the message says which.
     AfterCommit,
+    /// A commit was refused before it began, as by `--strict`.
+    Refused,
     /// Any other cause.
     Other,
 }
@@ -46,7 +48,10 @@ impl FailureKind {
             FailureKind::PermissionDenied => "permission_denied",
             FailureKind::NoFuse => "no_fuse",
             // Scripts know a full disk by this name.
-            FailureKind::DiskFull | FailureKind::AfterCommit | FailureKind::Other => "other",
+            FailureKind::DiskFull
+            | FailureKind::AfterCommit
+            | FailureKind::Refused
+            | FailureKind::Other => "other",
         }
     }
 }

@@ -1,29 +1,61 @@
-//! `boltfs discard MOUNTPOINT`: discards the pending edits without unmounting.
+//! `boltfs discard MOUNTPOINT|DB`: discards the pending edits of a mount, or a leftover journal.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
 use super::mounted;
-use crate::cli::exit::reported;
+use crate::cli::exit::{SUCCESS, reported};
+use crate::etcd::datadir::path::find_file;
 use crate::fs::commit::request::ControlRequest;
+use crate::fs::journal::path_of;
+use crate::fs::recovery::discard::discard;
+use crate::fs::recovery::journal_file::is_in_use;
 use crate::host::failure::Result;
+use crate::host::mount::mountinfo::{self, PathLocation};
+use crate::host::terminal::logging::say;
 
-/// Discard pending edits and stay mounted
+/// Discard the pending edits of a mount, or a database's journal
+///
+/// A mount stays mounted. For a database, removes the journal that a crash or a refused commit has
+/// left; the database itself is not changed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs discard mnt")]
 pub struct DiscardArgs {
-    /// Where the database is mounted
-    #[arg(value_name = "MOUNTPOINT")]
-    point: PathBuf,
+    /// Mount point; or database, etcd data directory, or the FILE of --output
+    #[arg(value_name = "MOUNTPOINT|DB")]
+    path: PathBuf,
 }
 
 impl DiscardArgs {
-    /// Asks the mount daemon to discard the edits, and prints its report. Returns the exit status.
+    /// Discards the edits, and prints the report. Returns the exit status.
     ///
     /// # Errors
-    /// No database is mounted there, or the mount daemon cannot be reached.
+    /// The path is neither a mount point nor a database, the mount daemon cannot be reached, or the
+    /// journal cannot be removed.
     pub fn run(self) -> Result<u8> {
-        mounted::send_request(&self.point, ControlRequest::Discard).map(reported)
+        let Some(database) = database_without_daemon(&self.path) else {
+            return mounted::send_request(&self.path, ControlRequest::Discard).map(reported);
+        };
+        say(&discard(&database)?);
+        Ok(SUCCESS)
     }
+}
+
+/// Returns the database at `path`, unless a mount daemon is in charge of the edits there.
+fn database_without_daemon(path: &Path) -> Option<PathBuf> {
+    // The table comes first: a path in a mount whose daemon hangs must not be touched.
+    let table = mountinfo::table().unwrap_or_default();
+    if matches!(mountinfo::locate(path, &table), Ok(PathLocation::Ours(_))) {
+        return None;
+    }
+    let Ok(database) = find_file(path) else {
+        // The file of `--output` has a journal before it exists.
+        return std::path::absolute(path).ok().filter(|output| path_of(output).exists());
+    };
+    let journal = path_of(&database);
+    let is_mounted = table.iter().any(|mount| mount.is_ours() && mount.source == database);
+    // A dead or read-only mount does not own the journal.
+    let is_left_over = || journal.exists() && !is_in_use(&journal);
+    (!is_mounted || is_left_over()).then_some(database)
 }

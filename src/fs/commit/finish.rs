@@ -12,6 +12,7 @@ use super::write::catch_panic;
 use crate::fs::copy::Placement;
 use crate::fs::overlay::{Change, FileSet, Pending, Selection};
 use crate::fs::program::tree::KeyStats;
+use crate::fs::recovery::refusals::discard_advice;
 use crate::fs::store::Store;
 use crate::fs::vfs::JournalState;
 use crate::host::failure::{Failure, FailureKind};
@@ -42,11 +43,18 @@ pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
     store.stop_edits();
     let report = match action {
         FinalAction::Commit(policy) => commit_or_copy(store, policy).unwrap_or_else(|failed| {
-            CommitReport::failed(format!("{} {}", failed.text, locate_edits(store)))
+            let text = format!("{} {}", failed.text, locate_edits(store));
+            // After any other failure, the edits are sound, and dropping them is no next step.
+            match store.journal().filter(|_| failed.kind == FailureKind::Refused) {
+                Some(journal) => {
+                    CommitReport::failed(format!("{text}\n{}", discard_advice(&journal)))
+                }
+                None => CommitReport::failed(text),
+            }
         }),
         FinalAction::Once(policy) => commit_or_copy(store, policy).unwrap_or_else(|failed| {
             // Promised only if certain: a rerun of the command must not apply its edits twice.
-            if failed.may_be_written || is_outcome_unknown(store) {
+            if failed.kind == FailureKind::AfterCommit || is_outcome_unknown(store) {
                 CommitReport::failed(failed.text)
             } else {
                 CommitReport::failed(format!("{} Nothing was changed.", failed.text))
@@ -89,7 +97,7 @@ fn commit_or_copy(store: &Store, policy: CommitPolicy) -> Result<CommitReport, F
 /// A commit that has failed, with its message.
 struct FailedCommit {
     text: String,
-    may_be_written: bool,
+    kind: FailureKind,
 }
 
 impl FailedCommit {
@@ -98,7 +106,7 @@ impl FailedCommit {
         let may_be_written = failure.kind() == FailureKind::AfterCommit;
         let text =
             if may_be_written { failure.to_string() } else { format!("{outcome}: {failure}") };
-        FailedCommit { text, may_be_written }
+        FailedCommit { text, kind: failure.kind() }
     }
 }
 

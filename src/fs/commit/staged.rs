@@ -97,7 +97,7 @@ impl Store {
         // Later edits belong to the next commit.
         let committing = self.vfs.begin_commit();
         if let Some(refusal) = self.refusal(committing.snapshot(), policy) {
-            return Err(refusal);
+            return Err(refusal.with_kind(FailureKind::Refused));
         }
 
         // The edit lock is still held when a panic is handled, so no edit can slip in.

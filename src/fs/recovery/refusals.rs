@@ -8,7 +8,7 @@ use os_display::Quotable;
 
 use super::journal_state::JournalDamage;
 use super::operations::summary;
-use crate::fs::journal::Origin;
+use crate::fs::journal::{Origin, database_of};
 use crate::fs::program::ObjectFormat;
 use crate::fs::store::Store;
 use crate::fs::vfs;
@@ -18,6 +18,12 @@ use crate::value::name::NameStyle;
 
 /// Advice if not all edits fit the database.
 const PARTIAL: &str = "To recover the edits that still fit, mount with --recover-partial.";
+
+/// Returns the line with the command that drops the edits in `journal`.
+pub fn discard_advice(journal: &Path) -> String {
+    let database = database_of(journal).unwrap_or_default();
+    format!("To drop the edits: boltfs discard {}", database.maybe_quote())
+}
 
 /// Reports that the file is not a journal, or belongs to another user.
 pub fn foreign(path: &Path) -> Failure {
@@ -79,11 +85,12 @@ pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
             origin.txid
         ),
         format!(
-            "They cannot be combined automatically. {}{advice} To drop them, add --discard. See \
-             them with: boltfs journal {journal}",
+            "They cannot be combined automatically. {}{advice} See them with: boltfs journal \
+             {journal}",
             wal_options_hint(store)
         ),
     )
+    .with_alternative_line(discard_advice(path))
 }
 
 /// Reports that the edits start from a state that the database no longer has.
@@ -99,11 +106,11 @@ pub fn outdated(path: &Path, store: &Store, origin: Origin) -> Failure {
         ),
         format!(
             "They cannot be combined automatically. {}{PARTIAL} See them with: boltfs journal \
-             {journal}. To mount without them, move the journal away, or drop it: boltfs \
-             --discard {database} MOUNTPOINT",
+             {journal}. To mount without them, move the journal away.",
             wal_options_hint(store)
         ),
     )
+    .with_alternative_line(discard_advice(path))
 }
 
 /// Returns a hint for a data directory, where the base state depends on how much of the WAL is
@@ -127,10 +134,10 @@ pub fn restored(path: &Path, store: &Store, place: &str) -> Failure {
         ),
         format!(
             "Nothing was changed. {PARTIAL} See them with: boltfs journal \
-             {journal}. To mount without them, move the journal away, or drop it: boltfs \
-             --discard {database} MOUNTPOINT"
+             {journal}. To mount without them, move the journal away."
         ),
     )
+    .with_alternative_line(discard_advice(path))
 }
 
 /// Reports that operation `number` cannot be replayed.
@@ -227,7 +234,7 @@ pub fn ask_about_edits(
     };
     let undecided = || {
         let next = format!("{next} See them all: boltfs journal {shown}");
-        Failure::new(&holds, next)
+        Failure::new(&holds, next).with_alternative_line(discard_advice(path))
     };
     if !io::stderr().is_terminal() {
         return Err(undecided());

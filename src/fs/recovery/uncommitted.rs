@@ -7,6 +7,7 @@ use os_display::Quotable;
 use super::journal_file::{find_other_journals, is_in_use};
 use super::journal_state::{JournalRelation, open_to_read, relation_of};
 use super::journal_xattr::{self, RecordedJournal};
+use super::refusals::discard_advice;
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::fs::database::OpenMode;
 use crate::fs::journal::{database_of, path_of};
@@ -70,7 +71,8 @@ pub fn warn_of_edits(database: &Path) {
     warn_of_hidden(database, &uncommitted.journal, current_state(database).as_ref());
 }
 
-fn current_state(database: &Path) -> Option<Snapshot> {
+/// Returns the last commit of `database`, without taking its lock.
+pub(super) fn current_state(database: &Path) -> Option<Snapshot> {
     let options = OpenOptions { meta: None, allow_truncated: true };
     let map = OpenMode::Read.open(database).and_then(|file| Map::of(file.file())).ok()?;
     Snapshot::open(map, options).ok()
@@ -192,10 +194,7 @@ pub fn refuse_if_journal_exists(database: &Path) -> Result<()> {
                 Recovery::Partial => "--recover-partial",
                 _ => "--recover",
             };
-            format!(
-                "Commit them first, or drop them: mount {target} with {option} or --discard, and \
-                 unmount it."
-            )
+            format!("Commit them first: mount {target} with {option}, and unmount it.")
         }
         Relation::Renamed => format!(
             "Commit them first, or move the journal to another directory. {}",
@@ -206,8 +205,9 @@ pub fn refuse_if_journal_exists(database: &Path) -> Result<()> {
             return Ok(());
         }
     };
+    let or_discard = discard_advice(&journal);
     let journal = journal.maybe_quote();
     let what =
         format!("{journal} holds edits of an earlier mount, which fit {target} only as it is");
-    Err(Failure::new(what, next))
+    Err(Failure::new(what, next).with_alternative_line(or_discard))
 }

@@ -1,0 +1,134 @@
+//! Removes a leftover journal without a mount.
+//!
+//! The database is not locked, so its application may be running. The journal's own lock shows
+//! whether a process still writes to it.
+
+use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use os_display::Quotable;
+
+use super::journal_file::{self, JournalFile, JournalOpenError};
+use super::journal_state::{self, JournalRelation, relation_of};
+use super::journal_xattr::{self, RecordedJournal};
+use super::operations::summary;
+use super::refusals::{self, discard_advice};
+use super::uncommitted::{self, Relation, Uncommitted, current_state};
+use crate::bolt::{DbFile, Map};
+use crate::fs::journal::{self, Reader};
+use crate::fs::vfs::JournalStorage;
+use crate::host::failure::{Failure, Result};
+use crate::host::file::lock;
+use crate::value::name::NameStyle;
+
+const IN_USE: &str = "is being written by another mount, or by boltfs edit";
+
+/// Removes the journal of `database`, whichever state its edits start from. Returns the report.
+///
+/// # Errors
+/// The journal is in use, or may belong to another user or database. It is then left unchanged.
+pub fn discard(database: &Path) -> Result<String> {
+    let Some(Uncommitted { journal, relation }) = uncommitted::find(database) else {
+        return without_journal(database);
+    };
+    let shown = journal.maybe_quote();
+    if relation != Relation::Own {
+        return Err(Failure::with_lines(
+            format!("nothing was discarded: the edits in {shown} are for a file of another name."),
+            [discard_advice(&journal)],
+        ));
+    }
+    let Some(file) = lock_journal(database, &journal)? else {
+        return without_journal(database);
+    };
+    let bytes = Map::of(file.file()).map_err(|_| refusals::unreadable(&journal))?;
+    if Reader::new(&bytes).is_none() && !journal::is_begun(&bytes) {
+        return Err(match journal::without_header(&bytes) {
+            Some(_) => refusals::headless(&journal),
+            None => refusals::foreign(&journal),
+        });
+    }
+    // A mount creates its journal first, and then locks it.
+    if bytes.is_empty() && lock::is_held(database) {
+        return Err(left_alone(&journal, IN_USE));
+    }
+    let outcome = match current_state(database).map(|state| relation_of(&bytes, &state)) {
+        Some((JournalRelation::Committed(txid), _)) => {
+            format!("nothing was discarded: the edits are already committed, as transaction {txid}")
+        }
+        Some((_, Some(damage))) => format!("discarded all edits of a journal that was {damage}"),
+        _ => format!("discarded {}", summary(&bytes, NameStyle::default())),
+    };
+    remove(database, &journal)?;
+    Ok(format!("{outcome}.\nRemoved {shown}; the database is unchanged."))
+}
+
+/// Removes the journal that a dead mount of `database` has left. Returns true if there was one.
+///
+/// # Errors
+/// The journal belongs to another user or database, or is in use. It is then left unchanged.
+pub fn discard_of_dead_mount(database: &Path, journal: &Path) -> Result<bool> {
+    let Some(_locked) = lock_journal(database, journal)? else {
+        return Ok(false);
+    };
+    if !journal_state::fits(journal, database) {
+        let why = format!("does not start from the state of {}", database.maybe_quote());
+        return Err(left_alone(journal, &why));
+    }
+    remove(database, journal).map(|()| true)
+}
+
+/// Returns the report for a file that has no journal, if that is a database.
+fn without_journal(path: &Path) -> Result<String> {
+    let shown = path.maybe_quote();
+    if current_state(path).is_some() {
+        return Ok(format!("nothing to discard: {shown} has no journal"));
+    }
+    Err(match journal::database_of(path) {
+        Some(_) => {
+            Failure::new(format!("{shown} holds the edits of a database"), discard_advice(path))
+        }
+        None => Failure::new(
+            format!("{shown} has no journal, and cannot be read as a database"),
+            "Give a mount point or a database.",
+        ),
+    })
+}
+
+/// Opens and locks `journal`, if it exists.
+fn lock_journal(database: &Path, journal: &Path) -> Result<Option<DbFile>> {
+    let db_owner = fs::metadata(database).map(|db| db.uid());
+    let opened = journal_file::open(journal, db_owner.ok()).map_err(|e| {
+        let why = match e {
+            JournalOpenError::NotOurs => "is not a journal of this user".to_owned(),
+            JournalOpenError::InUse => IN_USE.to_owned(),
+            JournalOpenError::Open(e) => format!("cannot be opened: {e}"),
+            JournalOpenError::Lock(e) => format!("cannot be locked: {e}"),
+        };
+        left_alone(journal, &why)
+    })?;
+    match opened.map(|file| DbFile::from_file(file, journal)) {
+        // A mount that has just replaced its journal has unlocked the old file.
+        Some(file) if !file.is_in_place().unwrap_or(false) => Err(left_alone(journal, IN_USE)),
+        file => Ok(file),
+    }
+}
+
+fn remove(database: &Path, journal: &Path) -> Result<()> {
+    JournalFile::new(journal.to_owned())
+        .remove()
+        .map_err(|e| left_alone(journal, &format!("cannot be removed: {e}")))?;
+    if journal_xattr::read(database) == RecordedJournal::At(journal.to_owned())
+        && let Ok(file) = File::open(database)
+    {
+        journal_xattr::remove(&file);
+    }
+    Ok(())
+}
+
+fn left_alone(journal: &Path, why: &str) -> Failure {
+    let shown = journal.maybe_quote();
+    let next = format!("It was left as it is. See what it holds: boltfs journal {shown}");
+    Failure::new(format!("{shown} {why}"), next)
+}
