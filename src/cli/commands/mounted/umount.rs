@@ -13,7 +13,7 @@ use super::confirm;
 use super::connect::{self, DeadMount, NoAnswer};
 use crate::fs::commit::report::CommitReport;
 use crate::fs::journal;
-use crate::fs::recovery::journal_file::discard;
+use crate::fs::recovery::discard::discard_of_dead_mount;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint::unmount_command;
@@ -316,7 +316,7 @@ fn remove_dead(mount: &Mount, discard: bool) -> Result<CommitReport> {
 
 /// Removes the journal of a dead mount. `what` describes that mount.
 fn discard_journal(what: &str, source: &Path, journal: &Path) -> Result<CommitReport> {
-    let outcome = if discard(source, journal)? {
+    let outcome = if discard_of_dead_mount(source, journal)? {
         format!("Its uncommitted edits are discarded: {} was removed", journal.maybe_quote())
     } else {
         "It left no edits".to_owned()
