@@ -333,7 +333,7 @@ fn may_be_command(word: &str) -> bool {
 }
 
 /// Joins arguments into a shell-quoted command line.
-fn shell_join(args: &[OsString]) -> String {
+pub fn shell_join(args: &[OsString]) -> String {
     let words: Vec<_> = args.iter().map(|arg| arg.maybe_quote().to_string()).collect();
     words.join(" ")
 }

@@ -1,6 +1,7 @@
 //! `boltfs edit`.
 
 use std::fs;
+use std::path::PathBuf;
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::process::Output;
@@ -14,12 +15,34 @@ const TYPO_THEN_FIX: &str = r#"if [ -e ran ]; then sed -i 's/"y$/"y"/' "$1"
 /// Runs `boltfs edit ARGS` at a terminal, with the script `editor` and the answers `typed`.
 fn edit_at_a_terminal(case: &Case, editor: &str, args: &str, typed: &str) -> Output {
     fs::write(case.join("editor"), editor).unwrap();
-    let output = case.sh(&format!(
-        "rm -f ran; mkdir -p tmp; export TMPDIR=$PWD/tmp EDITOR='sh editor'
+    sh(
+        case,
+        &format!(
+            "rm -f ran; export EDITOR='sh editor'
          printf '{typed}' | script -qec 'boltfs edit {args}' /dev/null"
-    ));
-    assert_eq!(fs::read_dir(case.join("tmp")).unwrap().count(), 0);
-    output
+        ),
+    )
+}
+
+/// Runs `lines` with an empty `TMPDIR` and no editor in the environment.
+fn sh(case: &Case, lines: &str) -> Output {
+    case.sh(&format!("rm -rf tmp; mkdir tmp; export TMPDIR=$PWD/tmp; unset EDITOR VISUAL\n{lines}"))
+}
+
+/// Returns the editor's directory, if it is left. Asserts that `output` then names it.
+#[track_caller]
+fn kept_directory(case: &Case, output: &Output) -> Option<PathBuf> {
+    let directory = fs::read_dir(case.join("tmp")).unwrap().next()?.unwrap().path();
+    let said = output.text() + &output.stderr;
+    assert!(said.contains(directory.to_str().unwrap()), "{output}");
+    Some(directory)
+}
+
+/// Runs the command that ends the message of a failed edit.
+#[track_caller]
+fn follow_advice(case: &Case, output: &Output) {
+    let (_, command) = output.stderr.rsplit_once(": ").unwrap();
+    case.sh_ok(command);
 }
 
 // Proves U51.
@@ -31,6 +54,7 @@ fn a_typo_can_be_corrected_in_the_editor() {
         let output = edit_at_a_terminal(&case, TYPO_THEN_FIX, &args, typed).expect_success();
         assert!(output.text().contains("Edit again"), "{output}");
         assert_eq!(output.text().contains("commit [c]"), options.is_empty());
+        assert_eq!(kept_directory(&case, &output), None);
         assert_eq!(case.value("b", "json"), Some(JSON.replace('x', "y")));
     }
 }
@@ -42,6 +66,7 @@ fn a_typo_can_be_discarded_or_kept_for_later() {
     for typed in [r"d\n", r"k\n"] {
         let output = edit_at_a_terminal(&case, TYPO_THEN_FIX, "db b/json", typed);
         assert_eq!(output.code(), Some(125), "{output}");
+        assert_eq!(kept_directory(&case, &output).is_some(), typed == r"k\n");
         assert_eq!(case.value("b", "json").as_deref(), Some(JSON));
     }
     case.sh_ok("EDITOR='sh editor' boltfs edit --recover db b/json");
@@ -71,7 +96,7 @@ fn a_failed_editor_and_an_unsaved_key_change_nothing() {
     let case = Case::cluster();
     let before = fs::read(case.db()).unwrap();
     fs::write(case.join("fails"), "echo x >\"$1\"; exit 3").unwrap();
-    let failed = case.sh("EDITOR='sh fails' boltfs edit db cluster/clusterVersion");
+    let failed = sh(&case, "EDITOR='sh fails' boltfs edit db cluster/clusterVersion");
     assert_failed(&failed, 3, "discarded");
     case.sh_ok("export EDITOR=true; boltfs edit db cluster/new; boltfs edit db /new/key");
     for (path, reason) in
@@ -92,7 +117,7 @@ fn a_failed_editor_and_an_unsaved_key_change_nothing() {
 fn a_closed_terminal_keeps_the_saved_text() {
     let case = Case::rich();
     fs::write(case.join("hangs-up"), "echo new >\"$1\"; kill -HUP $$").unwrap();
-    assert_failed(&case.sh("EDITOR='sh hangs-up' boltfs edit db b/line"), 125, "--recover");
+    assert_failed(&sh(&case, "EDITOR='sh hangs-up' boltfs edit db b/line"), 125, "--recover");
     case.sh_ok("EDITOR=true boltfs edit --recover db b/line");
     assert_eq!(case.value("b", "line").as_deref(), Some("new\n"));
 }
@@ -105,4 +130,112 @@ fn the_plaintext_of_an_encrypted_object_stays_in_memory() {
     let output =
         Case::cluster().sh_ok(&format!("TMPDIR=$PWD/none {edit} --encryption-config {keys}"));
     assert_eq!(output.text(), "tmpfs\n");
+}
+
+// Proves U77.
+#[test]
+fn typing_that_is_not_committed_stays_in_a_named_directory() {
+    for (editor, options, file) in [
+        ("echo typed >$1; exit 1", "", "json"),
+        ("echo typed >$1", "--strict", "json"),
+        ("echo typed >$1", "--dry-run", "json"),
+        ("echo typed >$1", "--read-only", "json"),
+        ("echo typed >$1; touch out", "--output out", "json"),
+        ("echo typed >$1.save; kill -KILL $$", "", "json.save"),
+        ("echo typed >$1.new; rm $1", "", "json.new"),
+        ("echo typed >$1.new", "", "json.new"),
+    ] {
+        let case = Case::rich();
+        fs::write(case.join("editor"), editor).unwrap();
+        let output = sh(&case, &format!("EDITOR='sh editor' boltfs edit {options} db b/json"));
+        let kept = kept_directory(&case, &output).unwrap_or_else(|| panic!("{editor}: {output}"));
+        assert_eq!(fs::read_to_string(kept.join(file)).unwrap(), "typed\n");
+        assert_eq!(case.value("b", "json").as_deref(), Some(JSON));
+    }
+}
+
+// Proves U77.
+#[test]
+fn no_directory_is_left_without_typing_or_after_a_commit() {
+    let case = Case::rich();
+    for (editor, status) in
+        [(":", 0), ("false", 1), ("./missing", 127), ("echo >>", 0), ("sed -i.bak s/s/S/", 0)]
+    {
+        let output = sh(&case, &format!("EDITOR='{editor}' boltfs edit db b/text"));
+        assert_eq!(output.code(), Some(status), "{editor}: {output}");
+        assert_eq!(kept_directory(&case, &output), None, "{editor}");
+    }
+}
+
+// Proves U77.
+#[test]
+fn text_that_meets_a_full_disk_can_be_stored_later_as_root() {
+    let case = Case::new();
+    let output = sh(
+        &case,
+        "mkdir full; $as_root mount -t tmpfs -o size=1m,mode=777 tmpfs full
+         cp db full; not cp /dev/zero full/filler
+         EDITOR='echo typed >' boltfs edit full/db b/k",
+    );
+    assert_eq!(output.code(), Some(125), "{output}");
+    fs::remove_file(case.join("full/filler")).unwrap();
+    follow_advice(&case, &output);
+    case.sh_ok("cp full/db db; $as_root umount full");
+    assert_eq!(case.value("b", "k").as_deref(), Some("typed"));
+}
+
+// Proves U78.
+#[test]
+fn the_editor_is_a_shell_command() {
+    let case = Case::new();
+    case.sh_ok(
+        r#"mkdir 'my bin'
+           printf '#!/bin/sh\nprintf %%s "$1$MORE" >"$2"\n' >'my bin/write'
+           printf '#!/bin/sh\nprintf vi >"$1"\n' >'my bin/vi'
+           chmod +x 'my bin'/*"#,
+    );
+    let key = "it is $(false); *";
+    for (variables, expected) in [
+        ("EDITOR='write first' VISUAL='write second'", "first"),
+        ("VISUAL='write second'", "second"),
+        ("EDITOR=' ' VISUAL='write blank'", "blank"),
+        ("EDITOR= VISUAL=", "vi"),
+        (r#"EDITOR="'my bin/write' 'two  words'""#, "two  words"),
+        (r#"EDITOR="MORE=set write ''""#, "set"),
+        ("EDITOR='true && write list'", "list"),
+        ("EDITOR='command write builtin'", "builtin"),
+        ("EDITOR='kill -INT $$; write interrupted'", "interrupted"),
+    ] {
+        let line = format!(r#"PATH="$PWD/my bin:$PATH" {variables} boltfs edit db 'b/{key}'"#);
+        sh(&case, &line).expect_success();
+        assert_eq!(case.value("b", key).as_deref(), Some(expected));
+    }
+}
+
+// Proves U78.
+#[test]
+fn a_binary_value_does_not_get_the_newline_of_a_text_editor() {
+    let case = Case::new();
+    let edit = |editor: &str, options: &str| {
+        let reset = r"printf '\1\2alice\0\7' | boltfs put db b/k";
+        sh(&case, &format!("{reset}; EDITOR='{editor}' boltfs edit {options} db b/k"))
+    };
+    let vim = |name: &str| format!("vim -u NONE -i NONE -es -c s/alice/{name}/ -c wq");
+    let assert_value = |expected: &str| assert_eq!(case.value("b", "k").unwrap(), expected);
+    for name in ["alina", "alexandra", "alic"] {
+        let refused = edit(&vim(name), "");
+        assert_failed(&refused, 125, "binary");
+        assert_value("\x01\x02alice\0\x07");
+        follow_advice(&case, &refused);
+        assert_value(&format!("\x01\x02{name}\0\x07"));
+    }
+    for (editor, options, expected) in [
+        (vim("alice"), "", "\x01\x02alice\0\x07"),
+        (vim("alina") + " -b", "", "\x01\x02alina\0\x07"),
+        (vim("alina"), "--force", "\x01\x02alina\0\x07\n"),
+        (r#"sed -i "s/\x07/\n/""#.to_owned(), "", "\x01\x02alice\0\n"),
+    ] {
+        edit(&editor, options).expect_success();
+        assert_value(expected);
+    }
 }

@@ -143,4 +143,9 @@ impl Exit {
         let status = code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX);
         Exit { status, hung_up: status == HUNG_UP }
     }
+
+    /// Returns true if the status is that of a command that a signal has ended.
+    pub fn is_by_signal(self) -> bool {
+        self.status > SIGNAL_BASE
+    }
 }
