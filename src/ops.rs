@@ -11,4 +11,5 @@ pub mod load;
 pub mod repair;
 pub mod salvage;
 pub mod snapshot;
+pub mod undo;
 pub mod wipe;

@@ -198,7 +198,7 @@ impl Metas {
 }
 
 /// Returns the slot of the other meta page.
-pub(super) fn other_slot(slot: u8) -> u8 {
+pub(crate) fn other_slot(slot: u8) -> u8 {
     1 - slot.min(1)
 }
 

@@ -17,11 +17,14 @@ use crate::value::name::{self, Parent};
 
 /// The help of the alias `edit`.
 pub const EDIT_HELP: &str = "\
-Edit one value in $EDITOR (default: vi)
+Edit one value in $EDITOR (default: $VISUAL, or vi)
 
 Opens the value as a mount shows it, and commits when the editor exits with 0. After a typo, offers
 to open the editor again. Needs no mount, and takes the flags of one, such as --dry-run, --raw,
 --values json and --strict. --recover continues with an edit that was kept in the journal.
+
+The editor is a shell command. Its temporary directory is kept, and named, if it has text that was
+neither committed nor discarded by you. A newline appended to a binary value needs --force.
 
 Usage: boltfs edit [FLAGS] <DB> <PATH>
 
@@ -102,7 +105,7 @@ const LIST: &str = "list dir keys buckets";
 const READ: &str = "get read show print";
 const WRITE: &str = "set write";
 const REMOVE: &str = "del delete remove";
-const UNDO: &str = "undo revert rollback";
+const UNDO: &str = "revert rollback";
 const COPY: &str =
     r#"boltfs --raw {DB} -- sh -c 'cd "$BOLTFS_MOUNT" && cp -a "./$0" "./$1"' {FROM} {TO}"#;
 const MKDIR: &str = r#"boltfs {DB} -- sh -c 'mkdir -p "$BOLTFS_MOUNT/$0"' {BUCKET}"#;
@@ -151,7 +154,8 @@ pub const GUESSES: &[Guess] = &[
     guess("stop close", "MOUNT", "commit and unmount", "boltfs umount {MOUNT}", "umount"),
     guess("abort", "MOUNT", "discard the edits and unmount", "boltfs umount --discard {MOUNT}",
         "umount"),
-    guess(UNDO, "MOUNT", "discard the edits", "boltfs discard {MOUNT}", "repair"),
+    guess(UNDO, "MOUNT", "discard the edits", "boltfs discard {MOUNT}", "undo"),
+    guess(UNDO, "DB", "see what can be undone", "boltfs undo {DB}", "undo"),
     guess("verify fsck recover", "DB", "look for damage", "boltfs check {DB}", "check"),
     guess("recover", "DB EMPTY", "recover uncommitted edits", "boltfs --recover {DB} {EMPTY}",
         "check"),

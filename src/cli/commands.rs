@@ -30,6 +30,7 @@ mod stats;
 mod status;
 mod table;
 mod umount;
+mod undo;
 mod value;
 mod wipe;
 #[cfg(not(mounts))]
@@ -61,6 +62,7 @@ table::commands!(Command {
         Commit(commit::CommitArgs),
         Discard(discard::DiscardArgs),
         Umount(umount::UmountArgs),
+        Undo(undo::UndoArgs),
     }
     "Repair" {
         Check(check::CheckArgs) or_trouble,

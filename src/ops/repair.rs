@@ -87,7 +87,7 @@ pub fn repair(
 }
 
 /// A repair that is decided, and not yet written.
-struct FileRepair {
+pub(super) struct FileRepair {
     /// The job, which starts from the state to keep.
     job: Job,
     /// The steps. An empty plan means that there is nothing to repair.
@@ -95,7 +95,7 @@ struct FileRepair {
     /// The rollback to another state of the file, if there is one.
     rollback: Option<Box<Rollback>>,
     /// How far the result can be trusted.
-    trust: Trust,
+    pub(super) trust: Trust,
     /// True if the file has errors or warnings, so that a copy of it must be kept.
     is_damaged: bool,
 }
@@ -112,7 +112,7 @@ pub enum Trust {
 }
 
 /// The reason why a file is not repaired.
-enum Refusal {
+pub(super) enum Refusal {
     /// Content is damaged, and no other state passes the tests.
     Damaged {
         /// The worst finding.
@@ -129,7 +129,10 @@ enum Refusal {
 impl FileRepair {
     /// Decides how to repair the database of `job`. `--force` overrides the refusals
     /// that leave a choice.
-    fn decide(mut job: Job, request: &TransactionRequest) -> Result<FileRepair, Refusal> {
+    pub(super) fn decide(
+        mut job: Job,
+        request: &TransactionRequest,
+    ) -> Result<FileRepair, Refusal> {
         let force = request.force;
         let base = job.base();
         let progress = &job.progress;
@@ -187,7 +190,7 @@ impl FileRepair {
 
     /// Keeps the original and commits. The result is read back, and must have the keys of the
     /// state to keep.
-    fn write(self, request: &TransactionRequest) -> Result<RepairCommit> {
+    pub(super) fn write(self, request: &TransactionRequest) -> Result<RepairCommit> {
         let base = self.job.base();
         let report = &self.job.report;
         let mut notes = Vec::new();

@@ -36,6 +36,7 @@ pub const TABLE: &[(&str, &str)] = &[
     ("salvage", "boltfs salvage db out"),
     ("snapshot", "boltfs snapshot db out"),
     ("compact", "boltfs compact db out"),
+    ("undo", "boltfs undo db"),
     ("wipe", "boltfs wipe db"),
     ("redact", "boltfs redact db out notes"),
     ("etcd status", "boltfs etcd status db"),

@@ -35,7 +35,7 @@ macro_rules! files {
 
 files!(
     apply cat check command commit compact discard etcd export killed mount mv put repair rm salvage
-    snapshot status umount usage wipe
+    snapshot status umount undo usage wipe
 );
 
 fn snapshot_dir() -> &'static Path {

@@ -54,6 +54,7 @@ const FORMS: &[(&str, &str, &str)] = &[
     (MOUNTED, "mnt", IS_NEW),
     (MOUNTED, "mnt", IS_OLD),
     (MOUNTED, "mnt", "grep -x 'some text' mnt/b/text"),
+    ("boltfs rm db b/text", "db", "grep -e '-some text' out"),
     ("", "db", "grep -i 'no error\\|ok\\|sound' out"),
     (KILLED, "db mnt", "grep -x new mnt/b/text"),
     ("", "db other", "boltfs diff db other"),

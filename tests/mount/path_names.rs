@@ -55,6 +55,11 @@ const SCRIPTS: &[(&str, &str)] = &[
                edited $other"),
     ("commit", "mounted; boltfs commit $mnt; boltfs umount --discard $mnt; edited $db"),
     ("discard", "mounted; boltfs discard $mnt; [ ! -e $mnt/cluster/note ]"),
+    ("discard", "mounted; crash; boltfs discard $db; boltfs rm $db cluster/clusterVersion"),
+    ("undo", r#"printf 1 | boltfs put $db cluster/note
+                boltfs undo $db
+                eval "$(boltfs undo $db 2>&1 | sed -n 's/.*To undo them: //p')"
+                not boltfs cat $db cluster/note"#),
     ("umount", "mounted; boltfs umount $mnt; edited $db"),
     ("check", "boltfs check $db; boltfs check --json $db | jq ."),
     ("repair", "boltfs repair --backup $new $db"),

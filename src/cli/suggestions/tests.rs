@@ -65,7 +65,7 @@ fn an_unambiguous_alias_is_expanded() {
     ] {
         assert_eq!(meaning_of(line), Meaning::Run(words(expected)), "{line}");
     }
-    assert!(message_for("undo Cargo.toml").ends_with("boltfs repair --help"));
+    assert!(message_for("revert Cargo.toml").ends_with("boltfs undo Cargo.toml"));
     assert!(message_for("src").contains("the database before it is missing"));
 }
 

@@ -10,6 +10,7 @@ use crate::bolt::{Committed, Disk, OpenOptions, Snapshot};
 use crate::fs::copy::HASH_LEFT_OUT;
 use crate::fs::copy::snapshot_hash::SnapshotHash;
 use crate::fs::overlay::Pending;
+use crate::fs::program::wal::WalOptions;
 use crate::fs::program::{Program, StartupError};
 use crate::fs::store::{CommitState, Store};
 use crate::fs::vfs::StagedSnapshot;
@@ -377,7 +378,7 @@ impl Store {
         let before = self.vfs.snapshot();
         let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
         if self.destination.writes_database() && is_empty(&now) && !is_empty(before) {
-            let how = self.rollback_advice(committed.slot);
+            let how = self.rollback_advice(committed.meta.txid);
             return Some(format!("the database is now empty. To undo that, {how}"));
         }
         startup_error(self.vfs.program()?, before, &now)
@@ -402,21 +403,24 @@ impl Store {
         if let Some(commit_target) = &self.commit_target {
             return commit_target.undo();
         }
-        let slot = self.written.lock().prior.as_ref()?.slot;
-        let how = self.rollback_advice(slot);
+        let txid = self.written.lock().prior.as_ref()?.meta.txid;
+        let how = self.rollback_advice(txid);
         Some(format!("to undo this commit, {how}"))
     }
 
-    /// Returns the end of a sentence with the command that rolls back the commit in the meta page
-    /// `committed_slot`.
-    fn rollback_advice(&self, committed_slot: u8) -> String {
-        // The other meta page still has the previous state.
-        let slot = 1 - committed_slot.min(1);
-        // A mount holds the lock. Its later edits must not be committed over that meta page.
+    /// Returns the end of a sentence with the command that undoes transaction `txid`.
+    fn rollback_advice(&self, txid: u64) -> String {
+        // A mount holds the lock. Its later edits must not be committed over the previous state.
         let unmount = self.live_mount_point().map_or(String::new(), |point| {
             format!("boltfs umount --discard {}; ", point.maybe_quote())
         });
-        let file = self.target().maybe_quote();
-        format!("before anything else is committed: {unmount}boltfs repair {file} --meta {slot}")
+        let undo = undo_command(self.target(), txid, &self.vfs.options().view.wal);
+        format!("before anything else is committed: {unmount}{undo}")
     }
+}
+
+/// Returns the command that undoes transaction `txid` of `database`, which was opened with `wal`.
+pub fn undo_command(database: &Path, txid: u64, wal: &WalOptions) -> String {
+    let option = if wal.ignore { " --ignore-wal" } else { "" };
+    format!("boltfs undo {} {txid}{option}", database.maybe_quote())
 }

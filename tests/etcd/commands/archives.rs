@@ -88,6 +88,7 @@ const TABLE: &[(&str, Use)] = &[
     ("snapshot", Reads("boltfs snapshot $b out; cmp out db")),
     ("compact", Reads("boltfs compact $b out >&2; boltfs ls out")),
     ("compact", Rewrites("boltfs compact --in-place $b")),
+    ("undo", Rewrites("boltfs undo $b 1")),
     ("wipe", Rewrites("boltfs wipe $b")),
     ("redact", Reads("boltfs redact $b out >&2; boltfs ls out")),
     ("etcd status", Reads("boltfs etcd status $b | grep keys")),

@@ -111,6 +111,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("snapshot", "boltfs snapshot d out", Copies("out")),
     ("compact", "boltfs compact d out", Copies("out")),
     ("compact", "boltfs compact --in-place d", OmitsWal),
+    ("undo", "not boltfs undo d; not boltfs undo d 5 --force --ignore-wal", Serves("d")),
     ("wipe", "boltfs wipe d", OmitsWal),
     ("redact", "boltfs redact d out /old", Copies("out")),
     ("etcd status", "boltfs etcd status d | tr -s ' '", Prints("live keys 5")),

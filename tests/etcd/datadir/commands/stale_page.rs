@@ -71,6 +71,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
          boltfs apply files {}",
         Refuses,
     ),
+    ("undo", "not boltfs undo d", Other),
     ("check", "not boltfs check d", Other),
     ("repair", "boltfs repair d --ignore-wal {}", Refuses),
     ("repair", "boltfs repair d/member/snap/db {}", Refuses),

@@ -1,0 +1,93 @@
+//! Takes back the last transaction of a database file, by a [repair](super::repair) that rolls back
+//! to the other meta page.
+//!
+//! The rollback is a transaction with a higher ID, and leaves the same tree in both meta pages. So
+//! the ID of an undone transaction is never the last one again, and an undo cannot be undone.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use super::job::{Job, LockedDatabase, TransactionRequest};
+use super::repair::{FileRepair, Refusal, RepairCommit, Trust};
+use crate::bolt::meta::other_slot;
+use crate::bolt::{OpenOptions, Snapshot};
+use crate::fs::commit::destination::Destination;
+use crate::host::failure::{Failure, Result};
+
+/// The outcome of an undo.
+pub struct Undone {
+    /// The transaction of the rollback.
+    pub commit: RepairCommit,
+    /// False if the state may have a stale page, and was restored only because of `--force`.
+    pub is_verified: bool,
+}
+
+/// Returns the state before transaction `txid`. `current` is the state of the database at `path`.
+///
+/// # Errors
+/// `txid` is not the last transaction, or the file does not have an earlier state.
+pub fn state_before(path: &Path, current: &Snapshot, txid: u64) -> Result<Snapshot> {
+    let shown = path.maybe_quote();
+    let last = current.meta().txid;
+    let slot = other_slot(current.slot());
+    let has_one_state =
+        current.metas().get(slot).is_some_and(|other| other.root == current.meta().root);
+    if txid != last {
+        let next = if has_one_state {
+            "The file has no earlier state, as after an undo.".to_owned()
+        } else {
+            format!("See the changes of transaction {last}: boltfs undo {shown}")
+        };
+        return Err(Failure::with_lines(
+            format!("the last transaction of {shown} is {last}, not {txid}."),
+            ["Nothing was written: only the last transaction can be undone.".to_owned(), next],
+        ));
+    }
+    if has_one_state {
+        return Err(Failure::with_lines(
+            format!("nothing to undo: {shown} has no other state than that of transaction {last}."),
+            [
+                "An undo, a repair, a compaction, a wipe or an empty transaction leaves only one state.",
+            ],
+        ));
+    }
+    let options = OpenOptions { meta: Some(slot), allow_truncated: true };
+    Snapshot::open(current.map().clone(), options).map_err(|e| {
+        Failure::with_lines(
+            format!("cannot read the state of {shown} before transaction {last}: {e}."),
+            [format!("Nothing was written. See what is damaged: boltfs check {shown}")],
+        )
+    })
+}
+
+/// Makes the state of `source`, which is from [`state_before`], the current one.
+///
+/// # Errors
+/// The database has a journal, the state is damaged or in doubt, or the write failed.
+pub fn undo(
+    path: &Path,
+    source: LockedDatabase,
+    destination: Destination,
+    request: &TransactionRequest,
+) -> Result<Undone> {
+    let slot = source.snapshot.slot();
+    let request = TransactionRequest { meta: Some(slot), ..request.clone() };
+    let can_be_forced = match FileRepair::decide(Job::start(path, source, destination)?, &request) {
+        Ok(repair) if repair.trust == Trust::Verified || request.force => {
+            let is_verified = repair.trust == Trust::Verified;
+            return Ok(Undone { commit: repair.write(&request)?, is_verified });
+        }
+        Ok(_) | Err(Refusal::Excessive(_)) => true,
+        Err(Refusal::Damaged { can_be_forced, .. }) => can_be_forced,
+    };
+    let shown = request.database.maybe_quote();
+    let force_hint = if can_be_forced { "; --force undoes the transaction anyway" } else { "" };
+    Err(Failure::with_lines(
+        format!("{shown} shows signs of damage, so its previous state cannot be trusted."),
+        [
+            format!("Nothing was written{force_hint}."),
+            format!("See both states: boltfs check {shown}; boltfs check --meta {slot} {shown}"),
+        ],
+    ))
+}
