@@ -9,6 +9,7 @@ use super::{Access, Opened, Options, WalMode, open, whole_directory};
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::etcd::datadir::commit::DataDirTarget;
 use crate::etcd::datadir::key_files::read_keys_for;
+use crate::etcd::datadir::member::backups_of;
 use crate::etcd::datadir::path::{directory_refusal, find_file};
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Cluster;
@@ -148,9 +149,7 @@ pub fn transaction(
     if request.dry_run && request.output.is_none() {
         archive::warn_of_dry_run(&opened.file);
     }
-    if request.output.is_none() && !request.force {
-        refuse_rollback_past_wal(&opened)?;
-    }
+    refuse_rollback_past_wal(request, &opened)?;
     if let Some(output) = &request.output {
         refuse_copy_without_wal(request, output, &opened, &options)?;
     } else if request.dry_run
@@ -162,9 +161,39 @@ pub fn transaction(
     Ok((path, opened, destination))
 }
 
+/// Refuses `boltfs undo` for the database at `path` if that is in a data directory. etcd would
+/// replay its own transaction from the WAL, and a commit of boltfs has replaced the WAL.
+pub fn refuse_undo_in_data_dir(path: &Path, wal: &WalOptions) -> Result<()> {
+    let Some(directory) = DataDir::of_database(path) else {
+        return Ok(());
+    };
+    let directory = directory.with_wal_dir(wal.dir.as_deref());
+    // A commit treats these two as plain files, too.
+    let is_alone = wal.ignore && !directory.has_wal();
+    if is_alone || peek(path).is_some_and(|state| !is_etcd(&state)) {
+        return Ok(());
+    }
+    let mut lines = vec!["Nothing was written: the database must match the WAL.".to_owned()];
+    if !backups_of(directory.member()).is_empty() {
+        let way_back =
+            "To undo a commit by boltfs, put member.old-DATE back with the `mv` that it printed.";
+        lines.push(way_back.to_owned());
+    }
+    lines.push(format!(
+        "To bring back deleted keys: boltfs etcd undelete {}",
+        directory.arguments()
+    ));
+    let root = directory.root().maybe_quote();
+    let what = format!("cannot undo a transaction in the etcd data directory {root}.");
+    Err(Failure::with_lines(what, lines))
+}
+
 /// Refuses to make the older state of a data directory's database current, if the WAL does not
 /// belong to that state.
-fn refuse_rollback_past_wal(opened: &Opened) -> Result<()> {
+pub fn refuse_rollback_past_wal(request: &TransactionRequest, opened: &Opened) -> Result<()> {
+    if request.output.is_some() || request.force {
+        return Ok(());
+    }
     let Some(directory) = DataDir::of_database(opened.file.path()) else {
         return Ok(());
     };
