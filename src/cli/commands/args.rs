@@ -160,7 +160,7 @@ pub struct StrictArgs {
     /// The application would misread an unsafe edit: a rounded number, an emptied value,
     /// broken JSON or binary data, a lost sequence, or a leftover such as .git. Without this
     /// option boltfs asks at a terminal, and otherwise commits and prints the undo command. Not
-    /// even --force overrides it.
+    /// even --force overrides it. BOLTFS_STRICT=1 in the environment sets this option.
     #[arg(long)]
     strict: bool,
 }
@@ -168,8 +168,17 @@ pub struct StrictArgs {
 impl StrictArgs {
     /// Returns the policy of this option and of `--force`.
     pub fn policy(&self, force: bool) -> CommitPolicy {
-        CommitPolicy { force, strict: self.strict }
+        CommitPolicy { force, strict: is_strict(self.strict) }
     }
+}
+
+/// Returns true if `--strict` is given, as a flag or by `BOLTFS_STRICT`. Only a clear "no" in the
+/// variable counts as off, so that a typo does not remove the protection.
+///
+/// clap does not read the variable: it would then conflict with `umount --discard`, as the flag does.
+pub fn is_strict(has_flag: bool) -> bool {
+    let value = std::env::var_os("BOLTFS_STRICT").unwrap_or_default();
+    has_flag || !["", "0", "false", "no", "off"].iter().any(|off| value.eq_ignore_ascii_case(off))
 }
 
 // For the commands that commit the edits of a mount.
