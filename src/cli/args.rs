@@ -119,6 +119,8 @@ pub struct Cli {
     pub view: ViewArgs,
 
     /// Commit nothing if an edit is unsafe, such as broken JSON or a lost sequence
+    ///
+    /// BOLTFS_STRICT=1 in the environment sets this option.
     #[arg(long, hide_short_help = true)]
     pub strict: bool,
 

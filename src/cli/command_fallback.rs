@@ -1,7 +1,7 @@
 //! The fallback for `boltfs DB -- COMMAND` where mounting is not possible, and the types that
 //! builds with and without FUSE share.
 
-use super::commands::args::destination;
+use super::commands::args::{destination, is_strict};
 use super::exit::FAILURE_WITH_COMMAND;
 use super::programs::open_store;
 use crate::cli::args::{Cli, MountOnlyArgs};
@@ -42,7 +42,7 @@ pub fn view_options(cli: &Cli) -> ViewOptions {
 
 /// Returns `--force` and `--strict`.
 pub fn commit_policy(cli: &Cli) -> CommitPolicy {
-    CommitPolicy { force: cli.force, strict: cli.strict }
+    CommitPolicy { force: cli.force, strict: is_strict(cli.strict) }
 }
 
 /// Returns the option that decides about the edits of a killed mount.

@@ -121,6 +121,7 @@ impl Store {
     fn strict_refusal(&self, staged: &StagedSnapshot) -> Option<Failure> {
         let database = &self.vfs.options().about.database;
         let place = if self.policy.strict { " in a mount" } else { "" };
+        let way = format!("{place} without --strict or BOLTFS_STRICT");
         match self.collect_unsafe(staged) {
             Ok(collected) if collected.unsafe_count() == 0 => None,
             Ok(collected) => Some(Failure::with_lines(
@@ -129,12 +130,12 @@ impl Store {
                     plural::count(collected.unsafe_count(), "unsafe edit"),
                     self.unsafe_list(&collected, self.live_mount_point())
                 ),
-                ["Fix the edits.".to_owned(), format!("Or commit them{place} without --strict.")],
+                ["Fix the edits.".to_owned(), format!("Or commit them{way}.")],
             )),
             Err(e) => Some(Failure::new(
                 format!("--strict commits nothing that cannot be inspected: {e}"),
                 format!(
-                    "Find the cause with: boltfs check {}. Or commit{place} without --strict.",
+                    "Find the cause with: boltfs check {}. Or commit{way}.",
                     database.maybe_quote()
                 ),
             )),

@@ -85,7 +85,7 @@ const FORMS: &[Form] = &[
         prompt: Prompt::CommitDiscardOrKeep,
     },
     Form {
-        script: "EDITOR='cp value' boltfs edit $OPTIONS db $KEY",
+        script: "TMPDIR=$PWD EDITOR='cp value' boltfs edit $OPTIONS db $KEY",
         prompt: Prompt::CommitDiscardOrKeep,
     },
     Form { script: "boltfs put $OPTIONS db $KEY value", prompt: Prompt::YesOrNo },
@@ -232,6 +232,58 @@ fn strict_refuses_unsafe_edits_and_commits_notes() {
         sample.assert_refused(form, &output);
         assert!(output.stderr.contains("--strict refuses "), "{form}: {output}");
     }
+}
+
+// Proves T34.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_variable_means_strict_in_every_form() {
+    let sample = Sample::new();
+    for form in form_scripts().chain(FORCED.iter().copied()) {
+        // The variable goes to the command that takes the options, and not to a mount before it.
+        let mount = "boltfs db mnt;";
+        let form = form.replace(mount, &format!("BOLTFS_STRICT= {mount}"));
+        let form = format!("export BOLTFS_STRICT=1\n{form}");
+        let output = sample.run(&form, "--force", "app/json", ROUNDED);
+        sample.assert_refused(&form, &output);
+        assert!(output.stderr.contains("BOLTFS_STRICT"), "{form}: {output}");
+    }
+}
+
+// Proves T34.
+#[test]
+fn only_a_clear_no_turns_the_variable_off() {
+    let case = Case::new();
+    case.sh_ok(
+        r"for value in 1 true yes 2 $'\xff'; do
+              not env BOLTFS_STRICT=$value boltfs put db b/k /dev/null
+          done",
+    );
+    assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+    case.sh_ok(
+        "for value in '' 0 false No OFF; do
+             export BOLTFS_STRICT=$value
+             printf value | boltfs put db b/k
+             not boltfs put --strict db b/k /dev/null
+             boltfs put db b/k /dev/null
+         done",
+    );
+    assert_eq!(case.value("b", "k").as_deref(), Some(""));
+}
+
+// Proves T34.
+#[test]
+fn the_variable_conflicts_with_no_option() {
+    let case = Case::new();
+    case.sh_ok(
+        "export BOLTFS_STRICT=1
+         for options in -r '-r --snapshot' '-o ro' '-o salvage' '-o strict' --strict --force -n; do
+             boltfs $options db -- true
+         done
+         boltfs db mnt; : >mnt/b/k; boltfs umount --discard mnt
+         printf new | boltfs put db b/k",
+    );
+    assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 }
 
 // Proves T34, V41.
