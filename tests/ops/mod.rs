@@ -3,10 +3,12 @@
 
 mod diff;
 mod direct;
+mod discard;
 mod dump;
 mod editor;
 mod export;
 mod redact;
+mod undo;
 
 use crate::common::case::{Case, assert_failed};
 
