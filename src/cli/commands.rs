@@ -62,11 +62,11 @@ table::commands!(Command {
         Commit(commit::CommitArgs),
         Discard(discard::DiscardArgs),
         Umount(umount::UmountArgs),
-        Undo(undo::UndoArgs),
     }
     "Repair" {
         Check(check::CheckArgs) or_trouble,
         Repair(repair::RepairArgs),
+        Undo(undo::UndoArgs),
         Salvage(salvage::SalvageArgs) or_trouble,
         Snapshot(snapshot::SnapshotArgs),
         Compact(compact::CompactArgs),
