@@ -1,5 +1,6 @@
 //! Commands do not make a system call for each key. Two do, and have no such line here: `export`
 //! writes a file for each key, and `ls --json` tests for a truncated file before it prints a value.
+//! `diff` and `undo` make that test for each value that differs, so their lines show few changes.
 
 use std::fs;
 
@@ -14,8 +15,8 @@ fn assert_few_calls<'a>(lines: impl IntoIterator<Item = &'a str>) {
     case.sh_ok(&format!(
         r#"seq -f '{{"path":"many/key-%06g","text":"v"}}' {KEYS} >many.jsonl
         boltfs dump db | boltfs load sound
-        printf amount=100 | boltfs put -p sound notes/k
-        boltfs load sound many.jsonl"#
+        boltfs load sound many.jsonl
+        printf amount=100 | boltfs put -p sound notes/k"#
     ));
     let mut failures = Vec::new();
     for line in lines {
