@@ -3,6 +3,7 @@
 use std::fs;
 
 use boltfs::bolt::Metas;
+use sha2::{Digest, Sha256};
 
 use super::assert_refused;
 use crate::common::case::{Case, assert_failed};
@@ -122,7 +123,10 @@ fn a_journal_must_be_settled_first() {
 // Proves U75.
 #[test]
 fn an_etcd_snapshot_keeps_a_valid_hash() {
-    let case = Case::of_fixture("etcd-snapshot.db");
+    let case = Case::cluster();
+    let mut bytes = fs::read(case.db()).unwrap();
+    bytes.extend(Sha256::digest(&bytes));
+    fs::write(case.db(), bytes).unwrap();
     let before = case.content();
     let shown = case.sh_ok("printf v | boltfs put db /new; boltfs undo db");
     assert!(shown.text().contains(".etcd/new"), "{shown}");
