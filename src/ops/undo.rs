@@ -47,9 +47,7 @@ pub fn state_before(path: &Path, current: &Snapshot, txid: u64) -> Result<Snapsh
     if has_one_state {
         return Err(Failure::with_lines(
             format!("nothing to undo: {shown} has no other state than that of transaction {last}."),
-            [
-                "An undo, a repair, a compaction, a wipe or an empty transaction leaves only one state.",
-            ],
+            ["That is so after undo, repair, compact, wipe, or an empty transaction."],
         ));
     }
     let options = OpenOptions { meta: Some(slot), allow_truncated: true };

@@ -86,7 +86,7 @@ fn a_journal_in_use_and_a_foreign_file_stay() {
 }
 
 // Proves U76.
-#[cfg(mounts)]
+#[cfg(feature = "mount")]
 #[test]
 fn the_journal_of_a_mount_is_dropped_only_if_its_daemon_has_died() {
     let case = Case::new();

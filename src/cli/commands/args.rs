@@ -175,7 +175,7 @@ impl StrictArgs {
 /// Returns true if `--strict` is given, as a flag or by `BOLTFS_STRICT`. Only a clear "no" in the
 /// variable counts as off, so that a typo does not remove the protection.
 ///
-/// clap does not read the variable: it would then conflict with `umount --discard`, as the flag does.
+/// clap does not read the variable: it would conflict with `umount --discard`, as the flag does.
 pub fn is_strict(has_flag: bool) -> bool {
     let value = std::env::var_os("BOLTFS_STRICT").unwrap_or_default();
     has_flag || !["", "0", "false", "no", "off"].iter().any(|off| value.eq_ignore_ascii_case(off))
