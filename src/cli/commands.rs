@@ -30,6 +30,7 @@ mod stats;
 mod status;
 mod table;
 mod umount;
+mod undo;
 mod value;
 mod wipe;
 #[cfg(not(mounts))]
@@ -65,6 +66,7 @@ table::commands!(Command {
     "Repair" {
         Check(check::CheckArgs) or_trouble,
         Repair(repair::RepairArgs),
+        Undo(undo::UndoArgs),
         Salvage(salvage::SalvageArgs) or_trouble,
         Snapshot(snapshot::SnapshotArgs),
         Compact(compact::CompactArgs),

@@ -5,12 +5,14 @@ mod diff;
 #[cfg(feature = "mount")]
 mod differential;
 mod direct;
+mod discard;
 mod dump;
 mod editor;
 mod export;
 mod path_list;
 mod pattern;
 mod redact;
+mod undo;
 
 use crate::common::case::{Case, assert_failed};
 
