@@ -91,8 +91,10 @@ fn a_mount_is_found_by_every_name_of_its_database() {
     case.sh_ok("boltfs --wait 60 db other; boltfs umount other");
 }
 
+// Proves U71.
 #[test]
-fn a_boltfs_command_without_a_mount_is_named() {
+#[ignore = "slow: scripts/test --all"]
+fn an_idle_boltfs_command_without_a_mount_is_named() {
     let case = Case::new();
     // A renamed bash stands in for `boltfs check`.
     case.sh_ok(
@@ -179,4 +181,32 @@ fn the_holder_is_named_while_another_file_system_hangs() {
     assert_failed(&output, 1, &format!("is in use by sleep (pid {pid})"));
     drop(user);
     hung.boltfs(&["umount", "mnt"]).expect_success();
+}
+
+// Proves U71.
+#[test]
+fn a_command_waits_for_any_other_command() {
+    let case = Case::new();
+    case.sh_ok("mkfifo fifo; printf '#!/bin/sh\\nread -r line <fifo' >editor; chmod +x editor");
+    let editor =
+        case.start(&format!("env EDITOR={}/editor boltfs edit db b/k", case.dir().display()));
+    case.await_locked();
+    let waiting = case.start("boltfs rm db b/k");
+    await_waiting_for_lock(&case, &waiting);
+    case.sh_ok("echo >fifo");
+    assert_eq!((editor.end().0, waiting.end().0), (0, 0));
+    assert_eq!(case.value("b", "k"), None);
+}
+
+// Proves U71.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_wait_lasts_as_long_as_the_other_command_works() {
+    let case = Case::new();
+    // A renamed bash works until the waiting command has said so, after the limit for idle ones.
+    case.sh_ok("cp /bin/bash boltfs; echo 'until [ -s notice ]; do :; done' >compact");
+    let holder = case.start("bash -c 'exec flock --no-fork db ./boltfs compact'");
+    holder.await_program("boltfs");
+    case.sh_ok(&format!("boltfs rm db b/k 2>notice; grep 'pid {}' notice", holder.id()));
+    assert_eq!(case.value("b", "k"), None);
 }

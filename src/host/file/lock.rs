@@ -41,10 +41,11 @@ pub trait Lockable {
 ///
 /// # Errors
 /// Another process still holds the lock after `timeout`; the message names the process. The wait
-/// can be longer if the lock is about to be released, as by a process that was killed.
+/// is longer if the holder was killed, or is a boltfs process without a mount.
 pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<()> {
     let start = Instant::now();
-    let mut limit = timeout;
+    let mut patience = Patience { since: start, limit: Duration::ZERO, work: Vec::new() };
+    let mut has_notified = false;
     loop {
         let is_acquired = file.try_lock().map_err(|e| {
             Failure::new(
@@ -57,13 +58,20 @@ pub fn take(file: &dyn Lockable, timeout: Duration) -> Result<()> {
         }
         let waited = start.elapsed();
         if waited >= timeout {
-            // A grace period only extends the limit. Without one, the wait ends at once.
-            let Some(grace) = grace_period(file) else {
+            // An explicit timeout also limits the wait for a holder that works.
+            let is_over = !patience.lasts(file) || (!timeout.is_zero() && waited >= patience.limit);
+            if is_over {
                 return try_last_time(file, timeout);
-            };
-            limit = limit.max(grace);
-            if waited >= limit {
-                return try_last_time(file, timeout);
+            }
+            if !has_notified
+                && waited >= NOTICE_AFTER
+                && let Some(Work { pid, .. }) = patience.work.first()
+            {
+                log::warn!(
+                    "waiting for boltfs (pid {pid}) to release {}",
+                    file.path().maybe_quote()
+                );
+                has_notified = true;
             }
         }
         std::thread::sleep(RETRY_INTERVAL);
@@ -80,44 +88,88 @@ fn try_last_time(file: &dyn Lockable, timeout: Duration) -> Result<()> {
     Err(in_use_failure(file, timeout).with_kind(FailureKind::InUse))
 }
 
-/// The boltfs commands that usually hold a lock only briefly.
-const SHORT_COMMANDS: [&str; 10] =
-    ["ls", "cat", "dump", "load", "put", "mv", "rm", "apply", "status", "diff"];
+/// How long to wait for a boltfs process that does no work. It may wait for an editor or a pager,
+/// or for the end of this very command.
+const IDLE_LIMIT: Duration = Duration::from_secs(10);
 
-/// Returns how long to wait for the lock on `file` without `--wait`; `None` if its holder may keep
-/// it indefinitely.
-fn grace_period(file: &dyn Lockable) -> Option<Duration> {
-    let (exiting_pids, mut running_pids): (Vec<_>, Vec<_>) =
-        locking_pids(file.file()).into_iter().partition(|&pid| procfs::is_ending(pid));
-    // Checked last: a holder may have exited in the meantime.
-    running_pids.retain(|&pid| procfs::is_alive(pid));
-    let is_short_command = |&pid: &u32| {
-        let subcommand = procfs::argument(pid, 1).unwrap_or_default();
-        procfs::name(pid) == "boltfs" && SHORT_COMMANDS.contains(&&*subcommand)
-    };
-    if !running_pids.iter().all(is_short_command) {
-        return is_unmounted(file).then_some(Duration::from_secs(10));
-    }
-    let seconds = if !exiting_pids.is_empty() {
-        // The kernel is still flushing the memory of a killed process.
-        30
-    } else if !running_pids.is_empty() {
-        // A command that prints into `less` may take any time.
-        10
-    } else {
-        // The holder has exited, and another process was faster.
-        1
-    };
-    Some(Duration::from_secs(seconds))
+/// The wait after which the user is told about it.
+const NOTICE_AFTER: Duration = Duration::from_secs(15);
+
+/// The processor time that counts as work, in clock ticks. A process that only polls uses less.
+const WORK_TICKS: u64 = 10;
+
+/// The processor time that a holder of the lock has used, in units of [`WORK_TICKS`].
+#[derive(PartialEq, Eq)]
+struct Work {
+    pid: u32,
+    units: u64,
 }
 
-/// Returns true if the lock is held only by daemons whose mounts are detached. They commit and
-/// exit.
-fn is_unmounted(file: &dyn Lockable) -> bool {
+/// The wait beyond `--wait`, for a lock that will be released without the user's help.
+struct Patience {
+    /// The last time at which a holder was seen to work.
+    since: Instant,
+    limit: Duration,
+    work: Vec<Work>,
+}
+
+impl Patience {
+    /// Examines the holders of the lock on `file`. Returns true if the wait continues.
+    fn lasts(&mut self, file: &dyn Lockable) -> bool {
+        let (exiting_pids, mut running_pids): (Vec<_>, Vec<_>) =
+            locking_pids(file.file()).into_iter().partition(|&pid| procfs::is_ending(pid));
+        // Checked last: a holder may have exited in the meantime.
+        let is_other = |&pid: &u32| !is_command(pid) && !has_ended(pid);
+        if running_pids.iter().any(is_other) && !is_held_without_mount(file) {
+            return false;
+        }
+        running_pids.retain(|&pid| procfs::is_alive(pid));
+        running_pids.sort_unstable();
+        let work_of = |&pid: &u32| Work { pid, units: procfs::cpu_ticks(pid) / WORK_TICKS };
+        let work: Vec<_> = running_pids.iter().map(work_of).collect();
+        if work != self.work || running_pids.iter().any(|&pid| procfs::waits_for_disk(pid)) {
+            self.since = Instant::now();
+        }
+        self.work = work;
+        self.limit = self.limit.max(if !exiting_pids.is_empty() {
+            // The kernel is still flushing the memory of a killed process.
+            Duration::from_secs(30)
+        } else if !running_pids.is_empty() {
+            IDLE_LIMIT
+        } else {
+            // The holder has exited, and another process was faster.
+            Duration::from_secs(1)
+        });
+        self.since.elapsed() < self.limit
+    }
+}
+
+fn has_ended(pid: u32) -> bool {
+    procfs::is_ending(pid) || !procfs::is_alive(pid)
+}
+
+/// Returns true for another process of this program, which may be installed under any name.
+fn is_other_boltfs(pid: u32) -> bool {
+    let own_pid = std::process::id();
+    let name = procfs::name(pid);
+    pid != own_pid && (name == "boltfs" || name == procfs::name(own_pid))
+}
+
+/// Returns true for a boltfs process whose open files show that it serves no mount.
+fn is_command(pid: u32) -> bool {
+    is_other_boltfs(pid) && procfs::has_visible_files(pid) && !procfs::is_mount_daemon(pid)
+}
+
+/// Returns true if only boltfs holds the lock, and no mount table has the database: the holder is
+/// a command of another user, or a daemon whose mount is detached, which commits and exits.
+fn is_held_without_mount(file: &dyn Lockable) -> bool {
     let locked = LockedFile::identify(file);
     match timeout::within(SEARCH_TIMEOUT, move || find_owner(&locked)) {
         Some(LockOwner::Held(processes)) => {
-            !processes.is_empty() && processes.iter().all(|p| p.is_detached_daemon)
+            let will_exit = |p: &Process| {
+                p.is_detached_daemon || (is_other_boltfs(p.pid) && !procfs::is_mount_daemon(p.pid))
+            };
+            !processes.is_empty() && processes.iter().all(will_exit)
         }
         _ => false,
     }

@@ -12,15 +12,13 @@ use std::process::{Command, ExitStatus, Stdio};
 
 use os_display::Quotable;
 
+pub use super::procfs::SERVING;
 use super::root_fs;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
 use crate::host::mount::syscall::{self, UnmountMode};
 use crate::host::terminal::logging::say;
-
-/// The hidden first argument of the mount daemon.
-pub const SERVING: &str = "--serving";
 
 const LIVE: &[u8] = b"live\n";
 

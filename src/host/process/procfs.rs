@@ -31,6 +31,26 @@ pub fn argument(pid: u32, number: usize) -> Option<String> {
     Some(String::from_utf8_lossy(word).into_owned())
 }
 
+/// The hidden first argument of the mount daemon.
+pub const SERVING: &str = "--serving";
+
+/// Returns true if the boltfs process `pid` is a mount daemon, even one that is only starting.
+pub fn is_mount_daemon(pid: u32) -> bool {
+    argument(pid, 1).is_some_and(|word| word == SERVING) || serves_fuse(pid)
+}
+
+/// Returns the processor time that a process has used, in clock ticks of 10 ms.
+pub fn cpu_ticks(pid: u32) -> u64 {
+    // `utime` and `stime` are the fields 14 and 15 of proc(5).
+    let fields = read_stat(format!("/proc/{pid}/stat")).unwrap_or_default();
+    fields.split(' ').skip(14 - 3).take(2).filter_map(|ticks| ticks.parse::<u64>().ok()).sum()
+}
+
+/// Returns true if the process is in uninterruptible sleep, as during `fsync`.
+pub fn waits_for_disk(pid: u32) -> bool {
+    read_state(format!("/proc/{pid}/stat")) == Some('D')
+}
+
 /// Returns true if the process exists.
 pub fn is_alive(pid: u32) -> bool {
     Path::new(&format!("/proc/{pid}")).exists()
