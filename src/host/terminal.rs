@@ -1,5 +1,6 @@
 //! Output for the user: standard output, log messages, progress and questions.
 
+pub mod backlog;
 pub mod logging;
 pub mod message;
 pub mod progress;

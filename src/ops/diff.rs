@@ -4,12 +4,13 @@ pub mod databases;
 pub mod list;
 mod unified;
 
-use std::io::{self, BufWriter, StdoutLock, Write};
+use std::io::{self, BufWriter, Write};
 use std::ops::ControlFlow;
 
 use crate::fs::overlay::diff::pending::{ChangeValue, ShownChange};
 use crate::fs::overlay::{Change, Form};
 use crate::host::failure::Result;
+use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
 use crate::host::terminal::stdout::{printed, wants_colours};
 use list::Stat;
 use unified::Diff;
@@ -22,7 +23,7 @@ const DIFFERENT: u8 = 1;
 
 /// Prints changes on standard output.
 pub struct Printer {
-    diff: Diff<BufWriter<StdoutLock<'static>>>,
+    diff: Diff<BufWriter<QueuedStdout>>,
     /// The summary for `--stat`, which is printed instead of the diff.
     stat: Option<Stat>,
     is_different: bool,
@@ -34,7 +35,7 @@ impl Printer {
     /// Creates a printer that shows values in `form`. With `stat` it prints only a summary.
     pub fn new(form: Form, stat: bool) -> Printer {
         Printer {
-            diff: Diff { out: BufWriter::new(io::stdout().lock()), form, colours: wants_colours() },
+            diff: Diff { out: queued_stdout(Backlog::Values), form, colours: wants_colours() },
             stat: stat.then(Stat::default),
             is_different: false,
             write_error: None,

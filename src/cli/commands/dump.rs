@@ -1,7 +1,6 @@
 //! `boltfs dump`: prints a database, or parts of it, as JSON Lines.
 
 use std::ffi::OsString;
-use std::io::{self, BufWriter};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -14,11 +13,9 @@ use crate::etcd::open::{self, Access, WalMode};
 use crate::fs::database::doubt::Doubt;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::backlog::{Backlog, queued_stdout};
 use crate::host::terminal::stdout::printed;
 use crate::ops::dump::{DumpError, damage_failure, dump, examine, select};
-
-/// Size of the output buffer in bytes: the capacity of a pipe.
-const OUTPUT_BUFFER: usize = 64 << 10;
 
 /// Print buckets, keys and sequences as JSON Lines
 ///
@@ -65,7 +62,7 @@ impl DumpArgs {
         } else {
             select(&opened.store_for_paths(program)?, &self.paths)?
         };
-        let mut out = BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock());
+        let mut out = queued_stdout(Backlog::Values);
         match dump(&opened.snapshot, &selected, &mut out) {
             Ok(()) => {}
             Err(DumpError::Write(e)) => printed(Err(e))?,

@@ -21,6 +21,9 @@ macro_rules! commands {
                 match self {
                     $($name::$word(arguments) => {
                         let status = arguments.run();
+                        // The database is closed now, so its lock does not wait for the consumer.
+                        let written = crate::host::terminal::stdout::finish();
+                        let status = status.and_then(|status| written.map(|()| status));
                         $(let status = Ok($handler(status));)?
                         status
                     })*

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
 
-use super::progress;
+use super::{backlog, progress};
 use crate::host::failure::plain;
 use crate::host::terminal::message::Message;
 use crate::host::text::visible::{line, visible};
@@ -92,6 +92,7 @@ pub fn start_syslog() {
 pub fn say(message: &impl Display) {
     let message = message.to_string();
     let line = format!("boltfs: {}\n", visible(&plain(&message)));
+    backlog::finish_before_message();
     let _no_progress = progress::erase();
     let _ = io::stderr().write_all(line.as_bytes());
 }
@@ -139,6 +140,7 @@ impl Log for TerminalAndSyslog {
 
     fn log(&self, record: &Record<'_>) {
         if self.terminal.matches(record) {
+            backlog::finish_before_message();
             let no_progress = progress::erase();
             self.terminal.log(record);
             drop(no_progress);

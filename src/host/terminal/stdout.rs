@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal, Write};
 
-use super::progress;
+use super::{backlog, progress};
 use crate::host::failure::{Failure, Result};
 use crate::host::text::visible::visible;
 
@@ -11,10 +11,19 @@ use crate::host::text::visible::visible;
 /// # Errors
 /// As [`printed`].
 pub fn print(text: &str) -> Result<()> {
+    finish()?;
     drop(progress::erase());
     let mut out = io::stdout().lock();
     let written = out.write_all(visible(text).as_bytes());
     printed(written.and_then(|()| out.flush()))
+}
+
+/// Waits until the consumer has taken the [queued output](backlog).
+///
+/// # Errors
+/// As [`printed`].
+pub fn finish() -> Result<()> {
+    printed(backlog::finish())
 }
 
 /// Converts the result of writing to standard output, up to the last flush. A closed pipe, as after

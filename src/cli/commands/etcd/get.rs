@@ -4,7 +4,7 @@ mod args;
 mod manifests;
 
 use std::cell::LazyCell;
-use std::io::{self, BufWriter, IsTerminal, Write};
+use std::io::{self, IsTerminal, Write};
 use std::os::unix::ffi::OsStrExt;
 
 use jiff::Timestamp;
@@ -24,6 +24,7 @@ use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::etcd::open::etcd::build_index;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::backlog::{Backlog, queued_stdout};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::plural;
@@ -303,7 +304,7 @@ impl KeySelection {
 fn print_table(pairs: &[KeyValue<'_>], roots: &Roots, is_one_namespace: bool) -> Result<bool> {
     let rows = pairs.iter().map(|kv| (kv.key, kv.value));
     let text = columns::format_tables(rows, roots, is_one_namespace, Timestamp::now());
-    let mut out = io::stdout().lock();
+    let mut out = queued_stdout(Backlog::Paths);
     printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))?;
     let omitted_keys = pairs.iter().filter(|kv| roots.split(kv.key).is_none()).count() as u64;
     if omitted_keys > 0 {
@@ -322,7 +323,7 @@ fn print_named(index: &Index, kv: &KeyValue<'_>, output: Output) -> Result<()> {
     {
         return Err(failure);
     }
-    let mut out = BufWriter::new(io::stdout().lock());
+    let mut out = queued_stdout(Backlog::Values);
     let written = print_one(&mut out, kv, output)?;
     printed(written.and_then(|()| out.flush()))
 }
@@ -332,7 +333,8 @@ fn print_values(index: &Index, pairs: &[KeyValue<'_>], output: Output) -> Result
     if output == Output::Raw {
         return Err(too_many_keys(pairs.len()));
     }
-    let mut out = BufWriter::new(io::stdout().lock());
+    let mut out =
+        queued_stdout(if output == Output::Keys { Backlog::Paths } else { Backlog::Values });
     let written = print_all(&mut out, pairs, output);
     printed(written.and_then(|()| out.flush()))?;
     // The other formats describe an encrypted value in its place.

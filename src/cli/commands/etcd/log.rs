@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -27,6 +27,7 @@ use crate::etcd::open::etcd::build_index;
 use crate::etcd::wal::history::RequestedWrite;
 use crate::etcd::wal::request::KeyRange;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::backlog::{Backlog, queued_stdout};
 use crate::host::terminal::logging::say;
 use crate::host::text::plural;
 use crate::host::text::visible::{self, line, visible};
@@ -129,7 +130,7 @@ impl LogArgs {
             args: &self,
             selection: LogSelection::new(&self.keys, &names, namespace, &snapshot, index.as_ref()),
             keys: &keys,
-            out: BufWriter::new(io::stdout().lock()),
+            out: queued_stdout(Backlog::Values),
             listed_count: 0,
             undated_count: 0,
         };

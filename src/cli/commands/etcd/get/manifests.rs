@@ -1,7 +1,7 @@
 //! Prints manifests for `kubectl apply`, and reports what the user must know to apply them.
 
 use std::collections::BTreeSet;
-use std::io::{self, BufWriter, Write};
+use std::io::Write;
 
 use os_display::Quotable;
 
@@ -9,6 +9,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::cluster::manifests::{Manifests, OmissionReason};
 use crate::etcd::mvcc::index::Index;
 use crate::host::failure::Result;
+use crate::host::terminal::backlog::{Backlog, queued_stdout};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::plural;
@@ -26,7 +27,7 @@ pub(super) fn print(
     index: &Index,
     form: ObjectForm,
 ) -> Result<()> {
-    let mut out = BufWriter::new(io::stdout().lock());
+    let mut out = queued_stdout(Backlog::Values);
     let mut write_all = || {
         for object in manifests.objects(snapshot, index) {
             if form == ObjectForm::Yaml {
