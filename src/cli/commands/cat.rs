@@ -13,6 +13,7 @@ use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
 use crate::host::text::visible::line;
@@ -24,9 +25,6 @@ use crate::ops::direct::vfs_failure;
 use crate::value::decoded::key_line;
 use crate::value::name::{Decoded, Parent};
 use crate::value::text::is_text;
-
-/// Size of the output buffer in bytes: the capacity of a pipe.
-const OUTPUT_BUFFER: usize = 64 << 10;
 
 /// Print the values of keys
 ///
@@ -86,7 +84,7 @@ impl CatArgs {
             vfs: &store.vfs(),
             decoded: self.read.decoded,
             is_terminal: io::stdout().is_terminal(),
-            out: BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock()),
+            out: queued_stdout(Backlog::Values),
             write_result: Ok(()),
             has_failed: false,
             has_several_keys: self.paths.len() > 1,
@@ -106,7 +104,7 @@ struct Cat<'a> {
     vfs: &'a Vfs,
     decoded: bool,
     is_terminal: bool,
-    out: BufWriter<io::StdoutLock<'a>>,
+    out: BufWriter<QueuedStdout>,
     /// The first write error. Nothing more is printed after it.
     write_result: io::Result<()>,
     /// At least one path or value could not be printed.
