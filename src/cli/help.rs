@@ -3,7 +3,7 @@
 
 use std::ffi::OsString;
 
-use clap::{Arg, Command, CommandFactory};
+use clap::{Command, CommandFactory};
 
 use super::args::Cli;
 use super::version::VERSION;
@@ -107,7 +107,7 @@ fn with_sections(command: Command) -> Command {
             under_headings(of_etcd, sections.iter().flatten())
         });
     }
-    let has_view = command.get_arguments().any(|arg| long_name(arg) == Some("raw"));
+    let has_view = command.get_arguments().any(|arg| arg.get_long() == Some("raw"));
     let sections = [has_view.then_some(VIEW), commit_section(&command), Some(ETCD)];
     under_headings(command, sections.iter().flatten()).mut_args(|arg| {
         if arg.get_help_heading() == Some(ETCD.0) { arg.hide_short_help(true) } else { arg }
@@ -116,7 +116,7 @@ fn with_sections(command: Command) -> Command {
 
 /// Returns [`COMMIT`] if `command` has all of its options. Elsewhere their names mean other things.
 fn commit_section(command: &Command) -> Option<Section> {
-    let has = |name| command.get_arguments().any(|arg| long_name(arg) == Some(name));
+    let has = |name| command.get_arguments().any(|arg| arg.get_long() == Some(name));
     COMMIT.1.split(' ').all(has).then_some(COMMIT)
 }
 
@@ -126,7 +126,7 @@ fn under_headings<'a>(
 ) -> Command {
     for &(heading, names) in sections {
         for name in names.split(' ') {
-            let arg = command.get_arguments().find(|arg| long_name(arg) == Some(name));
+            let arg = command.get_arguments().find(|arg| arg.get_long() == Some(name));
             if let Some(id) = arg.map(|arg| arg.get_id().clone()) {
                 // clap orders the headings by their first argument, and this moves one to the end.
                 command = command.mut_arg(id, |arg| arg.help_heading(heading));
@@ -134,11 +134,6 @@ fn under_headings<'a>(
         }
     }
     command
-}
-
-/// Returns the name of an option. `-o names=` stands for `--names`.
-fn long_name(arg: &Arg) -> Option<&str> {
-    if arg.get_id() == "name_style" { Some("names") } else { arg.get_long() }
 }
 
 /// Returns the commands, grouped by task.

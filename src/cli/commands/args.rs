@@ -71,15 +71,19 @@ fn values_parser() -> impl TypedValueParser<Value = Values> {
 // The mount option `names=`, for the commands that work without a mount.
 #[derive(Debug, Default, Args)]
 pub struct NameStyleArgs {
-    /// As for a mount: names=text names all keys as text, names=hex all binary keys in hex
-    #[arg(short = 'o', value_name = "names=STYLE", value_parser = parse_name_style)]
+    /// Name all binary keys in hex, or all keys as text (also -o names=hex|text)
+    #[arg(long = "names", value_name = "hex|text", value_parser = parse_name_style)]
     name_style: Option<NameStyle>,
+
+    #[arg(short = 'o', value_name = "names=STYLE", value_parser = parse_name_option)]
+    #[arg(conflicts_with = "name_style", hide = true)]
+    name_option: Option<NameStyle>,
 }
 
 impl NameStyleArgs {
     /// Returns the naming style.
     pub fn style(&self) -> NameStyle {
-        self.name_style.unwrap_or_default()
+        self.name_style.or(self.name_option).unwrap_or_default()
     }
 
     /// Returns `view` with the naming style.
@@ -89,7 +93,12 @@ impl NameStyleArgs {
     }
 }
 
-fn parse_name_style(option: &str) -> Result<NameStyle, &'static str> {
+fn parse_name_style(style: &str) -> Result<NameStyle, &'static str> {
+    NameStyle::of_option(style.as_bytes()).ok_or("give hex or text")
+}
+
+/// Parses `names=STYLE`.
+pub fn parse_name_option(option: &str) -> Result<NameStyle, &'static str> {
     option
         .strip_prefix("names=")
         .map(str::as_bytes)

@@ -25,6 +25,7 @@ use crate::ops::export::status;
 #[command(after_help = "Example: boltfs diff mnt; boltfs diff db1 db2")]
 #[command(mut_arg("raw", |raw| raw.requires("new")))]
 #[command(mut_arg("name_style", |names| names.requires("new")))]
+#[command(mut_arg("name_option", |names| names.requires("new")))]
 #[command(mut_arg("snapshot", |snapshot| snapshot.requires("new")))]
 pub struct DiffArgs {
     /// Mount point, directory created by boltfs export, or database
