@@ -11,6 +11,7 @@
 //! - [`decoded`]: a best guess at a binary value, as read-only text.
 //! - [`editable`]: a binary value as JSON, and back.
 //! - [`object`]: the tree of values that JSON and YAML describe.
+//! - [`pattern`]: the patterns of grep(1).
 //! - [`codec`]: hex, varints and the protobuf wire format.
 
 pub mod binary_number;
@@ -28,6 +29,7 @@ pub mod likeness;
 pub mod name;
 pub mod number;
 pub mod object;
+pub mod pattern;
 pub mod text;
 pub mod warning;
 

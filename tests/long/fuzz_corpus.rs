@@ -116,3 +116,8 @@ fn wal_damage() {
 fn rebuild() {
     replay("rebuild", targets::rebuild::run);
 }
+
+#[test]
+fn pattern() {
+    replay("pattern", targets::pattern::run);
+}

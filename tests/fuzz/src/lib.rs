@@ -16,6 +16,7 @@ pub mod journal;
 pub mod json;
 pub mod mutant;
 pub mod names;
+pub mod pattern;
 pub mod proto;
 pub mod reader;
 pub mod rebuild;
