@@ -238,6 +238,19 @@ impl<'a> Cursor<'a> {
         is_new
     }
 
+    /// Returns the next element in page order whose key is no duplicate.
+    fn next_unique(&mut self) -> Option<Result<Element<'a>>> {
+        loop {
+            let item = self.step()?;
+            if let Ok(element) = &item
+                && !self.record_key(element.key)
+            {
+                continue;
+            }
+            return Some(item);
+        }
+    }
+
     /// Returns the leaf page and index of the element that the last `next` returned.
     pub fn position(&self) -> Option<(Page<'a>, usize)> {
         let &(page, next) = self.stack.last()?;
@@ -248,15 +261,21 @@ impl<'a> Cursor<'a> {
 impl<'a> Iterator for Cursor<'a> {
     type Item = Result<Element<'a>>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            let item = self.step()?;
-            if let Ok(element) = &item
-                && !self.record_key(element.key)
-            {
-                continue;
-            }
-            return Some(item);
+        // The usual case: the leaf has another element, which is intact and in order.
+        if let Some((page, next)) = self.stack.last_mut()
+            && page.is_leaf()
+            && *next < page.count()
+            && self.pending_error.is_none()
+            && self.returned_keys.is_none()
+            && let Ok(element) = page.leaf(*next)
+            && element.key > self.greatest_key
+        {
+            *next += 1;
+            self.greatest_key = element.key;
+            return Some(Ok(element));
         }
+        self.next_unique()
     }
 }

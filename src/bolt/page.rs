@@ -272,6 +272,7 @@ impl<'a> Page<'a> {
     }
 
     /// Returns `[start, start + len)` if it lies in the data area of the run.
+    #[inline]
     fn data(&self, index: usize, start: u64, len: u64) -> Result<&'a [u8]> {
         let outside = || self.error(Damage::ElementOutside { index });
         if start < self.headers_end() as u64 {
@@ -285,6 +286,7 @@ impl<'a> Page<'a> {
     }
 
     /// Returns the offset in `bytes` of element header `index`, and the header.
+    #[inline]
     fn element_header(&self, index: usize) -> Result<(usize, &'a [u8; ELEMENT_SIZE])> {
         let at = element_offset(index);
         let header = self.bytes.get(at..).and_then(|b| b.first_chunk());
@@ -298,6 +300,7 @@ impl<'a> Page<'a> {
     ///
     /// # Errors
     /// [`Damage::ElementOutside`] if it reaches out of the run, [`Damage::EmptyKey`].
+    #[inline]
     pub fn leaf(&self, index: usize) -> Result<Element<'a>> {
         let (at, h) = self.element_header(index)?;
         let [flags, pos, ksize, vsize] = header_words(h);

@@ -45,8 +45,8 @@ pub fn interpret(args: &[OsString], boltfs: &Command) -> Meaning {
             }
             return move_options_after_command(before, command, rest, boltfs);
         }
-        // With a database, `-h` means human-readable sizes, as in ls(1).
-        if word == "ls" && asks_for_help(command, rest) {
+        // With a database, `-h` means what it does in ls(1) and grep(1).
+        if (word == "ls" || word == "grep") && asks_for_help(command, rest) {
             return Meaning::Run(vec![word.clone(), "--help".into()]);
         }
         return detect_joined_path(command, rest)

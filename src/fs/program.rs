@@ -191,6 +191,9 @@ pub trait Keyring: Any + Debug + Send + Sync {
     /// Returns the reason why a value that starts with `stored` cannot be decrypted, or `None` if
     /// it is not encrypted or can be decrypted.
     fn undecryptable(&self, stored: &[u8]) -> Option<Undecryptable>;
+
+    /// Returns the bytes with which every encrypted value starts.
+    fn ciphertext_prefix(&self) -> &'static [u8];
 }
 
 /// Keyrings are compared by identity.

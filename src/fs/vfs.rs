@@ -55,6 +55,7 @@ pub mod journaling;
 mod key_tree;
 pub mod options;
 pub mod rename;
+mod scan;
 mod state;
 pub mod xattr;
 
@@ -74,5 +75,6 @@ pub use journaling::replay::{ReplayedJournal, Resumed};
 pub use key_tree::{KeyTreeSummary, may_open_tree};
 pub use options::{FreeSpace, Space, VfsOptions};
 pub use rename::RenameMode;
+pub use scan::{ScanEnd, ScannedEntry};
 pub use state::{BulkContent, Vfs, without_blocking};
 pub use xattr::SetXattr;

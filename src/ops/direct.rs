@@ -13,6 +13,7 @@ pub mod path;
 pub mod sequence;
 pub mod steps;
 pub mod value;
+pub mod walk;
 
 use std::path::PathBuf;
 use std::time::Duration;

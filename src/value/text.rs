@@ -199,7 +199,12 @@ pub fn shown_len(value: &[u8]) -> u64 {
 }
 
 /// Returns the file content for `value`; borrowed if that is the value itself.
+#[inline]
 pub fn shown(value: &[u8]) -> Cow<'_, [u8]> {
+    // This test costs far less than starting the parser.
+    if !matches!(value, [b'{' | b'[', ..]) {
+        return Cow::Borrowed(value);
+    }
     let mut text = Vec::new();
     match json::render(value, &mut text) {
         Some(_) => Cow::Owned(text),

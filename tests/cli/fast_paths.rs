@@ -1,4 +1,4 @@
-//! The fast paths of `rm -r`, `cat`, `diff` and `redact` do not change their results.
+//! The fast paths of `ls`, `grep`, `rm -r`, `cat`, `diff` and `redact` do not change their results.
 
 use std::fs;
 
@@ -38,6 +38,32 @@ fn corruption_in_a_bucket_is_not_skipped() {
     assert_refused(&case, "rm -r db bad", "page 9 is all zeros");
     assert_failed(&case.boltfs(&["cat", "db", "bad/*"]), 1, "boltfs check");
     assert_failed(&case.boltfs(&["diff", "db", "db"]), 2, "boltfs check");
+}
+
+/// `ls -l` and `grep --decoded` take the path of a mount.
+#[test]
+fn ls_and_grep_find_each_readable_key_once() {
+    let case = Case::new();
+    case.sh_ok(
+        r#"{ seq -f '{"path":"b/key-%05g","text":"v"}' 9000
+             echo '{"path":"b/key-08300x/k","text":"v"}'; } | boltfs load sound"#,
+    );
+    let sound = fs::read(case.join("sound")).unwrap();
+    // The damage follows the first batch, and the nested bucket.
+    let at = sound.windows(10).position(|bytes| bytes == b"key-08700v").unwrap();
+    for (damage, byte) in [(0..0, 0), (at + 5..at + 6, b'1'), (at & !4095..at | 4095, 0)] {
+        let mut bytes = sound.clone();
+        bytes[damage].fill(byte);
+        fs::write(case.db(), bytes).unwrap();
+        for (fast, slow) in
+            [("ls -R db", "ls -lR db | cut -c15-"), ("grep db v", "grep --decoded db v")]
+        {
+            let [found, expected] = [fast, slow].map(|line| case.sh(&format!("boltfs {line}")));
+            assert!(found.text().lines().count() > 8500, "{fast}: {}", found.stderr);
+            assert_eq!((found.code(), &found.stderr), (expected.code(), &expected.stderr));
+            assert!(found.stdout == expected.stdout, "{fast}");
+        }
+    }
 }
 
 #[test]

@@ -6,7 +6,6 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::fs::{bucket, tree, value};
 use crate::common::mount::BOLTFS;
 use crate::common::process::run;
-use crate::common::rng::seeded;
 use crate::common::tree::Node;
 use crate::common::{Options, Oracle, Tree};
 
@@ -72,62 +71,6 @@ fn options_and_paths_give_the_output_of_gnu_grep() {
 }
 
 #[test]
-fn random_patterns_select_the_lines_of_gnu_grep() {
-    const ATOMS: [&str; 22] = [
-        "a",
-        "b",
-        "two",
-        "o",
-        ".",
-        " ",
-        "ä",
-        r"\.",
-        r"\\",
-        r"\[",
-        r"\*",
-        r"\w",
-        r"\s",
-        "[ab]",
-        "[^a]",
-        "[]x]",
-        "[a-c-]",
-        r"[\]",
-        "[[:upper:]]",
-        "[[:punct:]]",
-        "[[:digit:]x]",
-        "[+&&|]",
-    ];
-    let case = varied();
-    case.sh_ok("boltfs rm db text/long; boltfs -r db mnt");
-    seeded(1, 400, |_, rng| {
-        let (flag, operator, literal) = *rng.pick(&[("-r", "\\", ""), ("-E", "", "\\")]);
-        let mut pattern = String::from(*rng.pick(&["", "", "^", r"\<"]));
-        for _ in 0..rng.range(1, 3) {
-            let (a, b) = (rng.pick(&ATOMS), rng.pick(&ATOMS));
-            pattern += &match rng.below(8) {
-                0 => format!("{operator}({a}{operator}|{b}{operator})"),
-                1 => format!("{literal}{}", rng.pick(&["+", "|", "(", "{", "?"])),
-                _ => (*a).to_owned(),
-            };
-            pattern += &match rng.below(12) {
-                0 => "*".to_owned(),
-                1 => format!("{operator}+"),
-                2 => format!("{operator}+{operator}?"),
-                3 => format!("{operator}{{{}{operator}}}", rng.pick(&["2", ",1", "1,2"])),
-                _ => String::new(),
-            };
-        }
-        pattern += *rng.pick(&["", "", "$", r"\>", "\nthree"]);
-        // Word boundaries and negated classes next to an invalid byte depend on GNU's matcher.
-        let paths = ["text/a", "text/b%2Fc", "text/crlf", "text/in", "text/umlaut", "text/zero"];
-        assert_as_gnu(&case, "mnt", &[], &[&[flag, "--", &pattern], &paths[..]].concat());
-    });
-    for pattern in ["*b", "a^", "$a", "^^a", "a$ ", r"\(^one\|b$\)", "a{1}"] {
-        assert_as_gnu(&case, "mnt", &[], &["-c", pattern, "text"]);
-    }
-}
-
-#[test]
 fn a_pattern_that_would_be_misread_is_refused() {
     let case = Case::rich();
     for pattern in [r"\d+", r"\(a\)\1", "[a", r"a\", r"a\{x", r"\(a", "[[:word:]]"] {
@@ -172,10 +115,11 @@ fn a_terminal_gets_the_colours_of_gnu_grep_and_no_control_character() {
         r#"printf 'two \033[2J' | boltfs put db many/escape
            boltfs -r db mnt
            export TERM=xterm NO_COLOR= GREP_COLORS=
-           script -qec 'boltfs grep db two text/a text/in' /dev/null >ours
-           script -qec 'cd mnt; grep --color -r two text/a text/in' /dev/null >gnu
+           script -qec 'boltfs grep -nA1 db two text/a text/in' /dev/null >ours
+           script -qec 'cd mnt; grep --color -rnA1 two text/a text/in' /dev/null >gnu
            grep -F '[01;31m' gnu
            cmp ours gnu
+           script -qec 'boltfs grep -a db two text/zero' /dev/null | grep -F '^@'
            script -qec 'boltfs grep db two many' /dev/null | grep -F '^[[2J'"#,
     );
 }

@@ -133,12 +133,34 @@ fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
             assert!(lines.iter().all(is_for_etcd), "{command}: {lines:?}");
             with_section += 1;
         }
-        // In `ls`, -h is --human-readable.
-        let short = if command == "ls" { Vec::new() } else { option_sections(&command, "-h") };
+        // In `ls` and `grep`, -h has another meaning.
+        let has_no_short_help = command == "ls" || command == "grep";
+        let short = if has_no_short_help { Vec::new() } else { option_sections(&command, "-h") };
         for (heading, lines) in long.iter().chain(&short) {
             assert!(!lines.iter().any(is_for_etcd), "{command}, {heading}: {lines:?}");
             assert!(lines.len() <= 12, "{command}, {heading}: {lines:?}");
         }
     }
     assert!(with_section >= 20, "{with_section}");
+}
+
+#[test]
+fn every_command_with_the_option_names_has_the_flag_too() {
+    let case = application();
+    let mut with_names = 0;
+    for command in listed_commands().into_iter().chain([String::new()]) {
+        // An unknown option or a wrong value is an error before the help is shown.
+        let accepts = |option| case.sh(&format!("boltfs {command} {option} --help")).is_success();
+        if accepts("-o names=hex") {
+            assert!(accepts("--names hex"), "{command}");
+            with_names += 1;
+        }
+    }
+    assert!(with_names >= 12, "{with_names}");
+    for line in ["ls db posts_by_author", "grep -c db x posts_by_author", "name --int 4"] {
+        let output = |option| case.sh(&format!("boltfs {line} {option}")).text();
+        assert_eq!(output("--names text"), output("-o names=text"), "{line}");
+        assert_ne!(output("--names text"), output(""), "{line}");
+    }
+    case.sh_ok("EDITOR=true boltfs edit --names text db users/alice");
 }

@@ -7,6 +7,7 @@ mod doubts;
 mod fast_paths;
 #[cfg(feature = "mount")]
 mod grep;
+mod grep_generated;
 #[cfg(feature = "mount")]
 pub mod help;
 #[cfg(feature = "mount")]
@@ -15,6 +16,7 @@ mod installed;
 mod messages;
 mod names;
 mod paths;
+mod pipes;
 #[path = "../released/program.rs"]
 mod released;
 #[cfg(feature = "mount")]

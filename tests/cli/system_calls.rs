@@ -35,6 +35,7 @@ fn assert_few_calls<'a>(lines: impl IntoIterator<Item = &'a str>) {
 fn bulk_commands_make_no_system_call_for_each_key() {
     assert_few_calls([
         "boltfs ls -R db",
+        "boltfs grep db v many",
         "boltfs cat db 'many/*'",
         "boltfs dump db many",
         "boltfs load out many.jsonl",

@@ -15,6 +15,7 @@ use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::{printed, wants_colours};
 use crate::host::text::size::size;
@@ -23,6 +24,7 @@ use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, find, for_each_child, root};
 use crate::ops::direct::value::read_value;
 use crate::ops::direct::vfs_failure;
+use crate::ops::direct::walk::for_each_name;
 
 /// List buckets and keys
 ///
@@ -87,7 +89,7 @@ impl LsArgs {
         let mut list = List {
             args: &self,
             vfs: &vfs,
-            out: BufWriter::new(io::stdout().lock()),
+            out: queued_stdout(if self.json { Backlog::Values } else { Backlog::Paths }),
             is_terminal: io::stdout().is_terminal(),
             colours: wants_colours(),
             write_result: Ok(()),
@@ -119,7 +121,7 @@ impl LsArgs {
 struct List<'a> {
     args: &'a LsArgs,
     vfs: &'a Vfs,
-    out: BufWriter<io::StdoutLock<'a>>,
+    out: BufWriter<QueuedStdout>,
     is_terminal: bool,
     colours: bool,
     /// The first write error. Nothing more is printed after it.
@@ -138,17 +140,11 @@ impl List<'_> {
             && self.write_result.is_ok()
         {
             let first_child = buckets.len();
-            let list_result = for_each_child(self.vfs, &bucket, &mut |entry| {
-                self.print_entry(&entry);
-                if entry.is_bucket() && self.args.recursive {
-                    buckets.push(entry);
-                }
-                if self.write_result.is_ok() {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                }
-            });
+            let list_result = if self.args.json || self.args.long || self.is_terminal {
+                self.print_entries(&bucket, &mut buckets)
+            } else {
+                self.print_paths(&bucket, &mut buckets)
+            };
             // `buckets` is a stack: visit the first nested bucket next.
             if let Some(children) = buckets.get_mut(first_child..) {
                 children.reverse();
@@ -157,6 +153,44 @@ impl List<'_> {
                 report(vfs_failure(store, &bucket.display_path(), &e));
             }
         }
+    }
+
+    /// Prints the entries of `bucket`. With `-R`, adds its buckets to `nested`.
+    fn print_entries(
+        &mut self,
+        bucket: &PathEntry,
+        nested: &mut Vec<PathEntry>,
+    ) -> vfs::Result<()> {
+        for_each_child(self.vfs, bucket, &mut |entry| {
+            self.print_entry(&entry);
+            if entry.is_bucket() && self.args.recursive {
+                nested.push(entry);
+            }
+            self.flow()
+        })
+    }
+
+    /// Like [`Self::print_entries`], but faster, for exact paths without attributes.
+    fn print_paths(&mut self, bucket: &PathEntry, nested: &mut Vec<PathEntry>) -> vfs::Result<()> {
+        let prefix = bucket.path_of(b"");
+        let mut attr_result = Ok(());
+        for_each_name(self.vfs, bucket.attr.ino, |name, dir| {
+            let end: &[u8] = if dir.is_some() { b"/\n" } else { b"\n" };
+            let parts = [prefix.as_bytes(), name, end];
+            self.write_result = parts.iter().try_for_each(|part| self.out.write_all(part));
+            if let Some(dir) = dir.filter(|_| self.args.recursive) {
+                match self.vfs.getattr(dir) {
+                    Ok(attr) => nested.push(bucket.child(name, attr)),
+                    Err(e) => attr_result = Err(e),
+                }
+            }
+            self.flow()
+        })?;
+        attr_result
+    }
+
+    fn flow(&self) -> ControlFlow<()> {
+        if self.write_result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     }
 
     fn print_entry(&mut self, entry: &PathEntry) {

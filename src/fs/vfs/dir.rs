@@ -533,7 +533,7 @@ impl Vfs {
     }
 
     /// Returns true if the directory `ino` shows exactly the elements of a stored bucket.
-    fn is_unedited_bucket(&self, ino: Ino) -> bool {
+    pub(super) fn is_unedited_bucket(&self, ino: Ino) -> bool {
         let is_special = ino.is_root()
             || ino.is_in_key_tree()
             || ino.undecoded().is_some()

@@ -417,6 +417,10 @@ impl Keyring for EncryptionKeys {
         Some(Undecryptable { why: error.to_string(), advice: error.advice() })
     }
 
+    fn ciphertext_prefix(&self) -> &'static [u8] {
+        ENCRYPTED
+    }
+
     fn encrypt_edit(&self, content: &[u8]) -> Option<Vec<u8>> {
         let secret = cipher::derive_secret(&self.all().first()?.secret, PURPOSE)?;
         let ciphertext = cipher::encrypt(Provider::SecretBox, &secret, PURPOSE, content)?;

@@ -1,0 +1,281 @@
+//! Selects the lines of a value, and prints them as GNU grep prints those of a file.
+
+use std::io::{self, BufWriter, IsTerminal, Write};
+
+use memchr::{memchr, memchr2, memrchr};
+
+use super::flags::{Context, MatchArgs, OutputArgs, Report};
+use crate::host::terminal::backlog::{Backlog, QueuedStdout, queued_stdout};
+use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::wants_colours;
+use crate::host::text::visible::visible;
+use crate::value::pattern::Pattern;
+
+// The default colours of GNU grep, as SGR parameters.
+const PATH_COLOUR: &str = "35";
+const NUMBER_COLOUR: &str = "32";
+const SEPARATOR_COLOUR: &str = "36";
+const MATCH_COLOUR: &str = "01;31";
+
+/// The start of a line in a value.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Position {
+    offset: usize,
+    /// The number of lines before this one.
+    index: usize,
+}
+
+/// A line, without its terminator.
+#[derive(Clone, Copy)]
+struct Line<'a> {
+    start: Position,
+    bytes: &'a [u8],
+}
+
+impl Line<'_> {
+    /// Returns the start of the next line.
+    fn end(&self) -> Position {
+        Position { offset: self.start.offset + self.bytes.len() + 1, index: self.start.index + 1 }
+    }
+}
+
+/// The reason why a line is printed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Selected,
+    Context,
+}
+
+/// A key, and the progress of its output.
+#[derive(Clone, Copy)]
+struct Key<'a> {
+    path: &'a str,
+    value: &'a [u8],
+    /// The value has a zero byte, which ends a line too. No line is printed.
+    is_binary: bool,
+    /// The end of the last printed line. Context continues there.
+    printed_end: Option<Position>,
+    /// A line was left out, because it is not text.
+    has_omitted_line: bool,
+}
+
+impl<'a> Key<'a> {
+    fn line_at(&self, start: Position) -> Option<Line<'a>> {
+        let rest = self.value.get(start.offset..).filter(|rest| !rest.is_empty())?;
+        let len = if self.is_binary { memchr2(b'\n', 0, rest) } else { memchr(b'\n', rest) };
+        Some(Line { start, bytes: &rest[..len.unwrap_or(rest.len())] })
+    }
+
+    fn lines_from(self, start: Position) -> impl Iterator<Item = Line<'a>> {
+        std::iter::successors(self.line_at(start), move |line| self.line_at(line.end()))
+    }
+
+    /// Returns the position `count` lines before `position`, or the end of the printed lines.
+    fn rewind(&self, mut position: Position, count: usize) -> Position {
+        let unprinted = position.index - self.printed_end.unwrap_or_default().index;
+        for _ in 0..count.min(unprinted) {
+            let newline = memrchr(b'\n', &self.value[..position.offset - 1]);
+            position.offset = newline.map_or(0, |at| at + 1);
+            position.index -= 1;
+        }
+        position
+    }
+}
+
+/// Prints the results of a search on standard output.
+pub struct Printer<'a> {
+    pattern: &'a Pattern,
+    matching: &'a MatchArgs,
+    output: &'a OutputArgs,
+    out: BufWriter<QueuedStdout>,
+    is_terminal: bool,
+    has_colours: bool,
+    /// The only operand is one key, so that lines and counts need no path.
+    pub is_single_key: bool,
+    /// A line of any value was selected.
+    pub has_selected: bool,
+}
+
+impl<'a> Printer<'a> {
+    /// Creates a printer for the lines that `pattern` and `matching` select.
+    pub fn new(pattern: &'a Pattern, matching: &'a MatchArgs, output: &'a OutputArgs) -> Self {
+        let backlog =
+            if output.report() == Report::Lines { Backlog::Values } else { Backlog::Paths };
+        Printer {
+            pattern,
+            matching,
+            output,
+            out: queued_stdout(backlog),
+            is_terminal: io::stdout().is_terminal(),
+            has_colours: wants_colours(),
+            is_single_key: false,
+            has_selected: false,
+        }
+    }
+
+    /// Passes on the buffered output.
+    pub fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
+
+    /// Searches one value, and prints the result.
+    pub fn search(&mut self, path: &str, value: &[u8]) -> io::Result<()> {
+        let Printer { pattern, matching, .. } = *self;
+        let is_binary = !matching.text && memchr(0, value).is_some();
+        let mut key = Key { path, value, is_binary, printed_end: None, has_omitted_line: false };
+        let may_select = matching.invert_match || pattern.may_match(value);
+        let mut selected = key
+            .lines_from(Position::default())
+            .filter(|line| pattern.is_match(line.bytes) != matching.invert_match)
+            .take(if may_select { matching.max_count.unwrap_or(usize::MAX) } else { 0 })
+            .peekable();
+        let is_selected = selected.peek().is_some();
+        let is_first = !self.has_selected;
+        self.has_selected |= is_selected;
+        match self.output.report() {
+            Report::PathIfSelected if is_selected => self.print_path(path, "\n")?,
+            Report::PathUnlessSelected if !is_selected => self.print_path(path, "\n")?,
+            Report::Nothing | Report::PathIfSelected | Report::PathUnlessSelected => {}
+            Report::Count => {
+                if self.shows_paths() {
+                    self.print_path(path, ":")?;
+                }
+                writeln!(self.out, "{}", selected.count())?;
+            }
+            Report::Lines if is_binary => key.has_omitted_line = is_selected,
+            Report::Lines => self.print_lines(&mut key, selected, is_first)?,
+        }
+        if key.has_omitted_line {
+            self.out.flush()?;
+            say(&format!("{path}: binary file matches"));
+        }
+        Ok(())
+    }
+
+    /// Prints the `selected` lines with their context. `is_first` is true if no earlier key has any.
+    fn print_lines<'v>(
+        &mut self,
+        key: &mut Key<'v>,
+        selected: impl Iterator<Item = Line<'v>>,
+        is_first: bool,
+    ) -> io::Result<()> {
+        let context = self.output.context();
+        let mut previous_end = None;
+        for line in selected {
+            // GNU grep reads a last line without a newline on its own. That shows in the context
+            // of lines that are left out.
+            let is_unterminated = line.end().offset > key.value.len();
+            let continues_group =
+                self.matching.invert_match && !is_unterminated && previous_end == Some(line.start);
+            if let Some(Context { before, after }) = context.filter(|_| !continues_group) {
+                if previous_end.is_some() {
+                    self.print_trailing_context(key, after, line.start.offset)?;
+                }
+                let start = key.rewind(line.start, before);
+                if (!is_first || previous_end.is_some()) && key.printed_end != Some(start) {
+                    self.print(b"--", Some(SEPARATOR_COLOUR))?;
+                    self.out.write_all(b"\n")?;
+                }
+                if is_unterminated {
+                    key.printed_end = Some(start);
+                }
+                for earlier in key.lines_from(start).take(line.start.index - start.index) {
+                    self.print_line(key, earlier, Role::Context)?;
+                }
+            }
+            self.print_line(key, line, Role::Selected)?;
+            previous_end = Some(line.end());
+        }
+        if let Some(Context { after, .. }) = context.filter(|_| previous_end.is_some()) {
+            self.print_trailing_context(key, after, key.value.len())?;
+        }
+        Ok(())
+    }
+
+    /// Prints the next `count` lines, up to the offset `end` or to a line that is not text.
+    fn print_trailing_context(
+        &mut self,
+        key: &mut Key<'_>,
+        count: usize,
+        end: usize,
+    ) -> io::Result<()> {
+        if count == 0 {
+            return Ok(());
+        }
+        let start = *key.printed_end.get_or_insert_default();
+        for line in key.lines_from(start).take(count) {
+            if line.start.offset >= end || key.printed_end != Some(line.start) {
+                break;
+            }
+            self.print_line(key, line, Role::Context)?;
+        }
+        Ok(())
+    }
+
+    fn print_line(&mut self, key: &mut Key<'_>, line: Line<'_>, role: Role) -> io::Result<()> {
+        let Printer { pattern, matching, output, .. } = *self;
+        if !matching.text && !output.only_matching && str::from_utf8(line.bytes).is_err() {
+            key.has_omitted_line = true;
+            return Ok(());
+        }
+        key.printed_end = Some(line.end());
+        let has_matches = (role == Role::Selected) != matching.invert_match;
+        let shows_matches = has_matches && (output.only_matching || self.has_colours);
+        let matches = shows_matches.then(|| pattern.find_all(line.bytes)).into_iter().flatten();
+        if output.only_matching {
+            for found in matches {
+                self.print_prefix(key, line, role)?;
+                self.print(&line.bytes[found], Some(MATCH_COLOUR))?;
+                self.out.write_all(b"\n")?;
+            }
+            return Ok(());
+        }
+        self.print_prefix(key, line, role)?;
+        let mut end = 0;
+        for found in matches {
+            self.print(&line.bytes[end..found.start], None)?;
+            end = found.end;
+            self.print(&line.bytes[found], Some(MATCH_COLOUR))?;
+        }
+        self.print(&line.bytes[end..], None)?;
+        self.out.write_all(b"\n")
+    }
+
+    fn shows_paths(&self) -> bool {
+        self.output.with_filename || !(self.output.no_filename || self.is_single_key)
+    }
+
+    fn print_prefix(&mut self, key: &Key<'_>, line: Line<'_>, role: Role) -> io::Result<()> {
+        let separator = if role == Role::Selected { ":" } else { "-" };
+        if self.shows_paths() {
+            self.print_path(key.path, separator)?;
+        }
+        if self.output.line_number {
+            self.print((line.start.index + 1).to_string().as_bytes(), Some(NUMBER_COLOUR))?;
+            self.print(separator.as_bytes(), Some(SEPARATOR_COLOUR))?;
+        }
+        Ok(())
+    }
+
+    /// Prints `path`, and then `separator` or, with `-Z`, a zero byte.
+    fn print_path(&mut self, path: &str, separator: &str) -> io::Result<()> {
+        self.print(path.as_bytes(), Some(PATH_COLOUR))?;
+        if self.output.null {
+            return self.out.write_all(b"\0");
+        }
+        self.print(separator.as_bytes(), (separator != "\n").then_some(SEPARATOR_COLOUR))
+    }
+
+    /// Prints `bytes`. A terminal gets no control character of the database.
+    fn print(&mut self, bytes: &[u8], colour: Option<&str>) -> io::Result<()> {
+        if !self.is_terminal {
+            return self.out.write_all(bytes);
+        }
+        let text = String::from_utf8_lossy(bytes);
+        let text = visible(&text);
+        match colour.filter(|_| self.has_colours) {
+            Some(colour) => write!(self.out, "\x1b[{colour}m\x1b[K{text}\x1b[m\x1b[K"),
+            None => self.out.write_all(text.as_bytes()),
+        }
+    }
+}

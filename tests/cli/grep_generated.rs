@@ -1,0 +1,181 @@
+//! `boltfs grep` with generated patterns, values and flags, judged by GNU grep on the same files.
+
+use std::fs;
+
+use crate::common::case::{Case, assert_failed};
+use crate::common::fs::{database, tree, value};
+use crate::common::process::run;
+use crate::common::rng::{Rng, seeded};
+use crate::common::tree::{Node, Tree};
+
+/// The same values as keys of the bucket `b`, and as files of the directory `b`.
+struct Twins {
+    case: Case,
+    paths: Vec<String>,
+}
+
+impl Twins {
+    fn new(values: &[impl AsRef<[u8]>]) -> Twins {
+        let name = |index: usize| format!("{index:03}");
+        let nodes = values.iter().enumerate().map(|(n, bytes)| (name(n).into(), value(bytes)));
+        let content = tree([("b", Node::Bucket(Tree { seq: 0, nodes: nodes.collect() }))]);
+        let case = Case::with(|db| fs::write(db, database(&content, 4096)).unwrap());
+        fs::create_dir(case.join("b")).unwrap();
+        let paths: Vec<_> = (0..values.len()).map(|n| format!("b/{}", name(n))).collect();
+        for (path, bytes) in paths.iter().zip(values) {
+            fs::write(case.join(path), bytes).unwrap();
+        }
+        Twins { case, paths }
+    }
+
+    /// Asserts that boltfs refuses the pattern, or does what GNU grep does. Returns false if only
+    /// boltfs refuses.
+    #[track_caller]
+    fn compare(&self, args: &[&str]) -> bool {
+        let mut gnu = self.case.command("grep");
+        let expected = run(gnu.env("LC_ALL", "C.UTF-8").args(args).args(&self.paths));
+        let path = if let [only] = &self.paths[..] { only } else { "b" };
+        let found = self.case.boltfs(&[&["grep", "--raw", "db"], args, &[path]].concat());
+        if found.stderr.contains("invalid pattern") {
+            assert_eq!((found.code(), found.stdout.len()), (Some(2), 0), "{args:?}");
+            return expected.code() == Some(2);
+        }
+        let binary = |stderr: &str| -> Vec<String> {
+            let lines = stderr.lines().filter(|line| line.ends_with("binary file matches"));
+            lines.map(|line| line.split_once(' ').unwrap().1.to_owned()).collect()
+        };
+        let is_same = found.code() == expected.code()
+            && found.stdout == expected.stdout
+            && binary(&found.stderr) == binary(&expected.stderr);
+        assert!(is_same, "{args:?}: {found}\nGNU grep: {expected}");
+        true
+    }
+}
+
+/// Picks one of the `words`, which spaces separate.
+fn word<'a>(rng: &mut Rng, words: &'a str) -> &'a str {
+    let words: Vec<_> = words.split(' ').collect();
+    words[rng.below(words.len())]
+}
+
+fn random_values(rng: &mut Rng) -> Vec<Vec<u8>> {
+    const RARE: &str = "A B k K s S ſ ı I ä Ä ß _ 1 2 ٣ € \u{301} \u{a0} \t \r . * + ? - , : ^ $ | \\ \
+                        [ ] ( ) { }";
+    let random_value = |index: usize| {
+        let mut bytes = Vec::new();
+        for _ in 0..rng.below(40) {
+            match rng.below(12) {
+                0 if index % 4 == 1 => bytes.push(*rng.pick(b"\xa5\xaa\xc3\xff")),
+                0 if index % 8 == 2 => bytes.push(0),
+                0..=3 => bytes.extend(word(rng, RARE).bytes()),
+                _ => bytes.push(*rng.pick(b"aaabbc  \n\n")),
+            }
+        }
+        bytes
+    };
+    (0..24).map(random_value).collect()
+}
+
+/// Returns an extended pattern in which `%` precedes the operators that a basic one escapes.
+fn valid_pattern(rng: &mut Rng, depth: usize) -> String {
+    const ATOMS: &str =
+        r"k s i ä ß - \. \\ \[ \* \w \W \s \S [ab] [^a] []x] [a-c-] [^A-Z] [\] [+&&|]";
+    const CLASSES: &str = "[[:upper:]] [[:punct:]] [[:digit:]x] [^[:alpha:]]";
+    let mut pattern = String::new();
+    for _ in 0..rng.range(1, 3) {
+        pattern += &match rng.below(10) {
+            0 | 1 if depth < 2 => {
+                let [a, b] = [(); 2].map(|()| valid_pattern(rng, depth + 1));
+                format!("%({a}%|{b}%)")
+            }
+            2 | 3 => word(rng, ATOMS).to_owned(),
+            4 => word(rng, CLASSES).to_owned(),
+            _ => word(rng, "a a b ab c .").to_owned(),
+        };
+        if rng.one_in(4) {
+            pattern += word(rng, "* %+ %? %+%? %{2%} %{,1%} %{1,2%} %{1,%}");
+        }
+    }
+    if depth == 0 && rng.one_in(3) {
+        pattern.insert_str(0, word(rng, r"^ \< \b \B \`"));
+    }
+    if depth == 0 && rng.one_in(3) {
+        pattern += word(rng, r"$ \> \b \B \'");
+    }
+    pattern
+}
+
+// Proves U70.
+#[test]
+fn valid_patterns_and_flags_give_the_output_of_gnu_grep() {
+    const FLAGS: &str = "-i -i -v -w -w -x -a -a -n -n -h -H -Z -l -L -c -q -m0 -m1 -m2 -A0 -A1 -A3 \
+                         -B1 -B2 -C1 --only-matching --only-matching --only-matching";
+    seeded(0x67e9, 100, |_, rng| {
+        let twins = Twins::new(&random_values(rng));
+        for _ in 0..6 {
+            let (syntax, escape) = *rng.pick(&[("-r", "\\"), ("-E", "")]);
+            let patterns = [(); 2].map(|()| valid_pattern(rng, 0).replace('%', escape));
+            let mut args = vec![syntax, "-e", &patterns[0]];
+            if rng.one_in(5) {
+                args.extend(["-e", &patterns[1]]);
+            }
+            args.extend((0..rng.below(5)).map(|_| word(rng, FLAGS)));
+            // With both flags, GNU grep 3.8 misses some matches after the first one of a line.
+            if args.contains(&"--only-matching") {
+                args.retain(|&flag| flag != "-w");
+            }
+            assert!(twins.compare(&args) || args.contains(&"-w"), "{args:?} is refused");
+        }
+    });
+}
+
+// Proves U70.
+#[test]
+fn arbitrary_patterns_match_as_in_gnu_grep_or_are_refused() {
+    const TOKENS: &str = r"a a b 1 , . * + ? | ^ $ ( ) { } {1} \+ \? \| \( \) \{ \} \< \b \w \ [ ]";
+    const MEMBERS: &str = r"a c Z _ ä - - : : ^ ] [ \ . = [:alpha:] [.a.] [=a=]";
+    seeded(0x67ea, 100, |_, rng| {
+        let twins = Twins::new(&random_values(rng));
+        for _ in 0..6 {
+            let (open, words, close) = *rng.pick(&[("", TOKENS, ""), ("[", MEMBERS, "]")]);
+            let inner: String = (0..rng.range(1, 5)).map(|_| word(rng, words)).collect();
+            let flags = word(rng, "-an -anE -anE -ani -anx -anEw -anF -anFiw");
+            twins.compare(&[flags, "-e", &[open, &inner, close].concat()]);
+        }
+    });
+}
+
+// Proves U70.
+#[test]
+fn unusual_patterns_with_one_meaning_are_accepted() {
+    let twins =
+        Twins::new(&[b"*b a^ $a\n^a a{1}\n{\"id\"\n\n\x82\xa4user\xa5alice\xaaalicealice\n"]);
+    for pattern in ["", "*b", "^*", "a^", "$a", "^^a", r"\(^{\|a$\)", "a{1}", r"\<alice\>", "[::]"]
+    {
+        assert!(twins.compare(&["-an", pattern]), "{pattern}");
+    }
+    for args in [["-E", "^{\"id"], ["-E", "a{1"], ["-cw", "alicealice"], ["-Hc", "a"], ["-cv", ""]]
+    {
+        assert!(twins.compare(&args), "{args:?}");
+    }
+    assert!(twins.compare(&["-aE", "--only-matching", "a|al|alice"]));
+    assert!(twins.compare(&["-aw", "--only-matching", "a[a-z]*"]));
+    assert!(twins.compare(&["-q", "a", "b/absent"]));
+    assert_failed(&twins.case.boltfs(&["grep", "-o", "db", "a"]), 2, "--only-matching");
+}
+
+// Proves U70.
+#[test]
+fn classes_have_the_characters_of_gnu_grep() {
+    let characters =
+        ('\u{1}'..'\u{250}').chain('\u{2000}'..'\u{2065}').chain("\u{301}٣Ⅷⓐ中ा😀".chars());
+    let twins = Twins::new(&[characters.flat_map(|c| [c, '\n']).collect::<String>()]);
+    for class in
+        "alpha alnum lower upper digit xdigit space blank cntrl print graph punct".split(' ')
+    {
+        assert!(twins.compare(&[&format!("[[:{class}:]]")]), "{class}");
+    }
+    for pattern in [r"\w", r"\S", r"\<", "[a-z]", "[ǅÿµß]", "[[:lower:]]"] {
+        assert!(twins.compare(&["-i", pattern]), "{pattern}");
+    }
+}
