@@ -26,6 +26,27 @@ pub fn searching(place: &Place, runner: &mut Runner<'_>) {
     );
 }
 
+/// The cost of visiting all keys of a bucket, and of finding a few by their prefix.
+pub fn walking(place: &Place, runner: &mut Runner<'_>) {
+    let keys = thousand(place.many);
+    let grep = format!("boltfs grep of {keys} text values");
+    let prefix = format!("boltfs ls of a prefix with 10 of {keys} text values");
+    if !runner.wants(&[&grep, &prefix]) {
+        return;
+    }
+    let database = text(&place.database("text", place.many, 200));
+    let rg = format!("rg --no-config -a {NOWHERE} {database}");
+    runner.row(
+        &grep,
+        &mut || time(None, || sh(&format!("{BOLTFS} grep {database} {NOWHERE}"))),
+        Some(("rg -a of the file", &mut || time(None, || sh(&rg)))),
+    );
+    let ls = |name: &str| {
+        time(None, || sh(&format!("{BOLTFS} ls {database} 'bucket-000000/{name}' || exit 2")))
+    };
+    runner.row(&prefix, &mut || ls("key-0009000*"), Some(("one key", &mut || ls("key-00090000"))));
+}
+
 /// `rm -r`, `cat` and `diff` of a bucket with many keys.
 pub fn whole_buckets(place: &Place, runner: &mut Runner<'_>) {
     let keys = thousand(place.many);

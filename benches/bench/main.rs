@@ -38,6 +38,7 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     commits::checking,
     commits::copying,
     commands::searching,
+    commands::walking,
     commands::whole_buckets,
     commands::dump_and_load,
     commands::applying,

@@ -16,7 +16,7 @@ type bulk struct {
 	Keys    int    `json:"keys"`    // in each bucket
 	Key     string `json:"key"`     // "text" (default): key-00000000, …; "binary": 8 bytes big-endian; "random": 16 bytes
 	Value   int    `json:"value"`   // bytes of each value
-	Kind    string `json:"kind"`    // "random" (default): bytes; "json": a compact object of about that size; "etcd": see etcd.go
+	Kind    string `json:"kind"`    // "random" (default): bytes; "text": letters and digits; "json": a compact object of about that size; "etcd": see etcd.go
 	Records int    `json:"records"` // of an etcd: changes of its keys
 	Seed    int64  `json:"seed"`
 	Batch   int    `json:"batch"` // keys in a transaction; 0: 100000
@@ -111,12 +111,15 @@ func bulkKey(spec bulk, i int, random *rand.Rand) []byte {
 
 func bulkValue(spec bulk, i int, random *rand.Rand) []byte {
 	v := make([]byte, spec.Value)
-	if spec.Kind != "json" {
+	if spec.Kind != "json" && spec.Kind != "text" {
 		random.Read(v)
 		return v
 	}
 	for n := range v {
 		v[n] = "abcdefghijklmnopqrstuvwxyz012345"[random.Intn(32)]
+	}
+	if spec.Kind == "text" {
+		return v
 	}
 	return []byte(fmt.Sprintf(`{"id":%d,"name":"item-%d","payload":"%s"}`, i, i, v[:max(0, len(v)-45)]))
 }
