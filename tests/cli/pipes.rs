@@ -49,7 +49,7 @@ fn readers_of_etcd_release_the_lock_before_their_output_is_read() {
         r#"seq -f '{"apiVersion":"v1","kind":"Node","metadata":{"name":"n%0200g"}}' 400 |
            sed 'i---' | boltfs etcd put db -"#,
     );
-    for line in ["etcd get db -o keys", "etcd get db -o json", "etcd log db"] {
+    for line in ["etcd get db -o keys", "etcd get db nodes -o json", "etcd log db"] {
         assert_releases_lock(&case, line);
     }
 }
