@@ -2,7 +2,7 @@
 //! bytes may be hostile, so nothing here panics, and nesting and output have limits.
 //!
 //! - [`name`]: a key as a file name, and back.
-//! - [`pattern`], [`path_list`]: wildcards in a name, and lists of literal paths.
+//! - [`glob`], [`path_list`]: wildcards in a name, and lists of literal paths.
 //! - [`json`]: a JSON value as indented text, and back.
 //! - [`text`]: the value to store for saved content, in any [encoding](encoding).
 //! - [`warning`]: warnings on an edit: [leftover files](leftover), [rounded numbers](number),
@@ -12,6 +12,7 @@
 //! - [`decoded`]: a best guess at a binary value, as read-only text.
 //! - [`editable`]: a binary value as JSON, and back.
 //! - [`object`]: the tree of values that JSON and YAML describe.
+//! - [`pattern`]: the patterns of grep(1).
 //! - [`codec`]: hex, varints and the protobuf wire format.
 
 pub mod binary_number;
@@ -22,6 +23,7 @@ pub mod dump;
 pub mod editable;
 pub mod encoding;
 pub mod escapes;
+pub mod glob;
 pub mod ids;
 pub mod json;
 pub mod leftover;

@@ -3,8 +3,8 @@
 use std::fs;
 use std::ops::ControlFlow;
 
+use boltfs::value::glob::KeyPattern;
 use boltfs::value::name::{NameStyle, Parent};
-use boltfs::value::pattern::KeyPattern;
 
 use crate::common::case::Case;
 use crate::common::fs::{options, tree, value};

@@ -22,9 +22,9 @@ use crate::host::text::plural::count;
 use crate::host::text::visible::line;
 use crate::value::codec::hex;
 use crate::value::dump::path::printed_key;
+use crate::value::glob::{KeyPattern, MatchedBy, WILDCARDS};
 use crate::value::ids;
 use crate::value::name::{NameStyle, Parent};
-use crate::value::pattern::{KeyPattern, MatchedBy, WILDCARDS};
 
 /// A key or bucket that a path leads to.
 #[derive(Debug, Clone)]

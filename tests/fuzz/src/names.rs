@@ -4,9 +4,9 @@
 //! paths. The first byte selects the parent directory, and whether the key is repeated.
 
 use boltfs::bolt::meta::fnv1a;
+use boltfs::value::glob::KeyPattern;
 use boltfs::value::name::{Decoded, MAX_NAME, NameError, NameStyle, Parent, decode, encode, path};
 use boltfs::value::path_list;
-use boltfs::value::pattern::KeyPattern;
 
 use super::input::Input;
 
