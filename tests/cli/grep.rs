@@ -39,7 +39,7 @@ fn varied() -> Case {
 #[track_caller]
 fn assert_as_gnu(case: &Case, directory: &str, view: &[&str], args: &[&str]) {
     let mut gnu = new_command("grep");
-    gnu.env("LC_ALL", "C.UTF-8").current_dir(case.join(directory));
+    gnu.current_dir(case.join(directory));
     let expected = run(gnu.arg("-r").args(args));
     let found = run(case.command(BOLTFS).arg("grep").args(view).arg("db").args(args));
     assert_eq!(found.code(), expected.code(), "{args:?}: {found}");

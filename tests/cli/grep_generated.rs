@@ -33,7 +33,7 @@ impl Twins {
     #[track_caller]
     fn compare(&self, args: &[&str]) -> bool {
         let mut gnu = self.case.command("grep");
-        let expected = run(gnu.env("LC_ALL", "C.UTF-8").args(args).args(&self.paths));
+        let expected = run(gnu.args(args).args(&self.paths));
         let path = if let [only] = &self.paths[..] { only } else { "b" };
         let found = self.case.boltfs(&[&["grep", "--raw", "db"], args, &[path]].concat());
         if found.stderr.contains("invalid pattern") {

@@ -226,7 +226,7 @@ impl<'a> Bench<'a> {
         let words: Vec<_> = line.operands.iter().map(|operand| &*operand.word).collect();
         let script = format!("shopt -s dotglob; set -- {}; {job}", words.join(" "));
         let mut command = self.case.command("bash");
-        command.args(["-c", &script]).current_dir(self.case.join("mnt")).env("LC_ALL", "C.UTF-8");
+        command.args(["-c", &script]).current_dir(self.case.join("mnt"));
         let output = run_with_input(&mut command, VALUE.as_bytes());
         let mut content = None;
         // An empty directory of etcd's keys is not a pending change.

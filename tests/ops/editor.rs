@@ -26,7 +26,7 @@ fn edit_at_a_terminal(case: &Case, editor: &str, args: &str, typed: &str) -> Out
 
 /// Runs `lines` with an empty `TMPDIR` and no editor in the environment.
 fn sh(case: &Case, lines: &str) -> Output {
-    case.sh(&format!("rm -rf tmp; mkdir tmp; export TMPDIR=$PWD/tmp; unset EDITOR VISUAL\n{lines}"))
+    case.sh(&format!("rm -rf tmp; mkdir tmp; export TMPDIR=$PWD/tmp\n{lines}"))
 }
 
 /// Returns the editor's directory, if it is left. Asserts that `output` then names it.
