@@ -17,6 +17,7 @@ use crate::bolt::{Changes, CommitError, Committed, DbFile, Error, Snapshot, writ
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::force_new_cluster::{ForceNewCluster, MergedMembers};
 use crate::etcd::membership::new_cluster::NewCluster;
+use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::Cluster;
 use crate::fs::copy;
 use crate::fs::copy::early::EarlyCopy;
@@ -134,6 +135,8 @@ pub struct DataDirTarget {
     pub(in crate::etcd) new_cluster: ForceNewCluster,
     /// Number of members of the old cluster.
     old_member_count: usize,
+    /// Number of other members that may have later writes.
+    members_ahead: usize,
     /// The result of the commits so far, if any.
     pub(in crate::etcd) committed: Mutex<Option<Replacement>>,
     /// The copy of the database for the first commit, if one was begun.
@@ -187,13 +190,20 @@ impl DataDirTarget {
             ));
         };
         let layout = Layout::of(&facts.directory)?;
-        let old_member_count = Cluster::read(base).members.len();
+        let old_members = Cluster::read(base).members;
+        let old_member_count = old_members.len();
         notices::warn_of_split(member, old_member_count);
+        let members_ahead = Peers::of(&old_members, facts.id).possibly_ahead().count();
+        // A commit moves this member's files, so only its report can name their place.
+        if let Some(warning) = notices::members_ahead(members_ahead, None) {
+            log::warn!("{warning}");
+        }
         Ok(DataDirTarget {
             facts,
             layout,
             new_cluster,
             old_member_count,
+            members_ahead,
             committed: Mutex::new(None),
             early_copy: Mutex::new(early_copy),
             alarm: Mutex::new(None),
@@ -267,6 +277,7 @@ impl DataDirTarget {
         if let Some(note) = self.alarm.lock().clone() {
             notes.push(note);
         }
+        notes.extend(notices::members_ahead(self.members_ahead, kept.member.as_deref()));
         notes.extend(notices::after_replacement(&self.layout, &kept, self.old_member_count));
         notes
     }

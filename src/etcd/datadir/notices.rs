@@ -27,6 +27,18 @@ pub fn warn_of_split(source: &Path, members: usize) {
     }
 }
 
+/// Says that `count` other members may be ahead of the one that a new cluster is made from, and
+/// how to find out. `own` is a directory that has the old files of that member.
+pub fn members_ahead(count: usize, own: Option<&Path>) -> Option<String> {
+    let own = own.unwrap_or(Path::new("DIR1")).maybe_quote();
+    (count > 0).then(|| {
+        format!(
+            "{} may have later writes. Compare first: boltfs check {own} DIR2 …",
+            plural::count(count as u64, "other member")
+        )
+    })
+}
+
 /// Describes the keys of the v2 API in `member`.
 pub fn v2_keys(member: &Path, count: u64) -> String {
     format!(

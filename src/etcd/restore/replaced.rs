@@ -20,6 +20,7 @@ use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::open;
+use crate::etcd::repair::ownership::{Ownership, relation};
 use crate::etcd::repair::plan::Plan;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
@@ -301,7 +302,30 @@ fn count_requests_after(wal: &Wal<'_>, restored: &Snapshot) -> u64 {
     writes.count() as u64
 }
 
+/// Compares `restored` with the readable files of `directory`. Returns `None` if there are none.
+fn ownership_by(directory: &DataDir, restored: &Snapshot) -> Option<Ownership> {
+    if let Ok(files) = open::files_beside_wal(directory, restored)
+        && let Ok(wal) = files.read_wal()
+        && wal.range().is_some()
+    {
+        return Some(relation(restored, &[&files.map], &wal).ownership);
+    }
+    let database = open::peek(&directory.database())?;
+    Some(relation(restored, &[database.map()], &Wal::default()).ownership)
+}
+
 impl Restore {
+    /// Warns, before `target` is replaced, if the state `restored` is that of another cluster.
+    pub(super) fn warn_if_foreign(&self, target: &DataDir, restored: &Snapshot) {
+        if ownership_by(target, restored) == Some(Ownership::Foreign) {
+            log::warn!(
+                "{} is from another cluster than {}, whose keys it replaces",
+                self.source.maybe_quote(),
+                self.directory.maybe_quote()
+            );
+        }
+    }
+
     /// Warns, before `target` is replaced by the state `restored`, of the writes that are left out.
     pub(super) fn warn_of_later_writes(
         &self,

@@ -20,6 +20,7 @@ use crate::etcd::repair::input::Input;
 use crate::etcd::repair::ownership::Ownership;
 use crate::etcd::repair::plan::{MAX_LINES, Plan, Refusal};
 use crate::etcd::repair::planner::{PlannerOptions, replay_over_input};
+use crate::etcd::repair::rebuild::report::Unproved;
 use crate::etcd::salvage::SalvagedKeys;
 use crate::fs::copy::snapshot_hash::{self, SnapshotHash};
 use crate::fs::database::OpenDatabase;
@@ -37,6 +38,10 @@ pub(super) struct RestoreSource {
     pub len_without_hash: Option<u64>,
     /// The member that wrote the replayed WAL.
     pub member_id: Option<u64>,
+    /// The data directory of that member.
+    pub origin: Option<DataDir>,
+    /// The number of other members that may have later writes, if a plan has counted them.
+    pub members_ahead: Option<usize>,
     /// No other voting member has ever started, so no cluster is split.
     pub is_alone: bool,
     pub notes: Vec<String>,
@@ -107,6 +112,8 @@ impl Restore {
             served_revision: 0,
             members: None,
             purpose: Purpose::Restore,
+            origin: source_dir,
+            members_ahead: None,
             is_alone: false,
             is_inexact: false,
             member_id: opened.member.as_ref().map(|member| member.id),
@@ -181,6 +188,11 @@ impl Restore {
             lines.extend(plan.findings(MAX_LINES, "boltfs repair --dry-run --json"));
             log::warn!("{}", lines.join("\n  "));
         }
+        let members_ahead = count_members_ahead(plan);
+        // With --revision, the user wants no later write.
+        source.is_inexact |= members_ahead > 0 && self.revision.is_none();
+        source.members_ahead = Some(members_ahead);
+        source.origin = Some(old_wal.clone());
         source.member_id = Some(wal.metadata.member);
         source.checksum = Some(recovered.checksum);
         // The replay may have added pages, which must not be cut off with the hash.
@@ -258,6 +270,15 @@ impl Restore {
             count => Err(damage_failure(path, &plural::count(count, "error"))),
         }
     }
+}
+
+/// Returns the number of other members that may have writes which the state of `plan` lacks.
+pub(super) fn count_members_ahead(plan: &Plan) -> usize {
+    let count = plan.report.unproved.iter().find_map(|doubt| match doubt {
+        Unproved::OtherMembers { members } => usize::try_from(*members).ok(),
+        _ => None,
+    });
+    count.unwrap_or(0)
 }
 
 /// Chooses how the source is opened. If `old_wal`, from `--wal`, is the source's own WAL or stands

@@ -7,7 +7,9 @@ use os_display::Quotable;
 use super::members::{Restored, refuse_earlier_ids};
 use super::replaced::{self, CreatedDirectory, ReplacedDirectory};
 use super::request::{Bump, Restore};
-use super::source::{RestoreSource, damage_failure, is_same_path, len_without_hash, locate_wal};
+use super::source::{
+    RestoreSource, count_members_ahead, damage_failure, is_same_path, len_without_hash, locate_wal,
+};
 use super::write::{Installed, Purpose, explain, write_member};
 use crate::bolt::DbFile;
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
@@ -16,6 +18,7 @@ use crate::etcd::datadir::notices;
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;
+use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::open::{self, Diagnosed, Opened};
@@ -87,19 +90,28 @@ impl Restore {
         if is_restore {
             notices::warn_of_split(&self.source, split_members.len());
         }
+        let is_in_place = source.origin.as_ref().is_some_and(|dir| dir.member() == target.member());
+        if !is_in_place {
+            self.warn_if_foreign(target, state);
+        }
+        let members_ahead = source.members_ahead.unwrap_or_else(|| {
+            Peers::of(&old_cluster.members, source.member_id.unwrap_or(0)).possibly_ahead().count()
+        });
+        // `check` of several members takes no --wal-dir.
+        let origin = source.origin.as_ref().filter(|dir| dir.wal() == dir.member().join("wal"));
+        let origin = origin.map(DataDir::root);
         let mut notes = std::mem::take(&mut source.notes);
         notes.extend(notes_on_revision(&restored, &replaced, &cluster, self.bump));
         let alarm = notices::alarms(state);
         let later_writes = self.warn_of_later_writes(target, state);
         let mut installed = Installed::new(&cluster, split_members, layout, notes);
-        if let Some(alarm) = alarm {
-            installed.warn(alarm);
-        }
+        installed.warn(alarm);
         let shown = target.root().maybe_quote();
         let identity = notices::identity(&cluster);
         if self.dry_run {
             installed.message.text =
                 format!("dry run: {shown} would be the data directory of {identity}");
+            installed.warn(notices::members_ahead(members_ahead, origin));
             return Ok(installed);
         }
 
@@ -115,6 +127,8 @@ impl Restore {
             notes.extend(notices::after_replacement(layout, &kept, member_count));
         }
         notes.extend(self.note_on_later_writes(later_writes, &kept));
+        let old_files = origin.filter(|_| !is_in_place).or(kept.member.as_deref());
+        installed.warn(notices::members_ahead(members_ahead, old_files));
         repair_access(target, &mut installed);
         if is_restore {
             let step = next_step(&installed.layout, &kept);
@@ -179,7 +193,7 @@ fn repair_access(target: &DataDir, installed: &mut Installed) {
     match target.repair_access() {
         Ok(None) => {}
         Ok(Some(note)) => installed.message.notes.push(note),
-        Err(failure) => installed.warn(failure.to_string()),
+        Err(failure) => installed.warn(Some(failure.to_string())),
     }
 }
 
@@ -237,7 +251,7 @@ fn next_step(layout: &Layout, kept: &Kept) -> String {
 pub struct RestoreOutcome {
     /// The report on the new data directory.
     pub message: Message,
-    /// The source or the directory of `--wal` is damaged, and writes may be lost.
+    /// Writes may be lost: the files are damaged, or other members may be ahead of `--wal`.
     pub is_inexact: bool,
 }
 
@@ -313,6 +327,8 @@ impl Restore {
         let source = RestoreSource {
             is_alone: plan.other_members == 0,
             member_id: Some(plan.member_id),
+            origin: Some(files.directory.clone()),
+            members_ahead: Some(count_members_ahead(plan)),
             opened: Opened::alone(recovered.file.clone(), recovered.snapshot.clone()),
             len_without_hash: len_without_hash(&recovered.snapshot),
             notes: Vec::new(),
@@ -345,6 +361,7 @@ impl Restore {
         let source = plan.describe_source();
         let note = format!("{shown} is damaged; the state comes from {source}");
         message.notes.insert(0, note);
-        Ok(RestoreOutcome { message, is_inexact: false })
+        let is_inexact = self.old_wal.is_some() && count_members_ahead(plan) > 0;
+        Ok(RestoreOutcome { message, is_inexact })
     }
 }

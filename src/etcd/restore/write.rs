@@ -149,9 +149,11 @@ impl Installed {
         }
     }
 
-    /// Adds a note that must be read before etcd starts.
-    pub(super) fn warn(&mut self, note: String) {
-        self.warnings.push(format!("warning: {note}"));
-        self.message.notes.push(note);
+    /// Adds a note that must be read before etcd starts, if there is one.
+    pub(super) fn warn(&mut self, note: Option<String>) {
+        if let Some(note) = note {
+            self.warnings.push(format!("warning: {note}"));
+            self.message.notes.push(note);
+        }
     }
 }
