@@ -2,6 +2,7 @@
 //! another data directory.
 
 mod members;
+mod owner;
 mod replaced;
 mod request;
 mod source;

@@ -1,10 +1,7 @@
 //! The data directory that a restore replaces: the revisions that it may have served to clients,
 //! and the data that would be lost with it.
 
-use std::fs::{self, DirBuilder, File};
-use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use os_display::Quotable;
 
@@ -151,51 +148,6 @@ pub fn locate(directory: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
 pub fn data_dir_at(path: &Path) -> DataDir {
     let is_member = !path.join("member").exists() && path.join("snap").is_dir();
     if is_member { DataDir::of_member(path) } else { DataDir::of_member(&path.join("member")) }
-}
-
-/// Creates `directory` with the owner of `model`, if it does not exist. A failure is reported by
-/// the step that needs the directory.
-pub fn create_like(directory: &Path, model: &Path) {
-    if let Ok(model) = fs::metadata(model)
-        && DirBuilder::new().mode(0o700).create(directory).is_ok()
-    {
-        let _ = chown(directory, Some(model.uid()), Some(model.gid()));
-    }
-}
-
-/// A data directory that was created for a restore. It is removed on drop if it is still empty.
-pub struct CreatedDirectory(Option<PathBuf>);
-
-impl CreatedDirectory {
-    /// Creates the directory around `member` if there is none, with the owner of `source`.
-    ///
-    /// # Errors
-    /// The directory cannot be created.
-    pub fn for_member(member: &Path, source: &File) -> Result<CreatedDirectory> {
-        let Some(directory) = member.parent().filter(|directory| !directory.exists()) else {
-            return Ok(CreatedDirectory(None));
-        };
-        let shown = directory.maybe_quote();
-        let to_failure = |e: io::Error| {
-            let what = format!("{shown} cannot be made: {e}");
-            Failure::new(what, "Give a directory that you can write to.")
-        };
-        let owner = source.metadata().map_err(to_failure)?;
-        let mut builder = DirBuilder::new();
-        builder.recursive(true).mode(0o700).create(directory).map_err(to_failure)?;
-        if let Err(e) = chown(directory, Some(owner.uid()), Some(owner.gid())) {
-            log::debug!("{shown} keeps its owner: {e}");
-        }
-        Ok(CreatedDirectory(Some(directory.to_owned())))
-    }
-}
-
-impl Drop for CreatedDirectory {
-    fn drop(&mut self) {
-        if let Some(directory) = &self.0 {
-            let _ = fs::remove_dir(directory);
-        }
-    }
 }
 
 // The writes that a restore leaves out because only the replaced data directory has them, and the

@@ -5,7 +5,8 @@ use std::path::Path;
 use os_display::Quotable;
 
 use super::members::{Restored, refuse_earlier_ids};
-use super::replaced::{self, CreatedDirectory, ReplacedDirectory};
+use super::owner::{CreatedDirectory, advise_chown};
+use super::replaced::{self, ReplacedDirectory};
 use super::request::{Bump, Restore};
 use super::source::{
     RestoreSource, count_members_ahead, damage_failure, is_same_path, len_without_hash, locate_wal,
@@ -116,7 +117,7 @@ impl Restore {
         }
 
         let layout = &installed.layout;
-        let _created = CreatedDirectory::for_member(&layout.member, source.opened.file.file())?;
+        let _created = CreatedDirectory::for_member(&layout.member, &source)?;
         let new_state = source.new_state(restored.bump);
         let kept =
             write_member(&new_state, layout, replaced_db, &cluster, progress).map_err(explain)?;
@@ -130,6 +131,9 @@ impl Restore {
         let old_files = origin.filter(|_| !is_in_place).or(kept.member.as_deref());
         installed.warn(notices::members_ahead(members_ahead, old_files));
         repair_access(target, &mut installed);
+        if !is_in_place && !replaced.has_run {
+            advise_chown(target, &source, &mut installed);
+        }
         if is_restore {
             let step = next_step(&installed.layout, &kept);
             installed.message.notes.push(step);
@@ -321,9 +325,6 @@ impl Restore {
         let is_in_place = target.member() == files.directory.member();
         let target_db = if is_in_place { None } else { self.lock_replaced(&target)? };
         let replaced_db = if is_in_place { files.database.as_ref() } else { target_db.as_ref() };
-        if !is_in_place && !self.dry_run {
-            replaced::create_like(target.root(), files.directory.member());
-        }
         let source = RestoreSource {
             is_alone: plan.other_members == 0,
             member_id: Some(plan.member_id),
