@@ -545,6 +545,7 @@ impl UndeletePlan {
         }
         planner.check_relations()?;
         planner.count_remaining_deletions();
+        planner.note_routine_keys();
         planner.locate_values();
         Ok(planner.plan)
     }

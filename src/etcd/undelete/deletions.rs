@@ -1,6 +1,6 @@
 //! The deletions in the history: where each began, and what its object says about the cause.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
 use super::helm::{self, HelmRelease};
@@ -48,6 +48,9 @@ pub struct Deletion<'a> {
     pub is_before_history: bool,
     /// The key is an Event, a Lease or the like, or its etcd lease has ended.
     pub is_bookkeeping: bool,
+    /// The deletion looks routine, but the key went with its namespace, or in one request with a
+    /// key whose deletion is not routine.
+    pub is_collateral: bool,
     /// The content of the object; `None` if its value is unknown or cannot be decoded.
     pub facts: Option<Facts>,
     /// The position of the deletion that caused this one.
@@ -188,6 +191,7 @@ impl<'a> Deletion<'a> {
         let mut deletion = Deletion {
             place,
             is_bookkeeping,
+            is_collateral: false,
             first,
             before: before.copied(),
             begin: first.revision,
@@ -323,6 +327,9 @@ pub fn link_causes<'a>(history: &History<'a>, deletions: &mut Deletions<'a>) -> 
     let candidates = Candidates::new(history, deletions);
     let causes: Vec<_> =
         deletions.all.iter().map(|deletion| candidates.cause_of(deletion)).collect();
+    for position in candidates.collateral_deletions() {
+        deletions.all[position].is_collateral = true;
+    }
     // A union-find forest, so that owner references that form a cycle still leave one top.
     let mut parents: Vec<usize> = (0..causes.len()).collect();
     for (position, cause) in causes.into_iter().enumerate() {
@@ -372,6 +379,22 @@ impl<'d, 'a> Candidates<'d, 'a> {
             }
         }
         Candidates { history, deletions, by_reference }
+    }
+
+    /// Returns the positions of the deletions for which [`Deletion::is_collateral`] holds.
+    fn collateral_deletions(&self) -> Vec<usize> {
+        let all = &self.deletions.all;
+        let request = |deletion: &Deletion<'_>| {
+            let first = deletion.first;
+            (!first.is_guess() && !first.is_inferred).then_some(first.revision.main)
+        };
+        let mistakes: HashSet<_> =
+            all.iter().filter(|deletion| !deletion.is_routine()).filter_map(request).collect();
+        let is_collateral = |deletion: &Deletion<'a>| {
+            request(deletion).is_some_and(|revision| mistakes.contains(&revision))
+                || self.container_deletion(deletion).is_some()
+        };
+        (0..all.len()).filter(|&at| all[at].is_routine() && is_collateral(&all[at])).collect()
     }
 
     fn cause_of(&self, deletion: &'d Deletion<'a>) -> Option<usize> {

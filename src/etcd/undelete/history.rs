@@ -268,6 +268,28 @@ impl<'a> History<'a> {
         change.source >= self.own_sources
     }
 
+    /// Returns true if a newer source proves that the key of `change` was written again before
+    /// `start`: a compare names the revision of that write, or the next version skips a number.
+    pub(super) fn is_outdated(&self, change: &PastChange<'_>, start: &DeletionStart) -> bool {
+        let Some((newer, [source, ..])) = self.sources.split_at_checked(change.source) else {
+            return false;
+        };
+        let key = change.kv.key;
+        let is_compared = newer
+            .iter()
+            .filter_map(|newer| newer.uncertainty)
+            .flat_map(|uncertainty| uncertainty.compared_revisions(key))
+            .any(|&revision| revision <= start.revision() && source.latest() < revision);
+        let next = self.changes(key).iter().find(|next| next.revision > change.revision);
+        // A version of 0 is unknown.
+        let skips_version = next.is_some_and(|next| {
+            newer.get(next.source).is_some_and(|newer| newer.oldest() <= start.at.main)
+                && !next.is_guess()
+                && (1..next.kv.version.saturating_sub(1)).contains(&change.kv.version)
+        });
+        is_compared || skips_version
+    }
+
     /// Returns the source of `change`, and a revision at which that source shows the value.
     pub(super) fn locate(&self, change: &PastChange<'_>) -> ValueLocation {
         let key = change.kv.key;

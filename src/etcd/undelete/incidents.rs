@@ -85,6 +85,13 @@ impl<'a> Incidents<'a> {
         &self.deletions.all[self.tops[position]]
     }
 
+    /// Returns true if the deletion at `position` is normal operation: no listed incident has led
+    /// to it.
+    pub fn is_routine(&self, position: usize) -> bool {
+        let top = self.top(position);
+        top.is_routine() && !top.is_collateral
+    }
+
     /// Returns the position of the incident of the deletion at `position`.
     pub fn incident_of(&self, position: usize) -> usize {
         self.incident_of_top[self.tops[position]]

@@ -132,6 +132,8 @@ pub enum KeyFinding {
     AddressTaken(Vec<u8>),
     /// The value comes from a WAL entry that may have failed.
     Uncertain,
+    /// The value comes from an older source, and the key was provably written after that.
+    Outdated,
     /// The volume of a restored claim is neither live nor in the history.
     NoVolume,
     /// The volume of a restored claim is now bound to another claim.
@@ -152,6 +154,8 @@ pub enum KeyFinding {
     CreatedLater,
     /// The key is live, and differs only in state that Kubernetes maintains.
     Maintained,
+    /// The key was deleted in normal operation, which is not undone.
+    Routine,
     /// The object was still live, and only loses its deletion mark.
     Unmarked,
     /// The value is the first one written after the deletion began; the one before is unknown.
@@ -171,6 +175,7 @@ impl KeyFinding {
                 | KeyFinding::Overwritten
                 | KeyFinding::CreatedLater
                 | KeyFinding::Maintained
+                | KeyFinding::Routine
                 | KeyFinding::Unmarked
                 | KeyFinding::LaterValue
                 | KeyFinding::FromBackup

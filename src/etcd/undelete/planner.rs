@@ -32,6 +32,8 @@ pub struct Planner<'h, 'a> {
     pub searched_bursts: HashSet<(usize, Option<&'a str>)>,
     /// The positions of the deletions in a named directory that are next to the selected incident.
     pub nearby_deletions: Vec<usize>,
+    /// The keys in the targets that were deleted in normal operation.
+    pub routine_keys: Vec<&'a [u8]>,
     /// The change that has supplied the earlier value of each key.
     earlier: HashMap<&'a [u8], PastChange<'a>>,
 }
@@ -66,6 +68,7 @@ impl<'h, 'a> Planner<'h, 'a> {
             possible_dependents: Vec::new(),
             searched_bursts: HashSet::new(),
             nearby_deletions: Vec::new(),
+            routine_keys: Vec::new(),
             earlier: HashMap::new(),
         }
     }
@@ -108,6 +111,11 @@ impl<'h, 'a> Planner<'h, 'a> {
             if overwrites {
                 self.plan.note(KeyFinding::Overwritten, key);
             }
+            if history.is_outdated(&change, start) {
+                self.plan.note(KeyFinding::Outdated, key);
+            } else if history.is_from_backup(&change) {
+                self.plan.note(KeyFinding::FromBackup, key);
+            }
             let is_later = matches!(state, State::Later(_));
             if change.is_guess() || !is_later && history.is_uncertain(key, start) {
                 self.plan.note(KeyFinding::Uncertain, key);
@@ -142,9 +150,6 @@ impl<'h, 'a> Planner<'h, 'a> {
                 return Ok(false);
             }
             self.plan.note(KeyFinding::MayBeMarked, key);
-        }
-        if self.history.is_from_backup(change) {
-            self.plan.note(KeyFinding::FromBackup, key);
         }
         let Databases { live, index, .. } = self.history.databases;
         let live = index.find(live, key).ok().and_then(|at| index.get(live, at));

@@ -251,9 +251,14 @@ impl<'a> Planner<'_, 'a> {
             if let Some(position) = deletion.filter(|_| role != Role::Content) {
                 self.verify_start(&deletions.all[position])?;
             }
-            for key in history.content(&target) {
+            let content = history.content(&target);
+            let skips_routine = !self.selects_routine(&target, &content, start);
+            for key in content {
                 let next = self.next_deletion(key, start);
+                let is_routine = next.is_some_and(|next| self.incidents.is_routine(next))
+                    && !matches!(history.state(key, start), State::Absent | State::Deleted);
                 match self.role_in(&target, key, next, start) {
+                    Some(_) if is_routine && skips_routine => self.routine_keys.push(key),
                     Some(role) => {
                         self.restore(key, start, role)?;
                         undone.extend(next);
@@ -277,6 +282,24 @@ impl<'a> Planner<'_, 'a> {
             }
         }
         Ok(deleted_earlier)
+    }
+
+    /// Returns true for a named directory whose `content` has had only routine deletions since
+    /// `start`, so that the user can only mean those.
+    fn selects_routine(&self, target: &Target, content: &[&[u8]], start: &DeletionStart) -> bool {
+        let mut deletions = content.iter().filter_map(|key| self.next_deletion(key, start));
+        target.is_directory()
+            && !target.is_everything()
+            && deletions.all(|position| self.incidents.is_routine(position))
+    }
+
+    /// Notes the keys whose routine deletion stays, unless another argument has selected them.
+    pub fn note_routine_keys(&mut self) {
+        for key in std::mem::take(&mut self.routine_keys) {
+            if !self.plan.mentions(key) {
+                self.plan.note(KeyFinding::Routine, key);
+            }
+        }
     }
 
     /// Returns the position of the first deletion of `key` that had not ended at `start`.

@@ -84,7 +84,14 @@ pub struct RebuiltRevisions<'a> {
 impl<'a> RebuiltRevisions<'a> {
     /// Rebuilds the revisions that `requests` created and `database` has compacted.
     pub fn new(database: CompactedDatabase<'a>, requests: &Requests<'a>) -> RebuiltRevisions<'a> {
-        let mut evidence = HistoryFacts::gather(database, requests);
+        let evidence = HistoryFacts::gather(database, requests);
+        let compared = evidence.compared_revisions();
+        let mut rebuilt = RebuiltRevisions::prove_or_guess(evidence);
+        rebuilt.uncertainty.compared = compared;
+        rebuilt
+    }
+
+    fn prove_or_guess(mut evidence: HistoryFacts<'a>) -> RebuiltRevisions<'a> {
         if evidence.is_complete {
             if evidence.starts_empty
                 && let Some(rebuilt) = RebuiltRevisions::try_prove(&evidence, InitialState::Empty)

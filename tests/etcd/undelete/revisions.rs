@@ -235,3 +235,70 @@ fn a_stored_object_is_not_judged_as_a_manifest() {
     cluster.undelete(0, "namespace/shop");
     assert_eq!(cluster.values(), before);
 }
+
+// Proves K317.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn routine_deletions_are_undone_only_by_name() {
+    let mut cluster = Cluster::new();
+    cluster.run_online(
+        "ns shop
+         cm shop app v
+         pod='{restartPolicy: Never, containers: [{name: c, image: i}]}'
+         object jobs/shop/bill batch/v1 Job 'name: bill, namespace: shop, uid: job' \
+             \"spec: {ttlSecondsAfterFinished: 1, template: {spec: $pod}}\"
+         cm shop owned v ', ownerReferences: [{apiVersion: batch/v1, kind: Job, name: bill, uid: job}]'
+         put /registry/leases/shop/l 1
+         del configmaps/shop/app jobs/shop/bill configmaps/shop/owned leases/shop/l",
+    );
+    let routine = ["configmaps/shop/owned", "jobs/shop/bill", "leases/shop/l"];
+    for selection in ["", "-n shop", "/registry/", "--overwrite"] {
+        let report = cluster.undelete(0, &format!("{selection} --revision 6 --dry-run"));
+        assert_contains_all(&report, &["1 key to bring back"]);
+        assert_eq!(keys_after(&report, "routinely"), routine);
+    }
+    let [entry] = cluster.incidents("").try_into().unwrap();
+    cluster.run_offline(rest_of_line(&entry, "from here on: "));
+    assert_contains_all(&cluster.undelete(0, ""), &["--overwrite"]);
+    assert_eq!(cluster.values().len(), 2);
+    cluster.undelete(0, "job/bill /registry/leases/ --revision 6");
+    let all = cluster.values();
+    assert_eq!(all.len(), 5);
+
+    // Nothing is routine in a request that deletes everything.
+    cluster.run_online("etcdctl del --prefix /registry/");
+    let entry = cluster.incidents("").remove(0);
+    cluster.run_offline(rest_of_line(&entry, "from here on: "));
+    assert_eq!(cluster.values(), all);
+}
+
+// Proves K194.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_value_that_was_replaced_after_the_backup_is_outdated() {
+    let mut cluster = Cluster::new();
+    cluster.run_online(
+        "for name in same deleted updated kept; do put /app/$name old; done
+         etcdctl snapshot save backup.db
+         put /app/deleted new
+         put /app/updated new
+         compact",
+    );
+    cluster.start_new_wal().run_online(
+        r#"put /first 1
+        etcdctl get /first -w json | jq .header.revision >revision
+        delete() { printf 'mod("%s") = "%s"\n\ndel %s\n\n\n' $1 $2 $1 | etcdctl txn; }
+        delete /app/same 2
+        delete /app/deleted 6
+        put /app/updated bad
+        compact"#,
+    );
+    cluster.run_offline("rm -r d/member.old-*");
+    cluster.undelete(0, "/app/same --from backup.db --dry-run");
+    cluster.undelete(1, "/app/deleted --from backup.db --dry-run");
+    cluster.undelete(0, "/app --revision 5 --overwrite --from backup.db --dry-run");
+    let report =
+        cluster.undelete(1, "/app --revision $(cat revision) --overwrite --from backup.db");
+    assert_eq!(keys_after(&report, "outdated"), ["/app/deleted", "/app/updated"]);
+    assert_eq!(cluster.values()["/app/deleted"], b"old");
+}

@@ -43,7 +43,7 @@ const FIRST_WRITE_REVISION: i64 = 2;
 /// Without any of these, changes nothing and lists the recent incidents, newest first, each with the
 /// command that undoes it, and the one that also undoes all later deletions. An incident is a burst
 /// of deletions, such as those of one kubectl delete or helm uninstall. Events, Leases and replaced
-/// Pods are left out.
+/// Pods and Jobs are left out, and --revision does not bring them back.
 ///
 /// Each key gets its value from the database, then the WAL, then --from. A key that was deleted
 /// earlier stays deleted, and no key is ever deleted. A live key that differs is named, and replaced
@@ -51,8 +51,8 @@ const FIRST_WRITE_REVISION: i64 = 2;
 ///
 /// Exit status: 0 everything that was selected is back, also if a note counts other deletions, or
 /// lists values that only a backup has; 1 a warning names keys that differ, that are or may be
-/// missing, that will not work as restored, or whose last write the WAL cannot prove, and the others
-/// are back; 2 nothing was changed because of an error.
+/// missing, that will not work as restored, or whose value is outdated or not proved by the WAL,
+/// and the others are back; 2 nothing was changed because of an error.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Example: boltfs etcd undelete db configmap/notes -n shop",
@@ -208,6 +208,8 @@ impl UndeleteArgs {
                 None => String::new(),
             };
             say(&format!("the history has no deletion to undo{scope}"));
+            let log = self.file.command("etcd log");
+            say(&format!("to undo an update, add --revision N --overwrite. To find N: {log}"));
         }
         if !listing.incomplete_ranges.is_empty() {
             log::warn!(
@@ -337,7 +339,9 @@ fn summary(plan: &UndeletePlan) -> String {
 /// the rest, except those that every running cluster writes.
 fn format_keys(finding: &KeyFinding, keys: &BTreeSet<Vec<u8>>) -> String {
     let limit = match finding {
-        KeyFinding::CreatedLater | KeyFinding::Maintained => MAX_UNCHANGED_KEYS,
+        KeyFinding::CreatedLater | KeyFinding::Maintained | KeyFinding::Routine => {
+            MAX_UNCHANGED_KEYS
+        }
         _ => keys.len(),
     };
     let lines = keys.iter().take(limit).map(|key| format!("\n    {}", visible::key(key)));
@@ -359,6 +363,8 @@ const ENCRYPTED_RELEASE: &str = "not brought back: these Helm records are encryp
     before the uninstall";
 const FROM_BACKUP: &str = "only the backup has the values of these keys; they may have been \
     changed, or deleted on purpose, since it was made";
+const OUTDATED: &str = "these values are outdated: the keys were written again after the backup";
+const ROUTINE: &str = "Kubernetes deletes such objects routinely, so they come back only by name";
 const DIFFERS: &str = "not overwritten without --overwrite: these keys have changed since, or \
     exist again with other values";
 const KEEPS_LEASE: &str = "these keys were attached to a lease since, and will expire with it. \
@@ -413,6 +419,8 @@ fn describe_finding(finding: &KeyFinding, older_sources: &str) -> String {
         KeyFinding::MayDepend => MAY_DEPEND,
         KeyFinding::EncryptedRelease => ENCRYPTED_RELEASE,
         KeyFinding::FromBackup => FROM_BACKUP,
+        KeyFinding::Outdated => OUTDATED,
+        KeyFinding::Routine => ROUTINE,
         KeyFinding::Differs => DIFFERS,
         KeyFinding::DiffersFromUnknown => &format!(
             "not overwritten: these keys have been written since, and their earlier values are \

@@ -219,6 +219,16 @@ impl<'a> HistoryFacts<'a> {
         evidence
     }
 
+    /// Returns, by key, the revisions of the puts that only a Txn names.
+    pub fn compared_revisions(&self) -> HashMap<Vec<u8>, Vec<i64>> {
+        let by_key = self.keys.iter().filter_map(|(key, evidence)| {
+            let puts = evidence.known_puts.iter().filter(|put| !put.is_stored);
+            let revisions: Vec<_> = puts.map(|put| put.revision).collect();
+            (!revisions.is_empty()).then(|| (key.to_vec(), revisions))
+        });
+        by_key.collect()
+    }
+
     /// Returns the lowest revision that the second premise places inside the WAL.
     pub fn first_revision_in_wal(&self) -> Option<i64> {
         self.series_ends.get(STALE_SERIES).copied()

@@ -18,6 +18,8 @@ pub struct Uncertainty {
     ranges: Vec<DeletedRange>,
     /// Before this revision there may have been keys whose lease is older than the WAL.
     old_leases_until: i64,
+    /// For each key, the mod revisions that a Txn names and the database no longer has.
+    pub(super) compared: HashMap<Vec<u8>, Vec<i64>>,
 }
 
 /// A range of keys that a request may have deleted.
@@ -59,6 +61,11 @@ impl Uncertainty {
             .iter()
             .take_while(|(other, _)| other == key)
             .any(|(_, revisions)| revisions.contains(&revision))
+    }
+
+    /// Returns the compacted revisions at which `key` was written, according to clients' compares.
+    pub fn compared_revisions(&self, key: &[u8]) -> &[i64] {
+        self.compared.get(key).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the first revision after `revision` at which a range with `key` was deleted, if the
@@ -162,6 +169,12 @@ impl<'a> UncertaintyBuilder<'a> {
         });
         let mut ranges: Vec<_> = ranges.collect();
         ranges.sort_unstable();
-        Uncertainty { revisions, keys, ranges, old_leases_until: self.old_leases_until }
+        Uncertainty {
+            revisions,
+            keys,
+            ranges,
+            old_leases_until: self.old_leases_until,
+            compared: HashMap::new(),
+        }
     }
 }
