@@ -119,7 +119,8 @@ pub fn after_replacement(layout: &Layout, kept: &Kept, member_count: usize) -> V
     if member_count > 1 {
         notes.push(
             "the other members of the old cluster are rejected (\"cluster ID mismatch\"): stop \
-             each, move its data directory away, and let it join (etcdctl member add)"
+             each, move its data directory and any --wal-dir away, and let it join (etcdctl \
+             member add)"
                 .to_owned(),
         );
     }

@@ -4,6 +4,8 @@
 //! The advice stops the process with SIGSTOP, copies the files back, and kills it. The result is
 //! the data directory that a crash at the SIGSTOP would have left: it has every acknowledged write.
 //! A graceful shutdown would write to the deleted files after the copy.
+//!
+//! etcd purges old files every 30 seconds, and exits if it cannot list their directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -28,7 +30,8 @@ const MAX_DEPTH: usize = 4;
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The advice if files of a running etcd are missing, and its process cannot be examined.
-pub const IF_HIDDEN: &str = "If that was deleted, do not stop etcd, which has the last copy open: \
+pub const IF_HIDDEN: &str = "If that was deleted, do not stop etcd, which has the last copy open. \
+                             Pause it at once (SIGSTOP), since it can exit within 30 seconds. Then \
                              run boltfs check as root on the host, outside of any container.";
 
 /// Refuses to go on if a running etcd holds a deleted database or WAL segment. `path` is its
@@ -180,9 +183,11 @@ impl Rescue {
             self.pid
         );
         let next = format!(
-            "Do NOT stop or restart etcd: that destroys the last copy. This command pauses etcd, \
-             copies the files back, and ends etcd without losing a write. Then run boltfs check on \
-             the data directory, and start etcd.\n    {}",
+            "Do NOT stop or restart etcd: that destroys the last copy.\n\
+             Run this at once: etcd can exit by itself within 30 seconds. It pauses etcd, copies \
+             the files back,\n\
+             and ends etcd without losing a write. Then run boltfs check on the data directory.\n    \
+             {}",
             self.shell_commands().join(" && ")
         );
         Failure::new(what, next).with_kind(FailureKind::DeletedWhileInUse)
