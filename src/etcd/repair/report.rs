@@ -204,7 +204,8 @@ fn rejoin_step(others: &[Member]) -> Option<String> {
     let names: Vec<_> = others.iter().map(|member| line(&member.name)).collect();
     Some(format!(
         "This is now the only member. On each other one ({}), stop etcd and move the data \
-         directory away. Then add them one by one: etcdctl member add {} --peer-urls={}",
+         directory and any --wal-dir away. Then add them one by one: etcdctl member add {} \
+         --peer-urls={}",
         names.join(", "),
         first.name.maybe_quote(),
         first.peer_urls.join(",").maybe_quote()

@@ -330,9 +330,10 @@ impl StartOutlook {
                 prediction: format!(
                     "etcd will not serve from {shown}: a removed member cannot rejoin."
                 ),
-                next_step: "To join again, move the data directory away, and run etcdctl member \
-                            add on a current member."
-                    .to_owned(),
+                next_step:
+                    "To join again, move the data directory and any --wal-dir away, and run \
+                            etcdctl member add on a current member."
+                        .to_owned(),
             });
         }
         if let Some(FullDisk { directory, needed, free }) = &self.outlook.full_disk {
