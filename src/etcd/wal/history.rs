@@ -84,8 +84,8 @@ pub struct RebuiltRevisions<'a> {
 impl<'a> RebuiltRevisions<'a> {
     /// Rebuilds the revisions that `requests` created and `database` has compacted.
     pub fn new(database: CompactedDatabase<'a>, requests: &Requests<'a>) -> RebuiltRevisions<'a> {
-        let evidence = HistoryFacts::gather(database, requests);
-        let compared = evidence.compared_revisions();
+        let mut evidence = HistoryFacts::gather(database, requests);
+        let compared = std::mem::take(&mut evidence.compared);
         let mut rebuilt = RebuiltRevisions::prove_or_guess(evidence);
         rebuilt.uncertainty.compared = compared;
         rebuilt

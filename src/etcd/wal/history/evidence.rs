@@ -184,6 +184,8 @@ pub struct HistoryFacts<'a> {
     pub starts_empty: bool,
     /// No request and no record is missing.
     pub is_complete: bool,
+    /// For each key, the compacted mod revisions that Txns name.
+    pub compared: HashMap<Vec<u8>, Vec<i64>>,
     /// The last revision of each series of [`RISING_GUARDS`] Txns, in order.
     series_ends: Vec<i64>,
 }
@@ -217,16 +219,6 @@ impl<'a> HistoryFacts<'a> {
         }
         evidence.series_ends.sort_unstable();
         evidence
-    }
-
-    /// Returns, by key, the revisions of the puts that only a Txn names.
-    pub fn compared_revisions(&self) -> HashMap<Vec<u8>, Vec<i64>> {
-        let by_key = self.keys.iter().filter_map(|(key, evidence)| {
-            let puts = evidence.known_puts.iter().filter(|put| !put.is_stored);
-            let revisions: Vec<_> = puts.map(|put| put.revision).collect();
-            (!revisions.is_empty()).then(|| (key.to_vec(), revisions))
-        });
-        by_key.collect()
     }
 
     /// Returns the lowest revision that the second premise places inside the WAL.
@@ -333,6 +325,9 @@ impl<'a> HistoryFacts<'a> {
         let Some((key, revision)) = guard else {
             return;
         };
+        if (1..=self.compacted).contains(&revision) {
+            self.compared.entry(key.to_vec()).or_default().push(revision);
+        }
         // The premises hold only for the Txns of kube-apiserver. No key is put before revision 2.
         let is_kubernetes = key.starts_with(b"/") && txn.failure.len() == 1;
         if !is_kubernetes || revision < 2 {

@@ -18,7 +18,7 @@ pub struct Uncertainty {
     ranges: Vec<DeletedRange>,
     /// Before this revision there may have been keys whose lease is older than the WAL.
     old_leases_until: i64,
-    /// For each key, the mod revisions that a Txn names and the database no longer has.
+    /// For each key, the compacted mod revisions that Txns name.
     pub(super) compared: HashMap<Vec<u8>, Vec<i64>>,
 }
 
