@@ -28,6 +28,18 @@ transcripts! {
     #[test]
     #[ignore = "slow: scripts/test --all"]
     the_root_password_is_lost: "7. The root password is lost",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    all_addresses_have_changed: "8. All addresses have changed",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    temporary_files_are_deleted: "9. Temporary files have filled the disk",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    a_repaired_copy_replaces_a_separate_wal: "Work on a copy",
+    #[test]
+    #[ignore = "slow: scripts/test --all"]
+    members_with_a_separate_wal_join_again: "Add the other members",
 }
 
 #[test]

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154
+# shellcheck shell=bash disable=SC2154,SC2034
 # The data directories of etcd-recovery.md, etcd.md and troubleshooting.md, and the real etcd that
 # judges them. Each situation is made from recorded files, so that the output is always the same.
 
@@ -97,6 +97,7 @@ running_member_without_database() {
     mask 'pid N' 'pid PID'
     boltfs etcd restore examples/cluster.db DIR
     start_etcd DIR
+    PID=$etcd_pid
     rm DIR/member/snap/db
     etcdctl put /written-after-the-deletion 1
 }
@@ -132,7 +133,8 @@ full_member() {
 }
 
 locked_member() {
-    boltfs etcd restore examples/cluster.db DIR
+    mask "$(peer_url 1)" https://10.0.0.11:2380
+    boltfs etcd restore examples/cluster.db DIR --name cp1 --peer-url "$(peer_url 1)"
     # The protobuf messages of the user root, with a password that nothing matches, and of its role.
     edit_database DIR 'printf "\n\4root\22\1x\32\4root" >authUsers/root
         printf "\n\4root" >authRoles/root
@@ -144,5 +146,106 @@ locked_member() {
 needs_password() {
     not etcdctl get "$2"
     etcdctl --user "root:$1" get "$2" --keys-only | grep -Fx "$2"
-    kill_etcd
+}
+
+member_with_temporary_files() {
+    unpack load-3.4.tar.xz recent DIR
+    head -c 1M DIR/member/snap/db | tee DIR/member/snap/db.tmp.1 >DIR/member/snap/db.tmp.2
+}
+
+# A live cluster of cp1 to cp3. Member N has machineN/DIR and machineN/WAL if there is such a
+# machine, and otherwise DIRN. Member 1 has the ports of start_etcd.
+
+first_peer_port=1
+member_pids=()
+
+client_url() { echo "http://127.0.0.1:${ports[2 * ($1 - 1)]}"; }
+peer_url() { echo "http://127.0.0.1:${ports[first_peer_port + 2 * ($1 - 1)]}"; }
+
+URL=$(peer_url 2)
+
+# Prints the --initial-cluster of the first $1 members.
+initial_cluster() {
+    local n
+    for n in $(seq "$1"); do echo "cp$n=$(peer_url "$n")"; done | paste -sd,
+}
+
+eventually() {
+    local deadline=$((SECONDS + 120))
+    until "$@"; do
+        ((SECONDS < deadline)) || return
+        sleep 0.5
+    done
+}
+
+# usage: launch_member N [FLAG...]
+launch_member() {
+    local files=(--data-dir "$PWD/DIR$1")
+    if [[ -d machine$1 ]]; then
+        files=(--data-dir "$PWD/machine$1/DIR" --wal-dir "$PWD/machine$1/WAL")
+    fi
+    etcd --name "cp$1" "${files[@]}" "${@:2}" \
+        --listen-client-urls "$(client_url "$1")" --advertise-client-urls "$(client_url "$1")" \
+        --listen-peer-urls "$(peer_url "$1")" --initial-advertise-peer-urls "$(peer_url "$1")" \
+        >>"$scratch/cp$1.log" 2>&1 &
+    member_pids[$1]=$!
+    disown
+}
+
+# usage: start_member N [FLAG...]
+start_member() {
+    launch_member "$@"
+    ETCDCTL_ENDPOINTS=$(client_url "$1") eventually etcdctl endpoint health
+}
+
+join_member() {
+    start_member "$1" --initial-cluster "$(initial_cluster "$1")" --initial-cluster-state existing
+}
+
+add_member() {
+    eventually etcdctl member add "cp$1" --peer-urls="$(peer_url "$1")"
+    join_member "$1"
+}
+
+# Adds member $1 again, after the `mv` commands of "Add the other members".
+rejoin_as_documented() {
+    sed -n '/^## Add the other members/,$s/^\$ mv /mv /p' "$repository/docs/etcd-recovery.md" |
+        (cd "machine$1" && bash -ex)
+    add_member "$1"
+}
+
+# Asserts that the cluster has three healthy members, and that each has the key $1.
+three_members_serve() {
+    local n
+    eventually etcdctl endpoint health --cluster
+    test "$(etcdctl member list | grep -c ', started,')" = 3
+    for n in 1 2 3; do
+        ETCDCTL_ENDPOINTS=$(client_url "$n") eventually etcdctl get "$1" --keys-only | grep -Fx "$1"
+    done
+}
+
+# Runs a new cluster, writes /last, and kills all members.
+stopped_cluster() {
+    local n
+    for n in 1 2 3; do launch_member "$n" --initial-cluster "$(initial_cluster 3)"; done
+    eventually etcdctl put /last 1
+    three_members_serve /last
+    for etcd_pid in "${member_pids[@]}"; do kill_etcd; done
+}
+
+stopped_cluster_with_wal_dirs() {
+    mkdir machine{1,2,3}
+    stopped_cluster
+}
+
+repaired_cluster_with_wal_dirs() {
+    stopped_cluster_with_wal_dirs
+    not boltfs repair machine1/DIR --wal-dir machine1/WAL --force-new-cluster --include-uncommitted
+    start_member 1
+}
+
+cluster_with_new_addresses() {
+    stopped_cluster
+    first_peer_port=7
+    CLUSTER=$(initial_cluster 3)
 }
