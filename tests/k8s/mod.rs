@@ -341,6 +341,6 @@ fn mutate(rng: &mut Rng, bytes: &[u8]) -> Vec<u8> {
 #[test]
 fn a_field_that_was_added_after_the_beta_of_1_37_has_its_name() {
     // A Node with status (3), nodeInfo (7), and in that field 12.
-    let stored = b"k8s\0\x0a\x0a\x0a\x02v1\x12\x04Node\x12\x06\x1a\x04\x3a\x02\x60\x01";
+    let stored = b"k8s\0\x0a\x0a\x0a\x02v1\x12\x04Node\x12\x06\x1a\x04\x3a\x02\x60\x01\x1a\0\x22\0";
     assert!(yaml_of(stored).contains("runningInUserNamespace: true"));
 }

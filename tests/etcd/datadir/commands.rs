@@ -2,12 +2,14 @@
 //! has, or reports how many it omits. A new command fails this test until it has a row.
 
 mod newer_version;
+mod other_members;
 mod stale_page;
 
 use std::collections::BTreeSet;
 
 use super::{ALL_KEYS, advised_command, key_names, killed_etcd};
 use crate::common::case::signal;
+use crate::common::process::{as_ordinary_user, needs_root};
 use crate::etcd::support::assert_contains;
 use crate::etcd::support::data_dirs::{DataDirs, RARE_COMMITS};
 use crate::etcd::support::keys::served_revision;
@@ -178,6 +180,23 @@ fn every_command_includes_the_wal_or_counts_the_omitted_writes() {
                 assert!(!help.contains("--wait"), "{command} locks a database");
             }
         }
+    }
+}
+
+// Proves K320.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn etcds_user_can_open_the_files_after_every_command_as_root() {
+    needs_root!();
+    let dirs = killed_etcd(&[]);
+    dirs.sh("chmod 755 .; chown -R 65534:65534 d; mv d killed");
+    let as_user = as_ordinary_user();
+    for (_, lines, _) in TABLE {
+        dirs.sh(&format!("rm -rf d new out files; cp -a --sparse=always killed d; {lines}"));
+        let closed = dirs.sh(&format!(
+            "{as_user} find $(ls | grep -xE 'd|new') ! -readable -print -o ! -writable -print"
+        ));
+        assert_eq!(closed, "", "{lines}");
     }
 }
 

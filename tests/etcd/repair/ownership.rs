@@ -154,3 +154,22 @@ fn a_restore_with_a_wal_that_has_lost_its_end_never_exits_with_0() {
         assert_eq!(wrong.len(), 40);
     }
 }
+
+// Proves K319.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_restore_warns_only_of_the_snapshot_of_another_cluster() {
+    let dirs = DataDirs::new();
+    let foreign_keys = run(&dirs, "other", "other.db", |etcd| fill(etcd, 500..530));
+    run(&dirs, "sound", "early.db", |etcd| fill(etcd, 0..20));
+    run(&dirs, "sound", "late.db", |etcd| fill(etcd, 20..40));
+    for damage in ["true", "rm d/member/snap/db", "rm d/member/wal/*"] {
+        for snapshot in ["early.db", "late.db", "other.db"] {
+            dirs.copy("sound", "d");
+            let report = dirs.sh(&format!("{damage}; boltfs etcd restore {snapshot} d"));
+            let has_warning = report.contains("another cluster");
+            assert_eq!(has_warning, snapshot == "other.db", "{damage}: {report}");
+        }
+    }
+    assert_exact(&foreign_keys, &dirs.keys_served("d"));
+}

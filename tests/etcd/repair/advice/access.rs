@@ -159,6 +159,25 @@ fn a_new_member_belongs_to_etcds_user_as_root() {
     }
 }
 
+// Proves K320.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn etcd_starts_from_a_new_directory_after_the_printed_chown_as_root() {
+    needs_root!();
+    let dirs = debian_layout();
+    dirs.sh("chown -R 65534:65534 lib; mv lib/default damaged; rm damaged/member/snap/db");
+    for (lines, keys) in [
+        ("umask 077; boltfs etcd restore old.db lib/default", 10),
+        ("chown 1234 old.db; boltfs etcd restore old.db lib/default", 10),
+        ("install -d lib lib/default; boltfs repair damaged --output lib/default", 20),
+    ] {
+        let report = dirs.sh(&format!("rm -r lib; {lines}"));
+        assert_eq!(count_keys_served_to_user(&dirs), None, "{lines}");
+        dirs.sh(&printed_command(&report, "chown").replace("USER:", "nobody:"));
+        assert_eq!(count_keys_served_to_user(&dirs), Some(keys), "{lines}");
+    }
+}
+
 // Proves K54.
 #[test]
 fn repair_does_not_change_the_owner_of_a_link_target_as_root() {

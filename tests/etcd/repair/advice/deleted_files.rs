@@ -63,7 +63,9 @@ fn a_separate_wal_is_saved_to_its_own_directory() {
     fill(&Gateway::new(&etcd), 0..10);
     let truth = read_keys(&Gateway::new(&etcd));
     dirs.sh("rm -r wal");
-    dirs.sh(printed_command(&dirs.exits(2, "check d"), "kill -STOP"));
+    let report = dirs.exits(2, "check d");
+    assert_contains(&report, "30 seconds");
+    dirs.sh(printed_command(&report, "kill -STOP"));
     etcd.wait_for_exit();
     dirs.exits(0, "check d --wal-dir wal");
     assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start_with("d", &[&flag]))));

@@ -1,0 +1,70 @@
+//! Every command, on the member of three that was stopped first: each that makes a new cluster
+//! says that the others may have later writes, and names the `check` that shows it.
+
+use super::TABLE;
+use crate::common::case::Case;
+use crate::etcd::datadir::cluster::Cluster;
+use crate::etcd::datadir::{advised_command, put_keys};
+use crate::etcd::support::assert_contains;
+
+const WARNING: &str = "2 other members may have later writes. Compare first: ";
+
+/// The ways to a new cluster that [`TABLE`] lacks, or that have another exit status here.
+const SPLITS: [&str; 8] = [
+    "not boltfs repair d --force-new-cluster",
+    "not boltfs repair d --force-new-cluster --output new",
+    "not boltfs etcd restore before.db d --wal d",
+    "not boltfs etcd restore before.db new --wal d",
+    "rm d/member/snap/db; not boltfs etcd restore d d --wal d --include-uncommitted",
+    "boltfs etcd restore before.db new --wal d --revision 4",
+    "boltfs etcd restore before.db d --name m0",
+    "boltfs etcd restore d new --name a --initial-cluster a=http://127.0.0.1:1,b=http://127.0.0.1:2",
+];
+
+// Proves K318.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn every_command_that_makes_a_new_cluster_names_the_comparison() {
+    let cluster = Cluster::new(&[]);
+    let [first, second, third] = cluster.grow(cluster.start(0));
+    put_keys(&first, "/old", 2);
+    first.ask(&["snapshot", "save", cluster.case.join("before.db").to_str().unwrap()]);
+    put_keys(&first, "/new", 3);
+    first.stop();
+    second.wait_until_healthy();
+    put_keys(&second, "/late", 1);
+    second.kill();
+    third.kill();
+
+    // Only the effect of a row counts: its exit status is that for a single member.
+    let rows = TABLE.iter().map(|(_, lines, _)| format!("(:; {lines}) || true"));
+    for lines in rows.chain(SPLITS.map(str::to_owned)) {
+        println!("{lines}");
+        let fresh = "rm -rf d new out files; cp -a --sparse=always m0 d";
+        let report = cluster.sh(&format!("{fresh}; {lines}"));
+        if !cluster.case.join("new").exists() && !cluster.sh("ls d").contains("member.old") {
+            assert!(!SPLITS.contains(&&lines[..]), "{report}");
+            continue;
+        }
+        let last_warning = report.rfind(WARNING).unwrap_or_else(|| panic!("{report}"));
+        let check = advised_command(&report[last_warning..], WARNING).replace("DIR2 …", "m1 m2");
+        let comparison = cluster.sh(&format!("{check} || test $? = 1"));
+        assert_contains(&comparison, " m0 ");
+    }
+}
+
+// Proves K318.
+#[test]
+fn a_dry_run_warns_too_and_a_single_member_does_not() {
+    let case = Case::with(|_| {});
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/releases/3.6.tar.xz");
+    case.sh_ok(&format!("tar --no-same-owner -xSf '{archive}' ./three; mv three/m1 d"));
+    let dry_runs = ["boltfs sequence d cluster 7 --dry-run", "boltfs etcd restore d new --dry-run"];
+    for line in dry_runs {
+        assert_contains(&case.sh_ok(line).stderr, WARNING);
+    }
+    case.sh_ok("boltfs etcd restore d d");
+    for line in dry_runs {
+        assert!(!case.sh_ok(line).stderr.contains("later writes"), "{line}");
+    }
+}
