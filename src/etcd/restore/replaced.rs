@@ -1,12 +1,13 @@
 //! The data directory that a restore replaces: the revisions that it may have served to clients,
 //! and the data that would be lost with it.
 
+use std::fs::File;
 use std::path::Path;
 
 use os_display::Quotable;
 
 use super::request::{Bump, Restore};
-use crate::bolt::Snapshot;
+use crate::bolt::{Map, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::datadir::member::Kept;
 use crate::etcd::datadir::state::{self, BUMP, ReplayOptions, committed_limit};
@@ -254,16 +255,16 @@ fn count_requests_after(wal: &Wal<'_>, restored: &Snapshot) -> u64 {
     writes.count() as u64
 }
 
-/// Compares `restored` with the readable files of `directory`. Returns `None` if there are none.
+/// Compares `restored` with the readable pages and WAL entries of `directory`. Returns `None` if
+/// there is neither a database nor a WAL.
 fn ownership_by(directory: &DataDir, restored: &Snapshot) -> Option<Ownership> {
-    if let Ok(files) = open::files_beside_wal(directory, restored)
-        && let Ok(wal) = files.read_wal()
-        && wal.range().is_some()
-    {
-        return Some(relation(restored, &[&files.map], &wal).ownership);
+    let pages = File::open(directory.database()).ok().and_then(|file| Map::of(&file).ok());
+    let files = state::open_wal(directory, restored).ok();
+    let wal = files.as_ref().and_then(|files| files.read().ok());
+    if pages.is_none() && wal.is_none() {
+        return None;
     }
-    let database = open::peek(&directory.database())?;
-    Some(relation(restored, &[database.map()], &Wal::default()).ownership)
+    Some(relation(restored, pages.as_ref().as_slice(), &wal.unwrap_or_default()).ownership)
 }
 
 impl Restore {

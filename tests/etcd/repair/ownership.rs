@@ -163,7 +163,9 @@ fn a_restore_warns_only_of_the_snapshot_of_another_cluster() {
     let foreign_keys = run(&dirs, "other", "other.db", |etcd| fill(etcd, 500..530));
     run(&dirs, "sound", "early.db", |etcd| fill(etcd, 0..20));
     run(&dirs, "sound", "late.db", |etcd| fill(etcd, 20..40));
-    for damage in ["true", "rm d/member/snap/db", "rm d/member/wal/*"] {
+    let no_meta_pages = "dd if=/dev/zero of=d/member/snap/db bs=8K count=1 conv=notrunc";
+    let only_pages = format!("rm d/member/wal/*; {no_meta_pages}");
+    for damage in ["true", "rm d/member/snap/db", "rm d/member/wal/*", &only_pages] {
         for snapshot in ["early.db", "late.db", "other.db"] {
             dirs.copy("sound", "d");
             let report = dirs.sh(&format!("{damage}; boltfs etcd restore {snapshot} d"));
