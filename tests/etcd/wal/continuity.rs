@@ -157,7 +157,9 @@ fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
 
     let recovered = |data: &Path, name: &str, options: &[&str]| {
         let options = [&["--name", "one"], options].concat();
-        let output = recover(&backup, data, &dir.join(name), &options).expect_success();
+        let output = recover(&backup, data, &dir.join(name), &options);
+        // The other member is not compared, and may have later writes.
+        assert_eq!(output.code(), Some(1), "{output}");
         (list_keys(&dir.join(name)), output.stderr)
     };
     let (found, _) = recovered(&follower, "x", &[]);
