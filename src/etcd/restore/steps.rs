@@ -95,9 +95,7 @@ impl Restore {
         if !is_in_place {
             self.warn_if_foreign(target, state);
         }
-        let members_ahead = source.members_ahead.unwrap_or_else(|| {
-            Peers::of(&old_cluster.members, source.member_id.unwrap_or(0)).possibly_ahead().count()
-        });
+        let members_ahead = members_ahead(&old_cluster, &source);
         // `check` of several members takes no --wal-dir.
         let origin = source.origin.as_ref().filter(|dir| dir.wal() == dir.member().join("wal"));
         let origin = origin.map(DataDir::root);
@@ -190,6 +188,18 @@ impl Restore {
 fn split_members<'a>(old: &'a Cluster, new: &NewCluster, source: &RestoreSource) -> &'a [Member] {
     let is_split = new.members().len() == 1 && !source.is_alone;
     if is_split { &old.members } else { &[] }
+}
+
+/// Returns the number of members of the `old` cluster that may have writes which `source` lacks.
+fn members_ahead(old: &Cluster, source: &RestoreSource) -> usize {
+    match (source.members_ahead, source.member_id) {
+        (Some(count), _) => count,
+        (None, Some(id)) => Peers::of(&old.members, id).possibly_ahead().count(),
+        // Only a WAL shows that a member never started: etcd 3.5 may not store a joiner's name.
+        (None, None) => {
+            old.members.iter().filter(|member| !member.is_learner).count().saturating_sub(1)
+        }
+    }
 }
 
 /// Corrects owners and modes in `target`. The new `member` is in place, so a failure is a warning.
