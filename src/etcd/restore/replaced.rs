@@ -1,15 +1,13 @@
 //! The data directory that a restore replaces: the revisions that it may have served to clients,
 //! and the data that would be lost with it.
 
-use std::fs::{self, DirBuilder, File};
-use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
-use std::path::{Path, PathBuf};
+use std::fs::File;
+use std::path::Path;
 
 use os_display::Quotable;
 
 use super::request::{Bump, Restore};
-use crate::bolt::Snapshot;
+use crate::bolt::{Map, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::datadir::member::Kept;
 use crate::etcd::datadir::state::{self, BUMP, ReplayOptions, committed_limit};
@@ -20,6 +18,7 @@ use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::open;
+use crate::etcd::repair::ownership::{Ownership, relation};
 use crate::etcd::repair::plan::Plan;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
@@ -152,51 +151,6 @@ pub fn data_dir_at(path: &Path) -> DataDir {
     if is_member { DataDir::of_member(path) } else { DataDir::of_member(&path.join("member")) }
 }
 
-/// Creates `directory` with the owner of `model`, if it does not exist. A failure is reported by
-/// the step that needs the directory.
-pub fn create_like(directory: &Path, model: &Path) {
-    if let Ok(model) = fs::metadata(model)
-        && DirBuilder::new().mode(0o700).create(directory).is_ok()
-    {
-        let _ = chown(directory, Some(model.uid()), Some(model.gid()));
-    }
-}
-
-/// A data directory that was created for a restore. It is removed on drop if it is still empty.
-pub struct CreatedDirectory(Option<PathBuf>);
-
-impl CreatedDirectory {
-    /// Creates the directory around `member` if there is none, with the owner of `source`.
-    ///
-    /// # Errors
-    /// The directory cannot be created.
-    pub fn for_member(member: &Path, source: &File) -> Result<CreatedDirectory> {
-        let Some(directory) = member.parent().filter(|directory| !directory.exists()) else {
-            return Ok(CreatedDirectory(None));
-        };
-        let shown = directory.maybe_quote();
-        let to_failure = |e: io::Error| {
-            let what = format!("{shown} cannot be made: {e}");
-            Failure::new(what, "Give a directory that you can write to.")
-        };
-        let owner = source.metadata().map_err(to_failure)?;
-        let mut builder = DirBuilder::new();
-        builder.recursive(true).mode(0o700).create(directory).map_err(to_failure)?;
-        if let Err(e) = chown(directory, Some(owner.uid()), Some(owner.gid())) {
-            log::debug!("{shown} keeps its owner: {e}");
-        }
-        Ok(CreatedDirectory(Some(directory.to_owned())))
-    }
-}
-
-impl Drop for CreatedDirectory {
-    fn drop(&mut self) {
-        if let Some(directory) = &self.0 {
-            let _ = fs::remove_dir(directory);
-        }
-    }
-}
-
 // The writes that a restore leaves out because only the replaced data directory has them, and the
 // command that keeps them.
 
@@ -301,7 +255,30 @@ fn count_requests_after(wal: &Wal<'_>, restored: &Snapshot) -> u64 {
     writes.count() as u64
 }
 
+/// Compares `restored` with the readable pages and WAL entries of `directory`. Returns `None` if
+/// there is neither a database nor a WAL.
+fn ownership_by(directory: &DataDir, restored: &Snapshot) -> Option<Ownership> {
+    let pages = File::open(directory.database()).ok().and_then(|file| Map::of(&file).ok());
+    let files = state::open_wal(directory, restored).ok();
+    let wal = files.as_ref().and_then(|files| files.read().ok());
+    if pages.is_none() && wal.is_none() {
+        return None;
+    }
+    Some(relation(restored, pages.as_ref().as_slice(), &wal.unwrap_or_default()).ownership)
+}
+
 impl Restore {
+    /// Warns, before `target` is replaced, if the state `restored` is that of another cluster.
+    pub(super) fn warn_if_foreign(&self, target: &DataDir, restored: &Snapshot) {
+        if ownership_by(target, restored) == Some(Ownership::Foreign) {
+            log::warn!(
+                "{} is from another cluster than {}, whose keys it replaces",
+                self.source.maybe_quote(),
+                self.directory.maybe_quote()
+            );
+        }
+    }
+
     /// Warns, before `target` is replaced by the state `restored`, of the writes that are left out.
     pub(super) fn warn_of_later_writes(
         &self,
