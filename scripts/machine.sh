@@ -46,7 +46,11 @@ prepare_fuse() {
     # A container has no udev that creates the device.
     [[ -e /dev/fuse ]] || as_root mknod /dev/fuse c 10 229 || true
     is_fuse_open_to_all || as_root chmod 666 /dev/fuse || true
+    has_fusectl || as_root mount -t fusectl none /sys/fs/fuse/connections || true
 } 2>/dev/null
+
+# Without fusectl, only root's mounts prefetch.
+has_fusectl() { ((EUID == 0)) || [[ $(stat -f -c %T /sys/fs/fuse/connections 2>&1) == fusectl ]]; }
 
 is_fuse_open_to_all() { [[ -c /dev/fuse && $(stat -c %a /dev/fuse) == *[67] ]]; }
 

@@ -304,8 +304,10 @@ fn umount_of_a_busy_mount_as_root() {
          is_free",
     );
     assert_eq!(output.text(), "status 32\nfuse.boltfs\n");
-    for message in ["/mnt is in use: bash (pid ", "still in use: bash (pid ", "waits for it\n"] {
-        assert!(output.stderr.contains(message), "expected {message:?} in {output}");
+    // Processes are listed by PID, and PIDs wrap around, so bash need not come before umount.
+    for message in ["/mnt is in use: ", "still in use: ", "waits for it"] {
+        let line = output.stderr.lines().find(|line| line.contains(message));
+        assert!(line.is_some_and(|line| line.contains(" bash (pid ")), "{message:?} in {output}");
     }
     assert_eq!(case.value("b", "open").as_deref(), Some("written later\n"));
     assert_eq!(case.value("b", "k").as_deref(), Some("lazy"));

@@ -342,7 +342,7 @@ fn a_path_inside_a_mount_selects_the_mount() {
         [ "$(cat mnt/b/k)" = new ]
         echo newest > mnt/b/k
         (cd mnt; not boltfs umount . 2> ../msgs)
-        grep -q 'is in use: bash ' msgs
+        grep -q 'is in use: .*bash ' msgs
         boltfs umount mnt/b
     "#,
     );

@@ -47,6 +47,7 @@ fn operands_of_all_commands() -> Vec<Typed> {
     };
     let mut lines = vec![
         typed("cat --wait 1 cluster.db", "lease/", true),
+        typed("grep -e x -m 1 cluster.db", "lease/", true),
         typed("check cluster.db", "lease/", false),
         typed("cat -- cluster.db", "lease/", true),
         typed("--raw edit --values json cluster.db", "lease/", true),

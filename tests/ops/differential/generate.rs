@@ -249,7 +249,7 @@ pub struct Line {
 impl Line {
     pub fn random(rng: &mut Rng, content: &Content, command: &'static str) -> Line {
         let forms: Vec<_> = FORMS.iter().filter(|form| form.boltfs.starts_with(command)).collect();
-        let mut line = Line { command, form: *rng.pick(&forms), operands: Vec::new() };
+        let mut line = Line { command, form: forms[rng.below(forms.len())], operands: Vec::new() };
         let has_patterns = command != "put" && !line.reads_list();
         let count = if command == "put" { 1 } else { *rng.pick(&[1, 1, 1, 2, 2, 3]) };
         // At most one operand has mistakes: a second would hide the handling of the first.

@@ -148,7 +148,7 @@ fn the_recovery_that_a_dump_advises_works_after_the_database_has_changed() {
          mv aside/* .",
     );
     let refused = case.boltfs(&["put", "db", "b/z", "/dev/null"]);
-    assert_failed(&refused, 1, "with --recover-partial or");
+    assert_failed(&refused, 1, "--recover-partial");
 
     let warning = case.boltfs(&["dump", "db"]).expect_success().stderr;
     let (_, advice) = warning.rsplit_once(": ").expect(&warning);

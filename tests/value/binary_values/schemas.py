@@ -6,6 +6,7 @@ schemas.rs runs this script, and answers its requests: one JSON line each way.
 import collections
 import copy
 import json
+import os
 import random
 import struct
 import sys
@@ -24,6 +25,10 @@ FIXED = {
 }
 SCALARS = SIGNED + UNSIGNED + ZIGZAG + list(FIXED) + [Type.TYPE_BOOL, Type.TYPE_BYTES]
 LETTERS = "abcdefghijklmnopqrstuvwxyz0123456789/.:-_ é"
+
+# libprotobuf logs each string that it rejects. Python's own errors stay visible.
+sys.stderr = os.fdopen(os.dup(2), "w")
+os.dup2(os.open(os.devnull, os.O_WRONLY), 2)
 
 rng = random.Random(int(sys.argv[1]))
 
