@@ -6,11 +6,14 @@
 
 use std::any::TypeId;
 use std::ffi::OsString;
+use std::fs::{File, TryLockError};
+use std::path::Path;
 
 use clap::{Arg, ArgAction, Command};
 
 use super::aliases::EDIT_WORDS;
 use super::suggestions::operand_indices;
+use crate::etcd::datadir::path::find_file;
 use crate::fs::program::TREE;
 
 /// The hidden first argument of a request for completions.
@@ -37,7 +40,7 @@ pub fn listing(words: &[OsString], boltfs: &Command) -> Option<Vec<OsString>> {
     };
     let position = operands.len() - 1;
     let is_path = if is_edit { position == 1 } else { takes_path(command, args, position) };
-    if !is_path || last + 1 != args.len() {
+    if !is_path || last + 1 != args.len() || has_writer(args.get(database)?.as_ref()) {
         return None;
     }
 
@@ -50,6 +53,12 @@ pub fn listing(words: &[OsString], boltfs: &Command) -> Option<Vec<OsString>> {
     pattern.push(current);
     pattern.push("*");
     Some(vec!["ls".into(), "-d".into(), "--".into(), args.get(database)?.clone(), pattern])
+}
+
+/// Returns true if `ls` would have to wait for the lock on `database`, which would block the shell.
+fn has_writer(database: &Path) -> bool {
+    let file = find_file(database).ok().filter(|path| path.is_file()).map(File::open);
+    matches!(file, Some(Ok(file)) if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
 /// Returns the first operand of `parent`, and the words after it.

@@ -6,6 +6,7 @@ use std::path::Path;
 use super::stdout_of;
 use crate::cli::help::listed_commands;
 use crate::common::TempDir;
+use crate::common::case::Case;
 use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{run, sh};
@@ -221,4 +222,12 @@ fn zsh_completes() {
         "boltfs etcd get cluster.db /registry/configmaps/sh\t",
         "<etcd get cluster.db /registry/configmaps/shop/>",
     );
+}
+
+/// A completion that waited for the lock would end with a message about its holder.
+#[test]
+fn a_completion_does_not_wait_for_a_writer() {
+    let case = Case::new();
+    case.sh_ok("EDITOR='boltfs --complete cat db b/ >out 2>&1; true' boltfs edit db b/k");
+    assert_eq!(case.sh_ok("cat out; boltfs --complete cat db b/").text(), "b/k\n");
 }
