@@ -164,6 +164,14 @@ fn unusual_patterns_with_one_meaning_are_accepted() {
     assert_failed(&twins.case.boltfs(&["grep", "-o", "db", "a"]), 2, "--only-matching");
 }
 
+#[test]
+fn a_range_beyond_ascii_needs_force() {
+    let case = Twins::new(&["ж", "Ж", "z"]).case;
+    let lines = "not 2 boltfs grep db '[а-я]'
+        boltfs grep --force -h db '[а-я]'; boltfs grep --force -hi db '[а-я]'";
+    assert_eq!(case.sh_ok(lines).text(), "ж\nж\nЖ\n");
+}
+
 // Proves U70.
 #[test]
 fn classes_have_the_characters_of_gnu_grep() {

@@ -36,6 +36,8 @@ pub struct Options {
     pub extent: Extent,
     /// `-i`.
     pub ignore_case: bool,
+    /// `--force`: a range beyond ASCII is accepted, in the order of code points.
+    pub unicode_ranges: bool,
     /// `--only-matching`.
     pub only_matching: bool,
 }
@@ -327,7 +329,19 @@ impl<'a> Translator<'a> {
 
     fn range(&self, first: char, last: char) -> Result<String, Invalid> {
         if !first.is_ascii() || !last.is_ascii() {
-            return Err("a range beyond ASCII depends on the locale; list its characters");
+            if !self.options.unicode_ranges {
+                return Err("a range beyond ASCII depends on the locale; --force uses code points");
+            }
+            if first <= last {
+                let mut class = ClassUnicode::new([ClassUnicodeRange::new(first, last)]);
+                if self.options.ignore_case {
+                    class.case_fold_simple();
+                }
+                let escaped = |range: &ClassUnicodeRange| {
+                    format!("{}-{}", range.start().escape_unicode(), range.end().escape_unicode())
+                };
+                return Ok(class.iter().map(escaped).collect());
+            }
         }
         // With `-i`, glibc converts the pattern and the line to upper case.
         let fold = |c: char| if self.options.ignore_case { c.to_ascii_uppercase() } else { c };

@@ -27,6 +27,10 @@ pub struct MatchArgs {
     #[arg(short, long, help_heading = MATCH)]
     ignore_case: bool,
 
+    /// Accept a range beyond ASCII, in the order of code points
+    #[arg(long, help_heading = MATCH)]
+    force: bool,
+
     /// Match only whole words
     #[arg(short, long, help_heading = MATCH)]
     word_regexp: bool,
@@ -66,7 +70,13 @@ impl MatchArgs {
             Extent::Any
         };
         let only_matching = output.only_matching;
-        Options { syntax, extent, ignore_case: self.ignore_case, only_matching }
+        Options {
+            syntax,
+            extent,
+            ignore_case: self.ignore_case,
+            unicode_ranges: self.force,
+            only_matching,
+        }
     }
 
     /// Returns true in the two cases in which GNU grep sees that no line can be selected.
