@@ -278,6 +278,22 @@ fn a_leading_slash_means_a_bucket_only_if_etcd_has_no_such_keys() {
     assert_eq!(case.value("members", "dd212e7b59732e04"), None);
 }
 
+// Proves U64.
+#[test]
+fn a_leading_slash_does_not_silently_create_a_raw_key() {
+    let case = Case::cluster();
+    assert_refused(
+        &case,
+        "mv --strict db /registry/configmaps/shop/app /cluster/a",
+        ".etcd/cluster/a",
+    );
+    let put = |path| case.sh_ok(&format!("printf v | boltfs put db {path}")).stderr;
+    assert!(put("/auth/x").contains(".etcd/auth/x"));
+    for path in ["auth/y", "/.etcd/auth/z", "/auth/w"] {
+        assert!(!put(path).contains("raw bucket"), "{path}");
+    }
+}
+
 #[test]
 fn a_path_cannot_forge_a_report() {
     let case = Case::rich();

@@ -61,8 +61,22 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, if_missing: MissingBucke
     };
     let bucket = walk_to_bucket(store, parents, if_missing).map_err(with_name_advice)?;
     let existing = lookup_child(&vfs, &bucket, name);
+    if existing.is_err()
+        && let Some(warning) = raw_bucket_warning(store, &path, &bucket)
+    {
+        log::warn!("{warning}");
+    }
     let name = existing.as_ref().map_or(*name, |entry| &entry.name);
     store_value(&vfs, bucket.attr.ino, name, Arc::new(value.into())).map_err(to_failure)
+}
+
+/// Returns a warning if the resolved `path` looks like an etcd key, but leads to a raw `bucket`.
+fn raw_bucket_warning(store: &Store, path: &OsStr, bucket: &PathEntry) -> Option<String> {
+    let (tree, path) = (tree_name(store)?, path.to_string_lossy());
+    let shown = line(&path);
+    (path.starts_with('/') && !bucket.attr.ino.is_in_key_tree()).then(|| {
+        format!("{shown}: clients do not see this raw bucket; etcd's key is {tree}{shown}")
+    })
 }
 
 /// Returns true for a path in the key tree, whose directories are implicit and created on demand.
@@ -129,6 +143,11 @@ pub fn rename(store: &Store, from: &[OsString], to: &OsStr) -> Result<()> {
     let to = resolve_etcd_key(store, to);
     let (bucket, new_name) = find_destination(store, &to, &sources)?;
     refuse_conflicts(&sources)?;
+    if sources.iter().any(|source| source.attr.ino.is_in_key_tree())
+        && let Some(warning) = raw_bucket_warning(store, &to, &bucket)
+    {
+        store.add_unsafe(vec![warning]);
+    }
     for entry in sources {
         let name = new_name.as_ref().unwrap_or(&entry.name).clone();
         move_entry(store, entry, &bucket, &name, &to)?;
