@@ -16,8 +16,8 @@ use crate::host::terminal::logging::say;
 /// The result is a new cluster, with new member and cluster IDs: of one member, unless you give
 /// --initial-cluster. The revision is raised and older ones are marked as compacted, so that
 /// clients list again. --wal-dir is the WAL directory of DIR. Exit status: 0 done; 1 refused or
-/// failed, or done from a data directory or a --wal that may have lost writes, as the --wal of one
-/// member of several may.
+/// failed, or done from a damaged data directory or a --wal that may have lost writes, as the --wal
+/// of one member of several may.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd restore db new --name control-plane-1")]
 pub struct RestoreArgs {
