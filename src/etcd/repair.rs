@@ -8,9 +8,11 @@
 //! | `input`, `ownership` | backups and other members; whether a backup belongs to the cluster |
 //! | `audit` | whether any input contradicts a candidate |
 //! | `plan` | the outcome as a value and as text, and the command that runs it |
+//! | `continuation` | the repair that `check` advises for several members |
 //! | `state`, `report`, `full_disk` | writes and verifies the result; the messages |
 
 pub mod audit;
+pub(crate) mod continuation;
 mod full_disk;
 pub(crate) mod input;
 pub mod ownership;

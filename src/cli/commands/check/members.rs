@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 use serde_json::{Value, json};
 
-use self::report::{MemberDirectory, MemberVerdict, MembersReport, RepairPlanner};
+use self::report::{MemberDirectory, MemberVerdict, MembersReport};
 use super::directory;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::cli::exit::{FAILURE, SUCCESS, TROUBLE};
@@ -21,6 +21,7 @@ use crate::etcd::membership::compare::{
 };
 use crate::etcd::membership::quorum::Reach;
 use crate::etcd::open::{self};
+use crate::etcd::repair::continuation::RepairPlanner;
 use crate::etcd::repair::plan::{MAX_LINES, Plan, fit};
 use crate::fs::database::OpenMode;
 use crate::host::failure::{Failure, Result};

@@ -1,0 +1,235 @@
+//! The repair that continues a cluster from the chosen member, with the others as inputs.
+
+use std::path::PathBuf;
+
+use os_display::Quotable;
+
+use super::plan::{Overrides, Plan, Refusal};
+use super::planner::{PlannerOptions, recover};
+use super::rebuild::report::Unproved;
+use crate::etcd::datadir::diagnosis::DirectoryFiles;
+use crate::etcd::membership::compare::{Choice, MemberComparison};
+use crate::etcd::open::{self, Options};
+use crate::host::failure::Result;
+use crate::host::terminal::progress::Progress;
+
+/// The command that creates a new cluster with the state of the chosen member.
+pub struct RepairCommand {
+    /// The number of the directory that the command replaces. If the chosen member has lost its
+    /// WAL, and with it its member ID, this can be the directory of another member.
+    pub directory: usize,
+    /// The command line.
+    pub command: String,
+    /// Sentences to print before the command: its outcome, and any data loss or missing input.
+    pub caveat: Option<String>,
+}
+
+/// The directories of the members, in the order of the command line.
+pub struct RepairPlanner<'a> {
+    pub paths: &'a [PathBuf],
+    /// `None` for a directory that could not be checked.
+    pub files: Vec<Option<&'a DirectoryFiles>>,
+    pub options: &'a Options,
+}
+
+impl RepairPlanner<'_> {
+    /// Returns the raft index that a repair of `member` reaches, less the writes that it may lose
+    /// before that index. `plan_alone` is its plan without inputs.
+    pub fn recoverable_index(&self, member: usize, plan_alone: &Plan) -> u64 {
+        if plan_alone.is_true_state() {
+            return plan_alone.index;
+        }
+        // The WAL may reach back to the state of another member, which then fills the holes.
+        let index_with_others = match self.plan(member, &self.other_members(member), self.options) {
+            Ok(Some(plan)) => intact_index(&plan),
+            Ok(None) | Err(_) => 0,
+        };
+        index_with_others.max(intact_index(plan_alone))
+    }
+
+    /// Returns the repair for `choice`. `plans` are those of the damaged members, without inputs.
+    ///
+    /// # Errors
+    /// A directory cannot be read any more.
+    pub fn repair(
+        &self,
+        comparison: &MemberComparison,
+        choice: &Choice,
+        plans: &[Option<Plan>],
+    ) -> Result<RepairCommand> {
+        let mut options = self.options.clone();
+        options.wal.include_uncommitted = !choice.tail.is_empty();
+        let mut agreeing_members = self.other_members(choice.member);
+        agreeing_members.retain(|&other| !comparison.have_conflict(choice.member, other));
+        let is_damaged = |&member: &usize| plans[member].is_some();
+        let joint_plan = if is_damaged(&choice.member) || agreeing_members.iter().any(is_damaged) {
+            self.plan(choice.member, &agreeing_members, &options)?
+        } else {
+            None
+        };
+        let Some(plan) = &joint_plan else {
+            return self.repair_of_sound(choice.member, &agreeing_members, &options);
+        };
+        if !plan.lacks_member_name() {
+            return Ok(self.repair_from_plan(choice.member, &agreeing_members, plan, &options));
+        }
+        // Only the WAL records the member ID, so a member that has its WAL takes over the state.
+        for &host in &agreeing_members {
+            let mut from = vec![choice.member];
+            from.extend(agreeing_members.iter().filter(|&&other| other != host));
+            if let Some(host_plan) = self.plan(host, &from, &options)?
+                && !host_plan.lacks_member_name()
+                && intact_index(&host_plan) >= intact_index(plan)
+            {
+                return Ok(self.repair_from_plan(host, &from, &host_plan, &options));
+            }
+        }
+        let path = &self.paths[choice.member];
+        Ok(RepairCommand {
+            directory: choice.member,
+            command: plans[choice.member]
+                .as_ref()
+                .unwrap_or(plan)
+                .restore_with_name_command(path, &options.wal),
+            caveat: Some(format!(
+                "Replace NAME by the --name of the etcd that ran on {}.",
+                path.maybe_quote()
+            )),
+        })
+    }
+
+    /// Returns the repair of a sound member. Skips planning, which would read all directories
+    /// again.
+    fn repair_of_sound(
+        &self,
+        member: usize,
+        from: &[usize],
+        options: &Options,
+    ) -> Result<RepairCommand> {
+        let mut refusals = Vec::new();
+        if let Some(files) = self.files[member]
+            && files.directory.count_v2_keys(&files.read_wal()?) > 0
+        {
+            refusals.push(Refusal::V2Keys);
+        }
+        Ok(self.build_command(member, from, &refusals, options))
+    }
+
+    fn repair_from_plan(
+        &self,
+        member: usize,
+        from: &[usize],
+        plan: &Plan,
+        options: &Options,
+    ) -> RepairCommand {
+        let mut repair = self.build_command(member, from, &plan.refusals, options);
+        let outcome = format!("The repair gives {}", plan.outcome());
+        repair.caveat = Some(match repair.caveat {
+            Some(caveat) => format!("{outcome} {caveat}"),
+            None => outcome,
+        });
+        repair
+    }
+
+    fn build_command(
+        &self,
+        member: usize,
+        from: &[usize],
+        refusals: &[Refusal],
+        options: &Options,
+    ) -> RepairCommand {
+        let quoted_path = |number: usize| self.paths[number].maybe_quote();
+        let mut command = format!("boltfs repair {} --force-new-cluster", quoted_path(member));
+        if options.wal.include_uncommitted {
+            command.push_str(" --include-uncommitted");
+        }
+        for &other in from {
+            command.push_str(&format!(" --from {}", quoted_path(other)));
+        }
+        let needs_backup =
+            |refusal: &Refusal| matches!(refusal, Refusal::LostUsers | Refusal::LostDatabase);
+        let overrides = Overrides { force: false, force_new_cluster: true };
+        let needs_force =
+            |refusal: &Refusal| refusal.applies_despite(overrides) && !needs_backup(refusal);
+        if refusals.iter().any(needs_backup) {
+            command.push_str(" --from SNAPSHOT");
+        }
+        if refusals.iter().any(needs_force) {
+            command.push_str(" --force");
+        }
+        RepairCommand {
+            directory: member,
+            command,
+            caveat: refusals.iter().find_map(caveat).map(str::to_owned),
+        }
+    }
+
+    fn other_members(&self, member: usize) -> Vec<usize> {
+        (0..self.files.len())
+            .filter(|&other| other != member && self.files[other].is_some())
+            .collect()
+    }
+
+    /// Plans `boltfs repair` of `member` with the inputs `from`; `None` if it was not checked.
+    fn plan(&self, member: usize, from: &[usize], options: &Options) -> Result<Option<Plan>> {
+        let Some(files) = self.files[member] else {
+            return Ok(None);
+        };
+        let from: Vec<_> = from.iter().map(|&other| self.paths[other].clone()).collect();
+        let progress = Progress::shown(&self.paths[member]);
+        let diagnosis = files.diagnose(&files.read_wal()?, &progress);
+        let recovery = PlannerOptions {
+            keep_later: false,
+            inputs: &open::inputs(&from, options)?,
+            include_uncommitted: options.wal.include_uncommitted,
+            place: None,
+        };
+        Ok(Some(recover(files, &diagnosis, recovery, &progress)?.plan))
+    }
+}
+
+fn caveat(refusal: &Refusal) -> Option<&'static str> {
+    match refusal {
+        Refusal::LostUsers | Refusal::LostDatabase => {
+            Some("A backup is needed, in place of SNAPSHOT.")
+        }
+        Refusal::DiscardedEntries(_) => Some(
+            "--force gives up the entries that etcd has cut from the WAL. Check that directory \
+             alone first: they can often be put back.",
+        ),
+        Refusal::DivergedInput(_) => Some("--force leaves out a directory of another history."),
+        Refusal::UnprovedInput(_) => {
+            Some("--force uses a directory that no record ties to the chosen one.")
+        }
+        Refusal::UnknownPermissions => Some("--force may apply writes that etcd has denied."),
+        Refusal::MostKeysDropped => Some("--force drops most of the keys that were found."),
+        Refusal::V2Keys => Some("--force drops the keys of the v2 store."),
+        Refusal::OtherMembers | Refusal::NoWalDirectory | Refusal::NoMemberName => None,
+    }
+}
+
+/// Returns the raft index of `plan`, less one for each earlier write that may be lost.
+fn intact_index(plan: &Plan) -> u64 {
+    let report = &plan.report;
+    if plan.is_true_state() {
+        return plan.index;
+    }
+    if report.lacks_database || report.has_lost_auth || plan.audit.lacks_users {
+        return 0;
+    }
+    let missing_counts = report.missing.iter().map(|range| range.count());
+    let gap_lengths = report.unproved.iter().map(|doubt| match doubt {
+        Unproved::WalGap { first, last } => last.abs_diff(*first).saturating_add(1),
+        _ => 0,
+    });
+    // One lost write can appear in several counts, so take the largest, not the sum. Doubtful
+    // keys are not counted, because most of them are right.
+    let counts = [
+        missing_counts.fold(0, u64::saturating_add),
+        gap_lengths.fold(0, u64::saturating_add),
+        plan.dropped_keys().max(plan.audit.contradictions()),
+    ];
+    let lost_writes = counts.into_iter().max().unwrap_or(0);
+    // The state is unproved, so assume at least one lost write.
+    plan.index.saturating_sub(lost_writes.max(1))
+}
