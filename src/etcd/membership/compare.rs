@@ -4,6 +4,10 @@
 //! Members are ranked as in a raft election: by the term of the last entry, then by its index. The
 //! length of a WAL means nothing, because a leader that is cut off keeps appending entries. A
 //! member whose repair is not exact competes with the state that can be recovered from it.
+//!
+//! Members that have diverged form *sides*. Numbers do not show which side is right: two members
+//! that start from empty directories are a quorum too. So a majority outvotes only a member that has
+//! no writes of its own, and otherwise the user chooses.
 
 use std::cmp::{Ordering, Reverse};
 
@@ -15,7 +19,9 @@ use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{Record, Revision};
+use crate::etcd::repair::audit::requests::Write;
 use crate::etcd::repair::rebuild::report::Unproved;
+use crate::etcd::wal::apply::rules::minor_version_of;
 use crate::etcd::wal::entry::RaftEntry;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::carries_request;
@@ -32,6 +38,8 @@ pub struct WalDivergence {
     /// True if raft cannot resolve the conflict: the members have separate histories. Otherwise
     /// the second member has uncommitted entries of a deposed leader, which raft overwrites.
     pub is_split: bool,
+    /// For each member, true if it may have written keys since the conflict.
+    pub has_own_writes: [bool; 2],
 }
 
 /// The result of a comparison. Members are numbered in the order in which they were given.
@@ -43,8 +51,8 @@ pub struct MemberComparison {
     pub wals: Vec<WalDivergence>,
     /// The differences between intact databases, at most one for each pair of members.
     pub records: Vec<RecordDivergence>,
-    /// The member to continue with; `None` if no member has a position.
-    pub choice: Option<Choice>,
+    /// The member to continue with, for each side; none if no member has a position.
+    pub choices: Vec<Choice>,
 }
 
 /// The member to continue with.
@@ -52,6 +60,8 @@ pub struct MemberComparison {
 pub struct Choice {
     /// The number of the member.
     pub member: usize,
+    /// The members of its side, including itself. One that lags can be on several sides.
+    pub side: Vec<usize>,
     /// The members that are further ahead, but have lost too much or differ from the majority.
     pub passed_over: Vec<usize>,
     /// The member's requests after its own committed index.
@@ -106,11 +116,11 @@ impl MemberComparison {
         let positions: Vec<_> = members.iter().map(|m| position(m, members)).collect();
         let ranking = rank(members, &positions);
         let mut comparison =
-            MemberComparison { positions, wals: Vec::new(), records: Vec::new(), choice: None };
+            MemberComparison { positions, wals: Vec::new(), records: Vec::new(), choices: Vec::new() };
         for (place, &ahead) in ranking.iter().enumerate() {
             for &behind in &ranking[place + 1..] {
                 let pair = [ahead, behind];
-                if let Some(divergence) = wal_divergence(members, pair) {
+                if let Some(divergence) = wal_divergence(members, pair).or_else(|| term_divergence(members, pair)) {
                     comparison.wals.push(divergence);
                 }
                 if let Some(divergence) = compare_records(members, pair) {
@@ -118,8 +128,44 @@ impl MemberComparison {
                 }
             }
         }
-        comparison.choice = comparison.choose(members, &ranking);
+        let sides = comparison.sides().into_iter();
+        comparison.choices =
+            sides.filter_map(|side| comparison.choose(members, &ranking, side)).collect();
         comparison
+    }
+
+    /// Groups the members that are not outvoted, so that no two of a group have diverged.
+    fn sides(&self) -> Vec<Vec<usize>> {
+        let members: Vec<_> = (0..self.positions.len()).filter(|&n| !self.is_outvoted(n)).collect();
+        let mut sides: Vec<Vec<usize>> = Vec::new();
+        for &first in &members {
+            if sides.iter().any(|side| side.contains(&first)) {
+                continue;
+            }
+            let mut side = vec![first];
+            for &next in &members {
+                if side.iter().all(|&member| member != next && !self.differ(member, next)) {
+                    side.push(next);
+                }
+            }
+            side.sort_unstable();
+            sides.push(side);
+        }
+        sides
+    }
+
+    fn differ(&self, one: usize, other: usize) -> bool {
+        self.diverged_pairs().any(|pair| pair == [one, other] || pair == [other, one])
+    }
+
+    /// Returns true if `member` has writes that a member of another history lacks.
+    fn has_own_writes(&self, member: usize) -> bool {
+        let splits = self.wals.iter().filter(|found| found.is_split);
+        splits
+            .map(|found| (found.members, found.has_own_writes))
+            .chain(self.records.iter().map(|found| (found.members, found.has_own_writes)))
+            .flat_map(|(members, has_writes)| members.into_iter().zip(has_writes))
+            .any(|(number, has_writes)| number == member && has_writes)
     }
 
     /// Returns true if two members have different committed data.
@@ -128,7 +174,7 @@ impl MemberComparison {
     }
 
     /// Iterates over the pairs of members that have different committed data.
-    pub fn diverged_pairs(&self) -> impl Iterator<Item = [usize; 2]> + '_ {
+    fn diverged_pairs(&self) -> impl Iterator<Item = [usize; 2]> + '_ {
         let splits = self.wals.iter().filter(|divergence| divergence.is_split);
         let records = self.records.iter().map(|divergence| divergence.members);
         splits.map(|divergence| divergence.members).chain(records)
@@ -144,17 +190,18 @@ impl MemberComparison {
     }
 
     /// Returns true if `member` differs from a majority of the members, which agree among
-    /// themselves.
+    /// themselves, and has no writes of its own.
     pub fn is_outvoted(&self, member: usize) -> bool {
-        let differ = |a, b| self.diverged_pairs().any(|p| p == [a, b] || p == [b, a]);
         let others: Vec<usize> =
-            (0..self.positions.len()).filter(|&other| differ(member, other)).collect();
-        let agrees = |&one: &usize| others.iter().all(|&other| !differ(one, other));
-        others.len() > self.positions.len() / 2 && others.iter().all(agrees)
+            (0..self.positions.len()).filter(|&other| self.differ(member, other)).collect();
+        let agrees = |&one: &usize| others.iter().all(|&other| !self.differ(one, other));
+        others.len() > self.positions.len() / 2
+            && others.iter().all(agrees)
+            && !self.has_own_writes(member)
     }
 
-    fn choose(&self, members: &[MemberState<'_>], ranking: &[usize]) -> Option<Choice> {
-        let candidates = ranking.iter().copied().filter(|&n| !self.is_outvoted(n));
+    fn choose(&self, members: &[MemberState<'_>], ranking: &[usize], side: Vec<usize>) -> Option<Choice> {
+        let candidates = ranking.iter().copied().filter(|n| side.contains(n));
         let (lossy_members, exact_members): (Vec<_>, Vec<_>) =
             candidates.partition(|&n| members[n].health == Health::Lossy);
         // Unlike `max_by_key`, this gives a tie to the member that ranks first.
@@ -163,12 +210,11 @@ impl MemberComparison {
             (Some(lossy), Some(exact)) if self.recovers_more(members, lossy, exact) => lossy,
             (_, Some(exact)) => exact,
             (Some(lossy), None) => lossy,
-            // Every member is outvoted, or none has a position.
-            (None, None) => *ranking.first()?,
+            (None, None) => return None,
         };
         let place = ranking.iter().position(|&n| n == member)?;
         let is_ahead = |&other: &usize| self.positions[other] != self.positions[member];
-        let quorum = quorum_of(&members[member], members);
+        let quorum = Quorum::new(side.iter().map(|&n| &members[n].log), &members[member].members());
         let is_behind =
             |&n: &usize| members[n].id().is_some() && !quorum.is_reached_in(&members[n].log);
         Some(Choice {
@@ -177,8 +223,9 @@ impl MemberComparison {
             tail: Tail::of(&members[member], &quorum),
             commit_index: quorum.highest_commit_index(),
             reach: quorum.reach(),
-            behind: (0..members.len()).filter(is_behind).collect(),
+            behind: side.iter().copied().filter(is_behind).collect(),
             voters: quorum.voters,
+            side,
         })
     }
 
@@ -248,6 +295,31 @@ fn wal_divergence(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<WalDi
         terms: [ahead_entry.term, behind_entry.term],
         // A term has one leader, and the winner of an election has every committed entry.
         is_split: ahead_entry.term == behind_entry.term || behind_entry.index <= behind.committed(),
+        has_own_writes: pair.map(|n| members[n].may_have_written_from(behind_entry.index)),
+    })
+}
+
+/// Finds a split without comparing entries, which etcd may have purged. Terms never fall within a
+/// raft log, so in one history no committed entry lies at or before one of an earlier term.
+fn term_divergence(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<WalDivergence> {
+    [[0, 1], [1, 0]].into_iter().find_map(|[later, earlier]| {
+        let [one, other] = [later, earlier].map(|at| &members[pair[at]]);
+        let mut committed: Vec<_> = other.log.committed_ends().chain(other.applied()).collect();
+        committed.sort_unstable();
+        // A deposed leader can have uncommitted entries of a later term.
+        let starts = one.log.span_starts().chain(one.applied());
+        starts.filter(|start| start.index <= one.committed()).find_map(|start| {
+            let end = committed[..committed.partition_point(|end| end.term < start.term)].last()?;
+            let mut terms = [start.term; 2];
+            terms[earlier] = end.term;
+            (start.index <= end.index).then(|| WalDivergence {
+                members: pair,
+                index: start.index,
+                terms,
+                is_split: true,
+                has_own_writes: pair.map(|n| members[n].may_have_written_from(start.index)),
+            })
+        })
     })
 }
 
@@ -345,6 +417,22 @@ impl<'a> MemberState<'a> {
         wal_end.map(|Position { term, index }| RaftPosition { term: Some(term), index })
     }
 
+    /// Returns the last entry that the database has applied, if no WAL shows it. etcd 3.4 does not
+    /// update the term.
+    fn applied(&self) -> Option<Position> {
+        let position = Position { term: self.cluster.term?, index: self.cluster.consistent_index? };
+        let has_term = position.term > 0 && minor_version_of(&self.cluster) >= Some(5);
+        (self.wal.is_none() && has_term).then_some(position)
+    }
+
+    /// Returns false if the WAL shows that no entry from `index` on has written a key.
+    fn may_have_written_from(&self, index: u64) -> bool {
+        let mut entries = self.entries_after(index.saturating_sub(1));
+        self.entry(index).is_none()
+            || self.health == Health::Lossy
+            || entries.any(|entry| Write::of(entry).is_some())
+    }
+
     fn is_superseded(&self, index: u64) -> bool {
         let contains = |(after, last)| after < index && index <= last;
         self.superseded.is_some_and(contains)
@@ -392,6 +480,8 @@ pub struct RecordDivergence {
     pub keys: [Option<Vec<u8>>; 2],
     /// The number of records that differ, or that one member lacks.
     pub count: u64,
+    /// For each member, true if it has a record that corruption does not explain.
+    pub has_own_writes: [bool; 2],
 }
 
 /// The range of revisions that a database covers.
@@ -445,6 +535,10 @@ pub(super) fn compare_records(
     let mut left = left.peekable();
     let mut right = right.peekable();
     let mut divergence: Option<RecordDivergence> = None;
+    // Histories that have diverged never meet again, so a changed value before a common record is
+    // corruption. A sound member's record of another key is a write wherever it lies.
+    let mut has_own_end = [false; 2];
+    let mut has_own_key = [false; 2];
     loop {
         let order = match (left.peek(), right.peek()) {
             (Some(one), Some(other)) => one.key.revision.cmp(&other.key.revision),
@@ -456,18 +550,29 @@ pub(super) fn compare_records(
             [Some(one), Some(other)] => (one, one != other),
             [Some(one), None] => (one, right_covers.requires(one, &left_covers)),
             [None, Some(other)] => (other, left_covers.requires(other, &right_covers)),
-            [None, None] => return divergence,
+            [None, None] => break,
         };
+        let keys = records.map(|record| record.map(|record| record.kv.key));
         if differs {
             let first = || RecordDivergence {
                 members: pair,
                 revision: record.key.revision,
-                keys: records.map(|record| record.map(|record| record.kv.key.to_vec())),
+                keys: keys.map(|key| key.map(<[u8]>::to_vec)),
                 count: 0,
+                has_own_writes: [false; 2],
             };
             divergence.get_or_insert_with(first).count += 1;
+        } else if order.is_eq() {
+            has_own_end = [false; 2];
+            continue;
+        }
+        for at in (0..2).filter(|&at| keys[at].is_some()) {
+            has_own_end[at] |= differs || has_own_end[1 - at];
+            has_own_key[at] |= differs && keys[0] != keys[1] && members[pair[at]].health == Health::Intact;
         }
     }
+    let has_own_writes = [0, 1].map(|at| has_own_end[at] || has_own_key[at]);
+    divergence.map(|divergence| RecordDivergence { has_own_writes, ..divergence })
 }
 
 #[cfg(test)]

@@ -97,6 +97,17 @@ impl RaftLog {
         self.spans.iter().map(|span| Position { term: span.term, index: span.last })
     }
 
+    /// Iterates over the first entry of each term.
+    pub(super) fn span_starts(&self) -> impl Iterator<Item = Position> {
+        self.spans.iter().map(|span| Position { term: span.term, index: span.first })
+    }
+
+    /// Iterates over the last committed entry of each term.
+    pub(super) fn committed_ends(&self) -> impl Iterator<Item = Position> {
+        let spans = self.spans.iter().filter(|span| span.first <= self.commit_index);
+        spans.map(|span| Position { term: span.term, index: span.last.min(self.commit_index) })
+    }
+
     /// Returns the term of the entry `index`, if the log has that entry.
     pub fn term_at(&self, index: u64) -> Option<u64> {
         let has_index = |span: &&Span| (span.first..=span.last).contains(&index);
@@ -151,11 +162,11 @@ fn concerns_end_of_wal(doubt: &Unproved) -> bool {
 /// The voting members whose WALs reach the highest committed index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
-    /// They are a quorum, so every leader that can be elected has all committed entries.
+    /// The others are no quorum, so every leader that can be elected has all committed entries.
     Quorum,
-    /// They are a quorum only with WALs that are missing or have lost their end.
+    /// The others are a quorum only with WALs that are missing or have lost their end.
     Unknown,
-    /// They are no quorum, which raft never allows: some of the WALs are older copies.
+    /// Whole WALs that are behind are a quorum, which raft never allows: some are older copies.
     Minority,
 }
 
@@ -232,12 +243,12 @@ impl<'a> Quorum<'a> {
         let (reaching, others): (Vec<_>, Vec<_>) =
             self.voter_logs().partition(|log| self.is_reached_in(log));
         let behind = others.iter().filter(|log| log.has_end).count();
-        if self.is_reached_by(reaching.len()) {
-            Reach::Quorum
-        } else if behind == 0 || self.is_reached_by(self.voters.len() - behind) {
+        if self.is_reached_by(behind) {
+            Reach::Minority
+        } else if reaching.is_empty() || self.is_reached_by(self.voters.len() - reaching.len()) {
             Reach::Unknown
         } else {
-            Reach::Minority
+            Reach::Quorum
         }
     }
 

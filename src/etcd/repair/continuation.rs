@@ -60,9 +60,10 @@ impl RepairPlanner<'_> {
         let mut options = self.options.clone();
         options.wal.include_uncommitted = !choice.tail.is_empty();
         let mut agreeing_members = self.other_members(choice.member);
-        agreeing_members.retain(|&other| !comparison.have_conflict(choice.member, other));
+        agreeing_members.retain(|&other| choice.side.contains(&other) && !comparison.have_conflict(choice.member, other));
         let is_damaged = |&member: &usize| plans[member].is_some();
-        let joint_plan = if is_damaged(&choice.member) || agreeing_members.iter().any(is_damaged) {
+        // The user chooses among several sides by the outcomes of their plans.
+        let joint_plan = if comparison.choices.len() > 1 || is_damaged(&choice.member) || agreeing_members.iter().any(is_damaged) {
             self.plan(choice.member, &agreeing_members, &options)?
         } else {
             None
@@ -70,8 +71,20 @@ impl RepairPlanner<'_> {
         let Some(plan) = &joint_plan else {
             return self.repair_of_sound(choice.member, &agreeing_members, &options);
         };
+        // Beside another side, not even an exact repair may say that nothing is lost.
+        let outcome = |plan: &Plan| {
+            let is_plain_side = comparison.choices.len() > 1 && plan.is_complete();
+            let text = if is_plain_side { plan.describe_size() + "." } else { plan.outcome() };
+            format!("The repair gives {text}")
+        };
+        let repair_from_plan = |member, from: &[usize], plan: &Plan| {
+            let mut repair = self.build_command(member, from, &plan.refusals, &options);
+            let sentences: Vec<_> = [outcome(plan)].into_iter().chain(repair.caveat).collect();
+            repair.caveat = Some(sentences.join(" "));
+            repair
+        };
         if !plan.lacks_member_name() {
-            return Ok(self.repair_from_plan(choice.member, &agreeing_members, plan, &options));
+            return Ok(repair_from_plan(choice.member, &agreeing_members, plan));
         }
         // Only the WAL records the member ID, so a member that has its WAL takes over the state.
         for &host in &agreeing_members {
@@ -81,7 +94,7 @@ impl RepairPlanner<'_> {
                 && !host_plan.lacks_member_name()
                 && intact_index(&host_plan) >= intact_index(plan)
             {
-                return Ok(self.repair_from_plan(host, &from, &host_plan, &options));
+                return Ok(repair_from_plan(host, &from, &host_plan));
             }
         }
         let path = &self.paths[choice.member];
@@ -92,7 +105,8 @@ impl RepairPlanner<'_> {
                 .unwrap_or(plan)
                 .restore_with_name_command(path, &options.wal),
             caveat: Some(format!(
-                "Replace NAME by the --name of the etcd that ran on {}.",
+                "{} Replace NAME by the --name of the etcd that ran on {}.",
+                outcome(plan),
                 path.maybe_quote()
             )),
         })
@@ -113,22 +127,6 @@ impl RepairPlanner<'_> {
             refusals.push(Refusal::V2Keys);
         }
         Ok(self.build_command(member, from, &refusals, options))
-    }
-
-    fn repair_from_plan(
-        &self,
-        member: usize,
-        from: &[usize],
-        plan: &Plan,
-        options: &Options,
-    ) -> RepairCommand {
-        let mut repair = self.build_command(member, from, &plan.refusals, options);
-        let outcome = format!("The repair gives {}", plan.outcome());
-        repair.caveat = Some(match repair.caveat {
-            Some(caveat) => format!("{outcome} {caveat}"),
-            None => outcome,
-        });
-        repair
     }
 
     fn build_command(

@@ -17,11 +17,11 @@ use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
 use crate::etcd::membership::compare::{
-    Health, MemberComparison, MemberState, RecordDivergence, WalDivergence,
+    Choice, Health, MemberComparison, MemberState, RecordDivergence, WalDivergence,
 };
 use crate::etcd::membership::quorum::Reach;
 use crate::etcd::open::{self};
-use crate::etcd::repair::continuation::RepairPlanner;
+use crate::etcd::repair::continuation::{RepairCommand, RepairPlanner};
 use crate::etcd::repair::plan::{MAX_LINES, Plan, fit};
 use crate::fs::database::OpenMode;
 use crate::host::failure::{Failure, Result};
@@ -96,8 +96,7 @@ fn exit_status(report: &MembersReport<'_>) -> u8 {
             MemberVerdict::Sound { .. } => {}
         }
     }
-    let choice = report.comparison.choice.as_ref();
-    let has_old_copies = choice.is_some_and(|choice| choice.reach == Reach::Minority);
+    let has_old_copies = report.sides().any(|(choice, _)| choice.reach == Reach::Minority);
     if has_damage || has_old_copies || report.comparison.has_diverged() { FAILURE } else { SUCCESS }
 }
 
@@ -116,10 +115,8 @@ fn compare_members<'a>(
         }
     }
     let comparison = MemberComparison::of(&members);
-    let repair = match &comparison.choice {
-        Some(choice) => Some(planner.repair(&comparison, choice, plans)?),
-        None => None,
-    };
+    let repairs = comparison.choices.iter().map(|choice| planner.repair(&comparison, choice, plans));
+    let repairs = repairs.collect::<Result<_>>()?;
     let directories = planner
         .paths
         .iter()
@@ -129,7 +126,7 @@ fn compare_members<'a>(
     Ok(MembersReport {
         cluster_id: members.iter().find_map(MemberState::cluster_id),
         directories: directories.collect(),
-        repair,
+        repairs,
         comparison,
     })
 }
@@ -357,8 +354,7 @@ fn report_json(report: &MembersReport<'_>) -> Value {
             "message": records_line(report, divergence),
         })
     });
-    let choice = comparison.choice.as_ref().zip(report.repair.as_ref());
-    let continue_with = choice.map(|(choice, repair)| {
+    let side_json = |(choice, repair): (&Choice, &RepairCommand)| {
         let passed_over: Vec<_> = choice.passed_over.iter().copied().map(path_of).collect();
         let missing_voters: Vec<_> = report.missing_voters(choice).into_iter().map(hex).collect();
         json!({
@@ -374,14 +370,15 @@ fn report_json(report: &MembersReport<'_>) -> Value {
                 "uncommitted": 0,
             },
         })
-    });
+    };
     json!({
         "cluster_id": report.cluster_id.map(hex),
         "members": members,
         "diverged": comparison.has_diverged(),
         "differences": wal_differences.chain(record_differences).collect::<Vec<_>>(),
-        "has_quorum": comparison.choice.as_ref().is_some_and(|choice| report.has_quorum(choice)),
-        "continue_with": continue_with,
+        "has_quorum": report.only_side().is_some_and(|(choice, _)| report.has_quorum(choice)),
+        "continue_with": report.only_side().map(side_json),
+        "sides": report.sides().map(side_json).collect::<Vec<_>>(),
         "advice": report.advice(),
     })
 }

@@ -54,7 +54,7 @@ fn read_members(files: &[Vec<u8>], voters: u64) -> Vec<MemberState<'_>> {
 }
 
 fn choice(members: &[MemberState<'_>]) -> Choice {
-    MemberComparison::of(members).choice.unwrap()
+    MemberComparison::of(members).choices.remove(0)
 }
 
 /// Returns the committed and the undecided requests of the chosen member.
@@ -110,6 +110,14 @@ fn a_committed_entry_that_no_quorum_has_shows_older_copies() {
         assert_eq!(quorum.has_every_write(&members[0].log, 3), is_proved);
         assert!(!quorum.has_every_write(&members[0].log, 2));
     }
+}
+
+#[test]
+fn members_that_are_behind_are_older_copies_only_as_a_quorum() {
+    let files = [wal(1, &[2, 2, 2], 2, 3), wal(2, &[2], 2, 1), wal(3, &[2], 2, 1)];
+    assert_eq!(choice(&read_members(&files[..2], 2)).reach, Reach::Quorum);
+    assert_eq!(choice(&read_members(&files, 3)).reach, Reach::Minority);
+    assert_eq!(choice(&read_members(&files, 4)).reach, Reach::Unknown);
 }
 
 #[test]

@@ -308,7 +308,12 @@ impl Plan {
             losses.push("no write is known to be lost, but that is not proved".to_owned());
         }
         losses.extend(doubts);
-        format!("{keys} as of {revision}; {}.", losses.join("; "))
+        format!("{}; {}.", self.describe_size(), losses.join("; "))
+    }
+
+    /// Names the number of keys and the revision: "516 keys as of revision 1758".
+    pub fn describe_size(&self) -> String {
+        format!("{} as of {}", count(self.keys, "key"), self.describe_revision())
     }
 
     /// Names the revision of the state, or its lower bound if a gap has left it unknown.

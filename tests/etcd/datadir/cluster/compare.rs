@@ -17,8 +17,8 @@ use crate::etcd::support::gateway::{Gateway, text};
 /// etcd's longest election timeout: a leader stays in office, also without a quorum.
 const NO_ELECTIONS: &str = "--election-timeout=50000";
 
-/// The whole advice for a healthy cluster, after the table.
-const START: &str = "sound\nStart the members; no repair is needed.\n";
+/// The last line of the advice for a healthy cluster.
+const START: &str = ".\nStart the members; no repair is needed.\n";
 
 impl Cluster {
     /// Starts three members, and makes `m1` the leader for the rest of the test.
@@ -96,6 +96,7 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
 
     let (message, report) = cluster.compare("m0 m1 m2", 0);
     assert!(message.ends_with(START), "{message}");
+    assert_contains(&message, "sound\nm1 is furthest ahead");
     // The followers could be older copies, so the leader's last requests are kept.
     let kept = json!({"committed": 0, "undecided": 30, "uncommitted": 0});
     assert_eq!(report["continue_with"]["last_requests"], kept);

@@ -86,11 +86,21 @@ pub struct MembersReport<'a> {
     pub cluster_id: Option<u64>,
     pub directories: Vec<MemberDirectory<'a>>,
     pub comparison: MemberComparison,
-    /// The repair of the chosen member, if there is one.
-    pub repair: Option<RepairCommand>,
+    /// The repair for each of the comparison's choices.
+    pub repairs: Vec<RepairCommand>,
 }
 
 impl MembersReport<'_> {
+    /// Iterates over the best member of each side, with its repair.
+    pub fn sides(&self) -> impl Iterator<Item = (&Choice, &RepairCommand)> {
+        self.comparison.choices.iter().zip(&self.repairs)
+    }
+
+    /// Returns the member to continue with, unless the user has to choose a side.
+    pub fn only_side(&self) -> Option<(&Choice, &RepairCommand)> {
+        self.sides().next().filter(|_| self.repairs.len() == 1)
+    }
+
     /// Returns the path of a directory as it is typed in a shell.
     pub fn quoted_path(&self, number: usize) -> String {
         self.directories[number].path.maybe_quote().to_string()
@@ -120,20 +130,33 @@ impl MembersReport<'_> {
             && !self.comparison.is_outvoted(number)
     }
 
-    /// Returns two members that have diverged, if neither is outvoted by a majority.
-    fn undecided_pair(&self) -> Option<[usize; 2]> {
-        self.comparison
-            .diverged_pairs()
-            .find(|pair| !pair.iter().any(|&member| self.comparison.is_outvoted(member)))
+    /// Shows each side with the outcome of its repair and the command.
+    fn describe_sides(&self) -> Vec<String> {
+        let mut lines =
+            vec!["The members have different data, and boltfs cannot tell which is right.".to_owned()];
+        for (choice, repair) in self.sides() {
+            let paths: Vec<_> = choice.side.iter().map(|&n| self.quoted_path(n)).collect();
+            let outcome = repair.caveat.as_deref().unwrap_or_default();
+            lines.push(format!("Side of {}. {outcome}", paths.join(", ")));
+            lines.push(format!("  To keep only this side: {}", repair.command));
+        }
+        let [one, other] = [0, 1].map(|side| self.quoted_path(self.comparison.choices[side].member));
+        lines.push(format!(
+            "Stop all members, keep all directories, and compare first: boltfs diff {one} {other}"
+        ));
+        lines
     }
 
     /// Returns the next steps, one per line.
     pub fn advice(&self) -> Vec<String> {
-        let (Some(choice), Some(repair)) = (&self.comparison.choice, &self.repair) else {
+        if self.repairs.len() > 1 {
+            return self.describe_sides();
+        }
+        let Some((choice, repair)) = self.only_side() else {
             let none = "No directory has a readable raft index. Run boltfs check on each alone.";
             return vec![none.to_owned()];
         };
-        let can_start = self.has_quorum(choice) && self.undecided_pair().is_none();
+        let can_start = self.has_quorum(choice);
         let obstacles = self.directories.iter().filter_map(|directory| match &directory.verdict {
             MemberVerdict::Sound { obstacle } if can_start => obstacle.clone(),
             _ => None,
@@ -145,6 +168,7 @@ impl MembersReport<'_> {
             } else {
                 "Then start the members; their data needs no repair."
             };
+            lines.insert(0, format!("{} {}.", self.quoted_path(choice.member), self.describe_lead(choice)));
             lines.push(action.to_owned());
             return lines;
         }
@@ -181,7 +205,6 @@ impl MembersReport<'_> {
 
     fn explain_choice(&self, choice: &Choice) -> String {
         let shown = self.quoted_path(choice.member);
-        let positions = &self.comparison.positions;
         if !choice.passed_over.is_empty() {
             let others: Vec<_> = choice.passed_over.iter().map(|&n| self.quoted_path(n)).collect();
             return format!(
@@ -190,6 +213,11 @@ impl MembersReport<'_> {
                 others.join(", ")
             );
         }
+        format!("Continue with {shown}: it {}.", self.describe_lead(choice))
+    }
+
+    fn describe_lead(&self, choice: &Choice) -> String {
+        let positions = &self.comparison.positions;
         let is_level = |&n: &usize| n != choice.member && positions[n] == positions[choice.member];
         let level_paths: Vec<_> =
             (0..positions.len()).filter(is_level).map(|n| self.quoted_path(n)).collect();
@@ -198,7 +226,7 @@ impl MembersReport<'_> {
         } else {
             format!(", level with {}", level_paths.join(", "))
         };
-        format!("Continue with {shown}: it is furthest ahead by last term and index{tie}.")
+        format!("is furthest ahead by last term and index{tie}")
     }
 
     /// Warns of members that could elect a leader without some committed entries.
@@ -228,13 +256,6 @@ impl MembersReport<'_> {
                     "{shown} differs from the other members, which agree: do not start it."
                 ));
             }
-        }
-        if let Some(pair) = self.undecided_pair() {
-            let [one, other] = pair.map(|n| self.quoted_path(n));
-            lines.push(format!(
-                "The members have different data, and boltfs cannot prove which is right. Keep \
-                 all directories, and compare them first: boltfs diff {one} {other}"
-            ));
         }
         let paths_without_term: Vec<_> = self
             .comparison
