@@ -12,6 +12,8 @@
 //! A cluster that has none of the backup's records left can still be tied to it by later writes
 //! that build on the backup's keys.
 
+mod placement;
+
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::audit::pages::visit_records;
@@ -25,6 +27,8 @@ use crate::etcd::wal::continuity::{self, Continuity, Mismatch};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{CompareOperator, CompareTarget, Request};
 use crate::k8s::object;
+use placement::{Evidence, Order, WalPuts};
+pub use placement::{Ownership, Position};
 
 /// The revision bump of a restore, by default and in etcd's documentation.
 const USUAL_BUMP: i64 = 1_000_000_000;
@@ -32,35 +36,8 @@ const USUAL_BUMP: i64 = 1_000_000_000;
 const MAX_SUCCESSORS: usize = 256;
 /// The number of conditional puts in a row that cannot all have failed.
 const MAX_FAILED_PUTS: u64 = 8;
-
-/// The answer to the question whether a backup is a state of a cluster's own history.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Ownership {
-    /// Some records agree, and none contradicts.
-    #[error("their records agree")]
-    Own,
-    /// Nothing ties the backup to the cluster, and nothing contradicts it.
-    #[error("no record shows that they have the same history, and member IDs are no proof")]
-    Unproved,
-    /// Older records agree, and newer ones contradict: one of the two has gone back in time.
-    #[error("their histories have diverged, as after a rollback: each has writes of its own")]
-    Diverged,
-    /// Records contradict, and no common history shows.
-    #[error("they have different records at the same revisions, as two clusters do")]
-    Foreign,
-}
-
-/// The place of a backup in the raft log of a data directory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Position {
-    /// The WAL goes on from the backup's `consistent_index`, perhaps after a gap.
-    Continued(Continuity),
-    /// The backup has the writes of the WAL.
-    Ahead(Mismatch),
-    /// The backup is from before the restore or the repair with which the raft log began. Its
-    /// `consistent_index` and its members mean nothing there.
-    Earlier(Mismatch),
-}
+/// The number of puts that two histories can have in common by chance.
+const MAX_CHANCE_PUTS: u64 = 8;
 
 /// The relation between a backup and a data directory.
 #[derive(Debug, Clone, Copy)]
@@ -240,8 +217,10 @@ impl<'a> Comparison<'a> {
         if !(1..=self.revision).contains(&kv.create_revision) {
             return self.add_successor(kv.key, kv.value, false);
         }
+        // A record that was rebuilt from the WAL has version 0 if its version is unknown.
+        let may_follow = |old: &KeyValue<'_>| kv.version == 0 || old.version < kv.version;
         match self.live.get(kv.key) {
-            Some(old) if old.create_revision == kv.create_revision && old.version < kv.version => {
+            Some(old) if old.create_revision == kv.create_revision && may_follow(old) => {
                 self.add_successor(kv.key, kv.value, true);
             }
             _ => {
@@ -340,40 +319,35 @@ impl<'a> Comparison<'a> {
         let is_passed = self.cluster_revision >= self.revision;
         let may_be_earlier = is_passed || has_other_ids || wal.is_restored();
         let may_be_later = matches!(mismatch, Mismatch::EndsEarlier { .. } | Mismatch::Members(_));
-        let has_puts = puts.missed_at_end < MAX_FAILED_PUTS
-            && (self.compacted > 0 || puts.found >= puts.missed);
-        if may_be_later && has_puts && (puts.found > 0 || !may_be_earlier || wal.range().is_none())
-        {
-            let is_tied = by_records == Ownership::Unproved
-                && self.differences.is_empty()
-                && puts.found > MAX_FAILED_PUTS;
-            let ownership = if is_tied { Ownership::Own } else { by_records };
-            return (ownership, Position::Ahead(mismatch));
-        }
-        if by_records == Ownership::Foreign {
-            return (by_records, Position::Earlier(mismatch));
-        }
-        let shares_writes = puts.found > puts.missed.min(MAX_FAILED_PUTS);
-        if may_be_earlier && !shares_writes {
-            // Old records also agree with a backup from after the point that the cluster was
-            // rolled back to. So the cluster must be seen at the backup's last revision, or later.
-            let is_seen = is_passed || self.last_fitting_compare == self.revision;
-            let ownership = match by_records {
-                Ownership::Own if !is_seen => Ownership::Unproved,
-                other => other,
-            };
-            return (ownership, Position::Earlier(mismatch));
-        }
-        // A later backup may have deleted the keys of the WAL, and compacted their records.
-        if may_be_later && self.compacted > 0 && by_records != Ownership::Diverged {
-            return (Ownership::Unproved, Position::Ahead(mismatch));
-        }
-        let ownership = if puts.found == 0 && self.agreed.is_empty() {
-            Ownership::Foreign
-        } else {
-            Ownership::Diverged
+        let order = match (may_be_earlier, may_be_later) {
+            (true, true) if wal.range().is_some() => Order::Either,
+            (_, true) => Order::Later,
+            (true, false) => Order::Earlier,
+            (false, false) => Order::Neither,
         };
-        (ownership, Position::Earlier(mismatch))
+        let evidence = Evidence {
+            by_records,
+            order,
+            puts: self.classify(&puts, order),
+            is_compacted: self.compacted > 0,
+            is_seen: is_passed || self.last_fitting_compare == self.revision,
+            has_common_write: puts.found > 0 || !self.agreed.is_empty(),
+        };
+        evidence.place(mismatch)
+    }
+
+    fn classify(&self, puts: &FoundPuts, order: Order) -> WalPuts {
+        let lacks_end = puts.lacks_certain_put || puts.missed_at_end >= MAX_FAILED_PUTS;
+        // An earlier backup can have a put of the WAL only by chance.
+        if order == Order::Earlier || lacks_end || self.compacted == 0 && puts.found < puts.missed {
+            let are_shared = puts.found > puts.missed.min(MAX_CHANCE_PUTS);
+            return if are_shared { WalPuts::Partly } else { WalPuts::Lacking };
+        }
+        match puts.found {
+            0 => WalPuts::Unknown,
+            found if found > MAX_CHANCE_PUTS && self.differences.is_empty() => WalPuts::Proved,
+            _ => WalPuts::Found,
+        }
     }
 
     /// Looks for the committed puts of `wal` among the records of the backup.
@@ -389,12 +363,13 @@ impl<'a> Comparison<'a> {
             if values.contains(&(put.key, put.value)) {
                 puts.found += 1;
                 puts.missed_at_end = 0;
+                puts.lacks_certain_put = false;
             } else if self.compacted == 0
                 || put.lease == NO_LEASE && !self.live.contains_key(put.key)
             {
-                let is_certain = matches!(request_of(entry), Some((_, Request::Put(_))));
+                puts.lacks_certain_put |= matches!(request_of(entry), Some((_, Request::Put(_))));
                 puts.missed += 1;
-                puts.missed_at_end += if is_certain { MAX_FAILED_PUTS } else { 1 };
+                puts.missed_at_end += 1;
             }
         }
         puts
@@ -407,7 +382,8 @@ impl<'a> Comparison<'a> {
 struct FoundPuts {
     found: u64,
     missed: u64,
-    /// The missed puts after the last found one. A put without a condition counts as
-    /// [`MAX_FAILED_PUTS`].
+    /// The missed puts after the last found one.
     missed_at_end: u64,
+    /// One of those has no condition, and so cannot have failed.
+    lacks_certain_put: bool,
 }
