@@ -236,7 +236,7 @@ impl Repair {
         progress: &Progress,
     ) -> Result<RepairReport> {
         let plan = &recovered.plan;
-        let invocation = self.invocation(inputs);
+        let invocation = self.invocation(inputs, plan);
 
         let overrides = Overrides { force: self.force, force_new_cluster: self.force_new_cluster };
         if let Some(refusal) =
@@ -266,10 +266,10 @@ impl Repair {
         Ok(if self.dry_run { reporter.dry_run_report() } else { reporter.save() })
     }
 
-    /// Returns the command-line options that affect the plan.
-    fn options_of_plan(&self) -> Vec<String> {
+    /// Returns the command-line options that affect the plan, without unused inputs.
+    fn options_of_plan(&self, is_used: impl Fn(&Path) -> bool) -> Vec<String> {
         let mut options: Vec<_> =
-            self.from.iter().map(|path| format!("--from {}", path.maybe_quote())).collect();
+            self.from.iter().filter(|path| is_used(path)).map(|path| format!("--from {}", path.maybe_quote())).collect();
         if self.force {
             options.push("--force".to_owned());
         }
@@ -279,7 +279,7 @@ impl Repair {
         options
     }
 
-    fn invocation(&self, inputs: &[Input]) -> Invocation<'_> {
+    fn invocation(&self, inputs: &[Input], plan: &Plan) -> Invocation<'_> {
         let mut files = Vec::new();
         if let Some(output) = &self.output {
             files.push(format!("--output {}", output.maybe_quote()));
@@ -292,9 +292,9 @@ impl Repair {
             revision: last_revision(&input.state).unwrap_or(0),
         });
         Invocation {
-            options: self.options_of_plan(),
+            options: self.options_of_plan(|path| !plan.is_foreign(path)),
             files,
-            backup: backups.max_by_key(|backup| backup.revision),
+            backup: backups.max_by_key(|backup| (!plan.is_foreign(&backup.path), backup.revision)),
             ..Invocation::new(&self.database, &self.options.wal)
         }
     }
@@ -310,7 +310,7 @@ impl Repair {
             return failure;
         }
         let mut words = vec![self.options.wal.command("repair", &self.database)];
-        words.extend(self.options_of_plan());
+        words.extend(self.options_of_plan(|_| true));
         full_disk::explain(files, inputs, self.output.as_deref(), &words.join(" "))
             .unwrap_or(failure)
     }
@@ -399,7 +399,7 @@ impl Repair {
         }
         let input = match &plan.source {
             StateSource::Input(path) | StateSource::Backup(path) => path,
-            _ => first_input,
+            _ => plan.inputs.first().unwrap_or(first_input),
         };
         Err(self.explain_contradiction(&plan_with(&[])?, &plan, input, &files.directory))
     }

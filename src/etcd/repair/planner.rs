@@ -145,6 +145,8 @@ fn recover_from(
 
     let served = files.directory.served_revision_after(best.revision);
     let served_revision = served.as_ref().map_or(0, |served| served.revision);
+    let usable_paths = inputs.iter().map(|input| &input.path);
+    let contradicted_paths = related.contradicted.iter().map(|(path, _)| path);
     let mut plan = Plan {
         faults: diagnosis.faults.clone(),
         has_sound_database: diagnosis.database.is_some(),
@@ -160,7 +162,7 @@ fn recover_from(
         audit: best.audit,
         served,
         highest_revision: served_revision.max(evidence.revision()),
-        inputs: candidates.iter().map(|input| input.path.clone()).collect(),
+        inputs: usable_paths.chain(contradicted_paths).cloned().collect(),
         not_replayed: sources.not_replayed,
         refusals: Vec::new(),
     };

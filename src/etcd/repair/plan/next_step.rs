@@ -71,6 +71,7 @@ impl Plan {
     ) -> Option<String> {
         let WholeState { snapshot, revision } = self.report.whole_state.as_ref()?;
         let command = match snapshot {
+            Some(snapshot) if self.is_unproved(snapshot) => return None,
             Some(snapshot) => self.restore_command(snapshot, invocation),
             None => self.restore_command(database, invocation) + " --ignore-wal",
         };
@@ -359,6 +360,11 @@ impl Plan {
             lines.push(self.step_with_backup(invocation));
             return lines;
         };
+        if self.is_foreign(&backup.path) {
+            lines.extend(self.notes_on_inputs().into_iter().take(1));
+            lines.push(self.step_with_backup(invocation));
+            return lines;
+        }
         lines.extend(self.explain_unused_backup(backup, invocation));
         lines.push(format!(
             "A later snapshot loses less. Without one, go back to revision {}: {}",
@@ -366,6 +372,17 @@ impl Plan {
             self.restore_command(&backup.path, invocation)
         ));
         lines
+    }
+
+    /// Returns true if `input` belongs to another cluster. No printed command names such an input.
+    pub fn is_foreign(&self, input: &Path) -> bool {
+        self.why_not_replayed(input) == Some(&NotReplayed::OtherHistory(Ownership::Foreign))
+    }
+
+    /// Returns true if nothing ties `input` to the directory.
+    pub fn is_unproved(&self, input: &Path) -> bool {
+        let mut refusals = self.refusals.iter();
+        refusals.any(|refusal| matches!(refusal, Refusal::UnprovedInput(path) if path == input))
     }
 
     fn why_not_replayed(&self, input: &Path) -> Option<&NotReplayed> {
