@@ -7,6 +7,7 @@
 //! | `rebuild` | the source of last resort: the records of all pages, joined with the WAL |
 //! | `input`, `ownership` | backups and other members; whether a backup belongs to the cluster |
 //! | `audit` | whether any input contradicts a candidate |
+//! | `volumes` | the Kubernetes volumes whose claim a mixture lacks |
 //! | `plan` | the outcome as a value and as text, and the command that runs it |
 //! | `continuation` | the repair that `check` advises for several members |
 //! | `state`, `report`, `full_disk` | writes and verifies the result; the messages |
@@ -21,6 +22,7 @@ pub(crate) mod planner;
 pub mod rebuild;
 mod report;
 pub(crate) mod state;
+mod volumes;
 
 use std::path::{Path, PathBuf};
 

@@ -54,6 +54,11 @@ impl<'a> LiveKeys<'a> {
         Ok(LiveKeys::new(keys, index.revision()))
     }
 
+    /// Returns the record of each key.
+    pub fn by_key(&self) -> &HashMap<&'a [u8], KeyValue<'a>> {
+        &self.keys
+    }
+
     /// Returns the number of keys.
     pub fn count(&self) -> u64 {
         self.keys.len() as u64

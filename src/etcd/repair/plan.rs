@@ -103,7 +103,7 @@ impl Exactness {
             Exactness::Exact
         };
         let by_doubts = report.unproved.iter().map(|doubt| match doubt {
-            Unproved::OlderSnapshot { .. } | Unproved::OlderDatabase { .. } => Exactness::Mixture,
+            Unproved::OlderSnapshot { .. } | Unproved::OlderDatabase { .. } | Unproved::LostLastPages { .. } => Exactness::Mixture,
             Unproved::Uncommitted { .. }
             | Unproved::LostWalEnd { .. }
             | Unproved::AfterSnapshot { .. } => Exactness::TrueState,
@@ -146,6 +146,8 @@ pub struct Plan {
     pub report: RebuildReport,
     /// The losses that the inputs prove.
     pub audit: Audit,
+    /// The names of the PersistentVolumes whose claim a mixture lacks.
+    pub unclaimed_volumes: Vec<String>,
     /// A revision above the state's that clients may have seen.
     pub served: Option<ServedRevision>,
     /// The highest revision that any input or clients are known to have had.
@@ -344,6 +346,7 @@ impl Plan {
             "later_writes": self.report.cut.as_ref().map(later_writes),
             "doubtful_keys": doubtful.collect::<Vec<_>>(),
             "only_in_inputs": self.offered_keys().into_iter().map(key).collect::<Vec<_>>(),
+            "volumes_without_claim": self.unclaimed_volumes,
             "doubts": self.doubts(),
             "refusals": refusals.collect::<Vec<_>>(),
         })

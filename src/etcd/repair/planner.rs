@@ -160,6 +160,7 @@ fn recover_from(
         v2_keys: files.directory.count_v2_keys(&wal),
         report: best.report,
         audit: best.audit,
+        unclaimed_volumes: best.unclaimed_volumes,
         served,
         highest_revision: served_revision.max(evidence.revision()),
         inputs: usable_paths.chain(contradicted_paths).cloned().collect(),

@@ -57,7 +57,7 @@ fn after_a_gap_each_key_has_its_last_write_that_did_not_conflict() {
     let dirs = DataDirs::new();
     let etcd = dirs.start("d");
     let gateway = Gateway::new(&etcd);
-    for key in ["/recreated", "/deleted", "/contended", "/returned"] {
+    for key in ["/recreated", "/deleted", "/contended", "/returned", "/kept"] {
         write(&gateway, key, Some("old"));
     }
     save(&etcd, "nightly.db");
@@ -74,6 +74,8 @@ fn after_a_gap_each_key_has_its_last_write_that_did_not_conflict() {
     write(&gateway, "/deleted", None);
     write(&gateway, "/returned", Some("new"));
     assert!(!write_if(&gateway, "/returned", 0, Some("exists")));
+    write(&gateway, "/returned", Some("builds on the create"));
+    assert!(!write_if(&gateway, "/kept", 0, Some("refused")));
     let stale = mod_revision(&gateway, "/contended");
     write(&gateway, "/contended", Some("winner"));
     assert!(!write_if(&gateway, "/contended", stale, Some("loser")));
@@ -89,6 +91,39 @@ fn after_a_gap_each_key_has_its_last_write_that_did_not_conflict() {
     assert_contains(&report, "doubtful: /contended");
     assert_contains(&report, "boltfs etcd restore nightly.db d");
     assert_eq!(wrong_values(&truth, &dirs.keys_served("d")), [""; 0]);
+}
+
+// Proves K311.
+#[test]
+fn a_mixture_names_the_volumes_without_their_claim() {
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("d");
+    let gateway = Gateway::new(&etcd);
+    let claim = |name: &str, uid: &str| {
+        let claim = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim",
+            "metadata": {"namespace": "n", "name": name, "uid": uid}});
+        put(&gateway, &format!("/registry/persistentvolumeclaims/n/{name}"), claim.to_string());
+    };
+    claim("kept", "current");
+    claim("replaced", "former");
+    put(&gateway, "/marker", "before");
+    save(&etcd, "nightly.db");
+    claim("replaced", "current");
+    claim("lost", "current");
+    put(&gateway, "/marker", END_OF_GAP);
+    put(&gateway, "/marker", "after");
+    for name in ["kept", "replaced", "lost"] {
+        let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume",
+            "metadata": {"name": name},
+            "spec": {"claimRef": {"namespace": "n", "name": name, "uid": "current"}}});
+        put(&gateway, &format!("/registry/persistentvolumes/{name}"), volume.to_string());
+    }
+    etcd.stop();
+    lose_database_and_wal_start(&dirs);
+
+    let report = dirs.exits(1, "repair d --from nightly.db");
+    let (before_start, _) = report.split_once("start etcd").expect(&report);
+    assert_contains(before_start, "claim: lost, replaced\n");
 }
 
 /// Creates `d` and `nightly.db`, in which user guest may write only `/app/`. `in_gap` runs as root.

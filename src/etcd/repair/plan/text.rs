@@ -120,6 +120,8 @@ impl Plan {
     fn list_losses(&self, max_items: usize) -> TruncatedLists {
         let report = &self.report;
         let mut lists = TruncatedLists { max_items, lines: Vec::new(), omitted: 0 };
+        let volumes = self.unclaimed_volumes.iter();
+        lists.push(volumes.map(|name| format!("volume without its claim: {}", quoted(name.as_bytes()))));
         lists.push(
             self.audit
                 .losses
@@ -290,12 +292,15 @@ impl Plan {
             return format!("only {keys}; most keys are lost: the database is gone{missing}.");
         }
         let mut losses = self.later_losses();
-        let doubts = self.loss_counts();
+        let mut doubts = self.loss_counts();
         if self.exactness() == Exactness::Mixture {
             let kind = match &self.report.base {
                 Some(base) => format!("{} with the newer values that survive", base.maybe_quote()),
                 None => "later writes without some earlier ones".to_owned(),
             };
+            if Exactness::of(&self.report) == Exactness::Mixture {
+                doubts.insert(0, "keys last written in a gap are lost or outdated".to_owned());
+            }
             let losses: String =
                 doubts.iter().chain(&losses).flat_map(|loss| ["; ", loss]).collect();
             return format!("{keys} up to {revision}, a mixture of {kind}{losses}.");
@@ -404,11 +409,21 @@ impl Plan {
         lists.into_iter().flatten().collect()
     }
 
+    /// Names the volumes that Kubernetes would release, and says how to keep their data.
+    fn warning_of_volumes(&self) -> Vec<String> {
+        const ADVICE: &str = "Kubernetes may delete their data: set their reclaim policy to Retain \
+                              before its controllers start.";
+        let names = self.unclaimed_volumes.iter().map(|name| shorten_key(name.as_bytes()));
+        list_first_items("volumes without their claim:", names)
+            .map_or(Vec::new(), |list| vec![list, ADVICE.to_owned()])
+    }
+
     /// Returns the gravest findings in at most `max_lines` lines. `full_report` names the place
     /// that has all of them.
     pub fn findings(&self, max_lines: usize, full_report: &str) -> Vec<String> {
         let report = &self.report;
-        let mut lines = self.loss_lists();
+        let mut lines = self.warning_of_volumes();
+        lines.extend(self.loss_lists());
         lines.extend(self.notes_on_inputs().into_iter().take(1));
         let fragments = report.cut.as_ref().map_or(0, |cut| cut.fragments.len());
         if fragments > 0 {

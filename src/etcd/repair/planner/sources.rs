@@ -38,6 +38,7 @@ use crate::etcd::repair::plan::{Exactness, NotReplayed, StateSource, not_continu
 use crate::etcd::repair::rebuild::inspect::inspect;
 use crate::etcd::repair::rebuild::report::{RebuildReport, Unproved, WholeState};
 use crate::etcd::repair::rebuild::{JoinOptions, Rebuilder, RebuiltContent};
+use crate::etcd::repair::volumes;
 use crate::etcd::wal::continuity::{Continuity, Mismatch};
 use crate::etcd::wal::frame::FrameError;
 use crate::etcd::wal::read::Wal;
@@ -665,6 +666,7 @@ pub struct Candidate {
     pub checksum: u64,
     pub report: RebuildReport,
     pub audit: Audit,
+    pub unclaimed_volumes: Vec<String>,
 }
 
 impl Candidate {
@@ -677,6 +679,8 @@ impl Candidate {
         report: RebuildReport,
         evidence: &AuditEvidence<'_>,
     ) -> Candidate {
+        let audit = evidence.audit(live, snapshot);
+        let is_mixture = Exactness::of(&report) == Exactness::Mixture || !audit.losses.is_empty();
         Candidate {
             source,
             file: file.clone(),
@@ -685,7 +689,8 @@ impl Candidate {
             revision: live.revision,
             checksum: live.checksum(),
             report,
-            audit: evidence.audit(live, snapshot),
+            audit,
+            unclaimed_volumes: if is_mixture { volumes::without_claim(live) } else { Vec::new() },
         }
     }
 

@@ -182,6 +182,28 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
         report.missing = Ranges::new(missing).0;
     }
 
+    /// Returns the last compacted revision that neither the WAL nor a leaf accounts for, or 0.
+    pub fn last_lost_revision(&self) -> i64 {
+        let lost = Ranges::new(self.joined.unknown.clone()).without(&self.inputs.pages.covered);
+        let Ranges(compacted) = lost.intersection(&Ranges::between(0, self.compacted));
+        compacted.last().map_or(0, |range| range.last)
+    }
+
+    /// Reports a B+tree that has lost its last pages, if no record shows that the WAL makes up for
+    /// them. The missing revisions cannot be counted then.
+    pub fn report_lost_end(&self, report: &mut RebuildReport) {
+        let pages = self.inputs.pages;
+        let last = pages.records.last();
+        let revision = last.map_or(EMPTY_REVISION, PageRecord::revision);
+        let has_end = last.is_some_and(|last| last.is_in_tree) && pages.last_branch_revision() <= revision;
+        // Without a WAL or a later compaction, the state merely ends early.
+        let goes_on = self.inputs.has_wal_end || !self.inputs.steps.steps.is_empty() || revision < self.compacted;
+        if self.is_unanchored() && !has_end && goes_on {
+            report.unproved.retain(|doubt| *doubt != Unproved::FreePagesOnly);
+            report.unproved.push(Unproved::LostLastPages { revision });
+        }
+    }
+
     /// Returns true if nothing shows at which revision the WAL begins.
     pub fn is_unanchored(&self) -> bool {
         self.inputs.start == StartState::Unknown && self.anchors.anchors.is_empty()

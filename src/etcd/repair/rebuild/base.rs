@@ -3,6 +3,12 @@
 //! A snapshot has every key that was live at its revision. So it supplies old records that no page
 //! has, corrects damaged values, and shows that every other old record was dead by then. It does
 //! not show later deletions: those need a tombstone, a request, or a leaf that lacks the record.
+//!
+//! **The snapshot is a floor.** One of its keys is removed or replaced only if the files show a
+//! later deletion or a later write. A compaction removes a record after either, so a leaf without
+//! the record shows a deletion only if no update can be lost.
+
+use std::collections::HashSet;
 
 use super::ranges::{Ranges, RevisionRange};
 use super::records::{PageRecord, PageRecords, RecordOrigin, Removal};
@@ -55,6 +61,20 @@ impl<'a> BaseState<'a> {
     pub fn is_reached_by(&self, wal: &Wal<'_>) -> bool {
         !self.is_of_earlier_log
             && wal.runs().next().is_some_and(|run| run.first <= self.applied.saturating_add(1))
+    }
+
+    /// Keeps the snapshot's keys that a lost write up to the revision `last_lost` may have updated.
+    pub fn keep_keys(&self, pages: &mut PageRecords<'a>, last_lost: i64) {
+        if last_lost <= self.revision {
+            return;
+        }
+        let keys: HashSet<_> = self.records.iter().map(|record| record.kv.key).collect();
+        for stored in pages.records.iter_mut().take_while(|stored| stored.revision() < last_lost) {
+            if stored.removal != Removal::None && keys.contains(stored.record.kv.key) {
+                stored.removal = Removal::Unexplained;
+                stored.is_in_tree = false;
+            }
+        }
     }
 
     /// Replaces the records of `pages` up to the snapshot's revision. No compaction went beyond

@@ -22,7 +22,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use super::records::{PageRecord, Removal};
+use super::records::{PageRecord, RecordOrigin, Removal};
 use crate::etcd::mvcc::record::KeyValue;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::evaluate::{KeyState, record_of_put, satisfies};
@@ -109,6 +109,8 @@ pub struct JoinedKey<'p, 'a> {
     unseen_periods: u32,
     /// Unseen requests have run since the last request that probably changed the key.
     is_interrupted: bool,
+    /// A snapshot has a record of the key.
+    is_in_snapshot: bool,
     /// The highest revision at which the last request on the key can have changed it, or 0.
     last_change: i64,
     /// The same for all requests before that one.
@@ -120,7 +122,8 @@ pub struct JoinedKey<'p, 'a> {
 impl<'p, 'a> JoinedKey<'p, 'a> {
     /// Creates the state before all of the key's `records`, which are in revision order.
     pub fn before(records: &'p [&'p PageRecord<'a>]) -> JoinedKey<'p, 'a> {
-        JoinedKey { later_records: records, ..JoinedKey::default() }
+        let is_in_snapshot = records.iter().any(|stored| stored.origin != RecordOrigin::Pages);
+        JoinedKey { later_records: records, is_in_snapshot, ..JoinedKey::default() }
     }
 
     /// Returns true if a request of the WAL may have changed the key.
@@ -185,7 +188,9 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             return;
         }
         self.is_contradicted |= proved.is_some();
-        if !self.known.has_content() && self.change_in_gap == 0 && self.is_tree_current(now) {
+        // A deletion in the WAL explains the removal of the record.
+        let is_explained = self.guess.is_none() && self.last_record.is_some_and(|last| last.removal == Removal::Unexplained);
+        if !self.known.has_content() && self.change_in_gap == 0 && self.is_tree_current(now) && !is_explained {
             self.guess_from_record();
         }
     }
@@ -268,7 +273,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     /// compaction has removed.
     fn recorded_state(&self) -> Option<KeyValue<'a>> {
         let last = self.last_record.filter(|last| !last.record.key.is_tombstone)?;
-        (last.is_in_tree || last.removal == Removal::None).then_some(last.record.kv)
+        (last.is_in_tree || matches!(last.removal, Removal::None | Removal::Unexplained)).then_some(last.record.kv)
     }
 
     fn guess_from_record(&mut self) {
@@ -318,10 +323,15 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     /// after a gap the key gets the outcome of its last request. No estimated revision counts, and
     /// one wrong guess cannot fail the later updates.
     ///
+    /// A create is the exception, because clients send one without reading the key. It replaces a
+    /// key of a snapshot or of the B+tree only after a deletion that the files show.
+    ///
     /// `is_spent` says that an earlier request has passed the same equality, and changed the key.
     pub fn is_likely(&self, compare: &Compare<'_>, is_spent: bool) -> bool {
         let holds = satisfies(self.guess, compare);
+        let is_attested = self.is_in_snapshot || self.last_record.is_some_and(|last| last.is_in_tree);
         match (compare.operator, compare.with) {
+            (CompareOperator::Equal, target) if means_absent(target) && is_attested => holds,
             (CompareOperator::Equal, CompareTarget::Modified(revision @ 1..)) => {
                 !is_spent && revision >= self.last_record.map_or(0, PageRecord::revision)
             }

@@ -91,6 +91,8 @@ struct Pass<'b, 'a> {
     last_revision: Option<i64>,
     lost_branches: LostBranches,
     base: Option<&'b BaseState<'a>>,
+    /// The [`Outcome::last_lost`] of the first pass.
+    last_lost: i64,
 }
 
 /// The treatment of the lost branch pages of bucket `key`.
@@ -108,6 +110,8 @@ struct Outcome<'a> {
     holes: Vec<RevisionHole>,
     /// The highest revision that a compaction can have reached.
     compacted: i64,
+    /// The last revision up to `compacted` that neither the WAL nor a leaf accounts for, or 0.
+    last_lost: i64,
     /// The last revision before the WAL.
     revision_before_wal: i64,
     /// The highest revision that is known to have existed.
@@ -122,6 +126,7 @@ impl<'a> Rebuilder<'a> {
             last_revision: None,
             lost_branches: LostBranches::LeaveAsGaps,
             base: None,
+            last_lost: 0,
         };
         let mut outcome = self.run_pass(wal, options, pass);
         let report = &outcome.rebuilt.report;
@@ -138,6 +143,7 @@ impl<'a> Rebuilder<'a> {
                 LostBranches::Graft { revision_before_wal: outcome.revision_before_wal };
         }
         pass.base = base.as_ref();
+        pass.last_lost = outcome.last_lost;
         if needs_graft || pass.base.is_some() {
             outcome = self.run_pass(wal, options, pass);
         }
@@ -226,6 +232,8 @@ impl<'a> Rebuilder<'a> {
         if pass.base.is_none() && self.ends_before(wal) && builder.is_unanchored() {
             let revision = self.last_revision();
             report.unproved.push(Unproved::OlderDatabase { revision });
+        } else if pass.base.is_none() && pass.last_revision.is_none() && root.is_some() {
+            builder.report_lost_end(&mut report);
         }
         builder.report_permissions(&mut report);
         builder.report_general_doubts(&mut report);
@@ -239,6 +247,7 @@ impl<'a> Rebuilder<'a> {
         content.mark_compacted(joined.revision);
         Outcome {
             holes,
+            last_lost: builder.last_lost_revision(),
             compacted,
             revision_before_wal: joined.timeline.at(0).max,
             highest_revision: proved_revision.max(pages.last_branch_revision()),
@@ -294,6 +303,7 @@ impl<'a> Rebuilder<'a> {
             grafted_pages.unwrap_or_else(|| survey.records(&self.file, root, compacted));
         if let Some(base) = pass.base {
             base.add_to(&mut pages, compacted, wal, steps);
+            base.keep_keys(&mut pages, pass.last_lost);
         }
         if let Some(last_revision) = pass.last_revision {
             pages.records.retain(|record| record.revision() <= last_revision);

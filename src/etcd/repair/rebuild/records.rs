@@ -20,6 +20,9 @@ pub enum Removal {
     ByBranch,
     /// A leaf has an earlier and a later record, and lacks this one.
     ByLeaf,
+    /// The record is removed, but perhaps for a lost update, not for a deletion. A snapshot has the
+    /// key, so the record stands in for that update.
+    Unexplained,
 }
 
 /// The best copy of a record.

@@ -185,6 +185,12 @@ pub enum Unproved {
         /// The last revision on the pages.
         revision: i64,
     },
+    /// The B+tree has lost its end, and the pages have no write of the WAL.
+    #[error("the pages end at revision {revision}, and nothing shows that the WAL reaches back to it")]
+    LostLastPages {
+        /// The revision of the last record.
+        revision: i64,
+    },
     /// Users or roles may have changed in entries that the WAL lacks.
     #[error(
         "etcd may have denied {} in the WAL: the permissions of that time are unknown",
