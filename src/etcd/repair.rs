@@ -270,8 +270,12 @@ impl Repair {
 
     /// Returns the command-line options that affect the plan, without unused inputs.
     fn options_of_plan(&self, is_used: impl Fn(&Path) -> bool) -> Vec<String> {
-        let mut options: Vec<_> =
-            self.from.iter().filter(|path| is_used(path)).map(|path| format!("--from {}", path.maybe_quote())).collect();
+        let mut options: Vec<_> = self
+            .from
+            .iter()
+            .filter(|path| is_used(path))
+            .map(|path| format!("--from {}", path.maybe_quote()))
+            .collect();
         if self.force {
             options.push("--force".to_owned());
         }

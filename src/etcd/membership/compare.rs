@@ -115,12 +115,18 @@ impl MemberComparison {
     pub fn of(members: &[MemberState<'_>]) -> MemberComparison {
         let positions: Vec<_> = members.iter().map(|m| position(m, members)).collect();
         let ranking = rank(members, &positions);
-        let mut comparison =
-            MemberComparison { positions, wals: Vec::new(), records: Vec::new(), choices: Vec::new() };
+        let mut comparison = MemberComparison {
+            positions,
+            wals: Vec::new(),
+            records: Vec::new(),
+            choices: Vec::new(),
+        };
         for (place, &ahead) in ranking.iter().enumerate() {
             for &behind in &ranking[place + 1..] {
                 let pair = [ahead, behind];
-                if let Some(divergence) = wal_divergence(members, pair).or_else(|| term_divergence(members, pair)) {
+                if let Some(divergence) =
+                    wal_divergence(members, pair).or_else(|| term_divergence(members, pair))
+                {
                     comparison.wals.push(divergence);
                 }
                 if let Some(divergence) = compare_records(members, pair) {
@@ -200,7 +206,12 @@ impl MemberComparison {
             && !self.has_own_writes(member)
     }
 
-    fn choose(&self, members: &[MemberState<'_>], ranking: &[usize], side: Vec<usize>) -> Option<Choice> {
+    fn choose(
+        &self,
+        members: &[MemberState<'_>],
+        ranking: &[usize],
+        side: Vec<usize>,
+    ) -> Option<Choice> {
         let candidates = ranking.iter().copied().filter(|n| side.contains(n));
         let (lossy_members, exact_members): (Vec<_>, Vec<_>) =
             candidates.partition(|&n| members[n].health == Health::Lossy);
@@ -568,7 +579,8 @@ pub(super) fn compare_records(
         }
         for at in (0..2).filter(|&at| keys[at].is_some()) {
             has_own_end[at] |= differs || has_own_end[1 - at];
-            has_own_key[at] |= differs && keys[0] != keys[1] && members[pair[at]].health == Health::Intact;
+            has_own_key[at] |=
+                differs && keys[0] != keys[1] && members[pair[at]].health == Health::Intact;
         }
     }
     let has_own_writes = [0, 1].map(|at| has_own_end[at] || has_own_key[at]);

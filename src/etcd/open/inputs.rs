@@ -9,6 +9,7 @@ use super::options::{Access, Depth, Options, WalMode};
 use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
 use crate::etcd::repair::input::{Input, OtherMember};
+use crate::etcd::repair::plan::StateSource;
 use crate::etcd::repair::planner::{PlannerOptions, recover};
 use crate::fs::copy;
 use crate::fs::database::OpenMode;
@@ -25,10 +26,27 @@ pub fn inputs(paths: &[PathBuf], options: &Options) -> Result<Vec<Input>> {
         Options { wait: options.wait, depth: Depth::Skip, ..Options::default() };
     input_options.wal.include_uncommitted = options.wal.include_uncommitted;
     let open_input = |path: &PathBuf| match DataDir::find(path) {
-        Some(directory) => open_member(path, directory, &input_options),
+        Some(directory) => open_member(path, directory, &[], &input_options),
         None => open_snapshot(path, &input_options),
     };
-    paths.iter().map(open_input).collect()
+    let mut inputs = paths.iter().map(open_input).collect::<Result<Vec<_>>>()?;
+    // The WAL of a damaged member may continue another input, and so lead to a later true state.
+    let bases: Vec<_> = inputs.iter().filter(|input| input.is_true_state()).cloned().collect();
+    for input in inputs.iter_mut().filter(|input| !input.is_true_state() && !bases.is_empty()) {
+        let Some(directory) = DataDir::find(&input.path) else {
+            continue;
+        };
+        let completed = open_member(&input.path, directory, &bases, &input_options)?;
+        let is_proved = |OtherMember { plan, .. }: &OtherMember| {
+            matches!(plan.source, StateSource::Backup(_))
+                && plan.is_true_state()
+                && !bases.iter().any(|base| plan.is_unproved(&base.path))
+        };
+        if completed.member.as_ref().is_some_and(is_proved) {
+            *input = completed;
+        }
+    }
+    Ok(inputs)
 }
 
 fn open_snapshot(user_path: &Path, options: &Options) -> Result<Input> {
@@ -43,12 +61,17 @@ fn open_snapshot(user_path: &Path, options: &Options) -> Result<Input> {
     })
 }
 
-fn open_member(user_path: &Path, directory: DataDir, options: &Options) -> Result<Input> {
+fn open_member(
+    user_path: &Path,
+    directory: DataDir,
+    inputs: &[Input],
+    options: &Options,
+) -> Result<Input> {
     let files = directory_files(directory, OpenMode::Read, options)?;
     let wal = files.read_wal()?;
     let progress = Progress::shown(user_path);
     let recovery = PlannerOptions {
-        inputs: &[],
+        inputs,
         include_uncommitted: options.wal.include_uncommitted,
         keep_later: false,
         place: Some(&copy::temporary()),

@@ -60,10 +60,15 @@ impl RepairPlanner<'_> {
         let mut options = self.options.clone();
         options.wal.include_uncommitted = !choice.tail.is_empty();
         let mut agreeing_members = self.other_members(choice.member);
-        agreeing_members.retain(|&other| choice.side.contains(&other) && !comparison.have_conflict(choice.member, other));
+        agreeing_members.retain(|&other| {
+            choice.side.contains(&other) && !comparison.have_conflict(choice.member, other)
+        });
         let is_damaged = |&member: &usize| plans[member].is_some();
         // The user chooses among several sides by the outcomes of their plans.
-        let joint_plan = if comparison.choices.len() > 1 || is_damaged(&choice.member) || agreeing_members.iter().any(is_damaged) {
+        let joint_plan = if comparison.choices.len() > 1
+            || is_damaged(&choice.member)
+            || agreeing_members.iter().any(is_damaged)
+        {
             self.plan(choice.member, &agreeing_members, &options)?
         } else {
             None

@@ -32,7 +32,7 @@ impl Input {
 /// The data directory of another member.
 #[derive(Clone)]
 pub struct OtherMember {
-    /// The plan for that directory by itself.
+    /// The plan for that directory: by itself, or with its WAL replayed over another input.
     pub plan: Plan,
     /// The outline of its WAL.
     pub log: RaftLog,

@@ -103,7 +103,9 @@ impl Exactness {
             Exactness::Exact
         };
         let by_doubts = report.unproved.iter().map(|doubt| match doubt {
-            Unproved::OlderSnapshot { .. } | Unproved::OlderDatabase { .. } | Unproved::LostLastPages { .. } => Exactness::Mixture,
+            Unproved::OlderSnapshot { .. }
+            | Unproved::OlderDatabase { .. }
+            | Unproved::LostLastPages { .. } => Exactness::Mixture,
             Unproved::Uncommitted { .. }
             | Unproved::LostWalEnd { .. }
             | Unproved::AfterSnapshot { .. } => Exactness::TrueState,

@@ -115,7 +115,8 @@ fn compare_members<'a>(
         }
     }
     let comparison = MemberComparison::of(&members);
-    let repairs = comparison.choices.iter().map(|choice| planner.repair(&comparison, choice, plans));
+    let repairs =
+        comparison.choices.iter().map(|choice| planner.repair(&comparison, choice, plans));
     let repairs = repairs.collect::<Result<_>>()?;
     let directories = planner
         .paths

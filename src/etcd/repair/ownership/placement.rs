@@ -83,7 +83,9 @@ impl Evidence {
         let (ahead, earlier) = (Position::Ahead(mismatch), Position::Earlier(mismatch));
         match (self.order, self.puts, self.by_records) {
             (Later | Either, Proved, Unproved) => (Own, ahead),
-            (Later | Either, Proved | Found, verdict) | (Later, Unknown, verdict) => (verdict, ahead),
+            (Later | Either, Proved | Found, verdict) | (Later, Unknown, verdict) => {
+                (verdict, ahead)
+            }
             (_, _, Foreign) => (Foreign, earlier),
             // Old records also agree with a backup from after the point of a rollback.
             (Earlier | Either, Unknown | Lacking, Own) if !self.is_seen => (Unproved, earlier),

@@ -121,7 +121,9 @@ impl Plan {
         let report = &self.report;
         let mut lists = TruncatedLists { max_items, lines: Vec::new(), omitted: 0 };
         let volumes = self.unclaimed_volumes.iter();
-        lists.push(volumes.map(|name| format!("volume without its claim: {}", quoted(name.as_bytes()))));
+        lists.push(
+            volumes.map(|name| format!("volume without its claim: {}", quoted(name.as_bytes()))),
+        );
         lists.push(
             self.audit
                 .losses

@@ -195,9 +195,12 @@ impl<'a> ReportBuilder<'_, '_, 'a> {
         let pages = self.inputs.pages;
         let last = pages.records.last();
         let revision = last.map_or(EMPTY_REVISION, PageRecord::revision);
-        let has_end = last.is_some_and(|last| last.is_in_tree) && pages.last_branch_revision() <= revision;
+        let has_end =
+            last.is_some_and(|last| last.is_in_tree) && pages.last_branch_revision() <= revision;
         // Without a WAL or a later compaction, the state merely ends early.
-        let goes_on = self.inputs.has_wal_end || !self.inputs.steps.steps.is_empty() || revision < self.compacted;
+        let goes_on = self.inputs.has_wal_end
+            || !self.inputs.steps.steps.is_empty()
+            || revision < self.compacted;
         if self.is_unanchored() && !has_end && goes_on {
             report.unproved.retain(|doubt| *doubt != Unproved::FreePagesOnly);
             report.unproved.push(Unproved::LostLastPages { revision });

@@ -189,8 +189,13 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         }
         self.is_contradicted |= proved.is_some();
         // A deletion in the WAL explains the removal of the record.
-        let is_explained = self.guess.is_none() && self.last_record.is_some_and(|last| last.removal == Removal::Unexplained);
-        if !self.known.has_content() && self.change_in_gap == 0 && self.is_tree_current(now) && !is_explained {
+        let is_explained = self.guess.is_none()
+            && self.last_record.is_some_and(|last| last.removal == Removal::Unexplained);
+        if !self.known.has_content()
+            && self.change_in_gap == 0
+            && self.is_tree_current(now)
+            && !is_explained
+        {
             self.guess_from_record();
         }
     }
@@ -273,7 +278,8 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     /// compaction has removed.
     fn recorded_state(&self) -> Option<KeyValue<'a>> {
         let last = self.last_record.filter(|last| !last.record.key.is_tombstone)?;
-        (last.is_in_tree || matches!(last.removal, Removal::None | Removal::Unexplained)).then_some(last.record.kv)
+        (last.is_in_tree || matches!(last.removal, Removal::None | Removal::Unexplained))
+            .then_some(last.record.kv)
     }
 
     fn guess_from_record(&mut self) {
@@ -329,7 +335,8 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     /// `is_spent` says that an earlier request has passed the same equality, and changed the key.
     pub fn is_likely(&self, compare: &Compare<'_>, is_spent: bool) -> bool {
         let holds = satisfies(self.guess, compare);
-        let is_attested = self.is_in_snapshot || self.last_record.is_some_and(|last| last.is_in_tree);
+        let is_attested =
+            self.is_in_snapshot || self.last_record.is_some_and(|last| last.is_in_tree);
         match (compare.operator, compare.with) {
             (CompareOperator::Equal, target) if means_absent(target) && is_attested => holds,
             (CompareOperator::Equal, CompareTarget::Modified(revision @ 1..)) => {

@@ -186,7 +186,9 @@ pub enum Unproved {
         revision: i64,
     },
     /// The B+tree has lost its end, and the pages have no write of the WAL.
-    #[error("the pages end at revision {revision}, and nothing shows that the WAL reaches back to it")]
+    #[error(
+        "the pages end at revision {revision}, and nothing shows that the WAL reaches back to it"
+    )]
     LostLastPages {
         /// The revision of the last record.
         revision: i64,

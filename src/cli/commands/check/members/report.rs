@@ -132,15 +132,17 @@ impl MembersReport<'_> {
 
     /// Shows each side with the outcome of its repair and the command.
     fn describe_sides(&self) -> Vec<String> {
-        let mut lines =
-            vec!["The members have different data, and boltfs cannot tell which is right.".to_owned()];
+        let mut lines = vec![
+            "The members have different data, and boltfs cannot tell which is right.".to_owned(),
+        ];
         for (choice, repair) in self.sides() {
             let paths: Vec<_> = choice.side.iter().map(|&n| self.quoted_path(n)).collect();
             let outcome = repair.caveat.as_deref().unwrap_or_default();
             lines.push(format!("Side of {}. {outcome}", paths.join(", ")));
             lines.push(format!("  To keep only this side: {}", repair.command));
         }
-        let [one, other] = [0, 1].map(|side| self.quoted_path(self.comparison.choices[side].member));
+        let [one, other] =
+            [0, 1].map(|side| self.quoted_path(self.comparison.choices[side].member));
         lines.push(format!(
             "Stop all members, keep all directories, and compare first: boltfs diff {one} {other}"
         ));
@@ -168,7 +170,10 @@ impl MembersReport<'_> {
             } else {
                 "Then start the members; their data needs no repair."
             };
-            lines.insert(0, format!("{} {}.", self.quoted_path(choice.member), self.describe_lead(choice)));
+            lines.insert(
+                0,
+                format!("{} {}.", self.quoted_path(choice.member), self.describe_lead(choice)),
+            );
             lines.push(action.to_owned());
             return lines;
         }
