@@ -2,6 +2,7 @@
 //! starts from. A real etcd writes every directory and judges every result; the damage is
 //! simulated, or was recorded on a model of a disk.
 
+mod accidents;
 mod advice;
 mod audit;
 mod clusters;

@@ -1,0 +1,184 @@
+//! Combined accidents on histories that a real etcd has written: a recovery is never worse than its
+//! inputs. See `tests/fixtures/etcd/accidents/README.md`.
+
+mod history;
+mod operator;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::common::environment::new_command;
+use crate::common::process::run;
+use crate::common::rng::seeded;
+use crate::common::temp::TempDir;
+use history::{Accident, Backup, Fate, Ledger, State};
+use operator::{Recovery, recover};
+
+/// The phrases in which "lost" reports no loss.
+const DENIALS: [&str; 3] = ["nothing is lost", "of this member is lost", "known to be lost"];
+
+/// Returns the keys in which two states differ.
+fn differences<'a>(one: &'a State, other: &'a State) -> BTreeSet<&'a String> {
+    one.keys().chain(other.keys()).filter(|&key| one.get(key) != other.get(key)).collect()
+}
+
+/// An accident and its recovery. Each assertion returns a description of its violation.
+struct Trial<'a> {
+    accident: &'a Accident,
+    ledger: &'a Ledger,
+    recovery: &'a Recovery,
+}
+
+impl Trial<'_> {
+    /// Returns the revision of the cluster's own backup, if boltfs was given one.
+    fn backup_revision(&self) -> Option<i64> {
+        match self.accident.backup {
+            Backup::Own(name) if self.recovery.has_seen_backup => Some(self.ledger.revisions[name]),
+            _ => None,
+        }
+    }
+
+    /// Compares the verdict with the ledger, up to the newest input: no file shows a later write.
+    fn hidden_loss(&self) -> Option<String> {
+        let state = self.recovery.state.as_ref()?;
+        let revisions = self.accident.fates.iter().filter_map(|fate| fate.revision(self.ledger));
+        let truth = self.ledger.state_at(revisions.chain(self.backup_revision()).max()?);
+        let wrong = differences(&truth, state).len();
+        if self.recovery.claims_no_loss && wrong > 0 {
+            return Some(format!("{wrong} keys are wrong"));
+        }
+        let lost = truth.keys().filter(|&key| !state.contains_key(key)).count();
+        let line = self.recovery.first_line.clone()?;
+        let line = DENIALS.iter().fold(line, |line, denial| line.replace(denial, ""));
+        (lost > 0 && !line.contains(" lost")).then(|| format!("{lost} keys are lost"))
+    }
+
+    /// Finds keys of the backup that have neither its value nor the outcome of a later write.
+    fn below_backup(&self) -> Option<String> {
+        let revision = self.backup_revision()?;
+        let Some(state) = &self.recovery.state else {
+            return Some("there is no result".to_owned());
+        };
+        let mut keys = self.ledger.state_at(revision);
+        keys.retain(|key, checksum| state.get(key) != Some(checksum));
+        for write in self.ledger.writes.iter().filter(|write| write.revision > revision) {
+            if state.get(&write.key) == write.checksum.as_ref() {
+                keys.remove(&write.key);
+            }
+        }
+        Some(format!("{} keys, first {}", keys.len(), keys.keys().next()?))
+    }
+
+    /// Compares the number of wrong keys with that of a recovery from less input.
+    fn worse_than(&self, lesser: &Recovery) -> Option<String> {
+        let truth = self.ledger.state_at(i64::MAX);
+        let [more, less] = [self.recovery, lesser].map(|recovery| {
+            differences(&truth, recovery.state.as_ref().unwrap_or(&State::new())).len()
+        });
+        (more > less).then(|| format!("{more} wrong keys, but {less} after\n{}", lesser.transcript))
+    }
+
+    fn misjudged_backup(&self) -> Option<String> {
+        let phrases: &[&str] = match self.accident.backup {
+            Backup::None => &[],
+            Backup::Own(_) => &["histories have diverged", "two clusters", "another cluster"],
+            Backup::Foreign(_) => &["restore backup.db"],
+        };
+        let phrase = phrases.iter().find(|&phrase| self.recovery.transcript.contains(phrase));
+        let is_used = matches!(self.accident.backup, Backup::Foreign(_))
+            && self.recovery.first_line.as_ref().is_some_and(|line| line.contains("backup.db"));
+        phrase.map(|phrase| phrase.to_string()).or(is_used.then(|| "it is used".to_owned()))
+    }
+
+    /// Keeps boltfs from passing the other assertions by leaving each choice to the operator.
+    fn needless_question(&self) -> Option<String> {
+        let has_diverged = self.accident.fates.iter().any(|fate| fate.has_diverged());
+        (self.recovery.is_undecided && !has_diverged).then(|| "no member has diverged".to_owned())
+    }
+}
+
+/// The unpacked histories, and the counts of outcomes so far.
+struct Judge {
+    recordings: TempDir,
+    recoveries: BTreeMap<Accident, Recovery>,
+    counts: BTreeMap<&'static str, usize>,
+    violations: usize,
+}
+
+impl Judge {
+    fn new() -> Judge {
+        let recordings = TempDir::new("histories");
+        let root = env!("CARGO_MANIFEST_DIR");
+        let archive = format!("{root}/tests/fixtures/etcd/accidents/histories.tar.xz");
+        let arguments = ["--no-same-owner", "-xJf", &archive];
+        run(new_command("tar").args(arguments).current_dir(recordings.path())).expect_success();
+        Judge { recordings, recoveries: BTreeMap::new(), counts: BTreeMap::new(), violations: 0 }
+    }
+
+    fn recover(&mut self, accident: &Accident, ledger: &Ledger) -> Recovery {
+        let known = self.recoveries.entry(accident.clone());
+        known.or_insert_with(|| recover(accident, ledger, self.recordings.path())).clone()
+    }
+
+    /// Tries `accident`, and compares the result with that of `lesser`. Prints each violation.
+    fn judge(&mut self, name: &str, accident: &Accident, lesser: Option<&Accident>) -> Recovery {
+        let ledger = &accident.ledger(self.recordings.path());
+        let recovery = self.recover(accident, ledger);
+        let trial = Trial { accident, ledger, recovery: &recovery };
+        let worse = lesser.and_then(|lesser| trial.worse_than(&self.recover(lesser, ledger)));
+        let assertions = [
+            ("1. a loss is not reported", trial.hidden_loss()),
+            ("2. the result is below the backup", trial.below_backup()),
+            ("3. less input gives a better result", worse),
+            ("4. the backup is misjudged", trial.misjudged_backup()),
+            ("5. the operator must choose without need", trial.needless_question()),
+        ];
+        for (assertion, violation) in assertions {
+            *self.counts.entry(assertion).or_default() += usize::from(violation.is_some());
+            if let Some(violation) = violation {
+                self.violations += 1;
+                println!(
+                    "# {name}: {accident:?}\n{}=> {assertion}: {violation}",
+                    recovery.transcript
+                );
+            }
+        }
+        for (outcome, applies) in [
+            ("cases", true),
+            ("the result equals the ledger", recovery.state == Some(ledger.state_at(i64::MAX))),
+            ("the operator chooses a side", recovery.is_undecided),
+            ("no result", recovery.state.is_none()),
+        ] {
+            *self.counts.entry(outcome).or_default() += usize::from(applies);
+        }
+        recovery
+    }
+
+    fn finish(self) {
+        println!("{:#?}", self.counts);
+        assert_eq!(self.violations, 0);
+    }
+}
+
+// Proves K310, K311.
+#[test]
+fn generated_recoveries_are_never_worse_than_their_inputs() {
+    let mut judge = Judge::new();
+    seeded(1, 100, |seed, rng| {
+        let accident = Accident::random(rng);
+        let lesser = accident.with_less_input();
+        judge.judge(&format!("BOLTFS_SEED={seed}"), &accident, lesser.get(rng.below(lesser.len())));
+    });
+    judge.finish();
+}
+
+// Proves K310.
+#[test]
+fn a_majority_does_not_outvote_a_member_with_writes_of_its_own() {
+    let mut judge = Judge::new();
+    for (is_purged, majority) in [(false, Fate::EmptiedWritten), (true, Fate::OlderWritten)] {
+        let fates = vec![majority, Fate::Sound, majority];
+        let recovery = judge.judge("", &Accident { is_purged, fates, backup: Backup::None }, None);
+        assert!(recovery.is_undecided, "{}", recovery.transcript);
+    }
+    judge.finish();
+}

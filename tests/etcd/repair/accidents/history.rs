@@ -1,0 +1,216 @@
+//! The recorded histories, and the accidents that are made from them.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+
+use crate::common::rng::Rng;
+use crate::etcd::support::sparse;
+
+const PAGE: usize = 4096;
+
+/// The CRC-32 of the value of each live key.
+pub type State = BTreeMap<String, u32>;
+
+/// An acknowledged write.
+#[derive(Deserialize)]
+pub struct Write {
+    pub revision: i64,
+    pub key: String,
+    /// `None` for a deletion.
+    pub checksum: Option<u32>,
+}
+
+/// The acknowledged writes of one history.
+#[derive(Deserialize)]
+pub struct Ledger {
+    pub writes: Vec<Write>,
+    /// The revision of each copy and snapshot of this history.
+    pub revisions: BTreeMap<String, i64>,
+}
+
+impl Ledger {
+    pub fn state_at(&self, revision: i64) -> State {
+        let mut state = State::new();
+        for write in self.writes.iter().take_while(|write| write.revision <= revision) {
+            match write.checksum {
+                Some(checksum) => state.insert(write.key.clone(), checksum),
+                None => state.remove(&write.key),
+            };
+        }
+        state
+    }
+}
+
+/// The fate of one member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fate {
+    Sound,
+    StoppedEarly,
+    Older,
+    /// An older copy that has run, and has taken writes.
+    OlderWritten,
+    Emptied,
+    EmptiedWritten,
+    Truncated {
+        percent: usize,
+    },
+    LostPages {
+        seed: u64,
+    },
+    NoDatabase,
+    NoWal,
+    Gone,
+}
+
+impl Fate {
+    fn random(rng: &mut Rng) -> Fate {
+        let fates = [
+            Fate::Sound,
+            Fate::StoppedEarly,
+            Fate::Older,
+            Fate::OlderWritten,
+            Fate::Emptied,
+            Fate::EmptiedWritten,
+            Fate::Truncated { percent: rng.range(5, 40) },
+            Fate::Truncated { percent: rng.range(40, 95) },
+            Fate::LostPages { seed: rng.next() % 1000 },
+            Fate::LostPages { seed: rng.next() % 1000 },
+            Fate::NoDatabase,
+            Fate::NoWal,
+            Fate::Gone,
+        ];
+        *rng.pick(&fates)
+    }
+
+    /// Returns the name of the recorded copy that the member starts from.
+    fn copy(self) -> Option<&'static str> {
+        Some(match self {
+            Fate::Gone => return None,
+            Fate::StoppedEarly => "early",
+            Fate::Older => "older",
+            Fate::OlderWritten => "older-written",
+            Fate::Emptied => "emptied",
+            Fate::EmptiedWritten => "emptied-written",
+            _ => "last",
+        })
+    }
+
+    /// Returns the member's revision before the damage; `None` if it has left the ledger's history.
+    pub fn revision(self, ledger: &Ledger) -> Option<i64> {
+        ledger.revisions.get(self.copy()?).copied()
+    }
+
+    /// Returns true if the member has run with a raft log that the ledger's cluster never had.
+    pub fn has_diverged(self) -> bool {
+        matches!(self, Fate::OlderWritten | Fate::Emptied | Fate::EmptiedWritten)
+    }
+
+    fn damage(self, member: &Path) {
+        let database = member.join("snap/db");
+        let mut bytes = fs::read(&database).unwrap();
+        match self {
+            Fate::NoDatabase => return fs::remove_file(database).unwrap(),
+            Fate::NoWal => return fs::remove_dir_all(member.join("wal")).unwrap(),
+            Fate::Truncated { percent } => {
+                let used = bytes.iter().rposition(|&byte| byte != 0).unwrap();
+                bytes.truncate(used * percent / 100 / PAGE * PAGE);
+            }
+            Fate::LostPages { seed } => {
+                let mut rng = Rng::new(seed);
+                let rarity = rng.range(2, 10);
+                bytes.chunks_mut(PAGE).filter(|_| rng.one_in(rarity)).for_each(|page| page.fill(0));
+            }
+            _ => return,
+        }
+        fs::write(database, bytes).unwrap();
+    }
+}
+
+/// The snapshot that the operator has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Backup {
+    None,
+    Own(&'static str),
+    /// A snapshot of a cluster with the same IDs and key names.
+    Foreign(&'static str),
+}
+
+/// The files that are left of a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Accident {
+    pub is_purged: bool,
+    pub fates: Vec<Fate>,
+    pub backup: Backup,
+}
+
+impl Accident {
+    pub fn random(rng: &mut Rng) -> Accident {
+        let mut fates = vec![Fate::random(rng)];
+        if !rng.one_in(3) {
+            // One cause often strikes two members.
+            fates.push(if rng.one_in(3) { fates[0] } else { Fate::random(rng) });
+            fates.insert(rng.below(3), Fate::random(rng));
+        }
+        let foreign = Backup::Foreign(*rng.pick(&["fresh.db", "nightly.db"]));
+        let backups = [Backup::None, Backup::Own("fresh.db"), Backup::Own("nightly.db"), foreign];
+        let accident = Accident { is_purged: !rng.one_in(4), fates, backup: *rng.pick(&backups) };
+        if accident.has_survivor() { accident } else { Accident::random(rng) }
+    }
+
+    /// Returns true if a member of the ledger's history is left. Otherwise no file knows of it.
+    fn has_survivor(&self) -> bool {
+        self.fates.iter().any(|&fate| fate != Fate::Gone && !fate.has_diverged())
+    }
+
+    /// Returns the accidents that lack the backup, one member, or one damaged database.
+    pub fn with_less_input(&self) -> Vec<Accident> {
+        let mut lesser = vec![Accident { backup: Backup::None, ..self.clone() }];
+        for (number, fate) in self.fates.iter().enumerate() {
+            let is_damaged = matches!(fate, Fate::Truncated { .. } | Fate::LostPages { .. });
+            for worse in is_damaged.then_some(Fate::NoDatabase).into_iter().chain([Fate::Gone]) {
+                let mut accident = self.clone();
+                accident.fates[number] = worse;
+                lesser.push(accident);
+            }
+        }
+        lesser.retain(|accident| accident != self && accident.has_survivor());
+        lesser
+    }
+
+    fn history(&self, recordings: &Path, is_purged: bool) -> PathBuf {
+        let wal = if is_purged { "purged" } else { "whole" };
+        recordings.join(format!("{}-{wal}", self.fates.len()))
+    }
+
+    pub fn ledger(&self, recordings: &Path) -> Ledger {
+        let path = self.history(recordings, self.is_purged).join("ledger.json");
+        serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
+    }
+
+    /// Creates `backup.db` and the data directories in `place`. Returns the names of the latter.
+    pub fn create(&self, recordings: &Path, place: &Path) -> Vec<String> {
+        let own = self.history(recordings, self.is_purged);
+        let backup = place.join("backup.db");
+        match self.backup {
+            Backup::None => {}
+            Backup::Own(name) => sparse::copy(&own.join(name), &backup),
+            Backup::Foreign(name) => {
+                sparse::copy(&self.history(recordings, !self.is_purged).join(name), &backup);
+            }
+        }
+        let mut names = Vec::new();
+        for (number, fate) in self.fates.iter().enumerate() {
+            let Some(copy) = fate.copy() else {
+                continue;
+            };
+            let name = format!("m{number}");
+            sparse::copy(&own.join(copy).join(&name), &place.join(&name));
+            fate.damage(&place.join(&name).join("member"));
+            names.push(name);
+        }
+        names
+    }
+}
