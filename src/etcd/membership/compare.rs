@@ -134,10 +134,15 @@ impl MemberComparison {
                 }
             }
         }
-        let sides = comparison.sides().into_iter();
-        comparison.choices =
-            sides.filter_map(|side| comparison.choose(members, &ranking, side)).collect();
+        comparison.update_choices(members);
         comparison
+    }
+
+    /// Chooses the best member of each side, by the current [`MemberState::recoverable`].
+    pub fn update_choices(&mut self, members: &[MemberState<'_>]) {
+        let ranking = rank(members, &self.positions);
+        let sides = self.sides().into_iter();
+        self.choices = sides.filter_map(|side| self.choose(members, &ranking, side)).collect();
     }
 
     /// Groups the members that are not outvoted, so that no two of a group have diverged.

@@ -35,12 +35,18 @@ pub struct RepairPlanner<'a> {
 impl RepairPlanner<'_> {
     /// Returns the raft index that a repair of `member` reaches, less the writes that it may lose
     /// before that index. `plan_alone` is its plan without inputs.
-    pub fn recoverable_index(&self, member: usize, plan_alone: &Plan) -> u64 {
+    pub fn recoverable_index(
+        &self,
+        member: usize,
+        plan_alone: &Plan,
+        comparison: &MemberComparison,
+    ) -> u64 {
         if plan_alone.is_true_state() {
             return plan_alone.index;
         }
         // The WAL may reach back to the state of another member, which then fills the holes.
-        let index_with_others = match self.plan(member, &self.other_members(member), self.options) {
+        let others = self.agreeing_members(member, comparison);
+        let index_with_others = match self.plan(member, &others, self.options) {
             Ok(Some(plan)) => intact_index(&plan),
             Ok(None) | Err(_) => 0,
         };
@@ -59,10 +65,8 @@ impl RepairPlanner<'_> {
     ) -> Result<RepairCommand> {
         let mut options = self.options.clone();
         options.wal.include_uncommitted = !choice.tail.is_empty();
-        let mut agreeing_members = self.other_members(choice.member);
-        agreeing_members.retain(|&other| {
-            choice.side.contains(&other) && !comparison.have_conflict(choice.member, other)
-        });
+        let mut agreeing_members = self.agreeing_members(choice.member, comparison);
+        agreeing_members.retain(|other| choice.side.contains(other));
         let is_damaged = |&member: &usize| plans[member].is_some();
         // The user chooses among several sides by the outcomes of their plans.
         let joint_plan = if comparison.choices.len() > 1
@@ -97,6 +101,7 @@ impl RepairPlanner<'_> {
             from.extend(agreeing_members.iter().filter(|&&other| other != host));
             if let Some(host_plan) = self.plan(host, &from, &options)?
                 && !host_plan.lacks_member_name()
+                && !host_plan.is_unproved(&self.paths[choice.member])
                 && intact_index(&host_plan) >= intact_index(plan)
             {
                 return Ok(repair_from_plan(host, &from, &host_plan));
@@ -167,9 +172,10 @@ impl RepairPlanner<'_> {
         }
     }
 
-    fn other_members(&self, member: usize) -> Vec<usize> {
+    fn agreeing_members(&self, member: usize, comparison: &MemberComparison) -> Vec<usize> {
         (0..self.files.len())
             .filter(|&other| other != member && self.files[other].is_some())
+            .filter(|&other| !comparison.have_conflict(member, other))
             .collect()
     }
 
@@ -223,6 +229,8 @@ fn intact_index(plan: &Plan) -> u64 {
     let missing_counts = report.missing.iter().map(|range| range.count());
     let gap_lengths = report.unproved.iter().map(|doubt| match doubt {
         Unproved::WalGap { first, last } => last.abs_diff(*first).saturating_add(1),
+        // Any number of writes may be lost, as without a database.
+        Unproved::LostLastPages { .. } => u64::MAX,
         _ => 0,
     });
     // One lost write can appear in several counts, so take the largest, not the sum. Doubtful

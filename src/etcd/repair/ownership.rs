@@ -103,6 +103,12 @@ pub fn relation(backup: &Snapshot, pages: &[&Map], wal: &Wal<'_>) -> Relation {
     }
 }
 
+/// Returns the UID of a Kubernetes object.
+fn uid(value: &[u8]) -> Option<String> {
+    let uid = object::read(value)?.text_at(&["metadata", "uid"]).to_owned();
+    (!uid.is_empty()).then_some(uid)
+}
+
 /// A later write to a key that is live in the backup.
 struct Successor<'a> {
     old_value: &'a [u8],
@@ -241,6 +247,7 @@ impl<'a> Comparison<'a> {
     /// Compares the requests of `wal`. A compare-and-swap names the revision of a record that its
     /// client has read.
     fn add_requests(&mut self, wal: &Wal<'a>) {
+        let mut updates = 0;
         for entry in wal.all_entries() {
             let Some(write) = Write::of(entry) else {
                 continue;
@@ -253,6 +260,16 @@ impl<'a> Comparison<'a> {
                 && (1..=self.revision).contains(&revision)
             {
                 let key = compare.keys.key;
+                // An update keeps the UID of the object that the key had at that revision.
+                if let Some(old) = self.live.get(key).filter(|old| old.create_revision <= revision)
+                    && let Some(put) = write.puts.iter().find(|put| put.key == key)
+                    && updates < MAX_SUCCESSORS
+                {
+                    updates += 1;
+                    if uid(old.value).zip(uid(put.value)).is_some_and(|(old, new)| old != new) {
+                        self.differences.insert((revision, key));
+                    }
+                }
                 if self.record_at(revision, key).is_some() {
                     self.last_fitting_compare = self.last_fitting_compare.max(revision);
                     read_key = Some(key);
@@ -269,10 +286,6 @@ impl<'a> Comparison<'a> {
     /// Returns true if a later write builds on the backup. Kubernetes objects must have the same
     /// UID. The name of a key alone is too little, and counts only with a common member ID.
     fn has_successor(&self) -> bool {
-        let uid = |value| {
-            let uid = object::read(value)?.text_at(&["metadata", "uid"]).to_owned();
-            (!uid.is_empty()).then_some(uid)
-        };
         let mut has_other_uid = false;
         let mut has_tie = false;
         for successor in &self.successors {

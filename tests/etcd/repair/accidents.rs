@@ -10,6 +10,7 @@ use crate::common::environment::new_command;
 use crate::common::process::run;
 use crate::common::rng::seeded;
 use crate::common::temp::TempDir;
+use crate::common::tier::is_full;
 use history::{Accident, Backup, Fate, Ledger, State};
 use operator::{Recovery, recover};
 
@@ -163,7 +164,7 @@ impl Judge {
 #[test]
 fn generated_recoveries_are_never_worse_than_their_inputs() {
     let mut judge = Judge::new();
-    seeded(1, 100, |seed, rng| {
+    seeded(1, if is_full() { 200 } else { 30 }, |seed, rng| {
         let accident = Accident::random(rng);
         let lesser = accident.with_less_input();
         judge.judge(&format!("BOLTFS_SEED={seed}"), &accident, lesser.get(rng.below(lesser.len())));

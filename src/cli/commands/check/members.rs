@@ -108,13 +108,18 @@ fn compare_members<'a>(
     verdicts: Vec<MemberVerdict>,
     plans: &[Option<Plan>],
 ) -> Result<MembersReport<'a>> {
-    for (number, (member, plan)) in members.iter_mut().zip(plans).enumerate() {
+    for (member, plan) in members.iter_mut().zip(plans) {
         if let (Health::Lossy, Some(plan)) = (member.health, plan) {
-            member.recoverable = planner.recoverable_index(number, plan);
             member.index_on_pages = (plan.index > 0).then_some(plan.index);
         }
     }
-    let comparison = MemberComparison::of(&members);
+    let mut comparison = MemberComparison::of(&members);
+    for (number, (member, plan)) in members.iter_mut().zip(plans).enumerate() {
+        if let (Health::Lossy, Some(plan)) = (member.health, plan) {
+            member.recoverable = planner.recoverable_index(number, plan, &comparison);
+        }
+    }
+    comparison.update_choices(&members);
     let repairs =
         comparison.choices.iter().map(|choice| planner.repair(&comparison, choice, plans));
     let repairs = repairs.collect::<Result<_>>()?;

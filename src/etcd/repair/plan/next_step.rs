@@ -366,8 +366,13 @@ impl Plan {
             return lines;
         }
         lines.extend(self.explain_unused_backup(backup, invocation));
+        let condition = if self.is_unproved(&backup.path) {
+            "and if this one is the cluster's own, "
+        } else {
+            ""
+        };
         lines.push(format!(
-            "A later snapshot loses less. Without one, go back to revision {}: {}",
+            "A later snapshot loses less. Without one, {condition}go back to revision {}: {}",
             backup.revision,
             self.restore_command(&backup.path, invocation)
         ));
