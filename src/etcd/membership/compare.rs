@@ -230,7 +230,13 @@ impl MemberComparison {
         };
         let place = ranking.iter().position(|&n| n == member)?;
         let is_ahead = |&other: &usize| self.positions[other] != self.positions[member];
-        let quorum = Quorum::new(side.iter().map(|&n| &members[n].log), &members[member].members());
+        // A member with a corrupted database still has this side's raft log.
+        let is_split =
+            |n| self.wals.iter().any(|found| found.is_split && found.members.contains(&n));
+        let logs = (0..members.len())
+            .filter(|&n| side.contains(&n) || self.is_outvoted(n) && !is_split(n))
+            .map(|n| &members[n].log);
+        let quorum = Quorum::new(logs, &members[member].members());
         let is_behind =
             |&n: &usize| members[n].id().is_some() && !quorum.is_reached_in(&members[n].log);
         Some(Choice {

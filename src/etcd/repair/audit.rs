@@ -331,7 +331,9 @@ impl<'a> AuditEvidence<'a> {
             comparison.compare_wal(certain_puts(&self.wal, last_index, &Auth::read(database)));
         }
         for (at, other) in self.others.iter().enumerate() {
-            comparison.compare_other(Witness::Other(at), &other.state, &other.live);
+            let is_continued = other.state.is_continued && reaches_state;
+            let state = OtherState { is_continued, ..other.state };
+            comparison.compare_other(Witness::Other(at), &state, &other.live);
         }
         comparison.audit
     }

@@ -400,3 +400,20 @@ struct FoundPuts {
     /// One of those has no condition, and so cannot have failed.
     lacks_certain_put: bool,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_record_of_unknown_version_is_no_contradiction() {
+        let old =
+            KeyValue { key: b"/lease", create_revision: 2, version: 5, ..KeyValue::default() };
+        for (version, contradicts) in [(0, false), (5, true), (6, false)] {
+            let live = HashMap::from([(old.key, old)]);
+            let mut comparison = Comparison { live, revision: 9, ..Comparison::default() };
+            comparison.add_later_record(KeyValue { version, ..old });
+            assert_eq!(!comparison.differences.is_empty(), contradicts, "{version}");
+        }
+    }
+}

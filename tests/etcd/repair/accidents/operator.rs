@@ -82,7 +82,7 @@ impl Operator<'_> {
         let report = output.text();
         let lines = report.lines().filter(|line| !line.contains(" instead"));
         let commands: Vec<_> = lines.filter_map(command_in).collect();
-        self.recovery.is_undecided = commands.len() > 1;
+        self.recovery.is_undecided = members.len() > 1 && commands.len() > 1;
         // Of several sides, the operator recognizes the cluster's own.
         let own_side = commands
             .iter()
