@@ -185,7 +185,7 @@ impl MemberComparison {
     }
 
     /// Iterates over the pairs of members that have different committed data.
-    fn diverged_pairs(&self) -> impl Iterator<Item = [usize; 2]> + '_ {
+    pub fn diverged_pairs(&self) -> impl Iterator<Item = [usize; 2]> + '_ {
         let splits = self.wals.iter().filter(|divergence| divergence.is_split);
         let records = self.records.iter().map(|divergence| divergence.members);
         splits.map(|divergence| divergence.members).chain(records)

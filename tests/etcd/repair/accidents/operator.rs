@@ -1,5 +1,6 @@
 //! An operator who runs `boltfs check`, and then the printed commands, with the backup at hand.
 
+use std::cmp::Reverse;
 use std::env;
 use std::path::Path;
 
@@ -84,9 +85,11 @@ impl Operator<'_> {
         let commands: Vec<_> = lines.filter_map(command_in).collect();
         self.recovery.is_undecided = members.len() > 1 && commands.len() > 1;
         // Of several sides, the operator recognizes the cluster's own.
-        let own_side = commands
-            .iter()
-            .max_by_key(|command| self.fate(member_in(command)).revision(self.ledger));
+        let own_side = commands.iter().max_by_key(|command| {
+            let named = members.iter().filter(|&member| command.contains(member));
+            let strangers = named.filter(|member| self.fate(member).has_diverged()).count();
+            (self.fate(member_in(command)).revision(self.ledger), Reverse(strangers))
+        });
         let quorum = self.accident.fates.len() / 2 + 1;
         if let Some(command) = own_side {
             self.follow(command);

@@ -141,8 +141,9 @@ impl MembersReport<'_> {
             lines.push(format!("Side of {}. {outcome}", paths.join(", ")));
             lines.push(format!("  To keep only this side: {}", repair.command));
         }
-        let [one, other] =
-            [0, 1].map(|side| self.quoted_path(self.comparison.choices[side].member));
+        let is_kept = |&member: &usize| !self.comparison.is_outvoted(member);
+        let pair = self.comparison.diverged_pairs().find(|pair| pair.iter().all(is_kept));
+        let [one, other] = pair.unwrap_or_default().map(|n| self.quoted_path(n));
         lines.push(format!(
             "Stop all members, keep all directories, and compare first: boltfs diff {one} {other}"
         ));
