@@ -54,6 +54,11 @@ impl<'a> LiveKeys<'a> {
         Ok(LiveKeys::new(keys, index.revision()))
     }
 
+    /// Returns the record of each key.
+    pub fn by_key(&self) -> &HashMap<&'a [u8], KeyValue<'a>> {
+        &self.keys
+    }
+
     /// Returns the number of keys.
     pub fn count(&self) -> u64 {
         self.keys.len() as u64
@@ -326,7 +331,9 @@ impl<'a> AuditEvidence<'a> {
             comparison.compare_wal(certain_puts(&self.wal, last_index, &Auth::read(database)));
         }
         for (at, other) in self.others.iter().enumerate() {
-            comparison.compare_other(Witness::Other(at), &other.state, &other.live);
+            let is_continued = other.state.is_continued && reaches_state;
+            let state = OtherState { is_continued, ..other.state };
+            comparison.compare_other(Witness::Other(at), &state, &other.live);
         }
         comparison.audit
     }
