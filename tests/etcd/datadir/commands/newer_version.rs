@@ -61,7 +61,9 @@ fn with_storage_version(version: &str) -> DataDirs {
 fn every_command_warns_and_only_a_forced_one_writes() {
     let dirs = with_storage_version("3.9.0");
     dirs.sh("mv d killed");
-    for (command, lines, expected) in TABLE.iter().filter(|(_, lines, _)| !lines.is_empty()) {
+    // `undo` refuses every data directory. The next test tries it on a file.
+    let rows = TABLE.iter().filter(|(command, lines, _)| !lines.is_empty() && *command != "undo");
+    for (command, lines, expected) in rows {
         println!("{lines}");
         let fresh = "rm -rf d new out files calls; cp -a --sparse=always killed d";
         let report = dirs.sh(&format!("{fresh}; {WRAPPER} {lines}"));
@@ -91,6 +93,9 @@ fn files_dry_runs_and_repairs_are_guarded_too() {
     assert_contains(&dirs.refused("boltfs rm alone.db .etcd/old/1"), REFUSAL);
     dirs.sh("boltfs alone.db -o force -- sh -c 'rm $BOLTFS_MOUNT/.etcd/old/1'");
     assert_eq!(dirs.sh("boltfs etcd get alone.db -o keys 2>/dev/null"), "/old/2\n");
+    let undo = dirs.sh("boltfs undo alone.db 2>&1 | sed -n 's/.*To undo them: //p'");
+    assert_contains(&dirs.refused(undo.trim_end()), REFUSAL);
+    dirs.sh(&format!("{} --force; boltfs cat alone.db /old/1", undo.trim_end()));
 
     dirs.sh(": >$(ls d/member/wal/*.wal)");
     assert_contains(&dirs.refused("boltfs check d"), "storage version 4.0");

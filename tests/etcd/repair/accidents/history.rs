@@ -154,7 +154,7 @@ impl Accident {
             fates.push(if rng.one_in(3) { fates[0] } else { Fate::random(rng) });
             fates.insert(rng.below(3), Fate::random(rng));
         }
-        let foreign = Backup::Foreign(*rng.pick(&["fresh.db", "nightly.db"]));
+        let foreign = *rng.pick(&["fresh.db", "nightly.db"].map(Backup::Foreign));
         let backups = [Backup::None, Backup::Own("fresh.db"), Backup::Own("nightly.db"), foreign];
         let accident = Accident { is_purged: !rng.one_in(4), fates, backup: *rng.pick(&backups) };
         if accident.has_survivor() { accident } else { Accident::random(rng) }
