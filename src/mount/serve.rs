@@ -229,10 +229,11 @@ fn mentions_mount_variable(command: &[OsString]) -> bool {
 /// inside the mount, as the shell of `--shell` does.
 fn not_accessed_note(store: &Store) -> String {
     let database = store.path().maybe_quote();
+    let mount = format!("boltfs {database} {}", store.vfs().options().view.wal.typed());
     format!(
         "note: the command has not looked into {database}. It ran in your directory, and the \
-         database was in $BOLTFS_MOUNT: boltfs {database} -- sh -c 'ls \"$BOLTFS_MOUNT\"'; or open \
-         a shell there: boltfs {database} --shell"
+         database was in $BOLTFS_MOUNT: {mount}-- sh -c 'ls \"$BOLTFS_MOUNT\"'; or open a shell \
+         there: {mount}--shell"
     )
 }
 

@@ -17,6 +17,7 @@ use crate::etcd::is_etcd;
 use crate::etcd::mvcc::record::{Record, Revision};
 use crate::etcd::open::{self, Access, Opened, WalMode};
 use crate::fs::copy::snapshot_hash;
+use crate::fs::program::wal::WalOptions;
 use crate::fs::recovery::warn_of_edits;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
@@ -88,7 +89,7 @@ impl StatsArgs {
                 let shown = path.maybe_quote();
                 Failure::new(
                     format!("{shown} is damaged on the way to that bucket"),
-                    format!("See what is damaged: boltfs check {shown}"),
+                    format!("See what is damaged: {}", options.wal.command("check", &path)),
                 )
             })?;
         }
@@ -99,7 +100,13 @@ impl StatsArgs {
             let what = format!("{} was truncated by another program", path.maybe_quote());
             return Err(Failure::new(what, "Stop that program, and try again."));
         }
-        let report = StatsReport { path: &path, snapshot: &snapshot, bucket_keys, stats: &stats };
+        let report = StatsReport {
+            path: &path,
+            wal: &options.wal,
+            snapshot: &snapshot,
+            bucket_keys,
+            stats: &stats,
+        };
         let text = if self.json { format!("{:#}\n", report.json()) } else { report.text() };
         print(&text)?;
         Ok(match stats.damaged {
@@ -131,6 +138,7 @@ fn find_bucket(opened: &Opened, typed: &OsStr) -> Result<Vec<Vec<u8>>> {
 /// The statistics of a bucket or a whole database, ready to be formatted.
 struct StatsReport<'a> {
     path: &'a Path,
+    wal: &'a WalOptions,
     snapshot: &'a Snapshot,
     /// The keys from the root to the selected bucket.
     bucket_keys: Vec<Vec<u8>>,
@@ -282,8 +290,9 @@ impl StatsReport<'_> {
         );
         match self.compacted_len() {
             Some(after) if after < len => text.push_str(&format!(
-                " A compaction saves {}: boltfs compact {path} OUT",
-                size(len - after)
+                " A compaction saves {}: {} OUT",
+                size(len - after),
+                self.wal.command("compact", self.path)
             )),
             Some(_) => text.push_str(" A compaction saves nothing."),
             None => {}
@@ -303,8 +312,7 @@ impl StatsReport<'_> {
         for e in &stats.damage {
             text.push_str(&format!("  {e}\n"));
         }
-        let path = self.path.maybe_quote();
-        text.push_str(&format!("See what to do: boltfs check {path}\n"));
+        text.push_str(&format!("See what to do: {}\n", self.wal.command("check", self.path)));
         text
     }
 

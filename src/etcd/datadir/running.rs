@@ -14,14 +14,16 @@ use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::{deleted, new_file, openers};
 use crate::host::terminal::progress::Progress;
 
-/// Adds `--wal-dir` to the commands that `failure` advises for the locked `database`. Without the
+/// Adds `--wal-dir` to the commands that `failure` advises for a copy of `database`. Without the
 /// option, a copy would lack the writes that are only in the WAL.
 pub fn with_wal_dir(failure: Failure, database: &Path, wal: &WalOptions) -> Failure {
     let Some(dir) = &wal.dir else {
         return failure;
     };
-    let words = format!("snapshot {} ", database.maybe_quote());
-    failure.with_words_after(&words, &format!("--wal-dir {} ", dir.maybe_quote()))
+    let option = format!("--wal-dir {} ", dir.maybe_quote());
+    ["snapshot", "salvage"].iter().fold(failure, |failure, command| {
+        failure.with_words_after(&format!("{command} {} ", database.maybe_quote()), &option)
+    })
 }
 
 impl DataDir {

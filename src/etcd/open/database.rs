@@ -66,7 +66,8 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
         None => database::lock(path, access.open_mode(), options.wait)
             .map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?,
     };
-    let snapshot = database::read(&file, options.state)?;
+    let snapshot = database::read(&file, options.state)
+        .map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?;
     let doubts = if access.writes() { Doubts::without_advice(path) } else { Doubts::about(path) };
     doubts.add_from_metas(&snapshot);
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
