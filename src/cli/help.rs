@@ -44,8 +44,8 @@ const WAL: Section = ("WAL options", "wal-dir include-uncommitted keep-later ign
 /// The options of a general command that apply only to etcd. Its `-h` leaves them out.
 const ETCD: Section = (
     "etcd options",
-    "etcd k8s bump-revision mark-compacted from force-new-cluster encryption-config wal-dir \
-     include-uncommitted keep-later ignore-wal",
+    "etcd k8s bump-revision mark-compacted from force-new-cluster name peer-url \
+     encryption-config wal-dir include-uncommitted keep-later ignore-wal",
 );
 
 /// The name of a command and its one-line description.

@@ -68,6 +68,10 @@ pub struct Repair {
     pub from: Vec<PathBuf>,
     /// Make this member of several the only one.
     pub force_new_cluster: bool,
+    /// The name of the member, if no file says which one the directory is.
+    pub name: Option<String>,
+    /// The peer URLs of that member, if no file has them.
+    pub peer_urls: Vec<String>,
     /// Override the refusals that `--force` overrides.
     pub force: bool,
     /// Stop before anything is written.
@@ -157,7 +161,7 @@ impl Repair {
                 DirectoryOutcome::Sound { corrected_access } => corrected_access,
                 DirectoryOutcome::Planned(repaired) => return Ok(repaired),
             },
-            None if self.from.is_empty() && !self.force_new_cluster => false,
+            None if self.from.is_empty() && !self.force_new_cluster && self.name.is_none() => false,
             None => return Err(not_a_data_directory(&self.database)),
         };
         let request = TransactionRequest {
@@ -193,6 +197,7 @@ impl Repair {
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
         if diagnosis.faults.is_empty() && !is_split {
+            self.refuse_unused_name(&files.directory)?;
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
             self.warn_of_obstacle(&files, &diagnosis)?;
             let note = if self.output.is_some() {
@@ -240,7 +245,11 @@ impl Repair {
         let plan = &recovered.plan;
         let invocation = self.invocation(inputs, plan);
 
-        let overrides = Overrides { force: self.force, force_new_cluster: self.force_new_cluster };
+        let overrides = Overrides {
+            force: self.force,
+            force_new_cluster: self.force_new_cluster,
+            name: self.name.is_some(),
+        };
         if let Some(refusal) =
             plan.refusals.iter().find(|refusal| refusal.applies_despite(overrides))
         {
@@ -285,6 +294,13 @@ impl Repair {
         options
     }
 
+    /// Returns `--name` and `--peer-url` as they are typed.
+    fn member_options(&self) -> Vec<String> {
+        let name = self.name.iter().map(|name| format!("--name {}", name.maybe_quote()));
+        let urls = self.peer_urls.iter().map(|url| format!("--peer-url {}", url.maybe_quote()));
+        name.chain(urls).collect()
+    }
+
     fn invocation(&self, inputs: &[Input], plan: &Plan) -> Invocation<'_> {
         let mut files = Vec::new();
         if let Some(output) = &self.output {
@@ -300,6 +316,7 @@ impl Repair {
         Invocation {
             options: self.options_of_plan(|path| !plan.is_foreign(path)),
             files,
+            member: self.member_options(),
             backup: backups.max_by_key(|backup| (!plan.is_foreign(&backup.path), backup.revision)),
             ..Invocation::new(&self.database, &self.options.wal)
         }
@@ -317,6 +334,7 @@ impl Repair {
         }
         let mut words = vec![self.options.wal.command("repair", &self.database)];
         words.extend(self.options_of_plan(|_| true));
+        words.extend(self.member_options());
         full_disk::explain(files, inputs, self.output.as_deref(), &words.join(" "))
             .unwrap_or(failure)
     }
@@ -350,6 +368,23 @@ impl Repair {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Refuses `--name` for a sound directory, whose member stays as it is.
+    fn refuse_unused_name(&self, directory: &DataDir) -> Result<()> {
+        if self.name.is_none() {
+            return Ok(());
+        }
+        let shown = self.database.maybe_quote();
+        Err(Failure::new(
+            format!("{shown} needs no new member, so --name is not used"),
+            format!(
+                "To rename the member, in a new cluster: boltfs etcd restore {shown} {} \
+                 --include-uncommitted {}",
+                directory.arguments(),
+                self.member_options().join(" ")
+            ),
+        ))
     }
 
     /// Refuses `--from` for a sound directory that an earlier repair may have left incomplete, or
@@ -474,7 +509,11 @@ impl Repair {
         Restore {
             source: self.database.clone(),
             directory: self.output.clone().unwrap_or(self.database.clone()),
-            members: MemberOptions::default(),
+            members: MemberOptions {
+                name: self.name.clone(),
+                peer_urls: self.peer_urls.clone(),
+                ..MemberOptions::default()
+            },
             bump,
             skip_hash_check: false,
             old_wal: None,
@@ -490,6 +529,6 @@ impl Repair {
 fn not_a_data_directory(path: &Path) -> Failure {
     Failure::new(
         format!("{} is not an etcd data directory", path.maybe_quote()),
-        "--from and --force-new-cluster need one: give the directory that contains member.",
+        "--from, --force-new-cluster and --name need one: give the directory that contains member.",
     )
 }

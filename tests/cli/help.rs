@@ -117,7 +117,7 @@ fn option_sections(command: &str, flag: &str) -> Vec<(String, Vec<String>)> {
 fn the_options_for_etcd_come_last_and_only_in_the_long_help() {
     const FOR_ETCD: &str = "--etcd --k8s --bump-revision --mark-compacted --from \
         --force-new-cluster --encryption-config --wal-dir --include-uncommitted --keep-later \
-        --ignore-wal";
+        --ignore-wal --name --peer-url";
     let is_for_etcd =
         |line: &String| FOR_ETCD.split(' ').any(|name| line.split(' ').next() == Some(name));
     let mut with_section = 0;

@@ -63,6 +63,14 @@ pub struct RepairArgs {
     #[arg(long, conflicts_with_all = ["meta", "ignore_wal"])]
     force_new_cluster: bool,
 
+    /// The member's name, if no file says which member the data directory is
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["meta", "ignore_wal"])]
+    name: Option<String>,
+
+    /// That member's peer URLs, if no file has them
+    #[arg(long, value_name = "URL", value_delimiter = ',', requires = "name")]
+    peer_url: Vec<String>,
+
     /// Print the outcome and the plan as JSON
     #[arg(long)]
     json: bool,
@@ -99,6 +107,8 @@ impl RepairArgs {
             backup: self.backup,
             from: self.from,
             force_new_cluster: self.force_new_cluster,
+            name: self.name,
+            peer_urls: self.peer_url,
             force: self.force,
             dry_run: self.dry_run,
             options,

@@ -107,19 +107,12 @@ impl RepairPlanner<'_> {
                 return Ok(repair_from_plan(host, &from, &host_plan));
             }
         }
-        let path = &self.paths[choice.member];
-        Ok(RepairCommand {
-            directory: choice.member,
-            command: plans[choice.member]
-                .as_ref()
-                .unwrap_or(plan)
-                .restore_with_name_command(path, &options.wal),
-            caveat: Some(format!(
-                "{} Replace NAME by the --name of the etcd that ran on {}.",
-                outcome(plan),
-                path.maybe_quote()
-            )),
-        })
+        let mut repair = repair_from_plan(choice.member, &agreeing_members, plan);
+        repair.command = [vec![repair.command], plan.member_placeholders()].concat().join(" ");
+        let explanation = plan.explain_placeholders(&self.paths[choice.member]);
+        let sentences: Vec<_> = repair.caveat.into_iter().chain(explanation).collect();
+        repair.caveat = Some(sentences.join(" "));
+        Ok(repair)
     }
 
     /// Returns the repair of a sound member. Skips planning, which would read all directories
@@ -156,7 +149,7 @@ impl RepairPlanner<'_> {
         }
         let needs_backup =
             |refusal: &Refusal| matches!(refusal, Refusal::LostUsers | Refusal::LostDatabase);
-        let overrides = Overrides { force: false, force_new_cluster: true };
+        let overrides = Overrides { force: false, force_new_cluster: true, name: true };
         let needs_force =
             |refusal: &Refusal| refusal.applies_despite(overrides) && !needs_backup(refusal);
         if refusals.iter().any(needs_backup) {

@@ -221,6 +221,7 @@ impl Plan {
 
 const FORCE: &str = "--force";
 const FORCE_NEW_CLUSTER: &str = "--force-new-cluster";
+const NAME: &str = "--name";
 
 /// The flags of `boltfs repair` that override refusals.
 #[derive(Debug, Clone, Copy)]
@@ -229,6 +230,8 @@ pub struct Overrides {
     pub force: bool,
     /// `--force-new-cluster`
     pub force_new_cluster: bool,
+    /// `--name`
+    pub name: bool,
 }
 
 /// A reason not to write a recovered state.
@@ -262,7 +265,8 @@ impl Refusal {
     /// Returns the flag of `boltfs repair` that overrides the refusal, if there is one.
     pub fn flag(&self) -> Option<&'static str> {
         match self {
-            Refusal::LostUsers | Refusal::NoMemberName => None,
+            Refusal::LostUsers => None,
+            Refusal::NoMemberName => Some(NAME),
             Refusal::OtherMembers => Some(FORCE_NEW_CLUSTER),
             _ => Some(FORCE),
         }
@@ -272,6 +276,7 @@ impl Refusal {
     pub fn applies_despite(&self, flags: Overrides) -> bool {
         match self.flag() {
             Some(FORCE) => !flags.force,
+            Some(NAME) => !flags.name,
             Some(_) => !flags.force_new_cluster,
             None => true,
         }

@@ -133,7 +133,13 @@ impl Reporter<'_> {
     fn offer_of_whole_state(&self) -> Option<String> {
         let no_options = WalOptions::default();
         let (source, invocation) = match self.output {
-            Some(new) => (self.invocation.directory, Invocation::new(new, &no_options)),
+            Some(new) => {
+                let member = self.invocation.member.clone();
+                (
+                    self.invocation.directory,
+                    Invocation { member, ..Invocation::new(new, &no_options) },
+                )
+            }
             None => (self.installed.kept.member.as_deref()?, self.invocation.clone()),
         };
         let database = DataDir::at(source).database();

@@ -17,9 +17,6 @@ use operator::{Recovery, recover};
 /// The phrases in which "lost" reports no loss.
 const DENIALS: [&str; 3] = ["nothing is lost", "of this member is lost", "known to be lost"];
 
-/// The seeds of the full tier that still violate one assertion; docs/measurements.md has the causes.
-const OPEN_SEEDS: [u64; 2] = [11, 68];
-
 /// Returns the keys in which two states differ.
 fn differences<'a>(one: &'a State, other: &'a State) -> BTreeSet<&'a String> {
     one.keys().chain(other.keys()).filter(|&key| one.get(key) != other.get(key)).collect()
@@ -41,11 +38,46 @@ impl Trial<'_> {
         }
     }
 
+    /// Returns the revision of each input that is of the ledger's history.
+    fn input_revisions(&self) -> impl Iterator<Item = i64> {
+        let members = self.accident.fates.iter().filter_map(|fate| fate.revision(self.ledger));
+        members.chain(self.backup_revision())
+    }
+
+    /// Returns the state of an older copy that has run again, if no input is newer than that copy.
+    /// The same files are left of a cluster that never had the ledger's later writes, and whose
+    /// acknowledged writes are those of the copy.
+    fn continuation(&self) -> Option<State> {
+        let is_continued = self.accident.fates.contains(&Fate::OlderWritten)
+            && self.input_revisions().all(|revision| revision <= self.ledger.revisions["older"]);
+        is_continued.then(|| self.ledger.continuation.clone())
+    }
+
+    /// Returns the keys of the newest older input that the result keeps and lists as doubtful,
+    /// although they were deleted. The request is purged and the tombstone compacted, so the same
+    /// files are left after an update on a lost page; and then the floor demands the key.
+    fn undecidable_deletions(&self) -> BTreeSet<&String> {
+        let Ledger { writes, wal_start, .. } = self.ledger;
+        let floor = self.input_revisions().filter(|revision| revision < wal_start).max();
+        let (Some(floor), Some(state)) = (floor, &self.recovery.state) else {
+            return BTreeSet::new();
+        };
+        let old_state = self.ledger.state_at(floor);
+        writes
+            .iter()
+            .filter(|write| write.checksum.is_none())
+            .filter(|write| floor < write.revision && write.revision < *wal_start)
+            .map(|write| &write.key)
+            .filter(|&key| state.contains_key(key) && state.get(key) == old_state.get(key))
+            .filter(|&key| self.recovery.doubtful.contains(key))
+            .collect()
+    }
+
     /// Compares the verdict with the ledger, up to the newest input: no file shows a later write.
     fn hidden_loss(&self) -> Option<String> {
         let state = self.recovery.state.as_ref()?;
-        let revisions = self.accident.fates.iter().filter_map(|fate| fate.revision(self.ledger));
-        let truth = self.ledger.state_at(revisions.chain(self.backup_revision()).max()?);
+        let newest = self.input_revisions().max()?;
+        let truth = self.continuation().unwrap_or_else(|| self.ledger.state_at(newest));
         let wrong = differences(&truth, state).len();
         if self.recovery.claims_no_loss && wrong > 0 {
             return Some(format!("{wrong} keys are wrong"));
@@ -74,9 +106,12 @@ impl Trial<'_> {
 
     /// Compares the number of wrong keys with that of a recovery from less input.
     fn worse_than(&self, lesser: &Recovery) -> Option<String> {
-        let truth = self.ledger.state_at(i64::MAX);
+        let truth = self.continuation().unwrap_or_else(|| self.ledger.state_at(i64::MAX));
+        let undecidable = self.undecidable_deletions();
+        let nothing = State::new();
         let [more, less] = [self.recovery, lesser].map(|recovery| {
-            differences(&truth, recovery.state.as_ref().unwrap_or(&State::new())).len()
+            let wrong = differences(&truth, recovery.state.as_ref().unwrap_or(&nothing));
+            wrong.iter().filter(|&key| !undecidable.contains(key)).count()
         });
         (more > less).then(|| format!("{more} wrong keys, but {less} after\n{}", lesser.transcript))
     }
@@ -106,8 +141,6 @@ struct Judge {
     recoveries: BTreeMap<Accident, Recovery>,
     counts: BTreeMap<&'static str, usize>,
     violations: usize,
-    /// The number of [`OPEN_SEEDS`] that were tried.
-    open_seeds: usize,
 }
 
 impl Judge {
@@ -117,13 +150,7 @@ impl Judge {
         let archive = format!("{root}/tests/fixtures/etcd/accidents/histories.tar.xz");
         let arguments = ["--no-same-owner", "-xJf", &archive];
         run(new_command("tar").args(arguments).current_dir(recordings.path())).expect_success();
-        Judge {
-            recordings,
-            recoveries: BTreeMap::new(),
-            counts: BTreeMap::new(),
-            violations: 0,
-            open_seeds: 0,
-        }
+        Judge { recordings, recoveries: BTreeMap::new(), counts: BTreeMap::new(), violations: 0 }
     }
 
     fn recover(&mut self, accident: &Accident, ledger: &Ledger) -> Recovery {
@@ -167,7 +194,7 @@ impl Judge {
 
     fn finish(self) {
         println!("{:#?}", self.counts);
-        assert_eq!(self.violations, self.open_seeds);
+        assert_eq!(self.violations, 0);
     }
 }
 
@@ -176,7 +203,6 @@ impl Judge {
 fn generated_recoveries_are_never_worse_than_their_inputs() {
     let mut judge = Judge::new();
     seeded(1, if is_full() { 100 } else { 30 }, |seed, rng| {
-        judge.open_seeds += usize::from(OPEN_SEEDS.contains(&seed));
         let accident = Accident::random(rng);
         let lesser = accident.with_less_input();
         judge.judge(&format!("BOLTFS_SEED={seed}"), &accident, lesser.get(rng.below(lesser.len())));
@@ -191,6 +217,17 @@ fn an_older_member_does_not_refute_a_backup_that_is_ahead_of_the_wal() {
     let mut judge = Judge::new();
     let fates = vec![Fate::OlderWritten, Fate::Gone, Fate::Older];
     judge.judge("", &Accident { is_purged: true, fates, backup: Backup::Own("fresh.db") }, None);
+    judge.finish();
+}
+
+// Proves K321.
+#[test]
+fn a_member_without_its_wal_is_repaired_with_the_backup_and_reports_the_loss() {
+    let mut judge = Judge::new();
+    let fates = vec![Fate::Gone, Fate::Gone, Fate::NoWal];
+    let accident = Accident { is_purged: true, fates, backup: Backup::Own("nightly.db") };
+    let recovery = judge.judge("", &accident, None);
+    assert!(recovery.has_seen_backup && recovery.state.is_some(), "{}", recovery.transcript);
     judge.finish();
 }
 

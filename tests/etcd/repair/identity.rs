@@ -36,11 +36,14 @@ enum Kept {
     Nothing,
 }
 
+// Proves K321.
 #[test]
 #[ignore = "slow: scripts/test --all"]
 fn the_member_identity_is_recovered_from_any_one_file() {
     let (dirs, source, d) = small_etcd(Whole);
     dirs.copy("d", "intact");
+    let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --name two");
+    assert_contains(&refusal, "--name is not used");
     for kept in [Kept::SnapFile, Kept::Page, Kept::Wal, Kept::Backup, Kept::Nothing] {
         println!("== {kept:?}");
         dirs.copy("intact", "d");
@@ -61,11 +64,14 @@ fn the_member_identity_is_recovered_from_any_one_file() {
 
         if kept == Kept::Nothing {
             let refusal = exits_unchanged(&dirs.case, "d", 1, "repair d --force");
-            assert_contains(&refusal, "--name NAME --peer-url URL");
-            continue;
+            assert_contains(&refusal, "repair d --force --name NAME --peer-url URL");
         }
-        let from = if kept == Kept::Backup { "--from early.snapshot" } else { "" };
-        let report = dirs.exits(1, &format!("repair d --force {from}"));
+        let options = match kept {
+            Kept::Backup => "--from early.snapshot".to_owned(),
+            Kept::Nothing => format!("--name one --peer-url {}", dirs.peer),
+            Kept::SnapFile | Kept::Page | Kept::Wal => String::new(),
+        };
+        let report = dirs.exits(1, &format!("repair d --force {options}"));
         assert_contains(&report, "Repaired");
         let wrong = wrong_values(&source.keys, &dirs.keys_served("d"));
         assert!(wrong.len() < 10, "{wrong:?}\n{report}");

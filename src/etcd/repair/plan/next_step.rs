@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use super::{NotReplayed, Plan, Refusal, StateSource};
+use super::{NAME, NotReplayed, Plan, Refusal, StateSource};
 use crate::etcd::datadir::notices;
 use crate::etcd::directory::DataDir;
 use crate::etcd::repair::ownership::Ownership;
@@ -28,6 +28,8 @@ pub struct Invocation<'a> {
     pub options: Vec<String>,
     /// The options that name files to create, each as it is typed.
     pub files: Vec<String>,
+    /// `--name` and `--peer-url`, each as it is typed.
+    pub member: Vec<String>,
     /// The newest etcd snapshot among the inputs.
     pub backup: Option<Backup>,
 }
@@ -44,7 +46,14 @@ pub struct Backup {
 impl<'a> Invocation<'a> {
     /// Describes a command without further options.
     pub fn new(directory: &'a Path, wal: &'a WalOptions) -> Invocation<'a> {
-        Invocation { directory, wal, options: Vec::new(), files: Vec::new(), backup: None }
+        Invocation {
+            directory,
+            wal,
+            options: Vec::new(),
+            files: Vec::new(),
+            member: Vec::new(),
+            backup: None,
+        }
     }
 }
 
@@ -55,6 +64,9 @@ impl Plan {
         if self.other_members > 0 {
             let members = self.other_members + 1;
             lines.push(format!("This is one of {members} members. {SEVERAL_MEMBERS}"));
+        }
+        if invocation.member.is_empty() {
+            lines.extend(self.explain_placeholders(invocation.directory));
         }
         let database = DataDir::at(invocation.directory).database();
         lines.extend(self.offer_of_whole_state(&database, invocation));
@@ -83,9 +95,11 @@ impl Plan {
     /// Returns the next step for this member alone.
     fn own_step(&self, invocation: &Invocation<'_>) -> String {
         let command = self.command(invocation, |_| true);
-        // The refusals are sorted, the gravest first. `next_step` covers the other members.
-        let gravest =
-            self.refusals.iter().find(|refusal| !matches!(refusal, Refusal::OtherMembers));
+        // The refusals are sorted, the gravest first. `next_step` covers those about members.
+        let gravest = self
+            .refusals
+            .iter()
+            .find(|refusal| !matches!(refusal, Refusal::OtherMembers | Refusal::NoMemberName));
 
         // Data that can still be brought back comes first.
         if let Some(Refusal::DiscardedEntries(discarded)) = gravest {
@@ -93,13 +107,6 @@ impl Plan {
         }
         if let Some(Refusal::LostUsers | Refusal::LostDatabase) = gravest {
             return self.step_with_backup(invocation);
-        }
-        // No flag overrides this refusal, so `command` would fail.
-        if self.lacks_member_name() {
-            return format!(
-                "The member's name is lost. With that of etcd's --name, run: {}",
-                self.restore_with_name_command(invocation.directory, invocation.wal)
-            );
         }
         if gravest.is_none() && self.would_backup_help() {
             return format!("{}: add --from SNAPSHOT. Run: {command}", self.backup_advice());
@@ -169,6 +176,37 @@ impl Plan {
         self.refusals.iter().any(|refusal| matches!(refusal, Refusal::NoMemberName))
     }
 
+    /// Returns the options that name the member, with placeholders, if its name is lost.
+    pub fn member_placeholders(&self) -> Vec<String> {
+        if !self.lacks_member_name() {
+            return Vec::new();
+        }
+        let mut options = vec![format!("{NAME} NAME")];
+        if self.members.iter().all(|member| member.name.is_empty()) {
+            options.push("--peer-url URL".to_owned());
+        }
+        options
+    }
+
+    /// Says how to fill in the [`member_placeholders`](Self::member_placeholders) of `directory`.
+    pub fn explain_placeholders(&self, directory: &Path) -> Option<String> {
+        let values = match self.member_placeholders().len() {
+            0 => return None,
+            1 => "NAME by the --name",
+            _ => "NAME and URL by the --name and peer URL",
+        };
+        Some(format!("Replace {values} of the etcd that ran on {}.", directory.maybe_quote()))
+    }
+
+    /// Returns the options that name the member: those of `invocation`, or else placeholders.
+    fn member_options(&self, invocation: &Invocation<'_>) -> Vec<String> {
+        if invocation.member.is_empty() {
+            self.member_placeholders()
+        } else {
+            invocation.member.clone()
+        }
+    }
+
     /// Returns `wal` with `--include-uncommitted` if the plan has skipped requests. Their clients
     /// may have had an answer.
     pub fn wal_options_with_uncommitted(&self, wal: &WalOptions) -> WalOptions {
@@ -191,9 +229,11 @@ impl Plan {
             .collect();
         flags.sort_unstable();
         flags.dedup();
-        flags.retain(|flag| invocation.options.iter().all(|option| option != flag));
-        let options =
-            invocation.options.iter().chain(&invocation.files).map(String::as_str).chain(flags);
+        flags
+            .retain(|&flag| flag != NAME && invocation.options.iter().all(|option| option != flag));
+        let member = self.member_options(invocation);
+        let options = invocation.options.iter().chain(&invocation.files).map(String::as_str);
+        let options = options.chain(flags).chain(member.iter().map(String::as_str));
 
         let wal = self.wal_options_with_uncommitted(invocation.wal);
         let mut command = wal.command("repair", invocation.directory);
@@ -219,22 +259,14 @@ impl Plan {
         if needs_force {
             command.push_str(" --force");
         }
-        command
-    }
-
-    /// Returns the commands that replace a repair if the member's name is lost. The user fills in
-    /// NAME, and URL if no member has a name.
-    pub fn restore_with_name_command(&self, directory: &Path, wal: &WalOptions) -> String {
-        // `salvage` exits with 1 for an inexact state, so the restore is run regardless of that
-        // status. The file name must be unused, or a failed salvage would restore an older file.
-        let salvaged_file = (1..)
-            .map(|number| PathBuf::from(format!("saved-{number}.db")))
-            .find(|name| name.symlink_metadata().is_err())
-            .unwrap_or_default();
-        let salvage = self.wal_options_with_uncommitted(wal).command("salvage", directory);
-        let restore = self.restore_command(&salvaged_file, &Invocation::new(directory, wal));
-        let url = if self.other_members == 0 { " --peer-url URL" } else { "" };
-        format!("{salvage} {}; {restore} --name NAME{url}", salvaged_file.display())
+        let mut member = self.member_options(invocation);
+        // A snapshot lists all members, and does not say which one the directory is.
+        let own = self.members.iter().find(|own| own.id == self.member_id && !own.name.is_empty());
+        if let Some(own) = own.filter(|_| member.is_empty() && self.other_members > 0) {
+            member.push(format!("{NAME} {}", own.name.maybe_quote()));
+        }
+        member.insert(0, command);
+        member.join(" ")
     }
 }
 

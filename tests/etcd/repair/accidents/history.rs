@@ -1,18 +1,26 @@
 //! The recorded histories, and the accidents that are made from them.
 
-use std::collections::BTreeMap;
-use std::fs;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
 use crate::common::rng::Rng;
+use crate::etcd::support::keys::live_values;
 use crate::etcd::support::sparse;
 
 const PAGE: usize = 4096;
 
 /// The CRC-32 of the value of each live key.
 pub type State = BTreeMap<String, u32>;
+
+/// Reads the keys in the database of a data directory.
+pub fn read_state(directory: &Path) -> State {
+    let values = live_values(&directory.join("member/snap/db"));
+    values.into_iter().map(|(key, value)| (key, crc32fast::hash(&value))).collect()
+}
 
 /// An acknowledged write.
 #[derive(Deserialize)]
@@ -29,9 +37,25 @@ pub struct Ledger {
     pub writes: Vec<Write>,
     /// The revision of each copy and snapshot of this history.
     pub revisions: BTreeMap<String, i64>,
+    /// The keys of the older copies after they have run again, and have acknowledged more writes.
+    #[serde(skip)]
+    pub continuation: State,
+    /// The revision of the first put that the last WAL has. Earlier requests are purged.
+    #[serde(skip)]
+    pub wal_start: i64,
 }
 
 impl Ledger {
+    fn read(history: &Path) -> Ledger {
+        let mut ledger: Ledger =
+            serde_json::from_slice(&fs::read(history.join("ledger.json")).unwrap()).unwrap();
+        ledger.continuation = read_state(&history.join("older-written/m0"));
+        let logged = checksums_in_wal(&history.join("last/m0/member/wal"));
+        let is_logged = |write: &&Write| write.checksum.is_some_and(|sum| logged.contains(&sum));
+        ledger.wal_start = ledger.writes.iter().find(is_logged).unwrap().revision;
+        ledger
+    }
+
     pub fn state_at(&self, revision: i64) -> State {
         let mut state = State::new();
         for write in self.writes.iter().take_while(|write| write.revision <= revision) {
@@ -42,6 +66,18 @@ impl Ledger {
         }
         state
     }
+}
+
+/// Returns the checksums of the values at the start of the only segment in `wal`.
+fn checksums_in_wal(wal: &Path) -> BTreeSet<u32> {
+    let segment = fs::read_dir(wal).unwrap().next().unwrap().unwrap().path();
+    let mut bytes = Vec::new();
+    File::open(segment).unwrap().take(8 * PAGE as u64).read_to_end(&mut bytes).unwrap();
+    let text = String::from_utf8_lossy(&bytes);
+    let values = text
+        .match_indices(r#"{"apiVersion""#)
+        .filter_map(|(start, _)| text[start..].split_inclusive(r#"x"}"#).next());
+    values.map(|value| crc32fast::hash(value.as_bytes())).collect()
 }
 
 /// The fate of one member.
@@ -186,8 +222,7 @@ impl Accident {
     }
 
     pub fn ledger(&self, recordings: &Path) -> Ledger {
-        let path = self.history(recordings, self.is_purged).join("ledger.json");
-        serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
+        Ledger::read(&self.history(recordings, self.is_purged))
     }
 
     /// Creates `backup.db` and the data directories in `place`. Returns the names of the latter.

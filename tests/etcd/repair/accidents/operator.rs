@@ -1,15 +1,15 @@
 //! An operator who runs `boltfs check`, and then the printed commands, with the backup at hand.
 
 use std::cmp::Reverse;
-use std::env;
+use std::collections::BTreeSet;
 use std::path::Path;
+use std::{env, fs};
 
-use super::history::{Accident, Backup, Fate, Ledger, State};
+use super::history::{Accident, Backup, Fate, Ledger, State, read_state};
 use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::temp::TempDir;
-use crate::etcd::support::keys::live_values;
 
 const FROM_BACKUP: &str = " --from backup.db";
 
@@ -22,6 +22,8 @@ pub struct Recovery {
     pub state: Option<State>,
     /// The first line of the command that has made the state, if it is a repair.
     pub first_line: Option<String>,
+    /// The keys that the report of that repair lists as doubtful.
+    pub doubtful: BTreeSet<String>,
     /// boltfs has exited with 0, or has said that nothing is lost.
     pub claims_no_loss: bool,
     /// `check` has printed a command for each of several sides.
@@ -73,9 +75,16 @@ impl Operator<'_> {
     }
 
     fn read_state(&mut self, directory: &str) {
-        let values = live_values(&self.place.join(directory).join("member/snap/db"));
-        let checksums = values.into_iter().map(|(key, value)| (key, crc32fast::hash(&value)));
-        self.recovery.state = Some(checksums.collect());
+        self.recovery.state = Some(read_state(&self.place.join(directory)));
+    }
+
+    fn read_doubtful_keys(&mut self, report: &str) {
+        let path = report.lines().find_map(|line| line.strip_prefix("The details"));
+        let (_, path) = path.and_then(|path| path.split_once(": ")).expect(report);
+        let details = fs::read_to_string(path.trim_matches('\'')).unwrap();
+        let keys =
+            details.lines().filter_map(|line| line.strip_prefix("doubtful: ")?.split_once(": "));
+        self.recovery.doubtful = keys.map(|(key, _)| key.to_owned()).collect();
     }
 
     fn check(&mut self, members: &[String]) {
@@ -128,6 +137,9 @@ impl Operator<'_> {
                 self.read_state(&member);
                 if command.starts_with("boltfs repair") {
                     self.recovery.first_line = report.lines().next().map(str::to_owned);
+                }
+                if report.starts_with("Repaired") {
+                    self.read_doubtful_keys(&report);
                 }
                 // The restore of a backup claims only the state of that backup.
                 self.recovery.claims_no_loss = !command.starts_with("boltfs etcd restore")

@@ -79,21 +79,13 @@ fn check_chooses_the_member_with_the_latest_recoverable_state() {
     assert_contains(&exits(&cluster.case, 1, "check m2 m0"), "Continue with m0");
 
     // No directory identifies its member, so the operator has to supply the name.
-    reset_and_damage(&cluster, "rm m?/member/wal/*");
     for directories in ["m2 m0", "m0"] {
+        reset_and_damage(&cluster, "rm m?/member/wal/*");
         let report = exits(&cluster.case, 1, &format!("check {directories}"));
-        let command = printed_command(&report, "boltfs salvage").replace("NAME", "m0");
-        cluster.sh(&format!(
-            "rm -rf m0 saved.db
-             cp -a saved/m0 .
-             rm m0/member/wal/*
-             set +e
-             {command}"
-        ));
-        assert_exact(&truth, &read_keys(&Gateway::new(&cluster.start(0))));
-        cluster.sh("rm -r m0
-             cp -a saved/m0 .
-             rm m0/member/wal/*");
+        assert_contains(&report, "Replace NAME by the --name of the etcd that ran on m0.");
+        let (status, served) = run_printed_repair(&cluster, &report.replace("NAME", "m0"));
+        assert_exact(&truth, &served);
+        assert_eq!(status, 1, "{report}");
     }
 }
 
