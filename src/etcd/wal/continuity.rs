@@ -55,7 +55,7 @@ pub enum Mismatch {
         /// The last entry of the snapshot.
         applied: u64,
     },
-    /// The WAL, of the cluster with this ID, has other members.
+    /// The WAL, of the cluster with this ID, has other members. The ID is 0 if no WAL can be read.
     Members(u64),
     /// The snapshot's last entry has another term in the WAL.
     Term {
@@ -77,6 +77,7 @@ impl fmt::Display for Mismatch {
                 f,
                 "the WAL ends at entry {last}, and the snapshot is at entry {applied} already"
             ),
+            Mismatch::Members(0) => f.write_str("the WAL is missing or unreadable"),
             Mismatch::Members(cluster) => {
                 write!(f, "the WAL belongs to cluster {cluster:x}, which has other member IDs")
             }

@@ -7,11 +7,12 @@ mod operator;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::common::environment::new_command;
+use crate::common::mount::BOLTFS;
 use crate::common::process::run;
 use crate::common::rng::seeded;
 use crate::common::temp::TempDir;
 use crate::common::tier::is_full;
-use history::{Accident, Backup, Fate, Ledger, State};
+use history::{Accident, Backup, Fate, Ledger, State, read_state};
 use operator::{Recovery, recover};
 
 /// The phrases in which "lost" reports no loss.
@@ -229,6 +230,36 @@ fn a_member_without_its_wal_is_repaired_with_the_backup_and_reports_the_loss() {
     let recovery = judge.judge("", &accident, None);
     assert!(recovery.has_seen_backup && recovery.state.is_some(), "{}", recovery.transcript);
     judge.finish();
+}
+
+// Proves K321.
+#[test]
+fn the_printed_restore_of_a_snapshot_names_one_member_of_several() {
+    let judge = Judge::new();
+    let recordings = judge.recordings.path();
+    // Without the WAL, the operator fills in the name.
+    for (fate, name) in [(Fate::NoDatabase, "m1"), (Fate::NoWal, "NAME")] {
+        let fates = vec![Fate::Gone, fate, Fate::Gone];
+        let accident = Accident { is_purged: true, fates, backup: Backup::Own("nightly.db") };
+        let place = TempDir::new("accident");
+        accident.create(recordings, place.path());
+        if fate == Fate::NoWal {
+            Fate::Truncated { percent: 50 }.damage(&place.join("m1/member"));
+        }
+        let boltfs = |arguments: &str| {
+            run(new_command(BOLTFS).args(arguments.split(' ')).current_dir(place.path()))
+        };
+
+        let refusal = boltfs("repair m1 --from backup.db").expect_failure().stderr;
+        assert!(!refusal.contains("other member IDs"), "{refusal}");
+        let mut commands = refusal.lines().filter_map(|line| Some(line.split_once(": boltfs ")?.1));
+        let restore = commands.find(|command| command.starts_with("etcd restore")).expect(&refusal);
+        assert!(restore.contains(&format!(" --name {name}")), "{refusal}");
+
+        boltfs(&restore.replace("NAME", "m1")).expect_success();
+        let ledger = accident.ledger(recordings);
+        assert_eq!(read_state(&place.join("m1")), ledger.state_at(ledger.revisions["nightly.db"]));
+    }
 }
 
 // Proves K310.

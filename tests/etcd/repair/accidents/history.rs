@@ -144,7 +144,8 @@ impl Fate {
         matches!(self, Fate::OlderWritten | Fate::Emptied | Fate::EmptiedWritten)
     }
 
-    fn damage(self, member: &Path) {
+    /// Applies the damage of this fate to a `member` directory.
+    pub fn damage(self, member: &Path) {
         let database = member.join("snap/db");
         let mut bytes = fs::read(&database).unwrap();
         match self {
