@@ -3,6 +3,7 @@
 use clap::error::{ContextKind, ErrorKind};
 
 use crate::fs::commit::report::CommitReport;
+use crate::fs::database::doubt::Doubt;
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
 
@@ -49,11 +50,12 @@ pub fn usage(mut e: clap::Error) -> u8 {
     }
 }
 
-/// Returns the exit status of a command that has made a copy, and says why it is not 0.
-pub fn finish_copy(is_inexact: bool) -> u8 {
-    if !is_inexact {
+/// Returns the exit status of a command that has made a copy, and says why it is not 0. `doubt` is
+/// from [`Doubts::of_copy`](crate::fs::database::doubt::Doubts::of_copy).
+pub fn finish_copy(doubt: Option<Doubt>) -> u8 {
+    let Some(doubt) = doubt else {
         return SUCCESS;
-    }
-    log::warn!("the copy was made, but may lack writes: the data directory is damaged");
+    };
+    log::warn!("{}", doubt.describe_copy());
     FAILURE
 }

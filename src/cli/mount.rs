@@ -50,7 +50,7 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
     let request = build_request(cli, mode)?;
     let failure = match run_request(&request) {
         Ok(outcome) if has_command && outcome.report.failed => return Ok(FAILURE_WITH_COMMAND),
-        Ok(outcome) => return Ok(outcome.command.unwrap_or(outcome.report.exit_status())),
+        Ok(outcome) => return Ok(outcome.command.unwrap_or(0).max(outcome.report.exit_status())),
         Err(failure) => failure,
     };
     if !has_command {

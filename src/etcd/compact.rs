@@ -21,6 +21,7 @@ use crate::bolt::{Disk, Error, Map, Meta, Snapshot};
 use crate::fs::commit::destination::Destination;
 use crate::fs::copy::snapshot_hash;
 use crate::fs::database::archive;
+use crate::fs::database::doubt::Doubt;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::progress::Phase;
 use crate::host::text::size::size;
@@ -60,8 +61,8 @@ pub struct EtcdCompacted {
     pub clears_alarm: bool,
     /// Notes for the user.
     pub notes: Vec<String>,
-    /// True if the result is a copy of a damaged data directory, and may lack writes.
-    pub is_inexact: bool,
+    /// The reason why the file that was written cannot be trusted.
+    pub doubt: Option<Doubt>,
 }
 
 /// The effect of a compaction on the disk. Sizes are in bytes.
@@ -128,6 +129,12 @@ impl EtcdCompaction {
             Some(_) => opened.note_on_copy(),
             None => remaining_values::data_dir_note(&path, &self.options.wal),
         });
+        let doubt = match effect {
+            CompactionEffect::NothingToDo | CompactionEffect::DryRun { .. } => None,
+            CompactionEffect::Replaced { .. } | CompactionEffect::Copied { .. } => {
+                opened.doubts.of_copy(output.is_some() && opened.exactness().may_lack_writes())
+            }
+        };
         Ok(EtcdCompacted {
             database: path,
             effect,
@@ -137,7 +144,7 @@ impl EtcdCompaction {
             size_before,
             clears_alarm: defrag.disarm,
             notes,
-            is_inexact: output.is_some() && opened.exactness().may_lack_writes(),
+            doubt,
         })
     }
 

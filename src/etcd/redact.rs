@@ -26,6 +26,7 @@ use crate::bolt::writer::{Shape, write_whole};
 use crate::bolt::{BucketEdit, Edit, Edits, Element, Error, Snapshot, Source};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::proof::accept_all;
+use crate::fs::database::doubt::Doubt;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Phase;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
@@ -65,8 +66,8 @@ pub struct RedactionReport {
     pub undecoded: Undecoded,
     /// The sensitive Kubernetes objects that are still readable in the copy.
     pub remaining: Remaining,
-    /// True if the database is in a damaged data directory, and the copy may lack writes.
-    pub is_inexact: bool,
+    /// The reason why the copy cannot be trusted.
+    pub doubt: Option<Doubt>,
 }
 
 impl RedactRequest {
@@ -95,7 +96,7 @@ impl RedactRequest {
             replaced: redaction.replaced.get(),
             undecoded: redaction.undecoded.take(),
             remaining: redaction.remaining.take(),
-            is_inexact: opened.exactness().may_lack_writes(),
+            doubt: opened.doubts.of_copy(opened.exactness().may_lack_writes()),
         })
     }
 

@@ -128,6 +128,7 @@ impl Repaired {
                 Ok(RepairVerdict::Exact)
             }
             Repaired::Done { .. } => Ok(RepairVerdict::WithLosses),
+            Repaired::File { file, .. } if file.doubt.is_some() => Ok(RepairVerdict::WithLosses),
             Repaired::File { file, corrected_access } => Ok(match (&file.commit, file.trust) {
                 (_, Trust::Stale) | (Some(_), Trust::Unverified) => RepairVerdict::WithLosses,
                 (Some(commit), Trust::Verified) if commit.plan.go_back => RepairVerdict::RolledBack,

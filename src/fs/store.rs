@@ -209,6 +209,11 @@ impl Store {
         })
     }
 
+    /// Returns the doubts about the database that are known so far.
+    pub fn doubts(&self) -> &Doubts {
+        &self.doubts
+    }
+
     /// Returns true if the mounted state was checked, and has errors.
     pub fn has_failed_check(&self) -> bool {
         self.doubts.has_failed_check()

@@ -12,6 +12,7 @@ use crate::bolt::repair::Plan;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::report::unlisted_pages;
+use crate::fs::database::doubt::Doubt;
 use crate::fs::database::lost_writes;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::side_file::backup_name;
@@ -28,6 +29,8 @@ pub struct RepairedFile {
     pub is_dry_run: bool,
     /// How far the result can be trusted.
     pub trust: Trust,
+    /// The reason why the values cannot be trusted, although the B+tree can.
+    pub doubt: Option<Doubt>,
     /// True if the check of the state to keep has warnings.
     pub has_warnings: bool,
     /// True if the file had no freelist and is not etcd's, which is known to need none.
@@ -74,6 +77,7 @@ pub fn repair(
         output: output.map(Path::to_owned),
         is_dry_run: request.dry_run,
         trust: repair.trust,
+        doubt: job.source.doubts.of_copy(false),
         has_warnings: findings.count(Severity::Warning) > 0,
         may_need_freelist: lacks_freelist && job.source.program.is_none(),
         commit: None,

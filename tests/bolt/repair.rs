@@ -278,8 +278,8 @@ fn an_etcd_snapshot_is_replaced_and_gets_no_wrong_hash() {
     let meta = 4096 + 60;
     File::options().write(true).open(&path).unwrap().write_all_at(&[1], meta).unwrap();
     let done = repair(&path, &[]);
-    assert_stderr(&done, 0, "both meta pages are valid");
-    assert_stderr(&done, 0, "does not match its content, and is left out");
+    assert_stderr(&done, 1, "both meta pages are valid");
+    assert_stderr(&done, 1, "does not match its content, and is left out");
     assert_ne!(fs::metadata(&path).unwrap().ino(), inode);
     assert_bbolt_accepts(&path, &before, "etcd-snapshot.db");
 }

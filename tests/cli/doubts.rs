@@ -31,7 +31,10 @@ pub const TABLE: &[(&str, &str)] = &[
     ("sequence", "boltfs sequence db notes"),
     ("load", r#"echo '{"path":"notes/l","text":""}' | boltfs load db"#),
     ("export", "boltfs export db out notes"),
-    ("apply", "boltfs export db out notes 2>/dev/null; touch out/notes/l; boltfs apply out"),
+    (
+        "apply",
+        "boltfs export db out notes 2>/dev/null || true; touch out/notes/l; boltfs apply out",
+    ),
     ("repair", "boltfs repair db --output out"),
     ("salvage", "boltfs salvage db out"),
     ("snapshot", "boltfs snapshot db out"),
@@ -126,6 +129,74 @@ fn every_command_reports_a_wrong_hash() {
     assert_every_command_warns(append_wrong_hash, WRONG_HASH);
 }
 
+/// The lines that judge or copy `db`, apart from those of [`TABLE`] that create `out`.
+const JUDGING_OR_COPYING: [&str; 18] = [
+    "boltfs check db",
+    "boltfs check --json db",
+    "boltfs check sound db",
+    "boltfs check --json sound db",
+    "gzip <db >out; boltfs check out",
+    "gzip <db >db.gz; boltfs compact db.gz out",
+    "boltfs dump db",
+    "boltfs repair db",
+    "boltfs compact --in-place db",
+    "boltfs etcd compact db",
+    "boltfs export --snapshot db out",
+    "boltfs mv db notes/k notes/l --output out",
+    "boltfs rm db notes/k --output out",
+    "boltfs sequence db notes 7 --output out",
+    r#"echo '{"path":"notes/l","text":""}' | boltfs load db --output out"#,
+    "rm -rf dir; boltfs export db dir notes || true; touch dir/notes/l; boltfs apply dir --output out",
+    r#"boltfs db --output out -- sh -c 'touch "$BOLTFS_MOUNT/notes/l"'"#,
+    "boltfs db mnt --output out; touch mnt/notes/l; boltfs umount mnt",
+];
+
+// Proves D55.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_wrong_hash_fails_every_command_that_judges_or_copies_the_snapshot() {
+    let case = Case::cluster();
+    let pages = sound_database(&case);
+    fs::write(case.join("right"), [&pages[..], &Sha256::digest(&pages)].concat()).unwrap();
+    let mut wrong = pages;
+    append_wrong_hash(&mut wrong);
+    fs::write(case.join("wrong"), wrong).unwrap();
+
+    let run = |file, line| case.sh(&format!("rm -rf db out; cp {file} db; {line}"));
+    let mut failures = Vec::new();
+    // `apply` edits `db`, and `--skip-hash-check` asks for the content as it is.
+    let rows = TABLE.iter().filter(|(name, _)| !["apply", "etcd restore"].contains(name));
+    for line in rows.map(|(_, line)| *line).chain(JUDGING_OR_COPYING) {
+        let output = run("wrong", line);
+        if !case.join("out").exists() && !JUDGING_OR_COPYING.contains(&line) {
+            continue;
+        }
+        let statuses = (run("right", line).code(), output.code());
+        if statuses != (Some(0), Some(1)) {
+            failures.push(format!("{line}: {statuses:?}\n{output}"));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+// Proves D55.
+#[test]
+fn check_reports_a_wrong_hash_as_an_error_and_its_advice_runs() {
+    let case = Case::cluster();
+    let mut bytes = sound_database(&case);
+    append_wrong_hash(&mut bytes);
+    fs::write(case.db(), bytes).unwrap();
+    let output = case.sh("boltfs check --json db");
+    let report: serde_json::Value = serde_json::from_str(&output.text()).unwrap();
+    assert_eq!((&report["errors"], &report["warnings"]), (&1.into(), &0.into()), "{output}");
+    assert_eq!(report["findings"][0]["severity"], "error");
+    case.sh_ok(
+        r#"not boltfs check db >report
+           $(sed -n '$s/.*: boltfs/boltfs/p' report)
+           boltfs cat DIR notes/k"#,
+    );
+}
+
 // Proves D33.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -182,7 +253,8 @@ fn the_verdict_of_a_copy_names_a_wrong_hash() {
     append_wrong_hash(&mut bytes);
     fs::write(case.db(), bytes).unwrap();
     case.sh_ok(
-        "boltfs salvage db out | grep 'a byte has changed'
+        "not boltfs salvage db out >report
+         grep 'a byte has changed' report
          not boltfs dump db 2>errors
          grep 'written, but may have damaged values' errors",
     );

@@ -41,7 +41,8 @@ const ERRORS: u8 = 1;
 /// etcd starts with the right keys. With several etcd data directories, compares the members of one
 /// cluster: says whether to start them or which one to continue with, and where they diverge.
 ///
-/// Exit status: 0 no errors (there may be warnings), 1 errors, 2 the file could not be checked.
+/// Exit status: 0 no errors (there may be warnings), 1 errors, which include a snapshot's wrong
+/// SHA-256, 2 the file could not be checked.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs check db")]
 pub struct CheckArgs {

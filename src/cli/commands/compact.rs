@@ -24,7 +24,7 @@ use crate::ops::job::{Job, Written};
 ///
 /// The result has the same content in as few pages as possible, and no deleted data. A damaged
 /// database is refused. Exit status: 0 done; 1 refused or failed, and no new file was created; or
-/// the copy of a damaged etcd data directory may lack writes.
+/// the result is that of a damaged etcd data directory, or of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs compact db smaller.db")]
 pub struct CompactArgs {
@@ -96,7 +96,7 @@ impl CompactArgs {
         // The progress line must be gone before the report.
         drop(job);
         say(&Message { text, notes });
-        Ok(finish_copy(!in_place && opened.exactness().may_lack_writes()))
+        Ok(finish_copy(opened.doubts.of_copy(!in_place && opened.exactness().may_lack_writes())))
     }
 }
 

@@ -16,8 +16,8 @@ use crate::ops::export::write::export_to;
 /// Write all buckets and keys as plain files
 ///
 /// Needs no mount. The files are those that a mount would show. Edit them, then commit with `boltfs
-/// apply`. Exit status: 0 done; 1 the directory was not created, or the copy of a damaged etcd
-/// data directory may lack writes.
+/// apply`. Exit status: 0 done; 1 the directory was not created, or it is a copy of a damaged
+/// etcd data directory, or of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs export db files")]
 pub struct ExportArgs {
@@ -59,6 +59,6 @@ impl ExportArgs {
             plural::count(exported.buckets, "bucket"),
             plural::count(exported.keys, "key"),
         ));
-        Ok(finish_copy(exported.is_inexact))
+        Ok(finish_copy(exported.doubt))
     }
 }

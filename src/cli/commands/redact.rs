@@ -32,8 +32,8 @@ use crate::host::text::visible::line;
 /// no key. Without it, only their names remain.
 ///
 /// Key names are not redacted: review them before you send the file. Exit status: 0 done; 1 refused
-/// or failed, and no file was created; or the copy of a damaged etcd data directory may lack
-/// writes.
+/// or failed, and no file was created; or the file is a copy of a damaged etcd data directory, or
+/// of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs redact db to-send.db")]
 pub struct RedactArgs {
@@ -96,7 +96,7 @@ impl RedactArgs {
         if !self.all {
             say(&describe_unredacted(&outcome.remaining));
         }
-        Ok(finish_copy(outcome.is_inexact))
+        Ok(finish_copy(outcome.doubt))
     }
 }
 

@@ -188,13 +188,18 @@ pub fn describe_file_repair(repaired: &RepairedFile) -> Message {
         let doubt = describe_doubt(commit, repaired.trust);
         notes.push(format!("{doubt}. {COPY_DATA_DIRECTORY}"));
     }
+    if let Some(doubt) = repaired.doubt {
+        notes.push(format!("the result {}: {}", doubt.effect(), doubt.cause()));
+    }
     Message { text: format!("{action}: {result}"), notes }
 }
 
 fn describe_unchanged(repaired: &RepairedFile) -> String {
     let path = repaired.database.maybe_quote();
     let mut text = format!("nothing to repair in {path}");
-    if repaired.trust != Trust::Verified {
+    if let Some(doubt) = repaired.doubt {
+        text.push_str(&format!(", but it {}: see `boltfs check {path}`", doubt.effect()));
+    } else if repaired.trust != Trust::Verified {
         text.push_str(&format!(", but its content is not verified: see `boltfs check {path}`"));
     } else if repaired.has_warnings {
         text.push_str(&format!(": the warnings of `boltfs check {path}` do not affect bbolt"));

@@ -22,7 +22,8 @@ use crate::ops::snapshot::Output;
 /// Copies the last committed state between two commits of the application, and uses both meta pages
 /// to verify that the copy is consistent. If the application commits too often for that, --freeze
 /// pauses it during the copy, and always resumes it. Exit status: 0 done; 1 refused or failed, and
-/// no file was created; or the copy of a damaged etcd data directory may lack writes.
+/// no file was created; or the file is a copy of a damaged etcd data directory, or of a snapshot
+/// with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs snapshot db copy.db")]
 pub struct SnapshotArgs {
@@ -61,13 +62,16 @@ impl SnapshotArgs {
             Idle::Recovered(opened) => {
                 save_opened(&opened, target)?;
                 say(&format!("{} has the recovered state", target.maybe_quote()));
-                return Ok(finish_copy(opened.exactness().may_lack_writes()));
+                return Ok(finish_copy(
+                    opened.doubts.of_copy(opened.exactness().may_lack_writes()),
+                ));
             }
             Idle::Replayable(plan) => plan.exactness().may_lack_writes(),
             Idle::NoDamage => false,
         };
         let (verified, wal_note) =
             open::snapshot(&path, target, self.wait, self.freeze, &options.wal)?;
+        let doubt = verified.doubts.of_copy(is_inexact);
         let copy = output.publish(&path, verified)?;
         say(&format!(
             "{} is transaction {} of {} ({}): {}",
@@ -80,6 +84,6 @@ impl SnapshotArgs {
         for note in wal_note.as_deref().into_iter().chain(copy.note) {
             say(&format!("note: {note}"));
         }
-        Ok(finish_copy(is_inexact))
+        Ok(finish_copy(doubt))
     }
 }

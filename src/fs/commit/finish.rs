@@ -41,7 +41,7 @@ pub enum FinalAction {
 /// Ends a mount: applies `action` to the staged edits, releases the lock, and reports.
 pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
     store.stop_edits();
-    let report = match action {
+    let mut report = match action {
         FinalAction::Commit(policy) => commit_or_copy(store, policy).unwrap_or_else(|failed| {
             let text = format!("{} {}", failed.text, locate_edits(store));
             // After any other failure, the edits are sound, and dropping them is no next step.
@@ -69,6 +69,13 @@ pub fn finish(store: &Store, action: FinalAction) -> CommitReport {
             CommitReport::failed(drop_own_edits(store, "you declined the commit"))
         }
     };
+    if store.destination().output().is_some()
+        && store.target().exists()
+        && let Some(doubt) = store.doubts().of_copy(false)
+    {
+        report.is_doubtful_copy = true;
+        report.message.notes.push(doubt.describe_copy());
+    }
     store.release();
     report
 }

@@ -25,6 +25,8 @@ use crate::value::{dump, name};
 pub struct CommitReport {
     /// A commit was due, and failed.
     pub failed: bool,
+    /// The file of `--output` was created, and inherits a doubt about the database.
+    pub is_doubtful_copy: bool,
     /// The text for the user.
     pub message: Message,
 }
@@ -32,17 +34,17 @@ pub struct CommitReport {
 impl CommitReport {
     /// Reports success.
     pub fn done(message: impl Into<Message>) -> CommitReport {
-        CommitReport { failed: false, message: message.into() }
+        CommitReport { failed: false, is_doubtful_copy: false, message: message.into() }
     }
 
     /// Reports a failed commit.
     pub fn failed(message: impl Into<Message>) -> CommitReport {
-        CommitReport { failed: true, message: message.into() }
+        CommitReport { failed: true, is_doubtful_copy: false, message: message.into() }
     }
 
     /// Returns the exit status for this report.
     pub fn exit_status(&self) -> u8 {
-        self.failed.into()
+        (self.failed || self.is_doubtful_copy).into()
     }
 }
 

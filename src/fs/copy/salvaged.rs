@@ -126,15 +126,17 @@ pub fn salvage(
     // Only a state that a meta page names can be examined for lost writes.
     let meta_state = start.slot.and_then(|slot| open_slot(&map, slot));
     let owner = meta_state.as_ref().and_then(|state| program.owns(state).then_some(program));
+    let doubts = Doubts::without_advice(path);
     let examination = meta_state.as_ref().map(|state| {
-        let doubts = Doubts::without_advice(path);
         doubts.add_from_metas(state);
         lost_writes::examine_checked(state, owner, doubts.check(state, progress), progress)
     });
     let has_lost_root = matches!(start.doubt, Some(Doubt::Older(_) | Doubt::NoRoot));
     let mut job = Job {
         place,
-        is_verified: !has_lost_root && examination.as_ref().is_some_and(Examination::is_verified),
+        is_verified: !has_lost_root
+            && doubts.of_copy(false).is_none()
+            && examination.as_ref().is_some_and(Examination::is_verified),
         examination: examination.as_ref(),
         progress,
     };

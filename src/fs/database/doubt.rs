@@ -64,6 +64,11 @@ impl Doubt {
             Doubt::LostFreelist => "the freelist does not match the B+tree",
         }
     }
+
+    /// Returns the sentence that explains the exit status of a copy with this doubt.
+    pub fn describe_copy(self) -> String {
+        format!("the copy was made, but {}: {}", self.effect(), self.cause())
+    }
 }
 
 /// The doubts about one database file that are known so far. Each is reported when it is found,
@@ -96,6 +101,17 @@ impl Doubts {
     /// Returns the doubt that was found first.
     pub fn first(&self) -> Option<Doubt> {
         self.found.lock().first().copied()
+    }
+
+    /// Returns the doubt that gives a copy of the database exit status 1. `is_inexact` means that
+    /// the state is that of a damaged data directory, and may lack writes.
+    ///
+    /// A copy has no SHA-256 and no WAL, so a later check of the copy cannot find these two doubts.
+    pub fn of_copy(&self, is_inexact: bool) -> Option<Doubt> {
+        if is_inexact {
+            return Some(Doubt::DamagedDirectory);
+        }
+        self.found.lock().iter().copied().find(|&doubt| doubt == Doubt::WrongHash)
     }
 
     /// Returns true if the database was checked, and has errors.

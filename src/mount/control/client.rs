@@ -180,7 +180,7 @@ impl Client {
                         )));
                     }
                     let message = message.into_owned().into();
-                    return Ok(CommitReport { failed, message });
+                    return Ok(CommitReport { failed, is_doubtful_copy: false, message });
                 }
                 other => return Err(unexpected(other)),
             }

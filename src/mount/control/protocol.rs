@@ -88,6 +88,7 @@ pub(crate) enum Reply {
     #[serde(rename = "damage")]
     UnsafeEdits(Option<String>),
     Report {
+        /// The client exits with 1.
         failed: bool,
         message: String,
         /// The report is that of an unmount that was to drop the edits.
@@ -111,7 +112,7 @@ pub(crate) enum Reply {
 impl Reply {
     pub fn report(report: &CommitReport, discarded: bool) -> Reply {
         Reply::Report {
-            failed: report.failed,
+            failed: report.exit_status() != 0,
             message: report.message.to_string(),
             discarded: Some(discarded),
         }

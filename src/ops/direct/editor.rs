@@ -85,7 +85,10 @@ pub fn edit(store: &Store, request: &EditRequest<'_>) -> Result<EditOutcome> {
         Ending::Commit if is_stored => Saved::SameValue,
         Ending::Commit | Ending::Keep | Ending::EditorFailed => Saved::Unstored,
     });
-    Ok(if report.failed { EditOutcome::NotCommitted } else { EditOutcome::Exited(status) })
+    if report.failed {
+        return Ok(EditOutcome::NotCommitted);
+    }
+    Ok(EditOutcome::Exited(status.max(report.exit_status())))
 }
 
 enum Event {

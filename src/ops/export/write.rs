@@ -17,6 +17,7 @@ use super::stat_cache::StatCache;
 use crate::bolt::compact::compact_some;
 use crate::bolt::{DbFile, Error};
 use crate::fs::commit::write::ProgressDisk;
+use crate::fs::database::doubt::Doubt;
 use crate::fs::store::Store;
 use crate::fs::vfs::Vfs;
 use crate::host::failure::{Failure, Result};
@@ -51,6 +52,7 @@ pub fn export_to(
         ));
     }
     let OpenedStore { store, is_inexact } = source.open_to_copy()?;
+    let doubt = store.doubts().of_copy(is_inexact);
     let wanted = resolve_buckets(&store, buckets)?;
     let partial = side_file::path(directory, PARTIAL);
     // Up to here there is nothing to clean up, so signals keep their default action.
@@ -70,7 +72,7 @@ pub fn export_to(
         Ok(counts)
     });
     match result {
-        Ok(Counts { buckets, keys }) => Ok(Exported { buckets, keys, is_inexact, interrupt }),
+        Ok(Counts { buckets, keys }) => Ok(Exported { buckets, keys, doubt, interrupt }),
         Err(failure) => {
             let advice = match fs::remove_dir_all(&partial) {
                 Ok(()) => "Nothing is left",
@@ -93,8 +95,8 @@ pub struct Exported {
     pub buckets: u64,
     /// The number of keys.
     pub keys: u64,
-    /// The state is that of a damaged data directory, and may lack writes.
-    pub is_inexact: bool,
+    /// The reason why the files cannot be trusted.
+    pub doubt: Option<Doubt>,
     /// The listener for signals, which stays active until it is dropped.
     pub interrupt: Interrupt,
 }

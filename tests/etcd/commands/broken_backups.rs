@@ -99,7 +99,7 @@ fn bytes_after_a_snapshot_do_not_switch_off_its_hash() {
         assert_failed(&case.sh("boltfs etcd restore bad new"), 1, "SHA-256");
         assert_failed(&case.sh("boltfs dump bad >/dev/null"), 1, "SHA-256");
         case.sh_ok(
-            "boltfs check bad | grep 'not the SHA-256'
+            "not boltfs check bad >report; grep 'not the SHA-256' report
              boltfs etcd restore good new
              test $(($(wc -c <new/member/snap/db) % 4096)) = 0",
         );

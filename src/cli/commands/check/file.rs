@@ -7,7 +7,7 @@ use std::sync::Arc;
 use os_display::Quotable;
 
 use crate::bolt::Snapshot;
-use crate::bolt::check::{Kind, Place, Severity};
+use crate::bolt::check::{Finding, Kind, Place, Severity};
 use crate::bolt::lost_writes::{Cure, Examination, Rollback};
 use crate::bolt::repair::Plan;
 use crate::cli::commands::etcd::check::EtcdReport;
@@ -85,12 +85,20 @@ impl FileCheck {
     }
 
     pub fn error_count(&self) -> u64 {
-        self.examination.count(Severity::Error) + self.etcd.errors + self.altered(Severity::Error)
+        let of_file = self.altered(Severity::Error) + self.wrong_hashes();
+        self.examination.count(Severity::Error) + self.etcd.errors + of_file
     }
 
     pub fn warning_count(&self) -> u64 {
         let altered = self.altered(Severity::Warning);
-        self.examination.count(Severity::Warning) + self.etcd.warnings + altered
+        self.examination.count(Severity::Warning) - self.wrong_hashes()
+            + self.etcd.warnings
+            + altered
+    }
+
+    /// Returns 1 if the file has a wrong SHA-256, which [`severity_of`] makes an error.
+    fn wrong_hashes(&self) -> u64 {
+        self.examination.has(Kind::SnapshotHash).into()
     }
 
     /// Returns 1 if the file's alteration has this severity.
@@ -167,7 +175,7 @@ impl FileCheck {
     fn findings(&self) -> Vec<Line> {
         let examination = &self.examination;
         let of_pages = examination.report.findings.iter().map(|finding| Line {
-            severity: finding.severity(),
+            severity: severity_of(finding),
             place: Some(finding.place.to_string()),
             text: finding.text.clone(),
             is_consequence: finding.kind == Kind::Shared || finding.kind.condemns_freelist(),
@@ -237,6 +245,15 @@ impl FileCheck {
     }
 }
 
+/// Returns the severity that `check` reports. The library calls a wrong SHA-256 a warning, because
+/// bbolt can use the file. But the file is a backup that has changed, and etcd refuses it.
+pub(super) fn severity_of(finding: &Finding) -> Severity {
+    match finding.kind {
+        Kind::SnapshotHash => Severity::Error,
+        _ => finding.severity(),
+    }
+}
+
 // The next steps that `boltfs check` prints for a database file. The last line has the command.
 
 /// The facts that the advice rests on.
@@ -296,6 +313,12 @@ impl Situation<'_> {
                 ),
                 None => format!("Repair it, with no change of content: {command}"),
             });
+        } else if self.examination.has(Kind::SnapshotHash) {
+            lines.push(format!(
+                "Prefer another backup. If there is none: boltfs etcd restore {} DIR \
+                 --skip-hash-check",
+                self.path.maybe_quote()
+            ));
         } else if !self.examination.is_verified() {
             let command = read_only_mount_command(self.path, self.options.state.meta);
             lines.push(format!("Compare it with what the application should have: {command}"));

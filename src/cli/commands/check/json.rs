@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::file::FileCheck;
+use super::file::{FileCheck, severity_of};
 use crate::bolt::Snapshot;
 use crate::bolt::check::{Place, Report, Severity};
 use crate::bolt::lost_writes::{Cure, Rollback};
@@ -48,7 +48,7 @@ pub(super) fn report_json(
     let counts = &report.counts;
     let all_findings = findings
         .iter()
-        .map(|f| bbolt_finding(f.severity(), &f.place, f.pgid, &f.text))
+        .map(|f| bbolt_finding(severity_of(f), &f.place, f.pgid, &f.text))
         .chain(etcd.findings.iter().map(etcd_finding));
     json!({
         "database": path.to_string_lossy(),

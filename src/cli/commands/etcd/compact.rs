@@ -21,8 +21,8 @@ use crate::host::text::size::size;
 ///
 /// Drops old revisions, writes the rest to a new, smaller file, and clears the NOSPACE alarm. Live
 /// keys, the revision, the members and the WAL stay as they are. Needs disk space for the result
-/// only. Exit status: 0 compacted, or nothing to do; 1 refused or failed, or the copy of a damaged
-/// data directory may lack writes.
+/// only. Exit status: 0 compacted, or nothing to do; 1 refused or failed, or the result is that of a
+/// damaged data directory, or of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd compact db")]
 pub struct CompactArgs {
@@ -65,7 +65,7 @@ impl CompactArgs {
         };
         let compacted = compaction.run()?;
         say(&Message { text: summary(&compacted), notes: compacted.notes });
-        Ok(finish_copy(compacted.is_inexact))
+        Ok(finish_copy(compacted.doubt))
     }
 }
 
