@@ -42,26 +42,31 @@ pub mod undelete;
 pub mod upgrade;
 pub mod wal;
 
-use buckets::{KEY_BUCKET, META_BUCKET, bucket};
+use buckets::{KEY_BUCKET, META_BUCKET, REMOVED_BUCKET, bucket};
+use mvcc::record::Record;
 
 use crate::bolt::Snapshot;
-use crate::etcd::buckets::REMOVED_BUCKET;
 
-/// Returns true if the database looks like etcd's: it has the buckets `key` and `meta`, and the
-/// first element of `key`, if any, is an MVCC record. The time does not depend on the size.
+/// Returns true if the database is etcd's: it has the buckets `key`, `meta` and `members_removed`,
+/// whatever their content, which may be damaged. Other applications use the first two names too, so
+/// without the third the content must be etcd's. The time does not depend on the size.
 pub fn is_etcd(snapshot: &Snapshot) -> bool {
+    let has_bucket = |name| matches!(snapshot.root().get(name), Ok(Some(it)) if it.is_bucket());
+    has_bucket(KEY_BUCKET)
+        && has_bucket(META_BUCKET)
+        && (has_bucket(REMOVED_BUCKET) || has_content_of_etcd(snapshot))
+}
+
+/// Returns true if bucket `key` starts with an MVCC record, or is empty while `meta` has the
+/// consistent index.
+fn has_content_of_etcd(snapshot: &Snapshot) -> bool {
     let (Ok(Some(key)), Ok(Some(meta))) =
         (bucket(snapshot, KEY_BUCKET), bucket(snapshot, META_BUCKET))
     else {
         return false;
     };
     match key.iter().next() {
-        Some(Ok(element)) => mvcc::record::Record::read(&element).is_ok(),
-        // A new etcd has created its buckets, but no records yet.
-        None => {
-            matches!(meta.get(meta::CONSISTENT_INDEX), Ok(Some(_)))
-                || matches!(bucket(snapshot, REMOVED_BUCKET), Ok(Some(_)))
-        }
-        Some(Err(_)) => false,
+        Some(first) => first.is_ok_and(|element| Record::read(&element).is_ok()),
+        None => matches!(meta.get(meta::CONSISTENT_INDEX), Ok(Some(_))),
     }
 }

@@ -10,7 +10,7 @@ use super::is_etcd;
 use super::meta::Cluster;
 use super::mvcc::append::last_revision;
 use super::mvcc::index::{Index, IndexError};
-use super::mvcc::record::Record;
+use super::mvcc::record::{Record, RecordKey};
 use super::raw_edits::EtcdRawEdits;
 use super::tree::mounted::EtcdTree;
 use crate::bolt::{Element, Snapshot};
@@ -65,6 +65,10 @@ impl Program for Etcd {
 
     fn owns(&self, snapshot: &Snapshot) -> bool {
         is_etcd(snapshot)
+    }
+
+    fn is_record_key(&self, key: &[u8]) -> bool {
+        RecordKey::from_bytes(key).is_ok()
     }
 
     fn latest_revision(&self, snapshot: &Snapshot) -> Option<i64> {

@@ -39,6 +39,9 @@ pub trait Program: Sync {
     /// Returns true if the database belongs to this application. Takes constant time.
     fn owns(&self, snapshot: &Snapshot) -> bool;
 
+    /// Returns true if `key` has the form of a key in the [records](WellKnownNames::records) bucket.
+    fn is_record_key(&self, key: &[u8]) -> bool;
+
     /// Returns the latest revision, without reading all records.
     fn latest_revision(&self, snapshot: &Snapshot) -> Option<i64>;
 

@@ -29,7 +29,7 @@ pub fn prepare(job: &Job, force: bool) -> Result<()> {
     if force {
         return Ok(());
     }
-    lost_writes::refuse_stale(&job.path, job.base(), &job.report)
+    lost_writes::refuse_stale(&job.path, job.base(), job.source.program, &job.report)
 }
 
 /// Writes the compacted database, with pages that are `fill` percent full. The result must have as

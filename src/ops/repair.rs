@@ -83,11 +83,32 @@ pub fn repair(
         commit: None,
     };
     if repair.plan.is_empty() {
+        if !request.force {
+            refuse_bad_record(job)?;
+        }
         job.copy_unchanged()?;
     } else {
         repaired.commit = Some(repair.write(request)?);
     }
     Ok(repaired)
+}
+
+/// Refuses to pass a database whose pages are sound, but whose application cannot read a record.
+fn refuse_bad_record(job: &Job) -> Result<()> {
+    let Some(program) = job.source.program else {
+        return Ok(());
+    };
+    let name = program.names().records;
+    let records = job.base().root().bucket(name.as_bytes()).ok().flatten();
+    let mut elements = records.into_iter().flat_map(|records| records.iter().flatten());
+    let Some(why) = elements.find_map(|element| program.refusal(name.as_bytes(), &element)) else {
+        return Ok(());
+    };
+    let shown = job.path.maybe_quote();
+    Err(Failure::new(
+        format!("{shown} is damaged, and a repair changes no record: bucket {name}: {why}"),
+        format!("Nothing was written. See what to do: boltfs check {shown}"),
+    ))
 }
 
 /// A repair that is decided, and not yet written.
@@ -150,7 +171,13 @@ impl FileRepair {
         let structure_plan = Plan::of(base, &job.report);
         let mut trust = trust_in(&examination);
         let mut rollback = None;
-        match lost_writes::choose_cure(base, &examination, request.meta, progress) {
+        match lost_writes::choose_cure(
+            base,
+            job.source.program,
+            &examination,
+            request.meta,
+            progress,
+        ) {
             Cure::Keep => {}
             Cure::RollBack(other) | Cure::Salvage(Some(other)) => {
                 trust = Trust::Unverified;

@@ -65,7 +65,7 @@ pub fn wipe(job: &Job, force: bool) -> Result<Wiped> {
         return Err(damage_refusal(path, report));
     }
     if !force {
-        lost_writes::refuse_stale(path, base, report)?;
+        lost_writes::refuse_stale(path, base, job.source.program, report)?;
     }
     remove_leftover(path, dry_run)?;
     let is_snapshot = snapshot_hash::is_snapshot(base);

@@ -12,6 +12,7 @@ use boltfs::etcd::meta::CompactionState;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::Record;
 
+use crate::common::case::{Case, assert_failed};
 use crate::common::disk::MemDisk;
 use crate::common::etcd::etcdctl;
 use crate::common::fs::{database, tree, value};
@@ -341,6 +342,64 @@ fn a_stale_top_page_loses_no_key_of_a_file_or_a_data_directory() {
     assert_eq!(salvaged_keys(&file, &[]), (Some(0), all.clone()));
     assert_eq!(salvaged_keys(&file, &["--ignore-wal"]), (Some(1), all.clone()));
     assert_eq!(salvaged_keys(&alone, &[]), (Some(1), all));
+}
+
+// Proves D56.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn the_advice_for_a_torn_copy_gives_etcd_every_key() {
+    let dir = TempDir::new("salvaged-torn");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    for number in 0..30 {
+        etcd.ask(&["put", &format!("/key/{number}"), &"x".repeat(900)]);
+        if number == 24 {
+            etcd.ask(&["compact", "20", "--physical"]);
+        }
+    }
+    let served = etcd.ask(&["get", "--prefix", "/"]);
+    etcd.stop();
+
+    // The top page of bucket `key` was reused as a root page, whose `key` is on another page.
+    let file = dir.join("data/member/snap/db");
+    let sound = open(&file);
+    let (size, root) = (sound.page_size(), sound.meta().root as usize);
+    let pages = key_bucket_pages(&sound);
+    let top = pages[0].0 as usize;
+    let link = sound.root().get(b"key").unwrap().unwrap().value_offset as usize % size;
+    let is_used = |pgid| pages.iter().any(|&(first, run)| (first..first + run).contains(&pgid));
+    let mut unused = (2..sound.meta().hwm).filter(|&pgid| !is_used(pgid));
+    let spare = unused.find(|&pgid| pgid != root as u64).unwrap() as usize;
+    let mut bytes = fs::read(&file).unwrap();
+    for (from, to) in [(top, spare), (root, top)] {
+        bytes.copy_within(from * size + 8..(from + 1) * size, to * size + 8);
+    }
+    bytes[top * size + link..][..8].copy_from_slice(&(spare as u64).to_le_bytes());
+
+    let case = Case::with(|db| fs::write(db, &bytes).unwrap());
+    assert_failed(&case.sh("boltfs etcd restore db new"), 1, "damaged");
+    case.sh_ok(
+        r"not boltfs check db >report
+          grep 'is stale: it has the keys of another bucket' report
+          not boltfs repair db 2>&1 | grep 'is damaged'
+          not $(sed -n '$s/.*: boltfs/boltfs/p' report)",
+    );
+    let restored = start_restored(&dir, "restored", &case.join("OUT"));
+    assert_eq!(restored.ask(&["get", "--prefix", "/"]), served);
+}
+
+// Proves D56.
+#[test]
+fn a_bad_first_record_is_damage_only_beside_the_buckets_of_etcd() {
+    let with_buckets = |names: &[&str]| {
+        let mut content = tree([("key", Node::Bucket(tree([("name", value(b"text"))])))]);
+        for name in names {
+            content.nodes.insert(name.as_bytes().to_vec(), Node::Bucket(Tree::default()));
+        }
+        Case::with(|db| fs::write(db, database(&content, 4096)).unwrap())
+    };
+    with_buckets(&["meta"]).sh_ok("boltfs check db");
+    with_buckets(&["meta", "members_removed"])
+        .sh_ok("not boltfs check db >report; grep '^error: key/name' report");
 }
 
 #[test]

@@ -10,14 +10,17 @@
 //!   lacks. Otherwise a rollback would only discard committed transactions.
 
 use super::compare::Difference;
-use super::examine::{Examination, examine};
-use crate::bolt::check::{self, Severity};
+use super::examine::Examination;
+use crate::bolt::check::{self, Report, Severity};
 use crate::bolt::meta::{Meta, NO_FREELIST, other_slot};
 use crate::bolt::salvage::search::{Root, all_roots};
 use crate::bolt::snapshot::Snapshot;
 
 /// Maximum number of states that are examined in full. Each takes a walk.
 const MAX_EXAMINED: usize = 4;
+
+/// The tests of a state, given its check.
+type Examine<'a> = dyn Fn(&Snapshot, Report) -> Examination + 'a;
 
 /// The way to a usable database.
 pub enum Cure {
@@ -98,8 +101,9 @@ impl Rollback {
 }
 
 /// Finds the cure for the state `current`, whose examination is `now`. If writes were lost, the
-/// file is searched for root pages, and `tick` is called for each page.
-pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn()) -> Cure {
+/// file is searched for root pages, and `tick` is called for each page. `examine` runs the tests
+/// that gave `now` on another state and its check.
+pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn(), examine: &Examine<'_>) -> Cure {
     if !now.is_tree_damaged() && !now.is_freelist_lost() {
         return Cure::Keep;
     }
@@ -118,7 +122,7 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn()) -> Cure {
         if is_current && !current.is_cut() && root.freelist.is_none() {
             continue;
         }
-        let Some(rollback) = rollback_to(current, now, root).map(Box::new) else {
+        let Some(rollback) = rollback_to(current, now, root, examine).map(Box::new) else {
             continue;
         };
         // If only the freelist is lost, a stale page shows as keys that an earlier state has and
@@ -144,7 +148,12 @@ pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn()) -> Cure {
 }
 
 /// Returns the rollback to `root` if its state passes the tests that the current one has failed.
-fn rollback_to(current: &Snapshot, now: &Examination, root: &Root) -> Option<Rollback> {
+fn rollback_to(
+    current: &Snapshot,
+    now: &Examination,
+    root: &Root,
+    examine: &Examine<'_>,
+) -> Option<Rollback> {
     let pages_in_file = current.file_len() / current.page_size() as u64;
     // The freelist of a truncated file may list pages that are gone.
     let freelist = match root.freelist {

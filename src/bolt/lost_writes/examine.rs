@@ -82,6 +82,20 @@ impl Examination {
         }
     }
 
+    /// Adds a proof for each leaf of the top-level bucket `name` on which `is_own` accepts no key:
+    /// the page is that of another bucket. One wrong key among right ones proves no stale page.
+    pub fn reject_foreign_leaves(
+        &mut self,
+        state: &Snapshot,
+        name: &[u8],
+        is_own: &dyn Fn(&[u8]) -> bool,
+    ) {
+        for pgid in pages::find_foreign_leaves(state, name, is_own) {
+            let text = format!("page {pgid} is stale: it has the keys of another bucket");
+            self.add_proof(Place::Bucket(vec![name.to_vec()]), Some(pgid), text);
+        }
+    }
+
     /// Adds a hint. One oddity may be the application's doing. With a second, independent one, or
     /// with a lost freelist, the hint counts as a stale page.
     fn add_hint(&mut self, hint: Hint) {

@@ -2,6 +2,7 @@
 
 use crate::bolt::check::{KEPT, Report};
 use crate::bolt::page::{Element, FIRST_DATA_PAGE, Page};
+use crate::bolt::raw::RawFile;
 use crate::bolt::salvage::pages::Pages;
 use crate::bolt::snapshot::Snapshot;
 
@@ -59,6 +60,23 @@ pub(super) fn find_signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSig
         }
     }
     signs
+}
+
+/// Returns the leaf pages of the top-level bucket `name` on which `is_own` accepts no key.
+pub(super) fn find_foreign_leaves(
+    state: &Snapshot,
+    name: &[u8],
+    is_own: &dyn Fn(&[u8]) -> bool,
+) -> Vec<u64> {
+    let bucket = state.root().bucket(name).ok().flatten();
+    let Some(bucket) = bucket.map(|bucket| bucket.at()).filter(|at| !at.is_inline()) else {
+        return Vec::new();
+    };
+    let is_foreign = |leaf: &Page<'_>| {
+        leaf.count() > 0 && (0..leaf.count()).all(|at| leaf.key(at).is_ok_and(|key| !is_own(key)))
+    };
+    let leaves = RawFile::new(state.map()).walk(bucket.root).filter_map(|part| part.leaf);
+    leaves.filter(is_foreign).map(|leaf| leaf.pgid()).take(KEPT).collect()
 }
 
 /// Returns true if the leaf `page` is not `root`, and holds only buckets with the same names.

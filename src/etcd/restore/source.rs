@@ -374,7 +374,7 @@ fn refuse_unusable_records(path: &Path, base: &Snapshot) -> Result<()> {
         Some(key) => format!("{shown} has the object {}", visible::key(key)),
         None => {
             let bucket = finding.bucket.escape_ascii();
-            format!("etcd would not start from {shown}: bucket {bucket}")
+            format!("{shown} is damaged, and etcd would not start from it: bucket {bucket}")
         }
     };
     Err(Failure::new(

@@ -37,13 +37,27 @@ pub fn examine_checked(
     report: Report,
     progress: &Progress,
 ) -> Examination {
-    let mut examination = lost_writes::examine(state, report);
+    let mut examination = find_stale_pages(state, program, report);
     // A far larger tree under another root suggests lost writes, unless the application shrinks its
     // tree regularly. The only known program, etcd, deletes most records at every compaction.
     let shrinks_regularly = program.is_some();
     if !shrinks_regularly {
         let tick = progress.each(Phase::Searching, state.meta().hwm);
         examination.compare_with_other_roots(state, &tick);
+    }
+    examination
+}
+
+/// Runs the tests that read only the pages of `state`, with those that `program` makes possible.
+fn find_stale_pages(
+    state: &Snapshot,
+    program: Option<&dyn Program>,
+    report: Report,
+) -> Examination {
+    let mut examination = lost_writes::examine(state, report);
+    if let Some(program) = program {
+        let records = program.names().records.as_bytes();
+        examination.reject_foreign_leaves(state, records, &|key| program.is_record_key(key));
     }
     examination
 }
@@ -61,13 +75,16 @@ pub fn add_stale_page_errors(state: &Snapshot, report: Report) -> Report {
 /// `meta` is not exchanged for another one.
 pub fn choose_cure(
     state: &Snapshot,
+    program: Option<&dyn Program>,
     examination: &Examination,
     meta: Option<u8>,
     progress: &Progress,
 ) -> Cure {
     if meta.is_none() {
         let tick = progress.each(Phase::Searching, state.meta().hwm);
-        lost_writes::cure(state, examination, &tick)
+        lost_writes::cure(state, examination, &tick, &|other, report| {
+            find_stale_pages(other, program, report)
+        })
     } else if examination.is_tree_damaged() {
         Cure::Salvage(None)
     } else {
@@ -79,8 +96,13 @@ pub fn choose_cure(
 ///
 /// # Errors
 /// A page of `state` is proved to be stale.
-pub fn refuse_stale(path: &Path, state: &Snapshot, report: &Report) -> Result<()> {
-    let examination = lost_writes::examine(state, report.duplicate());
+pub fn refuse_stale(
+    path: &Path,
+    state: &Snapshot,
+    program: Option<&dyn Program>,
+    report: &Report,
+) -> Result<()> {
+    let examination = find_stale_pages(state, program, report.duplicate());
     if !examination.is_tree_damaged() {
         return Ok(());
     }

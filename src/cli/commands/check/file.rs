@@ -49,8 +49,10 @@ impl FileCheck {
         let state = opened.snapshot;
         warn_of_edits(file.path());
         let progress = Progress::shown(path);
-        let examination = lost_writes::examine(&state, program_of(&state), &progress);
-        let cure = lost_writes::choose_cure(&state, &examination, options.state.meta, &progress);
+        let program = program_of(&state);
+        let examination = lost_writes::examine(&state, program, &progress);
+        let cure =
+            lost_writes::choose_cure(&state, program, &examination, options.state.meta, &progress);
         drop(progress);
         let is_in_data_directory = open::whole_directory(path, options).is_some();
         let alteration = Alteration::of_state(&state).filter(|_| !is_in_data_directory);
