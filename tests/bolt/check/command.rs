@@ -126,8 +126,8 @@ fn the_hash_of_an_etcd_snapshot_is_compared() {
     *bytes.last_mut().unwrap() ^= 1;
     fs::write(&path, bytes).unwrap();
     let output = check(&path);
-    assert_status(&output, 0);
-    let expected = "warning: file: ends in 32 bytes as an etcd snapshot does, and they are not";
+    assert_status(&output, 1);
+    let expected = "error: file: ends in 32 bytes as an etcd snapshot does, and they are not";
     assert!(output.text().contains(expected), "{output}");
 }
 
