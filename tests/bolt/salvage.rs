@@ -2,6 +2,7 @@
 
 mod one_page;
 mod root;
+mod stale_branch;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -15,12 +15,16 @@
 //!    subtrees of equal height with disjoint key ranges. If it was a leaf, the subtrees are its
 //!    sub-buckets, each with its own style of keys. If both are possible, only an older version of
 //!    the branch page, found on a free page, proves that it was a branch.
+//!
+//! A link to a foreign page may be wrong, so rules 1 to 3 come first. If they find no target, the
+//! page is stale: it counts as lost, like a zeroed page, and its content is no evidence.
 
-use super::orphans::{Orphan, height};
-use super::survey::Survey;
+use super::orphans::{Orphan, height, trees};
+use super::survey::{Cause, Survey};
 use super::walk::Link;
 use crate::bolt::error::{Damage, Error};
 use crate::bolt::page::{Child, FIRST_DATA_PAGE};
+use crate::bolt::pageset::PageSet;
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 
@@ -67,10 +71,11 @@ pub(super) struct Filling {
     pub rule: Rule,
 }
 
-/// Matches `orphans` to the holes of `survey`. `previous_root` returns the root page that a bucket,
-/// given by its index, had in the previous state.
+/// Matches `orphans`, the subtrees of the pages `intact`, to the holes of `survey`. `previous_root`
+/// returns the root page that a bucket, given by its index, had in the previous state.
 pub(super) fn find_fillings(
     survey: &Survey<'_>,
+    intact: &PageSet,
     orphans: &[Orphan<'_>],
     previous_root: &dyn Fn(usize) -> Option<u64>,
 ) -> Vec<Filling> {
@@ -79,7 +84,9 @@ pub(super) fn find_fillings(
     if !search.fillings.is_empty() {
         search.fill(Search::by_other_link);
     }
-    search.fill(Search::by_keys);
+    search.fill(Search::by_first_key);
+    search.count_open_holes_as_lost(intact);
+    search.fill(Search::by_children);
     search.fillings
 }
 
@@ -103,25 +110,49 @@ struct Search<'s, 'a> {
 
 impl<'s, 'a> Search<'s, 'a> {
     fn new(survey: &'s Survey<'a>, orphans: &[Orphan<'a>]) -> Search<'s, 'a> {
-        let mut orphans = orphans.to_vec();
-        orphans.sort_by_key(|orphan| orphan.first);
         let mut search = Search {
             survey,
-            roots: orphans.iter().map(|orphan| orphan.page.pgid()).collect(),
-            orphans,
+            roots: HashSet::new(),
+            orphans: Vec::new(),
             levels: missing_levels(survey),
             lost_of_unknown_height: 0,
             lost_with_buckets: 0,
             filled_holes: HashSet::new(),
             fillings: Vec::new(),
         };
-        let lost: Vec<_> =
-            (0..survey.holes.len()).filter(|&hole| survey.holes[hole].is_page_lost).collect();
-        search.lost_of_unknown_height =
-            lost.iter().filter(|&&hole| search.levels[hole].is_none()).count();
-        search.lost_with_buckets =
-            lost.iter().filter(|&&hole| search.may_hold_buckets(hole)).count();
+        search.set_orphans(orphans.to_vec());
         search
+    }
+
+    fn set_orphans(&mut self, mut orphans: Vec<Orphan<'a>>) {
+        orphans.sort_by_key(|orphan| orphan.first);
+        self.roots = orphans.iter().map(|orphan| orphan.page.pgid()).collect();
+        self.orphans = orphans;
+    }
+
+    /// Prepares rules 4 and 5. The subtrees of `intact` are assembled again without the stale
+    /// pages: such a page may overlap the real children, or have links to them.
+    fn count_open_holes_as_lost(&mut self, intact: &PageSet) {
+        let holes = &self.survey.holes;
+        let lost: Vec<_> = (0..holes.len())
+            .filter(|hole| !self.filled_holes.contains(hole))
+            .filter(|&hole| holes[hole].cause != Cause::WrongLink)
+            .collect();
+        self.lost_of_unknown_height =
+            lost.iter().filter(|&&hole| self.levels[hole].is_none()).count();
+        self.lost_with_buckets = lost.iter().filter(|&&hole| self.may_hold_buckets(hole)).count();
+
+        let targets = lost.iter().map(|&hole| holes[hole].link.pgid);
+        let stale: HashSet<_> = targets.filter(|&pgid| intact.contains(pgid)).collect();
+        if stale.is_empty() {
+            return;
+        }
+        let placed: HashSet<_> = self.fillings.iter().flat_map(|filling| &filling.pages).collect();
+        let is_kept = |pgid: &u64| placed.contains(pgid) || !stale.contains(pgid);
+        let kept: PageSet = intact.iter().filter(is_kept).collect();
+        let orphans = trees(self.survey.pages, &kept);
+        let orphans = orphans.filter(|tree| !placed.contains(&tree.page.pgid())).collect();
+        self.set_orphans(orphans);
     }
 
     /// Fills each open hole for which `apply_rule` finds subtrees that match no other hole.
@@ -174,13 +205,20 @@ impl<'s, 'a> Search<'s, 'a> {
         }
     }
 
-    /// Applies the one of rules 3 to 5 that fits the kind of hole.
-    fn by_keys(&self, index: usize) -> Option<(Rule, Vec<u64>)> {
-        let hole = self.survey.holes.get(index)?;
+    /// Applies rule 3.
+    fn by_first_key(&self, index: usize) -> Option<(Rule, Vec<u64>)> {
+        let hole = self.survey.holes.get(index).filter(|hole| hole.cause != Cause::LostPage)?;
+        let level = (*self.levels.get(index)?)?;
+        let first = hole.link.branch_key()?;
+        let mut trees = self.orphans_between(Some(first), hole.link.high);
+        trees.retain(|orphan| orphan.first == first && orphan.height == level);
+        (trees.len() == 1).then(|| (Rule::FirstKey, root_pages(&trees)))
+    }
+
+    /// Applies rule 4 or 5 to a lost or stale page.
+    fn by_children(&self, index: usize) -> Option<(Rule, Vec<u64>)> {
+        let hole = self.survey.holes.get(index).filter(|hole| hole.cause != Cause::WrongLink)?;
         let level = *self.levels.get(index)?;
-        if !hole.is_page_lost {
-            return self.by_first_key(&hole.link, level?);
-        }
         // An orphaned subtree may be one of the buckets that another lost leaf held.
         let own_count = usize::from(self.may_hold_buckets(index));
         let has_other_lost_leaf = self.lost_with_buckets > own_count;
@@ -191,14 +229,6 @@ impl<'s, 'a> Search<'s, 'a> {
             Some(level) => self.by_key_range(&hole.link, level),
             None => self.by_order(&hole.link),
         }
-    }
-
-    /// Applies rule 3 to a wrong link, whose target has the height `level`.
-    fn by_first_key(&self, link: &Link<'_>, level: usize) -> Option<(Rule, Vec<u64>)> {
-        let first = link.branch_key()?;
-        let mut trees = self.orphans_between(Some(first), link.high);
-        trees.retain(|orphan| orphan.first == first && orphan.height == level);
-        (trees.len() == 1).then(|| (Rule::FirstKey, root_pages(&trees)))
     }
 
     /// Applies rule 4 to a lost page of the height `level`.

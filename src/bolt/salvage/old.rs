@@ -44,6 +44,18 @@ impl Salvage<'_> {
         keys
     }
 
+    /// Counts the keys that the new database has in `lost+found`.
+    #[cfg(feature = "cli")]
+    pub(crate) fn stray_keys(&self) -> u64 {
+        let mut keys = 0;
+        for stray in &self.strays {
+            visit(self, self.tree(stray.page), &mut |element, _| {
+                keys += u64::from(!stray.kind.omits_duplicates() || self.unique.contains(element));
+            });
+        }
+        keys
+    }
+
     /// Returns the elements below `roots` whose key and value occur nowhere else in the plan. The
     /// set includes their enclosing buckets.
     pub(super) fn unique_elements(&self, roots: &[u64]) -> ElementSet {

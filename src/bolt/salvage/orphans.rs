@@ -89,20 +89,33 @@ pub(super) fn tree<'a>(pages: &Pages<'a>, pgid: u64) -> Option<Orphan<'a>> {
     })
 }
 
+/// Returns child `index` of `branch` if it is readable and starts with the key of its link. Any
+/// other page there is stale, and says nothing about the subtree.
+pub(super) fn linked_child<'a>(
+    pages: &Pages<'a>,
+    branch: Page<'a>,
+    index: usize,
+) -> Option<Page<'a>> {
+    let child = branch.child(index).ok()?;
+    pages.page(child.pgid).ok().filter(|page| page.key(0).is_ok_and(|first| first == child.key))
+}
+
 /// Returns the number of branch levels from `page` down to its leaves, following the first readable
-/// children.
+/// children. Stale children count only if there are no others.
 pub(super) fn height<'a>(pages: &Pages<'a>, mut page: Page<'a>) -> Option<usize> {
     for height in 0..MAX_LEVELS {
         if page.is_leaf() {
             return Some(height);
         }
         let children = (0..page.count()).filter_map(|index| page.child(index).ok());
-        page = children.filter_map(|child| pages.page(child.pgid).ok()).next()?;
+        let readable = children.filter_map(|child| pages.page(child.pgid).ok());
+        let linked = (0..page.count()).filter_map(|index| linked_child(pages, page, index));
+        page = linked.chain(readable).next()?;
     }
     None
 }
 
-/// Returns the last key below `page`, or its own last key if its children are unreadable.
+/// Returns the last key below `page`, or its own last key if its last child is unreadable or stale.
 fn last_key<'a>(pages: &Pages<'a>, mut page: Page<'a>) -> Option<&'a [u8]> {
     for _ in 0..MAX_LEVELS {
         let last = page.count().checked_sub(1)?;
@@ -110,9 +123,9 @@ fn last_key<'a>(pages: &Pages<'a>, mut page: Page<'a>) -> Option<&'a [u8]> {
         if page.is_leaf() {
             return Some(key);
         }
-        match pages.page(page.child(last).ok()?.pgid) {
-            Ok(below) if below.count() > 0 => page = below,
-            _ => return Some(key),
+        match linked_child(pages, page, last) {
+            Some(below) => page = below,
+            None => return Some(key),
         }
     }
     None

@@ -6,7 +6,7 @@ use super::orphans::{Orphan, intact_pages, tree, trees};
 use super::pages::{IntactElements, Pages};
 use super::report::{Found, Kind, LOST_AND_FOUND, Missing, Stray};
 use super::start::{Log, Start};
-use super::survey::Survey;
+use super::survey::{Cause, Survey};
 #[cfg(feature = "cli")]
 use super::versions::Versions;
 use crate::bolt::check::{MAX_NAME_BYTES, path_bytes};
@@ -15,6 +15,7 @@ use crate::bolt::file::Disk;
 use crate::bolt::map::Map;
 use crate::bolt::meta::Meta;
 use crate::bolt::page::{Element, FIRST_DATA_PAGE, Page};
+use crate::bolt::pageset::PageSet;
 use crate::bolt::writer::{Shape, write_whole};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -144,7 +145,7 @@ impl<'a> Salvage<'a> {
         let mut orphans: Vec<_> = trees(self.pages, &intact).collect();
         let previous_root =
             |bucket| start.previous_bucket(&survey.path(bucket)).map(|old| old.root);
-        for filling in find_fillings(survey, &orphans, &previous_root) {
+        for filling in find_fillings(survey, &intact, &orphans, &previous_root) {
             // These two rules trust the previous state, which may have the same stale page.
             let bucket = survey.holes[filling.hole].bucket;
             if matches!(filling.rule, Rule::Before | Rule::Other)
@@ -158,6 +159,15 @@ impl<'a> Salvage<'a> {
                 hole.insert(Found { pages: filling.pages, rule: filling.rule });
             }
         }
+
+        // A page whose children have taken its place is stale: its content is old, not orphaned.
+        let stale: PageSet = reattached
+            .iter()
+            .filter(|(_, found)| matches!(found.rule, Rule::Neighbours | Rule::Order))
+            .map(|(&hole, _)| survey.holes[hole].link.pgid)
+            .filter(|&pgid| intact.contains(pgid))
+            .collect();
+        orphans.retain(|orphan| !stale.contains(orphan.page.pgid()));
 
         let guesses = self.mix(survey, &|hole| reattached.contains_key(&hole));
         self.record_holes(survey, reattached, &guesses, start);
@@ -226,7 +236,7 @@ impl<'a> Salvage<'a> {
     /// Returns the readable leaf pages that were rejected: those with unsorted keys for
     /// [`Kind::Doubtful`], and those with a wrong ID for [`Kind::Misplaced`].
     fn rejected_leaves(&self, survey: &Survey<'a>, kind: Kind) -> Vec<Orphan<'a>> {
-        let lost = survey.holes.iter().filter(|hole| hole.is_page_lost);
+        let lost = survey.holes.iter().filter(|hole| hole.cause == Cause::LostPage);
         let pages = lost.filter_map(|hole| {
             let pgid = hole.link.pgid;
             let has_own_id = self.pages.page(pgid).is_ok();

@@ -3,6 +3,7 @@
 //! A page is accepted if a link points to it and its keys are in the link's range. If two links
 //! match the same page, neither is certain: the survey is repeated, and both become holes.
 
+use super::orphans::linked_child;
 use super::pages::{IntactElements, Pages};
 use super::versions::Versions;
 use super::walk::{Elements, Follow, Link};
@@ -37,16 +38,18 @@ pub(super) struct Hole<'a> {
     /// Index of the bucket.
     pub bucket: usize,
     pub why: Error,
-    /// True if the page itself is corrupted. Otherwise the link is wrong, and the page may exist.
-    pub is_page_lost: bool,
+    pub cause: Cause,
 }
 
 /// The reason why the target of a link is not accepted.
-enum Rejection {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
     /// The page itself is corrupted.
-    LostPage(Error),
-    /// The link leads to the wrong page, and the right one may exist.
-    WrongLink(Error),
+    LostPage,
+    /// The link leads to no page, and the right one may exist.
+    WrongLink,
+    /// The page is well-formed, but belongs elsewhere: the link is wrong, or the page is stale.
+    ForeignPage,
 }
 
 /// A sequence of untrustworthy elements on a leaf page.
@@ -224,7 +227,7 @@ impl<'a> Survey<'a> {
                 link: Link::without_target(element.offset),
                 bucket: below,
                 why,
-                is_page_lost: false,
+                cause: Cause::WrongLink,
             }),
         }
     }
@@ -249,31 +252,27 @@ impl<'a> Survey<'a> {
     }
 
     /// Follows `link`, and claims its target if that is accepted.
-    fn enter(&mut self, link: &Link<'a>) -> Result<Page<'a>, Rejection> {
+    fn enter(&mut self, link: &Link<'a>) -> Result<Page<'a>, (Cause, Error)> {
         let pgid = link.pgid;
-        let reject_as_shared = || Rejection::WrongLink(Error::page(pgid, Damage::Shared));
+        let reject_as_shared = || (Cause::ForeignPage, Error::page(pgid, Damage::Shared));
         if self.disputed.contains(pgid) || self.donors.contains(pgid) {
             return Err(reject_as_shared());
         }
-        let page = self.pages.page(pgid).map_err(|why| {
-            let is_out_of_range =
-                matches!(why, Error::Page { damage: Damage::OutOfRange { .. }, .. });
-            if is_out_of_range || self.is_freelist(pgid) {
-                Rejection::WrongLink(why)
-            } else {
-                Rejection::LostPage(why)
-            }
+        let page = self.pages.page(pgid).map_err(|why| match why {
+            Error::Page { damage: Damage::OutOfRange { .. }, .. } => (Cause::WrongLink, why),
+            _ if self.is_freelist(pgid) => (Cause::ForeignPage, why),
+            _ => (Cause::LostPage, why),
         })?;
         // A branch page must be fully intact; a leaf may have single bad elements.
         let is_ordered_leaf = page.is_leaf() && IntactElements::of(&page).is_ordered();
         if !is_ordered_leaf {
-            page.verify_order().map_err(Rejection::LostPage)?;
+            page.verify_order().map_err(|why| (Cause::LostPage, why))?;
         }
         if self.versions.is_some() && self.pages.lost_overflow(&page).is_some() {
-            return Err(Rejection::LostPage(Error::page(pgid, Damage::Displaced)));
+            return Err((Cause::LostPage, Error::page(pgid, Damage::Displaced)));
         }
         if !link.fits(&page) || self.looks_stale(link, page) {
-            return Err(Rejection::WrongLink(Error::page(pgid, Damage::Displaced)));
+            return Err((Cause::ForeignPage, Error::page(pgid, Damage::Displaced)));
         }
         if self.reached.contains(pgid) || !self.claim(&page) {
             self.reached_twice.insert(pgid);
@@ -290,7 +289,22 @@ impl<'a> Survey<'a> {
         }
         // Keys that lie between two neighbours belong to this bucket, even on an older page.
         let is_enclosed = link.low.is_some() && link.high.is_some();
-        self.versions.is_some() && !is_enclosed && !link.matches_first_key(&page)
+        self.versions.is_some()
+            && ((!is_enclosed && !link.matches_first_key(&page)) || self.is_low_leaf(link, page))
+    }
+
+    /// Returns true if `page` is a leaf, and its nearest siblings are branch pages. bbolt keeps all
+    /// leaves of a bucket at one level, so the leaf has replaced a branch page.
+    fn is_low_leaf(&self, link: &Link<'a>, page: Page<'a>) -> bool {
+        const NEAREST: usize = 2;
+        let (Some(parent), Some(own), true) = (link.parent, link.index(), page.is_leaf()) else {
+            return false;
+        };
+        let mut siblings = (own.saturating_sub(NEAREST)..parent.count().min(own + NEAREST + 1))
+            .filter(|&index| index != own)
+            .filter_map(|index| linked_child(&self.pages, parent, index))
+            .peekable();
+        siblings.peek().is_some() && siblings.all(|sibling| !sibling.is_leaf())
     }
 
     fn is_freelist(&self, pgid: u64) -> bool {
@@ -354,11 +368,7 @@ impl<'a> Follow<'a> for Survey<'a> {
                 self.buckets[self.bucket].top.get_or_insert(page);
                 pages.push(page);
             }
-            Err(rejection) => {
-                let is_page_lost = matches!(rejection, Rejection::LostPage(_));
-                let (Rejection::LostPage(why) | Rejection::WrongLink(why)) = rejection;
-                self.holes.push(Hole { link, bucket: self.bucket, why, is_page_lost });
-            }
+            Err((cause, why)) => self.holes.push(Hole { link, bucket: self.bucket, why, cause }),
         }
     }
 

@@ -62,13 +62,16 @@ impl<'a> Link<'a> {
         self.parent.is_none() && self.at != Link::IN_META
     }
 
+    /// Returns the link's index in its branch page.
+    pub fn index(&self) -> Option<usize> {
+        // `at` is the file offset of an element header.
+        let in_page = self.at.checked_sub(self.parent?.offset())?;
+        Some((in_page.checked_sub(HEADER as u64)? / ELEMENT_SIZE as u64) as usize)
+    }
+
     /// Returns the link's key in its branch page.
     pub fn branch_key(&self) -> Option<&'a [u8]> {
-        let parent = self.parent?;
-        // `at` is the file offset of an element header.
-        let in_page = self.at.checked_sub(parent.offset())?;
-        let index = in_page.checked_sub(HEADER as u64)? / ELEMENT_SIZE as u64;
-        Some(parent.child(index as usize).ok()?.key)
+        Some(self.parent?.child(self.index()?).ok()?.key)
     }
 
     /// Returns true if `page` starts with the link's key, as bbolt keeps it. A link to the root

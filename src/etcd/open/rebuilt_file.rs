@@ -163,6 +163,7 @@ fn collect_losses(
         missing: missing.collect(),
         older: older.map(|line| format!("etcd: {line}")).collect(),
         strays,
+        stray_keys: records.content.strays.len() as u64,
         lost_and_found: LOST_AND_FOUND.to_vec(),
     }
 }

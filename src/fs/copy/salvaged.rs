@@ -22,6 +22,7 @@ use crate::fs::program::Program;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
 use crate::host::terminal::progress::{Phase, Progress};
+use crate::host::text::plural;
 
 /// A new database with the recoverable content of a damaged one.
 pub struct Salvaged {
@@ -51,6 +52,8 @@ pub struct SalvageLosses {
     pub older: Vec<String>,
     /// The orphaned parts, which are in the `lost+found` bucket.
     pub strays: Vec<Stray>,
+    /// The number of keys in that bucket.
+    pub stray_keys: u64,
     /// The name of that bucket, in the root bucket.
     pub lost_and_found: Vec<u8>,
 }
@@ -63,6 +66,16 @@ impl SalvageLosses {
 
     /// Summarizes the losses in a few words.
     pub fn verdict(&self) -> String {
+        let parts = self.describe_parts();
+        // Beside a complete state, `lost+found` has only deleted keys and old values.
+        if self.is_complete() || self.stray_keys == 0 {
+            return parts;
+        }
+        let keys = plural::count(self.stray_keys, "key");
+        format!("{parts}; {keys} ended in lost+found, orphaned or deleted")
+    }
+
+    fn describe_parts(&self) -> String {
         let count = |n: usize, one: &str, many: &str| match n {
             0 => None,
             1 => Some(format!("1 {one}")),
@@ -210,6 +223,7 @@ impl Job<'_> {
             is_verified: self.is_verified,
             damaged_buckets,
             older,
+            stray_keys: salvage.stray_keys(),
             missing: salvage.missing,
             strays: salvage.strays,
             lost_and_found: salvage.lost_and_found,
