@@ -114,7 +114,7 @@ fn an_etcd_snapshot_keeps_a_valid_hash() {
     bytes[last] ^= 1;
     fs::write(&path, bytes).unwrap();
     let output = compact(&[&path, &"--in-place"]);
-    assert_stderr(&output, 0, "and is left out");
+    assert_stderr(&output, 1, "and is left out");
     assert_eq!(fs::metadata(&path).unwrap().len() % 512, 0);
 }
 
