@@ -11,6 +11,7 @@
 //! - [`dump`]: keys and values as JSON Lines, and back.
 //! - [`decoded`]: a best guess at a binary value, as read-only text.
 //! - [`editable`]: a binary value as JSON, and back.
+//! - [`gob`]: Go's `encoding/gob` as a tree, for both.
 //! - [`object`]: the tree of values that JSON and YAML describe.
 //! - [`pattern`]: the patterns of grep(1).
 //! - [`codec`]: hex, varints and the protobuf wire format.
@@ -24,6 +25,7 @@ pub mod editable;
 pub mod encoding;
 pub mod escapes;
 pub mod glob;
+pub mod gob;
 pub mod ids;
 pub mod json;
 pub mod leftover;

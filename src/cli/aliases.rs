@@ -24,7 +24,7 @@ Edit one value in $EDITOR (default: $VISUAL, or vi)
 
 Opens the value as a mount shows it, and commits when the editor exits with 0. After a typo, offers
 to open the editor again. Needs no mount, and takes the flags of one, such as --dry-run, --raw,
---values json and --strict. --recover continues with an edit that was kept in the journal.
+--values all and --strict. --recover continues with an edit that was kept in the journal.
 
 The editor is a shell command. Its temporary directory is kept, and named, if it has text that was
 neither committed nor discarded by you. A newline appended to a binary value needs --force.

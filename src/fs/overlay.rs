@@ -44,6 +44,8 @@ pub use key_tree::key_changes::appended;
 pub use key_tree::object_cache::ObjectCache;
 pub use merged::{FoundNode, Merged, Position};
 pub use naming::Naming;
-pub use options::{Owner, Values, ViewOptions};
+pub use options::{Owner, ViewOptions};
+
+pub use crate::value::editable::Values;
 pub use staged::content::Content;
 pub use staged::{Attrs, Entry, Key, NodeKind, Staged, StagedNode};

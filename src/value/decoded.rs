@@ -64,7 +64,10 @@ pub fn decoded_key(key: &[u8]) -> Option<String> {
     if text::is_text(key) {
         return None;
     }
-    numbers::describe_key(key)
+    match super::gob::json::compact(key) {
+        Some((_, json)) => Some(format!("gob: {json}")),
+        None => numbers::describe_key(key),
+    }
 }
 
 /// Returns [`decoded_key`] as the line that follows the readings of a value.

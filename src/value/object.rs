@@ -193,6 +193,8 @@ pub enum Reason {
     SecondDocument,
     /// An unsupported YAML feature: anchors, tags, or keys that are not strings.
     Form(&'static str),
+    /// The JSON does not fit the types of a gob value.
+    Gob(String),
     /// The nesting is deeper than in any real object.
     TooDeep,
     /// A `List` of several objects.
@@ -246,6 +248,7 @@ impl fmt::Display for Reason {
                  `boltfs etcd put`",
             ),
             Reason::Form(what) => f.write_str(what),
+            Reason::Gob(what) => f.write_str(what),
             Reason::TooDeep => f.write_str("this is nested too deeply"),
             Reason::List => {
                 f.write_str("this is a list of objects, but a key holds one: use `boltfs etcd put`")

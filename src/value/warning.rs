@@ -291,14 +291,10 @@ fn byte_count(width: usize) -> String {
 }
 
 fn broken_format_advice(format: &str, place: &str, lengths: Option<Lengths>) -> String {
-    let editor = match format {
-        "gob" => "its application",
-        _ => "--values json",
-    };
     let why = lengths.map_or(String::new(), |Lengths { prefix, actual }| {
         format!(
             ", which is {actual} bytes long, but its length prefix says {prefix}; keep the \
-             length, or edit the value with {editor}"
+             length, or edit the value with --values all"
         )
     });
     format!("is no longer valid {format}: the error is at {place}{why}")

@@ -125,6 +125,7 @@ can be gob, Go type User:
   Created: 2023-11-14T22:13:20Z
   Meta:
     k: "v"
+the key can be gob: "yo@example.com"
 "#
     );
 }

@@ -29,11 +29,12 @@ pub struct ViewArgs {
     #[arg(long)]
     pub raw: bool,
 
-    /// With json: show and edit protobuf, MessagePack and Go times as JSON
+    /// With all: show and edit gob, protobuf, MessagePack and Go times as JSON
     ///
     /// JSON after a binary prefix is shown too. A protobuf message is an object by field number.
-    /// Saved JSON is encoded again: unchanged fields keep their bytes, and an edit that cannot be
-    /// encoded is refused. The default, binary, shows these values as they are stored.
+    /// Saved JSON is encoded again: an unchanged value keeps its bytes, and an edit that cannot be
+    /// encoded is refused. json is the same without gob. The default, binary, shows these values as
+    /// they are stored.
     #[arg(
         long,
         value_name = "FORM",
@@ -64,7 +65,7 @@ impl ViewArgs {
 }
 
 fn values_parser() -> impl TypedValueParser<Value = Values> {
-    let names = [Values::Json, Values::Binary].map(Values::name);
+    let names = Values::EACH.map(Values::name);
     PossibleValuesParser::new(names).map(|name| Values::of_name(&name).unwrap_or_default())
 }
 

@@ -19,7 +19,7 @@ use crate::host::terminal::stdout::printed;
 use crate::host::text::visible::line;
 use crate::ops::direct::path::{PathEntry, decoded_root, find_each, root};
 use crate::ops::direct::value::{
-    BATCH_BYTES, BATCH_KEYS, PIECE_LEN, for_each_piece, read_value, undecryptable,
+    BATCH_BYTES, BATCH_KEYS, PIECE_LEN, ValuesHint, for_each_piece, read_value, undecryptable,
 };
 use crate::ops::direct::vfs_failure;
 use crate::value::decoded::key_line;
@@ -53,7 +53,7 @@ pub struct ReadArgs {
 
     /// Decode binary keys and values (a best guess): time, number, protobuf, MessagePack, gzip, …
     #[arg(long, conflicts_with = "raw")]
-    decoded: bool,
+    pub decoded: bool,
 }
 
 impl ReadArgs {
@@ -83,6 +83,7 @@ impl CatArgs {
             store: &store,
             vfs: &store.vfs(),
             decoded: self.read.decoded,
+            hint: ValuesHint::new(&store.vfs(), !self.read.decoded),
             is_terminal: io::stdout().is_terminal(),
             out: queued_stdout(Backlog::Values),
             write_result: Ok(()),
@@ -94,6 +95,7 @@ impl CatArgs {
             cat.print_matches(root.clone(), path);
         }
         printed(cat.write_result.and_then(|()| cat.out.flush()))?;
+        cat.hint.print();
         Ok(if cat.has_failed { FAILURE } else { SUCCESS })
     }
 }
@@ -103,6 +105,7 @@ struct Cat<'a> {
     store: &'a Store,
     vfs: &'a Vfs,
     decoded: bool,
+    hint: ValuesHint,
     is_terminal: bool,
     out: BufWriter<QueuedStdout>,
     /// The first write error. Nothing more is printed after it.
@@ -218,6 +221,8 @@ impl Cat<'_> {
             self.say(&failure);
         }
         if self.is_terminal && !is_all_text(self.vfs, entry).map_err(to_failure)? {
+            let meet = |content: &[u8]| self.hint.meet(content);
+            vfs.read(entry.attr.ino, 0, usize::MAX, meet).map_err(to_failure)?;
             return Err(Failure::new(
                 format!("{path} is binary"),
                 format!(

@@ -20,7 +20,7 @@ use crate::host::terminal::stdout::printed;
 use crate::host::text::plural::count;
 use crate::host::text::visible::line;
 use crate::ops::direct::path::{PathEntry, find_each, tree_name};
-use crate::ops::direct::value::undecryptable;
+use crate::ops::direct::value::{ValuesHint, undecryptable};
 use crate::ops::direct::vfs_failure;
 use crate::ops::direct::walk::for_each_value;
 use crate::value::name::NameStyle;
@@ -85,7 +85,10 @@ impl GrepArgs {
         {
             return Ok(FAILURE);
         }
+        let is_quiet = self.output.report() == Report::Nothing;
+        let hint = ValuesHint::new(&store.vfs(), !self.read.decoded && !is_quiet);
         let mut search = Search {
+            hint: &hint,
             args: &self,
             pattern: &pattern,
             printer: Printer::new(&pattern, &self.matching, &self.output),
@@ -97,6 +100,7 @@ impl GrepArgs {
         let _ = search.search_paths(&store, &root);
         let is_answered = search.is_answered();
         printed(search.write_result.and_then(|()| search.printer.flush()))?;
+        hint.print();
         if self.paths.is_empty()
             && let Some(tree) = tree_name(&store)
         {
@@ -138,6 +142,7 @@ struct Search<'a> {
     args: &'a GrepArgs,
     pattern: &'a Pattern,
     printer: Printer<'a>,
+    hint: &'a ValuesHint,
     /// The first write error, which ends the search.
     write_result: io::Result<()>,
     /// A path does not exist, or a bucket or value cannot be read.
@@ -169,7 +174,7 @@ impl Search<'_> {
 
     fn search_tree(&mut self, store: &Store, entry: &PathEntry) -> ControlFlow<()> {
         let vfs = store.vfs();
-        let Search { args, pattern, .. } = *self;
+        let Search { args, pattern, hint, .. } = *self;
         let wants_all = args.matching.invert_match
             || matches!(args.output.report(), Report::Count | Report::PathUnlessSelected);
         // Encrypted values are counted. Their first byte rules out most others without a call.
@@ -177,9 +182,13 @@ impl Search<'_> {
         let is_encrypted = |value: &[u8]| {
             prefix.is_some_and(|p| value.first() == p.first() && value.starts_with(p))
         };
-        let is_wanted = |value: &[u8]| wants_all || pattern.may_match(value) || is_encrypted(value);
+        let is_wanted = |value: &[u8]| {
+            hint.meet(value);
+            wants_all || pattern.may_match(value) || is_encrypted(value)
+        };
         for_each_value(&vfs, entry, is_wanted, &mut |path, value| match value {
             Ok(value) => {
+                hint.meet(value);
                 if let Some(why) = undecryptable(&vfs, value) {
                     self.encrypted_values += 1;
                     self.why_encrypted.get_or_insert(why);

@@ -12,6 +12,7 @@ use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::etcd::datadir::key_files::read_keys;
 use crate::fs::journal::{self, JournalSearch, Op, Reader};
+use crate::fs::overlay::Values;
 use crate::fs::program::Keyring;
 use crate::fs::recovery::content::{self, PARTIAL, SavedCounts};
 use crate::fs::recovery::operations::OperationPrinter;
@@ -103,8 +104,12 @@ impl JournalArgs {
         let SavedCounts { whole, partial } = content::save(reader.again(), keyring, directory)?;
         let count_files = |files| plural::count(files, "file");
         say(&format!("saved {} in {}", count_files(whole), directory.maybe_quote()));
-        if reader.origin().values_json {
-            say(&"binary values are saved as JSON: store them with boltfs put --values json");
+        let values = reader.origin().values;
+        if values != Values::Binary {
+            let form = values.name();
+            say(&format!(
+                "binary values are saved as JSON: store them with boltfs put --values {form}"
+            ));
         }
         if partial > 0 {
             log::warn!(
@@ -163,12 +168,10 @@ impl Printer<'_> {
             return Ok(Some(FAILURE));
         };
         let origin = reader.origin();
-        let value_form = if origin.raw {
-            ", values as stored"
-        } else if origin.values_json {
-            ", with --values json"
-        } else {
-            ""
+        let value_form = match origin.values {
+            _ if origin.raw => ", values as stored".to_owned(),
+            Values::Binary => String::new(),
+            values => format!(", with --values {}", values.name()),
         };
         let bump = match origin.bump {
             0 => String::new(),

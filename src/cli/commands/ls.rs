@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::{ArgAction, Args};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::args::{SnapshotArgs, SourceArgs};
 use crate::cli::exit::{FAILURE, SUCCESS};
@@ -25,6 +25,8 @@ use crate::ops::direct::path::{PathEntry, find, for_each_child, root};
 use crate::ops::direct::value::read_value;
 use crate::ops::direct::vfs_failure;
 use crate::ops::direct::walk::for_each_name;
+use crate::value::editable::{self, Values};
+use crate::value::json::{JsonStyle, Separators, collapse};
 
 /// List buckets and keys
 ///
@@ -69,6 +71,8 @@ pub struct LsArgs {
     recursive: bool,
 
     /// Print one line of JSON for each entry, with its stored value or its sequence
+    ///
+    /// With --values all, a binary value that has fields is printed as "shown" instead, for jq.
     #[arg(long, conflicts_with = "long")]
     json: bool,
 }
@@ -81,7 +85,7 @@ impl LsArgs {
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
         let mut source = self.snapshot.source(&self.source);
-        // JSON output always has the stored bytes.
+        // JSON output is made from the stored bytes.
         source.view.raw |= self.json;
         let store =
             source.open_to_read().map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
@@ -205,8 +209,9 @@ impl List<'_> {
             line(&path)
         };
         self.write_result = if self.args.json {
-            let object = as_json(self.vfs, entry)
-                .unwrap_or_else(|e| json!({ "path": entry.path, "error": e.to_string() }));
+            let object = as_json(self.vfs, entry).unwrap_or_else(|e| {
+                json!({ "path": entry.path, "error": e.to_string() }).to_string()
+            });
             writeln!(self.out, "{object}")
         } else if self.args.long {
             let length = self.length(entry);
@@ -229,16 +234,26 @@ impl List<'_> {
 }
 
 /// Returns an entry as JSON. A value that is not UTF-8 is encoded in base64.
-fn as_json(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Value> {
+fn as_json(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<String> {
     let Some(value) = read_value(vfs, entry)? else {
         // A directory of etcd's keys has no sequence.
-        return Ok(match sequence(vfs, entry)? {
+        let object = match sequence(vfs, entry)? {
             Some(sequence) => json!({ "path": entry.path, "bucket": true, "sequence": sequence }),
             None => json!({ "path": entry.path, "bucket": true }),
-        });
+        };
+        return Ok(object.to_string());
     };
-    Ok(match str::from_utf8(&value) {
+    if vfs.options().view.values == Values::All
+        && let Some(shown) = editable::shown(&value, Values::All)
+    {
+        let compact =
+            collapse(&shown, JsonStyle { separators: Separators::Compact, newline: false });
+        let shown = String::from_utf8_lossy(compact.as_deref().unwrap_or(shown.trim_ascii_end()));
+        return Ok(format!(r#"{{"path":{},"shown":{shown}}}"#, json!(entry.path)));
+    }
+    let object = match str::from_utf8(&value) {
         Ok(text) => json!({ "path": entry.path, "text": text }),
         Err(_) => json!({ "path": entry.path, "base64": STANDARD.encode(&value) }),
-    })
+    };
+    Ok(object.to_string())
 }

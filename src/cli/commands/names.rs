@@ -174,7 +174,7 @@ pub struct KeyArgs {
     #[command(flatten)]
     style: NameStyleArgs,
 
-    /// Print each name with a guess at its binary key: a number, a time, a UUID
+    /// Print each name with a guess at its binary key: gob, a number, a time, a UUID
     #[arg(long, conflicts_with_all = ["int", "hex"])]
     decoded: bool,
 }

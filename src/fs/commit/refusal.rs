@@ -101,7 +101,7 @@ impl Store {
     }
 
     fn refusal_of_unusable(&self, staged: &StagedSnapshot) -> Option<Failure> {
-        // Only a known application and --values json have such edits. Others need no inspection.
+        // Only a known application and --values have such edits. Others need no inspection.
         if !self.vfs.options().view.shows_json() && self.vfs.program().is_none() {
             return None;
         }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use crate::bolt::Meta;
 use crate::value::codec::varint;
+use crate::value::editable::Values;
 
 const MAGIC: &[u8; 16] = b"boltfs journal 2";
 /// The magic of format 1, which has neither [`code::AND`] nor [`Op::Stored`].
@@ -14,9 +15,10 @@ pub(super) const HEADER: usize = 48;
 pub(super) const RECORD: usize = 8;
 /// Header flag: values were shown as stored.
 const RAW: u8 = 1;
-/// Flag in the header's object format byte: binary values were shown as JSON. A boltfs that does
-/// not know the flag finds an unknown format there, and refuses the journal.
+/// Flags in the header's object format byte, for `--values json` and `--values all`. A boltfs that
+/// does not know a flag finds an unknown format there, and refuses the journal.
 const VALUES_JSON: u8 = 0x40;
+const VALUES_ALL: u8 = 0x20;
 
 /// The first byte of each operation.
 mod code {
@@ -203,8 +205,8 @@ pub struct Origin {
     pub raw: bool,
     /// The format in which Kubernetes objects were shown, as a number. It must match, like `raw`.
     pub objects: u8,
-    /// Binary values were shown as JSON. It must match, like `raw`.
-    pub values_json: bool,
+    /// The form in which binary values were shown. It must match, like `raw`.
+    pub values: Values,
     /// The revision bump of the next commit; 0 for none. At most [`MAX_BUMP`].
     pub bump: u64,
 }
@@ -220,7 +222,7 @@ impl Origin {
             checksum: meta.checksum(),
             raw,
             objects: 0,
-            values_json: false,
+            values: Values::Binary,
             bump: 0,
         }
     }
@@ -230,7 +232,7 @@ impl Origin {
         let mut b = [0; HEADER];
         b[..16].copy_from_slice(MAGIC);
         b[16] = if self.raw { RAW } else { 0 };
-        b[17] = self.objects | if self.values_json { VALUES_JSON } else { 0 };
+        b[17] = self.objects | values_flag(self.values);
         b[18..24].copy_from_slice(&self.bump.to_le_bytes()[..6]);
         b[24..32].copy_from_slice(&self.txid.to_le_bytes());
         b[32..40].copy_from_slice(&self.checksum.to_le_bytes());
@@ -251,14 +253,25 @@ impl Origin {
         let bump = u64::from_le_bytes(*b[16..].first_chunk()?) >> 16;
         let txid = u64::from_le_bytes(*b[24..].first_chunk()?);
         let checksum = u64::from_le_bytes(*b[32..].first_chunk()?);
+        // With both flags, one of them stays in `objects` as an unknown format.
+        let values = Values::EACH.into_iter().find(|&values| b[17] & values_flag(values) != 0);
+        let values = values.unwrap_or_default();
         Some(Origin {
             txid,
             checksum,
             raw: b[16] & RAW != 0,
-            objects: b[17] & !VALUES_JSON,
-            values_json: b[17] & VALUES_JSON != 0,
+            objects: b[17] & !values_flag(values),
+            values,
             bump,
         })
+    }
+}
+
+fn values_flag(values: Values) -> u8 {
+    match values {
+        Values::Binary => 0,
+        Values::Json => VALUES_JSON,
+        Values::All => VALUES_ALL,
     }
 }
 

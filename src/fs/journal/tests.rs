@@ -118,7 +118,7 @@ const ORIGIN: Origin = Origin {
     checksum: 0x1234_5678_9abc_def0,
     raw: true,
     objects: 3,
-    values_json: true,
+    values: crate::value::editable::Values::All,
     bump: MAX_BUMP,
 };
 

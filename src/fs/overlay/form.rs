@@ -1,7 +1,7 @@
 //! Converts between stored values and file content.
 //!
 //! [`value::text`](crate::value::text) has the rules for the values of buckets. In a key tree, the
-//! application's objects are also rendered as text. With `--values json`, binary values are
+//! application's objects are also rendered as text. With `--values`, binary values are
 //! rendered by [`editable`].
 
 use std::borrow::Cow;
@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use super::key_tree::object_cache::ObjectCache;
 use crate::fs::program::{ObjectFormat, Program, Saved};
 use crate::value::decoded::{broken, decoded};
-use crate::value::editable::{self, SaveOutcome, Search};
+use crate::value::editable::{self, SaveOutcome, Search, Values};
 use crate::value::number;
 use crate::value::text::{self, Binary, Note, Stored};
 use crate::value::warning::{self, Warning};
@@ -42,8 +42,8 @@ pub(super) fn warnings(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
 
 /// Returns the warning about a rounded number in the JSON inside a binary value.
 fn rounding_warning(old: &[u8], new: &[u8]) -> Option<Warning> {
-    let old = editable::shown(old)?;
-    let new = editable::shown(new)?;
+    let old = editable::shown(old, Values::All)?;
+    let new = editable::shown(new, Values::All)?;
     number::rounded(&old, &new).map(|number| Warning::Rounded(number.to_owned()))
 }
 
@@ -88,7 +88,7 @@ pub enum Form {
     Objects(Objects),
     /// Binary values as JSON where that is lossless, anything else as [`Form::Text`] or, with a
     /// format, as [`Form::Objects`].
-    Json(Option<Objects>),
+    Json(Values, Option<Objects>),
     /// Text as it is, binary values decoded (a best guess). Read-only.
     Decoded,
 }
@@ -110,21 +110,22 @@ impl Form {
             | Form::Objects(Objects { format: ObjectFormat::Raw, .. }) => {
                 return text::stored_raw(content, previous);
             }
-            Form::Text | Form::Json(None) => Some(Saved::AsWritten),
-            Form::Objects(Objects { program, .. }) | Form::Json(Some(Objects { program, .. })) => {
+            Form::Text | Form::Json(_, None) => Some(Saved::AsWritten),
+            Form::Objects(Objects { program, .. })
+            | Form::Json(_, Some(Objects { program, .. })) => {
                 let stored = previous.as_deref();
                 object_cache.save(&content, stored, || program.save(&content, stored))
             }
         };
-        match (saved, previous) {
-            (Some(Saved::Same), Some(previous)) => Stored::new(previous, Note::Unchanged),
-            (Some(Saved::Changed(bytes)), _) => Stored::new(Cow::Owned(bytes), Note::AsWritten),
+        match (saved, previous, self) {
+            (Some(Saved::Same), Some(previous), _) => Stored::new(previous, Note::Unchanged),
+            (Some(Saved::Changed(bytes)), ..) => Stored::new(Cow::Owned(bytes), Note::AsWritten),
             // The object cannot be encoded. The warnings give the reason.
-            (None, _) => Stored::new(content, Note::AsWritten),
-            (Some(_), previous) if matches!(self, Form::Json(_)) => {
-                stored_of_json(content, previous, search)
+            (None, ..) => Stored::new(content, Note::AsWritten),
+            (Some(_), previous, Form::Json(values, _)) => {
+                stored_of_json(content, previous, values, search)
             }
-            (Some(_), previous) => text::stored_of(content, previous),
+            (Some(_), previous, _) => text::stored_of(content, previous),
         }
     }
 
@@ -137,9 +138,9 @@ impl Form {
             Form::Decoded => return decoded(value),
             Form::Text => None,
             Form::Objects(objects) => objects.render(value),
-            Form::Json(objects) => {
-                objects.and_then(|objects| objects.render(value)).or_else(|| editable::shown(value))
-            }
+            Form::Json(values, objects) => objects
+                .and_then(|objects| objects.render(value))
+                .or_else(|| editable::shown(value, values)),
         };
         rendered.map_or_else(|| text::shown(value), Cow::Owned)
     }
@@ -149,7 +150,7 @@ impl Form {
         match self {
             Form::Raw => value.len() as u64,
             Form::Text => text::shown_len(value),
-            Form::Objects(_) | Form::Json(_) | Form::Decoded => self.shown(value).len() as u64,
+            Form::Objects(_) | Form::Json(..) | Form::Decoded => self.shown(value).len() as u64,
         }
     }
 
@@ -163,9 +164,10 @@ impl Form {
 fn stored_of_json<'a>(
     content: Cow<'a, [u8]>,
     previous: Option<Cow<'a, [u8]>>,
+    values: Values,
     search: &Search<'_>,
 ) -> Stored<'a> {
-    let (bytes, binary) = match editable::save(&content, previous.as_deref(), search) {
+    let (bytes, binary) = match editable::save(&content, previous.as_deref(), values, search) {
         SaveOutcome::Other => return text::stored_of(content, previous),
         SaveOutcome::Encoded(bytes) => (Cow::Owned(bytes), Binary::Encoded),
         SaveOutcome::EncodedAlike(bytes) => (Cow::Owned(bytes), Binary::EncodedAlike),

@@ -9,6 +9,7 @@ use super::form::{Form, Objects};
 use super::ino::Ino;
 use crate::fs::program::wal::WalOptions;
 use crate::fs::program::{Keyring, ObjectFormat, Program};
+use crate::value::editable::Values;
 use crate::value::name::NameStyle;
 
 /// The options that control how a database is shown and edited.
@@ -55,7 +56,9 @@ impl ViewOptions {
         };
         match self.form_in_buckets() {
             Form::Raw => Form::Raw,
-            Form::Json(_) if self.objects != ObjectFormat::Raw => Form::Json(Some(objects)),
+            Form::Json(values, _) if self.objects != ObjectFormat::Raw => {
+                Form::Json(values, Some(objects))
+            }
             _ => Form::Objects(objects),
         }
     }
@@ -72,13 +75,18 @@ impl ViewOptions {
         }
         match self.values {
             Values::Binary => Form::Text,
-            Values::Json => Form::Json(None),
+            values => Form::Json(values, None),
         }
     }
 
     /// Returns true if binary values are shown and edited as JSON.
     pub fn shows_json(&self) -> bool {
-        matches!(self.form_in_buckets(), Form::Json(_))
+        self.shown_values() != Values::Binary
+    }
+
+    /// Returns the form of binary values that is in effect.
+    pub fn shown_values(&self) -> Values {
+        if self.raw { Values::Binary } else { self.values }
     }
 
     /// Returns the keyring for decrypting objects; `None` if values are shown as stored.
@@ -89,31 +97,6 @@ impl ViewOptions {
     /// Returns true if the objects of a key tree are shown and stored without translation.
     pub fn are_objects_raw(&self) -> bool {
         self.raw || self.objects == ObjectFormat::Raw
-    }
-}
-
-/// The form of binary values: `--values`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Values {
-    /// As they are stored.
-    #[default]
-    Binary,
-    /// Protobuf, MessagePack, Go times and prefixed JSON as JSON.
-    Json,
-}
-
-impl Values {
-    /// Returns the name in `--values NAME`.
-    pub fn name(self) -> &'static str {
-        match self {
-            Values::Binary => "binary",
-            Values::Json => "json",
-        }
-    }
-
-    /// Parses the name in `--values NAME`.
-    pub fn of_name(name: &str) -> Option<Values> {
-        [Values::Binary, Values::Json].into_iter().find(|values| values.name() == name)
     }
 }
 

@@ -9,6 +9,7 @@ use os_display::Quotable;
 use super::journal_state::JournalDamage;
 use super::operations::summary;
 use crate::fs::journal::{Origin, database_of};
+use crate::fs::overlay::Values;
 use crate::fs::program::ObjectFormat;
 use crate::fs::store::Store;
 use crate::fs::vfs;
@@ -163,6 +164,20 @@ pub fn option_differs(path: &Path, option: &str, was_given: bool) -> Failure {
         ),
         format!("{change} {option} to recover them; --discard drops them."),
     )
+}
+
+/// Reports that the edits were made with the form `written` of binary values, not with `wanted`.
+pub fn values_differ(path: &Path, written: Values, wanted: Values) -> Failure {
+    let option = |values: Values| format!("--values {}", values.name());
+    if written == Values::Binary {
+        return option_differs(path, &option(wanted), false);
+    }
+    let failure = option_differs(path, &option(written), true);
+    if wanted == Values::Binary {
+        return failure;
+    }
+    let next = format!("Use {} to recover them; --discard drops them.", option(written));
+    Failure::new(failure.what(), next)
 }
 
 /// Reports that the edits were made with another format of Kubernetes objects; `None` is a format

@@ -163,8 +163,9 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
     if origin.raw != vfs.options().view.raw {
         return Err(refusals::option_differs(path, "--raw", origin.raw));
     }
-    if origin.values_json != vfs.options().view.shows_json() {
-        return Err(refusals::option_differs(path, "--values json", origin.values_json));
+    let values = vfs.options().view.shown_values();
+    if origin.values != values {
+        return Err(refusals::values_differ(path, origin.values, values));
     }
     // `origin.objects` holds the number of the format, and the flag `ENCRYPTS`.
     let encryption_flag = origin.objects & ENCRYPTS;

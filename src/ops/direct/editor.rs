@@ -21,7 +21,7 @@ use super::commit::finish_with_progress;
 use super::edit::{MissingBucket, put};
 use super::path::{PathEntry, find_exact, not_found_failure, resolve_etcd_key};
 use super::steps::read_all;
-use super::value::read_value;
+use super::value::{ValuesHint, read_value};
 use super::vfs_failure;
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::finish::{self, FinalAction};
@@ -143,6 +143,9 @@ struct Editor<'a> {
 impl<'a> Editor<'a> {
     fn open(store: &'a Store, request: &'a EditRequest<'a>) -> Result<Editor<'a>> {
         let (entry, text) = read_key(store, request.path)?;
+        let hint = ValuesHint::new(&store.vfs(), true);
+        hint.meet(text.as_deref().unwrap_or_default());
+        hint.print();
         let is_secret = store.vfs().is_encrypted_in_journal(entry.attr.ino);
         let draft = Draft::create(OsStr::from_bytes(&entry.name), text.clone(), is_secret)?;
         Ok(Editor { store, request, path: entry.path, draft, text, was_killed: false })

@@ -1,10 +1,14 @@
 //! Reads the value of a key, whole or in pieces.
 
-use std::io;
+use std::cell::OnceCell;
+use std::io::{self, IsTerminal};
 
 use super::path::PathEntry;
 use crate::fs::program::Undecryptable;
 use crate::fs::vfs::{self, Vfs};
+use crate::host::terminal::logging::say;
+use crate::value::editable::{self, Values};
+use crate::value::text::is_text;
 
 /// Size of one read, in bytes.
 pub const PIECE_LEN: usize = 1 << 20;
@@ -52,4 +56,46 @@ pub fn undecryptable(vfs: &Vfs, shown: &[u8]) -> Option<Undecryptable> {
         return None;
     }
     view.keyring.as_ref()?.undecryptable(shown)
+}
+
+/// The one hint that a command gives at a terminal about the binary values that it meets: that
+/// `--values all` would show them, or why that option does not.
+pub struct ValuesHint {
+    /// The form of binary values; `None` if no hint is wanted.
+    values: Option<Values>,
+    text: OnceCell<String>,
+}
+
+impl ValuesHint {
+    /// Creates the hint of a command that reads from `vfs`. A user who asks for the stored bytes
+    /// gets none.
+    pub fn new(vfs: &Vfs, is_wanted: bool) -> ValuesHint {
+        let view = &vfs.options().view;
+        let is_wanted =
+            is_wanted && !view.raw && io::stdout().is_terminal() && io::stderr().is_terminal();
+        ValuesHint { values: is_wanted.then_some(view.values), text: OnceCell::new() }
+    }
+
+    /// Examines the `content` of a key, as the command shows it.
+    pub fn meet(&self, content: &[u8]) {
+        if self.values.is_none() || self.text.get().is_some() || is_text(content) {
+            return;
+        }
+        let text = if self.values == Some(Values::All) {
+            editable::why_not_shown(content).map(|why| format!("a value is {why}"))
+        } else {
+            let advice = "add --values all to see binary values as JSON, which can be edited";
+            editable::shown(content, Values::All).map(|_| advice.to_owned())
+        };
+        if let Some(text) = text {
+            self.text.get_or_init(|| text);
+        }
+    }
+
+    /// Prints the hint, if a value has called for one.
+    pub fn print(&self) {
+        if let Some(text) = self.text.get() {
+            say(&format!("hint: {text}"));
+        }
+    }
 }

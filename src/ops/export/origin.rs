@@ -6,7 +6,7 @@
 //!
 //! Format 3 is written only for `--values json` and `-o names=`. It has `names`, and `values` in
 //! place of `raw`, which earlier versions require: they refuse the directory instead of misreading
-//! its files.
+//! its files. Format 4 has the same members, and is written only for `--values all`.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -32,6 +32,8 @@ use crate::value::name::NameStyle;
 const FORMAT: u64 = 2;
 /// The format version of an export with view options that format 2 cannot record.
 const FORMAT_WITH_VIEW: u64 = 3;
+/// The format version of an export whose gob values are JSON files.
+const FORMAT_WITH_GOB: u64 = 4;
 
 /// The checksum that is recorded if the database may have changes that the directory lacks.
 const UNKNOWN_STATE: u64 = 0;
@@ -180,7 +182,11 @@ impl ExportOrigin {
         let key_files = self.view.key_files.iter().map(|file| path_to_json(file));
         let names = self.view.names.option();
         let has_view = names.is_some() || self.view.shows_json();
-        let format = if has_view { FORMAT_WITH_VIEW } else { FORMAT };
+        let format = match self.view.shown_values() {
+            Values::All => FORMAT_WITH_GOB,
+            _ if has_view => FORMAT_WITH_VIEW,
+            _ => FORMAT,
+        };
         let (option, setting) = if !has_view {
             ("raw", json!(self.view.raw))
         } else if self.view.raw {
@@ -209,7 +215,7 @@ impl ExportOrigin {
 
     fn from_json(value: &Value) -> Option<ExportOrigin> {
         let format = value["format"].as_u64().unwrap_or(1);
-        if format > FORMAT_WITH_VIEW {
+        if format > FORMAT_WITH_GOB {
             return None;
         }
         let (raw, values) = match value["values"].as_str() {

@@ -63,11 +63,6 @@ pub(in crate::value) struct Out {
 }
 
 impl Out {
-    /// Creates a buffer that discards all output.
-    pub fn silent() -> Out {
-        Out { mode: Mode::Validate, ..Out::default() }
-    }
-
     /// Returns the innermost field of `value` that contains offset `at` or ends there. `read`
     /// decodes the value.
     pub fn locate_field(

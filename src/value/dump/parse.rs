@@ -70,6 +70,8 @@ pub enum LineError {
     Trailing(usize),
     #[error("unknown member {0} (there are path, json, text, base64, value, bucket, sequence)")]
     UnknownMember(String),
+    #[error("\"shown\" cannot be loaded (list without --values all, or use boltfs dump)")]
+    Shown,
     #[error("\"{0}\" is given twice")]
     Repeated(&'static str),
     #[error("\"{0}\" must be {1}")]
@@ -230,6 +232,9 @@ impl<'a> Members<'a> {
     fn add(&mut self, quoted: &str, json: &'a str) -> Result<()> {
         const MAX_SHOWN_CHARS: usize = 40;
         let unquoted = unquote(quoted).unwrap_or_default();
+        if unquoted == "shown" {
+            return Err(LineError::Shown);
+        }
         let Some(name) = NAMES.into_iter().find(|name| *name == unquoted) else {
             return Err(LineError::UnknownMember(quoted.chars().take(MAX_SHOWN_CHARS).collect()));
         };

@@ -5,12 +5,14 @@
 //! content: the JSON is always encoded over the value that was found.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::mem::discriminant;
 
 use super::align::{JsonType, digest, hash, names, shape};
+use super::gob::parse_bytes;
 use super::part::{Part, View};
-use super::read;
+use super::pattern::{Pattern, Values};
 use crate::value::decoded::out::MAX_INPUT;
-use crate::value::object::{Node, json};
+use crate::value::object::{Node, Value, json};
 
 /// Saved JSON whose pattern is wanted.
 #[derive(Clone, Copy)]
@@ -47,22 +49,47 @@ enum Signature {
     Content(u64),
     /// A hash of the names and kinds of the fields, perhaps with the bucket or the key.
     Shape(u64),
+    /// A hash of the top-level names, perhaps with the bucket and with the parts that only a stored
+    /// value can prove. gob is found by these, because one type has many shapes: an omitted struct
+    /// is shown as null.
+    Fields(u64),
 }
 
-impl Signature {
+impl<P> Catalog<P> {
     /// Returns the signatures of `node` at `address`, the strongest first. The key tells equal
     /// values apart when a bucket is copied.
-    fn all(address: Address<'_>, node: &Node) -> [Signature; 5] {
+    fn signatures(&self, address: Address<'_>, node: &Node) -> Vec<Signature> {
         let Address { bucket, key } = address;
         let content = digest(node);
         let shape = shape(node);
-        [
+        // `echo 1 > FILE` is no copy of a number in an unrelated bucket.
+        let is_commonplace = matches!(node.value, Value::Null | Value::Bool(_) | Value::Number(_));
+        let mut all = vec![
             Signature::Content(hash((key, content))),
-            Signature::Content(content),
-            Signature::Shape(hash((shape, bucket))),
-            Signature::Shape(hash((key, shape))),
-            Signature::Shape(shape),
-        ]
+            Signature::Content(if is_commonplace { hash((content, bucket)) } else { content }),
+        ];
+        let mut fields = Vec::new();
+        if self.values == Values::All {
+            let names: BTreeSet<_> = names(node).collect();
+            let untyped = hash((discriminant(&node.value), names));
+            let (mut types, mut opaque_values) = (BTreeSet::new(), BTreeSet::new());
+            for_each_node(node, &mut |node| {
+                types.extend(node.get("$type").and_then(Node::as_text));
+                let bytes = node.as_text().and_then(parse_bytes).map(hash);
+                opaque_values.extend(bytes.filter(|bytes| self.opaque_values.contains(bytes)));
+            });
+            let typed = hash((untyped, types));
+            fields = vec![hash((typed, opaque_values)), typed, untyped];
+        }
+        all.extend(fields.iter().map(|fields| Signature::Fields(hash((fields, bucket)))));
+        if may_be_binary(node) {
+            all.extend([hash((shape, bucket)), hash((key, shape))].map(Signature::Shape));
+            if names(node).next().is_some() {
+                all.extend(fields.into_iter().map(Signature::Fields));
+            }
+            all.push(Signature::Shape(shape));
+        }
+        all
     }
 }
 
@@ -73,6 +100,8 @@ enum Holders<P> {
     Binary { first: P, identity: u64 },
     /// Values that are stored as JSON.
     Plain,
+    /// Under a signature of fields: values that are not gob.
+    NotGob,
     /// Values that are stored in different ways.
     Mixed,
 }
@@ -81,7 +110,7 @@ impl<P> Holders<P> {
     fn agrees_with(&self, other: &Holders<P>) -> bool {
         match (self, other) {
             (Holders::Binary { identity: a, .. }, Holders::Binary { identity: b, .. }) => a == b,
-            (Holders::Plain, Holders::Plain) => true,
+            (Holders::Plain, Holders::Plain) | (Holders::NotGob, Holders::NotGob) => true,
             _ => false,
         }
     }
@@ -89,6 +118,7 @@ impl<P> Holders<P> {
 
 /// The index. `P` is the place of a value.
 pub struct Catalog<P> {
+    values: Values,
     holders: HashMap<Signature, Holders<P>>,
     /// Hashes of the top-level names in binary values, and in values that are stored as JSON.
     binary_names: HashSet<u64>,
@@ -96,46 +126,56 @@ pub struct Catalog<P> {
     /// The buckets that have binary values, and those that have values stored as JSON.
     binary_buckets: HashSet<u64>,
     plain_buckets: HashSet<u64>,
+    /// Hashes of the values of gob types with their own encoding, such as `big.Int`.
+    opaque_values: HashSet<u64>,
 }
 
-impl<P> Default for Catalog<P> {
-    fn default() -> Catalog<P> {
+impl<P: Clone> Catalog<P> {
+    /// Creates an empty index for values that are shown in the form `values`.
+    pub fn new(values: Values) -> Catalog<P> {
         Catalog {
+            values,
             holders: HashMap::new(),
             binary_names: HashSet::new(),
             plain_names: HashSet::new(),
             binary_buckets: HashSet::new(),
             plain_buckets: HashSet::new(),
+            opaque_values: HashSet::new(),
         }
     }
-}
 
-impl<P: Clone> Catalog<P> {
     /// Adds the `value` at `address`, which can be read again at `place`.
     pub fn add(&mut self, address: Address<'_>, value: &[u8], place: P) {
-        if let Some(part) = read::value(value) {
-            let node = part.node();
-            let bytes_hash = hash(value);
-            let encodings_hash = hash_encodings(&part);
-            if let Some(bucket) = address.bucket {
-                self.binary_buckets.insert(bucket);
-            }
+        if let Some(pattern) = Pattern::read(value, self.values) {
+            let node = pattern.node();
+            self.binary_buckets.extend(address.bucket);
             self.binary_names.extend(names(&node).map(hash));
-            for signature in Signature::all(address, &node) {
-                let identity = match signature {
-                    Signature::Content(_) => bytes_hash,
-                    Signature::Shape(_) => encodings_hash,
+            let binary = |identity| Holders::Binary { first: place.clone(), identity };
+            let bytes_hash = hash(value);
+            let encodings_hash = match &pattern {
+                Pattern::Part(part) => hash_encodings(part),
+                Pattern::Gob(gob) => {
+                    self.opaque_values.extend(gob.hash_opaque_values());
+                    gob.hash_types()
+                }
+            };
+            for signature in self.signatures(address, &node) {
+                let holders = match (signature, &pattern) {
+                    (Signature::Content(_), _) => binary(bytes_hash),
+                    (Signature::Shape(_), Pattern::Gob(_)) => continue,
+                    (Signature::Fields(_), Pattern::Part(_)) => Holders::NotGob,
+                    _ => binary(encodings_hash),
                 };
-                let first = place.clone();
-                self.insert(signature, Holders::Binary { first, identity });
+                self.insert(signature, holders);
             }
-        } else if let Some(node) = parse_plain_json(value) {
-            if let Some(bucket) = address.bucket {
-                self.plain_buckets.insert(bucket);
+        } else if let Some(node) = parse_plain_json(value, self.values) {
+            if may_be_binary(&node) {
+                self.plain_buckets.extend(address.bucket);
             }
             self.plain_names.extend(names(&node).map(hash));
-            for signature in Signature::all(address, &node) {
-                self.insert(signature, Holders::Plain);
+            for signature in self.signatures(address, &node) {
+                let is_fields = matches!(signature, Signature::Fields(_));
+                self.insert(signature, if is_fields { Holders::NotGob } else { Holders::Plain });
             }
         }
     }
@@ -158,8 +198,11 @@ impl<P: Clone> Catalog<P> {
         fetch: impl Fn(&P) -> Option<V>,
     ) -> Lookup<V> {
         let PatternQuery(node) = query;
-        let mut signatures = Signature::all(address, node).into_iter();
-        let strongest = signatures.find_map(|signature| self.holders.get_key_value(&signature));
+        let strongest = self
+            .signatures(address, node)
+            .iter()
+            .filter_map(|signature| self.holders.get_key_value(signature))
+            .find(|(_, holders)| !matches!(holders, Holders::NotGob));
         // An exact copy of a binary value counts even in a bucket that has only JSON.
         if let Some((Signature::Content(_), Holders::Binary { first, .. })) = strongest {
             return fetch(first).map_or(Lookup::Binary, Lookup::Copy);
@@ -175,7 +218,7 @@ impl<P: Clone> Catalog<P> {
             }
             Some((_, Holders::Plain)) => Lookup::Plain,
             Some((_, Holders::Mixed)) => Lookup::Binary,
-            None => self.classify_by_names(node),
+            Some((_, Holders::NotGob)) | None => self.classify_by_names(node),
         }
     }
 
@@ -199,14 +242,24 @@ impl<P: Clone> Catalog<P> {
     }
 }
 
+/// Calls `each` with `node` and with every node below it.
+fn for_each_node<'a>(node: &'a Node, each: &mut impl FnMut(&'a Node)) {
+    each(node);
+    let members = node.members().unwrap_or_default().iter().map(|member| &member.node);
+    for child in members.chain(node.items_at(&[])) {
+        for_each_node(child, each);
+    }
+}
+
 /// Parses a value that is stored as JSON, if a binary value could be shown like it.
-fn parse_plain_json(value: &[u8]) -> Option<Node> {
-    let is_candidate = matches!(value.first(), Some(b'{' | b'[' | b'"'));
+fn parse_plain_json(value: &[u8], values: Values) -> Option<Node> {
+    let takes_scalars = values == Values::All;
+    let is_candidate = takes_scalars || matches!(value.first(), Some(b'{' | b'[' | b'"'));
     if !is_candidate || value.len() > MAX_INPUT {
         return None;
     }
     let node = json::read(str::from_utf8(value).ok()?).ok()?;
-    may_be_binary(&node).then_some(node)
+    (takes_scalars || may_be_binary(&node)).then_some(node)
 }
 
 /// Returns true if `node` has the outline of a binary value that is shown as JSON.

@@ -22,10 +22,10 @@ use crate::value::json::{Separators, inspect};
 use crate::value::object::{FieldPath, MapMember, Node, Reason, ValidationError, Value, json};
 use crate::value::text::is_text;
 
-type Result<T> = std::result::Result<T, ValidationError>;
+pub type Result<T> = std::result::Result<T, ValidationError>;
 
-const TIME: &str = "a time such as \"2026-01-31T12:00:00Z\"";
-const HEX: &str = "bytes such as \"0x00ff\"";
+pub const TIME: &str = "a time such as \"2026-01-31T12:00:00Z\"";
+pub const HEX: &str = "bytes such as \"0x00ff\"";
 
 /// The result of encoding.
 pub struct Encoded {
@@ -40,16 +40,15 @@ pub struct Encoded {
 /// A field has a value that its encoding cannot hold, or a new field has no obvious encoding.
 pub fn value(pattern: &Part<'_>, node: &Node) -> Result<Encoded> {
     let doubt = OnceCell::new();
-    let at = Edited { node, path: &FieldPath::Object, usage: None, doubt: &doubt };
-    let bytes = encode_content(pattern, at)?;
+    let bytes = encode_content(pattern, Edited::root(node, &doubt))?;
     Ok(Encoded { bytes, doubt: doubt.into_inner() })
 }
 
 /// A node of the edited JSON, and its path for messages.
 #[derive(Clone, Copy)]
-struct Edited<'a> {
-    node: &'a Node,
-    path: &'a FieldPath<'a>,
+pub struct Edited<'a> {
+    pub node: &'a Node,
+    pub path: &'a FieldPath<'a>,
     /// The stored occurrences of this protobuf field; `None` if there are none, and outside of a
     /// message.
     usage: Option<&'a Usage>,
@@ -58,8 +57,18 @@ struct Edited<'a> {
 }
 
 impl<'a> Edited<'a> {
+    /// Returns the root of the edited JSON. `doubt` receives the first guess.
+    pub fn root(node: &'a Node, doubt: &'a OnceCell<ValidationError>) -> Edited<'a> {
+        Edited { node, path: &FieldPath::Object, usage: None, doubt }
+    }
+
+    /// Returns another `node` of the same JSON.
+    pub fn at(self, node: &'a Node, path: &'a FieldPath<'a>) -> Edited<'a> {
+        Edited { node, path, ..self }
+    }
+
     /// Records that the encoding of this node is a guess, if there is a `doubt`.
-    fn note_doubt(self, doubt: Option<&'static str>) {
+    pub fn note_doubt(self, doubt: Option<&'static str>) {
         if let Some(why) = doubt {
             self.doubt.get_or_init(|| self.refuse(Reason::Form(why)));
         }
@@ -70,11 +79,11 @@ impl<'a> Edited<'a> {
         Edited { usage: None, ..self }
     }
 
-    fn refuse(self, reason: Reason) -> ValidationError {
+    pub fn refuse(self, reason: Reason) -> ValidationError {
         self.path.refuse(self.node.line, reason)
     }
 
-    fn expected(self, wanted: &'static str) -> ValidationError {
+    pub fn expected(self, wanted: &'static str) -> ValidationError {
         /// The number of characters of a scalar that a message quotes.
         const MAX_QUOTED: usize = 40;
         let mut found = String::new();
@@ -90,7 +99,7 @@ impl<'a> Edited<'a> {
     }
 
     /// Converts a string with `parse`.
-    fn parse_text<T>(
+    pub fn parse_text<T>(
         self,
         wanted: &'static str,
         parse: impl Fn(&'a str) -> Option<T>,
@@ -110,11 +119,13 @@ impl<'a> Edited<'a> {
     }
 
     fn integer(self) -> Result<i128> {
+        self.integer_within(i64::MIN.into(), u64::MAX.into())
+    }
+
+    pub fn integer_within(self, low: i128, high: i128) -> Result<i128> {
         let (Value::Number(digits) | Value::Text(digits)) = &self.node.value else {
             return Err(self.expected("an integer"));
         };
-        let low = i128::from(i64::MIN);
-        let high = i128::from(u64::MAX);
         match digits.parse() {
             Ok(number) if (low..=high).contains(&number) => Ok(number),
             Ok(_) => {
@@ -125,7 +136,7 @@ impl<'a> Edited<'a> {
         }
     }
 
-    fn float<F: FromStr + Into<f64> + Copy>(self) -> Result<F> {
+    pub fn float<F: FromStr + Into<f64> + Copy>(self) -> Result<F> {
         let is_finite = |number: &F| f64::is_finite((*number).into());
         let number = match &self.node.value {
             Value::Number(digits) => digits.parse().ok().filter(is_finite),
@@ -151,7 +162,7 @@ impl<'a> Edited<'a> {
     }
 
     /// Calls `each` with `member` of this node.
-    fn with_member(
+    pub fn with_member(
         self,
         member: &MapMember,
         each: impl FnOnce(Edited<'_>) -> Result<()>,
@@ -193,7 +204,7 @@ fn encode_content(pattern: &Part<'_>, at: Edited<'_>) -> Result<Vec<u8>> {
             if bytes.len() != rest.raw.len() && may_hold_length(prefix, rest.raw.len()) {
                 return Err(at.refuse(Reason::Form(
                     "the bytes before this data equal its length, and may be a length prefix: \
-                     keep the length, or edit the bytes without --values json",
+                     keep the length, or edit the bytes without --values",
                 )));
             }
             out = [prefix, &bytes].concat();

@@ -6,7 +6,11 @@ use crate::value::codec::hex;
 use crate::value::object::{MapMember, Node, Value};
 
 /// The largest integer up to which a double holds every integer.
-const MAX_SAFE_INTEGER: u128 = 1 << 53;
+pub const MAX_SAFE_INTEGER: u128 = 1 << 53;
+/// The largest number of fields and items in a value. Each takes some 200 bytes of memory.
+pub const MAX_PARTS: usize = 250_000;
+/// The longest JSON that is shown or encoded, in bytes.
+pub const MAX_TEXT: usize = 32 << 20;
 
 /// A range of a stored value.
 pub struct Part<'a> {
@@ -111,6 +115,21 @@ impl<'a> Part<'a> {
             }
             _ => false,
         }
+    }
+}
+
+/// Returns true if two nodes differ only in the order of members and the spelling of numbers.
+pub fn is_same_json(old: &Node, new: &Node) -> bool {
+    match (&old.value, &new.value) {
+        (Value::Number(old), Value::Number(new)) => is_same_number(old, new),
+        (Value::List(old), Value::List(new)) => {
+            old.len() == new.len() && old.iter().zip(new).all(|(old, new)| is_same_json(old, new))
+        }
+        (Value::Map(old), Value::Map(new)) if old.len() == new.len() => {
+            let new: HashMap<_, _> = new.iter().map(|new| (&new.name, &new.node)).collect();
+            old.iter().all(|old| new.get(&old.name).is_some_and(|new| is_same_json(&old.node, new)))
+        }
+        (old, new) => old == new,
     }
 }
 

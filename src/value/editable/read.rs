@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use rmp::Marker;
 use serde::de::IgnoredAny;
 
-use super::part::{Encoding, MapEntry, Part, View, binary, integer};
+use super::part::{Encoding, MAX_PARTS, MapEntry, Part, View, binary, integer};
 use super::time;
 use crate::value::codec::protobuf::{Field, Fields, Payload};
 use crate::value::codec::varint;
@@ -21,8 +21,6 @@ use crate::value::text::is_text;
 
 /// The deepest nesting of lists, maps and messages. Anything deeper is shown as one string.
 const MAX_DEPTH: usize = 40;
-/// The largest number of fields and items in a value. Each takes some 200 bytes of memory.
-const MAX_PARTS: usize = 250_000;
 /// The length of a prefix that names the type of the value.
 const TYPE_TAG_LEN: usize = 1;
 /// The length of the index that libkv stores before each value.

@@ -3,12 +3,18 @@
 //!
 //! The input is an edit (offset, length, replacement) and then the value.
 
-use boltfs::value::editable::{Address, Catalog, SaveOutcome, fields, save, shown};
+use boltfs::value::editable::{Address, Catalog, SaveOutcome, Values, fields, save, shown};
 use boltfs::value::text::is_text;
 
 use super::input::Input;
 
 pub fn run(input: &[u8]) {
+    run_in_form(input, Values::Json);
+    run_in_form(input, Values::All);
+}
+
+fn run_in_form(input: &[u8], values: Values) {
+    let shown = |value: &[u8]| shown(value, values);
     let mut input = Input::new(input);
     let offset = input.u16();
     let removed = input.byte();
@@ -19,11 +25,11 @@ pub fn run(input: &[u8]) {
     let Some(text) = shown(value) else {
         return;
     };
-    let mut catalog = Catalog::default();
+    let mut catalog = Catalog::new(values);
     let at = |key: &'static [u8]| Address { bucket: None, key };
     catalog.add(at(b"key"), value, ());
     let saved = |content: &[u8], previous: Option<&[u8]>| {
-        save(content, previous, &|node| {
+        save(content, previous, values, &|node| {
             catalog.lookup(at(b"copy"), node, |()| Some(value.to_vec()))
         })
     };

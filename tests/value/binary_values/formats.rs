@@ -1,18 +1,19 @@
 //! The JSON of each format, the bytes that result from an edit, and the edits that are refused.
 
-use boltfs::value::editable::{Lookup, SaveOutcome, save, shown};
+use boltfs::value::editable::{Lookup, SaveOutcome, Values, save, shown};
 
 const MEMBER: &[u8] = b"\x08\x01\x12\x0c\x12\x03one\x1a\x05a:820";
 const NOON: &[u8] = b"\x01\0\0\0\x0e\xe1\x0f\xe5\xc0\0\0\0\0\xff\xff";
 
 /// Returns the JSON of `value` without indentation.
 fn compact_json(value: &[u8]) -> String {
-    let text = String::from_utf8(shown(value).expect("the value is shown as JSON")).unwrap();
+    let text =
+        String::from_utf8(shown(value, Values::Json).expect("the value is shown as JSON")).unwrap();
     text.lines().map(|line| line.trim().replace("\": ", "\":")).collect()
 }
 
 fn save_over(content: impl AsRef<[u8]>, stored: &[u8]) -> SaveOutcome {
-    save(content.as_ref(), Some(stored), &|_| Lookup::Unknown)
+    save(content.as_ref(), Some(stored), Values::Json, &|_| Lookup::Unknown)
 }
 
 /// Asserts that replacing `from` by `to` in the JSON of `stored` results in `expected`.
@@ -60,7 +61,7 @@ fn values_that_json_cannot_restore_are_not_shown() {
         &deep,
     ];
     for value in values {
-        assert_eq!(shown(value), None, "{:02x?}", &value[..4]);
+        assert_eq!(shown(value, Values::Json), None, "{:02x?}", &value[..4]);
     }
 }
 
@@ -106,7 +107,8 @@ fn protobuf_fields_can_be_added_and_repeated() {
 // Proves V19.
 #[test]
 fn line_endings_and_text_encodings_do_not_change_the_bytes() {
-    let text = String::from_utf8(shown(MEMBER).unwrap()).unwrap().replace("one", "two");
+    let text =
+        String::from_utf8(shown(MEMBER, Values::Json).unwrap()).unwrap().replace("one", "two");
     let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes);
     let contents: [Vec<u8>; 4] = [
         text.replace('\n', "\r\n").into(),

@@ -1,6 +1,6 @@
 //! A model test with random values and edits. An independent encoder computes the expected bytes.
 
-use boltfs::value::editable::{Lookup, SaveOutcome, save, shown};
+use boltfs::value::editable::{Lookup, SaveOutcome, Values, save, shown};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -224,12 +224,12 @@ fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
         let mut model = random_map(rng, 0);
         for _ in 0..3 {
             let stored = model.to_bytes(format);
-            let text = shown(&stored).expect("the value is shown as JSON");
+            let text = shown(&stored, Values::Json).expect("the value is shown as JSON");
             let read: Value = serde_json::from_slice(&text).unwrap();
             assert_eq!(read, model.to_json(format));
             model.edit(rng);
             let edited = model.to_json(format).to_string();
-            let saved = save(edited.as_bytes(), Some(&stored), &|_| Lookup::Unknown);
+            let saved = save(edited.as_bytes(), Some(&stored), Values::Json, &|_| Lookup::Unknown);
             assert_eq!(saved, SaveOutcome::Encoded(model.to_bytes(format)), "{edited}");
         }
     });
@@ -242,7 +242,7 @@ fn random_bytes_are_almost_never_taken_for_a_structure() {
     seeded(0xb698_096a_569a, 200, |_, rng| {
         for _ in 0..100 {
             let len = rng.range(8, 64);
-            count += usize::from(shown(&rng.bytes(len)).is_some());
+            count += usize::from(shown(&rng.bytes(len), Values::Json).is_some());
         }
     });
     assert!(count <= 3, "{count} of 20,000");

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
 use boltfs::value::codec::hex;
-use boltfs::value::editable::{Lookup, SaveOutcome, save, shown};
+use boltfs::value::editable::{Lookup, SaveOutcome, Values, save, shown};
 use serde_json::{Value, json};
 
 use crate::common::environment::new_command;
@@ -14,9 +14,10 @@ use crate::common::rng::seeded;
 fn answer(request: &Value) -> Value {
     let stored = hex::decode(request["stored"].as_str().unwrap()).unwrap();
     let Some(edited) = request["edited"].as_str() else {
-        return shown(&stored).map_or(Value::Null, |text| serde_json::from_slice(&text).unwrap());
+        return shown(&stored, Values::Json)
+            .map_or(Value::Null, |text| serde_json::from_slice(&text).unwrap());
     };
-    match save(edited.as_bytes(), Some(&stored), &|_| Lookup::Unknown) {
+    match save(edited.as_bytes(), Some(&stored), Values::Json, &|_| Lookup::Unknown) {
         SaveOutcome::Encoded(bytes) => json!({"encoded": hex::encode(&bytes)}),
         SaveOutcome::Guessed { bytes, .. } => json!({"guessed": hex::encode(&bytes)}),
         SaveOutcome::Refused(why) => json!({"refused": why}),

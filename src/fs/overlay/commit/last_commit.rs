@@ -256,20 +256,21 @@ impl LastCommit {
         query: PatternQuery<'_>,
     ) -> Lookup<Vec<u8>> {
         let superseded = self.superseded(base);
+        let values = base.view().values;
         if dir.is_in_key_tree() {
             let mounted = superseded.unwrap_or(base);
             let Some(tree) = open_key_tree(mounted) else {
                 return Lookup::Unknown;
             };
             let key = self.tree(base).key_of(dir, key);
-            return self.patterns.in_key_tree(tree, mounted.snapshot(), &key, query);
+            return self.patterns.in_key_tree(tree, mounted.snapshot(), &key, values, query);
         }
         let states: &[&Snapshot] = match superseded {
             Some(mounted) => &[mounted.snapshot(), self.snapshot(base)],
             None => &[base.snapshot()],
         };
         let path = self.tree(base).path(dir);
-        self.patterns.in_buckets(states, path.as_deref(), key, query)
+        self.patterns.in_buckets(states, path.as_deref(), key, values, query)
     }
 
     fn tree<'a>(&'a self, base: &'a Base) -> Merged<'a> {

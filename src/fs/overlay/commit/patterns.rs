@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::bolt::{Element, Snapshot};
 use crate::fs::program::tree::Tree;
-use crate::value::editable::{Address, Catalog, Lookup, PatternQuery};
+use crate::value::editable::{Address, Catalog, Lookup, PatternQuery, Values};
 
 /// The values of the mounted state and of the last commit, by their JSON.
 #[derive(Default)]
@@ -37,10 +37,11 @@ impl Patterns {
         states: &[&Snapshot],
         path: Option<&[Cow<'_, [u8]>]>,
         key: &[u8],
+        values: Values,
         query: PatternQuery<'_>,
     ) -> Lookup<Vec<u8>> {
         let catalog = self.buckets.get_or_init(|| {
-            let mut catalog = Catalog::default();
+            let mut catalog = Catalog::new(values);
             for (state, snapshot) in states.iter().enumerate() {
                 for_each_value(snapshot, |bucket, element| {
                     let address = Address { bucket: Some(bucket), key: element.key };
@@ -66,10 +67,11 @@ impl Patterns {
         tree: &dyn Tree,
         snapshot: &Snapshot,
         key: &[u8],
+        values: Values,
         query: PatternQuery<'_>,
     ) -> Lookup<Vec<u8>> {
         let catalog = self.key_tree.get_or_init(|| {
-            let mut catalog = Catalog::default();
+            let mut catalog = Catalog::new(values);
             // The keys that begin with a slash are not below the empty prefix.
             let prefixes: [&[u8]; 2] = [b"", b"/"];
             for prefix in prefixes {

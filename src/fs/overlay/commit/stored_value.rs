@@ -270,14 +270,14 @@ impl<'a> StagedDir<'a> {
         file: &File<'_, 'a>,
         form: Form,
     ) -> Result<Option<Cow<'a, [u8]>>> {
-        if !matches!(form, Form::Json(_)) {
+        let Form::Json(values, _) = form else {
             return Ok(None);
-        }
+        };
         let value = self.value_of_file(file)?;
         if value.is_none() || value == self.value_at_key(file)? {
             return Ok(None);
         }
-        Ok(value.filter(|value| editable::shown(value).is_some()))
+        Ok(value.filter(|value| editable::shown(value, values).is_some()))
     }
 
     /// Returns the value whose style the content of a file follows: the key's value in the database

@@ -40,7 +40,7 @@ impl Vfs {
     pub fn origin(&self, meta: &Meta) -> Origin {
         Origin {
             objects: self.options.view.objects as u8 | self.encryption_flag(),
-            values_json: self.options.view.shows_json(),
+            values: self.options.view.shown_values(),
             bump: match self.bump() {
                 // Later states already include the bump.
                 Some(by) if meta.txid == self.snapshot().meta().txid => by.unsigned_abs(),

@@ -130,7 +130,7 @@ fn decoding_of_deeply_nested_values_terminates() {
         whole.extend(len);
         whole.extend(value);
         // Each level nests a struct and a slice.
-        let is_within_limit = 2 * depth < super::MAX_NESTING;
+        let is_within_limit = 2 * depth < crate::value::gob::MAX_NESTING;
         assert_eq!(super::is_structure(&whole), is_within_limit, "{depth}");
         decoded(&whole);
     }

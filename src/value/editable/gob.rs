@@ -1,0 +1,425 @@
+//! Encodes edited JSON by the types of a stored gob value.
+//!
+//! All stored type definitions come first, verbatim and each as its own message, including those
+//! that stood inside interfaces. Go accepts that order, and no message has to be split.
+
+use std::cell::OnceCell;
+use std::collections::{HashMap, HashSet};
+
+use super::align::hash;
+use super::encode::{Edited, Encoded, HEX, Result, TIME};
+use super::part::{is_same_json, parse_binary};
+use super::time;
+use crate::value::decoded::numbers::parse_go_time;
+use crate::value::gob::{
+    self, BOOL, BYTES, COMPLEX, FLOAT, Gob, INT, INTERFACE, STRING, Site, Type, TypeId, UINT,
+};
+use crate::value::json::render;
+use crate::value::object::{FieldPath, Node, Reason, Value, json};
+
+/// The limits of a gob value that is shown as JSON.
+pub const LIMITS: &str = "4 MiB, 64 levels, 250,000 fields and 32 MiB of JSON";
+
+/// Renders a gob `value` as indented JSON. Returns `None` for any other value, and past a limit.
+pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
+    indented(&gob::json::compact(value)?.1)
+}
+
+fn indented(compact: &str) -> Option<Vec<u8>> {
+    let mut text = Vec::new();
+    if !compact.starts_with(['{', '[']) {
+        return Some([compact.as_bytes(), b"\n"].concat());
+    }
+    render(compact.as_bytes(), &mut text)?;
+    (text.len() <= super::part::MAX_TEXT).then_some(text)
+}
+
+/// A stored gob value, and the JSON as which it is shown.
+pub struct GobPattern<'a> {
+    raw: &'a [u8],
+    gob: Gob<'a>,
+    pub node: Node,
+}
+
+impl<'a> GobPattern<'a> {
+    /// Parses a value that [`shown`] renders.
+    pub fn read(raw: &'a [u8]) -> Option<GobPattern<'a>> {
+        let (gob, text) = gob::json::compact(raw)?;
+        indented(&text)?;
+        Some(GobPattern { raw, gob, node: json::read(&text).ok()? })
+    }
+
+    /// Encodes `node`. The stored bytes stay if the result would be shown as they are.
+    ///
+    /// # Errors
+    /// A field does not fit its type, or the result is past a limit.
+    pub fn encode(&self, node: &Node) -> Result<Encoded> {
+        let unchanged = || Ok(Encoded { bytes: self.raw.to_vec(), doubt: None });
+        if is_same_json(&self.node, node) {
+            return unchanged();
+        }
+        let doubt = OnceCell::new();
+        let at = Edited::root(node, &doubt);
+        let bytes = Encoder::new(&self.gob).encode_stream(at)?;
+        let Some(result) = GobPattern::read(&bytes) else {
+            return Err(at.refuse(Reason::Gob(format!("the limits of a gob value are {LIMITS}"))));
+        };
+        if is_same_json(&self.node, &result.node) {
+            return unchanged();
+        }
+        Ok(Encoded { bytes, doubt: doubt.into_inner() })
+    }
+
+    /// Hashes the values of the types with their own encoding, except for times.
+    pub fn hash_opaque_values(&self) -> impl Iterator<Item = u64> {
+        let values = self.gob.opaque_values.iter().map(|&(_, bytes)| bytes);
+        values.filter(|bytes| parse_go_time(bytes).is_none()).map(hash)
+    }
+
+    /// Hashes the types of the top-level values. Type IDs are replaced by the order in which a walk
+    /// meets them, and names of types are left out, as Go ignores them.
+    pub fn hash_types(&self) -> u64 {
+        let mut todo: Vec<TypeId> = self.gob.values.iter().map(|(id, _)| *id).collect();
+        let mut order = HashMap::new();
+        let mut hashes = Vec::new();
+        while let Some(id) = todo.pop() {
+            let next = order.len();
+            let position = *order.entry(id).or_insert(next);
+            hashes.push(match self.gob.types.get(&id) {
+                None => hash(("predefined", id)),
+                Some(_) if position != next => hash(("seen", position)),
+                Some(Type::Opaque { marshaler, .. }) => hash(("opaque", marshaler)),
+                Some(Type::Struct { fields, .. }) => {
+                    todo.extend(fields.iter().map(|field| field.id));
+                    hash(fields.iter().map(|field| field.name).collect::<Vec<_>>())
+                }
+                Some(&Type::List { item, len }) => {
+                    todo.push(item);
+                    hash(("list", len))
+                }
+                Some(&Type::Map { key, item }) => {
+                    todo.extend([key, item]);
+                    hash("map")
+                }
+            });
+        }
+        hash(hashes)
+    }
+}
+
+/// Returns the type ID and the width in bits of a type that Go registers by itself.
+fn basic_type(name: &str) -> Option<(TypeId, u32)> {
+    let (kind, width) = name.split_at(name.find(['1', '3', '6', '8']).unwrap_or(name.len()));
+    let id = match (kind, width) {
+        ("bool", "") => BOOL,
+        ("string", "") => STRING,
+        ("[]uint", "8") => BYTES,
+        ("int", "" | "8" | "16" | "32" | "64") => INT,
+        ("uint", "" | "8" | "16" | "32" | "64") | ("uintptr", "") => UINT,
+        ("float", "32" | "64") => FLOAT,
+        ("complex", "64" | "128") => COMPLEX,
+        _ => return None,
+    };
+    Some((id, width.parse().unwrap_or(64)))
+}
+
+/// The stored value, indexed for encoding.
+struct Encoder<'g> {
+    gob: &'g Gob<'g>,
+    /// The index and the type of each field, by its struct and its name.
+    fields: HashMap<(TypeId, &'g str), (usize, TypeId)>,
+    concrete_types: HashMap<&'g str, TypeId>,
+    /// The concrete types that each interface is known to take. `None` stands for all types: a
+    /// basic type has no methods, so only the empty interface can hold it.
+    implementations: HashSet<(Site, Option<&'g str>)>,
+    opaque_values: HashSet<(TypeId, &'g [u8])>,
+    /// For each opaque type with a stored value: true if one of these is a time.
+    holds_times: HashMap<TypeId, bool>,
+}
+
+impl<'g> Encoder<'g> {
+    fn new(gob: &'g Gob<'g>) -> Encoder<'g> {
+        let mut fields = HashMap::new();
+        for &owner in gob.types.keys() {
+            for (index, field) in gob.fields(owner).unwrap_or_default().iter().enumerate() {
+                fields.insert((owner, field.name), (index, field.id));
+            }
+        }
+        let mut holds_times = HashMap::new();
+        for &(id, bytes) in &gob.opaque_values {
+            *holds_times.entry(id).or_default() |= parse_go_time(bytes).is_some();
+        }
+        let concrete = gob.concrete_types.iter();
+        Encoder {
+            gob,
+            fields,
+            concrete_types: concrete.clone().map(|(_, stored)| (stored.name, stored.id)).collect(),
+            implementations: concrete
+                .map(|(site, it)| (*site, basic_type(it.name).is_none().then_some(it.name)))
+                .collect(),
+            opaque_values: gob.opaque_values.iter().copied().collect(),
+            holds_times,
+        }
+    }
+
+    fn encode_stream(&self, at: Edited<'_>) -> Result<Vec<u8>> {
+        let mut out = Vec::new();
+        for definition in &self.gob.definitions {
+            put_bytes(&mut out, definition);
+        }
+        let values = &self.gob.values;
+        let mut put_message = |index: usize, at: Edited<'_>| {
+            let (id, _) = values[index];
+            let mut message = Vec::new();
+            put_signed(&mut message, id);
+            self.put_whole(&mut message, id, Site { owner: 0, index }, at)?;
+            put_bytes(&mut out, &message);
+            Ok(())
+        };
+        if values.len() == 1 {
+            put_message(0, at)?;
+        } else {
+            let [stream] = members(at, ["$stream"], r#"{"$stream": […]}"#)?;
+            let stream = at.at(stream, &FieldPath::Field(&FieldPath::Object, "$stream"));
+            for_each_item(stream, Some(values.len()), put_message)?;
+        }
+        Ok(out)
+    }
+
+    /// Appends a value at the top level or in an interface.
+    fn put_whole(&self, out: &mut Vec<u8>, id: TypeId, site: Site, at: Edited<'_>) -> Result<()> {
+        if self.gob.fields(id).is_none() {
+            out.push(0);
+        }
+        self.put(out, id, site, at)
+    }
+
+    fn put(&self, out: &mut Vec<u8>, id: TypeId, site: Site, at: Edited<'_>) -> Result<()> {
+        match (id, &at.node.value) {
+            (BOOL, &Value::Bool(value)) => out.push(value.into()),
+            (BOOL, _) => return Err(at.expected("true or false")),
+            (INT, _) => put_signed(out, integer(at, INT, 64)? as i64),
+            (UINT, _) => put_unsigned(out, integer(at, UINT, 64)? as u64),
+            (FLOAT, _) => {
+                /// The result of Go's `math.NaN()`.
+                const NAN: u64 = 0x7ff8_0000_0000_0001;
+                let number: f64 = at.float()?;
+                let bits = if number.is_nan() { NAN } else { number.to_bits() };
+                put_unsigned(out, bits.swap_bytes());
+            }
+            (COMPLEX, _) => for_each_item(at, Some(2), |_, at| self.put(out, FLOAT, site, at))?,
+            (STRING, Value::Map(_)) => {
+                let [bytes] = members(at, ["$bytes"], "a string")?;
+                put_bytes(out, &at.at(bytes, at.path).parse_text(HEX, parse_binary)?);
+            }
+            (STRING, _) => put_bytes(out, at.parse_text("a string", Some)?.as_bytes()),
+            (BYTES, _) => put_bytes(out, &bytes(at)?),
+            (INTERFACE, Value::Null) => out.push(0),
+            (INTERFACE, _) => self.put_interface(out, site, at)?,
+            _ => match self.gob.types.get(&id) {
+                Some(Type::Struct { .. }) => self.put_struct(out, id, at)?,
+                Some(&Type::List { item, len }) => {
+                    put_unsigned(out, at.node.items_at(&[]).len() as u64);
+                    let site = Site { owner: id, index: 0 };
+                    for_each_item(at, len, |_, at| self.put(out, item, site, at))?;
+                }
+                Some(&Type::Map { key, item }) => self.put_map(out, id, [item, key], at)?,
+                Some(Type::Opaque { name, .. }) => put_bytes(out, &self.opaque(id, name, at)?),
+                None => return Err(at.expected("null, as the value does not define this type")),
+            },
+        }
+        Ok(())
+    }
+
+    /// Appends a struct. A field that is missing, null or zero is omitted, as Go does.
+    fn put_struct(&self, out: &mut Vec<u8>, owner: TypeId, at: Edited<'_>) -> Result<()> {
+        let mut fields = Vec::new();
+        for member in at.node.members().ok_or_else(|| at.expected("an object"))? {
+            let Some(&(index, id)) = self.fields.get(&(owner, &*member.name)) else {
+                let known = self.gob.fields(owner).unwrap_or_default().iter();
+                let known = list_names(known.map(|field| field.name));
+                let why = Reason::Gob(format!("there is no such field; the fields are {known}"));
+                return Err(FieldPath::Field(at.path, &member.name).refuse(member.line, why));
+            };
+            if member.node.value != Value::Null {
+                fields.push((index, id, member));
+            }
+        }
+        fields.sort_unstable_by_key(|&(index, ..)| index);
+        let mut next_field = 0;
+        for (index, id, member) in fields {
+            let start = out.len();
+            put_unsigned(out, (index + 1 - next_field) as u64);
+            let value_start = out.len();
+            at.with_member(member, |at| self.put(out, id, Site { owner, index }, at))?;
+            let omits_zero =
+                matches!(self.gob.types.get(&id), None | Some(Type::List { len: None, .. }));
+            if omits_zero && out[value_start..].iter().all(|&byte| byte == 0) {
+                out.truncate(start);
+            } else {
+                next_field = index + 1;
+            }
+        }
+        out.push(0);
+        Ok(())
+    }
+
+    /// Appends a map, which is an object or an array of entries. `types` are those of the items and
+    /// of the keys, in the order of their sites.
+    fn put_map(
+        &self,
+        out: &mut Vec<u8>,
+        owner: TypeId,
+        types: [TypeId; 2],
+        at: Edited<'_>,
+    ) -> Result<()> {
+        let members_of_object = at
+            .node
+            .members()
+            .filter(|members| matches!(types[1], INT | UINT | STRING) || members.is_empty());
+        put_unsigned(out, members_of_object.map_or(at.node.items_at(&[]).len(), <[_]>::len) as u64);
+        let mut keys = HashSet::new();
+        let mut put_entry = |key: Edited<'_>, value: Edited<'_>| {
+            let start = out.len();
+            self.put(out, types[1], Site { owner, index: 1 }, key)?;
+            if !keys.insert(out[start..].to_vec()) {
+                return Err(key.refuse(Reason::Form("the map has this key twice")));
+            }
+            self.put(out, types[0], Site { owner, index: 0 }, value)
+        };
+        match (members_of_object, &at.node.value) {
+            (Some(members), _) => members.iter().try_for_each(|member| {
+                let key = Node { line: member.line, ..Node::text(&member.name) };
+                at.with_member(member, |value| put_entry(value.at(&key, value.path), value))
+            }),
+            (None, Value::List(_)) => for_each_item(at, None, |_, at| {
+                let [key, value] = members(at, ["key", "value"], r#"{"key": …, "value": …}"#)?;
+                let paths = ["key", "value"].map(|name| FieldPath::Field(at.path, name));
+                put_entry(at.at(key, &paths[0]), at.at(value, &paths[1]))
+            }),
+            (None, _) if matches!(types[1], INT | UINT | STRING) => Err(at.expected("an object")),
+            (None, _) => Err(at.expected(r#"[{"key": …, "value": …}]"#)),
+        }
+    }
+
+    fn put_interface(&self, out: &mut Vec<u8>, site: Site, at: Edited<'_>) -> Result<()> {
+        let [name, value] = members(at, ["$type", "$value"], r#"{"$type": …, "$value": …}"#)?;
+        let paths = ["$type", "$value"].map(|name| FieldPath::Field(at.path, name));
+        let (name_at, value) = (at.at(name, &paths[0]), at.at(value, &paths[1]));
+        let name = name_at.parse_text("the name of a type", Some)?;
+        let basic = basic_type(name);
+        let Some(id) = self.concrete_types.get(name).copied().or(basic.map(|(id, _)| id)) else {
+            let known = self.gob.concrete_types.iter().map(|(_, stored)| stored.name);
+            let known = list_names(known.chain(["Go's basic types"]));
+            let why = format!("the stored value does not define this type; it has {known}");
+            return Err(name_at.refuse(Reason::Gob(why)));
+        };
+        let is_known = |name| self.implementations.contains(&(site, name));
+        if !is_known(None) && !is_known(Some(name)) {
+            name_at.note_doubt(Some(
+                "no value of this type is stored here, so it may not implement the interface \
+                 (--force encodes it)",
+            ));
+        }
+        // Only here does gob store a width: in the name.
+        match basic {
+            Some((INT | UINT, bits)) => _ = integer(value, id, bits)?,
+            Some((FLOAT, 32)) => _ = value.float::<f32>()?,
+            Some((COMPLEX, 64)) => for_each_item(value, None, |_, at| at.float::<f32>().map(drop))?,
+            _ => {}
+        }
+        let mut encoded = Vec::new();
+        self.put_whole(&mut encoded, id, site, value)?;
+        put_bytes(out, name.as_bytes());
+        put_signed(out, id);
+        put_bytes(out, &encoded);
+        Ok(())
+    }
+
+    /// Returns the bytes for a type with its own encoding, of which only that of a time is known.
+    fn opaque(&self, id: TypeId, type_name: &str, at: Edited<'_>) -> Result<Vec<u8>> {
+        const VERSION: &[u8] = &[1];
+        let time = at.node.as_text().and_then(|text| time::encode_go(text, VERSION));
+        let is_stored = |bytes: &Vec<u8>| self.opaque_values.contains(&(id, &bytes[..]));
+        if let Some(stored) = bytes(at).ok().filter(is_stored) {
+            return Ok(stored);
+        }
+        if self.holds_times.get(&id).copied().unwrap_or(type_name == "Time") {
+            return time.ok_or_else(|| at.expected(TIME));
+        }
+        at.note_doubt(Some(
+            "this type has its own encoding, which boltfs cannot verify (--force encodes it)",
+        ));
+        time.map_or_else(|| bytes(at), Ok)
+    }
+}
+
+/// Returns the members of an object that has exactly these `names`.
+fn members<'a, const N: usize>(
+    at: Edited<'a>,
+    names: [&str; N],
+    wanted: &'static str,
+) -> Result<[&'a Node; N]> {
+    let found: Vec<_> = names.iter().filter_map(|name| at.node.get(name)).collect();
+    let has_no_others = at.node.members().is_some_and(|members| members.len() == N);
+    found.try_into().ok().filter(|_| has_no_others).ok_or_else(|| at.expected(wanted))
+}
+
+/// Calls `each` with the index and the node of each item of an array, which must have `len` items.
+fn for_each_item(
+    at: Edited<'_>,
+    len: Option<usize>,
+    mut each: impl FnMut(usize, Edited<'_>) -> Result<()>,
+) -> Result<()> {
+    let Value::List(items) = &at.node.value else {
+        return Err(at.expected("an array"));
+    };
+    if let Some(len) = len.filter(|&len| len != items.len()) {
+        let why = format!("the length is fixed: expected {len}, found {}", items.len());
+        return Err(at.refuse(Reason::Gob(why)));
+    }
+    let mut items = items.iter().enumerate();
+    items.try_for_each(|(index, item)| each(index, at.at(item, &FieldPath::Item(at.path, index))))
+}
+
+/// Lists the first distinct `names` for a message.
+fn list_names<'a>(names: impl Iterator<Item = &'a str>) -> String {
+    const MAX_NAMES: usize = 50;
+    let mut seen = HashSet::new();
+    let mut distinct = names.filter(|name| seen.insert(*name));
+    let first: Vec<_> = distinct.by_ref().take(MAX_NAMES).collect();
+    first.join(", ") + if distinct.next().is_some() { ", …" } else { "" }
+}
+
+/// Returns an integer that fits `bits` bits of the type `id`, which is [`INT`] or [`UINT`].
+fn integer(at: Edited<'_>, id: TypeId, bits: u32) -> Result<i128> {
+    let low = if id == INT { -(1 << (bits - 1)) } else { 0 };
+    at.integer_within(low, low + (1 << bits) - 1)
+}
+
+/// Returns the bytes of a `[]byte`.
+fn bytes(at: Edited<'_>) -> Result<Vec<u8>> {
+    at.parse_text("a text, or bytes such as \"0x00ff\"", parse_bytes)
+}
+
+/// Parses the text that stands for a `[]byte`, or for a type with its own encoding.
+pub fn parse_bytes(text: &str) -> Option<Vec<u8>> {
+    if text.starts_with("0x") { parse_binary(text) } else { Some(text.into()) }
+}
+
+fn put_unsigned(out: &mut Vec<u8>, number: u64) {
+    let digits = &number.to_be_bytes()[(number | 1).leading_zeros() as usize / 8..];
+    if number >= 0x80 {
+        out.push((digits.len() as u8).wrapping_neg());
+    }
+    out.extend(digits);
+}
+
+fn put_signed(out: &mut Vec<u8>, number: i64) {
+    put_unsigned(out, (number << 1 ^ number >> 63).cast_unsigned());
+}
+
+fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_unsigned(out, bytes.len() as u64);
+    out.extend(bytes);
+}
