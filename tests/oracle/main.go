@@ -19,6 +19,13 @@
 //	oracle bench-read FILE           the SHA-256 of all keys and values in the buckets of the root
 //	oracle compact FILE COPY         a compacted copy, as `bbolt compact` makes it, and how long it took
 //
+// These judge values with Go's encoding/gob:
+//
+//	oracle gob-generate SEED         successive edits of a value of a generated type, each as gob and as JSON
+//	oracle gob-read SEED HEX...      values decoded into that type, as JSON
+//	oracle gob-invoices              three records, as lines for `boltfs load`
+//	oracle gob-job                   the job of examples/app.db on stdin, as JSON
+//
 // `oracle churn FILE KEYS` makes a database and commits to it as fast as it can, until it is killed.
 //
 // A panic of bbolt is an answer like any other: its text is reported and the process ends, because the library's state is
@@ -32,6 +39,7 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -97,6 +105,13 @@ func main() {
 	}
 	if len(os.Args) == 4 && os.Args[1] == "churn" {
 		if err := churn(os.Args[2], os.Args[3]); err != nil {
+			fmt.Fprintln(os.Stderr, "oracle:", err)
+			os.Exit(1)
+		}
+		return
+	}
+	if len(os.Args) > 1 && strings.HasPrefix(os.Args[1], "gob-") {
+		if err := gobCommand(os.Args[1], os.Args[2:]); err != nil {
 			fmt.Fprintln(os.Stderr, "oracle:", err)
 			os.Exit(1)
 		}

@@ -1,0 +1,182 @@
+//! Mounts and commands on gob values. Go decodes the results.
+
+use std::path::Path;
+
+use boltfs::value::editable::{Lookup, SaveOutcome, Values, save, shown};
+
+use crate::common::case::Case;
+use crate::common::oracle;
+
+/// Runs `lines` on a copy of examples/app.db, in which `$k` is a failed job. `go_reads KEY STATUS`
+/// asserts that Go finds that status in a job. Returns the output.
+#[track_caller]
+fn run_on_jobs(lines: &str) -> String {
+    let case = Case::copy_of(&Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/app.db"));
+    let script = format!(
+        r#"oracle='{}' k=jobs/0x0000000000000002
+           cp db first
+           go_reads() {{ boltfs cat --raw db $1 | "$oracle" gob-job | grep -q "\"Status\":\"$2\""; }}
+           {lines}"#,
+        oracle::program().display()
+    );
+    case.sh_ok(&script).text()
+}
+
+// Proves V19, V22.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn every_way_to_edit_stores_gob() {
+    for way in [
+        "boltfs --values all --strict db mnt; sed -i s/failed/pending/ mnt/jobs/*; boltfs umount mnt",
+        r#"boltfs -o values=all db mnt
+           jq -S '.Status = "pending"' mnt/$k >mnt/jobs/t
+           mv mnt/jobs/t mnt/$k
+           boltfs umount mnt"#,
+        "boltfs cat --values all db $k | sed s/failed/pending/ | boltfs put --values all db $k",
+        "VISUAL='sed -i s/failed/pending/' boltfs edit --values all db $k",
+        "boltfs export --values all db files
+         jq -e '.format == 4' files/.boltfs/origin
+         sed -i s/failed/pending/ files/$k
+         boltfs apply files",
+        "boltfs --values all db mnt
+         sed -i s/failed/pending/ mnt/$k
+         kill -9 $(jq .pid mnt/.boltfs/info)
+         flock db true
+         not boltfs umount mnt
+         not boltfs --recover --values json db mnt 2>msgs
+         grep 'Use --values all' msgs
+         boltfs --recover --values all db mnt
+         boltfs umount mnt",
+    ] {
+        run_on_jobs(&format!("{way}\ngo_reads $k pending"));
+    }
+}
+
+#[test]
+fn every_command_with_the_option_takes_all() {
+    let commands = run_on_jobs(
+        r#"for command in $(boltfs --help | sed -n 's/^  \([a-z][a-z]*\)  .*/\1/p' | sort -u); do
+               boltfs $command --help >help 2>&1 || continue
+               grep -q -e '--values <FORM>' help || continue
+               boltfs $command --values all --help >help
+               echo $command
+           done"#,
+    );
+    for command in ["cat", "diff", "export", "grep", "ls", "put"] {
+        assert!(commands.lines().any(|line| line == command), "{command}: {commands}");
+    }
+}
+
+#[test]
+fn the_reading_commands_show_gob_as_json() {
+    let output = run_on_jobs(
+        r#"boltfs grep --values all db '"failed"' $k
+           boltfs ls --json --values all db $k | tee lines
+           not boltfs load copy <lines
+           boltfs cat --values all db $k | sed s/failed/x/ | boltfs put --values all db $k
+           not boltfs diff --values all first db | grep '^[-+] '"#,
+    );
+    let expected = r#"  "Status": "failed",
+{"path":"jobs/0x0000000000000002","shown":{"Kind":"newsletter","Status":"failed","At":"2025-03-01T09:30:00Z"}}
+-  "Status": "failed",
++  "Status": "x",
+"#;
+    assert!(output.ends_with(expected), "{output}");
+}
+
+#[test]
+fn values_json_leaves_gob_binary() {
+    run_on_jobs(
+        r#"boltfs cat --values json db $k | cmp - <(boltfs cat --raw db $k)
+           boltfs ls -R --json --values json db | cmp - <(boltfs ls -R --json db)"#,
+    );
+}
+
+// Proves V20.
+#[test]
+fn a_refusal_names_the_field() {
+    run_on_jobs(
+        r#"refuses() {
+               boltfs cat --values all db $k | jq "$1" >new
+               not boltfs put --values all db $k new 2>msgs
+               grep -F "$2" msgs
+               cmp db first
+           }
+           refuses '.State = "x"' 'State: there is no such field; the fields are Kind, Status, At'
+           refuses '.Status = 1' 'Status: expected a string'
+           refuses '.At = "today"' 'At: expected'"#,
+    );
+}
+
+// Proves V21.
+#[test]
+fn a_new_record_is_encoded_like_the_neighbour_that_proves_its_fields() {
+    run_on_jobs(
+        r#""$oracle" gob-invoices | boltfs load db
+           for n in 0 1 2; do
+               boltfs cat --values all db invoices/$n | boltfs put --values all db invoices/copy$n
+               boltfs cat db invoices/copy$n | cmp - <(boltfs cat db invoices/$n)
+               boltfs cat --values all db invoices/$n | sed s/open/paid/ >new
+               boltfs put --values all db invoices/new$n new
+               go_reads invoices/new$n paid
+               boltfs cat --values all db invoices/new$n | cmp - new
+           done
+           boltfs cat --values all db invoices/1 | sed s/0x0205/0x0206/ >new
+           not boltfs put --values all db invoices/other new 2>msgs
+           grep 'Total: this type has its own encoding' msgs"#,
+    );
+}
+
+// Proves V6.
+#[test]
+fn strict_refuses_broken_strings_and_streams() {
+    run_on_jobs(
+        r"printf '\15\14\0\12short text' >string
+          { printf '\3\4\0\4'; boltfs cat db $k; } >stream
+          for name in string stream; do
+              boltfs put db jobs/$name $name
+              LC_ALL=C sed 's/short/longer/; s/failed/pending/' $name >broken
+              not boltfs put --strict db jobs/$name broken 2>msgs
+              grep 'no longer valid gob' msgs
+          done",
+    );
+}
+
+#[test]
+fn keys_are_decoded_as_gob() {
+    let output =
+        run_on_jobs("boltfs key --decoded 0x03060001; boltfs key --decoded 0x060c0003616e6e");
+    assert!(output.contains("gob: 1") && output.contains("gob: \"ann\""), "{output}");
+}
+
+#[test]
+fn a_hint_names_the_option_once_and_only_at_a_terminal() {
+    let counts = run_on_jobs(
+        r#"count() { grep -c 'hint: add --values all' || true; }
+           for line in "cat db jobs/*" "grep db failed jobs" "edit db $k" "cat --values all db $k" "grep db a users"; do
+               { VISUAL=true script -qec "$boltfs $line" /dev/null || true; } | count
+           done
+           boltfs grep db failed jobs 2>&1 | count"#,
+    );
+    assert_eq!(counts, "1\n1\n1\n0\n0\n0\n");
+}
+
+/// Returns the gob of a `[]bool` with `count` items.
+fn booleans(count: u32) -> Vec<u8> {
+    let definition = b"\x0c\xff\x81\x02\x01\x02\xff\x82\x00\x01\x02\x00\x00";
+    let len = (count + 8).to_be_bytes();
+    let items = vec![1; count as usize];
+    [&definition[..], b"\xfc", &len, b"\xff\x82\x00\xfc", &count.to_be_bytes(), &items].concat()
+}
+
+// Proves V18.
+#[test]
+fn a_value_past_a_limit_stays_binary_and_refuses_json() {
+    assert!(shown(&booleans(250_000), Values::All).is_some());
+    for count in [250_001, 5 << 20] {
+        let value = booleans(count);
+        assert_eq!(shown(&value, Values::All), None);
+        let outcome = save(b"[true]", Some(&value), Values::All, &|_| Lookup::Unknown);
+        assert!(matches!(outcome, SaveOutcome::Refused(why) if why.contains("250,000 fields")));
+    }
+}
