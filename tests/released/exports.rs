@@ -83,3 +83,16 @@ fn assert_completes_interrupted_apply(case: &Case) {
     });
     assert!(steps > 8, "{steps}");
 }
+
+/// With `--values json`, the file of a gob value holds the stored bytes.
+#[test]
+fn an_export_of_0_4_0_keeps_gob_binary() {
+    let case = export_of("0.4.0");
+    case.sh_ok(
+        "cp out/jobs/0x0000000000000002 edited
+         boltfs apply out
+         boltfs cat db jobs/0x0000000000000002 | cmp - edited
+         boltfs cat --values all db jobs/0x0000000000000002 | grep '\"queued\"'
+         boltfs cat --decoded db settings/smtp | grep 587",
+    );
+}

@@ -69,3 +69,22 @@ fn a_journal_of_0_3_0_is_recovered() {
 fn a_partial_recovery_of_a_journal_of_0_3_0_skips_nothing() {
     assert_recovers_all_edits("0.3.0", "--recover-partial");
 }
+
+/// The mount had `--values json`, and overwrote six bytes in the middle of a gob value. That offset
+/// has another meaning in the JSON.
+// Proves V22.
+#[test]
+fn a_partial_write_to_gob_of_0_4_0_is_never_replayed_onto_json() {
+    for recover in ["--recover", "--recover-partial"] {
+        killed_mount("0.4.0").sh_ok(&format!(
+            "k=jobs/0x0000000000000002
+             boltfs cat db $k | LC_ALL=C sed s/failed/queued/ >expected
+             not boltfs {recover} --values all db mnt 2>msgs
+             grep 'Use --values json' msgs
+             boltfs {recover} --values json db mnt
+             boltfs umount mnt
+             boltfs cat db $k | cmp - expected
+             boltfs cat --decoded db settings/smtp | grep 587"
+        ));
+    }
+}

@@ -8,6 +8,7 @@
 //! | f34a799 | 0.1.0 | `0.2.0`, which has its flags, and its format 2 of journals and exports |
 //! | 41eb179 | 0.2.0 | `0.2.0`: also JSON keys |
 //! | c657931 | 0.3.0 | `0.3.0`: also a dump, and format 3 of exports |
+//! | 63d6d7b | 0.4.0 | `0.4.0`: a journal and an export of `--values json` with an edited gob value |
 
 mod dumps;
 mod exports;
