@@ -24,7 +24,7 @@ END
 # Changes the node ID in the raft configuration of a real Vault.
 nested_field_of_vault_can_be_changed() {
     gzip -dc "$fixtures/programs/vault.db.gz" >"$scratch/vault.db"
-    boltfs --values json "$scratch/vault.db" mnt
+    boltfs --values all "$scratch/vault.db" mnt
     jq '."2"."2" = "vault-1"' mnt/config/latest_config >"$scratch/config.json"
     mv "$scratch/config.json" mnt/config/latest_config
     boltfs umount --strict mnt

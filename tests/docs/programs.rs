@@ -8,7 +8,7 @@ transcripts! {
     not_run: [
         "boltfs metadata.db -- sh",
         "boltfs rm -r meta.db",
-        "boltfs --values json meta.db",
+        "boltfs --values all meta.db",
         "boltfs rm vault.db",
         "boltfs rm -r state.db",
         "boltfs cat --decoded raft.db",

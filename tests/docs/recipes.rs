@@ -12,6 +12,8 @@ transcripts! {
     #[test]
     rewrite_urls: "Rewrite URLs",
     #[test]
+    other_binary_formats: "Other binary formats",
+    #[test]
     move_the_data_to_sqlite: "Move the data to SQLite",
     #[test]
     #[ignore = "slow: scripts/test --all"]
