@@ -31,6 +31,7 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     mounts::keeping,
     mounts::large_value,
     mounts::json,
+    mounts::gob,
     mounts::mounting,
     mounts::memory,
     commits::committing,

@@ -253,6 +253,23 @@ pub fn json(place: &Place, runner: &mut Runner<'_>) {
     runner.row(&name, &mut || grep(&[]), Some(("--raw", &mut || grep(&["--raw"]))));
 }
 
+pub fn gob(place: &Place, runner: &mut Runner<'_>) {
+    let name = format!("grep -r of {} gob records, --values all", thousand(place.keys));
+    if !runner.wants(&[&name]) {
+        return;
+    }
+    let grep = |kind: &str, options: &[&str]| {
+        let mount = Mount::new(&place.database(kind, place.keys, 100), options);
+        let line = format!("grep -r {NOWHERE} {}", text(&mount.bucket()));
+        time(Some(mount.pid), || sh(&line))
+    };
+    runner.row(
+        &name,
+        &mut || grep("gob-jobs", &["--values", "all"]),
+        Some(("stored as JSON", &mut || grep("json-jobs", &[]))),
+    );
+}
+
 pub fn mounting(place: &Place, runner: &mut Runner<'_>) {
     let many = format!("mounting {} keys, until usable", thousand(place.many));
     let sparse = format!("mounting a sparse file of {} GiB", place.sparse >> 30);

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand"
+	"reflect"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -16,7 +18,7 @@ type bulk struct {
 	Keys    int    `json:"keys"`    // in each bucket
 	Key     string `json:"key"`     // "text" (default): key-00000000, …; "binary": 8 bytes big-endian; "random": 16 bytes
 	Value   int    `json:"value"`   // bytes of each value
-	Kind    string `json:"kind"`    // "random" (default): bytes; "text": letters and digits; "json": a compact object of about that size; "etcd": see etcd.go
+	Kind    string `json:"kind"`    // "random" (default): bytes; "text": letters and digits; "json": a compact object of about that size; "gob-jobs", "json-jobs": the same records in two encodings; "etcd": see etcd.go
 	Records int    `json:"records"` // of an etcd: changes of its keys
 	Seed    int64  `json:"seed"`
 	Batch   int    `json:"batch"` // keys in a transaction; 0: 100000
@@ -110,6 +112,15 @@ func bulkKey(spec bulk, i int, random *rand.Rand) []byte {
 }
 
 func bulkValue(spec bulk, i int, random *rand.Rand) []byte {
+	if spec.Kind == "gob-jobs" || spec.Kind == "json-jobs" {
+		kind := bulkValue(bulk{Kind: "text", Value: spec.Value}, i, random)
+		job := Job{string(kind), "failed", time.Unix(1700000000+int64(i), 0).UTC()}
+		if spec.Kind == "gob-jobs" {
+			return gobOf(reflect.ValueOf(job))
+		}
+		text, _ := json.Marshal(job)
+		return text
+	}
 	v := make([]byte, spec.Value)
 	if spec.Kind != "json" && spec.Kind != "text" {
 		random.Read(v)
