@@ -52,18 +52,31 @@ fn every_way_to_edit_stores_gob() {
     }
 }
 
+/// For each command with `--values`: a script in which that command has `--values all`.
+const COMMANDS: [(&str, &str); 10] = [
+    ("cat", "all cat db $k | jq -e '.Status == \"failed\"'"),
+    ("diff", "boltfs rm db $k; not all diff first db | grep '^-  \"Status\": \"failed\"'"),
+    ("export", "all export db files; jq -e .Status files/$k"),
+    ("grep", "all grep db '\"Status\": \"failed\"' $k"),
+    ("ls", "all ls --json db $k | jq -e .shown.Status"),
+    ("mv", "all mv db $k jobs/new; boltfs cat db jobs/new | cmp - <(boltfs cat first $k)"),
+    ("put", "echo '{\"Status\": \"new\"}' | all put db $k; go_reads $k new"),
+    ("rm", "all rm db $k; not boltfs cat db $k"),
+    ("sequence", "all sequence db jobs 9; go_reads $k failed"),
+    ("undo", "boltfs rm db $k; all undo db 8; go_reads $k failed"),
+];
+
 #[test]
 fn every_command_with_the_option_takes_all() {
     let commands = run_on_jobs(
-        r#"for command in $(boltfs --help | sed -n 's/^  \([a-z][a-z]*\)  .*/\1/p' | sort -u); do
-               boltfs $command --help >help 2>&1 || continue
-               grep -q -e '--values <FORM>' help || continue
-               boltfs $command --values all --help >help
-               echo $command
-           done"#,
+        r"for command in $(boltfs --help | sed -n 's/^  \([a-z][a-z]*\)  .*/\1/p' | sort -u); do
+              boltfs $command --help >help 2>&1 || continue
+              if grep -q -e '--values <FORM>' help; then echo $command; fi
+          done",
     );
-    for command in ["cat", "diff", "export", "grep", "ls", "put"] {
-        assert!(commands.lines().any(|line| line == command), "{command}: {commands}");
+    assert_eq!(commands.lines().collect::<Vec<_>>(), COMMANDS.map(|(name, _)| name));
+    for (_, script) in COMMANDS {
+        run_on_jobs(&format!("all() {{ boltfs $1 --values all \"${{@:2}}\"; }}\n{script}"));
     }
 }
 
