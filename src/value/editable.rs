@@ -35,6 +35,7 @@ use super::text::is_text;
 pub use catalog::{Address, Catalog, Lookup, PatternQuery};
 use encode::Encoded;
 pub use fields::{FieldLine, fields};
+use gob::GobPattern;
 use part::MAX_TEXT;
 use pattern::Pattern;
 pub use pattern::Values;
@@ -177,6 +178,9 @@ fn save_without_pattern(
     match search(PatternQuery(node)) {
         Lookup::Copy(original) => encode_like(&original, SaveOutcome::Encoded),
         Lookup::Alike(similar) => encode_like(&similar, SaveOutcome::EncodedAlike),
+        Lookup::Unlike(neighbor) => GobPattern::read(&neighbor)
+            .and_then(|neighbor| neighbor.describe_mismatch(node))
+            .map_or_else(refuse, SaveOutcome::Refused),
         Lookup::Binary => refuse(),
         Lookup::Unknown if previous_json.is_none() && may_be_from_mount() => refuse(),
         Lookup::Unknown | Lookup::Plain => SaveOutcome::Other,

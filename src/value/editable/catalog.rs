@@ -4,7 +4,7 @@
 //! content. The index holds hashes. A collision can only yield an unsuitable pattern, never other
 //! content: the JSON is always encoded over the value that was found.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::mem::discriminant;
 
 use super::align::{JsonType, digest, hash, names, shape};
@@ -25,6 +25,8 @@ pub enum Lookup<P> {
     Copy(P),
     /// This binary value has the same fields, and all such values have its encoding.
     Alike(P),
+    /// This gob struct in the same bucket has the most similar fields, but not the same ones.
+    Unlike(P),
     /// The JSON resembles binary values, but their encodings differ or their fields do.
     Binary,
     /// The JSON resembles values that are stored as JSON, or its bucket has only such values.
@@ -128,6 +130,8 @@ pub struct Catalog<P> {
     plain_buckets: HashSet<u64>,
     /// Hashes of the values of gob types with their own encoding, such as `big.Int`.
     opaque_values: HashSet<u64>,
+    /// For each bucket: the first gob struct with each set of field names, which are hashed.
+    gob_structs: HashMap<u64, BTreeMap<BTreeSet<u64>, P>>,
 }
 
 impl<P: Clone> Catalog<P> {
@@ -141,6 +145,7 @@ impl<P: Clone> Catalog<P> {
             binary_buckets: HashSet::new(),
             plain_buckets: HashSet::new(),
             opaque_values: HashSet::new(),
+            gob_structs: HashMap::new(),
         }
     }
 
@@ -156,6 +161,11 @@ impl<P: Clone> Catalog<P> {
                 Pattern::Part(part) => hash_encodings(part),
                 Pattern::Gob(gob) => {
                     self.opaque_values.extend(gob.hash_opaque_values());
+                    if let (Some(bucket), Some(fields)) = (address.bucket, gob.struct_fields()) {
+                        let names = fields.iter().map(|field| hash(field.name)).collect();
+                        let structs = self.gob_structs.entry(bucket).or_default();
+                        structs.entry(names).or_insert_with(|| place.clone());
+                    }
                     gob.hash_types()
                 }
             };
@@ -218,8 +228,25 @@ impl<P: Clone> Catalog<P> {
             }
             Some((_, Holders::Plain)) => Lookup::Plain,
             Some((_, Holders::Mixed)) => Lookup::Binary,
-            Some((_, Holders::NotGob)) | None => self.classify_by_names(node),
+            Some((_, Holders::NotGob)) | None => match self.classify_by_names(node) {
+                Lookup::Binary => {
+                    let nearest = self.nearest_gob_struct(address, node);
+                    nearest.and_then(fetch).map_or(Lookup::Binary, Lookup::Unlike)
+                }
+                other => other,
+            },
         }
+    }
+
+    /// Returns the gob struct in the bucket of `address` whose field names differ least from those
+    /// of `node`. The two must share a name.
+    fn nearest_gob_struct(&self, address: Address<'_>, node: &Node) -> Option<&P> {
+        let names: BTreeSet<_> = names(node).map(hash).collect();
+        let structs = self.gob_structs.get(&address.bucket?)?.iter();
+        structs
+            .filter(|(fields, _)| !fields.is_disjoint(&names))
+            .min_by_key(|(fields, _)| fields.symmetric_difference(&names).count())
+            .map(|(_, place)| place)
     }
 
     fn has_only_json(&self, bucket: u64) -> bool {

@@ -12,10 +12,10 @@ use super::part::{is_same_json, parse_binary};
 use super::time;
 use crate::value::decoded::numbers::parse_go_time;
 use crate::value::gob::{
-    self, BOOL, BYTES, COMPLEX, FLOAT, Gob, INT, INTERFACE, STRING, Site, Type, TypeId, UINT,
+    self, BOOL, BYTES, COMPLEX, FLOAT, Field, Gob, INT, INTERFACE, STRING, Site, Type, TypeId, UINT,
 };
 use crate::value::json::render;
-use crate::value::object::{FieldPath, Node, Reason, Value, json};
+use crate::value::object::{FieldPath, MapMember, Node, Reason, ValidationError, Value, json};
 
 /// The limits of a gob value that is shown as JSON.
 pub const LIMITS: &str = "4 MiB, 64 levels, 250,000 fields and 32 MiB of JSON";
@@ -68,6 +68,29 @@ impl<'a> GobPattern<'a> {
             return unchanged();
         }
         Ok(Encoded { bytes, doubt: doubt.into_inner() })
+    }
+
+    /// Returns the fields of the value, if it is a single struct.
+    pub fn struct_fields(&self) -> Option<&[Field<'a>]> {
+        let [(id, _)] = self.gob.values[..] else {
+            return None;
+        };
+        self.gob.fields(id)
+    }
+
+    /// Names the fields that keep `node` from being a new record of this struct's type.
+    pub fn describe_mismatch(&self, node: &Node) -> Option<String> {
+        let fields = self.struct_fields()?.iter().map(|field| field.name);
+        let known: HashSet<_> = fields.clone().collect();
+        let members = node.members()?;
+        if let Some(unknown) = members.iter().find(|member| !known.contains(&*member.name)) {
+            return Some(unknown_field(&FieldPath::Object, unknown, fields).to_string());
+        }
+        let given: HashSet<_> = members.iter().map(|member| &*member.name).collect();
+        let missing = list_names(fields.filter(|name| !given.contains(name)));
+        (!missing.is_empty()).then(|| {
+            format!("{missing}: missing; a new gob record needs all fields of its neighbors")
+        })
     }
 
     /// Hashes the values of the types with their own encoding, except for times.
@@ -237,9 +260,7 @@ impl<'g> Encoder<'g> {
         for member in at.node.members().ok_or_else(|| at.expected("an object"))? {
             let Some(&(index, id)) = self.fields.get(&(owner, &*member.name)) else {
                 let known = self.gob.fields(owner).unwrap_or_default().iter();
-                let known = list_names(known.map(|field| field.name));
-                let why = Reason::Gob(format!("there is no such field; the fields are {known}"));
-                return Err(FieldPath::Field(at.path, &member.name).refuse(member.line, why));
+                return Err(unknown_field(at.path, member, known.map(|field| field.name)));
             };
             if member.node.value != Value::Null {
                 fields.push((index, id, member));
@@ -380,6 +401,16 @@ fn for_each_item(
     }
     let mut items = items.iter().enumerate();
     items.try_for_each(|(index, item)| each(index, at.at(item, &FieldPath::Item(at.path, index))))
+}
+
+/// Refuses a `member` of the struct at `path`, which has only the `known` fields.
+fn unknown_field<'a>(
+    path: &FieldPath<'_>,
+    member: &MapMember,
+    known: impl Iterator<Item = &'a str>,
+) -> ValidationError {
+    let why = format!("there is no such field; the fields are {}", list_names(known));
+    FieldPath::Field(path, &member.name).refuse(member.line, Reason::Gob(why))
 }
 
 /// Lists the first distinct `names` for a message.

@@ -121,6 +121,26 @@ fn a_refusal_names_the_field() {
     );
 }
 
+// Proves V20, V21.
+#[test]
+fn the_refusal_of_a_new_record_names_the_field() {
+    run_on_jobs(
+        r#""$oracle" gob-invoices | boltfs load db
+           boltfs mv db invoices/0 jobs/0x0000000000000000
+           cp db first
+           refuses() {
+               boltfs cat --values all db $k | jq "$1" >new
+               not boltfs put --values all db jobs/0x0000000000000009 new 2>msgs
+               grep -F "$2" msgs
+               cmp db first
+           }
+           refuses 'del(.At)' 'At: missing; a new gob record needs all fields'
+           refuses '{Kind}' 'Status, At: missing'
+           refuses '.State = 1' 'State: there is no such field; the fields are Kind, Status, At'
+           refuses '.Knid = .Kind | del(.Kind)' 'Knid: there is no such field'"#,
+    );
+}
+
 // Proves V21.
 #[test]
 fn a_new_record_is_encoded_like_the_neighbour_that_proves_its_fields() {
