@@ -24,6 +24,7 @@ use std::borrow::Cow;
 use super::binary_number::ByteOrder;
 use super::{json, text};
 pub use broken::{Broken, broken, is_structure};
+pub(crate) use gob::is_structure as is_gob;
 use out::{MAX_DEPTH, MAX_INPUT, Out, hex};
 
 /// Renders `value`: text as in a mount, binary data as its possible readings.

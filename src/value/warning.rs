@@ -31,6 +31,8 @@ pub enum Warning {
         /// The length prefix of that field and its actual length, in bytes.
         lengths: Option<Lengths>,
     },
+    /// A new key has JSON, and all stored values of its bucket are gob.
+    JsonAmongGob,
     /// The old value had this many bytes, and the new one is empty.
     Emptied(usize),
     /// The content ended in a newline, which is not stored.
@@ -149,6 +151,7 @@ impl Warning {
             | Warning::NoLongerJson
             | Warning::BrokenJson(_)
             | Warning::NoLonger { .. }
+            | Warning::JsonAmongGob
             | Warning::Emptied(_)
             | Warning::OtherEncoding
             | Warning::BinaryLineEnds
@@ -183,6 +186,7 @@ impl Warning {
             Warning::NoLonger { format, place, .. } => {
                 format!("no longer {format}: {place}").into()
             }
+            Warning::JsonAmongGob => "other values are gob".into(),
             Warning::Emptied(_) => "emptied".into(),
             Warning::EncodingKept => "stored as plain UTF-8".into(),
             Warning::LineEndsKept => "line ends as before".into(),
@@ -227,6 +231,9 @@ impl Warning {
             }
             Warning::NoLonger { format, place, lengths } => {
                 broken_format_advice(format, place, *lengths).into()
+            }
+            Warning::JsonAmongGob => {
+                "is JSON among gob values; write it with their fields and --values all".into()
             }
             Warning::Emptied(len) => format!(
                 "had {}, and is empty now, as after a failed command before > or |",

@@ -10,7 +10,7 @@ const MAX_AMBIGUOUS_LEN: usize = 8;
 
 /// Returns true if all of `value` is gob, and not by chance: the little-endian uint32 1027 is also
 /// the gob of the number 0.
-pub(in crate::value) fn is_structure(value: &[u8]) -> bool {
+pub(crate) fn is_structure(value: &[u8]) -> bool {
     value.len() > size_of::<u32>() && Gob::parse(value).is_some()
 }
 

@@ -175,6 +175,26 @@ fn strict_refuses_broken_strings_and_streams() {
     );
 }
 
+// Proves V6.
+#[test]
+fn new_json_is_unsafe_only_in_a_bucket_of_gob_values() {
+    run_on_jobs(
+        r#""$oracle" gob-invoices | boltfs load db
+           cp db first
+           boltfs cat --values all db invoices/0 >record
+           echo '{"wrong":1}' >wrong
+           for arguments in "db invoices/new record" "--values all db invoices/new wrong"; do
+               not boltfs put --strict $arguments 2>msgs
+               grep 'is JSON among gob values.*--values all' msgs
+               cmp db first
+           done
+           boltfs put --strict --values all db invoices/new record
+           go_reads invoices/new open
+           printf text | boltfs put --strict db invoices/version
+           boltfs put --strict db invoices/settings wrong"#,
+    );
+}
+
 #[test]
 fn keys_are_decoded_as_gob() {
     let output =

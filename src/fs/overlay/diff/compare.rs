@@ -27,7 +27,7 @@ use crate::fs::program::{Program, RawEdits};
 use crate::value::ids::{self, check_new_key};
 use crate::value::text::{Note, Stored};
 use crate::value::warning::{IntendedKey, Warning};
-use crate::value::{leftover, name};
+use crate::value::{json, leftover, name};
 
 /// A directory whose entries are being compared.
 struct OpenDir<'a> {
@@ -241,6 +241,8 @@ pub(super) struct DirPair<'a> {
     ids: OnceCell<KnownIds>,
     /// Read for the first new value that could be a broken copy.
     neighbors: OnceCell<Pool<'a>>,
+    /// Read for the first new value that is stored as JSON.
+    has_only_gob: OnceCell<bool>,
     pub entries: Peekable<Box<dyn Iterator<Item = EntryPair<'a>> + 'a>>,
 }
 
@@ -263,6 +265,7 @@ impl<'a> DirPair<'a> {
             is_leftover: subdir.is_leftover,
             ids: OnceCell::new(),
             neighbors: OnceCell::new(),
+            has_only_gob: OnceCell::new(),
             entries: entries.peekable(),
         })
     }
@@ -443,7 +446,20 @@ impl<'b> KeyPair<'_, 'b> {
         let mut of_copy = source.map_or(Vec::new(), |source| source.unsafe_warnings(new));
         of_copy.retain(|warning| !warnings.contains(warning));
         warnings.extend(of_copy);
+        if self.is_json_among_gob(new) {
+            warnings.push(Warning::JsonAmongGob);
+        }
         warnings
+    }
+
+    /// Returns true if `new` is stored as JSON in a bucket that has only gob values.
+    fn is_json_among_gob(&self, new: &Stored<'_>) -> bool {
+        let DirPair { dir, has_only_gob, .. } = self.dirs;
+        // Once the bucket is known to have other values, no further JSON is parsed.
+        has_only_gob.get() != Some(&false)
+            && new.binary.is_none()
+            && json::is_json(&new.bytes)
+            && *has_only_gob.get_or_init(|| self.sources.has_only_gob(*dir))
     }
 
     fn old_value(&self) -> Option<&'b [u8]> {

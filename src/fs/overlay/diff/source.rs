@@ -17,8 +17,8 @@ use crate::fs::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRule
 use crate::fs::overlay::form::warnings;
 use crate::fs::overlay::ino::Ino;
 use crate::fs::overlay::merged::{Merged, Position};
-use crate::fs::overlay::staged::Entry;
-use crate::value::decoded::is_structure;
+use crate::fs::overlay::staged::{Entry, NodeKind};
+use crate::value::decoded::{is_gob, is_structure};
 use crate::value::likeness::{self, Sketch};
 use crate::value::text::{Stored, is_text};
 use crate::value::warning::{self, Warning};
@@ -224,6 +224,20 @@ impl<'a> SourceSearch<'a> {
             }
         }
         rated.into_iter().max_by(|(a, _), (b, _)| a.total_cmp(b)).map(|(_, source)| source)
+    }
+
+    /// Returns true if the bucket `dir` has several values in the old tree, and all are gob. The
+    /// search ends at the first other value, or if the first entries are nearly all buckets.
+    pub fn has_only_gob(&self, dir: Ino) -> bool {
+        let files = |limit| {
+            let listing = self.old.list(dir, Position::Start).into_iter().flatten();
+            listing.take(limit).flatten().filter(|entry| entry.found.kind == NodeKind::File)
+        };
+        files(MAX_VALUES_PER_BUCKET).nth(1).is_some()
+            && files(usize::MAX).all(|file| {
+                let entry = self.old_entry(dir, file.key);
+                matches!(entry, Some(StoredEntry::Value(stored)) if is_gob(&stored.bytes))
+            })
     }
 
     /// Collects the values that the commit deletes, up to about [`MAX_DELETED_VALUES`].
