@@ -298,13 +298,15 @@ fn byte_count(width: usize) -> String {
 }
 
 fn broken_format_advice(format: &str, place: &str, lengths: Option<Lengths>) -> String {
-    let why = lengths.map_or(String::new(), |Lengths { prefix, actual }| {
+    let why = lengths.map_or(";".to_owned(), |Lengths { prefix, actual }| {
         format!(
             ", which is {actual} bytes long, but its length prefix says {prefix}; keep the \
-             length, or edit the value with --values all"
+             length, or"
         )
     });
-    format!("is no longer valid {format}: the error is at {place}{why}")
+    format!(
+        "is no longer valid {format}: the error is at {place}{why} edit the value with --values all"
+    )
 }
 
 fn rounded_advice(number: &str) -> String {

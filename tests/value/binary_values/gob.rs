@@ -203,6 +203,15 @@ fn keys_are_decoded_as_gob() {
 }
 
 #[test]
+fn the_warning_on_json_over_gob_names_the_option() {
+    run_on_jobs(
+        r"boltfs cat --values all db $k >new
+          not boltfs put --strict db $k new 2>msgs
+          grep 'no longer valid gob.*; edit the value with --values all' msgs",
+    );
+}
+
+#[test]
 fn a_hint_names_the_option_once_and_only_at_a_terminal() {
     let counts = run_on_jobs(
         r#"count() { grep -c 'hint: add --values all' || true; }
