@@ -35,6 +35,7 @@ use crate::fs::commit::report::CommitReport;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::{Ino, NodeKind, ViewOptions};
 use crate::fs::program::names::{self, Beside, KeyKind};
+use crate::fs::program::wal::WalOptions;
 use crate::fs::program::{HistorySource, OpenError, Program, TREE};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, RenameMode, SetXattr, Vfs};
@@ -84,6 +85,8 @@ pub struct LoadedHistory<T> {
     pub result: T,
     /// A sentence that names the argument with which to try again.
     pub older_sources: String,
+    /// The start of a command line that undoes more, and loses no entry of the WAL.
+    pub command: String,
     /// The `member.old-DATE` directories before the commit, oldest first.
     old_members: Vec<PathBuf>,
 }
@@ -177,9 +180,12 @@ impl Undelete<'_> {
         for (key, put) in &plan.puts {
             stage_key(&vfs, key, put).map_err(|e| vfs_failure(&store, &visible::key(key), &e))?;
         }
+        // The commit starts a new WAL, in which no entry is skipped.
+        let command = if destination.writes_database() { self.command() } else { history.command };
         let history = LoadedHistory {
             result: plan,
             older_sources: history.older_sources,
+            command,
             old_members: history.old_members,
         };
         Ok(StagedUndelete { store, history })
@@ -254,6 +260,7 @@ impl Undelete<'_> {
             Ok(result) => Ok(LoadedHistory {
                 result,
                 older_sources,
+                command: self.command_to_edit(opened),
                 old_members: old_members(&self.source.database),
             }),
             Err(e) => Err(Failure::new(e.to_string(), self.advice(&e, &older_sources))),
@@ -342,7 +349,20 @@ impl Undelete<'_> {
 
     /// Returns the command line that reads the same sources with the same keys.
     pub fn command(&self) -> String {
-        let wal = &self.source.view.wal;
+        self.command_with(&self.source.view.wal)
+    }
+
+    /// Like [`command`](Self::command), but includes the entries that `opened` has skipped.
+    fn command_to_edit(&self, opened: &Opened) -> String {
+        let has_skipped = opened.wal.is_some_and(|wal| wal.left_out > 0);
+        let wal = self.source.view.wal.keeping_skipped(has_skipped);
+        match &opened.plan {
+            Some(plan) => self.command_with(&plan.wal_options_with_uncommitted(&wal)),
+            None => self.command_with(&wal),
+        }
+    }
+
+    fn command_with(&self, wal: &WalOptions) -> String {
         let mut line = wal.command("etcd undelete", &self.source.database);
         if let Some(from) = self.from {
             line.push_str(&format!(" --from {}", from.maybe_quote()));
@@ -354,8 +374,8 @@ impl Undelete<'_> {
     }
 
     /// Returns the command line that selects the same keys, and replaces their live values.
-    pub fn command_to_overwrite(&self) -> String {
-        let mut words = vec![self.command(), "--overwrite".to_owned()];
+    pub fn command_to_overwrite<T>(&self, history: &LoadedHistory<T>) -> String {
+        let mut words = vec![history.command.clone(), "--overwrite".to_owned()];
         words.extend(self.incidents.iter().map(|first| format!("--incident {first}")));
         words.extend(self.revision.map(|revision| format!("--revision {revision}")));
         words.extend(self.namespace.map(|name| format!("-n {}", name.maybe_quote())));

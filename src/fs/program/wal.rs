@@ -18,6 +18,13 @@ pub struct WalOptions {
 }
 
 impl WalOptions {
+    /// Returns the options for a printed command that replaces the WAL. If these options skip
+    /// entries, the command includes them: their clients may have had an answer.
+    #[must_use]
+    pub fn keeping_skipped(&self, has_skipped: bool) -> WalOptions {
+        WalOptions { include_uncommitted: self.include_uncommitted || has_skipped, ..self.clone() }
+    }
+
     /// Returns the command line that runs `subcommand` on `path` with these options.
     pub fn command(&self, subcommand: &str, path: &Path) -> String {
         let line = format!("boltfs {subcommand} {} {}", path.maybe_quote(), self.typed());

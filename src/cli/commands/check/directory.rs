@@ -10,6 +10,7 @@ use crate::bolt::check::Severity;
 use crate::cli::commands::etcd::check::{EtcdFinding, EtcdReport};
 use crate::etcd::datadir::diagnosis::DirectoryFiles;
 use crate::etcd::datadir::outlook::{FullDisk, Inaccessible, Outlook};
+use crate::etcd::datadir::state::{ReplayOptions, committed_limit};
 use crate::etcd::meta::{Alarm, AlarmKind, Member};
 use crate::etcd::open::{self, Options};
 use crate::etcd::repair::plan::{Invocation, MAX_LINES, Plan, fit};
@@ -78,7 +79,10 @@ impl DirectoryVerdict {
         if diagnosis.faults.is_empty() {
             let start = database.as_ref().map(|database| {
                 let outlook = Outlook::of(&files.directory, database, &wal);
-                StartOutlook::new(path, &options.wal, outlook)
+                let limit = committed_limit(database, &wal, ReplayOptions::default()).entry;
+                let has_uncommitted =
+                    limit.zip(wal.last_entry()).is_some_and(|(limit, last)| last.index > limit);
+                StartOutlook::new(path, &options.wal, has_uncommitted, outlook)
             });
             return Ok(DirectoryVerdict { start, database, ..DirectoryVerdict::default() });
         }
@@ -195,6 +199,8 @@ impl DirectoryVerdict {
 pub struct StartOutlook {
     path: PathBuf,
     wal: WalOptions,
+    /// The WAL ends with entries that are not known to be committed.
+    has_uncommitted: bool,
     outlook: Outlook,
 }
 
@@ -206,14 +212,20 @@ struct Obstacle {
 
 impl StartOutlook {
     /// Wraps `outlook`. The printed commands repeat `path` and `wal`, the arguments of `check`.
-    pub fn new(path: &Path, wal: &WalOptions, outlook: Outlook) -> StartOutlook {
-        StartOutlook { path: path.to_owned(), wal: wal.clone(), outlook }
+    pub fn new(
+        path: &Path,
+        wal: &WalOptions,
+        has_uncommitted: bool,
+        outlook: Outlook,
+    ) -> StartOutlook {
+        StartOutlook { path: path.to_owned(), wal: wal.clone(), has_uncommitted, outlook }
     }
 
     /// Adds the errors that keep etcd from serving to `report`. Returns the prediction and the next
     /// steps, including the advice on etcd's records.
     pub fn conclude(&self, report: &mut EtcdReport) -> Vec<String> {
-        let record_advice = report.advice(&self.path, &self.wal);
+        let record_advice =
+            report.advice(&self.path, &self.wal.keeping_skipped(self.has_uncommitted));
         let has_bad_records = report.errors > 0;
         for text in self.errors() {
             report.errors += 1;

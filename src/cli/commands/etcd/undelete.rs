@@ -145,7 +145,7 @@ impl UndeleteArgs {
         for target in &plan.targets {
             report_target(target, &undelete);
         }
-        report_remaining(plan, &undelete);
+        report_remaining(plan, &history.command);
         say(&summary(plan));
         for (finding, keys) in &plan.findings {
             let text = describe_finding(finding, &history.older_sources);
@@ -171,7 +171,8 @@ impl UndeleteArgs {
         if plan.findings.contains_key(&KeyFinding::Differs)
             && !matches!(self.edit.destination(), Destination::Output { .. })
         {
-            say(&format!("to replace the live values: {}", undelete.command_to_overwrite()));
+            let command = undelete.command_to_overwrite(history);
+            say(&format!("to replace the live values: {command}"));
         }
         Ok(failure_if(!plan.is_complete()))
     }
@@ -193,7 +194,7 @@ impl UndeleteArgs {
         let entries = listing
             .incidents
             .iter()
-            .map(|incident| format_incident(incident, &command, undelete.namespace));
+            .map(|incident| format_incident(incident, &history.command, undelete.namespace));
         print(&entries.collect::<Vec<_>>().join("\n"))?;
         if listing.omitted > 0 {
             say(&format!(
@@ -234,7 +235,7 @@ impl UndeleteArgs {
     }
 }
 
-/// Returns the lines that describe an incident. `command` is the command line that listed it.
+/// Returns the lines that describe an incident. `command` starts each line that undoes it.
 fn format_incident(incident: &IncidentSummary, command: &str, namespace: Option<&str>) -> String {
     let IncidentSummary { first, last, .. } = incident;
     let mut text = if first == last {
@@ -299,9 +300,8 @@ fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
 }
 
 /// Counts the deletions that the plan leaves, which the same client command may have made.
-fn report_remaining(plan: &UndeletePlan, undelete: &Undelete<'_>) {
+fn report_remaining(plan: &UndeletePlan, command: &str) {
     let remaining = &plan.remaining;
-    let command = undelete.command();
     let next = match remaining.len() {
         0 => return,
         1..=MAX_INCIDENTS => {

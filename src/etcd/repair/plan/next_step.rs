@@ -212,7 +212,7 @@ impl Plan {
     pub fn wal_options_with_uncommitted(&self, wal: &WalOptions) -> WalOptions {
         let has_skipped =
             self.report.unproved.iter().any(|doubt| matches!(doubt, Unproved::Uncommitted { .. }));
-        WalOptions { include_uncommitted: wal.include_uncommitted || has_skipped, ..wal.clone() }
+        wal.keeping_skipped(has_skipped)
     }
 
     /// Returns the `boltfs repair` command with the flags that override the accepted refusals.
