@@ -269,14 +269,17 @@ fn ownership_by(directory: &DataDir, restored: &Snapshot) -> Option<Ownership> {
 
 impl Restore {
     /// Warns, before `target` is replaced, if the state `restored` is that of another cluster.
-    pub(super) fn warn_if_foreign(&self, target: &DataDir, restored: &Snapshot) {
-        if ownership_by(target, restored) == Some(Ownership::Foreign) {
+    /// Returns true in that case.
+    pub(super) fn warn_if_foreign(&self, target: &DataDir, restored: &Snapshot) -> bool {
+        let is_foreign = ownership_by(target, restored) == Some(Ownership::Foreign);
+        if is_foreign {
             log::warn!(
-                "{} is from another cluster than {}, whose keys it replaces",
+                "{} is from another cluster: this restore replaces all keys of {}",
                 self.source.maybe_quote(),
                 self.directory.maybe_quote()
             );
         }
+        is_foreign
     }
 
     /// Warns, before `target` is replaced by the state `restored`, of the writes that are left out.

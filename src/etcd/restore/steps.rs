@@ -92,9 +92,7 @@ impl Restore {
             notices::warn_of_split(&self.source, split_members.len());
         }
         let is_in_place = source.origin.as_ref().is_some_and(|dir| dir.member() == target.member());
-        if !is_in_place {
-            self.warn_if_foreign(target, state);
-        }
+        let is_foreign = !is_in_place && self.warn_if_foreign(target, state);
         let members_ahead = members_ahead(&old_cluster, &source);
         // `check` of several members takes no --wal-dir.
         let origin = source.origin.as_ref().filter(|dir| dir.wal() == dir.member().join("wal"));
@@ -102,7 +100,8 @@ impl Restore {
         let mut notes = std::mem::take(&mut source.notes);
         notes.extend(notes_on_revision(&restored, &replaced, &cluster, self.bump));
         let alarm = notices::alarms(state);
-        let later_writes = self.warn_of_later_writes(target, state);
+        // The revisions of two clusters cannot be compared.
+        let later_writes = if is_foreign { None } else { self.warn_of_later_writes(target, state) };
         let mut installed = Installed::new(&cluster, split_members, layout, notes);
         installed.warn(alarm);
         let shown = target.root().maybe_quote();

@@ -58,3 +58,27 @@ fn later_writes_are_counted_if_the_wal_does_not_continue_the_snapshot() {
     assert!(!report.contains("--wal "), "{report}");
     dirs.sh(printed_command(&report, "boltfs check"));
 }
+
+// Proves K319.
+#[test]
+fn no_later_writes_are_counted_over_the_snapshot_of_another_cluster() {
+    let dirs = DataDirs::new();
+    let other = dirs.start("other");
+    fill(&Gateway::new(&other), 500..510);
+    save(&other, "other.db");
+    other.stop();
+    let etcd = dirs.start("d");
+    fill(&Gateway::new(&etcd), 0..30);
+    let truth = read_keys(&Gateway::new(&etcd));
+    etcd.stop();
+
+    let reports =
+        ["--dry-run", ""].map(|flag| dirs.sh(&format!("boltfs etcd restore other.db d {flag}")));
+    for report in &reports {
+        assert!(!report.contains("later write") && !report.contains("repair"), "{report}");
+        assert_contains(report, "another cluster: this restore replaces all keys of d");
+    }
+    let (_, way_back) = reports[1].split_once("stop etcd and run: ").expect("the way back");
+    dirs.sh(way_back.lines().next().unwrap_or_default());
+    assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start("d"))));
+}
