@@ -303,9 +303,11 @@ fn wal_line(report: &MembersReport<'_>, divergence: &WalDivergence) -> String {
     let index = divergence.index;
     let [newer, older] = divergence.terms;
     if divergence.is_split {
+        let terms =
+            if newer == older { String::new() } else { format!(" (terms {newer} and {older})") };
         format!(
             "{ahead} and {behind} have diverged: their WALs have different entries at index \
-             {index} (terms {newer} and {older}), which raft cannot reconcile."
+             {index}{terms}, which raft cannot reconcile."
         )
     } else {
         format!(

@@ -239,6 +239,9 @@ fn assert_separate_histories_are_found(cluster: &Cluster) {
     let kinds = column(&report["differences"], "kind");
     assert_eq!(kinds, json!(["wal", "mvcc"]), "{message}");
     assert_contains(&message, "forced has /other/1, m1 has /a/1");
+    // The leader has never changed, so both entries have the same term.
+    assert_contains(&message, "different entries at index");
+    assert!(!message.contains("(terms"), "{message}");
 }
 
 fn assert_other_paths_are_refused(cluster: &Cluster) {
