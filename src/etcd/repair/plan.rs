@@ -128,6 +128,8 @@ pub struct Plan {
     pub faults: Vec<Fault>,
     /// The database that etcd starts with is undamaged.
     pub has_sound_database: bool,
+    /// The directory has at least one WAL segment.
+    pub has_wal: bool,
     /// The origin of the state.
     pub source: StateSource,
     /// The number of live keys.

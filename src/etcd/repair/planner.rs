@@ -150,6 +150,7 @@ fn recover_from(
     let mut plan = Plan {
         faults: diagnosis.faults.clone(),
         has_sound_database: diagnosis.database.is_some(),
+        has_wal: wal.files().next().is_some(),
         source: best.source,
         keys: best.keys,
         revision: best.revision,

@@ -64,7 +64,11 @@ impl TruncatedLists {
 impl Plan {
     /// Describes the source, to complete "from …".
     pub fn describe_source(&self) -> String {
-        let wal = format!("the WAL up to raft index {}", self.index);
+        let wal = if self.has_wal {
+            format!("the WAL up to raft index {}", self.index)
+        } else {
+            "no WAL".to_owned()
+        };
         match &self.source {
             StateSource::Database => format!("the database and {wal}"),
             StateSource::Received => format!("the database that the leader had sent, and {wal}"),
@@ -72,7 +76,7 @@ impl Plan {
             StateSource::Backup(path) => format!("{} and {wal}", path.maybe_quote()),
             StateSource::NewestTree => format!("the newest B+tree in the database, and {wal}"),
             StateSource::ContradictedDatabase => format!("the database as it is, and {wal}"),
-            StateSource::Pages if self.report.lacks_database => {
+            StateSource::Pages if self.report.lacks_database && self.has_wal => {
                 "the readable entries of the WAL, without a database".to_owned()
             }
             StateSource::Pages => {
@@ -80,7 +84,8 @@ impl Plan {
                     Some(base) => format!("{} and ", base.maybe_quote()),
                     None => String::new(),
                 };
-                format!("{base}the records on all pages of the database, joined with the WAL")
+                let wal = if self.has_wal { "joined with the WAL" } else { "and no WAL" };
+                format!("{base}the records on all pages of the database, {wal}")
             }
             StateSource::Input(path) => format!("{}, which is further ahead", path.maybe_quote()),
         }

@@ -262,3 +262,18 @@ fn a_single_member_with_a_new_wal_has_no_peer() {
     assert_first_line(&boltfs(&dirs.case, "repair d").text(), "Repaired");
     assert_exact(&source.keys, &dirs.keys_served("d"));
 }
+
+#[test]
+fn the_report_does_not_name_a_missing_wal_as_a_source() {
+    let dirs = DataDirs::stopped_after(&[], |etcd| fill(&Gateway::new(etcd), 0..10));
+    dirs.sh("rm -r d/member/wal; mv d without-wal");
+    let no_meta_pages = "dd if=/dev/zero of=d/member/snap/db bs=8K count=1 conv=notrunc";
+    let no_buckets = "LC_ALL=C sed -i s/members_removed/aaaaaaa_removed/g d/member/snap/db";
+    let repair = "boltfs repair d --force --name m --peer-url http://127.0.0.1:1";
+    for damage in ["true", no_meta_pages, no_buckets] {
+        dirs.copy("without-wal", "d");
+        let file = dirs.sh(&format!("{damage}; not {repair}; cat d/repair-*.txt"));
+        let source = file.lines().find(|line| line.contains("comes from")).expect(&file);
+        assert!(source.ends_with("and no WAL."), "{file}");
+    }
+}
