@@ -40,6 +40,9 @@ pub(crate) mod cursor;
 pub(crate) mod file;
 pub(crate) mod layer;
 pub(crate) mod layered;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod live;
 pub(crate) mod map;
 pub(crate) mod nesting;
 pub(crate) mod range;

@@ -68,6 +68,8 @@ impl Map {
         //   one. Data is copied and its checksum verified before use.
         // - An earlier mount's journal: it is locked, and truncated only after it has been read.
         // - The prefetch buffer: it is written freely, but never read through its map.
+        // - A database in use: `live` only compares and copies its pages, between fences, and
+        //   discards them if a commit has intervened.
         // A program that ignores locks, or a live mount whose journal is being shown, can still
         // change the bytes. They are plain integers, bounds-checked at each use, so the worst
         // outcome is a wrong value. Truncated pages become zeros.

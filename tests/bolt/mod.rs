@@ -6,6 +6,7 @@ mod compact;
 mod db;
 mod fixtures;
 mod full_disk;
+mod live;
 mod lock_waiters;
 mod lost_writes;
 mod oracle;

@@ -1,0 +1,171 @@
+//! The part of a database that a copy must have, and the pages that lead to it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::bolt::bucket::BucketRef;
+use crate::bolt::page::Page;
+
+/// The keys that one component of a path can name.
+#[derive(Debug, Clone, Default)]
+pub struct Step {
+    /// Whole keys. The path continues below each.
+    pub keys: Vec<Vec<u8>>,
+    /// The starts of keys. Everything below these keys is selected.
+    pub prefixes: Vec<Vec<u8>>,
+}
+
+/// The part that is selected of a bucket at the end of a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum Below {
+    /// Only the bucket itself.
+    #[default]
+    Nothing,
+    /// Its keys and values, and the names of its buckets.
+    Entries,
+    /// All content, at any depth.
+    Everything,
+}
+
+/// A set of paths, as a tree of scopes.
+#[derive(Debug, Clone)]
+pub struct Selection {
+    /// The scope of the root bucket comes first.
+    scopes: Vec<Scope>,
+}
+
+/// The part that is selected of one bucket.
+#[derive(Debug, Clone, Default)]
+struct Scope {
+    below: Below,
+    /// For each key, the index of the scope of the bucket that it may be.
+    keys: BTreeMap<Vec<u8>, u32>,
+    prefixes: BTreeSet<Vec<u8>>,
+}
+
+/// The part that is selected of the subtree at a page.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Part {
+    /// The whole subtree.
+    Everything,
+    /// The pages that lead to the first leaf. A cursor reads one key past the end of a range.
+    FirstLeaf,
+    /// The part that the scope with this index selects.
+    Scope(u32),
+}
+
+impl Selection {
+    /// Selects the whole database, with its freelist.
+    pub fn everything() -> Selection {
+        Selection { scopes: vec![Scope { below: Below::Everything, ..Scope::default() }] }
+    }
+
+    /// Selects only the root page.
+    pub fn nothing() -> Selection {
+        Selection { scopes: vec![Scope::default()] }
+    }
+
+    /// Returns true if the whole database is selected.
+    pub fn is_everything(&self) -> bool {
+        self.root() == Part::Everything
+    }
+
+    /// Adds the keys at `path`, and the part `below` those that are buckets.
+    pub fn add(&mut self, path: &[Step], below: Below) {
+        let mut parents = vec![0];
+        for step in path {
+            // One new scope serves all keys of a step, so their number does not multiply.
+            let fresh = self.scopes.len() as u32;
+            self.scopes.push(Scope::default());
+            let mut children = Vec::new();
+            for parent in parents {
+                let scope = &mut self.scopes[parent as usize];
+                if step.prefixes.iter().any(Vec::is_empty) {
+                    scope.below = Below::Everything;
+                }
+                scope.prefixes.extend(step.prefixes.iter().cloned());
+                for key in &step.keys {
+                    children.push(*scope.keys.entry(key.clone()).or_insert(fresh));
+                }
+            }
+            children.sort_unstable();
+            children.dedup();
+            parents = children;
+        }
+        for parent in parents {
+            let scope = &mut self.scopes[parent as usize];
+            scope.below = scope.below.max(below);
+        }
+    }
+
+    pub(super) fn root(&self) -> Part {
+        self.part(0)
+    }
+
+    fn part(&self, scope: u32) -> Part {
+        match self.scopes[scope as usize].below {
+            Below::Everything => Part::Everything,
+            _ => Part::Scope(scope),
+        }
+    }
+
+    /// Returns the pages below `page` that `part` needs, in key order: the children of a branch
+    /// page, or the roots of the buckets in a leaf. Damaged elements lead nowhere.
+    pub(super) fn below(&self, page: &Page<'_>, part: Part) -> Vec<(u64, Part)> {
+        if page.is_leaf() {
+            let root = |index| {
+                let element = page.leaf(index).ok().filter(|element| element.is_bucket())?;
+                let bucket = BucketRef::read(&element, page.pgid()).ok()?;
+                Some((bucket.root, self.of_bucket(element.key, part)?))
+            };
+            return (0..page.count()).filter_map(root).collect();
+        }
+        let children = self.of_children(page, part).into_iter().enumerate();
+        children.filter_map(|(index, part)| Some((page.child(index).ok()?.pgid, part?))).collect()
+    }
+
+    /// Returns the selected part of the bucket `key`, which is on a leaf in `part`.
+    fn of_bucket(&self, key: &[u8], part: Part) -> Option<Part> {
+        let scope = match part {
+            Part::Everything => return Some(part),
+            Part::FirstLeaf => return None,
+            Part::Scope(scope) => &self.scopes[scope as usize],
+        };
+        if scope.prefixes.iter().any(|prefix| key.starts_with(prefix)) {
+            return Some(Part::Everything);
+        }
+        scope.keys.get(key).map(|&scope| self.part(scope))
+    }
+
+    /// Returns the selected part of each child of `branch`.
+    fn of_children(&self, branch: &Page<'_>, part: Part) -> Vec<Option<Part>> {
+        let scope = match part {
+            Part::FirstLeaf => return vec![Some(part)],
+            Part::Scope(scope) if self.scopes[scope as usize].below == Below::Nothing => {
+                &self.scopes[scope as usize]
+            }
+            _ => return vec![Some(part); branch.count()],
+        };
+        let mut parts = vec![None; branch.count()];
+        for index in scope.keys.keys().filter_map(|key| branch.child_for(key).ok()) {
+            parts[index] = Some(part);
+        }
+        for prefix in &scope.prefixes {
+            let Ok(first) = branch.child_for(prefix) else {
+                continue;
+            };
+            let is_past = |&index: &usize| !branch.key(index).is_ok_and(|k| k.starts_with(prefix));
+            let end = (first + 1..branch.count()).find(is_past).unwrap_or(branch.count());
+            parts[first..end].fill(Some(part));
+            if let Some(next) = parts.get_mut(end) {
+                next.get_or_insert(Part::FirstLeaf);
+            }
+        }
+        // A child that is selected for a later key may also follow the end of a range.
+        if !scope.prefixes.is_empty()
+            && let Some(first) = parts.first_mut()
+        {
+            first.get_or_insert(Part::FirstLeaf);
+        }
+        parts
+    }
+}
