@@ -9,6 +9,7 @@ mod data;
 mod datadir;
 mod etcd;
 mod etcd_server;
+mod live;
 mod measure;
 mod micro;
 mod mount;
@@ -38,6 +39,7 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     commits::sparse,
     commits::checking,
     commits::copying,
+    live::copying,
     commands::searching,
     commands::walking,
     commands::whole_buckets,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"time"
 
 	bolt "go.etcd.io/bbolt"
 )
@@ -13,10 +14,19 @@ import (
 // marks is the number of keys that each transaction of churn writes, scattered over the others.
 const marks = 8
 
-// churn makes a database with so many keys of 1,000 bytes in one transaction, number 2. Then it commits as fast as it can, until it
+// churn makes a database with so many keys of 1,000 bytes in one transaction, number 2. Then it commits at the given rate a second, or else as fast as it can, until it
 // is killed or the process that started it has ended. Each transaction fills the same few keys with its number, over one page or several: whoever reads two numbers has read a
 // state that never was.
-func churn(file, count string) error {
+func churn(file, count string, rate []string) error {
+	pause := func() {}
+	if len(rate) > 0 {
+		perSecond, err := strconv.Atoi(rate[0])
+		if err != nil {
+			return err
+		}
+		ticker := time.NewTicker(time.Second / time.Duration(perSecond))
+		pause = func() { <-ticker.C }
+	}
 	keys, err := strconv.Atoi(count)
 	if err != nil {
 		return err
@@ -49,6 +59,7 @@ func churn(file, count string) error {
 		if first {
 			fmt.Println("ready")
 		}
+		pause()
 	}
 	return err
 }

@@ -26,7 +26,7 @@
 //	oracle gob-invoices              three records, as lines for `boltfs load`
 //	oracle gob-job                   the job of examples/app.db on stdin, as JSON
 //
-// `oracle churn FILE KEYS` makes a database and commits to it as fast as it can, until it is killed.
+// `oracle churn FILE KEYS [RATE]` makes a database and commits to it, RATE times a second or as fast as it can, until it is killed.
 //
 // A panic of bbolt is an answer like any other: its text is reported and the process ends, because the library's state is
 // worth nothing after it. Tx.Check panics in a goroutine of its own, which nobody can recover: then the process dies
@@ -103,8 +103,8 @@ func main() {
 		serve()
 		return
 	}
-	if len(os.Args) == 4 && os.Args[1] == "churn" {
-		if err := churn(os.Args[2], os.Args[3]); err != nil {
+	if len(os.Args) >= 4 && os.Args[1] == "churn" {
+		if err := churn(os.Args[2], os.Args[3], os.Args[4:]); err != nil {
 			fmt.Fprintln(os.Stderr, "oracle:", err)
 			os.Exit(1)
 		}
