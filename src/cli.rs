@@ -30,13 +30,13 @@ use clap::FromArgMatches;
 use os_display::Quotable;
 
 use crate::bolt::survive_lost_bytes;
-use crate::host::failure::Result;
+use crate::host::failure::{Failure, FailureKind};
 use crate::host::process::command::{self, EXECUTE};
 use crate::host::terminal::logging::{self, say};
 use crate::host::terminal::stdout::print;
 use args::{Cli, TopCommand};
 use command_fallback::Process;
-use exit::{FAILURE, SUCCESS, USAGE, or_trouble, usage};
+use exit::{FAILURE, Failed, SUCCESS, TROUBLE, USAGE, usage};
 use help::definition;
 use suggestions::Meaning;
 #[cfg(not(mounts))]
@@ -69,7 +69,7 @@ pub fn run_as_typed(args: &[OsString]) -> u8 {
             say(&message);
             USAGE
         }
-        Meaning::Help(help) => or_trouble(print(help).map(|()| SUCCESS)),
+        Meaning::Help(help) => print(help).inspect_err(say).map_or(TROUBLE, |()| SUCCESS),
     }
 }
 
@@ -84,10 +84,25 @@ fn run_with(args: &[OsString], process: Process) -> u8 {
         Err(e) => return usage(e),
     };
     logging::start(cli.verbose);
-    dispatch(cli, args, process).unwrap_or_else(|failure| {
-        say(&failure);
-        FAILURE
+    dispatch(cli, args, process).unwrap_or_else(|Failed { failure, status }| {
+        say(&with_snapshot_hint(failure, args));
+        status
     })
+}
+
+/// Adds the command line with `--snapshot` to the failure for a held lock, if the command takes it.
+fn with_snapshot_hint(failure: Failure, args: &[OsString]) -> Failure {
+    let option = OsString::from("--snapshot");
+    if failure.kind() != FailureKind::InUse || args.contains(&option) {
+        return failure;
+    }
+    let mut args = args.to_vec();
+    args.insert(args.iter().position(|arg| arg == "--").unwrap_or(args.len()), option);
+    if parse(&args).is_err() {
+        return failure;
+    }
+    let words: Vec<_> = args.iter().map(|arg| arg.maybe_quote().to_string()).collect();
+    failure.with_alternative_line(format!("To read a copy meanwhile: boltfs {}", words.join(" ")))
 }
 
 /// Replaces this process with the COMMAND of `boltfs DB -- COMMAND`. Returns only on failure.
@@ -103,12 +118,12 @@ fn execute(args: &[OsString]) -> u8 {
 }
 
 /// Runs the parsed command. `args` are the arguments that `cli` was parsed from.
-fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
+fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8, Failed> {
     match cli.command {
         Some(TopCommand::Command(command)) => command.run(),
-        Some(TopCommand::Generate(args)) => args.run(definition()),
+        Some(TopCommand::Generate(args)) => Ok(args.run(definition())?),
         None if cli.edit.is_some() => Ok(edit::run(&cli)),
-        None => mounted::mount(expand_shell_option(cli), args, process),
+        None => Ok(mounted::mount(expand_shell_option(cli), args, process)?),
     }
 }
 

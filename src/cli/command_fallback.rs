@@ -4,6 +4,7 @@
 use super::commands::args::{destination, is_strict};
 use super::exit::FAILURE_WITH_COMMAND;
 use super::programs::open_store;
+use crate::bolt::live::Selection;
 use crate::cli::args::{Cli, MountOnlyArgs};
 use crate::etcd::datadir::key_files::read_keys_for;
 use crate::etcd::datadir::path::find_file;
@@ -65,7 +66,7 @@ pub fn source(cli: &Cli) -> DatabaseSource {
         view: view_options(cli),
         wait: cli.lock.wait,
         force: cli.force,
-        snapshot: cli.snapshot,
+        snapshot: cli.snapshot.then(Selection::everything),
         opener: open_store,
     }
 }

@@ -36,7 +36,7 @@ mod wipe;
 #[cfg(not(mounts))]
 pub mod without_mounts;
 
-use super::exit::or_trouble;
+use super::exit::TROUBLE;
 #[cfg(not(mounts))]
 use without_mounts as mounted;
 
@@ -44,10 +44,10 @@ table::commands!(Command {
     "Look" {
         Ls(ls::LsArgs),
         Cat(cat::CatArgs),
-        Grep(grep::GrepArgs) or_trouble,
+        Grep(grep::GrepArgs) TROUBLE,
         Dump(dump::DumpArgs),
-        Diff(diff::DiffArgs) or_trouble,
-        Stats(stats::StatsArgs) or_trouble,
+        Diff(diff::DiffArgs) TROUBLE,
+        Stats(stats::StatsArgs) TROUBLE,
         Status(status::StatusArgs),
         Journal(journal::JournalArgs),
     }
@@ -64,10 +64,10 @@ table::commands!(Command {
         Umount(umount::UmountArgs),
     }
     "Repair" {
-        Check(check::CheckArgs) or_trouble,
+        Check(check::CheckArgs) TROUBLE,
         Repair(repair::RepairArgs),
         Undo(undo::UndoArgs),
-        Salvage(salvage::SalvageArgs) or_trouble,
+        Salvage(salvage::SalvageArgs) TROUBLE,
         Snapshot(snapshot::SnapshotArgs),
         Compact(compact::CompactArgs),
         Wipe(wipe::WipeArgs),

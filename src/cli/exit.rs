@@ -4,7 +4,7 @@ use clap::error::{ContextKind, ErrorKind};
 
 use crate::fs::commit::report::CommitReport;
 use crate::fs::database::doubt::Doubt;
-use crate::host::failure::Result;
+use crate::host::failure::Failure;
 use crate::host::terminal::logging::say;
 
 /// The command succeeded, and any edits are committed.
@@ -23,12 +23,18 @@ pub fn failure_if(has_failed: bool) -> u8 {
     if has_failed { FAILURE } else { SUCCESS }
 }
 
-/// Prints a failure and maps it to [`TROUBLE`], for commands whose statuses 0 and 1 are answers.
-pub fn or_trouble(answer: Result<u8>) -> u8 {
-    answer.unwrap_or_else(|failure| {
-        say(&failure);
-        TROUBLE
-    })
+/// A failure that is not printed yet, and the exit status that follows it.
+pub struct Failed {
+    /// The failure.
+    pub failure: Failure,
+    /// The exit status.
+    pub status: u8,
+}
+
+impl From<Failure> for Failed {
+    fn from(failure: Failure) -> Failed {
+        Failed { failure, status: FAILURE }
+    }
 }
 
 /// Prints the report of a commit or discard, and returns its exit status.

@@ -12,6 +12,7 @@ use super::commands::args::destination;
 use super::exit::FAILURE_WITH_COMMAND;
 use super::programs::program_of;
 use crate::bolt::OpenOptions;
+use crate::bolt::live::Selection;
 use crate::cli::args::Cli;
 use crate::cli::command_fallback::Process;
 use crate::etcd::datadir::path::{find_file, find_file_to_edit};
@@ -240,6 +241,7 @@ fn open_options(request: &MountRequest) -> open::Options {
             allow_truncated: request.view.read_only,
         },
         wait: request.wait,
+        snapshot: request.snapshot.then(|| open::SnapshotRead::of(Selection::everything())),
         wal: request.view.wal.clone(),
         depth: if request.view.read_only && !request.salvage { Depth::Quick } else { Depth::Full },
         force: request.policy.force,
@@ -268,7 +270,6 @@ fn open(
             let OpenDatabase { file, snapshot } = created.open(source, options.state)?;
             Opened::alone(file, snapshot)
         }
-        None if request.snapshot => open::in_use(source, access, WalMode::Replay, &options)?,
         None => open::open(source, access, WalMode::Replay, &options)?,
     };
     Ok((opened, None))

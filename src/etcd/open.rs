@@ -4,12 +4,13 @@
 //! After a crash, the last acknowledged writes of etcd are only in its WAL, and a command that read
 //! the file alone would lose them. So most commands call [`open`], and say what becomes of the WAL.
 //! [`open`] also diagnoses a data directory, so that no command shows, copies or overwrites a
-//! damaged one unawares. The other entry points are for commands with special needs:
+//! damaged one unawares. With [`Options::snapshot`], every entry point that only reads works on a
+//! temporary copy. The other entry points are for commands with special needs:
 //!
 //! | functions | for |
 //! | --- | --- |
 //! | [`transaction`] | one transaction on the pages of the file |
-//! | [`in_use`], [`snapshot`] | a copy of a database that another program has open |
+//! | [`snapshot`] | a new file with a database that another program has open |
 //! | [`salvage`], `salvaged` | a copy of what is left of a corrupted database |
 //! | [`directory_files`], [`Diagnosed`], [`inputs`] | the files of a damaged data directory |
 //! | [`to_check`], [`to_replace`], [`peek`] | a file that may be unreadable |
@@ -23,11 +24,12 @@ pub mod inputs;
 mod opened;
 mod options;
 mod rebuilt_file;
+mod source;
 pub mod store;
 
 #[cfg(mounts)]
 pub use copies::salvaged;
-pub use copies::{in_use, salvage, snapshot};
+pub use copies::{salvage, snapshot};
 pub use damaged::{
     Diagnosed, Idle, diagnose_if_idle, directory_files, files_beside_wal, find, refusal,
     require_database, warn_of_damage, whole_directory,
@@ -39,4 +41,5 @@ pub use inputs::inputs;
 pub use opened::{Opened, to_check, to_replace};
 pub use options::{Access, Depth, Options, WalMode};
 pub use rebuilt_file::directory_with_wal;
+pub use source::SnapshotRead;
 pub use store::transaction;

@@ -6,6 +6,7 @@
 //! is left in a state that bbolt refuses to open.
 
 pub mod early;
+mod freeze;
 pub mod in_use;
 pub mod salvaged;
 pub mod snapshot_hash;

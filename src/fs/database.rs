@@ -68,7 +68,8 @@ pub struct OpenDatabase {
     pub snapshot: Snapshot,
 }
 
-/// Returns the canonical path of the regular file or the directory at `user_path`.
+/// Returns the canonical path of the regular file or the directory at `user_path`. A deleted file
+/// has none, and keeps its path in `/proc`.
 ///
 /// # Errors
 /// There is no such file. `if_missing` is the advice for a path that does not exist.
@@ -77,6 +78,9 @@ pub fn locate(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
     let path = user_path.canonicalize();
     if path.is_err() {
         deleted::refuse(user_path)?;
+        if is_deleted(user_path) {
+            return Ok(user_path.to_owned());
+        }
     }
     let path = path.map_err(|e| match e.kind() {
         io::ErrorKind::NotFound if user_path.exists() => no_canonical_path(user_path),
@@ -97,8 +101,13 @@ pub fn locate(user_path: &Path, if_missing: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Returns the error for a file that exists but has no canonical path: a pipe, a deleted file, or a
-/// path relative to a deleted working directory.
+/// Returns true if `path` is the entry in `/proc/PID/fd` of a file that was deleted.
+fn is_deleted(path: &Path) -> bool {
+    path.is_absolute() && path.is_file() && path.canonicalize().is_err()
+}
+
+/// Returns the error for a file that exists but has no canonical path: a pipe, or a path relative
+/// to a deleted working directory.
 fn no_canonical_path(user_path: &Path) -> Failure {
     let shown = user_path.maybe_quote();
     if user_path.is_relative() && std::env::current_dir().is_err() {
@@ -108,14 +117,19 @@ fn no_canonical_path(user_path: &Path) -> Failure {
         );
     }
     if user_path.is_file() {
-        return Failure::new(
-            format!("{shown} was deleted, and a process still has it open"),
-            format!("Save it before that process ends: cp {shown} saved.db"),
-        );
+        return deleted_failure(user_path);
     }
     Failure::new(
         format!("{shown} is a pipe, and a database must be a file"),
         "Save its output to a file first.",
+    )
+}
+
+fn deleted_failure(path: &Path) -> Failure {
+    let shown = path.maybe_quote();
+    Failure::new(
+        format!("{shown} was deleted, and a process still has it open"),
+        format!("Save it before that process ends: boltfs snapshot {shown} saved.db"),
     )
 }
 
@@ -138,8 +152,11 @@ pub fn open(
 /// Opens the file and takes its lock. Waits at most `patience`.
 ///
 /// # Errors
-/// The file cannot be opened or locked.
+/// The file cannot be opened or locked, or was deleted.
 pub fn lock(path: &Path, mode: OpenMode, patience: Duration) -> Result<DbFile> {
+    if is_deleted(path) {
+        return Err(deleted_failure(path));
+    }
     let started = Instant::now();
     loop {
         let file = open_file(path, mode)?;

@@ -10,6 +10,7 @@ pub mod compare;
 pub mod edit;
 pub mod editor;
 pub mod path;
+pub mod selection;
 pub mod sequence;
 pub mod steps;
 pub mod value;
@@ -20,6 +21,7 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
+use crate::bolt::live::Selection;
 use crate::fs::commit::destination::Destination;
 use crate::fs::overlay::ViewOptions;
 use crate::fs::recovery::refusals::Decision;
@@ -40,8 +42,8 @@ pub struct DatabaseSource {
     pub wait: Duration,
     /// Edit a damaged etcd data directory as it is.
     pub force: bool,
-    /// Read a temporary copy, since the database may be in use. Has no effect on edits.
-    pub snapshot: bool,
+    /// Read a temporary copy of this part, since the database may be in use. Has no effect on edits.
+    pub snapshot: Option<Selection>,
     /// Opens the database.
     pub opener: Opener,
 }

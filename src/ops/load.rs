@@ -84,7 +84,7 @@ impl Load {
             view: ViewOptions { raw: true, wal: self.wal.clone(), ..ViewOptions::default() },
             wait: self.wait,
             force: false,
-            snapshot: false,
+            snapshot: None,
             opener: self.opener,
         };
         let report = edit_and_commit(&source, &self.destination, self.policy, |store| {

@@ -6,7 +6,7 @@ use crate::bolt::Disk;
 use crate::fs::commit::destination::{NewFileOption, resolve_new};
 use crate::fs::commit::output_lock::{self, OutputLock};
 use crate::fs::commit::write::{Target, write};
-use crate::fs::copy::in_use::{LiveCopy, VerifiedCopy};
+use crate::fs::copy::in_use::VerifiedCopy;
 use crate::fs::copy::snapshot_hash::SnapshotHash;
 use crate::fs::copy::{self, HASH_LEFT_OUT, Model};
 use crate::fs::recovery::warn_of_edits;
@@ -50,8 +50,7 @@ impl Output {
     /// # Errors
     /// The new file cannot be written.
     pub fn publish(&self, database: &Path, verified: VerifiedCopy) -> Result<CommittedCopy> {
-        let VerifiedCopy { source, copied, how, trailer, .. } = verified;
-        let LiveCopy { new, meta, .. } = copied;
+        let VerifiedCopy { source, new, meta, how, trailer, .. } = verified;
         let progress = Progress::shown(database);
         let model = Model { trailer, ..Model::plain(&source) };
         let (copy, ()) = write(Target::Copy(new, model), &progress, |_| Ok((meta, ())))

@@ -83,7 +83,6 @@ fn each_copy_holds_one_committed_state() {
     let mut last = 0;
     for _ in 0..20 {
         let output = snapshot(&[&path, &copy, &"--wait", &"120"]);
-        assert_stderr(&output, 0, "no commit ended while it was copied");
         let now = verify_and_remove(&copy);
         assert_stderr(&output, 0, &format!("copy is transaction {now} of "));
         assert!(now >= last, "{now} after {last}");
@@ -91,7 +90,7 @@ fn each_copy_holds_one_committed_state() {
     }
 }
 
-/// Copying 30 MB takes longer than one commit, unless the writer stalls on its disk.
+/// A walk over 30 MB misses one of thousands of commits a second, unless the writer stalls.
 // Proves R6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -100,18 +99,19 @@ fn there_is_no_copy_if_commits_come_too_fast() {
     let path = directory.join("db");
     let copy = directory.join("copy");
     let writer = Writer::start(&path, 30_000);
-    wait_until("a commit ends meanwhile", WAIT_LIMIT, || {
+    wait_until("a commit is missed", WAIT_LIMIT, || {
         let output = snapshot(&[&path, &copy, &"--wait", &"0"]);
         if output.is_success() {
             verify_and_remove(&copy);
             return false;
         }
-        assert_stderr(&output, 1, "etcdctl snapshot save FILE. Any other program can be stopped");
+        assert_stderr(&output, 1, "pause the application for a moment: boltfs snapshot --freeze");
         true
     });
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 
-    // Stop the writer, as the message advises.
+    snapshot(&[&"--freeze", &path, &copy]).expect_success();
+    verify_and_remove(&copy);
     drop(writer);
     assert_stderr(&snapshot(&[&path, &copy]), 0, "nobody was writing to it");
     verify_and_remove(&copy);
@@ -176,7 +176,7 @@ fn await_commit(path: &Path) {
     wait_until("the writer goes on", WAIT_LIMIT, || txid() > before);
 }
 
-/// With `--freeze` the writer is stopped during the copy, and resumed afterwards.
+/// With `--freeze` the writer is stopped during the walk, and resumed afterwards.
 // Proves R6.
 #[test]
 #[ignore = "slow: scripts/test --all"]
@@ -308,7 +308,6 @@ fn the_copy_of_a_sparse_file_is_sparse() {
         let page = boltfs::bolt::Meta { txid, ..meta }.to_page(slot as u8);
         file.write_all_at(&page, slot * size).unwrap();
     }
-    // With the lock held, the file is copied page by page.
     let holder = File::open(&path).unwrap();
     holder.lock().unwrap();
     snapshot(&[&path, &copy]).expect_success();

@@ -12,6 +12,8 @@ mod harness;
 #[cfg(feature = "mount")]
 pub mod help;
 #[cfg(feature = "mount")]
+mod in_use;
+#[cfg(feature = "mount")]
 mod installed;
 #[cfg(feature = "mount")]
 mod messages;

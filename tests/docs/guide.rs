@@ -22,6 +22,8 @@ transcripts! {
     #[test]
     without_a_mount: "Without a mount",
     #[test]
+    a_running_application: "A running application",
+    #[test]
     dumps_and_fixtures: "Dumps and fixtures",
     #[test]
     in_scripts: "In scripts",

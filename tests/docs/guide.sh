@@ -1,5 +1,7 @@
 # The hidden steps of docs/guide.md.
 
+. "$repository/tests/docs/judges.sh"
+
 fresh() {
     cp examples/app.db db
     mkdir mnt

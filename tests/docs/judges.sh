@@ -69,3 +69,13 @@ is_edited_copy() { # SCRIPT
     [[ ! $1 ]] || not cmp -s "$scratch/old" "$scratch/new"
     sed -E "$1" "$scratch/old" | sort | diff - <(sort "$scratch/new")
 }
+
+# Lets the real bbolt commit to a copy of examples/app.db, named db, until the section ends.
+start_blog() {
+    cp examples/app.db db
+    cp "$oracle" "$scratch/blog"
+    "$scratch/blog" churn db 8 20 >"$scratch/ready" 2>&1 </dev/null &
+    until [[ -s $scratch/ready ]]; do sleep 0.05; done
+    mask 'transaction [0-9]+' 'transaction 412'
+    mask '\([0-9.]+ KiB\): .*' '(212 KiB): its application kept committing meanwhile'
+}

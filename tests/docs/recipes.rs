@@ -6,6 +6,8 @@ transcripts! {
     page: "docs/recipes.md",
     not_run: [],
     #[test]
+    back_up_every_night: "Back up every night",
+    #[test]
     shrink_a_file: "Shrink a file",
     #[test]
     delete_records_by_a_condition: "Delete records by a condition",

@@ -1,23 +1,25 @@
 //! Arguments that several commands share.
 
+use std::ffi::OsString;
 use std::num::ParseIntError;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
+use crate::bolt::live::{Below, Selection};
 use crate::cli::exit::reported;
 use crate::cli::programs::open_store;
-use crate::etcd::open::{self, Access, Opened, WalMode};
+use crate::etcd::open::{self, SnapshotRead};
 use crate::fs::commit::destination::Destination;
 use crate::fs::commit::request::CommitPolicy;
 use crate::fs::overlay::{Values, ViewOptions};
 use crate::fs::program::wal::WalOptions;
 use crate::fs::store::Store;
-use crate::host::failure::{Failure, FailureKind, Result};
-use crate::ops::direct::DatabaseSource;
+use crate::host::failure::Result;
 use crate::ops::direct::commit::edit_and_commit;
+use crate::ops::direct::{DatabaseSource, selection};
 use crate::value::name::NameStyle;
 
 // Doc comments of these types would become the help of the commands.
@@ -271,7 +273,7 @@ impl SourceArgs {
             view: self.names.applied_to(self.view.view()),
             wait: self.lock.wait,
             force: false,
-            snapshot: false,
+            snapshot: None,
             opener: open_store,
         }
     }
@@ -286,34 +288,25 @@ pub struct SnapshotArgs {
 }
 
 impl SnapshotArgs {
+    /// Returns the part of the database to copy, if the option is given: all of it.
+    pub fn selection(&self) -> Option<Selection> {
+        self.snapshot.then(Selection::everything)
+    }
+
     /// Returns the database of `args`, to be read as this option says.
     pub fn source(&self, args: &SourceArgs) -> DatabaseSource {
-        DatabaseSource { snapshot: self.snapshot, ..args.source() }
+        DatabaseSource { snapshot: self.selection(), ..args.source() }
     }
 
-    /// Opens the database at `path`, or a copy of it.
-    ///
-    /// # Errors
-    /// As [`open::open`] and [`open::in_use`].
-    pub fn open(
-        &self,
-        path: &Path,
-        access: Access,
-        wal: WalMode,
-        options: &open::Options,
-    ) -> Result<Opened> {
-        if self.snapshot {
-            return open::in_use(path, access, wal, options);
-        }
-        open::open(path, access, wal, options).map_err(|failure| self.add_snapshot_hint(failure))
+    /// Like [`source`](Self::source), for a command that reads only `paths` and the part `below`.
+    pub fn source_of(&self, args: &SourceArgs, paths: &[OsString], below: Below) -> DatabaseSource {
+        let snapshot = self.snapshot.then(|| selection::of_paths(paths, args.names.style(), below));
+        DatabaseSource { snapshot, ..args.source() }
     }
 
-    /// Names the option in the failure for a held lock.
-    pub fn add_snapshot_hint(&self, failure: Failure) -> Failure {
-        if self.snapshot || failure.kind() != FailureKind::InUse {
-            return failure;
-        }
-        failure.with_alternative_line("To read a copy meanwhile, add --snapshot.")
+    /// Returns `options` with this option.
+    pub fn applied_to(&self, options: open::Options) -> open::Options {
+        open::Options { snapshot: self.selection().map(SnapshotRead::of), ..options }
     }
 }
 

@@ -9,6 +9,7 @@ use clap::Args;
 use os_display::Quotable;
 
 use super::args::{SnapshotArgs, SourceArgs};
+use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
@@ -57,16 +58,13 @@ pub struct ReadArgs {
 }
 
 impl ReadArgs {
-    /// Opens the database. Also returns the root of the tree with the selected form of values.
+    /// Opens the database, to read `paths` and the part `below` them. Also returns the root of the
+    /// tree with the selected form of values.
     ///
     /// # Errors
     /// The database cannot be opened.
-    pub fn open(&self) -> Result<(Store, PathEntry)> {
-        let store = self
-            .snapshot
-            .source(&self.source)
-            .open_to_read()
-            .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
+    pub fn open(&self, paths: &[OsString], below: Below) -> Result<(Store, PathEntry)> {
+        let store = self.snapshot.source_of(&self.source, paths, below).open_to_read()?;
         let root = if self.decoded { decoded_root(&store)? } else { root(&store)? };
         Ok((store, root))
     }
@@ -78,7 +76,7 @@ impl CatArgs {
     /// # Errors
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        let (store, root) = self.read.open()?;
+        let (store, root) = self.read.open(&self.paths, Below::Nothing)?;
         let mut cat = Cat {
             store: &store,
             vfs: &store.vfs(),

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use clap::Args;
 
-use super::args::{KeyFileArgs, LockArgs, WalArgs};
+use super::args::{KeyFileArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::bolt::OpenOptions;
 use crate::bolt::check::Severity;
 use crate::etcd::datadir::key_files::read_keys_for;
@@ -45,6 +45,7 @@ const ERRORS: u8 = 1;
 /// SHA-256, 2 the file could not be checked.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs check db")]
+#[command(mut_arg("snapshot", |arg| arg.conflicts_with_all(["meta"])))]
 pub struct CheckArgs {
     /// Database file, etcd snapshot, etcd data directory, or a directory to search
     #[arg(value_name = "DB")]
@@ -72,6 +73,9 @@ pub struct CheckArgs {
     keys: KeyFileArgs,
 
     #[command(flatten)]
+    snapshot: SnapshotArgs,
+
+    #[command(flatten)]
     wal: WalArgs,
 
     #[command(flatten)]
@@ -85,7 +89,7 @@ impl CheckArgs {
     /// A single file cannot be opened or locked, or was truncated during the check.
     pub fn run(self) -> Result<u8> {
         let paths = [std::slice::from_ref(&self.database), &self.others].concat();
-        let mut options = self.wal.open_options(&self.lock);
+        let mut options = self.snapshot.applied_to(self.wal.open_options(&self.lock));
         let kinds: Vec<_> = paths.iter().map(|path| classify(path)).collect();
         let is_etcd =
             |kind: &PathKind| !matches!(kind, PathKind::Directory | PathKind::NoDirectory);

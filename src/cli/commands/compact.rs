@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use os_display::Quotable;
 
-use super::args::{ForceArgs, LockArgs, WalArgs};
+use super::args::{ForceArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::cli::exit::finish_copy;
 use crate::cli::programs::program_of;
 use crate::etcd::compact::remaining_values::{self, Scope};
@@ -27,6 +27,7 @@ use crate::ops::job::{Job, Written};
 /// the result is that of a damaged etcd data directory, or of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs compact db smaller.db")]
+#[command(mut_arg("snapshot", |arg| arg.conflicts_with_all(["in_place"])))]
 pub struct CompactArgs {
     /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
@@ -53,6 +54,9 @@ pub struct CompactArgs {
     overwrite: ForceArgs,
 
     #[command(flatten)]
+    snapshot: SnapshotArgs,
+
+    #[command(flatten)]
     wal: WalArgs,
 
     #[command(flatten)]
@@ -70,7 +74,7 @@ impl CompactArgs {
         let options = open::Options {
             overwrite_lost_commit: self.overwrite.force,
             force: self.overwrite.force,
-            ..self.wal.open_options(&self.lock)
+            ..self.snapshot.applied_to(self.wal.open_options(&self.lock))
         };
         let path = open::find(&self.database, &options.wal)?;
         let in_place = self.output.is_none();

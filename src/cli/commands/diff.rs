@@ -63,9 +63,7 @@ impl DiffArgs {
         let stat = self.stat;
         let view = self.names.applied_to(self.view.view());
         match &self.new {
-            Some(new) => self
-                .compare([old, new], &view)
-                .map_err(|failure| self.snapshot.add_snapshot_hint(failure)),
+            Some(new) => self.compare([old, new], &view),
             None if status::is_exported(old) => {
                 status::run_diff(old, open_store, self.view.values, stat)
             }
@@ -88,7 +86,7 @@ impl DiffArgs {
                 view,
                 wait: self.lock.wait,
                 force: false,
-                snapshot: self.snapshot.snapshot,
+                snapshot: self.snapshot.selection(),
                 opener: open_store,
             };
             source.open_to_read()

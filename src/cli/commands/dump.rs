@@ -49,10 +49,10 @@ impl DumpArgs {
     /// # Errors
     /// The database is damaged or cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        let mut options = self.wal.open_options(&self.lock);
+        let mut options = self.snapshot.applied_to(self.wal.open_options(&self.lock));
         options.state.allow_truncated = true;
         let path = open::find(&self.database, &options.wal)?;
-        let opened = self.snapshot.open(&path, Access::Copy, WalMode::Replay, &options)?;
+        let opened = open::open(&path, Access::Copy, WalMode::Replay, &options)?;
         warn_of_edits(&path);
         let program = program_of(&opened.snapshot);
         examine(&self.database, &opened.locked(program))?;

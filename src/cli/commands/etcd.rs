@@ -15,18 +15,18 @@ mod shell;
 mod status;
 mod undelete;
 
-use crate::cli::exit::or_trouble;
+use crate::cli::exit::{FAILURE_WITH_COMMAND, TROUBLE};
 
 super::table::commands!(EtcdCommand {
-    Status(status::StatusArgs) or_trouble,
-    Get(get::GetArgs) or_trouble,
-    Shell(shell::ShellArgs),
-    Log(log::LogArgs) or_trouble,
+    Status(status::StatusArgs) TROUBLE,
+    Get(get::GetArgs) TROUBLE,
+    Shell(shell::ShellArgs) FAILURE_WITH_COMMAND,
+    Log(log::LogArgs) TROUBLE,
     Put(put::PutArgs),
-    Undelete(undelete::UndeleteArgs) or_trouble,
+    Undelete(undelete::UndeleteArgs) TROUBLE,
     Compact(compact::CompactArgs),
     Restore(restore::RestoreArgs),
-    Du(du::DuArgs) or_trouble,
-    Decode(decode::DecodeArgs) or_trouble,
+    Du(du::DuArgs) TROUBLE,
+    Decode(decode::DecodeArgs) TROUBLE,
     Encode(encode::EncodeArgs),
 });

@@ -48,8 +48,7 @@ impl ExportArgs {
     pub fn run(self) -> Result<u8> {
         let mut source = self.snapshot.source(&self.source);
         source.view.keys_only = self.etcd;
-        let exported = export_to(&source, &self.directory, &self.buckets)
-            .map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
+        let exported = export_to(&source, &self.directory, &self.buckets)?;
         let shown = self.directory.maybe_quote();
         let extent = if self.buckets.is_empty() { "all" } else { "a part" };
         say(&format!(

@@ -11,6 +11,7 @@ use clap::{ArgAction, Args};
 
 use super::args::parse_name_option;
 use super::cat::ReadArgs;
+use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, TROUBLE, failure_if};
 use crate::fs::program::Undecryptable;
 use crate::fs::store::Store;
@@ -79,7 +80,7 @@ impl GrepArgs {
             let what = format!("invalid pattern '{}': {why}", line(&typed));
             Failure::new(what, "To search for exactly this text, add -F.")
         })?;
-        let (store, root) = self.read.open()?;
+        let (store, root) = self.read.open(&self.paths, Below::Everything)?;
         if self.matching.select_nothing(&typed)
             && self.output.report() != Report::PathUnlessSelected
         {

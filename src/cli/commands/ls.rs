@@ -11,6 +11,7 @@ use clap::{ArgAction, Args};
 use serde_json::json;
 
 use super::args::{SnapshotArgs, SourceArgs};
+use crate::bolt::live::Below;
 use crate::cli::exit::{FAILURE, SUCCESS};
 use crate::fs::store::Store;
 use crate::fs::vfs::{self, Vfs};
@@ -84,11 +85,15 @@ impl LsArgs {
     /// # Errors
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        let mut source = self.snapshot.source(&self.source);
+        let below = match (self.directory, self.recursive) {
+            (true, _) => Below::Nothing,
+            (false, false) => Below::Entries,
+            (false, true) => Below::Everything,
+        };
+        let mut source = self.snapshot.source_of(&self.source, &self.paths, below);
         // JSON output is made from the stored bytes.
         source.view.raw |= self.json;
-        let store =
-            source.open_to_read().map_err(|failure| self.snapshot.add_snapshot_hint(failure))?;
+        let store = source.open_to_read()?;
         let vfs = store.vfs();
         let mut list = List {
             args: &self,

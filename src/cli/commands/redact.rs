@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use os_display::Quotable;
 
-use super::args::{KeyFileArgs, LockArgs, WalArgs};
+use super::args::{KeyFileArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::cli::exit::finish_copy;
 use crate::etcd::redact::RedactRequest;
 use crate::etcd::redact::values::{Remaining, Sensitive};
@@ -58,6 +58,9 @@ pub struct RedactArgs {
     encryption: KeyFileArgs,
 
     #[command(flatten)]
+    snapshot: SnapshotArgs,
+
+    #[command(flatten)]
     wal: WalArgs,
 
     #[command(flatten)]
@@ -78,7 +81,7 @@ impl RedactArgs {
             paths: self.paths,
             all: self.all,
             key_files: self.encryption.key_files,
-            options: self.wal.open_options(&self.lock),
+            options: self.snapshot.applied_to(self.wal.open_options(&self.lock)),
         };
         let outcome = request.run()?;
         for (why, count) in &outcome.undecoded.values {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use os_display::Quotable;
 
-use super::args::{LockArgs, WalArgs};
+use super::args::{LockArgs, SnapshotArgs, WalArgs};
 use crate::bolt::check::show_path;
 use crate::bolt::salvage::{Doubt, Options, Start};
 use crate::etcd::datadir::path::find_file;
@@ -37,6 +37,7 @@ const MAX_SHOWN_LINES: usize = 10;
 /// is missing, 1 something is missing, older or unverified, 2 no file was created.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs salvage db saved.db --report missing.json")]
+#[command(mut_arg("snapshot", |arg| arg.conflicts_with_all(["meta", "root"])))]
 pub struct SalvageArgs {
     /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
@@ -63,6 +64,9 @@ pub struct SalvageArgs {
     likely: bool,
 
     #[command(flatten)]
+    snapshot: SnapshotArgs,
+
+    #[command(flatten)]
     wal: WalArgs,
 
     #[command(flatten)]
@@ -82,7 +86,7 @@ impl SalvageArgs {
             report: self.report,
             state: Options { meta: self.meta, root: self.root, likely: self.likely },
         };
-        let options = self.wal.open_options(&self.lock);
+        let options = self.snapshot.applied_to(self.wal.open_options(&self.lock));
         let (text, is_complete) = if let Some(directory) = salvage_directory(&request, &options)? {
             (describe_directory(&directory), directory.plan.exactness() == Exactness::Exact)
         } else {

@@ -5,7 +5,8 @@ use std::ffi::OsString;
 use clap::Args;
 use os_display::Quotable;
 
-use super::args::{EditArgs, SourceArgs, force_long_help};
+use super::args::{EditArgs, SnapshotArgs, SourceArgs, force_long_help};
+use crate::bolt::live::Below;
 use crate::cli::exit::SUCCESS;
 use crate::fs::commit::destination::Destination;
 use crate::host::failure::Result;
@@ -26,6 +27,7 @@ const REUSE: &str = "- the application would assign IDs twice\n";
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs sequence db cluster 14")]
 #[command(mut_arg("force", |force| force.long_help(force_long_help(REUSE))))]
+#[command(mut_arg("snapshot", |arg| arg.conflicts_with_all(["number"])))]
 pub struct SequenceArgs {
     #[command(flatten)]
     source: SourceArgs,
@@ -39,6 +41,9 @@ pub struct SequenceArgs {
     number: Option<u64>,
 
     #[command(flatten)]
+    snapshot: SnapshotArgs,
+
+    #[command(flatten)]
     edit: EditArgs,
 }
 
@@ -49,7 +54,9 @@ impl SequenceArgs {
     /// The bucket does not exist, or the new sequence is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
         let Some(number) = self.number else {
-            let store = self.source.source().open_to_read()?;
+            let paths = std::slice::from_ref(&self.bucket);
+            let store =
+                self.snapshot.source_of(&self.source, paths, Below::Nothing).open_to_read()?;
             let current = sequence::get(&store, &find_one(&store, &self.bucket)?)?;
             print(&format!("{current}\n"))?;
             return Ok(SUCCESS);

@@ -11,7 +11,7 @@ use super::args::{WalArgs, parse_seconds};
 use crate::cli::exit::finish_copy;
 use crate::etcd::open::{self, Idle};
 use crate::etcd::salvage::directory::save_opened;
-use crate::host::failure::Result;
+use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
 use crate::host::text::size::size;
@@ -19,11 +19,12 @@ use crate::ops::snapshot::Output;
 
 /// Copy a database that is in use
 ///
-/// Copies the last committed state between two commits of the application, and uses both meta pages
-/// to verify that the copy is consistent. If the application commits too often for that, --freeze
-/// pauses it during the copy, and always resumes it. Exit status: 0 done; 1 refused or failed, and
-/// no file was created; or the file is a copy of a damaged etcd data directory, or of a snapshot
-/// with a wrong SHA-256.
+/// Copies one committed transaction, at any size, while the application keeps running. This needs
+/// only read access. If boltfs cannot follow the commits, --freeze pauses the application for the
+/// last step, and always resumes it. For a deleted file that is still open, give /proc/PID/fd/N.
+///
+/// Exit status: 0 done; 1 refused or failed, and no file was created; or the file is a copy of a
+/// damaged database in use, of a damaged etcd data directory, or of a snapshot with a wrong SHA-256.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs snapshot db copy.db")]
 pub struct SnapshotArgs {
@@ -35,11 +36,11 @@ pub struct SnapshotArgs {
     #[arg(value_name = "OUT")]
     output: PathBuf,
 
-    /// Keep trying for up to SECONDS to copy between two commits
+    /// Give up if commits still come too fast after SECONDS
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_seconds)]
     wait: Duration,
 
-    /// Pause the application that has DB open during the copy
+    /// Pause the application that has DB open for the last step of the copy
     #[arg(long)]
     freeze: bool,
 
@@ -72,6 +73,7 @@ impl SnapshotArgs {
         let (verified, wal_note) =
             open::snapshot(&path, target, self.wait, self.freeze, &options.wal)?;
         let doubt = verified.doubts.of_copy(is_inexact);
+        let damage = verified.damage.as_ref().map(ToString::to_string);
         let copy = output.publish(&path, verified)?;
         say(&format!(
             "{} is transaction {} of {} ({}): {}",
@@ -83,6 +85,15 @@ impl SnapshotArgs {
         ));
         for note in wal_note.as_deref().into_iter().chain(copy.note) {
             say(&format!("note: {note}"));
+        }
+        if let Some(damage) = damage {
+            return Err(Failure::new(
+                format!("{} is damaged, and so is its copy: {damage}", path.maybe_quote()),
+                format!(
+                    "Keep the application running, and see: boltfs check {}",
+                    target.maybe_quote()
+                ),
+            ));
         }
         Ok(finish_copy(doubt))
     }

@@ -74,9 +74,9 @@ impl StatsArgs {
     pub fn run(self) -> Result<u8> {
         open::require_database(&self.database, &self.wal.options())?;
         let path = find_file(&self.database)?;
-        let mut options = self.wal.open_options(&self.lock);
+        let mut options = self.snapshot.applied_to(self.wal.open_options(&self.lock));
         options.state.allow_truncated = true;
-        let opened = self.snapshot.open(&path, Access::Read, WalMode::Leave, &options)?;
+        let opened = open::open(&path, Access::Read, WalMode::Leave, &options)?;
         warn_of_edits(&path);
         let bucket_keys = match &self.bucket {
             Some(bucket) => find_bucket(&opened, bucket)?,

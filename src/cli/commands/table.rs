@@ -2,10 +2,10 @@
 
 /// Declares an enum of subcommands, one per line: the name, and the type that holds the arguments
 /// and has a `run` method. That type's doc comment is the help text. Commands may be grouped under
-/// the headings of `--help`. Append `or_trouble` to a command whose exit statuses 0 and 1 are
-/// answers, so that a failure exits with 2.
+/// the headings of `--help`. A command whose exit status 1 is an answer is followed by the
+/// exit status of its failures.
 macro_rules! commands {
-    ($name:ident { $($(#[$attr:meta])* $word:ident($arguments:ty) $($handler:ident)?,)* }) => {
+    ($name:ident { $($(#[$attr:meta])* $word:ident($arguments:ty) $($on_failure:ident)?,)* }) => {
         // A doc comment here would become the help.
         #[derive(Debug, clap::Subcommand)]
         pub enum $name {
@@ -16,26 +16,30 @@ macro_rules! commands {
             /// Runs the command. Returns its exit status.
             ///
             /// # Errors
-            /// The command failed or was incomplete. The exit status is then 1.
-            pub fn run(self) -> crate::host::failure::Result<u8> {
+            /// The command failed or was incomplete.
+            pub fn run(self) -> Result<u8, crate::cli::exit::Failed> {
+                use crate::cli::exit::Failed;
                 match self {
                     $($name::$word(arguments) => {
                         let status = arguments.run();
                         // The database is closed now, so its lock does not wait for the consumer.
                         let written = crate::host::terminal::stdout::finish();
-                        let status = status.and_then(|status| written.map(|()| status));
-                        $(let status = Ok($handler(status));)?
-                        status
+                        let finish = || -> Result<u8, Failed> {
+                            let status = status?;
+                            written?;
+                            Ok(status)
+                        };
+                        finish()$(.map_err(|failed| Failed { status: $on_failure, ..failed }))?
                     })*
                 }
             }
         }
     };
     ($name:ident {
-        $($group:literal { $($(#[$attr:meta])* $word:ident($arguments:ty) $($handler:ident)?,)* })*
+        $($group:literal { $($(#[$attr:meta])* $word:ident($arguments:ty) $($on_failure:ident)?,)* })*
     }) => {
         crate::cli::commands::table::commands!($name {
-            $($($(#[$attr])* $word($arguments) $($handler)?,)*)*
+            $($($(#[$attr])* $word($arguments) $($on_failure)?,)*)*
         });
 
         impl $name {

@@ -148,8 +148,12 @@ impl DirectoryFiles {
         let database = self.starting_database(snapshot, wal);
         let applied_index = database.as_ref().map_or(0, |db| applied_of(&db.snapshot));
         let wal = &wal.continuing(applied_index);
+        // The files of a running etcd are read one after another: the database, the WAL, and the
+        // `.snap` files. Each can be newer than the one before it.
+        let is_running = self.wal.as_ref().is_some_and(|wal| wal.is_in_use);
+        let snap_index = if is_running { 0 } else { self.directory.last_own_snapshot() };
         let mut diagnosis = Diagnosis {
-            faults: wal_faults(wal, snapshot, self.directory.last_own_snapshot(), applied_index),
+            faults: wal_faults(wal, snapshot, snap_index, applied_index),
             discarded: self.directory.discarded_entries(wal, applied_index),
             ..Diagnosis::default()
         };
@@ -170,7 +174,9 @@ impl DirectoryFiles {
             diagnosis.faults.insert(0, fault);
         }
         let is_readable = diagnosis.database.is_some() || diagnosis.is_foreign;
-        if is_readable && applied_index < snapshot.index {
+        let is_continued =
+            wal.range().is_some_and(|run| run.first <= applied_index.saturating_add(1));
+        if is_readable && applied_index < snapshot.index && !(is_running && is_continued) {
             diagnosis.has_damaged_data = true;
             let behind = Fault::behind_snapshot(applied_index, snapshot, wal);
             diagnosis.faults.push(behind);

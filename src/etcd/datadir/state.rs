@@ -178,9 +178,9 @@ pub fn bump_record(base: &Snapshot, by: i64) -> std::result::Result<Appended, Ap
 }
 
 /// Warns of the damage in `wal`, and of its effect on a database with the `consistent_index`
-/// `applied`. Damage at the very end is ignored while etcd runs: it may be writing that record.
-pub fn warn_of_damage(files: &WalFiles, wal: &Wal<'_>, applied: u64) {
-    let mut damage = wal.damage.iter().filter(|damage| !(damage.is_last && files.is_in_use));
+/// `applied`.
+pub fn warn_of_damage(wal: &Wal<'_>, applied: u64) {
+    let mut damage = wal.damage.iter();
     let Some(first) = damage.next() else {
         return;
     };

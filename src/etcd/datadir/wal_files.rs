@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::SystemTime;
@@ -63,33 +64,34 @@ impl WalFiles {
     }
 
     fn map_segments(directory: &Path) -> io::Result<WalFiles> {
+        let mut names = Vec::new();
+        for entry in fs::read_dir(directory)? {
+            // The segment that etcd preallocates ends in .tmp.
+            let name = entry?.file_name().into_string();
+            names.extend(name.ok().filter(|name| name.ends_with(".wal") && name != GUARD));
+        }
+        names.sort();
+
         let mut files = Vec::new();
         let mut changed = None;
         let mut is_in_use = false;
-        for entry in fs::read_dir(directory)? {
-            let entry = entry?;
-            let Ok(name) = entry.file_name().into_string() else {
-                continue;
+        // A running etcd purges the oldest segments first, so this order leaves no gap.
+        for name in names.into_iter().rev() {
+            let path = directory.join(&name);
+            let file = match File::open(&path) {
+                Err(e) if e.kind() == io::ErrorKind::NotFound && !path.is_symlink() => break,
+                file => file?,
             };
-            // The segment that etcd preallocates ends in .tmp.
-            if name.ends_with(".wal") && name != GUARD {
-                let file = match File::open(entry.path()) {
-                    // A running etcd has purged it.
-                    Err(e) if e.kind() == io::ErrorKind::NotFound && !entry.path().is_symlink() => {
-                        continue;
-                    }
-                    file => file?,
-                };
-                changed = changed.max(file.metadata()?.modified().ok());
-                is_in_use |= is_locked(&file);
-                files.push(SegmentFile {
-                    name,
-                    map: Map::of(&file)?,
-                    written_len: written_len(&file)?,
-                });
-            }
+            changed = changed.max(file.metadata()?.modified().ok());
+            is_in_use |= is_locked(&file);
+            files.push(if is_in_use && files.is_empty() {
+                let bytes = written_part(&file)?;
+                SegmentFile { name, written_len: bytes.len(), map: bytes.into() }
+            } else {
+                SegmentFile { name, map: Map::of(&file)?, written_len: written_len(&file)? }
+            });
         }
-        files.sort_by(|one, other| one.name.cmp(&other.name));
+        files.reverse();
         Ok(WalFiles {
             changed,
             is_in_use,
@@ -120,7 +122,11 @@ impl WalFiles {
         // The cache cannot borrow from `self`, so the segments are attached anew at each call.
         let parsed = self.parsed.get_or_init(|| {
             let written_lens: Vec<_> = self.files.iter().map(|file| file.written_len).collect();
-            Wal::read_sparse(segments.clone().collect(), &written_lens).with_segments(Vec::new())
+            let mut wal = Wal::read_sparse(segments.clone().collect(), &written_lens);
+            if self.is_in_use {
+                wal.end_before_partial_record();
+            }
+            wal.with_segments(Vec::new())
         });
         let wal = parsed.with_segments(segments.collect());
         // Without a `consistent_index`, the last run is selected.
@@ -170,6 +176,28 @@ fn written_len(segment: &File) -> io::Result<usize> {
         end = data.end;
     }
     Ok(usize::try_from(end).unwrap_or(usize::MAX))
+}
+
+/// Reads the segment that a running etcd appends to, as far as it is written now. A map would show
+/// later records behind zeros that were read earlier, and lose its end when etcd cuts the segment.
+fn written_part(segment: &File) -> io::Result<Vec<u8>> {
+    /// The alignment of records, in bytes.
+    const WORD: usize = 8;
+    const BLOCK: usize = 64 << 10;
+    // etcd only appends, so every byte before one that is not zero is final.
+    let mut block = vec![0; BLOCK];
+    let mut end = 0;
+    for start in (0..written_len(segment)?).step_by(BLOCK).rev() {
+        let len = segment.read_at(&mut block, start as u64)?;
+        if block[..len] != [0; BLOCK][..len] {
+            end = start + block[..len].iter().rposition(|&byte| byte != 0).map_or(0, |at| at + 1);
+            break;
+        }
+    }
+    // The last record can end in zeros, and a word of zeros marks the end of the WAL.
+    let mut bytes = vec![0; end.next_multiple_of(WORD) + WORD];
+    segment.read_exact_at(&mut bytes[..end], 0)?;
+    Ok(bytes)
 }
 
 /// Returns true if a process holds a write lock (`fcntl(2)`) on `segment`.

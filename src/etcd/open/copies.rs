@@ -4,7 +4,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::damaged::{Idle, diagnose_if_idle};
 use super::data_dir::{
     WalRead, find_data_dir, note_on_included_writes, pending_snap_db, wal_files,
 };
@@ -22,22 +21,6 @@ use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Progress;
-
-/// Opens a temporary copy of the database at `path`, which may be in use.
-///
-/// # Errors
-/// No consistent copy can be made.
-pub fn in_use(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
-    let without_waiting = Options { wait: Duration::ZERO, ..options.clone() };
-    let plan = match diagnose_if_idle(path, &without_waiting)? {
-        Idle::Recovered(opened) => return Ok(*opened),
-        Idle::Replayable(plan) => Some(*plan),
-        Idle::NoDamage => None,
-    };
-    let stand_in = in_use::open_copy(path, options.wait.max(in_use::WAIT_LIMIT))?;
-    let opened = Opened { plan, ..Opened::from_stand_in(stand_in) };
-    opened.with_data_dir(access, wal, options)
-}
 
 /// Opens a temporary database with all that can be salvaged of the one at `path`.
 ///
@@ -70,8 +53,14 @@ pub fn snapshot(
     let source = received.as_deref().unwrap_or(path);
     let writers = if freeze { Writers::Freeze } else { Writers::LeaveRunning };
     let verified = in_use::take(source, place, patience, writers)?;
-    let mode = if wal.ignore { WalMode::Leave } else { WalMode::Replay };
-    let note = match add_wal(path, &verified.copied.new.file, mode, wal)? {
+    // Replay over incomplete data would take the wrong branch of a transaction.
+    let can_replay = !wal.ignore && verified.damage.is_none();
+    let mode = if can_replay { WalMode::Replay } else { WalMode::Leave };
+    let from_wal = match add_wal(path, &verified.new.file, mode, wal) {
+        Err(failure) if verified.damage.is_some() => FromWal::LeftOut(failure.what().to_owned()),
+        result => result?,
+    };
+    let note = match from_wal {
         FromWal::Nothing => None,
         FromWal::Included(_, note) => note,
         FromWal::LeftOut(note) => Some(note),

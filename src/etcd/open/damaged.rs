@@ -19,6 +19,7 @@
 //!
 //! - with `--ignore-wal`, `--meta` or [`Depth::Skip`], which skip the diagnosis;
 //! - with [`Depth::Quick`], if the directory is large and the end of its database matches the WAL;
+//! - with [`Options::snapshot`], if etcd is running;
 //! - with any other mode than [`WalMode::Replay`];
 //! - with [`Access::ReadHistory`], if the source is [`StateSource::Pages`], which has no history.
 
@@ -35,13 +36,13 @@ use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::datadir::diagnosis::{DirectoryFiles, ReceivedDatabase};
 use crate::etcd::datadir::path::{find_file, without_database};
+use crate::etcd::datadir::state;
 use crate::etcd::datadir::wal_files::WalFiles;
-use crate::etcd::datadir::{running, state};
 use crate::etcd::directory::DataDir;
 use crate::etcd::repair::plan::{Plan, StateSource};
 use crate::etcd::repair::planner::{PlannerOptions, recover};
 use crate::etcd::repair::state::Recovered;
-use crate::fs::copy;
+use crate::fs::copy::{self, in_use};
 use crate::fs::database::{self, OpenDatabase, OpenMode};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
@@ -137,8 +138,7 @@ fn open_without_wal(
     let file = if matches!(path.try_exists(), Ok(false)) {
         None
     } else {
-        let locked = database::lock(&path, mode, options.wait);
-        Some(locked.map_err(|failure| running::with_wal_dir(failure, &path, &options.wal))?)
+        Some(options.acquire(&path, mode)?)
     };
     let has_content =
         |file: &DbFile| file.file().metadata().is_ok_and(|metadata| metadata.len() > 0);
@@ -183,7 +183,7 @@ fn open_wal(files: &DirectoryFiles, options: &Options) -> Result<Option<WalFiles
         Some(base) => wal_files(directory, &base, &options.wal)?,
         None => WalFiles::open(directory.wal())?,
     };
-    if wal.is_in_use {
+    if wal.is_in_use && options.snapshot.is_none() {
         return Err(directory.in_use());
     }
     wal.snap_file = directory.newest_snap_file();
@@ -276,7 +276,9 @@ impl Diagnosed {
         let Some(directory) = DataDir::of_database(path) else {
             return Ok(None);
         };
-        if !needs_diagnosis || is_file_alone {
+        // The state of a running etcd is that of its database and its WAL.
+        let is_running = || options.snapshot.is_some() && in_use::is_locked(path);
+        if !needs_diagnosis || is_file_alone || is_running() {
             return Ok(None);
         }
         let directory = directory.with_wal_dir(options.wal.dir.as_deref());

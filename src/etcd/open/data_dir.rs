@@ -152,7 +152,6 @@ pub(super) fn is_foreign_member(base: &Snapshot, id: u64) -> bool {
 /// The WAL of a data directory, compared with one state of its database.
 pub(super) struct WalRead<'a> {
     directory: &'a DataDir,
-    files: &'a WalFiles,
     wal: Wal<'a>,
     /// A summary, if the WAL has entries.
     pub summary: Option<WalSummary>,
@@ -168,7 +167,6 @@ impl<'a> WalRead<'a> {
             summary: state::summarize(files, &wal, base),
             v2_keys: directory.count_v2_keys(&wal),
             directory,
-            files,
             wal,
         })
     }
@@ -196,7 +194,7 @@ impl<'a> WalRead<'a> {
             stored = state::replay(file, base, &self.wal, replay_options(options), summary, store)?;
         }
         let applied_index = self.summary.map_or(0, |summary| summary.applied);
-        state::warn_of_damage(self.files, &self.wal, applied_index);
+        state::warn_of_damage(&self.wal, applied_index);
         if let Some(discarded) = self.directory.discarded_entries(&self.wal, applied_index) {
             let what = discarded.describe();
             let check = self.directory.arguments();

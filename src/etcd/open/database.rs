@@ -27,7 +27,7 @@ pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Res
     let mut opened = open_state(path, access, wal, options)?;
     warn_if_untested(&opened.snapshot);
     // Every other command goes on to check the database, whatever its size.
-    if access.only_shows() && doubt::is_small(&opened.snapshot) {
+    if access.only_shows() && !opened.is_partial && doubt::is_small(&opened.snapshot) {
         opened.check(&Progress::default());
     }
     if access.writes() && !options.force {
@@ -63,8 +63,7 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
     }
     let file = match locked_file {
         Some(file) => file,
-        None => database::lock(path, access.open_mode(), options.wait)
-            .map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?,
+        None => options.acquire(path, access.open_mode())?,
     };
     let snapshot = database::read(&file, options.state)
         .map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?;
@@ -75,7 +74,11 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
         lost_commit::refuse_overwriting(path, &snapshot)?;
     }
     let source = plan.as_ref().map(|plan| &plan.source);
+    // The file was acquired above, so this makes no new copy.
+    let copy = options.temporary_copy(path, access.open_mode()).transpose()?;
     let opened = Opened {
+        is_partial: copy.as_ref().is_some_and(|copy| copy.is_partial),
+        original: copy.map(|copy| copy.original),
         lacks_recovered_keys: source.is_some_and(|source| *source != StateSource::Database),
         plan,
         doubts,

@@ -28,7 +28,6 @@ use crate::fs::database::advice::unusable;
 use crate::fs::database::doubt::{Doubt, Doubts};
 use crate::fs::database::{self, OpenDatabase, OpenMode};
 use crate::host::failure::{Failure, Result};
-use crate::host::file::lock;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural;
 
@@ -50,6 +49,8 @@ pub struct Opened {
     pub plan: Option<Plan>,
     /// The state was read from the damaged files, although a repair would use another source.
     pub lacks_recovered_keys: bool,
+    /// `file` is a copy that has only the keys that the command has selected.
+    pub is_partial: bool,
     /// The doubts about the database file.
     pub doubts: Doubts,
     /// The copy of the database for a new `member`, if one was begun.
@@ -64,8 +65,7 @@ pub struct Opened {
 /// # Errors
 /// The database cannot be opened, locked or read.
 pub fn to_check(user_path: &Path, options: &Options) -> Result<Opened> {
-    let file = database::open_file(&find_file(user_path)?, OpenMode::Read)?;
-    lock::take(&file, options.wait)?;
+    let file = options.acquire(&find_file(user_path)?, OpenMode::Read)?;
     let map = database::map(&file)?;
     let snapshot = Snapshot::open(map.clone(), options.state);
     let snapshot = snapshot.map_err(|e| unusable(user_path, &map, options.state.meta, &e))?;
@@ -93,6 +93,7 @@ impl Opened {
             history: None,
             plan: None,
             lacks_recovered_keys: false,
+            is_partial: false,
             early_copy: None,
             refusal: None,
         }

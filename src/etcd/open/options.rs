@@ -1,10 +1,15 @@
 //! The options with which a command opens a database.
 
+use std::path::Path;
 use std::time::Duration;
 
-use crate::bolt::OpenOptions;
-use crate::fs::database::OpenMode;
+use super::source::SnapshotRead;
+use crate::bolt::{DbFile, OpenOptions};
+use crate::etcd::datadir::running;
+use crate::fs::copy::in_use::TemporaryCopy;
+use crate::fs::database::{self, OpenMode};
 use crate::fs::program::wal::WalOptions;
+use crate::host::failure::Result;
 
 /// The purpose for which a command opens a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,6 +75,8 @@ pub struct Options {
     pub state: OpenOptions,
     /// How long to wait for the lock.
     pub wait: Duration,
+    /// Reads a temporary copy, since the database may be in use. Has no effect on writes.
+    pub snapshot: Option<SnapshotRead>,
     /// The location of the WAL, and how much of the WAL to replay.
     pub wal: WalOptions,
     /// Lets [`Access::Rewrite`] overwrite a commit whose meta page is damaged: the user has forced
@@ -86,4 +93,25 @@ pub struct Options {
     /// Lets a command write to a damaged data directory, edit an inexact copy of its state, or
     /// write the database of an untested release of etcd.
     pub force: bool,
+}
+
+impl Options {
+    /// Returns the file to work on for the database at `path`: the locked file, or its temporary copy.
+    pub(super) fn acquire(&self, path: &Path, mode: OpenMode) -> Result<DbFile> {
+        let file = match self.temporary_copy(path, mode) {
+            Some(copy) => copy.map(|copy| copy.file),
+            None => database::lock(path, mode, self.wait),
+        };
+        file.map_err(|failure| running::with_wal_dir(failure, path, &self.wal))
+    }
+
+    /// Returns the temporary copy of the database at `path`, if the command reads one.
+    pub(super) fn temporary_copy(
+        &self,
+        path: &Path,
+        mode: OpenMode,
+    ) -> Option<Result<TemporaryCopy>> {
+        let snapshot = self.snapshot.as_ref().filter(|_| mode == OpenMode::Read)?;
+        Some(snapshot.copy(path, self.wait))
+    }
 }

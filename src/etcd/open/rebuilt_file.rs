@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::options::Options;
 use crate::bolt::salvage::{Kind, Missing, Options as SalvageOptions, Start, Stray};
 use crate::bolt::writer::{Shape, write_whole};
-use crate::bolt::{CommitError, Disk, OpenOptions, Snapshot};
+use crate::bolt::{CommitError, DbFile, Disk, OpenOptions, Snapshot};
 use crate::etcd::buckets::KEY_BUCKET;
 use crate::etcd::datadir::layer::state_of;
 use crate::etcd::directory::DataDir;
@@ -17,10 +17,9 @@ use crate::etcd::salvage::missing_revisions;
 use crate::fs::commit::proof::{VerifyingDisk, accept_all};
 use crate::fs::copy;
 use crate::fs::copy::salvaged::{self, SalvageLosses, Salvaged};
+use crate::fs::database::OpenMode;
 use crate::fs::database::doubt::Doubts;
-use crate::fs::database::{self, OpenMode};
 use crate::host::failure::Result;
-use crate::host::file::lock;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::{plural, visible};
 
@@ -61,25 +60,23 @@ pub(super) fn salvage(
     options: &Options,
     progress: &Progress,
 ) -> Result<Salvaged> {
+    let source = options.acquire(path, OpenMode::Read)?;
     if state.meta.is_none()
         && state.root.is_none()
         && directory_with_wal(path, options).is_none()
-        && let Some(rebuilt) = rebuild_records(path, place, state.likely, options, progress)?
+        && let Some(rebuilt) = rebuild_records(&source, place, state.likely, progress)?
     {
         return Ok(rebuilt);
     }
-    salvaged::salvage(path, place, state, &Etcd, options.wait, progress)
+    salvaged::salvage(source, place, state, &Etcd, progress)
 }
 
 fn rebuild_records(
-    path: &Path,
+    source: &DbFile,
     place: &Path,
     likely: bool,
-    options: &Options,
     progress: &Progress,
 ) -> Result<Option<Salvaged>> {
-    let source = database::open_file(path, OpenMode::Read)?;
-    lock::take(&source, options.wait)?;
     let Ok(map) = source.map() else {
         return Ok(None);
     };
@@ -88,7 +85,7 @@ fn rebuild_records(
         return Ok(None);
     };
     if let Ok(state) = Snapshot::open(map.clone(), OpenOptions::default()) {
-        let doubts = Doubts::without_advice(path);
+        let doubts = Doubts::without_advice(source.path());
         doubts.add_from_metas(&state);
         doubts.check(&state, progress);
     }
@@ -111,7 +108,7 @@ fn rebuild_records(
         Ok((new, meta, start, collect_losses(&records, &written, likely)))
     };
     let (new, meta, start, lost) = write().map_err(|e| copy::failed(place, &e))?;
-    Ok(Some(Salvaged { source, new, meta, start, lost }))
+    Ok(Some(Salvaged { source: source.clone(), new, meta, start, lost }))
 }
 
 fn collect_losses(

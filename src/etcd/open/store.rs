@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use super::data_dir::{is_foreign_member, peek};
-use super::{Access, Opened, Options, WalMode, open, whole_directory};
+use super::{Access, Opened, Options, SnapshotRead, WalMode, open, whole_directory};
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::etcd::datadir::commit::DataDirTarget;
 use crate::etcd::datadir::key_files::read_keys_for;
@@ -288,16 +288,13 @@ impl LockedSource {
             state: OpenOptions { meta, allow_truncated: read_only },
             wait: source.wait,
             wal: view.wal.clone(),
+            snapshot: source.snapshot.clone().filter(|_| read_only).map(SnapshotRead::of),
             force: source.force,
             commits_at_once: true,
             ..open::Options::default()
         };
         let access = Access::of(&view, &destination);
-        let mut opened = if source.snapshot && read_only {
-            open::in_use(&path, access, WalMode::Replay, &options)?
-        } else {
-            open::open(&path, access, WalMode::Replay, &options)?
-        };
+        let mut opened = open::open(&path, access, WalMode::Replay, &options)?;
         if let State::Transaction(txid) = state {
             opened.snapshot = select_transaction(opened.snapshot, txid());
         }

@@ -361,6 +361,13 @@ impl<'a> Wal<'a> {
         self.runs().nth(self.selected)
     }
 
+    /// Takes an incomplete last record for the end of the WAL: a running etcd is writing it.
+    pub fn end_before_partial_record(&mut self) {
+        if self.damage.pop_if(|damage| damage.is_last).is_some() && self.damage.is_empty() {
+            self.unread = None;
+        }
+    }
+
     /// Returns true if the last record is torn, so that etcd drops it at its start.
     pub fn has_torn_end(&self) -> bool {
         let last = self.damage.last();

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
-use std::time::Duration;
 
 use os_display::Quotable;
 
@@ -20,7 +19,6 @@ use crate::fs::database::doubt::Doubts;
 use crate::fs::database::{self, OpenDatabase, OpenMode, lost_writes};
 use crate::fs::program::Program;
 use crate::host::failure::{Failure, Result};
-use crate::host::file::lock;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::text::plural;
 
@@ -114,21 +112,19 @@ impl SalvageLosses {
     }
 }
 
-/// Salvages the selected `state` of the database at `path` into an unnamed file for `place`. Waits
-/// at most `wait` for the database's lock. No older content is mixed into a database of `program`.
+/// Salvages the selected `state` of the locked database `source` into an unnamed file for `place`.
+/// No older content is mixed into a database of `program`.
 ///
 /// # Errors
-/// The database cannot be opened or locked, has no usable root, or the new file cannot be written.
+/// The database cannot be read, has no usable root, or the new file cannot be written.
 pub fn salvage(
-    path: &Path,
+    source: DbFile,
     place: &Path,
     state: Options,
     program: &dyn Program,
-    wait: Duration,
     progress: &Progress,
 ) -> Result<Salvaged> {
-    let source = database::open_file(path, OpenMode::Read)?;
-    lock::take(&source, wait)?;
+    let path = &source.path().to_owned();
     let map = database::map(&source)?;
     let start = map.steady(|| Start::find(&map, state));
     let mut start = start.map_err(|e| no_state_failure(path, &map, state.meta, &e))?;

@@ -20,7 +20,7 @@ use crate::fs::copy::snapshot_hash::{self, WRONG_HASH};
 use crate::host::terminal::progress::Progress;
 
 /// The size of the pages in use up to which a check takes no noticeable time, in bytes.
-const SMALL: u64 = 16 << 20;
+pub const SMALL: u64 = 16 << 20;
 
 /// Returns the number of bytes that a check of `state` reads.
 pub fn bytes_to_check(state: &Snapshot) -> u64 {

@@ -525,7 +525,7 @@ pub fn find_existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
 }
 
 /// Returns the file names that `typed` can mean.
-fn candidate_names(typed: &[u8], style: NameStyle, at_root: bool) -> Vec<Vec<u8>> {
+pub(super) fn candidate_names(typed: &[u8], style: NameStyle, at_root: bool) -> Vec<Vec<u8>> {
     let lower = typed.to_ascii_lowercase();
     let mut keys = vec![typed.to_vec(), [b"/", typed].concat()];
     keys.extend(ids::binary_keys(typed));

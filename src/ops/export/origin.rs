@@ -139,7 +139,7 @@ impl ExportOrigin {
             view: self.view.clone(),
             wait,
             force: false,
-            snapshot: false,
+            snapshot: None,
             opener,
         }
     }

@@ -161,7 +161,7 @@ fn write_export(
     // Export from the base copy, so that the files match it even if the database changes now.
     let mut base = DatabaseSource {
         database: metadata_dir.path().join(BASE),
-        snapshot: false,
+        snapshot: None,
         ..options.source.clone()
     };
     // The base copy already includes the writes of the WAL.

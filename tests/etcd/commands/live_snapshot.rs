@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Stdio;
 
 use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
@@ -54,7 +55,7 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
             "and has resumed"
         } else {
             command.args(["--wait", "300"]);
-            "no commit ended while it was copied"
+            " is transaction "
         };
         let output = run(&mut command).expect_success();
         assert!(output.stderr.contains(expected), "{output}");
@@ -74,4 +75,53 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
         fs::remove_file(&copy).unwrap();
         now > last
     });
+}
+
+/// Fills the 64 MB of a WAL segment quickly.
+const LARGE_PUTS: &str =
+    "while head -c 1000000 /dev/zero | tr '\\0' x | etcdctl put large; do :; done";
+
+// Proves R7.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_wal_that_grows_and_rotates_is_not_damage() {
+    let directory = TempDir::new("live-wal");
+    let data = directory.join("data");
+    let etcd = Etcd::start_new_with(&data, "busy", &["--snapshot-count=20"]);
+    etcd.ask(&["put", "first", "1"]);
+    let _clients = start_clients(&etcd);
+    let mut large = new_command("bash");
+    large.args(["-c", LARGE_PUTS]).env("ETCDCTL_API", "3").env("ETCDCTL_ENDPOINTS", etcd.client());
+    let mut large = Some(KillOnDrop(large.stdout(Stdio::null()).spawn().unwrap()));
+
+    let read = |arguments: &[&str]| {
+        let (command, rest) = arguments.split_first().unwrap();
+        let mut boltfs = new_command(BOLTFS);
+        boltfs.args(command.split(' ')).arg(&data).args(["--snapshot", "--wait", "300"]).args(rest);
+        let output = run(&mut boltfs).expect_success();
+        assert!(!output.stderr.contains("damaged"), "{output}");
+        output.text()
+    };
+    let has_rotated = || {
+        let names =
+            fs::read_dir(data.join("member/wal")).unwrap().map(|it| it.unwrap().file_name());
+        names.filter(|name| name.to_string_lossy().ends_with(".wal")).count() > 1
+    };
+    let mut rounds_since_rotation = 0;
+    for round in 0.. {
+        // A write that etcd has acknowledged is in the WAL, if not yet in the database.
+        etcd.ask(&["put", "round", &round.to_string()]);
+        assert_eq!(read(&["etcd get", "round"]).trim(), round.to_string());
+        for command in ["check", "etcd status", "etcd du"] {
+            read(&[command]);
+        }
+        read(&["etcd log", "first"]);
+        if has_rotated() {
+            drop(large.take());
+            rounds_since_rotation += 1;
+        }
+        if rounds_since_rotation == 2 {
+            break;
+        }
+    }
 }

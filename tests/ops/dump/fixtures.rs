@@ -106,7 +106,7 @@ fn read_commands_suggest_snapshot_for_a_locked_database() {
     fs::copy(case.db(), case.join("same")).unwrap();
     let run_with_snapshot = |line: &str| {
         let refused = case.sh(line).expect_failure();
-        assert!(refused.stderr.ends_with("add --snapshot.\n"), "{refused}");
+        assert!(refused.stderr.ends_with(" --snapshot\n"), "{refused}");
         case.sh_ok(&format!("{line} --snapshot")).text()
     };
     while_in_use(&case.db(), || {

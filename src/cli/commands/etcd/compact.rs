@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use os_display::Quotable;
 
-use super::database_args::DatabaseArgs;
+use super::database_args::TargetArgs;
 use crate::cli::commands::args::{ForceArgs, destination};
 use crate::cli::exit::finish_copy;
 use crate::etcd::compact::{CompactionEffect, EtcdCompacted, EtcdCompaction};
@@ -27,7 +27,7 @@ use crate::host::text::size::size;
 #[command(after_help = "Example: boltfs etcd compact db")]
 pub struct CompactArgs {
     #[command(flatten)]
-    file: DatabaseArgs,
+    file: TargetArgs,
 
     /// Keep this revision and later ones (default: the latest)
     #[arg(long, value_name = "REV", value_parser = clap::value_parser!(i64).range(1..))]

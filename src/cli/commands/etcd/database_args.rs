@@ -1,12 +1,12 @@
-//! The `DB` argument of the read-only etcd commands, and the functions that open it.
+//! The `DB` argument of the etcd commands, and the functions that open it.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use clap::Args;
 
 use crate::bolt::Snapshot;
-use crate::cli::commands::args::{LockArgs, WalArgs};
+use crate::cli::commands::args::{LockArgs, SnapshotArgs, WalArgs};
 use crate::etcd::datadir::history::HistoryRange;
 use crate::etcd::meta::CompactionState;
 use crate::etcd::open::{Access, Opened, Options, WalMode, verify_etcd};
@@ -15,7 +15,7 @@ use crate::host::failure::Result;
 
 // A doc comment here would become the help of the commands.
 #[derive(Debug, Args)]
-pub struct DatabaseArgs {
+pub struct TargetArgs {
     /// Database file, etcd snapshot, etcd data directory, or a backup: .gz, .zst, .zip, .tar.gz, or
     /// the backup folder of OpenShift
     #[arg(value_name = "DB")]
@@ -28,7 +28,7 @@ pub struct DatabaseArgs {
     pub lock: LockArgs,
 }
 
-impl DatabaseArgs {
+impl TargetArgs {
     /// Returns the command line that runs `subcommand` on the same database and WAL.
     pub(super) fn command(&self, subcommand: &str) -> String {
         self.wal.options().command(subcommand, &self.database)
@@ -37,6 +37,32 @@ impl DatabaseArgs {
     /// Returns the options to open the database.
     pub(super) fn options(&self) -> Options {
         self.wal.open_options(&self.lock)
+    }
+}
+
+// For the commands that can read a running etcd.
+#[derive(Debug, Args)]
+pub struct DatabaseArgs {
+    #[command(flatten)]
+    pub target: TargetArgs,
+
+    #[command(flatten)]
+    pub snapshot: SnapshotArgs,
+
+    /// The options of the first opening. Later ones read the same temporary copy.
+    #[arg(skip)]
+    options: OnceLock<Options>,
+}
+
+impl DatabaseArgs {
+    /// Like [`TargetArgs::command`], for a `subcommand` that takes `--snapshot` too.
+    pub(super) fn command(&self, subcommand: &str) -> String {
+        let command = self.target.command(subcommand);
+        if self.snapshot.snapshot { command + " --snapshot" } else { command }
+    }
+
+    fn options(&self) -> &Options {
+        self.options.get_or_init(|| self.snapshot.applied_to(self.target.options()))
     }
 }
 
@@ -52,8 +78,8 @@ pub(super) fn open_as_recorded(file: &DatabaseArgs) -> Result<Opened> {
 }
 
 fn open_for(file: &DatabaseArgs, access: Access) -> Result<Opened> {
-    let path = crate::etcd::open::find(&file.database, &file.wal.options())?;
-    let opened = crate::etcd::open::open(&path, access, WalMode::Replay, &file.options())?;
+    let path = crate::etcd::open::find(&file.target.database, &file.options().wal)?;
+    let opened = crate::etcd::open::open(&path, access, WalMode::Replay, file.options())?;
     verify_etcd(&path, &opened.snapshot)?;
     warn_of_edits(&path);
     Ok(opened)

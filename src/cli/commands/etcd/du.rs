@@ -70,7 +70,7 @@ impl DuArgs {
             let saved = size(report.total.old_bytes);
             text.push_str(&format!(
                 "\nCompacting the old revisions frees {saved}: {}\n",
-                self.file.command("etcd compact")
+                self.file.target.command("etcd compact")
             ));
         }
         if !self.json && report.damaged > 0 {

@@ -62,7 +62,7 @@ impl GetArgs {
         let (snapshot, rebuilt_range) = state_at_revision(opened, self.revision)?;
         let mut index = build_index(&snapshot, self.revision)?;
         if output != Output::Raw {
-            let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
+            let keys = read_keys_for(&self.file.target.database, &self.encryption.key_files)?;
             index = index.with_keys(&snapshot, &keys);
         }
         if let Some(referral) = args::kubectl_referral(&self, &snapshot, &index) {

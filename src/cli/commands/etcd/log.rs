@@ -100,7 +100,7 @@ impl LogArgs {
     /// # Errors
     /// The database cannot be read.
     pub fn run(self) -> Result<u8> {
-        let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
+        let keys = read_keys_for(&self.file.target.database, &self.encryption.key_files)?;
         let opened = open_as_recorded(&self.file)?;
         let is_inexact = opened.exactness_of_recovery().may_lack_writes();
 
@@ -108,7 +108,7 @@ impl LogArgs {
             opened.file.path(),
             &opened.snapshot,
             opened.history.is_some(),
-            &self.file.wal.options(),
+            &self.file.target.wal.options(),
         );
         let (snapshot, rebuilt) = with_history(opened)?;
         let check = format!("See what is damaged: {}", self.file.command("check"));
@@ -277,7 +277,7 @@ impl<W: Write> Listing<'_, W> {
     fn report(&self) {
         if self.listed_count == 0 && !self.is_full() {
             let mut message = "no change in the history matches".to_owned();
-            if let Some(old) = old_member(&self.args.file.database) {
+            if let Some(old) = old_member(&self.args.file.target.database) {
                 message.push_str(&format!(
                     ". The history from before the last edit is in {}",
                     old.maybe_quote()

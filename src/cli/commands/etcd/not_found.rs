@@ -29,7 +29,7 @@ impl SearchedHistory {
     pub(super) fn open(file: &DatabaseArgs, fallback: &Snapshot) -> SearchedHistory {
         let (snapshot, rebuilt) =
             open_with_history(file).unwrap_or_else(|_| (fallback.clone(), None));
-        SearchedHistory { snapshot, rebuilt, old_member: old_member(&file.database) }
+        SearchedHistory { snapshot, rebuilt, old_member: old_member(&file.target.database) }
     }
 
     fn find_deletion(&self, matches_key: impl Fn(&[u8]) -> bool, index: &Index) -> Option<Deleted> {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use os_display::Quotable;
 
-use super::database_args::DatabaseArgs;
+use super::database_args::TargetArgs;
 use super::encode::read_manifest;
 use crate::cli::commands::args::{EditArgs, KeyFileArgs, NameStyleArgs, SourceArgs, ViewArgs};
 use crate::etcd::cluster::put::{KeyOptions, Manifest, put_objects};
@@ -28,7 +28,7 @@ use crate::host::terminal::prompt;
 )]
 pub struct PutArgs {
     #[command(flatten)]
-    file: DatabaseArgs,
+    file: TargetArgs,
 
     /// Manifest files; - is standard input
     #[arg(value_name = "FILE", required = true)]

@@ -62,21 +62,16 @@ pub struct ShellArgs {
 }
 
 impl ShellArgs {
-    /// Serves the database while the command runs. Returns the command's exit status, or 125 after
-    /// printing a failure.
+    /// Serves the database while the command runs. Returns the command's exit status.
     ///
     /// # Errors
-    /// Never: the exit status 1 belongs to the command.
+    /// The database cannot be opened or served.
     pub fn run(self) -> Result<u8> {
-        let status = self.open().and_then(|objects| self.serve(objects));
-        Ok(status.unwrap_or_else(|failure| {
-            say(&failure);
-            FAILURE_WITH_COMMAND
-        }))
+        self.serve(self.open()?)
     }
 
     fn open(&self) -> Result<Objects> {
-        let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
+        let keys = read_keys_for(&self.file.target.database, &self.encryption.key_files)?;
         let opened = open_with_wal(&self.file)?;
         let is_inexact = opened.exactness_of_recovery().may_lack_writes();
         let (snapshot, rebuilt) = state_at_revision(opened, self.revision)?;
@@ -128,7 +123,7 @@ impl ShellArgs {
 
     /// Prints the banner of an interactive shell, and warns if the live cluster may be reached.
     fn announce(&self, launch: &Launch, revision: i64) {
-        let database = self.file.database.maybe_quote();
+        let database = self.file.target.database.maybe_quote();
         if launch.is_interactive && launch.guard == Guard::StartupFiles {
             say(&format!(
                 "at the (boltfs) prompt, kubectl, helm and k9s read revision {revision} of \

@@ -57,7 +57,9 @@ const FIRST_WRITE_REVISION: i64 = 2;
 #[command(
     after_help = "Example: boltfs etcd undelete db configmap/notes -n shop",
     // -n selects a namespace, as in kubectl.
-    mut_arg("dry_run", |arg| arg.short(None))
+    mut_arg("dry_run", |arg| arg.short(None)),
+    // Only the list of incidents is made without the lock.
+    mut_arg("snapshot", |arg| arg.conflicts_with_all(["names", "incidents", "revision"]))
 )]
 pub struct UndeleteArgs {
     #[command(flatten)]
@@ -112,15 +114,15 @@ impl UndeleteArgs {
         }
         let source = DatabaseSource {
             force: self.edit.force,
-            snapshot: false,
+            snapshot: None,
             opener: open_store,
-            database: self.file.database.clone(),
+            database: self.file.target.database.clone(),
             view: ViewOptions {
                 key_files: self.encryption.key_files.clone(),
-                wal: self.file.wal.options(),
+                wal: self.file.target.wal.options(),
                 ..ViewOptions::default()
             },
-            wait: self.file.lock.wait,
+            wait: self.file.target.lock.wait,
         };
         let undelete = Undelete {
             source: &source,

@@ -237,7 +237,7 @@ fn the_advised_snapshot_of_a_running_etcd_includes_the_separate_wal() {
         let status = failure_status(command);
         let report = dirs.sh(&format!("not {status} boltfs {command} d --wal-dir wal"));
         // A command that has --snapshot itself advises that in place of the second command.
-        let commands = if report.contains("add --snapshot") { 1 } else { 2 };
+        let commands = if report.contains("To read a copy meanwhile") { 1 } else { 2 };
         assert_eq!(report.matches("db --wal-dir wal ").count(), commands, "{report}");
     }
     let report = dirs.exits(2, "check d --wal-dir wal");

@@ -227,16 +227,19 @@ fn first_kubectl_word<'a>(get: &'a GetArgs, snapshot: &Snapshot, index: &Index) 
 
 /// Returns the command line up to `kubectl`, with the options that decide which data is read.
 fn shell_command(get: &GetArgs) -> String {
-    let mut line = format!("boltfs etcd shell {} ", quote_path(&get.file.database));
+    let mut line = format!("boltfs etcd shell {} ", quote_path(&get.file.target.database));
     if let Some(revision) = get.revision {
         line.push_str(&format!("--revision {revision} "));
     }
     for file in &get.encryption.key_files {
         line.push_str(&format!("--encryption-config {} ", quote_path(file)));
     }
-    line.push_str(&get.file.wal.options().typed());
-    if !get.file.lock.wait.is_zero() {
-        line.push_str(&format!("--wait {} ", get.file.lock.wait.as_secs()));
+    line.push_str(&get.file.target.wal.options().typed());
+    if !get.file.target.lock.wait.is_zero() {
+        line.push_str(&format!("--wait {} ", get.file.target.lock.wait.as_secs()));
+    }
+    if get.file.snapshot.snapshot {
+        line.push_str("--snapshot ");
     }
     line + "-- kubectl"
 }
