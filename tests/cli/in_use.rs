@@ -181,12 +181,13 @@ fn a_damaged_database_in_use_is_copied_with_its_damage() {
     let idle = case.sh("boltfs ls -R db").expect_failure();
     while_in_use(&case.db(), || {
         assert_eq!(case.sh("boltfs ls -R db --snapshot").expect_failure().text(), idle.text());
-        assert_eq!(case.sh("boltfs check db --snapshot").code(), Some(1));
-        let copied = case.sh("boltfs snapshot db copy");
-        assert_eq!(copied.code(), Some(1), "{copied}");
-        assert!(
-            copied.stderr.ends_with(&format!("boltfs check {}\n", case.join("copy").display()))
-        );
+        for command in ["check db --snapshot", "snapshot db copy"] {
+            let output = case.sh(&format!("boltfs {command}"));
+            assert_eq!(output.code(), Some(1), "{output}");
+            let (_, advice) = output.stderr.split_once("save what is readable: ").unwrap();
+            assert_eq!(case.sh(&format!("rm -f SAVED; {advice}")).code(), Some(1));
+            Oracle::shared().assert_sound(&case.join("SAVED"));
+        }
     });
     assert_eq!(case.sh("boltfs ls -R copy").expect_failure().text(), idle.text());
 }

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use os_display::Quotable;
 
 use super::args::{KeyFileArgs, LockArgs, SnapshotArgs, WalArgs};
 use crate::bolt::OpenOptions;
@@ -122,7 +123,13 @@ impl CheckArgs {
             }
         }
         options.covers_wal = open::whole_directory(path, &options).is_some();
-        self.check_one(&options, &keys)
+        let status = self.check_one(&options, &keys)?;
+        // The advice above is for a database that is not in use.
+        if status == ERRORS && self.snapshot.snapshot && open::is_in_use(path) {
+            let advice = open::advice_for_damage_in_use(path, &options.wal);
+            log::warn!("{} is in use. {advice}", path.maybe_quote());
+        }
+        Ok(status)
     }
 
     /// Checks a single database file or data directory. Returns the exit status.

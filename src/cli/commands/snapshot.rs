@@ -73,7 +73,7 @@ impl SnapshotArgs {
         let (verified, wal_note) =
             open::snapshot(&path, target, self.wait, self.freeze, &options.wal)?;
         let doubt = verified.doubts.of_copy(is_inexact);
-        let damage = verified.damage.as_ref().map(ToString::to_string);
+        let damage = verified.damage.clone();
         let copy = output.publish(&path, verified)?;
         say(&format!(
             "{} is transaction {} of {} ({}): {}",
@@ -89,10 +89,7 @@ impl SnapshotArgs {
         if let Some(damage) = damage {
             return Err(Failure::new(
                 format!("{} is damaged, and so is its copy: {damage}", path.maybe_quote()),
-                format!(
-                    "Keep the application running, and see: boltfs check {}",
-                    target.maybe_quote()
-                ),
+                open::advice_for_damage_in_use(&self.database, &options.wal),
             ));
         }
         Ok(finish_copy(doubt))

@@ -31,6 +31,7 @@ use super::data_dir::wal_files;
 use super::etcd::warn_if_untested;
 use super::opened::Opened;
 use super::options::{Access, Depth, Options, WalMode};
+use super::source;
 use crate::bolt::file::Disk;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
@@ -46,6 +47,7 @@ use crate::fs::copy::{self, in_use};
 use crate::fs::database::{self, OpenDatabase, OpenMode};
 use crate::fs::program::wal::WalOptions;
 use crate::host::failure::{Failure, Result};
+use crate::host::file::deleted::IF_HIDDEN;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Progress;
 use crate::host::text::plural;
@@ -177,13 +179,20 @@ fn open_received(directory: &DataDir) -> Vec<ReceivedDatabase> {
 fn open_wal(files: &DirectoryFiles, options: &Options) -> Result<Option<WalFiles>> {
     let directory = &files.directory;
     if !directory.has_wal() && options.wal.dir.is_none() {
+        if options.snapshot.is_some() && in_use::is_locked(&directory.database()) {
+            return Err(Failure::new(
+                format!("{} is in use, and has no WAL", directory.member().maybe_quote()),
+                format!("If etcd runs with --wal-dir, give boltfs the same option. {IF_HIDDEN}"),
+            ));
+        }
         return Ok(None);
     }
     let mut wal = match files.peek() {
         Some(base) => wal_files(directory, &base, &options.wal)?,
         None => WalFiles::open(directory.wal())?,
     };
-    if wal.is_in_use && options.snapshot.is_none() {
+    // Without its database, a running etcd has the last copy open.
+    if wal.is_in_use && (options.snapshot.is_none() || files.database.is_none()) {
         return Err(directory.in_use());
     }
     wal.snap_file = directory.newest_snap_file();
@@ -277,7 +286,7 @@ impl Diagnosed {
             return Ok(None);
         };
         // The state of a running etcd is that of its database and its WAL.
-        let is_running = || options.snapshot.is_some() && in_use::is_locked(path);
+        let is_running = || options.snapshot.is_some() && source::is_running(path);
         if !needs_diagnosis || is_file_alone || is_running() {
             return Ok(None);
         }
@@ -358,7 +367,10 @@ pub enum Idle {
 /// # Errors
 /// The directory is damaged, and its state cannot be recovered.
 pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
-    let is_locked = || path.exists() && database::lock(path, OpenMode::Read, options.wait).is_err();
+    let is_locked = || {
+        let can_lock = !path.exists() || database::lock(path, OpenMode::Read, options.wait).is_ok();
+        !can_lock && source::is_running(path)
+    };
     if DataDir::of_database(path).is_none() || is_locked() {
         return Ok(Idle::NoDamage);
     }

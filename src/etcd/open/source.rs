@@ -1,4 +1,4 @@
-//! The temporary copy that a command with `--snapshot` reads in place of its database.
+//! A database in use, and the temporary copy that a command with `--snapshot` reads in its place.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,8 +9,10 @@ use parking_lot::Mutex;
 use crate::bolt::live::{Below, Selection, Step};
 use crate::bolt::{Disk, OpenOptions, Snapshot};
 use crate::etcd::buckets::KEY_BUCKET;
+use crate::etcd::datadir::path::find_file;
 use crate::etcd::directory::DataDir;
 use crate::fs::copy::in_use::{self, TemporaryCopy};
+use crate::fs::program::wal::WalOptions;
 use crate::host::failure::Result;
 
 /// `--snapshot`: the command reads a temporary copy, and takes no lock.
@@ -56,4 +58,32 @@ impl SnapshotRead {
 fn lacks_key_bucket(copy: &TemporaryCopy) -> bool {
     let state = copy.file.map().ok().map(|map| Snapshot::open(map, OpenOptions::default()));
     matches!(state, Some(Ok(state)) if matches!(state.root().get(KEY_BUCKET), Ok(None)))
+}
+
+/// Returns true if another process has the database at `path` open for writing. Warns if that is an
+/// etcd whose files were deleted: a copy alone does not save them.
+pub(super) fn is_running(path: &Path) -> bool {
+    let is_locked = in_use::is_locked(path);
+    if is_locked
+        && let Some(directory) = DataDir::of_database(path)
+        && let Err(failure) = directory.refuse_deleted_files()
+    {
+        log::warn!("{failure}");
+    }
+    is_locked
+}
+
+/// Returns true if the database or data directory at `user_path` is in use.
+pub fn is_in_use(user_path: &Path) -> bool {
+    find_file(user_path).is_ok_and(|path| in_use::is_locked(&path))
+}
+
+/// Returns the next step for the damaged database at `user_path`, which is in use. Unlike a salvage
+/// of its copy, this one also reads etcd's WAL.
+pub fn advice_for_damage_in_use(user_path: &Path, wal: &WalOptions) -> String {
+    format!(
+        "Its application may not start again. While it runs, save what is readable: {} --snapshot \
+         SAVED",
+        wal.command("salvage", user_path)
+    )
 }

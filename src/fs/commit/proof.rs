@@ -80,7 +80,7 @@ fn unproved(why: String) -> Error {
 
 /// Returns the text of `e` without the prefix that [`unproved`] adds, so that it can be wrapped
 /// again.
-fn cause_of(e: &Error) -> String {
+pub fn cause_of(e: &Error) -> String {
     match e {
         Error::Io { doing, source } if doing == RELY => source.to_string(),
         e => e.to_string(),

@@ -15,7 +15,7 @@ use super::snapshot_hash::{self, SnapshotHash};
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::live::{self, LiveFile, Outcome, RawMetas, Selection, Source};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas, OpenOptions, Snapshot};
-use crate::fs::commit::proof::require_sound;
+use crate::fs::commit::proof::{cause_of, require_sound};
 use crate::fs::copy;
 use crate::fs::database::advice::unusable;
 use crate::fs::database::doubt::{self, Doubts};
@@ -51,7 +51,7 @@ pub struct VerifiedCopy {
     /// The doubts about the database.
     pub doubts: Doubts,
     /// The first error that the check has found. Only a database in use is copied with damage.
-    pub damage: Option<Error>,
+    pub damage: Option<String>,
 }
 
 /// A temporary copy that is read in place of a database, with any damage of that database.
@@ -211,7 +211,7 @@ pub fn take(
     }
     let meta = *state.meta();
     trim(&new.file, state).map_err(|e| copy::failed(place, &e))?;
-    let damage = verify(&new.file, &doubts, &progress).err();
+    let damage = verify(&new.file, &doubts, &progress).err().map(|e| cause_of(&e));
     if is_idle && let Some(e) = damage {
         let shown = path.maybe_quote();
         return Err(Failure::new(

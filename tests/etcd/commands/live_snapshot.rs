@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
+use crate::common::case::signal;
 use crate::common::environment::new_command;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{KillOnDrop, WAIT_LIMIT, run, wait_until};
@@ -124,4 +125,30 @@ fn a_wal_that_grows_and_rotates_is_not_damage() {
             break;
         }
     }
+}
+
+// Proves R7.
+#[test]
+#[ignore = "slow: scripts/test --all"]
+fn a_running_etcd_whose_wal_is_elsewhere_or_deleted_is_not_sent_to_repair() {
+    let directory = TempDir::new("live-wal-dir");
+    let flag = format!("--wal-dir={}", directory.join("wal").display());
+    let etcd = Etcd::start_new_with(&directory.join("d"), "one", &[&flag]);
+    etcd.ask(&["put", "a", "1"]);
+    let boltfs =
+        |line: &str| run(new_command(BOLTFS).args(line.split(' ')).current_dir(directory.path()));
+
+    boltfs("check d --snapshot --wal-dir wal").expect_success();
+    let without_option = boltfs("check d --snapshot");
+    assert_eq!(without_option.code(), Some(2), "{without_option}");
+    assert!(without_option.stderr.contains("give boltfs the same option"), "{without_option}");
+
+    // A paused etcd cannot notice the deletion and exit.
+    signal("STOP", &etcd.pid().to_string());
+    fs::remove_file(directory.join("wal/0000000000000000-0000000000000000.wal")).unwrap();
+    for command in ["snapshot d out", "etcd status d --snapshot", "check d --snapshot"] {
+        let output = boltfs(&format!("{command} --wal-dir wal"));
+        assert!(output.stderr.contains("Do NOT stop or restart etcd"), "{output}");
+    }
+    etcd.kill();
 }

@@ -216,7 +216,7 @@ fn a_hint_names_the_option_once_and_only_at_a_terminal() {
     let counts = run_on_jobs(
         r#"count() { grep -c 'hint: add --values all' || true; }
            for line in "cat db jobs/*" "grep db failed jobs" "edit db $k" "cat --values all db $k" "grep db a users"; do
-               { VISUAL=true script -qec "$boltfs $line" /dev/null || true; } | count
+               { EDITOR=true script -qec "boltfs $line" /dev/null || true; } | count
            done
            boltfs grep db failed jobs 2>&1 | count"#,
     );
