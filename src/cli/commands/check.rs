@@ -20,7 +20,7 @@ use crate::etcd::datadir::key_files::read_keys_for;
 use crate::etcd::datadir::path::directory_refusal;
 use crate::etcd::directory::{PathKind, classify};
 use crate::etcd::open;
-use crate::host::failure::Result;
+use crate::host::failure::{Failure, Result};
 use crate::host::file::deleted;
 use crate::host::terminal::stdout::print;
 use crate::k8s::encryption::EncryptionKeys;
@@ -95,6 +95,21 @@ impl CheckArgs {
         let is_etcd =
             |kind: &PathKind| !matches!(kind, PathKind::Directory | PathKind::NoDirectory);
         if paths.len() > 1 && kinds.iter().any(is_etcd) {
+            if self.snapshot.snapshot
+                && let Some(running) = paths.iter().find(|path| open::is_in_use(path))
+            {
+                // The WALs are read at different times, so a healthy member would seem behind.
+                return Err(Failure::new(
+                    format!(
+                        "{} is in use, and only stopped members can be compared",
+                        running.maybe_quote()
+                    ),
+                    format!(
+                        "Check each alone: {} --snapshot",
+                        options.wal.command("check", running)
+                    ),
+                ));
+            }
             return members::run(&paths, &options, self.json);
         }
 

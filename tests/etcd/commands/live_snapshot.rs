@@ -139,6 +139,9 @@ fn a_running_etcd_whose_wal_is_elsewhere_or_deleted_is_not_sent_to_repair() {
         |line: &str| run(new_command(BOLTFS).args(line.split(' ')).current_dir(directory.path()));
 
     boltfs("check d --snapshot --wal-dir wal").expect_success();
+    let compared = boltfs("check d d --snapshot --wal-dir wal");
+    assert_eq!(compared.code(), Some(2), "{compared}");
+    assert!(compared.stderr.ends_with("boltfs check d --wal-dir wal --snapshot\n"), "{compared}");
     let without_option = boltfs("check d --snapshot");
     assert_eq!(without_option.code(), Some(2), "{without_option}");
     assert!(without_option.stderr.contains("give boltfs the same option"), "{without_option}");
