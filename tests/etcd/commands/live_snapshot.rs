@@ -80,7 +80,7 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
 
 /// Fills the 64 MB of a WAL segment quickly.
 const LARGE_PUTS: &str =
-    "while head -c 1000000 /dev/zero | tr '\\0' x | etcdctl put large; do :; done";
+    "while kill -0 $PPID; do head -c 1000000 /dev/zero | tr '\\0' x | etcdctl put large; done";
 
 // Proves R7.
 #[test]
