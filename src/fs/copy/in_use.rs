@@ -30,9 +30,9 @@ pub const WAIT_LIMIT: Duration = Duration::from_secs(10);
 /// The treatment of the processes that hold the lock of a database while it is copied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Writers {
-    /// They keep running.
+    /// The processes keep running.
     LeaveRunning,
-    /// They are stopped during the walk.
+    /// The processes are stopped during the walk.
     Freeze,
 }
 
